@@ -14,7 +14,7 @@ use onefold_node::{
     DeclaredBucket, DeclaredKey, Encryption, EtcdOptions, NodeConfig, NodeEvent, STOP_TIME_MAX,
     SecurityConfig, TrustedProxies,
 };
-use onefold_types::{LOCATION_NAME_CHARACTERS_MAX, Location};
+use onefold_types::{LOCATION_NAME_CHARACTERS_MAX, Location, NodeId};
 use onefold_worker::spawn;
 use tokio::io::AsyncReadExt;
 use tokio_util::sync::CancellationToken;
@@ -66,10 +66,15 @@ pub struct StartArgs {
     join: Vec<String>,
 
     /// The last resort, when a majority of the nodes is gone for good: make this node a new cluster
-    /// with the data that it has. Acknowledged writes may be lost, and the other nodes can never come
-    /// back. It acts once: further starts with the flag change nothing.
+    /// with the data that it has. Acknowledged writes may be lost, and other nodes can never come
+    /// back unless they run or --survivors names them. It acts once: further starts with the flag change nothing.
     #[arg(long, env = "ONEFOLD_FORCE_NEW_CLUSTER")]
     force_new_cluster: bool,
+
+    /// With --force-new-cluster: the numbers of the other nodes that are left. Nothing is changed until
+    /// all of them run, and they stay in the cluster with their data.
+    #[arg(long, env = "ONEFOLD_SURVIVORS", value_name = "NODE,…", value_delimiter = ',')]
+    survivors: Vec<u64>,
 
     /// The zone that the node stands in, such as a building: copies of files' data are kept in
     /// different zones if there are several.
@@ -315,6 +320,7 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
         undelete_grace: Duration::from_secs(3600 * u64::from(arguments.undelete_hours)),
         join,
         force_new_cluster: arguments.force_new_cluster,
+        survivors: arguments.survivors.iter().copied().map(NodeId).collect(),
         security,
         etcd_listen,
         etcd_advertise: etcd_advertise?,

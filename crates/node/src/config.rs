@@ -1,5 +1,6 @@
 //! A node's configuration, the events that it reports, and why it cannot run.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,6 +55,8 @@ pub struct NodeConfig {
     pub join: Vec<String>,
     /// Whether the node shall become a new cluster by itself, since the majority of its own is lost.
     pub force_new_cluster: bool,
+    /// The nodes that it then waits for and takes along.
+    pub survivors: BTreeSet<NodeId>,
     /// Where etcd clients connect.
     pub etcd_listen: String,
     /// Where they are told to connect, if that is elsewhere.

@@ -192,6 +192,7 @@ async fn join_and_open(
     };
     let force = ForceOptions {
         has_flag: config.force_new_cluster,
+        awaited: &config.survivors,
         peer: &peer,
         table_open_files: open_files.table,
     };

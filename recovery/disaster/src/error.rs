@@ -41,6 +41,19 @@ pub enum RecoveryError {
         /// What it says.
         reason: onefold_transport::Refusal,
     },
+    /// A node that is to be taken along is not in the cluster.
+    #[error(
+        "--survivors names node {0}, which is no member of this cluster; nothing was changed. \
+         `onefold node inspect` shows the number of a data directory's node"
+    )]
+    UnknownSurvivor(NodeId),
+    /// Nodes are to be taken along, and the cluster's level cannot revive groups.
+    #[error(
+        "--survivors needs a cluster whose upgrade from 0.3.0 was finished; nothing was changed. Back up \
+         the data directories of all survivors together (`onefold backup create --data-dir`), and restore \
+         that into a new cluster"
+    )]
+    SurvivorsBeforeUpgrade,
     /// One of the cluster's own groups has no data here.
     #[error(
         "the data of the group {group} is not in {paths}: other nodes hold it, it was not received \

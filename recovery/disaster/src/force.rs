@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use onefold_admin::Revival;
 use onefold_data_dir::{DataDir, DataDirError, Forcing, SharedDataDir, blocking, decrypted};
 use onefold_log::{Log, LogError};
+use onefold_membership::Membership;
 use onefold_membership::joining::PeerConfig;
 use onefold_membership::records::RETRY_PAUSE;
 use onefold_node_core::recovery::is_quorum;
@@ -27,32 +28,45 @@ type Replicas = BTreeMap<GroupId, StoredReplica>;
 /// How long the survivors that are taken along may take to be ready.
 const REVIVAL_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// How often the log names the survivors that are waited for.
+const REMINDER_INTERVAL: Duration = Duration::from_secs(30);
+
 /// What a start was asked to do, and with what.
 pub struct ForceOptions<'a> {
     /// Whether it has `--force-new-cluster`.
     pub has_flag: bool,
+    /// The nodes that `--survivors` names.
+    pub awaited: &'a BTreeSet<NodeId>,
     /// How the other nodes are looked for.
     pub peer: &'a PeerConfig,
     /// Most files that the table keeps open.
     pub table_open_files: usize,
 }
 
-/// The other nodes that were running when this one was to be forced. They are taken along with their replicas and
-/// chunks, by reviving the groups in place once this node serves.
-pub struct Survivors(BTreeSet<NodeId>);
+/// The other nodes that are left when this one is to be forced. They are taken along with their replicas and chunks,
+/// by reviving the groups in place once this node serves.
+pub struct Survivors {
+    /// Those that were running.
+    answering: BTreeSet<NodeId>,
+    /// Those that the operator has named. They may be started at any time.
+    awaited: BTreeSet<NodeId>,
+}
 
 impl Survivors {
-    /// Revives the groups without the members that have answered neither then nor now, and spends the flag.
+    /// Waits for the named nodes, revives the groups without the members that have answered neither then nor now, and
+    /// spends the flag.
     ///
     /// # Errors
-    /// When that has not succeeded within a minute, or the directory cannot be written.
+    /// When a named node is no member, the revival has not succeeded within a minute, or the directory cannot be
+    /// written.
     pub async fn revive(
         &self,
         reviver: &Reviver,
         data_dir: &SharedDataDir,
     ) -> Result<Revival, RecoveryError> {
         let member = &reviver.member;
-        let running = &self.0 | &member.answering().await;
+        let mut running = self.wait_for_named(member).await?;
+        running.extend(&self.answering);
         let lost = &BTreeSet::from_iter(member.others()) - &running;
         let until = Instant::now() + REVIVAL_TIMEOUT;
         let revival = loop {
@@ -69,6 +83,32 @@ impl Survivors {
         data_dir.write(|data_dir| data_dir.set_force_flag_spent(true)).await?;
         Ok(revival)
     }
+
+    /// The nodes that answer, once all named ones do. There is no time limit: going on without one would remove it
+    /// for good, with its chunks.
+    async fn wait_for_named(&self, member: &Membership) -> Result<BTreeSet<NodeId>, RecoveryError> {
+        let others = BTreeSet::from_iter(member.others());
+        if let Some(unknown) = self.awaited.difference(&others).next() {
+            return Err(RecoveryError::UnknownSurvivor(*unknown));
+        }
+        let mut next_reminder = Instant::now();
+        loop {
+            let answering = member.answering().await;
+            let silent =
+                Vec::from_iter(self.awaited.difference(&answering).map(ToString::to_string));
+            if silent.is_empty() {
+                return Ok(answering);
+            }
+            if Instant::now() >= next_reminder {
+                let nodes = silent.join(", ");
+                tracing::warn!(
+                    "waiting for the survivors {nodes}; start them without --force-new-cluster"
+                );
+                next_reminder = Instant::now() + REMINDER_INTERVAL;
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
 }
 
 /// Makes the directory's node the only member of a new cluster, if that is asked for or was begun. Calls
@@ -77,7 +117,7 @@ impl Survivors {
 /// # Errors
 /// When the cluster is not lost, or the directory lacks what a cluster needs.
 pub async fn begin_forcing(
-    ForceOptions { has_flag, peer: config, table_open_files }: ForceOptions<'_>,
+    ForceOptions { has_flag, awaited, peer: config, table_open_files }: ForceOptions<'_>,
     data_dir: &mut DataDir,
     on_start: &(dyn Fn() + Sync),
 ) -> Result<Option<Survivors>, RecoveryError> {
@@ -106,8 +146,15 @@ pub async fn begin_forcing(
             data_dir.set_force_flag_spent(true)?;
             return Ok(None);
         }
-        if !found.answering.is_empty() && data_dir.has(Feature::Revival) {
-            return Ok(Some(Survivors(found.answering)));
+        // All survivors may have been given the same list.
+        let mut awaited = awaited.clone();
+        awaited.remove(&node);
+        let is_alone = found.answering.is_empty() && awaited.is_empty();
+        if !is_alone && data_dir.has(Feature::Revival) {
+            return Ok(Some(Survivors { answering: found.answering, awaited }));
+        }
+        if !awaited.is_empty() {
+            return Err(RecoveryError::SurvivorsBeforeUpgrade);
         }
         for other in found.answering {
             tracing::warn!("node {other} still runs; it is removed like the others, and stops");

@@ -278,3 +278,22 @@ fn a_keyspace_that_is_restored_alone_keeps_its_number_of_replicas() {
         "onefold kv keyspace show again --output json | tr -d ' \\n' | grep '\\[1,2,3,4\\]'",
     ));
 }
+
+#[test]
+fn survivors_that_are_named_are_waited_for() {
+    let (founders, mut site) = ("--join $PEER1,$PEER2,$PEER3,$PEER4", Site::new());
+    (1..=4).for_each(|node| site.start(node, founders));
+    site.until(&at(1, "onefold status; onefold upgrade status | grep 'uses level 4'"));
+    site.must(&at(1, FILL));
+    site.must(&at(1, "head -c 4194304 /dev/urandom >coded; onefold fs put coded /data/coded"));
+    site.until("ls n1/chunks/8*.chunk n2/chunks/8*.chunk");
+    lose_all(&mut site, "ONEFOLD_ENDPOINT=$PEER1");
+
+    let mistaken = format!("{FORCE} --survivors 9 {founders}");
+    site.refuses(&Site::start_command(1, &mistaken), "no member of this cluster");
+    site.start(1, &format!("{FORCE} --survivors 2 {founders}"));
+    site.until("grep 'waiting for the survivors 2' n1.log");
+    site.start(2, founders);
+    site.until("grep 'removed for good: node 3, 4' n1.log");
+    site.until(&at(2, &format!("{IS_FILLED}; onefold fs cat /data/coded | cmp - coded")));
+}
