@@ -12,6 +12,7 @@ use core::time::Duration;
 use bytes::Bytes;
 use lock_api::{Mutex, RawMutex};
 use onefold_table_core::SpaceView;
+use onefold_types::limits::CHUNK_BYTES_MAX;
 use onefold_types::{ChunkId, ClusterTime, Locations, NodeId, Timestamp};
 
 use crate::api::{FilesError, Totals};
@@ -37,6 +38,12 @@ pub trait Host: Clone + Send + Sync + 'static {
         let mut cell = alloc::vec![0; Self::CELL_BYTES as usize];
         fill(&mut cell);
         cell.into()
+    }
+
+    /// Rebalancing begins only if so many bytes would have to move between two disks. Only a simulator, whose
+    /// files are tiny, has another bound.
+    fn uneven_bytes_min(&self) -> u64 {
+        CHUNK_BYTES_MAX
     }
 
     /// This node.

@@ -105,11 +105,11 @@ fn are_off(disks: &Disks, percent: u64) -> bool {
 }
 
 /// Whether the disks are so unequal that it is worth while to begin.
-fn are_uneven(disks: &Disks) -> bool {
+fn are_uneven(disks: &Disks, bytes_min: u64) -> bool {
     let fullest = disks.values().max_by_key(|disk| disk.fullness());
     let emptiest = disks.values().min_by_key(|disk| disk.fullness());
     let (Some(fullest), Some(emptiest)) = (fullest, emptiest) else { return false };
-    are_off(disks, BEGIN_PERCENT) && fullest.excess_over(*emptiest) >= CHUNK_BYTES_MAX
+    are_off(disks, BEGIN_PERCENT) && fullest.excess_over(*emptiest) >= bytes_min
 }
 
 /// Bytes that would have to move to make all disks equally full.
@@ -150,8 +150,10 @@ impl Search {
 }
 
 /// Where the search for chunks to move is.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Balance {
+    /// See [`Host::uneven_bytes_min`](crate::host::Host::uneven_bytes_min).
+    pub(super) uneven_bytes_min: u64,
     run: Option<Run>,
     /// The chunk that was looked at last on each node.
     cursors: BTreeMap<NodeId, Option<ChunkId>>,
@@ -160,6 +162,19 @@ pub(super) struct Balance {
     rest_until_ms: u64,
     /// How many disks there were in the last round: one more or less ends the rest.
     disks: usize,
+}
+
+impl Default for Balance {
+    fn default() -> Self {
+        Self {
+            uneven_bytes_min: CHUNK_BYTES_MAX,
+            run: None,
+            cursors: BTreeMap::new(),
+            misses_left: 0,
+            rest_until_ms: 0,
+            disks: 0,
+        }
+    }
 }
 
 /// Rebalancing, from when it begins until it ends.
@@ -197,7 +212,10 @@ impl Balance {
         }
         if !are_off(disks, END_PERCENT) {
             self.run = None;
-        } else if self.run.is_none() && now >= self.rest_until_ms && are_uneven(disks) {
+        } else if self.run.is_none()
+            && now >= self.rest_until_ms
+            && are_uneven(disks, self.uneven_bytes_min)
+        {
             self.run = Some(Run::default());
         }
         let run = self.run.as_ref().filter(|_| self.misses_left > 0)?;
@@ -274,6 +292,7 @@ mod tests {
 
     #[test]
     fn small_differences_are_left_alone() {
+        let are_uneven = |disks: &Disks| are_uneven(disks, CHUNK_BYTES_MAX);
         assert!(!are_uneven(&disks(&[1_090, 1_000, 910])));
         assert!(are_uneven(&disks(&[1_040, 1_040, 1_040, 880])));
         assert!(!are_uneven(&disks(&[100, 100, 0])), "it is not worth while");

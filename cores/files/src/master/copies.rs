@@ -163,6 +163,7 @@ impl<H: Host> Master<H> {
             // Only with most nodes in sight is it known what would be even.
             let is_new = now.saturating_sub(state.since_ms) < DEAD_AFTER_MS;
             let is_outage = state.outages.nodes().next().is_some();
+            state.scheduler.balance.uneven_bytes_min = self.host.uneven_bytes_min();
             state.scheduler.balance.tick(!is_new && !is_outage && !self.is_rebalancing_paused());
         }
         self.start_copies(term)
