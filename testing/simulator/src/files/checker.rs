@@ -30,8 +30,14 @@ pub(super) struct Known {
     /// Nodes whose replicas were harmed on purpose, and whether a read can notice it: headers are read
     /// at the start only, and a part of them means nothing.
     pub(super) harmed: BTreeMap<NodeId, bool>,
+    /// The same of files that were removed, which a loss of power may bring back.
+    removed_harmed: BTreeMap<NodeId, bool>,
     /// When a writer last took it from its pool although it was sealed: that one has no bytes there.
     pub(super) taken_in_vain_at: Micros,
+    /// When each node was first told to make this file, since it last began to count there.
+    pub(super) ordered_at: BTreeMap<NodeId, Micros>,
+    /// Whether compaction has moved the last file out of it.
+    pub(super) is_emptied: bool,
     /// Versions that replicas have accepted.
     fenced: BTreeMap<NodeId, ChunkVersion>,
 }
@@ -105,6 +111,10 @@ impl World {
         let Some(record) = self.record(chunk) else { return true };
         let others = self.sound(chunk, &record).into_iter().filter(|other| *other != node);
         let others = others.filter(|other| self.node(*other).disk.files.contains_key(&chunk));
+        if self.plan.upkeep.is_some() {
+            // The leader may be moving one of the others, and knows nothing of this damage.
+            return others.count() > 1;
+        }
         // A slow writer may still make a file of a chunk that none refers to.
         let mut running = self.nodes.iter().filter_map(|node| node.running.as_ref());
         let is_garbage = record.references == 0
@@ -159,6 +169,12 @@ impl World {
 
     /// A node starts and finds a replica.
     pub(super) fn recovered(&mut self, id: NodeId, chunk: ChunkId, summary: Summary) {
+        if self.node(id).disk.files.contains_key(&chunk)
+            && let Some(known) = self.checker.chunks.get_mut(&chunk)
+            && let Some(in_data) = known.removed_harmed.remove(&id)
+        {
+            self.checker.harm(id, chunk, in_data);
+        }
         let Some(record) = self.record(chunk) else { return };
         if !record.replicas.contains(&id) || self.checker.is_harmed(id, chunk) {
             return;
@@ -189,6 +205,7 @@ impl World {
         self.fragment_placed(id, chunk);
         if let Some(known) = self.checker.chunks.get_mut(&chunk) {
             known.harmed.remove(&id);
+            known.removed_harmed.remove(&id);
         }
     }
 
@@ -198,8 +215,10 @@ impl World {
         let counts = record.is_some_and(|record| record.replicas.contains(&id));
         let holds = !counts || self.checker.is_harmed(id, chunk);
         self.ensure(holds, "a replica that counts is not removed", || format!("n{id}: {chunk}"));
-        if let Some(known) = self.checker.chunks.get_mut(&chunk) {
-            known.harmed.remove(&id);
+        if let Some(known) = self.checker.chunks.get_mut(&chunk)
+            && let Some(in_data) = known.harmed.remove(&id)
+        {
+            known.removed_harmed.insert(id, in_data);
         }
     }
 
@@ -233,6 +252,7 @@ impl World {
                 let file = self.checker.files.entry(key.clone()).or_default();
                 *file = [&file[..], bytes].concat().into();
             }
+            (Command::Relocate { moves, .. }, _) => self.relocated(moves),
             (Command::Remove { keys, .. }, _) => {
                 self.checker.files.retain(|key, _| !keys.contains(key))
             }
@@ -274,7 +294,7 @@ impl World {
     }
 
     /// A file refers to these extents from now on: they hold its bytes on every replica.
-    fn refers(&mut self, extents: &[Extent], bytes: &Bytes) {
+    pub(super) fn refers(&mut self, extents: &[Extent], bytes: &Bytes) {
         let chunks: BTreeSet<ChunkId> = extents.iter().map(|extent| extent.chunk).collect();
         if chunks.len() > 1 {
             self.coverage.hit(Branch::SeveralChunks);
@@ -362,6 +382,8 @@ impl World {
         let (now, grace) = (self.now, self.plan.grace);
         for (chunk, _) in chunks {
             self.coverage.hit(Branch::Collected);
+            let is_emptied = self.checker.chunks.get(chunk).is_some_and(|known| known.is_emptied);
+            self.hit_if(is_emptied, Branch::CompactedCollected);
             let taken_at =
                 self.checker.chunks.get(&chunk_of(*chunk)).map_or(0, |it| it.taken_in_vain_at);
             let holders = self.nodes.iter().filter(|node| {

@@ -62,13 +62,17 @@ pub(super) fn recover(world: &mut World, id: NodeId) -> BTreeMap<ChunkId, Image>
 }
 
 impl World {
-    fn disk_delay(&mut self, id: NodeId) -> Micros {
+    pub(super) fn disk_delay(&mut self, id: NodeId) -> Micros {
         let delay = self.random.within(20..=self.plan.disk_delay_max);
         self.node(id).disk.stalled_until.saturating_sub(self.now) + delay
     }
 
     /// A file that is open, and what is known of it.
-    fn open(&mut self, id: NodeId, chunk: ChunkId) -> Result<(&mut File, &mut Image), ChunkError> {
+    pub(super) fn open(
+        &mut self,
+        id: NodeId,
+        chunk: ChunkId,
+    ) -> Result<(&mut File, &mut Image), ChunkError> {
         let node = self.node_mut(id);
         let missing = ChunkError::NotFound { chunk, node: id };
         let images = node.running.as_mut().map(|running| &mut running.images);
@@ -466,6 +470,7 @@ pub(super) async fn heartbeats(process: Process) {
         let sent_ms = process.world().clock_ms(process.id);
         let hear = move |leader: Process| async move {
             leader.master()?.set_disks(beat.node, disks);
+            leader.world().observe_heartbeat(&leader, beat.node);
             leader.master()?.heartbeat(beat).ok()
         };
         let heard = process.call_leader(micros(Reporter::TIMEOUT), "beats", hear).await.flatten();

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use futures::FutureExt;
 use onefold_files_core::{
-    api::storage::Storage,
+    api::storage::{Code, Storage},
     chunk::{ChunkError, DATA_AT, ReadRequest, WriteRequest},
     erasure::{BuildRequest, FragmentId, interpolate},
     host::Host,
@@ -32,6 +32,11 @@ fn encode(FragmentId { code, index, .. }: FragmentId, data: &[u8]) -> Vec<u8> {
         interpolate(&Vec::from_iter(cells.enumerate()), index)
     };
     Vec::from_iter(data.chunks(code.data() * CELL).map(cell_of)).concat()
+}
+
+/// What a replica or a fragment has of these bytes.
+pub(super) fn share_of(file: ChunkId, data: &[u8]) -> Vec<u8> {
+    FragmentId::of_file(file).map_or_else(|| data.to_vec(), |fragment| encode(fragment, data))
 }
 
 /// On the leader: changes the setting now and then, and takes the census.
@@ -88,9 +93,17 @@ impl World {
         let (wanted, code) = (self.storage(), layout.class().1);
         let is_right = match wanted {
             Storage::Auto => code.is_none_or(|code| code.parity() >= 2),
+            Storage::Code(asked) if !self.has_places_for(asked) => true,
             wanted => wanted == code.into(),
         };
         (!is_right).then(|| format!("the bucket wants {wanted}: {layout:?}"))
+    }
+
+    /// Whether the nodes that stay can hold all fragments of a code.
+    fn has_places_for(&self, code: Code) -> bool {
+        let nodes = self.staying().len();
+        let on_each = code.parity().min(self.plan.disks as usize);
+        nodes == 1 || code.width() <= nodes * on_each
     }
 
     /// At most M fragments of one code are harmed, counted or not yet; and none while a seal chooses among them.
@@ -141,15 +154,15 @@ impl World {
         }
     }
 
-    fn content(&self, chunk: ChunkId) -> Option<Bytes> {
+    /// All bytes of a sealed chunk.
+    pub(super) fn content(&self, chunk: ChunkId) -> Option<Bytes> {
         self.checker.chunks.get(&chunk)?.sealed.clone()
     }
 
     /// Every file that counts has its share of these stripes.
     fn check_files(&mut self, layout: &Layout, offset: u64, data: &[u8]) {
         for (file, node) in layout.files().into_iter().filter(|_| !data.is_empty()) {
-            let share =
-                FragmentId::of_file(file).map_or_else(|| data.to_vec(), |it| encode(it, data));
+            let share = share_of(file, data);
             let holds = self.checker.is_harmed(node, file)
                 || self.has(node, file, offset / layout.files_needed() as u64, &share);
             self.ensure(holds, "every fragment that counts is durable and right", || {

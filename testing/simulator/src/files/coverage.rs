@@ -78,6 +78,26 @@ counted! {
     FragmentEntered,
     /// A piece was decoded for a reader.
     ReadDegraded,
+    /// The scrub found damage that nobody knew of.
+    ScrubFoundDamage,
+    /// Compaction moved bytes of a file.
+    Compacted,
+    /// A file was removed or replaced while compaction copied its bytes.
+    CompactedInVain,
+    /// A chunk that compaction had emptied was collected.
+    CompactedCollected,
+    /// A replica or fragment moved out of a zone, rack or node that had too many.
+    MovedApart,
+    /// A replica or fragment moved to even out the disks.
+    MovedForBalance,
+    /// Such a move went to a node that had joined.
+    MovedToNewNode,
+    /// A replica or fragment moved off a node that leaves.
+    Evacuated,
+    /// A chunk got another code because a node leaves.
+    RecodedToEvacuate,
+    /// A node was switched off because the leader counted nothing on it any more.
+    NodeLeft,
 }
 
 counted! {
@@ -124,4 +144,14 @@ counted! {
     Paused,
     /// Leader replaced although it lived.
     Usurped,
+    /// Empty node added.
+    NodeAdded,
+    /// Node drained.
+    NodeDrained,
+    /// Drain called off.
+    NodeUndrained,
+    /// Node removed.
+    NodeRemoved,
+    /// Node removed by force, with its data.
+    NodeForcedOut,
 }

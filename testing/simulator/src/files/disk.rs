@@ -200,6 +200,8 @@ pub(super) struct Disk {
     pub(super) is_full: bool,
     /// The next sync fails.
     pub(super) is_failing: bool,
+    /// It has little room, so that the few bytes of a run change how full it is.
+    pub(super) is_small: bool,
     /// Operations take long until then.
     pub(super) stalled_until: u64,
 }
@@ -207,7 +209,8 @@ pub(super) struct Disk {
 impl Disk {
     /// What a look at the file system says is free.
     pub(super) fn free_bytes(&self) -> u64 {
-        if self.is_full { 0 } else { 1 << 40 }
+        let room_bytes = if self.is_small { 4 << 30 } else { 1 << 40 };
+        if self.is_full { 0 } else { room_bytes }
     }
 
     /// Puts a durable file in its place; the folder is synced with it.

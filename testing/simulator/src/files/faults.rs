@@ -66,7 +66,7 @@ pub(super) fn fault(shared: &Shared) {
             world.faults.hit(FaultKind::Usurped);
             world.elect();
         }
-        93..98 if world.plan.destruction => world.flip_bit(anyone),
+        93..98 if world.plan.destruction => world.flip_bit(anyone, SLOTS_AT),
         98.. if world.plan.destruction => world.wipe(anyone),
         _ => {}
     }
@@ -161,8 +161,8 @@ impl World {
         });
     }
 
-    /// A bit of one replica changes, while another one stays as it is.
-    fn flip_bit(&mut self, id: NodeId) {
+    /// A bit of one replica changes, at or after an offset in its file, while another replica stays as it is.
+    pub(super) fn flip_bit(&mut self, id: NodeId, from: usize) {
         let chunks: Vec<ChunkId> = self.node(id).disk.files.keys().copied().collect();
         if chunks.is_empty() {
             return;
@@ -176,7 +176,7 @@ impl World {
         }
         let Self { nodes, random, .. } = self;
         let file = nodes[id.0 as usize - 1].disk.files.get_mut(&chunk).expect("it was picked");
-        if let Some(place) = file.flip(SLOTS_AT, random) {
+        if let Some(place) = file.flip(from, random) {
             self.faults.hit(FaultKind::BitFlipped);
             self.explain(|| format!("a bit in byte {place} of {chunk} on n{id} flips"));
             self.checker.harm(id, chunk, place as u64 >= DATA_AT);
@@ -185,13 +185,18 @@ impl World {
 
     /// A node comes back with an empty disk, if none of its replicas was the last good one.
     fn wipe(&mut self, id: NodeId) {
-        let chunks: Vec<ChunkId> = self.node(id).disk.files.keys().copied().collect();
-        if self.plan.disks > 1 || !chunks.iter().all(|chunk| self.may_harm(id, *chunk)) {
+        if !self.may_erase(id) {
             return;
         }
         self.faults.hit(FaultKind::DiskWiped);
         self.crash(id, true);
         self.erase(id);
+    }
+
+    /// Whether every chunk can spare what a node has of it.
+    pub(super) fn may_erase(&self, id: NodeId) -> bool {
+        let mut chunks = self.node(id).disk.files.keys();
+        self.plan.disks == 1 && chunks.all(|chunk| self.may_harm(id, *chunk))
     }
 
     /// The disk of a node that does not run loses all its replicas.

@@ -13,11 +13,12 @@ use onefold_files_core::{
     write::Allocator,
 };
 use onefold_table_core::SpaceView;
-use onefold_types::{ChunkId, Locations, NodeId, Timestamp};
+use onefold_types::{ChunkId, Locations, NodeId, Timestamp, limits::CHUNK_BYTES_MAX};
 
 use super::{
     namespace::Turn,
     sabotage::Sabotage,
+    topology::Standing,
     world::{Micros, Process, SECOND, micros},
 };
 
@@ -32,6 +33,11 @@ impl Host for Process {
     type Turn = Turn;
 
     const CELL_BYTES: u32 = 4096;
+
+    fn uneven_bytes_min(&self) -> u64 {
+        let plan = &self.world().plan;
+        if plan.upkeep.is_some() { plan.piece_bytes_max } else { CHUNK_BYTES_MAX }
+    }
 
     fn node(&self) -> NodeId {
         self.id
@@ -66,15 +72,26 @@ impl Host for Process {
     }
 
     fn hosts(&self) -> BTreeSet<NodeId> {
-        self.world().ids().into_iter().collect()
+        let mut world = self.world();
+        // The master asks this whenever it draws its picture of the nodes.
+        world.observe_silence(self);
+        world.ids().into_iter().collect()
     }
 
     fn leaving(&self) -> BTreeSet<NodeId> {
-        BTreeSet::new()
+        let world = self.world();
+        if world.sabotage == Some(Sabotage::DrainIgnored) {
+            return BTreeSet::new();
+        }
+        world.ids_where(|standing| standing != Standing::Staying).into_iter().collect()
     }
 
     fn locations(&self) -> Arc<Locations> {
-        Arc::default()
+        let world = self.world();
+        if world.sabotage == Some(Sabotage::ZonesIgnored) {
+            return Arc::default();
+        }
+        world.locations.clone()
     }
 
     fn term(&self) -> Option<u64> {
@@ -99,6 +116,7 @@ impl Host for Process {
     async fn propose(&self, command: &Command, turn: &Turn) -> Result<Reply, FilesError> {
         let mut command = command.clone();
         self.world().spoil_seal(self, &mut command);
+        self.world().spoil_move(&mut command);
         self.world().observe_command(self, &command);
         let answer = self.send(&command, Bytes::new(), turn).await;
         self.world()
@@ -107,7 +125,7 @@ impl Host for Process {
     }
 
     async fn ask(&self, node: NodeId, request: Request) -> Result<Answer, ChunkError> {
-        self.world().observe_request(&request);
+        self.world().observe_request(node, &request);
         let sent = request.clone();
         let is_parity =
             FragmentId::of_file(request.chunk()).is_some_and(|it| it.index >= it.code.data());

@@ -1,4 +1,4 @@
-//! The write path of files: one to seven nodes with their chunkservers, writers and the leader's work.
+//! The write path of files: one to eight nodes with their chunkservers, writers and the leader's work.
 //!
 //! ```text
 //!   clients ──▶ write::PieceWriter, read::ChunkReader ──▶ chunk::Replicas ── chunk::Image ── Disk
@@ -18,6 +18,10 @@
 //! | node | be killed, lose power, all at once, be paused, and start again |
 //! | namespace | have two leaders, lose answers, apply commands late and twice |
 //! | clients | write small files into shared chunks and big ones into their own, append records, replace, remove, copy, rename, read slowly; change the bucket's code |
+//! | operator | put nodes into zones and racks; add, drain and remove them, also by force ([`topology`]) |
+//!
+//! Half of the seeds have *upkeep*: that operator, the [`scrub`], [`compaction`], and a balancer that cares
+//! about a few bytes. [`placement`] judges what moves there.
 //!
 //! After every step [`checker`] looks at what was promised. At the end [`recovery`] demands that
 //! everything is whole, and that nothing is left when all files are gone. Then [`drills`] cause
@@ -27,6 +31,7 @@ mod checker;
 mod chunkserver;
 mod client;
 mod coding;
+mod compaction;
 mod coverage;
 mod disk;
 mod drills;
@@ -35,10 +40,13 @@ mod host;
 mod namespace;
 mod node;
 mod observer;
+mod placement;
 mod plan;
 mod recovery;
 mod run;
 mod sabotage;
+mod scrub;
+mod topology;
 mod world;
 
 use crate::{counted, network, tasks};

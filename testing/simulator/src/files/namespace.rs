@@ -196,9 +196,10 @@ impl World {
         };
         let hears =
             |other: NodeId| self.network.reaches(id, other) && self.network.reaches(other, id);
+        let members = self.ids();
         let heard =
-            self.ids().into_iter().filter(|other| is_up(*other) && (*other == id || hears(*other)));
-        is_up(id) && heard.count() > self.nodes.len() / 2
+            members.iter().filter(|other| is_up(**other) && (**other == id || hears(**other)));
+        is_up(id) && heard.count() > members.len() / 2
     }
 
     fn leads(&self, id: NodeId) -> bool {
@@ -211,6 +212,7 @@ impl World {
         let sealed =
             seal_command(self.wall(), tag, &proposal.command.encode()).expect("commands are small");
         let before = self.log.executions.load(Ordering::Relaxed);
+        let moving = self.layout_to_change(&proposal.command);
         let answer = self.log.apply(sealed);
         if self.log.executions.load(Ordering::Relaxed) == before {
             let is_trimmed = matches!(answer, Err(ProposeError::SequenceTrimmed { .. }));
@@ -226,6 +228,9 @@ impl World {
             let answer = decode_answer(bytes);
             self.explain(|| format!("applied {:?}: {answer:?}", proposal.command));
             self.applied(&proposal.command, &proposal.written, &answer);
+            if let Some(layout) = moving {
+                self.judge_change(&layout);
+            }
         }
         answer
     }

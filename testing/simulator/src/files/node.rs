@@ -15,11 +15,13 @@ use onefold_types::{ChunkId, NodeId};
 
 use super::{
     chunkserver::{self, Waiter},
-    client, coding,
+    client, coding, compaction,
     coverage::{Branch, FaultKind},
     disk::Disk,
     observer::Seen,
+    scrub,
     tasks::Incarnation,
+    topology::{self, Site, Standing},
     world::{Micros, Process, SECOND, Shared, World},
 };
 use crate::random::Random;
@@ -39,6 +41,12 @@ pub(super) struct Node {
     pub(super) renewed_at: Micros,
     /// When something last kept the node from its work, or the others from it.
     pub(super) disturbed_at: Micros,
+    pub(super) site: Site,
+    pub(super) standing: Standing,
+    /// When a leader may last have taken it for dead.
+    pub(super) unheard_at: Micros,
+    /// When a drain of it was last called off.
+    pub(super) undrained_at: Micros,
 }
 
 /// What a process has in memory.
@@ -73,6 +81,10 @@ impl Node {
             drift_ppm,
             renewed_at: 0,
             disturbed_at: 0,
+            site: Site::default(),
+            standing: Standing::Staying,
+            unheard_at: 0,
+            undrained_at: 0,
         }
     }
 }
@@ -125,7 +137,7 @@ impl World {
 pub(super) fn start(shared: &Shared, id: NodeId) {
     let process = {
         let mut world = shared.lock();
-        if world.node(id).running.is_some() {
+        if world.node(id).running.is_some() || world.node(id).standing == Standing::Gone {
             return;
         }
         world.node_mut(id).life += 1;
@@ -158,6 +170,12 @@ pub(super) fn start(shared: &Shared, id: NodeId) {
     disks.into_iter().for_each(|disk| process.attach(disk));
     if !process.world().plan.settings.is_empty() {
         process.spawn(coding::change_settings(process.clone()));
+    }
+    let upkeep = process.world().plan.upkeep;
+    if let Some(upkeep) = upkeep {
+        process.spawn(scrub::rounds(process.clone(), upkeep.scrub_pause));
+        process.spawn(compaction::passes(process.clone(), upkeep.compaction_pause));
+        process.spawn(topology::finish_removals(process.clone()));
     }
     process.spawn(chunkserver::heartbeats(process.clone()));
     process.spawn(chunkserver::touches(process.clone()));

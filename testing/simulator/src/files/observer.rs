@@ -11,8 +11,11 @@ use onefold_types::{ChunkId, ChunkVersion, NodeId};
 
 use super::{
     coverage::Branch,
-    world::{Process, World},
+    world::{Micros, Process, SECOND, World},
 };
+
+/// Silence after which a master may take a node for dead: a little less than its 5 s, since clocks drift.
+const SILENCE_MAX: Micros = 4 * SECOND;
 
 /// What a process was answered.
 #[derive(Default)]
@@ -23,6 +26,8 @@ pub(super) struct Seen {
     copied: BTreeSet<(ChunkId, NodeId)>,
     /// The last read that failed: of what, at which offset, from whom.
     failed_read: Option<(At, u64, NodeId)>,
+    /// The last heartbeat of each node: in which term, and when.
+    heard: BTreeMap<NodeId, (u64, Micros)>,
 }
 
 impl World {
@@ -36,8 +41,33 @@ impl World {
         }
     }
 
+    /// A leader gets the heartbeat of a node.
+    pub(super) fn observe_heartbeat(&mut self, leader: &Process, node: NodeId) {
+        let now = self.now;
+        let running = self.running(leader).expect("its task goes on");
+        running.seen.heard.insert(node, (running.leader.0, now));
+    }
+
+    /// Notes the nodes that a leader may take for dead now.
+    pub(super) fn observe_silence(&mut self, leader: &Process) {
+        let now = self.now;
+        let mut silent = self.ids();
+        let Some(running) = self.running(leader) else { return };
+        let is_recent = |(term, heard_at): &(u64, Micros)| {
+            *term == running.leader.0 && now - heard_at < SILENCE_MAX
+        };
+        silent.retain(|node| !running.seen.heard.get(node).is_some_and(is_recent));
+        for node in silent {
+            self.node_mut(node).unheard_at = now;
+        }
+    }
+
     /// A process is about to ask a chunkserver.
-    pub(super) fn observe_request(&mut self, request: &Request) {
+    pub(super) fn observe_request(&mut self, node: NodeId, request: &Request) {
+        if matches!(request, Request::Copy(_) | Request::Build(_)) {
+            let known = self.checker.chunks.entry(request.chunk()).or_default();
+            known.ordered_at.entry(node).or_insert(self.now);
+        }
         let chunk = chunk_of(request.chunk());
         if matches!(request, Request::Append(..) | Request::Write(..))
             && self.record(chunk).is_some_and(|it| it.state == ChunkState::Sealed)

@@ -41,6 +41,22 @@ pub(super) struct Plan {
     pub(super) disks: u64,
     /// What the bucket is set to, now this and now that; nothing if it keeps its copies.
     pub(super) settings: Vec<Storage>,
+    /// Nothing if the nodes stay as they are, and nothing is scrubbed, compacted or balanced.
+    pub(super) upkeep: Option<Upkeep>,
+}
+
+/// The knobs of an operator's work, and of the work in the background.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Upkeep {
+    pub(super) zones: u64,
+    /// Racks of each zone.
+    pub(super) racks: u64,
+    /// Average time between two acts of the operator.
+    pub(super) change_interval: Micros,
+    /// Time between two rounds of the scrub.
+    pub(super) scrub_pause: Micros,
+    /// Time between two passes of compaction.
+    pub(super) compaction_pause: Micros,
 }
 
 impl Plan {
@@ -69,6 +85,7 @@ impl Plan {
             destruction: random.chance(600),
             disks: 1,
             settings: Vec::new(),
+            upkeep: None,
         }
     }
 
@@ -86,6 +103,25 @@ impl Plan {
             settings: codes.map(Storage::Code).chain([Storage::Copies, Storage::Auto]).collect(),
             think_time: self.think_time.max(500 * MILLISECOND),
             piece_bytes_max: self.piece_bytes_max.min(10_000),
+            ..self
+        }
+    }
+
+    /// The same world with upkeep. Its chunks stay small, since they are copied again and again.
+    pub(super) fn with_upkeep(self, random: &mut Random) -> Self {
+        let upkeep = Upkeep {
+            zones: random.pick(&[1, 2, 3, 3]),
+            racks: random.within(1..=3),
+            change_interval: SECOND * random.pick(&[5, 15, 30]),
+            scrub_pause: SECOND * random.within(10..=60),
+            compaction_pause: SECOND * random.pick(&[2, 10, 30]),
+        };
+        Self {
+            nodes: self.nodes.max(random.within(3..=5)),
+            think_time: self.think_time.max(500 * MILLISECOND),
+            piece_bytes_max: self.piece_bytes_max.min(10_000),
+            keys: self.keys + 6,
+            upkeep: Some(upkeep),
             ..self
         }
     }

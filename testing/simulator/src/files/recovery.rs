@@ -15,7 +15,7 @@ use onefold_types::{ChunkId, NodeId, limits::CHUNK_REPLICAS};
 use super::{
     client::chunks_of,
     namespace::BUCKET,
-    node,
+    node, topology,
     world::{Micros, Run, SECOND, Shared, World},
 };
 use crate::violation::{Checked, Violation};
@@ -26,6 +26,10 @@ const CALM: Micros = 30 * SECOND;
 /// Time in which a healed cluster must be whole: seals that wait for a second replica take a minute.
 const RECOVERY_MAX: Micros = 240 * SECOND;
 
+/// Time in which replicas must be kept apart. The survey comes every ten minutes and moves one replica of a
+/// chunk, which may need two moves.
+const SPREAD_MAX: Micros = 2 * 600 * SECOND + RECOVERY_MAX;
+
 /// Time between two looks.
 const LOOK: Micros = 5 * SECOND;
 
@@ -34,16 +38,18 @@ const AUDIT: Micros = 5 * SECOND;
 
 impl World {
     /// All chunks that have replicas and all fragments, and what the namespace knows of them.
-    fn records(&self) -> Vec<(ChunkId, ChunkRecord)> {
+    pub(super) fn records(&self) -> Vec<(ChunkId, ChunkRecord)> {
         let view = self.log.view();
         let view = Query(&view);
         let on = |id: NodeId| view.chunks_on(id, None, usize::MAX).expect("memory does not fail");
-        let chunks: BTreeSet<ChunkId> = self.ids().into_iter().flat_map(on).collect();
+        let chunks: BTreeSet<ChunkId> =
+            self.nodes.iter().map(|node| node.id).flat_map(on).collect();
 
         chunks.into_iter().filter_map(|chunk| Some((chunk, self.record(chunk)?))).collect()
     }
 
-    fn contents(&self) -> Vec<(String, Content)> {
+    /// All files by key.
+    pub(super) fn contents(&self) -> Vec<(String, Content)> {
         let view = self.log.view();
         let files = Query(&view).files_under(BUCKET, "", None, usize::MAX).unwrap_or_default();
         files.into_iter().map(|(key, file)| (key, file.content)).collect()
@@ -84,6 +90,13 @@ impl World {
         let names: Vec<&String> = files.iter().map(|(key, _)| key).collect();
         let is_right = names.iter().copied().eq(self.checker.files().keys());
         self.ensure(is_right, "the files are those that were written", || format!("{names:?}"));
+    }
+
+    /// Says so if there are sealed chunks.
+    fn uncollected(&mut self) -> Option<String> {
+        let mut left = self.records();
+        left.retain(|(_, record)| record.state == ChunkState::Sealed);
+        (!left.is_empty()).then(|| format!("{left:?}"))
     }
 
     /// What is not whole yet.
@@ -151,15 +164,36 @@ impl Run {
 
     /// Waits until everything is whole.
     pub(super) fn become_whole(&mut self, when: &str) -> Checked {
-        let end = self.now() + RECOVERY_MAX;
+        let problem = |world: &mut World| Some(format!("{when}: {}", world.problem()?));
+        self.demand("a healed cluster becomes whole", RECOVERY_MAX, problem)
+    }
+
+    /// Waits for so long at most until there is no `problem`.
+    fn demand(
+        &mut self,
+        invariant: &'static str,
+        time: Micros,
+        problem: impl Fn(&mut World) -> Option<String>,
+    ) -> Checked {
+        let end = self.now() + time;
         loop {
-            let Some(problem) = self.shared.lock().problem() else { return Ok(()) };
+            let Some(detail) = problem(&mut self.shared.lock()) else { return Ok(()) };
             if self.now() >= end {
-                let detail = format!("{when}: {problem}");
-                return Err(Violation { invariant: "a healed cluster becomes whole", detail });
+                return Err(Violation { invariant, detail });
             }
             self.pass(LOOK)?;
         }
+    }
+
+    /// Demands that the work in the background reaches its aims, while no client reads or writes.
+    fn finish_upkeep(&mut self) -> Checked {
+        self.demand("a node that leaves holds nothing", RECOVERY_MAX, |world| world.left_behind())?;
+        self.become_whole("after nodes have left")?;
+        self.demand("compaction gives space back", RECOVERY_MAX, |world| world.wasted())?;
+        self.demand("replicas are kept apart", SPREAD_MAX, |world| world.crowded())?;
+        self.demand("disks become even", RECOVERY_MAX, |world| world.uneven())?;
+        self.shared.lock().rot();
+        self.demand("the scrub finds what nobody reads", RECOVERY_MAX, |world| world.rotten())
     }
 
     /// Reads every file from every replica, and what no file refers to as the scrub does. Answers the
@@ -222,6 +256,10 @@ impl Run {
         self.shared.lock().heal();
         self.pass(CALM)?;
         self.shared.lock().is_over = true;
+        let has_upkeep = self.shared.lock().plan.upkeep.is_some();
+        if has_upkeep {
+            self.finish_upkeep()?;
+        }
         self.become_whole("after healing")?;
         // What is damaged where nobody has read is found now, and made again.
         let read = self.read_everything()?;
@@ -242,11 +280,9 @@ impl Run {
         });
         self.pass(grace + 60 * SECOND)?;
         self.become_whole("after all was removed")?;
-        let left = self.shared.lock().records().into_iter();
-        let left: Vec<_> = left.filter(|(_, record)| record.state == ChunkState::Sealed).collect();
-        let mut world = self.shared.lock();
-        world.ensure(left.is_empty(), "what nobody needs is collected", || format!("{left:?}"));
-        drop(world);
+        // The balancer and the survey seal idle chunks at any time, and their grace begins only then.
+        let time = if has_upkeep { RECOVERY_MAX } else { 0 };
+        self.demand("what nobody needs is collected", time, World::uncollected)?;
         self.pass(1)
     }
 
@@ -280,10 +316,13 @@ async fn read_again(
     let read = reader.read_from(node, request(extent, record)).await;
     let mut world = reader.world();
     let (is_harmed, chunk) = (world.checker.is_harmed(node, extent.chunk), extent.chunk);
+    let has_moved = world.record(chunk).is_some_and(|record| !record.replicas.contains(&node));
     let holds = match &read {
         Ok(bytes) => bytes == expected,
         // Or the chunk has been coded since.
-        Err(_) => is_harmed || world.layout(chunk).is_some_and(|it| it.coding.is_some()),
+        Err(_) => {
+            is_harmed || has_moved || world.layout(chunk).is_some_and(|it| it.coding.is_some())
+        }
     };
     world.checker.reads += 1;
     world.ensure(holds, "every replica gives what was written", || {
@@ -301,5 +340,8 @@ pub(super) fn begin(shared: &Shared) {
     let mut world = shared.lock();
     let interval = world.plan.fault_interval;
     world.schedule(interval, None, "fault", super::faults::fault);
+    if let Some(upkeep) = world.plan.upkeep {
+        world.schedule(upkeep.change_interval, None, "the operator acts", topology::operate);
+    }
     world.schedule(AUDIT, None, "audit", audits);
 }

@@ -48,11 +48,12 @@ fn run_unguarded(
 ) -> Result<Report<Totals>, Violation> {
     let world = World::new(seed, sabotage, trace);
     let duration = world.plan.duration;
+    let is_plain = world.plan.settings.is_empty() && world.plan.upkeep.is_none();
     let mut run = Run::new(world);
     recovery::begin(&run.shared);
     run.until(duration)?;
     run.recover()?;
-    if run.shared.lock().plan.settings.is_empty() {
+    if is_plain {
         run.drill()?;
     }
     let world = run.shared.lock();

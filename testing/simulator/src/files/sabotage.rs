@@ -44,6 +44,20 @@ crate::counted::listed! {
         WrongDecoding,
         /// A stripe is acknowledged without its parity.
         AckBeforeParity,
+        /// The scrub looks at headers only.
+        ScrubSkipsData,
+        /// Compaction copies the extents of a file in another order than it enters them.
+        CompactionMixesExtents,
+        /// Compaction copies the bytes, and the files go on referring to the old ones.
+        CompactionNotEntered,
+        /// The master is not told where the nodes stand.
+        ZonesIgnored,
+        /// The master is not told which nodes leave.
+        DrainIgnored,
+        /// A move gives up the old replica and does not enter the new one.
+        MoveDropsFirst,
+        /// Nodes do not report how much they hold.
+        UsageUnreported,
     }
 }
 
@@ -65,8 +79,21 @@ impl World {
         }
     }
 
-    /// Has every replica in a report look whole, if that is the bug.
+    /// Makes a removal of the command that ends a move, if that is the bug.
+    pub(super) fn spoil_move(&self, command: &mut Command) {
+        if self.sabotage == Some(Sabotage::MoveDropsFirst)
+            && let Command::Decision { command, .. } = command
+            && let Command::AddReplica { chunk, version, instead_of: Some(node), .. } = **command
+        {
+            **command = Command::DropReplica { chunk, version, node };
+        }
+    }
+
+    /// Has the node look empty, or every replica in its report look whole, if that is the bug.
     pub(super) fn spoil_report(&self, beat: &mut HeartbeatRequest) {
+        if self.sabotage == Some(Sabotage::UsageUnreported) {
+            beat.used_bytes = 0;
+        }
         if self.sabotage != Some(Sabotage::StaleReplicaTaken) {
             return;
         }

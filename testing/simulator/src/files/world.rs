@@ -10,7 +10,7 @@ use futures::{
     future::{Either, select},
 };
 use onefold_files_core::host::Host;
-use onefold_types::{NodeId, Timestamp};
+use onefold_types::{Locations, NodeId, Timestamp};
 
 use super::{
     checker::Checker,
@@ -21,6 +21,7 @@ use super::{
     plan::Plan,
     sabotage::Sabotage,
     tasks::{Incarnation, Owner, Tasks, Work},
+    topology::Standing,
 };
 pub(super) use crate::clock::{MILLISECOND, Micros, SECOND};
 use crate::{
@@ -60,6 +61,8 @@ pub(super) struct World {
     pub(super) events: u64,
     /// The node with number i + 1 is at position i.
     pub(super) nodes: Vec<Node>,
+    /// Where they stand, as the cores want to know it.
+    pub(super) locations: Arc<Locations>,
     pub(super) network: Network,
     pub(super) log: Log,
     pub(super) checker: Checker,
@@ -103,17 +106,17 @@ impl World {
         let mut random = Random::new(seed);
         let plan = Plan::draw(&mut random);
         let plan = if seed % 2 == 1 { plan.with_codes(&mut random) } else { plan };
+        let plan = if seed % 4 >= 2 { plan.with_upkeep(&mut random) } else { plan };
         trace.show(|| format!("{plan:#?}"));
-        let nodes =
-            (1..=plan.nodes).map(|id| Node::new(NodeId(id), plan.disks, &mut random)).collect();
-        Self {
+        let mut world = Self {
             plan,
             sabotage,
             random,
             now: 0,
             queue: Queue::default(),
             events: 0,
-            nodes,
+            nodes: Vec::new(),
+            locations: Arc::default(),
             network: Network::default(),
             log: Log::new(),
             checker: Checker::default(),
@@ -125,7 +128,11 @@ impl World {
             begun: Vec::new(),
             ended: Vec::new(),
             violation: None,
+        };
+        for _ in 0..world.plan.nodes {
+            world.add_node();
         }
+        world
     }
 
     pub(super) fn node(&self, id: NodeId) -> &Node {
@@ -136,8 +143,9 @@ impl World {
         &mut self.nodes[id.0 as usize - 1]
     }
 
+    /// The members of the cluster.
     pub(super) fn ids(&self) -> Vec<NodeId> {
-        self.nodes.iter().map(|node| node.id).collect()
+        self.ids_where(|standing| standing != Standing::Gone)
     }
 
     /// Whether a process goes on.

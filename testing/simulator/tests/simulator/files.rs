@@ -39,8 +39,21 @@ fn fixed_seeds_hold_and_look_everywhere_that_matters() {
         Branch::Decoded,
         Branch::FragmentEntered,
         Branch::ReadDegraded,
+        Branch::ScrubFoundDamage,
+        Branch::Compacted,
+        Branch::CompactedInVain,
+        Branch::CompactedCollected,
+        Branch::MovedApart,
+        Branch::MovedForBalance,
+        Branch::MovedToNewNode,
+        Branch::Evacuated,
+        Branch::RecodedToEvacuate,
+        Branch::NodeLeft,
     ];
-    seeds::reach(&files::SIMULATION, 0..60, &expected, |run, it| run.totals.coverage.count(it));
+    let seeds = [0, 1, 2, 3, 6, 8, 20, 87].into_iter().chain(0..200);
+    seeds::reach(&files::SIMULATION, seeds, &expected, |run, branch| {
+        run.totals.coverage.count(branch)
+    });
 }
 
 /// Within so many seeds each must be found.
@@ -48,6 +61,20 @@ const SEEDS_TO_FIND_A_BUG: u64 = 200;
 
 #[test]
 fn every_bug_put_in_on_purpose_is_found() {
-    let hints = [(Sabotage::LeaseIgnored, 8), (Sabotage::CopyUnverified, 56)];
+    let hints = [
+        (Sabotage::UnfencedPrimary, 5),
+        (Sabotage::LeaseIgnored, 28),
+        (Sabotage::SilentReplicaKept, 2),
+        (Sabotage::CollectedWhileHeld, 5),
+        (Sabotage::CopyUnverified, 10),
+        (Sabotage::ReadUnverified, 7),
+        (Sabotage::ScrubSkipsData, 7),
+        (Sabotage::CompactionMixesExtents, 14),
+        (Sabotage::CompactionNotEntered, 3),
+        (Sabotage::ZonesIgnored, 3),
+        (Sabotage::DrainIgnored, 2),
+        (Sabotage::MoveDropsFirst, 2),
+        (Sabotage::UsageUnreported, 6),
+    ];
     seeds::find_bugs(&files::SIMULATION, &hints, 0..SEEDS_TO_FIND_A_BUG);
 }
