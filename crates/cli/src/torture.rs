@@ -3,12 +3,17 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::Args;
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::{Args, ValueEnum};
 use onefold_local::NODES_DEFAULT;
 use onefold_torture::{Fault, Settings, System};
 
 use crate::output::{Format, print_json};
 use crate::service::ModeName;
+
+const ALL_FAULTS: &str =
+    "Every fault that this machine and the other flags allow. The run says which are left out";
+const ALL_WORKLOADS: &str = "Every system that the other flags allow";
 
 /// Kill, cut off, slow down, restart, grow and shrink a real cluster of separate processes while clients
 /// use all of it, and check every answer.
@@ -38,8 +43,9 @@ pub struct TortureArgs {
     seed: Option<u64>,
 
     /// Which faults [default: those from kill to shrink].
-    #[arg(long, env = "ONEFOLD_FAULTS", value_delimiter = ',', value_name = "FAULT,…")]
-    faults: Vec<Fault>,
+    #[arg(long, env = "ONEFOLD_FAULTS", value_delimiter = ',', value_name = "FAULT,…",
+          value_parser = one_or_all::<Fault>(ALL_FAULTS))]
+    faults: Vec<Choice<Fault>>,
 
     /// Add power cuts to the faults. Each node then runs on an ext4 file system in a file, which needs root.
     #[arg(long)]
@@ -52,8 +58,9 @@ pub struct TortureArgs {
 
     /// Which systems are under load; one alone gets more of it [default: those from kv to durable, but
     /// services only on three nodes or more].
-    #[arg(long, value_delimiter = ',', value_name = "SYSTEM,…")]
-    workloads: Vec<System>,
+    #[arg(long, value_delimiter = ',', value_name = "SYSTEM,…",
+          value_parser = one_or_all::<System>(ALL_WORKLOADS))]
+    workloads: Vec<Choice<System>>,
 
     /// Torture only a service: a ledger that 64 clients use through any node. The same as --workloads MODE.
     #[arg(
@@ -93,22 +100,52 @@ pub struct TortureArgs {
     base_port: Option<u16>,
 }
 
+/// An entry in a list of faults or systems.
+#[derive(Clone, PartialEq)]
+enum Choice<T> {
+    One(T),
+    All,
+}
+
+impl<T> Choice<T> {
+    fn named(self) -> Option<T> {
+        match self {
+            Self::One(value) => Some(value),
+            Self::All => None,
+        }
+    }
+}
+
+fn one_or_all<T>(help_of_all: &'static str) -> impl TypedValueParser<Value = Choice<T>>
+where
+    T: ValueEnum + Send + Sync + 'static,
+{
+    let names = T::value_variants().iter().filter_map(T::to_possible_value);
+    let names = names.chain([PossibleValue::new("all").help(help_of_all)]);
+    PossibleValuesParser::new(names)
+        .map(|name| T::from_str(&name, false).map_or(Choice::All, Choice::One))
+}
+
 /// Runs the verb.
 pub async fn run(arguments: TortureArgs, format: Format) -> anyhow::Result<ExitCode> {
+    let all_faults = arguments.faults.contains(&Choice::All);
+    let all_workloads = arguments.workloads.contains(&Choice::All);
     let workloads = match arguments.service {
         Some(ModeName::Pair) => vec![System::Pair],
         Some(ModeName::Durable) => vec![System::Durable],
-        None => arguments.workloads,
+        None => arguments.workloads.into_iter().filter_map(Choice::named).collect(),
     };
     let settings = Settings {
         nodes: arguments.nodes,
         resize: arguments.resize,
         seconds: arguments.seconds,
         seed: arguments.seed,
-        faults: arguments.faults,
+        faults: arguments.faults.into_iter().filter_map(Choice::named).collect(),
+        all_faults,
         power_cuts: arguments.power_cuts,
         disks: arguments.disks.map_or(0, usize::from),
         workloads,
+        all_workloads,
         encrypted: arguments.encrypted,
         liveness_seconds: arguments.liveness_seconds,
         node_program: arguments.node_program,

@@ -23,6 +23,15 @@ const MOUNT_OPTIONS: &str = "loop,commit=600,noauto_da_alloc,noinit_itable,disca
 /// Set in the process that has its own mounts.
 const OWN_MOUNTS: &str = "ONEFOLD_TORTURE_HAS_OWN_MOUNTS";
 
+/// Whether this process may have mounts of its own, and finds all that disks need.
+pub fn can_mount() -> bool {
+    let mut trial = std::process::Command::new("unshare");
+    trial.args(["--mount", "--", "mkfs.ext4", "-V"]);
+    rustix::process::geteuid().is_root()
+        && Path::new("/dev/loop-control").exists()
+        && trial.output().is_ok_and(|output| output.status.success())
+}
+
 /// Starts this program anew in a mount namespace of its own, unless it is in one. The kernel then frees
 /// mounts and loop devices, however the program ends.
 pub fn enter_own_mounts() -> anyhow::Result<()> {

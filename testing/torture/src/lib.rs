@@ -2,6 +2,7 @@
 //! they saw is what a cluster without faults would have shown, and that it answers whenever it should.
 //!
 //! ```text
+//! settings   which systems and faults a run has
 //! rounds     load and faults, checks of liveness, then the judges
 //! plan       which faults, when, drawn from a seed
 //! faults     does them, aimed at the `roles` of the moment; also `disk_faults`, `node_faults`, `clock_faults`
@@ -44,6 +45,7 @@ mod resize;
 mod roles;
 mod rounds;
 mod run;
+mod settings;
 mod system;
 mod trials;
 pub mod word_count;
@@ -53,62 +55,27 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use clap::ValueEnum;
 use futures::future::BoxFuture;
 use onefold_local::StopSignals;
-use onefold_local::{NODES_DEFAULT, Ports, free_base_port};
+use onefold_local::{Ports, free_base_port};
 use parking_lot::Mutex;
 
 use cluster::{Cluster, Options};
-use plan::Lane;
 use report::Liveness;
 use run::Run;
+use settings::{Abilities, Selection};
 
 pub use plan::Fault;
 pub use report::Report;
+pub use settings::Settings;
 pub use system::System;
 
 /// How long the nodes may take to stop after the last round.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Most nodes at once: each ordered pair of them has a relay.
-const NODES_MAX: usize = 16;
-
 #[derive(Debug, thiserror::Error)]
 #[error("interrupted")]
 struct Interrupted;
-
-/// What a run does. The flags of `onefold torture` have the same names.
-pub struct Settings {
-    /// How many nodes at the beginning.
-    pub nodes: usize,
-    /// The sizes that the cluster then grows or shrinks to, one after the other.
-    pub resize: Vec<usize>,
-    /// How many seconds under faults.
-    pub seconds: u64,
-    /// Decides which faults happen when; random if none.
-    pub seed: Option<u64>,
-    /// Which faults; the usual ones if empty.
-    pub faults: Vec<Fault>,
-    /// Whether power cuts are added to them.
-    pub power_cuts: bool,
-    /// Disks for chunks of each node, on loop devices; none if zero.
-    pub disks: usize,
-    /// Which systems are under load; the usual ones that so many nodes can run if empty.
-    pub workloads: Vec<System>,
-    /// Whether the cluster has TLS and encryption at rest.
-    pub encrypted: bool,
-    /// How soon after a majority is whole every system has to answer.
-    pub liveness_seconds: u64,
-    /// The program of the nodes; this one if none.
-    pub node_program: Option<PathBuf>,
-    /// Further flags of `onefold start`, for every node.
-    pub node_flags: Vec<String>,
-    /// An empty folder for the nodes' data; a temporary one if none.
-    pub data_dir: Option<PathBuf>,
-    /// The first of the nodes' ports; free ones if none.
-    pub base_port: Option<u16>,
-}
 
 /// Forms a cluster, tortures it and stops it. What was found is in the report, and is no error.
 pub fn run(settings: Settings) -> BoxFuture<'static, anyhow::Result<Report>> {
@@ -116,10 +83,12 @@ pub fn run(settings: Settings) -> BoxFuture<'static, anyhow::Result<Report>> {
 }
 
 async fn run_in_folder(settings: Settings) -> anyhow::Result<Report> {
-    let systems = settings.systems()?;
-    let faults = settings.faults(&systems)?;
+    let Selection { systems, faults, left_out } = settings.select(Abilities::of_this_machine())?;
     if faults.iter().any(|fault| fault.needs_file_systems()) || settings.disks > 0 {
         disks::enter_own_mounts()?;
+    }
+    for sentence in left_out {
+        eprintln!("{sentence}");
     }
     let mut signals = StopSignals::listen()?;
     let (folder, temporary) = match &settings.data_dir {
@@ -208,90 +177,6 @@ async fn torture(
         eprintln!("not all was cleaned up: {error:#}");
     }
     outcome.map(|()| run.report.into_inner())
-}
-
-impl Settings {
-    /// The systems that were asked for, or the usual ones that so many nodes can run.
-    fn systems(&self) -> anyhow::Result<Vec<System>> {
-        let nodes = self.nodes;
-        ensure!(
-            (1..=NODES_MAX).contains(&nodes),
-            "torture runs 1 to {NODES_MAX} nodes, not {nodes}; choose another --nodes"
-        );
-        let can_heal = |size: &usize| (NODES_DEFAULT..=NODES_MAX).contains(size);
-        ensure!(
-            self.resize.is_empty() || self.resize.iter().chain([&nodes]).all(can_heal),
-            "with --resize the cluster has {NODES_DEFAULT} to {NODES_MAX} nodes; choose other sizes or --nodes"
-        );
-        let asked = &self.workloads;
-        let fits = |system: &System| system.mode().is_none() || nodes >= NODES_DEFAULT;
-        ensure!(
-            asked.iter().all(fits),
-            "a service needs {NODES_DEFAULT} nodes to survive one, not {nodes}; choose another --nodes"
-        );
-        let wanted = if asked.is_empty() { &System::USUAL[..] } else { asked };
-        let all = System::value_variants().iter().copied().filter(fits);
-        Ok(all.filter(|system| wanted.contains(system)).collect())
-    }
-
-    /// The faults that were asked for, or the usual ones. A service in mode pair that is tortured alone is to
-    /// lose nothing, and gets none that may take both of its memories.
-    fn faults(&self, systems: &[System]) -> anyhow::Result<Vec<Fault>> {
-        let is_survived =
-            |fault: &Fault| systems != [System::Pair] || !fault.may_take_both_memories();
-        if let Some(fault) = self.faults.iter().find(|fault| !is_survived(fault)) {
-            bail!(
-                "a service in mode pair does not survive {fault}; give --service durable or other --faults"
-            );
-        }
-        let mut faults = if self.faults.is_empty() { Fault::usual() } else { self.faults.clone() };
-        if !self.resize.is_empty() {
-            ensure!(
-                self.faults.iter().all(|fault| fault.lane() != Lane::Membership),
-                "--resize decides when nodes come and go; take grow and shrink out of --faults"
-            );
-            faults.retain(|fault| fault.lane() != Lane::Membership);
-        }
-        ensure!(
-            !faults.contains(&Fault::Shrink)
-                || faults.contains(&Fault::Grow)
-                || self.nodes > NODES_DEFAULT,
-            "a cluster is not shrunk below {NODES_DEFAULT} nodes; add grow to --faults, or give more --nodes"
-        );
-        ensure!(
-            !faults.contains(&Fault::FillAll) || !systems.contains(&System::Jobs),
-            "jobs fail in a cluster that is full; give --workloads without jobs, or other --faults"
-        );
-        let changes_size =
-            !self.resize.is_empty() || faults.iter().any(|fault| fault.lane() == Lane::Membership);
-        ensure!(
-            !faults.contains(&Fault::BootUnmounted) || self.nodes >= NODES_DEFAULT && !changes_size,
-            "boot-unmounted needs {NODES_DEFAULT} nodes or more, without grow, shrink or --resize; give \
-             other flags"
-        );
-        faults.extend(Fault::POWER_CUTS.into_iter().filter(|_| self.power_cuts));
-        faults.retain(is_survived);
-        self.with_disk_faults(faults)
-    }
-
-    /// Adds the faults of disks to the usual ones. They exclude those that take a whole machine's disks.
-    fn with_disk_faults(&self, mut faults: Vec<Fault>) -> anyhow::Result<Vec<Fault>> {
-        let may = self.disks > 0
-            && self.nodes >= NODES_DEFAULT
-            && self.resize.is_empty()
-            && !Fault::cut_power(&faults);
-        if may && self.faults.is_empty() {
-            faults.retain(|fault| fault.lane() != Lane::Membership);
-            faults.extend(Fault::OF_DISKS);
-        }
-        let has = |lane| faults.iter().any(|fault| fault.lane() == lane);
-        ensure!(
-            !has(Lane::Disks) || may && !has(Lane::Membership),
-            "faults of disks need --disks and {NODES_DEFAULT} nodes or more, without grow, shrink, --resize \
-             or power cuts; give other flags"
-        );
-        Ok(faults)
-    }
 }
 
 /// The absolute path of a folder that is empty, and made if it is not there.

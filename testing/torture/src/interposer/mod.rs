@@ -37,6 +37,12 @@ impl Field {
 /// `PATH_MAX` of Linux.
 const PATH_BYTES_MAX: u64 = 4096;
 
+/// Whether there is a compiler for the library.
+pub fn can_compile() -> bool {
+    let output = std::process::Command::new("cc").arg("--version").output();
+    output.is_ok_and(|output| output.status.success())
+}
+
 /// Compiles the library into a folder, and returns its path.
 pub async fn compile(folder: &Path) -> anyhow::Result<PathBuf> {
     let source = folder.join("interposer.c");
