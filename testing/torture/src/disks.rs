@@ -9,12 +9,14 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 
 use anyhow::{Context, ensure};
-use rustix::fs::{FallocateFlags, fallocate};
+use rustix::fs::{AtFlags, FallocateFlags, FileType, Mode, fallocate, mknodat, syncfs, unlinkat};
 use rustix::io::Errno;
 use tokio::process::Command;
 
 /// The file is sparse.
 const DISK_BYTES: u64 = 8 << 30;
+/// Many more than a node needs, and few enough that all can be taken in a moment.
+const DISK_INODES: u32 = 32_768;
 
 /// `commit` keeps the journal from being written while the file is copied, `noauto_da_alloc` keeps ext4
 /// from making up for a missing sync before a rename, and `discard` keeps the file small.
@@ -61,8 +63,10 @@ pub async fn create(folder: &Path) -> anyhow::Result<()> {
     };
     prepare().with_context(|| format!("cannot create {}", image.display()))?;
     let options = ["-q", "-F", "-J", "size=16", "-E", "lazy_itable_init=1,lazy_journal_init=1"];
+    let mut format = Command::new("mkfs.ext4");
+    format.args(options).args(["-N", &DISK_INODES.to_string()]);
     // Nodes run as root here, and must not have more room than they are told of.
-    run(Command::new("mkfs.ext4").args(options).args(["-m", "0"]).arg(&image)).await?;
+    run(format.args(["-m", "0"]).arg(&image)).await?;
     mount(folder).await?;
     // Older releases take no folder that has anything in it.
     std::fs::remove_dir(folder.join("lost+found"))?;
@@ -89,6 +93,39 @@ pub fn fill(folder: &Path, left_bytes: u64) -> anyhow::Result<File> {
     let filled = fallocate(&ballast, FallocateFlags::empty(), 0, DISK_BYTES);
     ensure!(filled == Err(Errno::NOSPC), "the disk is not full: {filled:?}");
     Ok(ballast)
+}
+
+/// Empty files that take all free inodes of a disk.
+pub struct InodeBallast {
+    /// Stays valid if the node is removed meanwhile, and its disk unmounted.
+    folder: File,
+    files: u32,
+}
+
+impl InodeBallast {
+    /// Blocks until the disk takes no further file.
+    pub fn take(disk: &Path) -> anyhow::Result<Self> {
+        let path = disk.join("ballast");
+        std::fs::create_dir_all(&path)?;
+        let folder = File::open(path)?;
+        for files in 0..DISK_INODES {
+            match mknodat(&folder, files.to_string(), FileType::RegularFile, Mode::RUSR, 0) {
+                Ok(()) => {}
+                Err(Errno::NOSPC) => return Ok(Self { folder, files }),
+                Err(error) => return Err(error).context("cannot take an inode"),
+            }
+        }
+        anyhow::bail!("the disk still has inodes after {DISK_INODES} files")
+    }
+
+    /// Blocks until the inodes are free.
+    pub fn release(self) -> anyhow::Result<()> {
+        for file in 0..self.files {
+            unlinkat(&self.folder, file.to_string(), AtFlags::empty())?;
+        }
+        // A power cut would bring the files back.
+        Ok(syncfs(&self.folder)?)
+    }
 }
 
 /// Mounts the disk at another folder instead.

@@ -7,9 +7,10 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use onefold_checker::Guarantee;
 use onefold_local::{NodeProcess, retry_for};
+use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::disks;
+use crate::disks::{self, InodeBallast};
 use crate::faults::{Hit, pick};
 use crate::machines::{Ending, Machines};
 use crate::plan::Fault;
@@ -46,6 +47,7 @@ pub async fn inject(
         }
         Fault::SlowDisk => slow_disk(machines, hit, lasting).await,
         Fault::FillNode => fill(&machines.entry(hit.victim).data_dir, lasting).await,
+        Fault::FillInodes => fill_inodes(&machines.entry(hit.victim).data_dir, lasting).await,
         Fault::FailSync => fail_syncs(run, hit.victim, lasting).await,
         Fault::BootUnmounted => boot_unmounted(run, hit.victim, lasting).await,
         _ => unreachable!("{fault} is not done to a machine"),
@@ -91,6 +93,13 @@ async fn fill(data_dir: &Path, lasting: impl Future<Output = ()>) -> anyhow::Res
     let _ballast = disks::fill(data_dir, 0)?;
     lasting.await;
     Ok(())
+}
+
+async fn fill_inodes(data_dir: &Path, lasting: impl Future<Output = ()>) -> anyhow::Result<()> {
+    let data_dir = data_dir.to_owned();
+    let ballast = spawn_blocking(move || InodeBallast::take(&data_dir)).await??;
+    lasting.await;
+    spawn_blocking(move || ballast.release()).await?
 }
 
 /// A node whose log could not be synced has to stop: the kernel may have dropped the pages, and a second

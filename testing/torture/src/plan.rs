@@ -71,6 +71,8 @@ pub enum Fault {
     BootUnmounted,
     /// A node's data directory has no room for a while. Needs root.
     FillNode,
+    /// A node's data directory has no free inodes for a while. Needs root.
+    FillInodes,
     /// Small objects take the last room in the data directories of all nodes. Needs root.
     FillAll,
     /// As many nodes are killed at once as `fs storage` says that a bucket survives.
@@ -140,7 +142,8 @@ impl Fault {
             | Self::FailSync
             | Self::SlowNode
             | Self::BootUnmounted
-            | Self::FillNode => Lane::Processes,
+            | Self::FillNode
+            | Self::FillInodes => Lane::Processes,
             Self::Partition
             | Self::OneWay
             | Self::Flap
@@ -176,7 +179,7 @@ impl Fault {
 
     /// Whether it takes the room of logs and tables.
     pub fn fills_data_dirs(self) -> bool {
-        matches!(self, Self::FillNode | Self::FillAll)
+        matches!(self, Self::FillNode | Self::FillInodes | Self::FillAll)
     }
 
     /// Whether each data directory has to be a file system of its own for it.
@@ -188,7 +191,12 @@ impl Fault {
     pub(crate) fn is_of_machine(self) -> bool {
         matches!(
             self,
-            Self::SlowDisk | Self::FailSync | Self::SlowNode | Self::BootUnmounted | Self::FillNode
+            Self::SlowDisk
+                | Self::FailSync
+                | Self::SlowNode
+                | Self::BootUnmounted
+                | Self::FillNode
+                | Self::FillInodes
         )
     }
 
