@@ -20,6 +20,7 @@ use onefold_tls::{Connector, Login, NewKey, Protocol, Role, write_secret};
 use onefold_types::NodeId;
 use parking_lot::Mutex;
 
+use crate::client_faults::ClientLink;
 use crate::etcd::session::Address;
 use crate::http::{Connection, Endpoint};
 use crate::interposer::{self, Controls};
@@ -53,6 +54,8 @@ pub struct Options {
     pub has_disks: bool,
     /// Whether clocks or syncs have faults.
     pub has_interposer: bool,
+    /// Whether the connections of clients have faults.
+    pub has_client_links: bool,
     /// Disks for chunks of each machine; without any they are in its data directory.
     pub chunk_disks: usize,
 }
@@ -79,7 +82,7 @@ impl Node {
     ) -> anyhow::Result<Self> {
         let endpoint = |address: &String, protocol| {
             let tls = any.keys().map(|keys| Connector::new(protocol, keys)).transpose()?;
-            anyhow::Ok(Endpoint { address: address.clone(), tls })
+            anyhow::Ok(Endpoint { address: address.clone(), tls, link: None })
         };
         Ok(Self {
             id: entry.id,
@@ -89,6 +92,17 @@ impl Node {
             http: endpoint(&entry.http, Protocol::Web)?,
             controls,
         })
+    }
+
+    /// Has all connections but those for its health pass through a new link.
+    async fn put_behind_link(&mut self) -> anyhow::Result<Arc<ClientLink>> {
+        let mut link = ClientLink::default();
+        let peer = link.listen_for(&self.client.addresses()[0]).await?;
+        self.client = self.client.at(None, vec![peer])?;
+        let link = Arc::new(link);
+        self.etcd.etcd.link = Some(link.clone());
+        self.s3.link = Some(link.clone());
+        Ok(link)
     }
 
     /// What the machine's wall clock shows.
@@ -109,12 +123,12 @@ impl Node {
 
     /// Where it serves the service that was deployed at this port.
     pub fn service(&self, port: u16) -> Endpoint {
-        Endpoint { address: self.address_of(port), tls: self.http.tls.clone() }
+        Endpoint { address: self.address_of(port), ..self.s3.clone() }
     }
 
     /// Where it serves the keyspace that was created with this port.
     pub fn keyspace(&self, port: u16) -> Address {
-        let etcd = Endpoint { address: self.address_of(port), tls: self.etcd.etcd.tls.clone() };
+        let etcd = Endpoint { address: self.address_of(port), ..self.etcd.etcd.clone() };
         Address { node: self.etcd.node, etcd }
     }
 
@@ -129,6 +143,9 @@ pub struct Cluster {
     pub network: Network,
     /// One for each machine, with or without a node.
     pub nodes: Vec<Node>,
+    /// The same as the workloads' clients reach them: through `client_links`, if there are any.
+    pub nodes_for_clients: Vec<Node>,
+    pub client_links: BTreeMap<u64, Arc<ClientLink>>,
     /// Asks any node, as an administrator.
     pub client: Client,
     /// The same by the command line.
@@ -196,9 +213,25 @@ impl Cluster {
             }
         }
         let reach = |id| Node::new(machines.entry(id), &client, controls.get(&id).cloned());
-        let all = (1..=options.machines).map(reach).collect::<anyhow::Result<_>>()?;
-        let (epoch, members) = (Instant::now(), Mutex::default());
-        let cluster = Self { machines, network, nodes: all, client, program, epoch, members };
+        let all: Vec<Node> = (1..=options.machines).map(reach).collect::<anyhow::Result<_>>()?;
+        let mut nodes_for_clients = all.clone();
+        let mut client_links = BTreeMap::new();
+        if options.has_client_links {
+            for node in &mut nodes_for_clients {
+                client_links.insert(node.id, node.put_behind_link().await?);
+            }
+        }
+        let cluster = Self {
+            machines,
+            network,
+            nodes: all,
+            nodes_for_clients,
+            client_links,
+            client,
+            program,
+            epoch: Instant::now(),
+            members: Mutex::default(),
+        };
         let forming = async {
             try_join_all((1..=founders).map(|id| cluster.wait_until_active(id))).await?;
             try_join_all((founders + 1..=nodes).map(|id| cluster.add(id))).await

@@ -16,7 +16,7 @@ use crate::plan::{Fault, Lane, Step, Victim};
 use crate::roles::{self, View};
 use crate::run::Run;
 use crate::system::System;
-use crate::{clock_faults, disk_faults, node_faults};
+use crate::{client_faults, clock_faults, disk_faults, node_faults};
 
 /// How long the next fault of a process waits for nodes that are starting.
 const READY_TIMEOUT: Duration = Duration::from_secs(15);
@@ -113,7 +113,7 @@ impl<'a> Injector<'a> {
         Ok(())
     }
 
-    /// Does a fault of processes, clocks or the network, and mends it when `lasting` has ended. One that
+    /// Does a fault of processes, clocks, clients or the network, and mends it when `lasting` has ended. One that
     /// has to wait for its moment is left out at `ends`.
     pub async fn inject(
         &self,
@@ -138,6 +138,11 @@ impl<'a> Injector<'a> {
         if fault.lane() == Lane::Clocks {
             let hit = self.aim(fault, victim, detail).await;
             return clock_faults::set_wrong(machines, fault, &hit, lasting).await;
+        }
+        if fault.lane() == Lane::Clients {
+            let hit = self.aim(fault, victim, detail).await;
+            client_faults::inject(&self.run.cluster.client_links, fault, &hit, lasting(&hit)).await;
+            return Ok(());
         }
         let _disturbed = self.processes.lock().await;
         if fault == Fault::SkipHour {

@@ -1,6 +1,7 @@
 //! Connections of clients to the nodes' ports, plain or within TLS.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -16,6 +17,8 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tonic::transport::Channel;
 
+use crate::client_faults::ClientLink;
+
 /// How long a connection may take, with its TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -26,12 +29,14 @@ pub struct Endpoint {
     pub address: String,
     /// None for a plain port.
     pub tls: Option<Connector>,
+    /// What its connections pass through, if they have faults.
+    pub(crate) link: Option<Arc<ClientLink>>,
 }
 
 impl Endpoint {
     /// A port without TLS.
     pub fn plain(address: String) -> Self {
-        Self { address, tls: None }
+        Self { address, tls: None, link: None }
     }
 
     /// A new connection for gRPC.
@@ -44,7 +49,10 @@ impl Endpoint {
 
     async fn dial(self) -> io::Result<TokioIo<Stream>> {
         let dialling = async {
-            let socket = TcpStream::connect(&self.address).await?;
+            let mut socket = TcpStream::connect(&self.address).await?;
+            if let Some(link) = &self.link {
+                socket = link.pass(socket).await?;
+            }
             socket.set_nodelay(true)?;
             match &self.tls {
                 Some(tls) => tls.connect(&self.address, socket).await,

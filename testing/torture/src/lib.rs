@@ -14,7 +14,7 @@
 //! ledger     a service, its clients and their judge
 //! cluster    the nodes as clients reach them; joining and leaving
 //! machines   their processes, on `disks` that can lose power, with an `interposer` for clocks and syncs
-//! network    the relays between them
+//! network    the relays between them; `client_faults` has those between them and their clients
 //! report     what is printed in the end
 //! ```
 //!
@@ -23,6 +23,7 @@
 // `pub` marks what a module offers to its neighbours.
 #![allow(unreachable_pub)]
 
+mod client_faults;
 mod clock_faults;
 mod cluster;
 mod disk_faults;
@@ -61,6 +62,7 @@ use onefold_local::{Ports, free_base_port};
 use parking_lot::Mutex;
 
 use cluster::{Cluster, Options};
+use plan::Lane;
 use report::Liveness;
 use run::Run;
 use settings::{Abilities, Selection};
@@ -146,6 +148,7 @@ async fn torture(
         is_encrypted: encrypted,
         chunk_disks: settings.disks,
         has_disks: faults.iter().any(|fault| fault.needs_file_systems()),
+        has_client_links: faults.iter().any(|fault| fault.lane() == Lane::Clients),
         has_interposer: faults.iter().any(|fault| fault.needs_interposer()),
     };
     let liveness = Liveness { bound_seconds: liveness_seconds, ..Liveness::default() };

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use bytes::BytesMut;
+use futures::future::join;
 use onefold_worker::boxed;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -85,8 +86,12 @@ impl Network {
             let dialled = listener.local_addr()?.to_string();
             routes.entry(from).or_default().push(Route { known: addresses[&to].clone(), dialled });
             let link = Link::default();
-            let (there, back) = (link.there.subscribe(), link.back.subscribe());
-            relays.spawn(boxed(relay(listener, target, there, back, cuts.subscribe())));
+            let conditions = Conditions {
+                there: link.there.subscribe(),
+                back: link.back.subscribe(),
+                cuts: cuts.subscribe(),
+            };
+            relays.spawn(boxed(relay(listener, target, conditions)));
             links.insert((from, to), link);
         }
         Ok(Self { links, cuts, routes, _relays: relays })
@@ -127,25 +132,28 @@ impl Network {
     }
 }
 
-async fn relay(
-    listener: TcpListener,
-    target: SocketAddr,
-    there: watch::Receiver<Flow>,
-    back: watch::Receiver<Flow>,
-    cuts: watch::Receiver<u64>,
-) {
+/// What a relay is told to do with its connections.
+#[derive(Clone)]
+pub struct Conditions {
+    /// From the dialler to the listener.
+    pub there: watch::Receiver<Flow>,
+    pub back: watch::Receiver<Flow>,
+    /// Changes whenever they break.
+    pub cuts: watch::Receiver<u64>,
+}
+
+/// Passes each connection on to `target`. One that cannot be made is closed, which the dialler notices.
+pub async fn relay(listener: TcpListener, target: SocketAddr, conditions: Conditions) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => {
                 let Ok((dialler, _)) = accepted else { continue };
-                let mut cuts = cuts.clone();
-                cuts.mark_unchanged();
-                let connection = connect(dialler, target, there.clone(), back.clone());
+                let mut conditions = conditions.clone();
+                conditions.cuts.mark_unchanged();
                 connections.spawn(boxed(async move {
-                    tokio::select! {
-                        () = connection => {}
-                        _ = cuts.changed() => {}
+                    if let Ok(listener) = TcpStream::connect(target).await {
+                        carry(dialler, listener, conditions).await;
                     }
                 }));
             }
@@ -154,23 +162,21 @@ async fn relay(
     }
 }
 
-/// Carries one connection until both directions have ended. One that cannot be made is closed, which
-/// the dialler notices.
-async fn connect(
-    dialler: TcpStream,
-    target: SocketAddr,
-    there: watch::Receiver<Flow>,
-    back: watch::Receiver<Flow>,
-) {
-    let Ok(listener) = TcpStream::connect(target).await else { return };
+/// Carries one connection until both directions have ended, or it is cut.
+pub async fn carry(dialler: TcpStream, listener: TcpStream, conditions: Conditions) {
+    let Conditions { there, back, mut cuts } = conditions;
     // They only spare milliseconds.
     let _ = (dialler.set_nodelay(true), listener.set_nodelay(true));
     let (from_dialler, to_dialler) = dialler.into_split();
     let (from_listener, to_listener) = listener.into_split();
-    tokio::join!(
-        direction(from_dialler, to_listener, there),
-        direction(from_listener, to_dialler, back)
-    );
+    let there = direction(from_dialler, to_listener, there);
+    let back = direction(from_listener, to_dialler, back);
+    tokio::select! {
+        // What was held up is lost, even if its direction opens right after the cut.
+        biased;
+        _ = cuts.changed() => {}
+        _ = join(there, back) => {}
+    }
 }
 
 /// Carries one direction of a connection until it ends or breaks.

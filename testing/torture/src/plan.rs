@@ -77,6 +77,12 @@ pub enum Fault {
     FillAll,
     /// As many nodes are killed at once as `fs storage` says that a bucket survives.
     KillTolerated,
+    /// The connections of clients stall: to one node or to all, as with the next two.
+    ClientStall,
+    /// The connections of clients break again and again.
+    ClientCut,
+    /// Requests of clients arrive, and their connections break before the answers do.
+    LoseAnswers,
     /// A node is killed and its data deleted. Only `--resize` does that.
     #[value(skip)]
     Die,
@@ -90,8 +96,21 @@ pub enum Lane {
     Membership,
     Disks,
     Clocks,
+    Clients,
     /// Those that come once in a round, when all others have ended.
     Trials,
+}
+
+impl Lane {
+    /// Those whose faults are steps of a plan.
+    const PLANNED: [Self; 6] = [
+        Self::Processes,
+        Self::Network,
+        Self::Membership,
+        Self::Disks,
+        Self::Clocks,
+        Self::Clients,
+    ];
 }
 
 impl Fault {
@@ -153,6 +172,7 @@ impl Fault {
             Self::Grow | Self::Shrink | Self::Die => Lane::Membership,
             Self::PullDisk | Self::FillDisk | Self::DamageDisk | Self::ReplaceDisk => Lane::Disks,
             Self::WrongClock | Self::WrongClockAll => Lane::Clocks,
+            Self::ClientStall | Self::ClientCut | Self::LoseAnswers => Lane::Clients,
             Self::FillAll | Self::KillTolerated => Lane::Trials,
         }
     }
@@ -310,7 +330,7 @@ const SECONDS_PER_OUTAGE: u64 = 20;
 /// Draws the faults of one round, lane by lane.
 pub fn draw(seed: u64, faults: &[Fault], victims: &[Victim], round: Duration) -> Vec<Step> {
     let mut steps = Vec::new();
-    for lane in [Lane::Processes, Lane::Network, Lane::Membership, Lane::Disks, Lane::Clocks] {
+    for lane in Lane::PLANNED {
         let mut random = SmallRng::seed_from_u64(seed ^ lane as u64);
         let kinds: Vec<Fault> = faults.iter().copied().filter(|it| it.lane() == lane).collect();
         // Growing and shrinking take turns, so that neither meets the bound of the size.

@@ -165,8 +165,8 @@ impl Run {
         let began = Instant::now();
         let lane = |lane| injector.lane(lane, steps, began, began + time);
         let faults = async {
-            try_join_all([Lane::Processes, Lane::Network, Lane::Disks, Lane::Clocks].map(lane))
-                .await?;
+            let lanes = [Lane::Processes, Lane::Network, Lane::Disks, Lane::Clocks, Lane::Clients];
+            try_join_all(lanes.map(lane)).await?;
             sleep_until(began + time).await;
             liveness::check(self, workloads, &self.cluster.members(), "after all faults ended")
                 .await;

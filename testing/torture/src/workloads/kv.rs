@@ -96,7 +96,7 @@ impl Workload for Store {
         let recorder = Arc::new(Recorder::new(run.cluster.epoch, self.begin));
         // Alone the clients keep all processors busy. More nodes leave less of them to each.
         let slowdown = if run.systems.len() == 1 { 1 } else { 2 * run.cluster.nodes.len() as u32 };
-        let all = addresses(&run.cluster.nodes, self.port).into();
+        let all = addresses(&run.cluster.nodes_for_clients, self.port).into();
         self.clients = Some(Clients::start(&keys, round.seed, recorder, all, self.begin, slowdown));
     }
 

@@ -189,7 +189,7 @@ impl<T: Send + 'static> Callers<T> {
         F: Future<Output = Vec<T>> + Send + 'static,
     {
         let random = SmallRng::seed_from_u64(round.seed ^ self.tasks.len() as u64);
-        let (nodes, epoch) = (run.cluster.nodes.clone(), run.cluster.epoch);
+        let (nodes, epoch) = (run.cluster.nodes_for_clients.clone(), run.cluster.epoch);
         self.tasks.spawn(boxed(client(Caller { nodes, epoch, random, stop: self.stop.clone() })));
     }
 

@@ -101,7 +101,7 @@ impl Workload for Ledger {
 
     fn start(&mut self, run: &Run, round: Round) {
         let all: Arc<[Endpoint]> =
-            run.cluster.nodes.iter().map(|it| it.service(self.port)).collect();
+            run.cluster.nodes_for_clients.iter().map(|node| node.service(self.port)).collect();
         self.clients =
             Some(Clients::start(self.tally.clients, round.seed, run.cluster.epoch, &all));
     }
