@@ -95,7 +95,7 @@ pub struct TortureArgs {
     #[arg(long, env = "ONEFOLD_DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
 
-    /// Node k (from 0) uses ports P+10k to P+10k+7; a node that joins and the standby use the next ones [default: free ones].
+    /// Node k (from 0) uses ports P+10k to P+10k+8; a node that joins and the standby use the next ones [default: free ones].
     #[arg(long, env = "ONEFOLD_BASE_PORT", value_name = "P")]
     base_port: Option<u16>,
 }

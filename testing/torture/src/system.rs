@@ -32,6 +32,8 @@ pub enum System {
     Rights,
     /// A service that orders writes to a file and a key.
     Orders,
+    /// A service that sets timers, and is upgraded again and again.
+    Timers,
     /// Backups, which are verified and restored.
     Backups,
     /// A standby of one node.
@@ -47,7 +49,7 @@ impl System {
     pub fn mode(self) -> Option<Mode> {
         match self {
             Self::Pair => Some(Mode::Pair),
-            Self::Durable | Self::Orders => Some(Mode::Durable),
+            Self::Durable | Self::Orders | Self::Timers => Some(Mode::Durable),
             _ => None,
         }
     }
@@ -60,7 +62,7 @@ impl System {
             Self::S3 | Self::Appends | Self::Versions => &[Victim::FilesLeader],
             Self::Jobs | Self::Rights => &[Victim::SystemLeader],
             Self::Backups | Self::Standby => &[Victim::FilesLeader, Victim::SystemLeader],
-            Self::Pair | Self::Durable | Self::Orders => {
+            Self::Pair | Self::Durable | Self::Orders | Self::Timers => {
                 &[Victim::Primary, Victim::Primary, Victim::Backup, Victim::SystemLeader]
             }
         }

@@ -13,6 +13,7 @@ pub mod s3_client;
 mod sequence;
 mod service;
 mod standby;
+mod timers;
 mod versions;
 
 use std::ops::Range;
@@ -78,6 +79,7 @@ pub async fn prepare(system: System, run: &Run) -> anyhow::Result<Box<dyn Worklo
         System::Versions => Box::new(versions::Versions::prepare(run).await?),
         System::Rights => Box::new(rights::Rights::prepare(run).await?),
         System::Orders => Box::new(orders::Orders::prepare(run).await?),
+        System::Timers => Box::new(timers::Timers::prepare(run).await?),
         System::Backups => Box::new(backups::Backups::prepare(run).await?),
         System::Standby => Box::new(standby::Standby::prepare(run).await?),
     })
