@@ -83,6 +83,13 @@ impl Run {
         if !self.sizes.is_empty() && self.report.lock().is_clean() {
             resizer.judge().await;
         }
+        for workload in &mut workloads {
+            if self.report.lock().is_clean() {
+                let system = workload.system();
+                let concluded = workload.conclude(self).await;
+                concluded.with_context(|| format!("{system} cannot be judged"))?;
+            }
+        }
         Ok(())
     }
 

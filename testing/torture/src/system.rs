@@ -36,7 +36,7 @@ pub enum System {
     Timers,
     /// Backups, which are verified and restored.
     Backups,
-    /// A standby of one node.
+    /// A standby of one node, which takes the place of the cluster in the end.
     Standby,
 }
 

@@ -89,6 +89,8 @@ fn versions_rights_and_copies_outlast_failing_syncs_and_slow_disks() {
         "/checked/rights/denied",
         "/checked/backups/restored",
         "/checked/standby/objects compared",
+        "/checked/standby/switches",
+        "/checked/standby/promotions",
     ];
     clean_run(flags, &looked_at);
 }

@@ -65,6 +65,11 @@ pub trait Workload: Send + Sync {
         round: Round,
         under_faults: &Range<Nanos>,
     ) -> anyhow::Result<()>;
+
+    /// Does and judges what comes once, when all else is over and has found nothing. It may end the cluster.
+    async fn conclude(&mut self, _: &Run) -> anyhow::Result<()> {
+        Ok(())
+    }
 }
 
 /// Creates in the cluster what the clients of a system need.

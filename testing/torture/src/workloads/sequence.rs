@@ -56,6 +56,11 @@ impl Sequence {
         self.acknowledged.load(Ordering::SeqCst)
     }
 
+    /// Goes on from a copy that lacks the last steps. No client may be writing.
+    pub fn go_back_to(&self, held: &Held) {
+        self.acknowledged.store(held.keys.len() as u64, Ordering::SeqCst);
+    }
+
     /// Does steps until the round ends. The last one may be left half done.
     pub async fn write(self, mut caller: Caller) {
         let mut has_object = false;
