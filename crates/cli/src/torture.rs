@@ -86,6 +86,11 @@ pub struct TortureArgs {
     #[arg(long, value_name = "FILE")]
     node_program: Option<PathBuf>,
 
+    /// Form the cluster on this program of an earlier release, and upgrade half of its nodes. Then each node
+    /// changes between the two releases whenever it starts. The upgrade is never finished.
+    #[arg(long, value_name = "FILE")]
+    older_program: Option<PathBuf>,
+
     /// A further flag of `onefold start` for every node, such as --node-flag=--lease-reads.
     #[arg(long, value_name = "FLAG", allow_hyphen_values = true)]
     node_flag: Vec<String>,
@@ -149,6 +154,7 @@ pub async fn run(arguments: TortureArgs, format: Format) -> anyhow::Result<ExitC
         encrypted: arguments.encrypted,
         liveness_seconds: arguments.liveness_seconds,
         node_program: arguments.node_program,
+        older_program: arguments.older_program,
         node_flags: arguments.node_flag,
         data_dir: arguments.data_dir,
         base_port: arguments.base_port,

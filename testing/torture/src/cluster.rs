@@ -49,6 +49,8 @@ pub struct Options {
     /// The most that there will be.
     pub machines: u64,
     pub program: PathBuf,
+    /// That of an earlier release, on which the cluster is formed.
+    pub older_program: Option<PathBuf>,
     pub node_flags: Vec<String>,
     pub is_encrypted: bool,
     pub has_disks: bool,
@@ -191,6 +193,7 @@ impl Cluster {
         };
         let launch = Launch {
             program: program.path.clone(),
+            older_program: options.older_program,
             controls: controls.clone(),
             flags,
             routes: network.routes(),

@@ -8,6 +8,7 @@
 //! faults     does them, aimed at the `roles` of the moment; also `disk_faults`, `node_faults`, `clock_faults`
 //! trials     the faults that come alone, with checks of their own
 //! resize     grows and shrinks the cluster; `replicas` says whether it has healed
+//! releases   has its nodes run two releases
 //! liveness   does every system answer in time?
 //! workloads  for each system: its load, its probe and its judge
 //! etcd       the clients of the etcd API
@@ -40,6 +41,7 @@ mod network;
 mod node_faults;
 mod plan;
 mod program;
+mod releases;
 mod replicas;
 mod report;
 mod resize;
@@ -85,7 +87,7 @@ pub fn run(settings: Settings) -> BoxFuture<'static, anyhow::Result<Report>> {
 }
 
 async fn run_in_folder(settings: Settings) -> anyhow::Result<Report> {
-    let Selection { systems, faults, left_out } = settings.select(Abilities::of_this_machine())?;
+    let Selection { systems, faults, left_out } = settings.select(Abilities::find(&settings)?)?;
     if faults.iter().any(|fault| fault.needs_file_systems()) || settings.disks > 0 {
         disks::enter_own_mounts()?;
     }
@@ -137,6 +139,7 @@ async fn torture(
             .with_context(|| format!("--node-program {} cannot be used", program.display()))?,
         None => std::env::current_exe().context("cannot find this program's own file")?,
     };
+    let older_program = settings.older_program.map(std::fs::canonicalize).transpose()?;
     eprintln!("seed {seed}: starting {nodes} nodes in {}", folder.display());
     let options = Options {
         folder: folder.clone(),
@@ -144,6 +147,7 @@ async fn torture(
         nodes: nodes as u64,
         machines: machines as u64,
         program,
+        older_program,
         node_flags,
         is_encrypted: encrypted,
         chunk_disks: settings.disks,

@@ -3,7 +3,7 @@
 //! Machines are numbered from 1. One whose node was removed is wiped, and may later hold a new node.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,10 +17,13 @@ use parking_lot::Mutex;
 use crate::disks;
 use crate::interposer::Controls;
 use crate::network::Route;
+use crate::report::ReleaseChanges;
 
 /// What all nodes are started with.
 pub struct Launch {
     pub program: PathBuf,
+    /// That of an earlier release, which all nodes run until they alternate.
+    pub older_program: Option<PathBuf>,
     pub flags: Vec<String>,
     pub routes: BTreeMap<u64, Vec<Route>>,
     /// Those of each machine, if clocks or syncs have faults.
@@ -54,6 +57,7 @@ pub enum Ending {
 struct Installed {
     admission: Admission,
     ending: Ending,
+    runs_older: bool,
     process: Option<NodeProcess>,
 }
 
@@ -62,6 +66,8 @@ pub struct Machines {
     launch: Launch,
     entries: Vec<NodeEntry>,
     installed: Mutex<BTreeMap<u64, Installed>>,
+    /// How often a node has changed its release; none unless that happens at each start.
+    release_changes: Mutex<Option<ReleaseChanges>>,
     /// Held while processes end or disks change, so that faults and changes of membership take turns.
     busy: tokio::sync::Mutex<()>,
 }
@@ -69,7 +75,27 @@ pub struct Machines {
 impl Machines {
     /// Machines without nodes; `entries` are numbered from 1.
     pub fn new(launch: Launch, entries: Vec<NodeEntry>) -> Self {
-        Self { launch, entries, installed: Mutex::default(), busy: tokio::sync::Mutex::default() }
+        Self {
+            launch,
+            entries,
+            installed: Mutex::default(),
+            release_changes: Mutex::default(),
+            busy: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// The program of the earlier release, if the nodes run two.
+    pub fn older_program(&self) -> Option<&Path> {
+        self.launch.older_program.as_deref()
+    }
+
+    /// From now on each node starts as the release that it did not run before, and a new one as the later.
+    pub fn alternate_releases(&self) {
+        *self.release_changes.lock() = Some(ReleaseChanges::default());
+    }
+
+    pub fn release_changes(&self) -> Option<ReleaseChanges> {
+        *self.release_changes.lock()
     }
 
     pub fn entry(&self, id: u64) -> &NodeEntry {
@@ -115,7 +141,8 @@ impl Machines {
         for mount in self.mounts(id) {
             disks::create(&mount).await?;
         }
-        let installed = Installed { admission, ending: Ending::Never, process: None };
+        let installed =
+            Installed { admission, ending: Ending::Never, runs_older: true, process: None };
         self.installed.lock().insert(id, installed);
         self.start(&[id])
     }
@@ -140,16 +167,22 @@ impl Machines {
     pub fn start(&self, ids: &[u64]) -> anyhow::Result<()> {
         for (id, installed) in self.installed.lock().iter_mut() {
             if ids.contains(id) && installed.process.is_none() {
-                installed.process = Some(self.spawn(*id, &installed.admission)?);
+                if let Some(changes) = self.release_changes.lock().as_mut() {
+                    installed.runs_older = !installed.runs_older;
+                    changes.count(installed.runs_older);
+                }
+                installed.process = Some(self.spawn(*id, installed)?);
             }
         }
         Ok(())
     }
 
-    fn spawn(&self, id: u64, admission: &Admission) -> anyhow::Result<NodeProcess> {
+    fn spawn(&self, id: u64, installed: &Installed) -> anyhow::Result<NodeProcess> {
+        let older = self.older_program().filter(|_| installed.runs_older);
+        let program = older.unwrap_or(&self.launch.program);
         let entry = self.entry(id);
         let routes = self.launch.routes.get(&id).into_iter().flatten();
-        let mut command = NodeProcess::command(&self.launch.program, entry);
+        let mut command = NodeProcess::command(program, entry);
         command
             .arg(format!("--keyspace-port-offset={}", Self::port_offset(id)))
             .args(routes.map(|route| format!("--route={}={}", route.known, route.dialled)))
@@ -160,7 +193,7 @@ impl Machines {
         if let Some(controls) = self.launch.controls.get(&id) {
             command.envs(controls.environment());
         }
-        match admission {
+        match &installed.admission {
             Admission::Join(addresses) => command.args(["--join", &addresses.join(",")]),
             Admission::Found => command.arg("--tls"),
             Admission::Token(token) => command.env("ONEFOLD_TOKEN", token),

@@ -43,6 +43,23 @@ pub struct Resized {
     pub replicas: BTreeMap<String, usize>,
 }
 
+/// How often a node started as another release than before.
+#[derive(Clone, Copy, Default, Serialize)]
+pub struct ReleaseChanges {
+    pub upgrades: u64,
+    pub rollbacks: u64,
+}
+
+impl ReleaseChanges {
+    pub fn count(&mut self, is_to_older: bool) {
+        if is_to_older {
+            self.rollbacks += 1;
+        } else {
+            self.upgrades += 1;
+        }
+    }
+}
+
 /// A run, as it is printed in the end.
 #[derive(Default, Serialize)]
 pub struct Report {
@@ -70,6 +87,7 @@ pub struct Report {
     pub(crate) services: BTreeMap<System, Tally>,
     pub(crate) liveness: Liveness,
     pub(crate) resize: Option<Resized>,
+    pub(crate) releases: Option<ReleaseChanges>,
     /// The highest number of a segment in any node's log.
     pub(crate) log_segments: u64,
     pub(crate) violations: Vec<Violation>,
@@ -148,6 +166,11 @@ impl Report {
         if let Some(Resized { sizes, healed_ms, replicas }) = &self.resize {
             println!("sizes: {sizes:?}; healed after each death in {healed_ms:?} ms");
             println!("replicas in the end: {}", list(replicas));
+        }
+        if let Some(ReleaseChanges { upgrades, rollbacks }) = self.releases {
+            println!(
+                "releases: {upgrades} starts as the later one, {rollbacks} as the older one again"
+            );
         }
         if self.workloads.iter().any(|system| matches!(system, System::Kv | System::Keyspace)) {
             self.print_store();

@@ -22,7 +22,7 @@ use crate::resize::Resizer;
 use crate::run::{Round, Run};
 use crate::system::System;
 use crate::workloads::{self, Workload, begin_segments};
-use crate::{disk_faults, liveness, roles, trials};
+use crate::{disk_faults, liveness, releases, roles, trials};
 use onefold_local::NODES_DEFAULT;
 use onefold_local::retry_for;
 
@@ -46,6 +46,7 @@ impl Run {
         let mut report = self.report.lock();
         let segments = machines.in_use().into_iter().map(|id| machines.log_segment(id));
         report.log_segments = segments.max().unwrap_or(0);
+        report.releases = machines.release_changes();
         match outcome {
             Err(error) if !report.is_clean() => eprintln!("not all was judged: {error:#}"),
             outcome => outcome?,
@@ -60,6 +61,10 @@ impl Run {
             workloads.push(prepared.with_context(|| format!("{system} cannot be set up"))?);
         }
         self.wait_until_whole("before any fault").await;
+        let mut older_level = None;
+        if self.cluster.machines.older_program().is_some() {
+            older_level = Some(releases::mix(self).await?);
+        }
         let (mut left, mut resizer) = (self.total, Resizer::new(self));
         for number in 0_u64.. {
             if left.is_zero() && resizer.is_done() || !self.report.lock().is_clean() {
@@ -82,6 +87,9 @@ impl Run {
         }
         if !self.sizes.is_empty() && self.report.lock().is_clean() {
             resizer.judge().await;
+        }
+        if let Some(level) = older_level {
+            releases::judge(self, level).await?;
         }
         for workload in &mut workloads {
             if self.report.lock().is_clean() {

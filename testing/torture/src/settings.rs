@@ -3,16 +3,31 @@
 use std::fmt::Display;
 use std::path::PathBuf;
 
-use anyhow::{bail, ensure};
+use anyhow::{Context, bail, ensure};
 use clap::ValueEnum;
 use onefold_local::NODES_DEFAULT;
 
 use crate::plan::{Fault, Lane};
+use crate::releases::Release;
 use crate::system::System;
 use crate::{disks, interposer};
 
 /// Most nodes at once: each ordered pair of them has a relay.
 const NODES_MAX: usize = 16;
+
+/// The first release that withstands the faults and workloads below. Its cluster does so only once the
+/// upgrade is finished.
+const HARDENED_RELEASE: Release = Release(0, 4);
+const HARDENED_FAULTS: [Fault; 7] = [
+    Fault::WrongClock,
+    Fault::WrongClockAll,
+    Fault::BootUnmounted,
+    Fault::FillNode,
+    Fault::FillInodes,
+    Fault::FillAll,
+    Fault::KillTolerated,
+];
+const HARDENED_SYSTEMS: [System; 1] = [System::Orders];
 
 const JOBS_NEED_ROOM: &str =
     "jobs fail in a cluster that is full; give --workloads without jobs, or other --faults";
@@ -46,6 +61,8 @@ pub struct Settings {
     pub liveness_seconds: u64,
     /// The program of the nodes; this one if none.
     pub node_program: Option<PathBuf>,
+    /// The program of an earlier release, which the nodes run in turns with the other one.
+    pub older_program: Option<PathBuf>,
     /// Further flags of `onefold start`, for every node.
     pub node_flags: Vec<String>,
     /// An empty folder for the nodes' data; a temporary one if none.
@@ -54,16 +71,35 @@ pub struct Settings {
     pub base_port: Option<u16>,
 }
 
-/// What this machine can do to nodes.
+/// What this machine can do to nodes, and what their programs withstand.
 #[derive(Clone, Copy)]
 pub struct Abilities {
     can_mount: bool,
     can_compile: bool,
+    is_hardened: bool,
 }
 
 impl Abilities {
-    pub fn of_this_machine() -> Self {
-        Self { can_mount: disks::can_mount(), can_compile: interposer::can_compile() }
+    pub fn find(settings: &Settings) -> anyhow::Result<Self> {
+        let mut is_hardened = true;
+        if let Some(program) = &settings.older_program {
+            let release = Release::of(program)
+                .with_context(|| format!("--older-program {} cannot be used", program.display()))?;
+            is_hardened = release >= HARDENED_RELEASE;
+        }
+        Ok(Self {
+            can_mount: disks::can_mount(),
+            can_compile: interposer::can_compile(),
+            is_hardened,
+        })
+    }
+
+    fn check_release(self, name: impl Display, needs_hardened: bool) -> anyhow::Result<()> {
+        ensure!(
+            self.is_hardened || !needs_hardened,
+            "the older release does not keep what {name} checks; leave out either that or --older-program"
+        );
+        Ok(())
     }
 
     fn check(self, fault: Fault) -> anyhow::Result<()> {
@@ -72,7 +108,7 @@ impl Abilities {
             "it needs root, loop devices, mkfs.ext4 and unshare"
         );
         ensure!(self.can_compile || !fault.needs_interposer(), "it needs the C compiler cc");
-        Ok(())
+        self.check_release(fault, HARDENED_FAULTS.contains(&fault))
     }
 }
 
@@ -96,7 +132,10 @@ impl Settings {
     pub(crate) fn select(&self, machine: Abilities) -> anyhow::Result<Selection> {
         self.check_sizes()?;
         let mut selection = Selection::default();
-        self.select_systems(&mut selection)?;
+        self.select_systems(&mut selection, machine)?;
+        for fault in &self.faults {
+            machine.check_release(fault, HARDENED_FAULTS.contains(fault))?;
+        }
         selection.faults = self.first_faults(&selection.systems);
         if self.all_faults {
             self.add_all_faults(&mut selection, machine);
@@ -119,14 +158,14 @@ impl Settings {
         Ok(())
     }
 
-    fn select_systems(&self, selection: &mut Selection) -> anyhow::Result<()> {
+    fn select_systems(&self, selection: &mut Selection, machine: Abilities) -> anyhow::Result<()> {
         for &system in System::value_variants() {
             let is_named = self.workloads.contains(&system);
             let is_usual = self.workloads.is_empty() && System::USUAL.contains(&system);
             if !is_named && !is_usual && !self.all_workloads {
                 continue;
             }
-            match self.check_system(system) {
+            match self.check_system(system, machine) {
                 Ok(()) => selection.systems.push(system),
                 Err(reason) if is_named => return Err(reason),
                 Err(reason) if self.all_workloads => selection.leave_out(system, &reason),
@@ -136,7 +175,7 @@ impl Settings {
         Ok(())
     }
 
-    fn check_system(&self, system: System) -> anyhow::Result<()> {
+    fn check_system(&self, system: System, machine: Abilities) -> anyhow::Result<()> {
         let nodes = self.nodes;
         ensure!(
             system.mode().is_none() || nodes >= NODES_DEFAULT,
@@ -146,7 +185,7 @@ impl Settings {
             system != System::Jobs || !self.all_workloads || !self.faults.contains(&Fault::FillAll),
             JOBS_NEED_ROOM
         );
-        Ok(())
+        machine.check_release(system, HARDENED_SYSTEMS.contains(&system))
     }
 
     /// The faults that were named, or else the usual ones, and the power cuts.
@@ -239,7 +278,7 @@ fn is_survived(fault: Fault, systems: &[System]) -> bool {
 mod tests {
     use super::*;
 
-    const ABLE: Abilities = Abilities { can_mount: true, can_compile: true };
+    const ABLE: Abilities = Abilities { can_mount: true, can_compile: true, is_hardened: true };
 
     fn everything() -> Settings {
         Settings { nodes: 3, all_faults: true, all_workloads: true, ..Settings::default() }
@@ -279,10 +318,20 @@ mod tests {
 
     #[test]
     fn all_asks_nothing_of_a_machine_that_it_cannot_do() {
-        let plain = Abilities { can_mount: false, can_compile: false };
+        let plain = Abilities { can_mount: false, can_compile: false, ..ABLE };
         let faults = everything().select(plain).unwrap().faults;
         assert!(faults.contains(&Fault::SlowNode));
         assert!(!faults.iter().any(|fault| fault.needs_file_systems() || fault.needs_interposer()));
+    }
+
+    #[test]
+    fn an_older_release_is_not_held_to_later_promises() {
+        let older = Abilities { is_hardened: false, ..ABLE };
+        let selection = everything().select(older).unwrap();
+        assert!(!selection.systems.contains(&System::Orders));
+        assert!(!selection.faults.contains(&Fault::WrongClock));
+        assert!(selection.faults.contains(&Fault::Grow));
+        assert!(Settings { faults: vec![Fault::FillNode], ..everything() }.select(older).is_err());
     }
 
     #[test]

@@ -137,6 +137,7 @@ fn what_cannot_be_tortured_is_refused() {
         ("--faults fill-all", "give --workloads without jobs"),
         ("--faults boot-unmounted --nodes 1", "boot-unmounted needs 3 nodes or more"),
         ("--node-program /nowhere/onefold", "--node-program /nowhere/onefold cannot be used"),
+        ("--older-program /nowhere/onefold", "--older-program /nowhere/onefold cannot be used"),
     ] {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let output = run(folder.path(), flags);

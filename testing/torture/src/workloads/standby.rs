@@ -61,7 +61,9 @@ impl Standby {
         let primary = &run.cluster.program;
         let endpoints = vec![entry.peer.clone()];
         let node = Node::new(&entry, &Client::new(endpoints.clone())?, None)?;
-        let program = Program { endpoints, login: None, ..primary.clone() };
+        // The cluster will follow this site, and could not follow one of a later level.
+        let path = run.cluster.machines.older_program().unwrap_or(&primary.path).to_owned();
+        let program = Program { path, endpoints, login: None, ..primary.clone() };
         let site = Site { program, entry, process: Mutex::default() };
         site.restart().await?;
         retry_for(TIMEOUT, || node.check("/readyz")).await?;
