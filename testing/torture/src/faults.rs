@@ -157,7 +157,7 @@ impl<'a> Injector<'a> {
         }
         let mut protected = None;
         if self.run.systems.contains(&System::Pair)
-            && matches!(fault, Fault::Kill | Fault::KillBoth | Fault::PowerCut)
+            && matches!(fault, Fault::Kill | Fault::KillBoth | Fault::PowerCut | Fault::TornCut)
         {
             let spares = self.run.systems == [System::Pair];
             let give_up = if spares { ends } else { Instant::now() + VIEW_TIMEOUT };
@@ -172,7 +172,7 @@ impl<'a> Injector<'a> {
         }
         let hit = self.aim(fault, victim, detail).await;
         let down = match fault {
-            Fault::RestartAll | Fault::StopAll | Fault::PowerCutAll => machines.in_use(),
+            _ if fault.restarts_all() => machines.in_use(),
             Fault::KillBoth => vec![hit.victim, hit.partner],
             _ => vec![hit.victim],
         };
@@ -180,7 +180,7 @@ impl<'a> Injector<'a> {
         // What follows may meet a network that fails.
         drop(protected);
         match fault {
-            Fault::RestartAll | Fault::StopAll | Fault::PowerCutAll => {}
+            _ if fault.restarts_all() => {}
             Fault::KillBoth => {
                 machines.start(&[hit.partner])?;
                 lasting(&hit).await;
@@ -214,6 +214,10 @@ impl<'a> Injector<'a> {
                 return Ok(());
             }
             Fault::PowerCut | Fault::PowerCutAll => cluster.machines.cut_power(down).await?,
+            Fault::TornCut | Fault::TornCutAll => {
+                let torn = cluster.machines.cut_power_and_tear(down).await?;
+                *self.run.report.lock().torn_sectors.get_or_insert_default() += torn;
+            }
             _ => cluster.machines.kill(down).await,
         }
         if pair.is_none_or(|view| down.contains(&view.primary) && down.contains(&view.backup)) {

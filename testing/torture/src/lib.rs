@@ -14,7 +14,7 @@
 //! etcd       the clients of the etcd API
 //! ledger     a service, its clients and their judge
 //! cluster    the nodes as clients reach them; joining and leaving
-//! machines   their processes, on `disks` that can lose power, with an `interposer` for clocks and syncs
+//! machines   their processes, on `disks` that can lose power, also `tearing`, with an `interposer` for clocks and syncs
 //! network    the relays between them; `client_faults` has those between them and their clients
 //! report     what is printed in the end
 //! ```
@@ -50,6 +50,7 @@ mod rounds;
 mod run;
 mod settings;
 mod system;
+mod tearing;
 mod trials;
 pub mod word_count;
 mod workloads;

@@ -13,11 +13,17 @@ use onefold_data_dir::DataDir;
 use onefold_local::{NodeEntry, NodeProcess, PORT_STRIDE};
 use onefold_security::SecurityConfig;
 use parking_lot::Mutex;
+use tokio::task::spawn_blocking;
 
 use crate::disks;
 use crate::interposer::Controls;
 use crate::network::Route;
 use crate::report::ReleaseChanges;
+use crate::tearing::{Torn, Written};
+
+/// How long syncs wait before a cut that tears. A node's log would otherwise hardly ever have anything unsynced:
+/// a sync that has begun ends even if its process is killed.
+const SYNCS_HELD: Duration = Duration::from_millis(300);
 
 /// What all nodes are started with.
 pub struct Launch {
@@ -220,14 +226,41 @@ impl Machines {
     pub async fn cut_power(&self, ids: &[u64]) -> anyhow::Result<()> {
         let _busy = self.busy.lock().await;
         self.kill_processes(ids).await;
-        let ids = self.in_use().into_iter().filter(|id| ids.contains(id));
-        let mut mounts = Vec::new();
+        self.drop_unsynced(ids).await
+    }
+
+    /// The same while the nodes wait for their syncs, and some of the sectors that they have written stay.
+    pub async fn cut_power_and_tear(&self, ids: &[u64]) -> anyhow::Result<Torn> {
+        let _busy = self.busy.lock().await;
         for id in ids {
-            self.clear_memory(id);
-            mounts.extend(self.mounts(id));
+            self.controls(*id)?.hold_syncs(true)?;
         }
+        tokio::time::sleep(SYNCS_HELD).await;
+        self.kill_processes(ids).await;
+        for id in ids {
+            self.controls(*id)?.hold_syncs(false)?;
+        }
+        let mut written = Written::default();
+        for mount in self.mounts_in_use(ids) {
+            written.open(&mount).with_context(|| format!("cannot read {}", mount.display()))?;
+        }
+        self.drop_unsynced(ids).await?;
+        spawn_blocking(move || written.tear()).await?.context("cannot tear the files")
+    }
+
+    async fn drop_unsynced(&self, ids: &[u64]) -> anyhow::Result<()> {
+        for id in ids {
+            self.clear_memory(*id);
+        }
+        let mounts = self.mounts_in_use(ids);
         let cuts = mounts.iter().map(|mount| disks::cut_power(mount));
         try_join_all(cuts).await.map(drop)
+    }
+
+    /// The file systems of those of these machines that have a node.
+    fn mounts_in_use(&self, ids: &[u64]) -> Vec<PathBuf> {
+        let in_use = self.in_use().into_iter().filter(|id| ids.contains(id));
+        in_use.flat_map(|id| self.mounts(id)).collect()
     }
 
     /// Leaves an empty folder in the place of the data directory of a node that does not run.

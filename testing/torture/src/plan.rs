@@ -83,6 +83,11 @@ pub enum Fault {
     ClientCut,
     /// Requests of clients arrive, and their connections break before the answers do.
     LoseAnswers,
+    /// A node loses power while it writes, and keeps some sectors of what it has not synced. Needs root and a
+    /// C compiler.
+    TornCut,
+    /// The same for all nodes at once.
+    TornCutAll,
     /// A node is killed and its data deleted. Only `--resize` does that.
     #[value(skip)]
     Die,
@@ -114,7 +119,7 @@ impl Lane {
 }
 
 impl Fault {
-    /// Those that need a file system for each node.
+    /// Those of `--power-cuts`.
     pub const POWER_CUTS: [Self; 2] = [Self::PowerCut, Self::PowerCutAll];
 
     /// Those that need disks for chunks.
@@ -143,7 +148,21 @@ impl Fault {
 
     /// Whether one of these faults cuts power.
     pub fn cut_power(faults: &[Self]) -> bool {
-        faults.iter().any(|fault| Self::POWER_CUTS.contains(fault))
+        faults.iter().any(|fault| fault.is_power_cut())
+    }
+
+    fn is_power_cut(self) -> bool {
+        Self::POWER_CUTS.contains(&self) || self.tears()
+    }
+
+    /// Whether it is a power cut that some unsynced sectors outlast.
+    pub(crate) fn tears(self) -> bool {
+        matches!(self, Self::TornCut | Self::TornCutAll)
+    }
+
+    /// Whether it takes down all nodes, which start again at once.
+    pub(crate) fn restarts_all(self) -> bool {
+        matches!(self, Self::RestartAll | Self::StopAll | Self::PowerCutAll | Self::TornCutAll)
     }
 
     pub(crate) fn lane(self) -> Lane {
@@ -156,6 +175,8 @@ impl Fault {
             | Self::StopAll
             | Self::PowerCut
             | Self::PowerCutAll
+            | Self::TornCut
+            | Self::TornCutAll
             | Self::SkipHour
             | Self::SlowDisk
             | Self::FailSync
@@ -185,6 +206,7 @@ impl Fault {
             Self::RestartAll
                 | Self::KillBoth
                 | Self::PowerCutAll
+                | Self::TornCutAll
                 | Self::KillTolerated
                 | Self::FailSync
                 | Self::BootUnmounted
@@ -194,6 +216,7 @@ impl Fault {
     /// Whether a library has to be preloaded into the nodes for it.
     pub fn needs_interposer(self) -> bool {
         self.lane() == Lane::Clocks
+            || self.tears()
             || matches!(self, Self::SkipHour | Self::SlowDisk | Self::FailSync)
     }
 
@@ -204,7 +227,7 @@ impl Fault {
 
     /// Whether each data directory has to be a file system of its own for it.
     pub fn needs_file_systems(self) -> bool {
-        Self::POWER_CUTS.contains(&self) || self.fills_data_dirs()
+        self.is_power_cut() || self.fills_data_dirs()
     }
 
     /// Whether it leaves a node running on a machine that is not well.
@@ -229,6 +252,7 @@ impl Fault {
                 | Self::Pause
                 | Self::KillBoth
                 | Self::PowerCut
+                | Self::TornCut
                 | Self::Partition
                 | Self::OneWay
                 | Self::Firewall
@@ -352,7 +376,7 @@ pub fn draw(seed: u64, faults: &[Fault], victims: &[Victim], round: Duration) ->
                 break;
             }
             // The logs have just begun new segments, and the kernel has not written by itself yet.
-            let cut = kinds.iter().rfind(|it| steps.is_empty() && Fault::POWER_CUTS.contains(it));
+            let cut = kinds.iter().rfind(|kind| steps.is_empty() && kind.is_power_cut());
             let fault = cut.copied().unwrap_or(fault);
             let victim = aim(fault, *victim, victims);
             steps.push(Step { after: time, lasts, fault, victim, detail: random.random() });

@@ -13,6 +13,7 @@ use serde::Serialize;
 use crate::ledger::Seen;
 use crate::plan::{Fault, Outage, Step};
 use crate::system::System;
+use crate::tearing::Torn;
 
 /// The faults planned for one round.
 #[derive(Serialize)]
@@ -88,6 +89,8 @@ pub struct Report {
     pub(crate) liveness: Liveness,
     pub(crate) resize: Option<Resized>,
     pub(crate) releases: Option<ReleaseChanges>,
+    /// What power cuts that tear did to the sectors that were not synced.
+    pub(crate) torn_sectors: Option<Torn>,
     /// The highest number of a segment in any node's log.
     pub(crate) log_segments: u64,
     pub(crate) violations: Vec<Violation>,
@@ -171,6 +174,9 @@ impl Report {
             println!(
                 "releases: {upgrades} starts as the later one, {rollbacks} as the older one again"
             );
+        }
+        if let Some(Torn { kept, dropped }) = self.torn_sectors {
+            println!("unsynced sectors: {kept} kept, {dropped} dropped");
         }
         if self.workloads.iter().any(|system| matches!(system, System::Kv | System::Keyspace)) {
             self.print_store();

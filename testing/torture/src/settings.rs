@@ -303,7 +303,7 @@ mod tests {
         );
         assert_eq!(
             left_out(&Settings { disks: 2, ..everything() }, ABLE),
-            "fill-all grow power-cut power-cut-all shrink"
+            "fill-all grow power-cut power-cut-all shrink torn-cut torn-cut-all"
         );
     }
 

@@ -24,6 +24,7 @@ struct controls {
     _Atomic int64_t monotonic_ahead_seconds;
     _Atomic int64_t delay_micros;
     _Atomic int64_t syncs_fail;
+    _Atomic int64_t syncs_held;
     /* Counted here. */
     _Atomic int64_t loads;
     _Atomic int64_t failed_log_syncs;
@@ -126,6 +127,9 @@ static void delay_if_slow(int file) {
 
 static int sync_with(int (*original)(int), int file) {
     delay_if_slow(file);
+    while (controls->syncs_held) {
+        usleep(10000);
+    }
     if (!controls->syncs_fail) {
         return original(file);
     }

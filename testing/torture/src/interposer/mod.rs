@@ -23,6 +23,7 @@ enum Field {
     MonotonicAheadSeconds,
     DelayMicros,
     SyncsFail,
+    SyncsHeld,
     Loads,
     FailedLogSyncs,
     SlowFolder,
@@ -132,6 +133,11 @@ impl Controls {
     /// Has every sync fail with `EIO`, or none.
     pub fn fail_syncs(&self, do_fail: bool) -> anyhow::Result<()> {
         self.set(Field::SyncsFail, do_fail.into())
+    }
+
+    /// Has every sync wait before it begins, or none.
+    pub fn hold_syncs(&self, do_hold: bool) -> anyhow::Result<()> {
+        self.set(Field::SyncsHeld, do_hold.into())
     }
 
     /// How many syncs of a log's segments have failed on this machine.
