@@ -48,7 +48,7 @@ pub async fn inject(
         Fault::SlowDisk => slow_disk(machines, hit, lasting).await,
         Fault::FillNode => fill(&machines.entry(hit.victim).data_dir, lasting).await,
         Fault::FillInodes => fill_inodes(&machines.entry(hit.victim).data_dir, lasting).await,
-        Fault::FailSync => fail_syncs(run, hit.victim, lasting).await,
+        Fault::FailSync => fail_syncs(run, hit, lasting).await,
         Fault::BootUnmounted => boot_unmounted(run, hit.victim, lasting).await,
         _ => unreachable!("{fault} is not done to a machine"),
     };
@@ -104,7 +104,8 @@ async fn fill_inodes(data_dir: &Path, lasting: impl Future<Output = ()>) -> anyh
 
 /// A node whose log could not be synced has to stop: the kernel may have dropped the pages, and a second
 /// sync would succeed without them. So the syncs work again before the node is expected to be gone.
-async fn fail_syncs(run: &Run, id: u64, lasting: impl Future<Output = ()>) -> anyhow::Result<()> {
+async fn fail_syncs(run: &Run, hit: &Hit, lasting: impl Future<Output = ()>) -> anyhow::Result<()> {
+    let id = hit.victim;
     let machines = &run.cluster.machines;
     let controls = machines.controls(id)?;
     let failed_before = controls.failed_log_syncs()?;
@@ -123,6 +124,10 @@ async fn fail_syncs(run: &Run, id: u64, lasting: impl Future<Output = ()>) -> an
     }
     // A node that goes on has given up the disk of its chunks.
     machines.kill(&[id]).await;
+    // The pages that were not written are still in the cache, unless the disk is mounted anew.
+    if Fault::cut_power(&run.faults) && (hit.detail >> 8).is_multiple_of(2) {
+        machines.cut_power(&[id]).await?;
+    }
     machines.allow_ending(id, usual);
     machines.start(&[id])
 }
