@@ -68,6 +68,45 @@ fn a_bucket_on_six_nodes_serves_without_any_two() {
 }
 
 #[test]
+#[ignore = "waits for seven nodes to get their replicas"]
+fn a_code_with_three_parity_fragments_survives_three_of_seven_nodes() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let here = folder.path();
+    let mut cluster = LocalCluster::start(here, 7);
+    wait_until(&mut cluster, here, "onefold fs groups | grep files/2");
+    must(
+        &cluster,
+        here,
+        "onefold fs mkdir /data; onefold fs storage /data 4+3; head -c 8M /dev/urandom >large
+        echo tiny >tiny; onefold fs put large /data/large; onefold fs put tiny /data/tiny",
+    );
+    cluster.wait_for("the groups to follow the code", |cluster| nodes_survived(cluster) == 3);
+    act_on(&mut cluster, "kill", &[1, 2, 3]);
+    wait_until(&mut cluster, here, IS_SERVED);
+    cluster.stop();
+}
+
+#[test]
+#[ignore = "waits for six nodes to get their groups"]
+fn a_moved_bucket_serves_without_its_former_group() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let here = folder.path();
+    let mut program = onefold();
+    program.env("ONEFOLD_NAMESPACE_REPLICAS", "3");
+    let mut cluster = LocalCluster::start_from(program, here, 6, free_base_port(), &[]);
+    wait_until(&mut cluster, here, "onefold fs groups | grep files/2");
+    must(&cluster, here, FILL);
+    let groups = json(&cluster, &["fs", "groups"]);
+    let (former, target) = if groups[1]["buckets"][0]["name"] == "data" { (1, 2) } else { (2, 1) };
+    cluster.must(&["fs", "groups", "--move", "/data", "--to", &format!("files/{target}")]);
+    let mut victims = numbers(&groups[former]["nodes"]);
+    victims.sort_by_key(|node| numbers(&groups[target]["nodes"]).contains(node));
+    act_on(&mut cluster, "kill", &victims[..2]);
+    wait_until(&mut cluster, here, IS_SERVED);
+    cluster.stop();
+}
+
+#[test]
 fn groups_without_a_majority_are_revived_while_the_rest_serves() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let here = folder.path();
