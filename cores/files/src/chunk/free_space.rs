@@ -5,7 +5,7 @@ use onefold_types::limits::CHUNK_BYTES_MAX;
 
 /// Bytes that chunks leave free. The leader places no chunks from twice as much on, but those that
 /// are open may still grow.
-const LEFT_BYTES: u64 = 256 << 20;
+pub(crate) const LEFT_BYTES: u64 = 256 << 20;
 
 /// With no more than this free, a disk gets a new chunk only if no other one can.
 const SCARCE_BYTES: u64 = 2 * LEFT_BYTES;

@@ -10,6 +10,7 @@ use onefold_types::{ChunkId, Locations, NodeId};
 use super::balance::{Disk, Disks};
 use super::load::{Load, Loads};
 use crate::api::{Scrub, ServerUsage};
+use crate::chunk::LEFT_BYTES;
 use crate::chunk::{Served, Slowness};
 
 /// Silence after which a chunkserver is taken for dead.
@@ -301,6 +302,19 @@ impl Servers {
         usable.into_iter().map(|(node, _)| *node).collect()
     }
 
+    /// The [`candidates`](Self::candidates), and behind them the full nodes that still have room for a chunk. They
+    /// may take files that replace larger ones, or a full cluster would keep its copies for good.
+    pub(super) fn candidates_to_shrink(&self, now: u64, without: &BTreeSet<NodeId>) -> Vec<NodeId> {
+        let mut candidates = self.candidates(now, without);
+        for (node, server) in self.usable(now, without) {
+            let has_room = server.free_bytes > LEFT_BYTES + CHUNK_BYTES_MAX;
+            if has_room && !server.suspect && !server.has_space() {
+                candidates.push(*node);
+            }
+        }
+        candidates
+    }
+
     /// Whether the disk of a node that answers is nearly full. One without a disk says nothing about room.
     pub(super) fn are_short_of_space(&self, now: u64) -> bool {
         let alive = self.nodes.values().filter(|server| server.is_alive(now));
@@ -531,6 +545,13 @@ mod tests {
         servers.heard(NodeId(2), 9, (0, GIB, 16));
         assert_eq!(servers.diskless(9), [NodeId(1)].into());
         assert_eq!(servers.had_disk_ms(NodeId(1)), 1);
+    }
+
+    #[test]
+    fn a_full_server_takes_smaller_files_while_a_chunk_fits() {
+        let servers = servers(&[RESERVED_BYTES, GIB, LEFT_BYTES]);
+        assert_eq!(servers.candidates(1, &BTreeSet::new()), nodes(&[2]));
+        assert_eq!(servers.candidates_to_shrink(1, &BTreeSet::new()), nodes(&[2, 1]));
     }
 
     #[test]

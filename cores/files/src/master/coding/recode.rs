@@ -120,7 +120,11 @@ impl<H: Host> Master<H> {
         if old.class() != class || is_garbage || answering < old.files_needed() {
             return Ok(true);
         }
-        let mut candidates = state.servers.candidates(now, &nodes.leaving);
+        let mut candidates = if takes_more_space(class.1, code) {
+            state.servers.candidates_to_shrink(now, &nodes.leaving)
+        } else {
+            state.servers.candidates(now, &nodes.leaving)
+        };
         candidates.retain(|node| state.scheduler.may_recode_to(*node));
         let Some(mut holders) = nodes.place(code, &candidates) else { return Ok(false) };
         // Parity is made from all of the chunk, which these have at hand.
