@@ -190,6 +190,12 @@ fn clocks_that_the_cluster_does_not_trust_are_named() {
         let (found, text) = judged(&healthy(3), trusted_ms).expect("they differ");
         assert!(found == severity && text.contains(words), "{text}");
     }
+    let mut facts = healthy(3);
+    for status in facts.status.nodes.iter_mut().filter_map(|node| node.status.as_mut()) {
+        status.uptime_s = DAY_S;
+    }
+    let (found, _) = judged(&facts, NOW_MS - 7 * DAY_S * 1000).expect("they differ");
+    assert_eq!(found, Warning, "no restart explains it");
 }
 
 #[test]

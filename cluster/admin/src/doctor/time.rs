@@ -30,7 +30,11 @@ pub fn judge_time(facts: &Facts, time: ClusterTime) -> Option<Finding> {
         return None;
     }
     let is_ahead = shown_ms > trusted_ms;
-    let is_plausible = is_ahead && apart_ms <= PLAUSIBLE_PAUSE_MS_MAX;
+    let probation_s = ClusterTime::probation_ms(apart_ms) / 1000;
+    // A difference that came with the last start would have ended by now.
+    let mut statuses = facts.status.nodes.iter().filter_map(|node| node.status.as_ref());
+    let has_restarted = statuses.any(|status| status.uptime_s <= probation_s);
+    let is_plausible = is_ahead && has_restarted && apart_ms <= PLAUSIBLE_PAUSE_MS_MAX;
     let problem = format!(
         "the nodes' clocks are {} {} the last time that the cluster trusted{}; locks and expiry go by the earlier time",
         duration(apart_ms / 1000),
@@ -38,7 +42,7 @@ pub fn judge_time(facts: &Facts, time: ClusterTime) -> Option<Finding> {
         if is_plausible { ", as is usual after a restart" } else { "" },
     );
     let remedy = if time.is_reversible || is_ahead {
-        let probation = duration(ClusterTime::probation_ms(apart_ms) / 1000);
+        let probation = duration(probation_s);
         format!(
             "correct them if they are wrong: they are trusted once they have run evenly for {probation}"
         )
