@@ -33,6 +33,8 @@ const REDUCERS: u32 = 2;
 const REST_MAX: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
+const NO_SPACE: &str = "no space is left for new data";
+
 /// The commands sleep, so that faults meet running tasks and the processors stay free.
 const MAPPER: &str = r"sleep 1; tr ' ' '\n'";
 const REDUCER: &str =
@@ -48,6 +50,8 @@ struct Accepted {
 pub struct Jobs {
     client: Client,
     expected: Counts,
+    /// One full node and one that is down leave a group of three no majority with room, so it refuses new data.
+    may_lack_space: bool,
     callers: Callers<Accepted>,
 }
 
@@ -72,7 +76,8 @@ impl Jobs {
             };
             retry_for(TIMEOUT, put).await?;
         }
-        Ok(Self { client, expected, callers: Callers::new() })
+        let may_lack_space = run.faults.iter().any(|fault| fault.fills_data_dirs());
+        Ok(Self { client, expected, may_lack_space, callers: Callers::new() })
     }
 
     async fn judge_job(&self, accepted: &Accepted, found: &mut Findings) -> anyhow::Result<()> {
@@ -89,7 +94,9 @@ impl Jobs {
         };
         if status.summary.phase != Phase::Succeeded {
             let reason = status.error.unwrap_or_default();
-            found.add(Guarantee::RefusedRightly, || format!("{job} failed: {reason}"));
+            if !(self.may_lack_space && reason.contains(NO_SPACE)) {
+                found.add(Guarantee::RefusedRightly, || format!("{job} failed: {reason}"));
+            }
             return Ok(());
         }
         let (files, folder): (Arc<dyn FileSystem>, _) = (self.client.files(), output.parse()?);
