@@ -117,7 +117,12 @@ pub async fn run(command: StandbyCommand, client: &Client, format: Format) -> an
                 overwrites: overwrite,
             };
             cluster.ask::<Follow>(&following).await?;
-            closed(&cluster).await?
+            let mut status = closed(&cluster).await?;
+            if overwrite {
+                // It is of a round before this order, and would ask for the flag that was just given.
+                status.problem = None;
+            }
+            status
         }
         StandbyCommand::Status => cluster.ask::<GetStandby>(&()).await?,
         StandbyCommand::Switch { login_back } => {

@@ -59,8 +59,9 @@ pub(super) async fn of_bucket(
     } else if setting.is_some() && code.is_some_and(|code| code.parity() > tolerance.disks as usize)
     {
         eprintln!(
-            "warning: the fragments of {storage} survive more than the bucket's metadata does, which needs a \
-             majority of its replicas; `onefold start --namespace-replicas` gives it more"
+            "warning: the fragments of {storage} survive more than the bucket's metadata does now, which needs a \
+             majority of its replicas. It gets more by itself, up to nine and one for each node, unless \
+             --namespace-replicas was given; `onefold fs storage /{bucket}` then shows the new figure"
         );
     }
     Ok(())
