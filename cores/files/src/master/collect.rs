@@ -36,7 +36,13 @@ impl<H: Host> Master<H> {
                 self.repeat(&command).await?;
             }
         }
-        self.collect_chunks(term).await
+        let grace = self.config.garbage_grace;
+        self.collect_chunks(term, Chore::Collect(grace)).await?;
+        if self.lacks_room(term) {
+            // If the clocks are wrong, this fails a reader of a removed file. Waiting fails every writer.
+            self.collect_chunks(term, Chore::CollectEarly(grace)).await?;
+        }
+        Ok(())
     }
 
     fn step_of(&self, chore: Chore) -> Result<Option<Command>, FilesError> {
@@ -54,11 +60,10 @@ impl<H: Host> Master<H> {
 
     /// Forgets chunks that nothing has referred to for the time of grace, and removes their
     /// replicas. What is not removed now is found by the reports.
-    async fn collect_chunks(&self, term: u64) -> Result<(), FilesError> {
-        let grace = self.config.garbage_grace;
+    async fn collect_chunks(&self, term: u64, chore: Chore) -> Result<(), FilesError> {
         let until = self.host.now() + WORK;
         while self.host.now() < until
-            && let Some(collect) = self.step_of(Chore::Collect(grace))?
+            && let Some(collect) = self.step_of(chore)?
         {
             let Reply::Collected(chunks) = self.host.run(&collect).await? else { break };
             let mut replicas: BTreeMap<NodeId, Vec<ChunkId>> = BTreeMap::new();

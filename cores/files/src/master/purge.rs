@@ -4,6 +4,7 @@
 //! a cluster that is about to refuse writes, and a purge that can help. Then the oldest go, and only as many as
 //! bring the disks back to a comfortable level.
 
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use onefold_types::limits::CHUNK_REPLICAS;
@@ -75,14 +76,24 @@ fn step(removed: Totals, wanted_bytes: u64) -> u32 {
 }
 
 impl<H: Host> Master<H> {
-    /// Gives up the oldest removed files, if the cluster needs their room.
-    pub(super) async fn purge_early(&self, term: u64) -> Result<(), FilesError> {
+    /// Whether the cluster refuses writes for lack of room, or is about to.
+    pub(super) fn lacks_room(&self, term: u64) -> bool {
+        wanted_bytes(&self.staying_servers(term), u64::MAX) > 0
+    }
+
+    fn staying_servers(&self, term: u64) -> Vec<ServerUsage> {
         let nodes = self.nodes(term);
         let mut servers = self.state(term).servers.usage(&nodes.members, self.now());
         servers.retain(|server| !nodes.leaving.contains(&server.node));
-        if wanted_bytes(&servers, u64::MAX) == 0 {
+        servers
+    }
+
+    /// Gives up the oldest removed files, if the cluster needs their room.
+    pub(super) async fn purge_early(&self, term: u64) -> Result<(), FilesError> {
+        if !self.lacks_room(term) {
             return Ok(());
         }
+        let servers = self.staying_servers(term);
         let garbage_bytes = Query(&self.host.view()).counters()?.garbage_bytes;
         let coming_bytes = garbage_bytes.max(self.lately_purged_bytes(term));
         let mut removed = self.host.removed().await?;

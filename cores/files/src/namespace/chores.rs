@@ -23,7 +23,7 @@ pub(super) fn grace_began_before(now: ClusterTime, grace_ms: u64) -> Timestamp {
 /// The rows of up to `limit` unused chunks that have had their grace.
 ///
 /// Each goes by the time that dated it: the steady one, or clocks that are ahead of that. So a jump takes no chunk
-/// from a reader or writer, and a full cluster does not wait for the end of a probation.
+/// from a reader or writer, and what becomes unused after it does not wait for the end of a probation.
 pub(super) fn due_garbage(
     view: &dyn View,
     now: ClusterTime,
@@ -52,6 +52,8 @@ pub(crate) enum Chore {
     Merge,
     /// Forgets chunks that nothing has referred to for so long.
     Collect(Duration),
+    /// The same by clocks that are ahead of the steady time, for a cluster that lacks room.
+    CollectEarly(Duration),
 }
 
 impl Chore {
@@ -67,7 +69,7 @@ impl Chore {
         now: ClusterTime,
     ) -> Result<Option<Command>, FilesError> {
         let grace_ms = match self {
-            Self::Purge(grace) | Self::Collect(grace) => {
+            Self::Purge(grace) | Self::Collect(grace) | Self::CollectEarly(grace) => {
                 u64::try_from(grace.as_millis()).unwrap_or(u64::MAX)
             }
             _ => 0,
@@ -88,6 +90,13 @@ impl Chore {
                 !due_garbage(query.0, now, grace_ms, 1)?.is_empty()
                     || has_misdated(Dated::Garbage)?,
                 Command::Collect { grace_ms, limit },
+            ),
+            // Two times differ only from level 4 on, so every replica knows the command.
+            Self::CollectEarly(_) => (
+                now.is_reversible
+                    && now.clocks > now.steady
+                    && !due_garbage(query.0, now.clocks.into(), grace_ms, 1)?.is_empty(),
+                Command::CollectEarly { grace_ms, limit },
             ),
         };
         Ok(is_due.then_some(command))

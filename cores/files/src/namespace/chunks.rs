@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 
 use onefold_table_core::{TableError, View};
 use onefold_types::limits::{CHUNK_BYTES_MAX, CHUNK_REPLICAS};
-use onefold_types::{ChunkId, ChunkVersion, NodeId, Timestamp};
+use onefold_types::{ChunkId, ChunkVersion, ClusterTime, NodeId, Timestamp};
 
 use super::chores::due_garbage;
 use super::command::{COMMAND_CHUNKS_MAX, Reply};
@@ -238,14 +238,14 @@ impl Change<'_> {
         Ok(Reply::Done)
     }
 
-    pub(super) fn collect(&mut self, grace_ms: u64, limit: u32) -> Applied<Reply> {
+    pub(super) fn collect(&mut self, now: ClusterTime, grace_ms: u64, limit: u32) -> Applied<Reply> {
         if self.state.is_recovering {
             return Ok(Reply::Collected(Vec::new()));
         }
         self.redate_garbage()?;
         let limit = (limit as usize).min(COMMAND_CHUNKS_MAX);
         let mut due = Vec::new();
-        for key in due_garbage(&self.table, self.cluster_time, grace_ms, limit)? {
+        for key in due_garbage(&self.table, now, grace_ms, limit)? {
             due.push(keys::trailing_chunk(&key).ok_or_else(|| corrupt("garbage", "short key"))?);
         }
         let mut collected = Vec::new();

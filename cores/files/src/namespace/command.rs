@@ -271,6 +271,11 @@ pub enum Command {
         file: Target,
         kept: Vec<String>,
     },
+    /// As `Collect`, by the later of the group's two times. Of format level 4.
+    CollectEarly {
+        grace_ms: u64,
+        limit: u32,
+    },
 }
 
 /// What a command answers when it was carried out.
@@ -356,6 +361,7 @@ impl Command {
                 | Self::DropReplica { .. }
                 | Self::Touch { .. }
                 | Self::Collect { .. }
+                | Self::CollectEarly { .. }
                 | Self::Purge { .. }
                 | Self::Reclaim { .. }
                 | Self::Merge { .. }

@@ -230,7 +230,10 @@ impl Change<'_> {
                 self.drop_replica(chunk, version, node)
             }
             Command::Touch { chunks } => self.touch(&chunks),
-            Command::Collect { grace_ms, limit } => self.collect(grace_ms, limit),
+            Command::Collect { grace_ms, limit } => self.collect(self.cluster_time, grace_ms, limit),
+            Command::CollectEarly { grace_ms, limit } => {
+                self.collect(self.cluster_time.latest().into(), grace_ms, limit)
+            }
             Command::Snapshot { from, to } => self.snapshot(&from, &to),
             Command::SetQuota { bucket, quota } => {
                 self.change_bucket(&bucket)?.quota = quota;

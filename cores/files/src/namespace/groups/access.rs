@@ -252,6 +252,7 @@ impl Command {
             | Self::DropReplica { .. }
             | Self::Touch { .. }
             | Self::Collect { .. }
+            | Self::CollectEarly { .. }
             | Self::Purge { .. }
             | Self::Reclaim { .. }
             | Self::Merge { .. }

@@ -6,6 +6,7 @@ use super::*;
 use crate::namespace::{Chore, ROOT};
 
 const HOUR_MS: u64 = 3_600_000;
+const GRACE: core::time::Duration = core::time::Duration::from_millis(HOUR_MS);
 const TODAY_MS: u64 = 500_000 * HOUR_MS;
 const NEXT_YEAR_MS: u64 = TODAY_MS + 9000 * HOUR_MS;
 
@@ -15,8 +16,11 @@ fn time(steady_ms: u64, clocks_ms: u64) -> ClusterTime {
 
 /// Runs what the leader would, with a grace of an hour. Says how many removed files and unused chunks are left.
 fn tidy(store: &mut Store, now: ClusterTime) -> (usize, usize) {
-    let grace = core::time::Duration::from_millis(HOUR_MS);
-    for chore in [Chore::Purge(grace), Chore::Collect(grace)] {
+    tidy_by(store, now, Chore::Collect(GRACE))
+}
+
+fn tidy_by(store: &mut Store, now: ClusterTime, collect: Chore) -> (usize, usize) {
+    for chore in [Chore::Purge(GRACE), collect] {
         // The state machine has to hold even if the leader asks by its clocks alone.
         let eager = chore.step(&store.query(), now.latest().into()).unwrap();
         let Some(command) = chore.step(&store.query(), now).unwrap().or(eager) else { continue };
@@ -64,4 +68,12 @@ fn what_wrong_clocks_dated_in_the_future_gets_one_grace_from_their_correction() 
     assert_eq!(tidy(&mut store, at(0)), (1, 1));
     assert_eq!(tidy(&mut store, at(59)), (1, 1));
     assert_eq!(tidy(&mut store, at(61)), (0, 0));
+}
+
+#[test]
+fn a_cluster_that_lacks_room_collects_by_clocks_that_are_ahead_and_still_gives_a_grace() {
+    let mut store = with_leftovers(TODAY_MS);
+    let early = Chore::CollectEarly(GRACE);
+    assert_eq!(tidy_by(&mut store, time(TODAY_MS + 100, TODAY_MS + HOUR_MS / 2), early), (1, 1));
+    assert_eq!(tidy_by(&mut store, time(TODAY_MS + 100, TODAY_MS + 2 * HOUR_MS), early), (1, 0));
 }
