@@ -180,6 +180,14 @@ impl Group {
         self.cell.leadership.borrow().is_self
     }
 
+    /// The leader, if that is another node and this one is known to be slow. A read is then answered there sooner
+    /// than this replica has written and applied what the read must see.
+    pub fn faster_leader(&self) -> Option<NodeId> {
+        let leadership = *self.cell.leadership.borrow();
+        let leader = leadership.leader.filter(|_| !leadership.is_self)?;
+        self.shared.peers.is_slow(self.cell.node).then_some(leader)
+    }
+
     /// Hands leadership to another voter and waits until it leads (Raft dissertation, section
     /// 3.10). Call it on the leader.
     ///

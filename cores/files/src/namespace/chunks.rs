@@ -238,7 +238,12 @@ impl Change<'_> {
         Ok(Reply::Done)
     }
 
-    pub(super) fn collect(&mut self, now: ClusterTime, grace_ms: u64, limit: u32) -> Applied<Reply> {
+    pub(super) fn collect(
+        &mut self,
+        now: ClusterTime,
+        grace_ms: u64,
+        limit: u32,
+    ) -> Applied<Reply> {
         if self.state.is_recovering {
             return Ok(Reply::Collected(Vec::new()));
         }

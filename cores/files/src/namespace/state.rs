@@ -230,7 +230,9 @@ impl Change<'_> {
                 self.drop_replica(chunk, version, node)
             }
             Command::Touch { chunks } => self.touch(&chunks),
-            Command::Collect { grace_ms, limit } => self.collect(self.cluster_time, grace_ms, limit),
+            Command::Collect { grace_ms, limit } => {
+                self.collect(self.cluster_time, grace_ms, limit)
+            }
             Command::CollectEarly { grace_ms, limit } => {
                 self.collect(self.cluster_time.latest().into(), grace_ms, limit)
             }

@@ -139,6 +139,13 @@ impl GroupAccess {
         let seen = LogIndex(self.seen.load(Ordering::Acquire));
         let until = Instant::now() + DEADLINE + wait_of(lookup);
         let (found, applied) = loop {
+            if let Some(leader) = self.local().and_then(Group::faster_leader)
+                && wait_of(lookup).is_zero()
+                && let Some(answer) =
+                    Box::pin(self.holders.look_up_at(leader, lookup, consistency, seen)).await
+            {
+                break answer;
+            }
             if let Some(answer) = self.answer_here(lookup, consistency, seen).await {
                 break answer;
             }

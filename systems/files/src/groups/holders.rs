@@ -29,6 +29,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// this node, so only a call finds out that one hangs.
 const HOLDER_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// How long a slow node waits for the leader before it reads its own replica after all.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Shared calls under way. A command should not wait for a whole round of the leader's disk before it leaves.
 const LOOKUP_CALLS_MAX: usize = 1;
 const PROPOSAL_CALLS_MAX: usize = 2;
@@ -108,6 +111,19 @@ impl Holders {
         let (request, wait) = ((self.id, lookup.clone(), consistency, seen), wait_of(lookup));
         let call = Call { request: &request, class: Class::Call, first: &self.reader, wait, until };
         Box::pin(self.ask::<LookUp>(call, &mut None)).await
+    }
+
+    /// Asks the leader once, for a node that can fall back on its own replica. Nothing if it gives no state.
+    pub(super) async fn look_up_at(
+        &self,
+        leader: NodeId,
+        lookup: &Arc<Lookup>,
+        consistency: Consistency,
+        seen: LogIndex,
+    ) -> Option<Answer> {
+        let request = (self.id, lookup.clone(), consistency, seen);
+        let answer = self.peers.ask::<LookUp>(leader, &request, LEADER_TIMEOUT).await.ok()?;
+        (answer.1 > LogIndex::ZERO).then_some(answer)
     }
 
     /// A lookup joins only a call that leaves after it has begun, so it stays linearizable.

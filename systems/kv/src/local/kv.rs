@@ -36,6 +36,12 @@ pub(crate) const LARGE_ANSWER_BYTES_MAX: usize = 512 << 20;
 #[async_trait]
 impl Kv for LocalKv {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, KvError> {
+        if !request.serializable
+            && let Some(leader) = self.inner.group.faster_leader()
+            && let Some(response) = Box::pin(self.range_at(leader, request.clone())).await
+        {
+            return Ok(response);
+        }
         let small = Page { request: request.clone(), bytes_max: SMALL_ANSWER_BYTES_MAX };
         let page = self.read(small).await?;
         if !page.cut {

@@ -7,18 +7,22 @@ use onefold_kv_core::leader::LeaderCommand;
 use onefold_kv_core::store::{Answer, Asker, Change, Question};
 use onefold_replica::{AnswerSize, Consistency};
 use onefold_table::SpaceView;
-use onefold_types::{GroupId, Term};
+use onefold_types::{GroupId, NodeId, Term};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::errors::{from_propose, from_read};
 use super::{LocalKv, blocking};
 use crate::limits::{REQUEST_BYTES_LIMIT, REQUEST_TIMEOUT};
-use crate::{AuthQuery, KvError};
+use crate::remote::methods::{At, Range};
+use crate::{AuthQuery, KvError, RangeRequest, RangeResponse};
 
 /// How long local reads and new watches wait for what clients of this node were told already. Beyond
 /// it the node is cut off, and what it has is better than nothing.
 pub(super) const CATCH_UP_MAX: Duration = Duration::from_secs(1);
+
+/// How long a slow node waits for the leader before it reads its own replica after all.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
 const DISKS_FULL: KvError = KvError::NoSpace { quota_bytes: 0 };
 
@@ -70,6 +74,18 @@ impl LocalKv {
             question.ask_as(&view, &asker)
         })
         .await
+    }
+
+    /// The leader's answer, if it comes soon and in one page. Errors are left for this replica to find.
+    pub(super) async fn range_at(
+        &self,
+        leader: NodeId,
+        request: RangeRequest,
+    ) -> Option<RangeResponse> {
+        let request = At { group: self.group(), caller: self.caller.clone(), request };
+        let page = self.inner.peers.ask::<Range>(leader, &request, LEADER_TIMEOUT).await.ok()?;
+        self.inner.shared.note_seen(page.response.header.revision);
+        (!page.cut).then_some(page.response)
     }
 
     pub(super) fn asker(&self) -> Asker {

@@ -23,6 +23,7 @@ pub(crate) const LONG: Duration = Duration::from_secs(60);
 struct Node {
     host: Host,
     kv: LocalKv,
+    peers: Peers,
     shutdown: CancellationToken,
     server: JoinHandle<()>,
 }
@@ -109,7 +110,7 @@ impl Cluster {
         register(&keyspaces, &peers, &mut router);
         let shutdown = CancellationToken::new();
         let server = tokio::spawn(server.serve(identity, router, shutdown.clone()));
-        Node { host, kv, shutdown, server }
+        Node { host, kv, peers, shutdown, server }
     }
 
     /// The keyspace on one node.
@@ -120,6 +121,11 @@ impl Cluster {
     /// The replica of one node.
     pub(crate) fn group(&self, node: NodeId) -> Group {
         self.node(node).host.group(GroupId::KV).expect("the node hosts the group")
+    }
+
+    /// Tells a node that it is much slower than the others.
+    pub(crate) fn set_slow(&self, node: NodeId) {
+        self.node(node).peers.set_slow([node].into());
     }
 
     fn node(&self, node: NodeId) -> &Node {

@@ -116,3 +116,24 @@ async fn a_node_without_a_replica_passes_on_what_clients_ask_while_nodes_are_los
     let response = kv.range(RangeRequest::key("key")).await.expect("it is read");
     assert_eq!(response.kvs[0].version, 3, "no write was lost or done twice");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_slow_follower_reads_at_the_leader_and_its_local_reads_never_show_less() {
+    let mut cluster = Cluster::start(3).await;
+    let (leader, slow) = (cluster.leader().await, cluster.follower().await);
+    assert_eq!(cluster.group(slow).faster_leader(), None);
+    cluster.set_slow(slow);
+    assert_eq!(cluster.group(slow).faster_leader(), Some(leader));
+
+    let reader = cluster.kv(slow);
+    for round in 0..20 {
+        let value = round.to_string();
+        let revision = put(&cluster.kv(leader), "key", &value).await;
+        assert_eq!(get(&reader, "key").await, Some(value.into()));
+        let local = RangeRequest { serializable: true, ..RangeRequest::key("key") };
+        assert!(reader.range(local).await.unwrap().header.revision >= revision);
+    }
+
+    cluster.stop(leader).await;
+    assert_eq!(get(&reader, "key").await, Some("19".into()));
+}
