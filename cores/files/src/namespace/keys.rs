@@ -39,6 +39,7 @@
 //! | `p` | chunk, group | [`Pin`](super::groups::Pin) |
 //! | `r` | bucket name | in the root: its [`Route`](super::groups::Route) |
 //! | `s` | group; group, 0 | in the root: the newest route that its [summary](super::groups::SessionSummary) holds for; that summary |
+//! | `t` | bucket name | in the root: by group, the newest of the bucket's routes that the group's summary was carried over to |
 //! | `v` | bucket, hash of a place | how many directories took their inode number from there and left |
 
 use alloc::string::String;
@@ -97,6 +98,10 @@ pub(super) fn summary_generation(group: GroupId) -> Vec<u8> {
 
 pub(super) fn summary(group: GroupId) -> Vec<u8> {
     key(b's', &[group.0], &[0])
+}
+
+pub(super) fn carried_summaries(bucket: &str) -> Vec<u8> {
+    key(b't', &[], bucket.as_bytes())
 }
 
 pub(super) fn pin(chunk: ChunkId, group: GroupId) -> Vec<u8> {

@@ -103,8 +103,8 @@ pub enum Lookup {
     Guard(String, u64),
     /// The other names of a file in this bucket; nothing if the target is stale.
     OtherNames(String, Target),
-    /// Those former groups of a route that may have answered a command of this name.
-    PossibleAnswerers(Route, SessionTag),
+    /// Those former groups of a bucket's route that may have answered a command of this name.
+    PossibleAnswerers(String, Route, SessionTag),
     /// The most parity fragments that the code of a bucket in one group has.
     GreatestParity,
 }
@@ -326,8 +326,8 @@ impl Lookup {
             Self::Mounts(now) => Found::Mounts(query.mounts(*now)?),
             Self::Guard(bucket, owner) => Found::Guard(query.guard(bucket, *owner)?),
             Self::OtherNames(bucket, file) => Found::OtherNames(query.other_names(bucket, file)?),
-            Self::PossibleAnswerers(route, tag) => {
-                Found::GroupIds(query.possible_answerers(route, *tag)?)
+            Self::PossibleAnswerers(bucket, route, tag) => {
+                Found::GroupIds(query.possible_answerers(bucket, route, *tag)?)
             }
             Self::GreatestParity => Found::Count(query.greatest_parity()?),
             Self::Frozen(bucket) => Found::Bucket(query.bucket(bucket)?),

@@ -74,10 +74,10 @@ impl Auditor {
 async fn summarize_former_groups(router: Router<'_>, root: &SpaceView) -> Result<(), FilesError> {
     let mut due = BTreeSet::new();
     let mut as_of = 0;
-    for (_, route) in Query(root).routes()? {
+    for (bucket, route) in Query(root).routes()? {
         as_of = as_of.max(route.generation);
         for &(group, _) in &route.former {
-            if !Query(root).has_summary(group, &route)? {
+            if !Query(root).has_summary(group, &bucket, &route)? {
                 due.insert(group);
             }
         }

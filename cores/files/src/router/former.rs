@@ -1,5 +1,6 @@
 //! The groups that a bucket has left, which have the answers to commands that may still be repeated.
 
+use alloc::borrow::ToOwned;
 use alloc::vec::Vec;
 
 use onefold_replica_core::Consistency;
@@ -13,10 +14,11 @@ impl Router<'_> {
     /// What a group that the bucket has left answered to the command of this name.
     pub(super) async fn earlier_answer(
         self,
+        bucket: &str,
         route: &Route,
         tag: SessionTag,
     ) -> Step<Option<Reply>> {
-        for group in self.possible_answerers(route, tag).await {
+        for group in self.possible_answerers(bucket, route, tag).await {
             match self.0.propose(group, &GroupCommand::Probe.into(), tag).await? {
                 Reply::Declined(_) => {}
                 reply => return Ok(Some(reply)),
@@ -26,13 +28,19 @@ impl Router<'_> {
     }
 
     /// All former groups, unless the root rules some out. Any state of the root may, so the nearest is asked first.
-    async fn possible_answerers(self, route: &Route, tag: SessionTag) -> Vec<GroupId> {
+    async fn possible_answerers(
+        self,
+        bucket: &str,
+        route: &Route,
+        tag: SessionTag,
+    ) -> Vec<GroupId> {
         let mut groups: Vec<GroupId> = route.former.iter().map(|(group, _)| *group).collect();
         for consistency in [Consistency::Local, Consistency::Linearizable] {
             if !self.0.has(Feature::SessionSummaries) || groups.iter().all(|group| *group == ROOT) {
                 break;
             }
-            let lookup = self.look_up(Lookup::PossibleAnswerers(route.clone(), tag), consistency);
+            let question = Lookup::PossibleAnswerers(bucket.to_owned(), route.clone(), tag);
+            let lookup = self.look_up(question, consistency);
             if let Ok(fewer) = self.glance(ROOT, lookup).await.and_then(Vec::try_from) {
                 groups = fewer;
             }

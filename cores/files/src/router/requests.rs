@@ -154,7 +154,8 @@ impl Router<'_> {
             let attempt = async {
                 if (name.is_shared || is_in_doubt)
                     && !route.former.is_empty()
-                    && let Some(reply) = Box::pin(self.earlier_answer(&route, name.tag)).await?
+                    && let Some(reply) =
+                        Box::pin(self.earlier_answer(bucket, &route, name.tag)).await?
                 {
                     return Ok(reply);
                 }

@@ -176,22 +176,27 @@ impl Change<'_> {
         }
         self.table.put(keys::GROUPS, encode(&groups));
         let generation = self.next_id();
-        self.put_route(bucket, &Route { group, generation, former });
-        Ok(())
+        self.put_route(bucket, &Route { group, generation, former })
     }
 
-    fn put_route(&mut self, bucket: &str, route: &Route) {
-        match route.group == ROOT && route.former.is_empty() {
-            true => self.table.delete(keys::route(bucket)),
-            false => self.table.put(keys::route(bucket), encode(route)),
+    fn put_route(&mut self, bucket: &str, next: &Route) -> Applied<()> {
+        if next.group == ROOT && next.former.is_empty() {
+            self.table.delete(keys::route(bucket));
+            return self.drop_carried_summaries(bucket);
         }
+        let present = route(&self.table, bucket)?;
+        if present.generation != next.generation {
+            self.carry_summaries(bucket, &present, next.generation)?;
+        }
+        self.table.put(keys::route(bucket), encode(next));
+        Ok(())
     }
 
     pub(super) fn expire_routes(&mut self, buckets: &[String]) -> Applied<()> {
         for bucket in buckets {
             let mut route = route(&self.table, bucket)?;
             route.former.retain(|(_, left)| self.time.0 < left.0.saturating_add(FORMER_MS));
-            self.put_route(bucket, &route);
+            self.put_route(bucket, &route)?;
         }
         Ok(())
     }
@@ -208,7 +213,7 @@ impl Change<'_> {
                 (route.group, route.generation) = (ROOT, self.next_id());
             }
             route.former.retain(|(left, _)| !lost.contains(left) && *left != route.group);
-            self.put_route(&bucket, &route);
+            self.put_route(&bucket, &route)?;
         }
         Ok(())
     }

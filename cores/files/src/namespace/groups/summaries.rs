@@ -3,6 +3,9 @@
 //! A client may repeat a command whose bucket has moved since, so the group that the bucket has left is asked first.
 //! That would make the bucket depend on it. But a group carries out nothing on a bucket that has left, so a summary
 //! of its sessions that was taken afterwards rules out every command that is not in it.
+//!
+//! A summary holds for the routes that there were when it was taken. When a bucket moves on, the summaries that held
+//! for its route are carried over to the new one, since the bucket has not been in their groups in between.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -59,22 +62,42 @@ fn summarized_generation(view: &dyn View, group: GroupId) -> Result<Option<u64>,
     row.map(|row| decode("summary of sessions", &row)).transpose()
 }
 
+/// By group, the greatest generation of a bucket's route that the group's summary was carried over to.
+fn carried_generations(
+    view: &dyn View,
+    bucket: &str,
+) -> Result<BTreeMap<GroupId, u64>, TableError> {
+    let row = view.get(&keys::carried_summaries(bucket))?;
+    row.map_or(Ok(BTreeMap::new()), |row| decode("carried summaries", &row))
+}
+
 impl Query<'_> {
-    /// Whether a group's summary was taken after a bucket with this route had left it.
-    pub fn has_summary(&self, group: GroupId, route: &Route) -> Result<bool, FilesError> {
-        Ok(summarized_generation(self.0, group)? >= Some(route.generation))
+    /// Whether a group's summary was taken after the bucket with this route had left it.
+    pub fn has_summary(
+        &self,
+        group: GroupId,
+        bucket: &str,
+        route: &Route,
+    ) -> Result<bool, FilesError> {
+        let Some(as_of) = summarized_generation(self.0, group)? else { return Ok(false) };
+        if as_of >= route.generation {
+            return Ok(true);
+        }
+        let carried = carried_generations(self.0, bucket)?;
+        Ok(carried.get(&group).is_some_and(|generation| *generation >= route.generation))
     }
 
-    /// Those former groups of a route that may have answered a command of this name.
+    /// Those former groups of a bucket's route that may have answered a command of this name.
     pub fn possible_answerers(
         &self,
+        bucket: &str,
         route: &Route,
         tag: SessionTag,
     ) -> Result<Vec<GroupId>, FilesError> {
         let mut groups = Vec::new();
         for &(group, _) in &route.former {
             let entries = self.0.get(&keys::summary(group))?.unwrap_or_default();
-            if !self.has_summary(group, route)? || has_answered(&entries, tag) {
+            if !self.has_summary(group, bucket, route)? || has_answered(&entries, tag) {
                 groups.push(group);
             }
         }
@@ -92,6 +115,34 @@ impl Change<'_> {
         if summarized_generation(&self.table, group)? < Some(as_of) {
             self.table.put(keys::summary_generation(group), encode(&as_of));
             self.table.put(keys::summary(group), summary.0);
+        }
+        Ok(())
+    }
+
+    /// Lets the summaries that hold for a bucket's route hold for its next one, which has this generation.
+    ///
+    /// Writes nothing without a summary, so replicas of release 0.3.0 come to the same rows.
+    pub(super) fn carry_summaries(
+        &mut self,
+        bucket: &str,
+        route: &Route,
+        generation: u64,
+    ) -> Applied<()> {
+        let mut carried = carried_generations(&self.table, bucket)?;
+        for &(group, _) in &route.former {
+            if Query(&self.table).has_summary(group, bucket, route)? {
+                carried.insert(group, generation);
+            }
+        }
+        if !carried.is_empty() {
+            self.table.put(keys::carried_summaries(bucket), encode(&carried));
+        }
+        Ok(())
+    }
+
+    pub(super) fn drop_carried_summaries(&mut self, bucket: &str) -> Applied<()> {
+        if !carried_generations(&self.table, bucket)?.is_empty() {
+            self.table.delete(keys::carried_summaries(bucket));
         }
         Ok(())
     }

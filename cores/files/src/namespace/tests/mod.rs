@@ -10,6 +10,7 @@ mod model;
 mod posix;
 mod steps;
 mod storage;
+mod summaries;
 
 use alloc::collections::BTreeMap;
 
