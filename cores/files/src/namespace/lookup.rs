@@ -105,8 +105,8 @@ pub enum Lookup {
     OtherNames(String, Target),
     /// Those former groups of a bucket's route that may have answered a command of this name.
     PossibleAnswerers(String, Route, SessionTag),
-    /// The most parity fragments that the code of a bucket in one group has.
-    GreatestParity,
+    /// The buckets of one group, and the most parity fragments that the code of one of them has.
+    SummariesAndParity,
 }
 
 /// What the root knows of all buckets, at one moment.
@@ -179,7 +179,7 @@ found! {
     Guard(Option<Bytes>),
     OtherNames(Option<Vec<OtherName>>),
     GroupIds(Vec<GroupId>),
-    Count(usize),
+    SummariesAndParity((Vec<BucketSummary>, usize)),
 }
 
 impl Found {
@@ -235,7 +235,7 @@ impl Lookup {
             | Self::Journal(..)
             | Self::NewClaims(..)
             | Self::PossibleAnswerers(..)
-            | Self::GreatestParity
+            | Self::SummariesAndParity
             | Self::Frozen(_) => return None,
         })
     }
@@ -329,7 +329,7 @@ impl Lookup {
             Self::PossibleAnswerers(bucket, route, tag) => {
                 Found::GroupIds(query.possible_answerers(bucket, route, *tag)?)
             }
-            Self::GreatestParity => Found::Count(query.greatest_parity()?),
+            Self::SummariesAndParity => Found::SummariesAndParity(query.summaries_and_parity()?),
             Self::Frozen(bucket) => Found::Bucket(query.bucket(bucket)?),
         })
     }

@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use futures_util::future::{join, join_all};
+use futures_util::future::join_all;
 use onefold_replica_core::Consistency;
 use onefold_table_core::SpaceView;
 use onefold_types::{Feature, GroupId, Timestamp};
@@ -40,7 +40,7 @@ impl Router<'_> {
     pub async fn survey(self, root: SpaceView) -> Result<Survey, FilesError> {
         let (enrolled, routes) = (Query(&root).groups()?, Query(&root).routes()?);
         drop(root);
-        let (held, parity) = join(self.held(&enrolled), self.greatest_parity(&enrolled)).await;
+        let (held, parity) = self.held_and_parity(&enrolled).await;
         let size = |buckets: &[BucketSummary]| buckets.iter().map(table_bytes).sum();
         let last_move = |(name, route): &(String, Route)| {
             let &(left, time) = route.former.last()?;
@@ -54,13 +54,27 @@ impl Router<'_> {
         })
     }
 
-    async fn greatest_parity(self, enrolled: &[Enrolled]) -> Option<usize> {
+    async fn held_and_parity(self, enrolled: &[Enrolled]) -> (Held, Option<usize>) {
         if !self.0.has(Feature::ReplicaCounts) {
-            return None;
+            return (self.held(enrolled).await, None);
         }
-        let ask = |(group, _)| self.ask_nearest::<usize>(group, Lookup::GreatestParity);
-        let answers = join_all(with_root(enrolled).map(ask)).await;
-        answers.into_iter().try_fold(0, |greatest, parity| Some(parity?.max(greatest)))
+        let groups: Vec<GroupId> = with_root(enrolled).map(|(group, _)| group).collect();
+        let mut questions = Vec::new();
+        for &group in &groups {
+            questions.push(
+                self.ask_nearest::<(Vec<BucketSummary>, usize)>(group, Lookup::SummariesAndParity),
+            );
+        }
+        let answers = join_all(questions).await;
+        let mut held = Held::new();
+        let mut greatest: usize = 0;
+        for (&group, answer) in groups.iter().zip(answers) {
+            let Some((buckets, parity)) = answer else { continue };
+            held.insert(group, buckets);
+            greatest = greatest.max(parity);
+        }
+        let have_all_told = held.len() == groups.len();
+        (held, have_all_told.then_some(greatest))
     }
 
     async fn ask_nearest<T: TryFrom<Found>>(self, group: GroupId, lookup: Lookup) -> Option<T> {

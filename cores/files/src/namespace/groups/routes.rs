@@ -109,18 +109,40 @@ impl Query<'_> {
 
     /// The buckets of this group, by name.
     pub fn summaries(&self) -> Result<Vec<BucketSummary>, FilesError> {
-        let mut buckets = Vec::new();
-        for pair in self.0.scan(KeyRange::prefix(&keys::buckets()), Order::Ascending) {
-            let (key, row) = pair?;
-            let (name, record) =
-                (text(key[1..].to_vec())?, decode::<BucketRecord>("bucket", &row)?);
-            if !name.starts_with(HIDDEN) {
-                let is_layered = record.tree.layers.len() > 1;
-                buckets.push(BucketSummary { name, used: record.used(), is_layered });
-            }
-        }
-        Ok(buckets)
+        Ok(summaries_of(named_records(self.0)?))
     }
+
+    /// The same, and the most parity fragments among the codes that they and hidden buckets were given.
+    pub fn summaries_and_parity(&self) -> Result<(Vec<BucketSummary>, usize), FilesError> {
+        let records = named_records(self.0)?;
+        let mut parity: usize = 0;
+        for (_, record) in &records {
+            parity = parity.max(self.chosen_parity(record.id)?);
+        }
+        Ok((summaries_of(records), parity))
+    }
+}
+
+/// All buckets of a group by name, hidden ones too.
+fn named_records(view: &dyn View) -> Result<Vec<(String, BucketRecord)>, FilesError> {
+    let mut records = Vec::new();
+    for pair in view.scan(KeyRange::prefix(&keys::buckets()), Order::Ascending) {
+        let (key, row) = pair?;
+        let name = text(key[1..].to_vec())?;
+        records.push((name, decode::<BucketRecord>("bucket", &row)?));
+    }
+    Ok(records)
+}
+
+fn summaries_of(records: Vec<(String, BucketRecord)>) -> Vec<BucketSummary> {
+    let mut buckets = Vec::new();
+    for (name, record) in records {
+        if !name.starts_with(HIDDEN) {
+            let is_layered = record.tree.layers.len() > 1;
+            buckets.push(BucketSummary { name, used: record.used(), is_layered });
+        }
+    }
+    buckets
 }
 
 impl Change<'_> {

@@ -14,7 +14,7 @@ mod layout;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use onefold_table_core::{KeyRange, Order, TableError, View};
+use onefold_table_core::{TableError, View};
 use onefold_types::{ChunkId, ChunkVersion, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
@@ -23,7 +23,7 @@ pub use self::layout::{Class, Coded, Coding, Fragment, Layout, Wanted};
 use super::command::{Command, Reply};
 use super::keys;
 use super::query::Query;
-use super::records::{BucketId, BucketRecord, decode, encode};
+use super::records::{BucketId, decode, encode};
 use super::state::{Applied, Change};
 use crate::api::storage::Storage;
 use crate::api::{FilesError, Setting};
@@ -87,16 +87,12 @@ impl Query<'_> {
         Ok((encrypts, setting_of(self.0, bucket)?.unwrap_or_default()))
     }
 
-    /// The most parity fragments among the codes that this group's buckets were given.
-    pub fn greatest_parity(&self) -> Result<usize, FilesError> {
-        let mut greatest = 0;
-        for row in self.0.scan(KeyRange::prefix(&keys::buckets()), Order::Ascending) {
-            let bucket: BucketRecord = decode("bucket", &row?.1)?;
-            if let Some(Storage::Code(code)) = setting_of(self.0, bucket.id)? {
-                greatest = greatest.max(code.parity());
-            }
+    /// The parity fragments of the code that a bucket was given; 0 for `auto` and for copies.
+    pub(super) fn chosen_parity(&self, bucket: BucketId) -> Result<usize, FilesError> {
+        match setting_of(self.0, bucket)? {
+            Some(Storage::Code(code)) => Ok(code.parity()),
+            _ => Ok(0),
         }
-        Ok(greatest)
     }
 
     /// How often somebody has changed the setting of a bucket in this group.

@@ -44,6 +44,17 @@ fn only_buckets_that_are_created_at_level_3_get_auto() {
 }
 
 #[test]
+fn one_scan_finds_the_buckets_and_their_greatest_parity() {
+    let mut store = Store::default();
+    store.bucket_with("coded", "4+3");
+    store.bucket_with("narrow", "2+1");
+    store.bucket_with("plain", "copies");
+    let (buckets, parity) = store.query().summaries_and_parity().unwrap();
+    assert_eq!(buckets.len(), 3);
+    assert_eq!(parity, 3);
+}
+
+#[test]
 fn the_census_gives_shared_bytes_the_safer_setting() {
     let mut store = Store::default();
     store.bucket_with(BUCKET, "2+1");
