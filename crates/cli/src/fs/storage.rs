@@ -3,7 +3,7 @@
 use anyhow::ensure;
 use futures::{StreamExt, stream};
 use onefold_client::Client;
-use onefold_files::storage::{Code, Redundancy, Storage, StorageInfo};
+use onefold_files::storage::{Code, Redundancy, Storage, StorageInfo, Tolerance};
 use onefold_files::{FilePath, FilesError};
 
 use crate::output::{Format, bytes, plain, print_json, print_outcome, print_rows};
@@ -42,8 +42,12 @@ pub(super) async fn of_bucket(
         None if tolerance.nodes > 0 => "takes 3.00 times its size".to_owned(),
         None => "has a copy on each node".to_owned(),
     };
-    let text =
-        format!("/{bucket}: {storage}{now}; new data {space} and survives the loss of {tolerance}");
+    let survival = if tolerance == Tolerance::default() {
+        "would not survive the loss of a disk or node".to_owned()
+    } else {
+        format!("survives the loss of {tolerance}")
+    };
+    let text = format!("/{bucket}: {storage}{now}; new data {space} and {survival}");
     print_outcome(format, &info, &text)?;
     if let Some(problem) = &info.problem {
         eprintln!("warning: {problem}");
@@ -95,7 +99,11 @@ pub fn summary(redundancy: &Redundancy) -> Option<String> {
     }
     let waiting = Some(redundancy.bytes_to_recode()).filter(|waiting| *waiting > 0);
     let waiting = waiting.map(|it| format!("; {} to be recoded", bytes(it))).unwrap_or_default();
-    Some(format!("files still survive the loss of {}{waiting}", redundancy.tolerance?))
+    let tolerance = redundancy.tolerance?;
+    if tolerance == Tolerance::default() {
+        return Some(format!("some files would not survive the loss of a disk or node{waiting}"));
+    }
+    Some(format!("files still survive the loss of {tolerance}{waiting}"))
 }
 
 /// Prints paths as they are found; as JSON, a string on each line.

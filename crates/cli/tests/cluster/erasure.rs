@@ -29,7 +29,9 @@ fn files_beyond_their_code_are_named_and_come_back_with_their_fragments() {
     assert_eq!(json["namespace_tolerance"], 1);
 
     cluster.act("kill", 2);
-    cluster.wait_for("the margin to be gone", |it| status(it).contains("loss of no disk"));
+    cluster.wait_for("the margin to be gone", |it| {
+        status(it).contains("some files would not survive")
+    });
     assert!(cluster.must(&["fs", "cat", "/coded/x"]) == text);
 
     cluster.act("kill", 3);
