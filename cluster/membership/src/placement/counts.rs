@@ -77,7 +77,7 @@ async fn set(member: &Membership, name: &str, count: u8) -> Result<(), RemoteErr
     }
     if name == DEFAULT_NAME || is_reserved(name) {
         let reason =
-            format!("{name:?} is the cluster's own, and has five replicas or more by itself");
+            format!("{name:?} is the cluster's own, and its number of replicas cannot be chosen");
         return Err(RemoteError::new(RemoteCode::Invalid, reason));
     }
     member.level.require(Feature::ReplicaCounts, "choosing the number of replicas").await?;

@@ -20,7 +20,7 @@ pub(super) fn collect(scope: &mut Scope, redundancy: Option<&Redundancy>, degrad
     }
     let Some(Tolerance { disks, nodes, racks, zones, .. }) = redundancy.tolerance else { return };
     for (domain, count) in [("disk", disks), ("node", nodes), ("rack", racks), ("zone", zones)] {
-        let help = "On the leader of the files: how many may still fail before a chunk is lost.";
+        let help = "On the leader of the files: how many may still fail with all files readable and writable.";
         scope.labelled(&[("domain", &domain)]).table(&[("failures_tolerated", help, count.into())]);
     }
 }

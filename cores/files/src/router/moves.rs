@@ -20,8 +20,8 @@ use crate::namespace::{
     ROOT, Reply, Scope, Selection, TransferId,
 };
 
-/// The bucket with the modules and snapshots of services. It stays in the root, which has five replicas as their
-/// logs have: a log is trimmed up to the last snapshot, and is of no use without it.
+/// The bucket with the modules and snapshots of services. It stays in the root, which has no fewer replicas than
+/// their logs: a log is trimmed up to the last snapshot, and is of no use without it.
 pub const SERVICES_BUCKET: &str = "onefold-services";
 
 /// The bucket is frozen when its journal has no more entries left than this.

@@ -46,7 +46,7 @@ pub fn namespace_groups(nodes: usize) -> usize {
     if nodes < 2 * REPLICAS { 0 } else { NAMESPACE_GROUPS_MAX.min(nodes / REPLICAS) }
 }
 
-/// Replicas of the logs of durable services, which have to outlast what the common groups do.
+/// Replicas of the logs of durable services. They survive two nodes, also where the common groups survive more.
 const SERVICE_LOG_REPLICAS: usize = 5;
 
 /// Over how many keyspaces the logs of new durable services are spread, so that each node holds about one.

@@ -132,7 +132,7 @@ function storage({ tolerance, classes }) {
     classes,
     "No chunk is sealed yet.",
   );
-  return card("Redundancy", [margin, codes]);
+  return card("Redundancy of files", [margin, codes]);
 }
 
 /** The latest events that the page shows. */
