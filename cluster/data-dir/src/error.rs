@@ -51,8 +51,10 @@ pub enum DataDirError {
     /// The node was removed from its cluster.
     #[error(
         "node {node}, whose data is in {path}, was removed from cluster {cluster}: it may not come \
-         back under that number. Let the machine join as a new node on an empty --data-dir; this \
-         one can be deleted once the cluster is known to have all its data"
+         back under that number. Keep this directory until the cluster is known to have all its data. \
+         If `onefold fs unavailable` names files, bring its folder `chunks`, or each --chunk-dir, to a \
+         running node (after --force-new-cluster: to the forced one), and run `onefold disk add NODE \
+         FOLDER --take-over`. Let the machine join as a new node on an empty --data-dir"
     )]
     Removed {
         /// The directory.

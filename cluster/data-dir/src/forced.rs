@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use onefold_types::{ClusterId, NodeId, Timestamp};
+use onefold_types::{ClusterId, Feature, NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::{DataDir, DataDirError, FORCED_FORMAT, Formed};
@@ -15,6 +15,9 @@ pub(crate) struct Forced {
     /// The cluster that the directory's chunk files name: the one that it belonged to first.
     pub(crate) chunk_cluster: Option<ClusterId>,
     unfinished: Option<Forcing>,
+    /// Whether each new cluster has skipped the chunk numbers that its former one may have given.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    skips_chunk_numbers: bool,
 }
 
 impl Forced {
@@ -56,6 +59,11 @@ impl DataDir {
         self.identity.forced.chunk_cluster
     }
 
+    /// Whether the disks of a former cluster may have other chunks under the numbers of this cluster's.
+    pub fn may_reuse_chunk_numbers(&self) -> bool {
+        self.chunk_cluster().is_some() && !self.identity.forced.skips_chunk_numbers
+    }
+
     /// What was begun and is not finished.
     pub fn forcing(&self) -> Option<&Forcing> {
         self.identity.forced.unfinished.as_ref()
@@ -66,6 +74,7 @@ impl DataDir {
     pub fn begin_forcing(&mut self, formed: Formed, forcing: Forcing) -> Result<(), DataDirError> {
         assert_ne!(formed.cluster, forcing.former, "former members must be refused");
         assert!(formed.member(self.incarnation()).is_some(), "the directory must be a member");
+        let skips_chunk_numbers = self.has(Feature::Revival) && !self.may_reuse_chunk_numbers();
         self.change(|identity| {
             identity.format = identity.format.max(FORCED_FORMAT);
             identity.formed = Some(formed);
@@ -73,6 +82,7 @@ impl DataDir {
                 is_flag_spent: true,
                 chunk_cluster: identity.forced.chunk_cluster.or(Some(forcing.former)),
                 unfinished: Some(forcing),
+                skips_chunk_numbers,
             };
         })
     }
@@ -80,5 +90,39 @@ impl DataDir {
     /// Notes that logs and records are those of the new cluster.
     pub fn end_forcing(&mut self) -> Result<(), DataDirError> {
         self.change(|identity| identity.forced.unfinished = None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use onefold_node_core::registry::Member;
+
+    use super::*;
+
+    fn force(data_dir: &mut DataDir, former: u64) {
+        let incarnation = data_dir.incarnation();
+        let own = Member { id: NodeId(1), address: "h:1".to_owned(), incarnation };
+        let formed = Formed::by(ClusterId(former + 1), vec![own]);
+        let forcing = Forcing {
+            former: ClusterId(former),
+            lost: BTreeSet::new(),
+            newest_entry: Timestamp(0),
+        };
+        data_dir.begin_forcing(formed, forcing).unwrap();
+    }
+
+    #[test]
+    fn chunk_numbers_may_be_reused_for_good_once_a_cluster_was_forced_below_level_4() {
+        for (level, may_reuse) in [(3, true), (4, false)] {
+            let folder = tempfile::tempdir().unwrap();
+            let mut data_dir = DataDir::open(folder.path()).unwrap();
+            data_dir.raise_format(level).unwrap();
+            assert!(!data_dir.may_reuse_chunk_numbers());
+            force(&mut data_dir, 7);
+            assert_eq!(data_dir.may_reuse_chunk_numbers(), may_reuse);
+            data_dir.raise_format(4).unwrap();
+            force(&mut data_dir, 8);
+            assert_eq!(data_dir.may_reuse_chunk_numbers(), may_reuse);
+        }
     }
 }

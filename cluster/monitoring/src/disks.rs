@@ -37,6 +37,14 @@ pub fn register(local: &Arc<LocalStatus>, router: &mut Router) {
                 .await;
         }
         local.member.level.require(Feature::DiskTakeOver, "taking over a disk").await?;
+        let may_confuse_chunks = local.storage.data_dir.lock().may_reuse_chunk_numbers();
+        if may_confuse_chunks {
+            let reason = "this node was forced into a new cluster before the upgrade from 0.3.0 was finished, so \
+                          the former cluster's disks may have other chunks under the same numbers; run `onefold \
+                          backup create TARGET --data-dir DIR` on the former nodes' data directories, and restore \
+                          what is missing from that";
+            return Err(RemoteError::new(RemoteCode::Conflict, reason));
+        }
         let in_service = gather(&local)
             .await
             .into_values()

@@ -116,6 +116,11 @@ pub fn describe(recovery: &Recovery) -> String {
                 .into(),
         );
     }
+    if missing.chunks > 0 {
+        lines.push(format!(
+            "if a removed node's disk is left, `onefold disk add {survivor} FOLDER --take-over` brings its chunks back"
+        ));
+    }
     if missing.keyspaces.is_empty() && missing.buckets.is_empty() && missing.chunks == 0 {
         lines.push("this node has every keyspace and every chunk that it knows of".into());
     }

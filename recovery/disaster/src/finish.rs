@@ -13,7 +13,7 @@ use onefold_node_core::recovery::{keep_held, keep_only};
 use onefold_node_core::registry::Member;
 use onefold_replica::{Consistency, ReadError};
 use onefold_table::SpaceView;
-use onefold_types::{ClusterId, GroupId, NodeId, Revision, Timestamp};
+use onefold_types::{ClusterId, Feature, GroupId, NodeId, Revision, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::error::RecoveryError;
@@ -72,8 +72,11 @@ pub async fn finish_forcing(
     let views = views(member).await.map_err(RecoveryError::data)?;
     let held: BTreeSet<_> = views.keys().copied().collect();
     let enrolled = Query(&views[&GroupId::NAMESPACE]).groups().map_err(RecoveryError::data)?;
-    if !enrolled.is_empty() {
-        // At once: the master is about to collect chunks whose pins the root may have lost.
+    // Release 0.3.0 applies the command differently to a root without further groups.
+    let skips_numbers = data_dir.lock().has(Feature::Revival);
+    if skips_numbers || !enrolled.is_empty() {
+        // At once: the master is about to collect chunks whose pins the root may have lost. And no new chunk may get
+        // a number that a lost node has used, since that node's disks may be taken over.
         tell_root(member, GroupCommand::Recover).await?;
     }
     // The report is stored first: once the catalog has changed, nothing tells which keyspaces were lost.

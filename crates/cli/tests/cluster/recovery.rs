@@ -297,3 +297,27 @@ fn survivors_that_are_named_are_waited_for() {
     site.until("grep 'removed for good: node 3, 4' n1.log");
     site.until(&at(2, &format!("{IS_FILLED}; onefold fs cat /data/coded | cmp - coded")));
 }
+
+#[test]
+fn a_survivor_that_was_left_out_gives_its_chunks_to_the_forced_node() {
+    let (founders, mut site) = ("--join $PEER1,$PEER2,$PEER3,$PEER4", Site::new());
+    (1..=4).for_each(|node| site.start(node, founders));
+    site.until(&at(1, "onefold status; onefold upgrade status | grep 'uses level 4'"));
+    site.must(&at(1, FILL));
+    site.must(&at(1, "head -c 4194304 /dev/urandom >coded; onefold fs put coded /data/coded"));
+    site.until("ls n1/chunks/8*.chunk n2/chunks/8*.chunk");
+    lose_all(&mut site, "ONEFOLD_ENDPOINT=$PEER1");
+
+    let said = start_ready(&mut site, 1, &format!("{FORCE} {founders}"));
+    for words in ["  /data/coded", "disk add 1 FOLDER --take-over"] {
+        assert!(said.contains(words), "{words}: {said}");
+    }
+    // Node 2 may have chunks that node 1 has never heard of, so new ones get numbers from 2^32 on.
+    site.until(&at(1, "onefold fs put numbers /data/later"));
+    site.until("ls n1/chunks/00000001*.chunk");
+
+    site.start(2, founders);
+    site.until("grep '^error.*was removed.*disk add NODE FOLDER --take-over' n2.log");
+    site.must(&at(1, "onefold disk add 1 $PWD/n2/chunks --take-over"));
+    site.until(&at(1, "timeout 5 onefold fs cat /data/coded | cmp - coded"));
+}
