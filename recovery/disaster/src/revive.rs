@@ -15,11 +15,13 @@ use futures::future::{join_all, try_join_all};
 use onefold_admin::{PlanRevival, Revival, Revive};
 use onefold_files::{Command, GroupCommand};
 use onefold_image::records::REVIVAL;
-use onefold_kv::{Kv, LeaderCommand, PutRequest};
+use onefold_kv::{Kv, LeaderCommand, PutRequest, RangeRequest};
 use onefold_membership::Membership;
 use onefold_membership::error::MembershipError;
 use onefold_membership::fan_out::ask_each;
 use onefold_membership::sync::RegistrySync;
+use onefold_node_core::catalog::{Catalog, KeyspaceRecord};
+use onefold_node_core::records::Record;
 use onefold_node_core::registry::{ChangeRefused, change};
 use onefold_node_core::revival::{Plan, Replica, Stopped, Survey};
 use onefold_replica::{AnswerSize, Consistency, NotRevived};
@@ -50,10 +52,7 @@ pub struct Reviver {
 impl Reviver {
     /// Enters the methods into the node's router.
     pub fn register(self: &Arc<Self>, router: &mut Router) {
-        router.answer(PlanRevival, self, async |reviver, ()| {
-            let plan = reviver.plan(&reviver.survey(&BTreeSet::new()).await);
-            Ok(plan.outcome(plan.silent()))
-        });
+        router.answer(PlanRevival, self, async |reviver, ()| Ok(reviver.dry_run().await));
         router.answer(Revive, self, async |reviver, lost| reviver.revive(lost).await);
         router.answer_node(SurveyReplicas, self, async |reviver, _, lost| {
             Ok(reviver.survey_here(&lost).await)
@@ -117,16 +116,43 @@ impl Reviver {
         try_join_all(others.map(|(group, stopped)| self.revive_group(*group, stopped))).await?;
 
         // The catalog may not have been known before.
-        let catalog = member.catalog.get();
         let mut outcome = plan.outcome(lost);
-        for revived in &mut outcome.groups {
-            if let Some(record) = catalog.of_group(revived.group) {
-                revived.name.clone_from(&record.name);
-            }
-        }
+        name_groups(&mut outcome, &member.catalog.get());
         let left = self.plan(&self.survey(&BTreeSet::new()).await);
         outcome.without_survivor = left.outcome(BTreeSet::new()).without_survivor;
         Ok(outcome)
+    }
+
+    /// What a revival without the silent nodes would do. Changes nothing.
+    pub(crate) async fn dry_run(&self) -> Revival {
+        let nobody = BTreeSet::new();
+        let (survey, stored) = tokio::join!(self.survey(&nobody), self.stored_catalog());
+        let plan = self.plan(&survey);
+        let mut outcome = plan.outcome(plan.silent());
+        // It may be out of date, so it does not decide which groups are revived.
+        if let Some(catalog) = stored {
+            name_groups(&mut outcome, &catalog);
+            outcome.without_survivor = Plan::of(&survey, &catalog).outcome(nobody).without_survivor;
+        }
+        outcome
+    }
+
+    /// The catalog in the nearest replica of `system`, if this node lacks a copy: it gets none while that group has
+    /// no majority.
+    async fn stored_catalog(&self) -> Option<Catalog> {
+        if self.member.catalog.is_read() {
+            return None;
+        }
+        let request =
+            RangeRequest { serializable: true, ..RangeRequest::prefix(KeyspaceRecord::PREFIX) };
+        let reading = tokio::time::timeout(SURVEY_TIMEOUT, self.member.system.range(request));
+        let found = reading.await.ok()?.ok()?;
+        let mut catalog = Catalog::default();
+        for stored in &found.kvs {
+            let record: KeyspaceRecord = serde_json::from_slice(&stored.value).ok()?;
+            catalog.all.insert(record.key(), record);
+        }
+        Some(catalog)
     }
 
     async fn check_level(&self) -> Result<(), RemoteError> {
@@ -225,6 +251,14 @@ impl Reviver {
         tracing::warn!(group = %id, "the group goes on from this node's replica, without its majority");
         group.read(Consistency::Linearizable, ELECTION_TIMEOUT).await.map_err(unavailable)?;
         Ok(Ok(()))
+    }
+}
+
+fn name_groups(revival: &mut Revival, catalog: &Catalog) {
+    for revived in &mut revival.groups {
+        if let Some(record) = catalog.of_group(revived.group) {
+            revived.name.clone_from(&record.name);
+        }
     }
 }
 

@@ -321,3 +321,12 @@ fn a_survivor_that_was_left_out_gives_its_chunks_to_the_forced_node() {
     site.must(&at(1, "onefold disk add 1 $PWD/n2/chunks --take-over"));
     site.until(&at(1, "timeout 5 onefold fs cat /data/coded | cmp - coded"));
 }
+
+#[test]
+fn a_dry_run_names_keyspaces_although_system_has_no_majority() {
+    let mut site = plain_three();
+    site.must(&at(1, FILL));
+    lose_all(&mut site, "ONEFOLD_ENDPOINT=$PEER1");
+    site.start(1, FOUNDERS);
+    site.until(&at(1, "(onefold node revive || true) | grep '^team would go on from node 1'"));
+}
