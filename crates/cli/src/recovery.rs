@@ -83,6 +83,12 @@ fn advice(best: Option<&Candidate>, missing_in_all: &Missing) -> Vec<String> {
     };
     let (node, folder) = (best.node, best.data_dir.display());
     lines.push(format!("node {node} in {folder} is best for `onefold start --force-new-cluster`"));
+    if !best.others.is_empty() {
+        let others = list(&best.others);
+        lines.push(format!(
+            "forced alone, it gives up node {others}; name those that still exist with --survivors"
+        ));
+    }
     lines.extend(missing_lines(&best.missing));
     if best.entries_behind > 0 || best.missing != *missing_in_all {
         lines.push(format!("the other folders have data that it lacks; {merge}"));

@@ -15,13 +15,14 @@ use onefold_membership::joining::PeerConfig;
 use onefold_membership::records::RETRY_PAUSE;
 use onefold_node_core::recovery::is_quorum;
 use onefold_node_core::registry::{Formed, Member};
-use onefold_replica::StoredReplica;
+use onefold_node_core::words::list;
+use onefold_replica::{Consistency, StoredReplica};
 use onefold_types::{ClusterId, Feature, GroupId, NodeId};
 
 use crate::error::RecoveryError;
-use crate::peers;
 use crate::replicas::{lacking_common_group, open_replicas};
 use crate::revive::Reviver;
+use crate::{peers, stranded};
 
 type Replicas = BTreeMap<GroupId, StoredReplica>;
 
@@ -30,6 +31,12 @@ const REVIVAL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How often the log names the survivors that are waited for.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(30);
+
+/// How long an operator has to start a forgotten survivor, or to stop this node, before data is given up.
+const LAST_CALL: Duration = Duration::from_secs(20);
+
+/// How long this node's replica of the namespace's root may take to be readable.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What a start was asked to do, and with what.
 pub struct ForceOptions<'a> {
@@ -67,7 +74,17 @@ impl Survivors {
         let member = &reviver.member;
         let mut running = self.wait_for_named(member).await?;
         running.extend(&self.answering);
-        let lost = &BTreeSet::from_iter(member.others()) - &running;
+        let mut lost = &BTreeSet::from_iter(member.others()) - &running;
+        if announce(reviver, &lost).await {
+            tracing::warn!(
+                "nothing is changed for {} s: start those of them that still exist, or stop this node and name \
+                 them with --survivors",
+                LAST_CALL.as_secs()
+            );
+            tokio::time::sleep(LAST_CALL).await;
+            let answering = member.answering().await;
+            lost.retain(|node| !answering.contains(node));
+        }
         let until = Instant::now() + REVIVAL_TIMEOUT;
         let revival = loop {
             match reviver.revive(lost.clone()).await {
@@ -109,6 +126,35 @@ impl Survivors {
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
+}
+
+/// Logs what goes with the `lost` nodes. Says whether that may be data of which no other node has enough.
+async fn announce(reviver: &Reviver, lost: &BTreeSet<NodeId>) -> bool {
+    if lost.is_empty() {
+        return false;
+    }
+    tracing::warn!("--force-new-cluster gives up node {}", list(lost));
+    let groups = reviver.dry_run().await.without_survivor;
+    if !groups.is_empty() {
+        tracing::warn!("no other node has a replica of {}", groups.join(", "));
+    }
+    match count_stranded(&reviver.member, lost.clone()).await {
+        Ok(chunks) => {
+            tracing::warn!("chunks that cannot be read without them: {chunks}");
+            chunks > 0 || !groups.is_empty()
+        }
+        Err(error) => {
+            tracing::warn!("the chunks that only they have cannot be counted: {error}");
+            true
+        }
+    }
+}
+
+/// By this node's replica of the root, which may lack the latest chunks.
+async fn count_stranded(member: &Membership, lost: BTreeSet<NodeId>) -> Result<u64, RecoveryError> {
+    let root = member.group(GroupId::NAMESPACE);
+    let view = root.read(Consistency::Local, READ_TIMEOUT).await.map_err(RecoveryError::data)?;
+    blocking(move || stranded::count(&view, &lost).map_err(RecoveryError::data)).await
 }
 
 /// Makes the directory's node the only member of a new cluster, if that is asked for or was begun. Calls
@@ -215,6 +261,7 @@ fn leave_cluster(
     let mut lost: BTreeSet<_> = former.members.iter().map(|member| member.id).collect();
     lost.extend(replicas.values().flat_map(|replica| replica.membership().members()));
     lost.remove(&node);
+    tracing::warn!("--force-new-cluster gives up node {}", list(&lost));
     let newest_entry = replicas.values().map(StoredReplica::time).max().unwrap_or_default();
     let (address, incarnation) = (config.advertise.clone(), data_dir.incarnation());
     let own = Member { id: node, address, incarnation };

@@ -1,6 +1,6 @@
 //! Which of some stopped nodes is best to force a new cluster from. Blocks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use onefold_admin::group_name;
@@ -40,6 +40,8 @@ pub struct Candidate {
     pub groups: BTreeMap<String, Position>,
     /// Entries that others have and it lacks, in all groups together.
     pub entries_behind: u64,
+    /// The other members that it knows. Forcing it alone removes them.
+    pub others: BTreeSet<NodeId>,
     /// The keyspaces and files that it lacks.
     pub missing: Missing,
 }
@@ -84,6 +86,7 @@ impl StoppedNodes {
             Some((self.name(*group)?, Position { term, index }))
         });
         let (held, chunks) = (node.positions.keys().copied().collect(), [node.chunks()]);
+        let members = node.data_dir.formed.members.iter().map(|member| member.id);
         Ok(Candidate {
             node: node.data_dir.node,
             data_dir: node.data_dir.path.clone(),
@@ -91,6 +94,7 @@ impl StoppedNodes {
             newest_entry: node.newest_entry,
             groups: groups.collect(),
             entries_behind: entries_behind(&node.positions, newest),
+            others: members.filter(|member| *member != node.data_dir.node).collect(),
             missing: Missing::find(&self.catalog, &held, &self.namespace, &chunks, paths_max)?,
         })
     }

@@ -5,6 +5,7 @@
 //!
 //! force      before the node opens: a new cluster identity, and every group's log names this node alone
 //!  └ peers   whether the former cluster still has a majority
+//! stranded   the chunks that only the nodes have that are given up
 //! finish     before it serves: registry and catalog of the new cluster, and the report
 //! fence      nodes of the former cluster that come back are refused as removed
 //!
@@ -31,6 +32,7 @@ mod peers;
 mod replicas;
 mod revive;
 mod stopped;
+mod stranded;
 
 pub use self::error::RecoveryError;
 pub use self::fence::Fence;

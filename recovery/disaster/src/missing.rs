@@ -16,7 +16,7 @@ use crate::namespace::Namespaces;
 pub(crate) const FILES_NAMED: usize = 10;
 
 /// Chunks that are read from the namespace at once.
-const CHUNKS_PAGE: usize = 1_000;
+pub(crate) const CHUNKS_PAGE: usize = 1_000;
 
 /// What is known to have existed and is not there.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -248,6 +248,7 @@ fn survivors_that_run_are_taken_along_with_their_chunks() {
     site.until("grep 'listens at' n2.log");
     site.start(1, &format!("{FORCE} {founders}"));
     site.until("grep 'removed for good: node 3, 4' n1.log");
+    site.must("grep 'gives up node 3, 4' n1.log; grep 'cannot be read without them: 0' n1.log");
     site.until(&at(2, &format!("{IS_FILLED}; onefold fs cat /data/coded | cmp - coded")));
 
     // No revision is given twice, and the cluster is still the one that its backups know.
@@ -308,8 +309,9 @@ fn a_survivor_that_was_left_out_gives_its_chunks_to_the_forced_node() {
     site.until("ls n1/chunks/8*.chunk n2/chunks/8*.chunk");
     lose_all(&mut site, "ONEFOLD_ENDPOINT=$PEER1");
 
+    site.must("onefold node inspect n1 >seen; grep 'gives up node 2, 3, 4' seen");
     let said = start_ready(&mut site, 1, &format!("{FORCE} {founders}"));
-    for words in ["  /data/coded", "disk add 1 FOLDER --take-over"] {
+    for words in ["gives up node 2, 3, 4", "  /data/coded", "disk add 1 FOLDER --take-over"] {
         assert!(said.contains(words), "{words}: {said}");
     }
     // Node 2 may have chunks that node 1 has never heard of, so new ones get numbers from 2^32 on.
