@@ -5,12 +5,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use clap::{Args, Subcommand};
+use onefold_admin::doctor::Finding;
 use onefold_client::{Client, Login};
 use onefold_image::{Cluster, Image, ImageError, Source};
 use onefold_standby::api::{
-    Follow, Following, Forget, GetStandby, Link, Phase, Promote, Promotion, Status, Switch,
+    Follow, Following, Forget, GetLags, GetStandby, Link, Phase, Promote, Promotion, Status, Switch,
 };
 use onefold_standby::current_status;
+use onefold_standby::doctor::judge_lag;
 use onefold_standby::missing::{Difference, Kind, compare};
 use onefold_types::ClusterId;
 
@@ -19,6 +21,9 @@ use crate::output::{self, Format, print_outcome};
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 const OPENING_MAX: Duration = Duration::from_secs(5);
+
+/// How long `status` and `doctor` wait for what they say about the other site.
+const GLANCE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What can be done.
 #[derive(Subcommand)]
@@ -223,12 +228,18 @@ fn moment(milliseconds: u64) -> String {
 /// A line for `onefold status`, if there is another site.
 pub async fn summary(client: &Client) -> Option<String> {
     let asking = Cluster::new(client.any_node().clone());
-    let status = tokio::time::timeout(Duration::from_secs(2), asking.ask::<GetStandby>(&()))
-        .await
-        .ok()?
-        .ok()?;
+    let status =
+        tokio::time::timeout(GLANCE_TIMEOUT, asking.ask::<GetStandby>(&())).await.ok()?.ok()?;
     (status.following.is_some() || !status.standbys.is_empty())
         .then(|| describe(&status).join("\n"))
+}
+
+/// What `onefold doctor` says about this cluster's standbys. Nothing if no node tells.
+pub async fn findings(client: &Client) -> Vec<Finding> {
+    let asking = Cluster::new(client.any_node().clone());
+    let answer = tokio::time::timeout(GLANCE_TIMEOUT, asking.ask::<GetLags>(&())).await;
+    let Ok(Ok(lags)) = answer else { return Vec::new() };
+    lags.iter().filter_map(judge_lag).collect()
 }
 
 fn describe(status: &Status) -> Vec<String> {
@@ -238,6 +249,7 @@ fn describe(status: &Status) -> Vec<String> {
     if let Some(it) = &status.following {
         let phase = match it.phase {
             Phase::Closing => "closing",
+            Phase::Copying | Phase::Following if status.problem.is_some() => "does not follow",
             Phase::Copying => "copying",
             Phase::Following => "following",
             Phase::Switching => "switching",

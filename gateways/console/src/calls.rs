@@ -11,7 +11,8 @@ use onefold_files::{FilePath, FileSystem, NativeFiles, RemoteFiles};
 use onefold_mapreduce::methods::{
     CancelMethod, DescribeMethod, ListMethod, LogsMethod, StatusMethod, TimelineMethod,
 };
-use onefold_standby::api::{GetStandby, Status as Sites};
+use onefold_standby::api::{GetLags, GetStandby, Lag, Status as Sites};
+use onefold_standby::doctor::judge_lag;
 use onefold_transport::{Class, Method, Peers, RequestContext, methods};
 use onefold_types::{ClusterTime, NodeId};
 use serde_json::json;
@@ -23,7 +24,7 @@ use crate::session::Session;
 
 /// Moving a service takes longest.
 const CALL_TIMEOUT: Duration = Duration::from_secs(90);
-/// Without a majority the health is shown without mounts.
+/// Without a majority the health is shown without mounts and standbys.
 const MOUNTS_TIMEOUT: Duration = Duration::from_secs(1);
 
 methods! {
@@ -88,20 +89,24 @@ impl Calls {
             "health" => {
                 let mounts = tokio::time::timeout(MOUNTS_TIMEOUT, files.mounts());
                 let time = self.ask::<doctor::GetClusterTime>(&());
-                let (overview, full, delays, mounts, time) = tokio::join!(
+                let lags = tokio::time::timeout(MOUNTS_TIMEOUT, self.ask::<GetLags>(&()));
+                let (overview, full, delays, mounts, time, lags) = tokio::join!(
                     self.ask::<GetOverview>(&()),
                     self.ask::<GetFullNodes>(&()),
                     self.ask::<GetDelays>(&()),
                     mounts,
-                    time
+                    time,
+                    lags
                 );
                 let mounts = mounts.ok().and_then(Result::ok).unwrap_or_default();
+                let lags = lags.ok().and_then(Result::ok).unwrap_or_default();
                 json(&health(
                     overview?,
                     &full.unwrap_or_default(),
                     &mounts,
                     time.ok().flatten(),
                     &delays.unwrap_or_default(),
+                    &lags,
                     parse(body)?,
                 ))
             }
@@ -135,6 +140,7 @@ fn health(
     mounts: &Mounts,
     time: Option<ClusterTime>,
     delays: &Delays,
+    lags: &[Lag],
     shown: Option<NodeId>,
 ) -> serde_json::Value {
     let mut findings = doctor::judge(&facts);
@@ -146,6 +152,7 @@ fn health(
     findings.extend(doctor::judge_redundancy(&details));
     findings.extend(time.and_then(|time| doctor::judge_time(&facts, time)));
     findings.extend(doctor::judge_mounts(mounts));
+    findings.extend(lags.iter().filter_map(judge_lag));
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     let (mut status, mut members) = (facts.status, facts.members);
     members.iter_mut().for_each(|member| member.groups.clear());

@@ -16,6 +16,7 @@ use crate::loss::Loss;
 use crate::orders::{check_whole, withdrawn};
 use crate::site::{
     HALTED, Moment, Order, STANDBYS, STATE, Site, State, Wish, change, delete, now, put,
+    stopped_key,
 };
 use crate::stage::{self, Stage};
 use crate::{POLL_INTERVAL, RETRY_PAUSE, Services};
@@ -256,9 +257,35 @@ impl Follower {
             }
         }
         match &self.state.loss {
-            Some(loss) if self.order.gives_up != Some(holds.there) => Err(loss.refusal()),
+            Some(loss) if self.order.gives_up != Some(holds.there) => {
+                let standby = Standby {
+                    cluster: own.manifest().cluster,
+                    holds: holds.there,
+                    lag_max_ms: self.order.following.lag_max_ms,
+                };
+                if let Err(error) = self.tell_stop(standby).await {
+                    tracing::debug!(
+                        "the primary is told later that the standby has stopped: {error}"
+                    );
+                }
+                Err(loss.refusal())
+            }
             loss => Ok(loss.clone()),
         }
+    }
+
+    /// Reports once more, since the primary may have lost the last report and its bound too, and leaves a mark for
+    /// its `doctor`. The mark outlasts `standby forget`, so that the bound does not come back. Earlier releases
+    /// ignore it.
+    async fn tell_stop(&self, standby: Standby) -> Outcome {
+        let system = self.primary.system();
+        let key = stopped_key(standby.cluster);
+        let found = system.range(RangeRequest::key(key.clone())).await?;
+        if !found.kvs.is_empty() {
+            return Ok(());
+        }
+        self.primary.ask::<Report>(&standby).await?;
+        change(system, Revision::ZERO, vec![put(key, &true)]).await
     }
 
     /// Decides which administrators stay as they are here. The first round chooses them; later ones only give up

@@ -17,6 +17,7 @@
 
 pub mod api;
 mod bound;
+pub mod doctor;
 mod follower;
 mod loss;
 pub mod missing;

@@ -12,7 +12,9 @@ use tokio::time::timeout;
 use crate::api::{
     Following, GetStandby, INTERVAL_MS_MIN, Link, Phase, STANDBYS_MAX, Standby, Status,
 };
-use crate::site::{Order, STANDBYS, STATE, Site, State, Wish, change, delete, now, put};
+use crate::site::{
+    Order, STANDBYS, STATE, Site, State, Wish, change, delete, now, put, stopped_key,
+};
 
 /// How long the other site may take to say how it is.
 const ASK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -182,8 +184,8 @@ pub async fn report(system: &dyn Kv, standby: Standby) -> Outcome {
     if site.order.is_some() {
         return Ok(());
     }
-    change(system, site.ordered, vec![put(format!("{STANDBYS}{}", standby.cluster), &standby)])
-        .await
+    let record = put(format!("{STANDBYS}{}", standby.cluster), &standby);
+    change(system, site.ordered, vec![record, delete(stopped_key(standby.cluster))]).await
 }
 
 /// See [`Forget`](crate::api::Forget).

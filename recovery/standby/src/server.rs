@@ -12,7 +12,7 @@ use onefold_types::GroupId;
 use onefold_worker::Worker;
 use parking_lot::Mutex;
 
-use crate::api::{Follow, Forget, GetStandby, GiveWay, Promote, Report, Status, Switch};
+use crate::api::{Follow, Forget, GetLags, GetStandby, GiveWay, Promote, Report, Status, Switch};
 use crate::site::{Site, status};
 use crate::{POLL_INTERVAL, RETRY_PAUSE, Services, bound, follower, orders};
 
@@ -36,6 +36,10 @@ impl StandbyServer {
         let member = &self.member;
         router.answer(GetStandby, member, async |member, ()| {
             status(member.cluster, &member.system).await.map_err(to_remote)
+        });
+        router.answer(GetLags, member, async |member, ()| {
+            let site = Site::read_here(&member.system).await.map_err(to_remote)?;
+            Ok(site.lags())
         });
         router.answer(Follow, member, async |member, following| {
             require_level(&member).await?;

@@ -1,10 +1,11 @@
 //! What the system keyspace holds about the other site, as JSON.
 //!
 //! ```text
-//! standby/order         whom to follow, and what an operator wishes; only in a standby
-//! standby/state         how far the follower is; written under its epoch
-//! standby/by/CLUSTER    in a primary: how far a standby is
-//! standby/halted        in a primary: exists while it may be closed for a standby's sake
+//! standby/order            whom to follow, and what an operator wishes; only in a standby
+//! standby/state            how far the follower is; written under its epoch
+//! standby/by/CLUSTER       in a primary: how far a standby is
+//! standby/stopped/CLUSTER  in a primary: exists from when a standby stops over lost data until its next report
+//! standby/halted           in a primary: exists while it may be closed for a standby's sake
 //! ```
 
 use std::collections::BTreeSet;
@@ -21,12 +22,13 @@ use onefold_types::{ClusterId, Revision, Timestamp};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::api::{Following, Link, Phase, Progress, Promotion, Standby, Status};
+use crate::api::{Following, Lag, Link, Phase, Progress, Promotion, Standby, Status};
 use crate::loss::{Loss, Seen};
 
 const PREFIX: &str = "standby/";
 pub(crate) const STATE: &str = "standby/state";
 pub(crate) const STANDBYS: &str = "standby/by/";
+const STOPPED: &str = "standby/stopped/";
 pub(crate) const HALTED: &str = "standby/halted";
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -89,6 +91,8 @@ pub(crate) struct Site {
     pub(crate) state: State,
     pub(crate) standbys: Vec<Standby>,
     pub(crate) is_halted: bool,
+    /// The [keys](stopped_key) of the standbys that have stopped.
+    stopped: BTreeSet<String>,
 }
 
 impl Site {
@@ -114,6 +118,9 @@ impl Site {
                 STATE => site.state = decode(STATE, &record.value)?,
                 HALTED => site.is_halted = true,
                 key if key.starts_with(STANDBYS) => site.standbys.push(decode(key, &record.value)?),
+                key if key.starts_with(STOPPED) => {
+                    site.stopped.insert(key.to_owned());
+                }
                 _ => {}
             }
         }
@@ -122,6 +129,22 @@ impl Site {
         }
         Ok(site)
     }
+
+    /// Of each standby that has reported here.
+    pub(crate) fn lags(&self) -> Vec<Lag> {
+        let now = now();
+        let lag = |standby: &Standby| Lag {
+            cluster: standby.cluster,
+            lag_ms: now.get().saturating_sub(standby.holds.get()),
+            has_stopped: self.stopped.contains(&stopped_key(standby.cluster)),
+        };
+        self.standbys.iter().map(lag).collect()
+    }
+}
+
+/// The key by which a standby tells its primary that it has stopped.
+pub(crate) fn stopped_key(standby: ClusterId) -> String {
+    format!("{STOPPED}{standby}")
 }
 
 fn decode<T: DeserializeOwned>(key: &str, value: &[u8]) -> Result<T, ImageError> {

@@ -125,6 +125,14 @@ impl Report {
         report
     }
 
+    /// The same report with further findings.
+    fn and(self, more: Vec<Finding>) -> Self {
+        let mut findings = self.findings;
+        findings.extend(more);
+        findings.sort_by_key(|finding| (Reverse(finding.severity), finding.check));
+        Self::new(self.subject, findings, &self.passed)
+    }
+
     fn of_silence(error: &anyhow::Error) -> Self {
         let remedy = "a node that does not start says why in its log (`journalctl -u onefold`), \
                       one that waits at /readyz of its HTTP port";
@@ -171,11 +179,12 @@ pub async fn run(arguments: DoctorArgs, global: &Global) -> anyhow::Result<ExitC
                 let details =
                     crate::status::details(&client, client.status_details().await, &facts.status)
                         .await;
-                let (mounts, time, full, delays) = tokio::join!(
+                let (mounts, time, full, delays, standbys) = tokio::join!(
                     crate::fs::mount::for_status(&client),
                     client.cluster_time(),
                     client.full_nodes(),
-                    client.delays()
+                    client.delays(),
+                    crate::standby::findings(&client)
                 );
                 (
                     Report::of_cluster(
@@ -186,7 +195,8 @@ pub async fn run(arguments: DoctorArgs, global: &Global) -> anyhow::Result<ExitC
                         time.ok().flatten(),
                         &full.unwrap_or_default(),
                         &delays.unwrap_or_default(),
-                    ),
+                    )
+                    .and(standbys),
                     Some((client, facts)),
                 )
             }

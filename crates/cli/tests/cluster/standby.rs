@@ -177,6 +177,11 @@ fn a_standby_keeps_what_its_primary_has_lost_until_it_is_told() {
     site.must("rm -r n1; mv old n1");
     start(&mut site, 1);
     site.until("onefold --endpoint $PEER2 standby status | grep 'primary has lost data'");
+    site.must("onefold --endpoint $PEER2 standby status >said; grep ': does not follow' said");
+    // The old disk has no report of the standby.
+    site.until(
+        "(onefold --endpoint $PEER1 doctor || true) | grep 'warning.*has stopped following'",
+    );
     site.must("for n in $(seq 6); do onefold --endpoint $PEER1 kv put c 3; done");
     site.must("export ONEFOLD_ENDPOINT=$PEER2; onefold fs cat /data/4; onefold kv get b | grep 2");
 
@@ -185,6 +190,9 @@ fn a_standby_keeps_what_its_primary_has_lost_until_it_is_told() {
         "export ONEFOLD_ENDPOINT=$PEER2; onefold kv get c | grep 3; fails onefold fs cat /data/4",
     );
     site.must("onefold --endpoint $PEER2 kv get b --prefix >seen; absent 2 seen");
+    site.until(
+        "onefold --endpoint $PEER1 doctor >said || true; grep 'nodes answer' said; absent following said",
+    );
 }
 
 #[test]

@@ -32,8 +32,10 @@ function backups(schedule) {
 
 /** @param {Sites} sites */
 function standby({ now, following, standbys, is_halted, promotion, problem }) {
+  const isStuck = problem !== null && (following?.phase === "following" || following?.phase === "copying");
+  const phase = isStuck ? "does not follow" : (following?.phase ?? "");
   const about = facts([
-    ["This cluster", following ? ["a standby ", badge(problem ? "warn" : "info", following.phase)] : "a primary"],
+    ["This cluster", following ? ["a standby ", badge(problem ? "warn" : "info", phase)] : "a primary"],
     !!following && ["Its primary", `${following.primary} at ${following.addresses.join(", ")}`],
     !!following && ["Behind by", duration(following.lag_ms / 1000)],
     is_halted && ["Writes", badge("bad", "refused: a standby is too far behind")],
