@@ -4,10 +4,12 @@ use alloc::vec::Vec;
 
 use onefold_types::ChunkId;
 
+use super::free_space::Filling;
 use super::replica::Replica;
 use super::{
     Answer, ChunkError, CopyRequest, DiskId, Operation, Order, Output, ReplicaReport, Replicas,
 };
+use crate::erasure::{BuildRequest, FragmentId};
 
 /// Copies that a node makes for the leader at once.
 const COPIES_MAX: usize = 4;
@@ -35,6 +37,12 @@ impl<W> Copying<W> {
     }
 }
 
+/// How far a file that is built may fill a disk. A fragment that replaces copies may take the reserve.
+pub(super) fn filling_of_build(request: &BuildRequest) -> Filling {
+    let is_fragment = FragmentId::of_file(request.copy.at.chunk).is_some();
+    if is_fragment && request.source.coding.is_none() { Filling::Compaction } else { Filling::Data }
+}
+
 impl<W> Replicas<W> {
     /// Whether a copy is being made or installed. A second one would write into its file.
     pub(super) fn is_copying(&self, chunk: ChunkId) -> bool {
@@ -46,10 +54,11 @@ impl<W> Replicas<W> {
     pub(super) fn accept_copy(
         &mut self,
         request: &CopyRequest,
+        filling: Filling,
         to: W,
         outputs: &mut Vec<Output<W>>,
     ) -> bool {
-        let placed = self.begin_copy(request);
+        let placed = self.begin_copy(request, filling);
         let Ok(Some(target)) = placed else {
             outputs.push(Output::Reply(to, placed.map(|_| Answer::Done)));
             return false;
@@ -60,7 +69,11 @@ impl<W> Replicas<W> {
     }
 
     /// The disk for a copy; none when the node has the whole chunk already.
-    fn begin_copy(&mut self, request: &CopyRequest) -> Result<Option<DiskId>, ChunkError> {
+    fn begin_copy(
+        &mut self,
+        request: &CopyRequest,
+        filling: Filling,
+    ) -> Result<Option<DiskId>, ChunkError> {
         self.adopt_term(request.order.term)?;
         let chunk = request.at.chunk;
         if let Some(ReplicaReport { length, sealed, damaged, .. }) = self.stat(chunk)
@@ -80,7 +93,7 @@ impl<W> Replicas<W> {
         if self.is_taken_by_siblings(chunk) {
             return Err(self.refuse(chunk, "each disk still has another fragment of it"));
         }
-        self.place(chunk, request.length).map(Some)
+        self.place_for(chunk, request.length, filling).map(Some)
     }
 
     pub(super) fn copied(

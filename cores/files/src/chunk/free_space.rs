@@ -5,7 +5,7 @@ use onefold_types::limits::CHUNK_BYTES_MAX;
 
 /// Bytes that chunks leave free. The leader places no chunks from twice as much on, but those that
 /// are open may still grow.
-pub(crate) const LEFT_BYTES: u64 = 256 << 20;
+const LEFT_BYTES: u64 = 256 << 20;
 
 /// With no more than this free, a disk gets a new chunk only if no other one can.
 const SCARCE_BYTES: u64 = 2 * LEFT_BYTES;
@@ -18,7 +18,8 @@ pub const COMPACTION_LEFT_BYTES: u64 = 32 << 20;
 pub enum Filling {
     /// New data, and copies.
     Data,
-    /// The live bytes of other chunks, in a cluster that is full.
+    /// What frees more than it takes: the live bytes of other chunks in a cluster that is full, and fragments that
+    /// replace copies.
     Compaction,
 }
 

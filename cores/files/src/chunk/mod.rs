@@ -39,7 +39,6 @@ pub use error::ChunkError;
 pub(crate) use fetch::around_damage;
 pub use fetch::fetch;
 pub use format::{CHUNK_FORMAT, Crc32c, DATA_AT, SLOT_AT};
-pub(crate) use free_space::LEFT_BYTES;
 pub use free_space::{COMPACTION_LEFT_BYTES, Filling};
 pub use heartbeat::{HeartbeatRequest, ReportPage, Reporter, Slowness};
 pub use image::{Change, Image};

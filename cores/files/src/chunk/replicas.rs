@@ -18,10 +18,11 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use onefold_types::{ChunkId, NodeId};
 
-use super::copies::{Copying, Purpose};
+use super::copies::{Copying, Purpose, filling_of_build};
 use super::disk::{Disk, DiskId, reply};
 use super::disks::DiskEvent;
 use super::error::ChunkError;
+use super::free_space::Filling;
 use super::primary::Lease;
 use super::replica::{Answer, Operation, Replica, ReplicaReport, Summary, TAKES_NO_APPENDS};
 use super::request::{
@@ -250,12 +251,12 @@ impl<W> Replicas<W> {
                 }
             }
             Request::Copy(request) => {
-                if self.accept_copy(&request, to, outputs) {
+                if self.accept_copy(&request, Filling::Data, to, outputs) {
                     outputs.push(Output::Copy(request));
                 }
             }
             Request::Build(request) => {
-                if self.accept_copy(&request.copy, to, outputs) {
+                if self.accept_copy(&request.copy, filling_of_build(&request), to, outputs) {
                     outputs.push(Output::Build(request));
                 }
             }

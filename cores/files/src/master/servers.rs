@@ -3,6 +3,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 use onefold_types::limits::{CHUNK_BYTES_MAX, CHUNK_REPLICAS};
 use onefold_types::{ChunkId, Locations, NodeId};
@@ -10,14 +11,17 @@ use onefold_types::{ChunkId, Locations, NodeId};
 use super::balance::{Disk, Disks};
 use super::load::{Load, Loads};
 use crate::api::{Scrub, ServerUsage};
-use crate::chunk::LEFT_BYTES;
-use crate::chunk::{Served, Slowness};
+use crate::chunk::{COMPACTION_LEFT_BYTES, Served, Slowness};
 
 /// Silence after which a chunkserver is taken for dead.
 pub(super) const DEAD_AFTER_MS: u64 = 5_000;
 
 /// Space on each disk that new chunks do not use.
 pub(super) const RESERVED_BYTES: u64 = 512 << 20;
+
+/// With no more than this free, a node gets not even fragments that replace copies. It builds two at once, of up to
+/// half a chunk each, and compaction needs some room afterwards.
+pub(super) const CODING_FREE_BYTES_MIN: u64 = COMPACTION_LEFT_BYTES + CHUNK_BYTES_MAX * 3 / 2;
 
 /// Thousandths of a disk up to which nothing is given up early to save space.
 pub(super) const FULLNESS_EASY: u64 = 900;
@@ -302,16 +306,19 @@ impl Servers {
         usable.into_iter().map(|(node, _)| *node).collect()
     }
 
-    /// The [`candidates`](Self::candidates), and behind them the full nodes that still have room for a chunk. They
-    /// may take files that replace larger ones, or a full cluster would keep its copies for good.
+    /// The [`candidates`](Self::candidates), and behind them the full nodes that still have some room, the most first.
+    /// They may take fragments that replace copies, or a full cluster would keep its copies for good.
     pub(super) fn candidates_to_shrink(&self, now: u64, without: &BTreeSet<NodeId>) -> Vec<NodeId> {
-        let mut candidates = self.candidates(now, without);
+        let mut full = Vec::new();
         for (node, server) in self.usable(now, without) {
-            let has_room = server.free_bytes > LEFT_BYTES + CHUNK_BYTES_MAX;
+            let has_room = server.free_bytes > CODING_FREE_BYTES_MIN;
             if has_room && !server.suspect && !server.has_space() {
-                candidates.push(*node);
+                full.push(*node);
             }
         }
+        full.sort_by_key(|node| Reverse(self.nodes[node].free_bytes));
+        let mut candidates = self.candidates(now, without);
+        candidates.extend(full);
         candidates
     }
 
@@ -549,9 +556,9 @@ mod tests {
 
     #[test]
     fn a_full_server_takes_smaller_files_while_a_chunk_fits() {
-        let servers = servers(&[RESERVED_BYTES, GIB, LEFT_BYTES]);
+        let servers = servers(&[GIB / 4, GIB, CODING_FREE_BYTES_MIN, RESERVED_BYTES]);
         assert_eq!(servers.candidates(1, &BTreeSet::new()), nodes(&[2]));
-        assert_eq!(servers.candidates_to_shrink(1, &BTreeSet::new()), nodes(&[2, 1]));
+        assert_eq!(servers.candidates_to_shrink(1, &BTreeSet::new()), nodes(&[2, 4, 1]));
     }
 
     #[test]

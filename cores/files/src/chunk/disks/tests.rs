@@ -1,3 +1,4 @@
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 
 use onefold_types::{ChunkVersion, NodeId};
@@ -8,6 +9,8 @@ use crate::chunk::{
     At, CopyRequest, CreateRequest, DeleteRequest, Input, Order, Reporter, Request, SealRequest,
     WriteRequest,
 };
+use crate::erasure::{BuildRequest, CELL_BYTES};
+use crate::namespace::Layout;
 
 const GIB: u64 = 1 << 30;
 const STRIPE: u64 = 0x8000_0000_0005_3200;
@@ -169,6 +172,20 @@ fn only_a_chunk_that_was_placed_on_a_full_node_grows_into_the_reserve() {
     assert!(!has_room(1, 1));
     assert!(has_room(2, GIB / 16));
     assert!(!has_room(2, GIB / 8));
+}
+
+#[test]
+fn a_fragment_that_replaces_copies_is_built_in_the_reserve() {
+    let mut node = Node::with_disks(1);
+    node.event(0, DiskEvent::Free(GIB / 8));
+    node.copy(STRIPE);
+    assert!(node.had_no_space());
+
+    let sources = vec![NodeId(2)];
+    let source = Layout::of_copies(ChunkId(5), crate::master::tests::sealed(&sources));
+    let copy = CopyRequest { order: ORDER, at: at(STRIPE), length: 100, sources, is_urgent: false };
+    node.ask(Request::Build(Box::new(BuildRequest { copy, cell_bytes: CELL_BYTES, source })));
+    assert!(matches!(node.work.back(), Some(Output::Build(_))));
 }
 
 #[test]

@@ -44,6 +44,11 @@ pub(in crate::master) fn takes_more_space(code: Option<Code>, than: Option<Code>
     space(code) > space(than)
 }
 
+/// Whether a chunk has copies, and they take more room than its fragments will.
+fn shrinks_copies(old: &Layout, code: Code) -> bool {
+    old.coding.is_none() && code.width() < code.data() * old.record.replicas.len()
+}
+
 /// Whether a node that leaves still holds fragments.
 pub(in crate::master) fn is_evacuating(
     query: &Query<'_>,
@@ -120,7 +125,7 @@ impl<H: Host> Master<H> {
         if old.class() != class || is_garbage || answering < old.files_needed() {
             return Ok(true);
         }
-        let mut candidates = if takes_more_space(class.1, code) {
+        let mut candidates = if code.is_some_and(|code| shrinks_copies(&old, code)) {
             state.servers.candidates_to_shrink(now, &nodes.leaving)
         } else {
             state.servers.candidates(now, &nodes.leaving)
