@@ -1,5 +1,5 @@
-//! The master as any node reaches it, and the calls that it answers: numbers 144 to 159, and 612. What it does
-//! is in [`onefold_files_core::master`].
+//! The master as any node reaches it, and the calls that it answers: numbers 144 to 159, 612, 619 and 620.
+//! What it does is in [`onefold_files_core::master`].
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use onefold_files_core::chunk::{Filling, HeartbeatRequest, Reporter, Slowness};
 use onefold_files_core::host::Host;
-use onefold_files_core::master::{Grant, Master, Stock, Voters};
+use onefold_files_core::master::{CodingRoom, Grant, Master, Stock, Voters};
 use onefold_files_core::router::Groups;
 use onefold_files_core::write::Allocator;
 use onefold_transport::{
@@ -60,6 +60,8 @@ methods! {
     157 GetStock "files.stock" () => Result<Stock, FilesError>, Peer on Cluster;
     /// As `AllocateFor`, for compaction in a cluster that is full.
     612 AllocateForCompaction "files.allocate_for_compaction" (NodeId, Storage) => Result<Grant, FilesError>, Peer on Cluster;
+    /// A group's leader to the root's: how much compaction may write as copies that have to be coded.
+    619 GetCodingRoom "files.coding_room" Storage => Result<Option<CodingRoom>, FilesError>, Peer on Cluster;
     /// Any node to leader: what the under-replicated chunks wait for.
     620 GetWaiting "files.waiting" () => Result<Vec<WaitingChunks>, FilesError>, Peer on Cluster;
 }
@@ -190,6 +192,25 @@ impl Leader {
         }
         let answer = self.peers.ask::<GetWaiting>(self.known_leader()?, &(), LEADER_TIMEOUT).await;
         answer.map_err(|error| FilesError::Unavailable { reason: error.to_string() })?
+    }
+
+    /// The room for copies that have to be coded. A leader of 0.3.0 does not know the call, so it is made once, and
+    /// without an answer there is no room.
+    pub(crate) async fn coding_room(
+        &self,
+        storage: Storage,
+    ) -> Result<Option<CodingRoom>, FilesError> {
+        if self.master.term().is_ok() {
+            return self.master.coding_room(storage);
+        }
+        let leader = self.known_leader()?;
+        match self.peers.ask::<GetCodingRoom>(leader, &storage, LEADER_TIMEOUT).await {
+            Ok(answer) => answer,
+            Err(error) => {
+                tracing::debug!(%error, "the room for coding is not known");
+                Ok(None)
+            }
+        }
     }
 
     fn known_leader(&self) -> Result<NodeId, FilesError> {
@@ -344,6 +365,7 @@ impl Leader {
             own.allocate_coded(writer, storage).await
         });
         self.route::<DescribeStorage, _>(router, async |own, _, it| own.describe_here(it).await);
+        self.route::<GetCodingRoom, _>(router, async |own, _, it| own.master.coding_room(it));
         self.route::<GetStock, _>(router, async |own, _, ()| own.stock_here().await);
         self.route::<GetWaiting, _>(router, async |own, _, ()| {
             Ok(own.master.stock().await?.waiting)

@@ -45,7 +45,7 @@ use onefold_types::{ChunkId, NodeId, Term, Timestamp};
 
 pub use self::allocate::Grant;
 pub use self::quorums::Voters;
-pub use self::room::CompactionRoom;
+pub use self::room::{CodingRoom, CompactionRoom};
 use self::servers::Servers;
 pub use self::usage::Stock;
 use crate::api::{ErrorKind, FilesError};

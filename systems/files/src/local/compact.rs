@@ -4,8 +4,8 @@
 //! lie in mostly empty chunks into others, and has the files refer to them there. The empty chunks are
 //! then collected like any others. Readers notice nothing: they keep the chunks that they opened.
 //!
-//! A full cluster is less patient: it takes chunks with little waste too, and writes into the room that new data
-//! leaves on each disk.
+//! A nearly full cluster is less patient: it takes chunks with little waste too. A full one writes into the room that
+//! new data leaves on each disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::StreamExt;
 use onefold_files_core::chunk::Filling;
-use onefold_files_core::master::CompactionRoom;
+use onefold_files_core::master::{CodingRoom, CompactionRoom};
 use onefold_files_core::router::Groups;
 use onefold_replica::Group;
 use onefold_types::{ChunkId, GroupId};
@@ -24,7 +24,8 @@ use tokio_util::sync::CancellationToken;
 use super::LocalFiles;
 use crate::api::FilesError;
 use crate::groups::GroupAccess;
-use crate::namespace::{ChunkRecord, Command, Compaction, Extent, Query};
+use crate::namespace::{ChunkRecord, Command, Compaction, Extent, Layout, Query, ROOT};
+use crate::storage::Storage;
 use crate::write::{PieceWriter, copy_extents};
 
 /// Pause between two looks for empty chunks.
@@ -33,8 +34,9 @@ const EVERY: Duration = Duration::from_secs(30);
 /// The same while this node's disks are full.
 const EVERY_WHEN_FULL: Duration = Duration::from_secs(3);
 
-/// With more than this free, a node is not full however many chunks are open there.
+/// With more than this free, and one byte for so many in chunks, a node is far from full.
 const AMPLE_BYTES: u64 = 2 << 30;
+const USED_FOR_ONE_FREE: u64 = 8;
 
 /// After a look that found nothing to do, the pause is at least so many times as long as the look.
 const PAUSE_FACTOR: u32 = 10;
@@ -64,6 +66,9 @@ type Moved = Mutex<BTreeMap<Extent, Vec<Extent>>>;
 
 /// Such chunks of each group, and when that pass was.
 type InVain = BTreeMap<(GroupId, ChunkId), Instant>;
+
+/// What the master has said of each setting in one look.
+type CodingRooms = BTreeMap<Storage, Option<CodingRoom>>;
 
 impl LocalFiles {
     /// Empties chunks whenever this node leads and it is worth it, until shutdown.
@@ -117,8 +122,9 @@ impl LocalFiles {
     ) -> Result<Option<u64>, FilesError> {
         let mut moved = None;
         for (group, replica) in self.groups().led() {
-            let Some(room) = self.room_to_compact(&replica).await? else { continue };
+            let Some(room) = self.room_to_compact(group.id(), &replica).await? else { continue };
             let mut compaction = Compaction::new(room);
+            let mut coding_rooms = CodingRooms::new();
             let mut after = None;
             loop {
                 let page = candidates(&replica, room, after)?;
@@ -130,7 +136,15 @@ impl LocalFiles {
                     {
                         continue;
                     }
-                    if !room.is_full || self.frees_room(chunk, record.referenced_bytes).await? {
+                    if room.is_tight {
+                        self.consider_if_it_frees_room(
+                            &mut compaction,
+                            &mut coding_rooms,
+                            chunk,
+                            &record,
+                        )
+                        .await?;
+                    } else {
                         compaction.consider(chunk, &record);
                     }
                 }
@@ -151,19 +165,53 @@ impl LocalFiles {
         Ok(moved)
     }
 
-    /// The cluster's room; nothing if this node sees no reason to ask for it, so that an idle cluster stays silent.
-    async fn room_to_compact(&self, replica: &Group) -> Result<Option<CompactionRoom>, FilesError> {
-        let has_room = self.leader.host.0.chunks.store().replicas().free_bytes() > AMPLE_BYTES;
+    /// The cluster's room, if it has any. Nothing either if this node sees no reason to ask for it, so that an idle
+    /// cluster stays silent.
+    async fn room_to_compact(
+        &self,
+        group: GroupId,
+        replica: &Group,
+    ) -> Result<Option<CompactionRoom>, FilesError> {
+        let store = self.leader.host.0.chunks.store();
+        let (_, used_bytes) = store.used();
+        let free_bytes = store.replicas().free_bytes();
+        let has_room = free_bytes > AMPLE_BYTES.max(used_bytes / USED_FOR_ONE_FREE);
         if has_room && Query(&replica.view()).sparse(None, 1)?.is_empty() {
             return Ok(None);
         }
-        Ok(Some(CompactionRoom::of(&self.leader.usage().await?.servers)))
+        let usage = self.leader.usage().await?;
+        let mut garbage_bytes = usage.garbage_bytes;
+        if group != ROOT {
+            // The root counts these only when their pins are given up.
+            garbage_bytes += Query(&replica.view()).counters()?.garbage_bytes;
+        }
+        let room = CompactionRoom::of(&usage.servers, garbage_bytes);
+        Ok((room.bytes > 0).then_some(room))
     }
 
-    /// Whether the disks hold less once a chunk is emptied. Only the root knows its code.
-    async fn frees_room(&self, chunk: ChunkId, live_bytes: u64) -> Result<bool, FilesError> {
-        let layout = self.commands.chunk(chunk, false).await?;
-        Ok(layout.is_some_and(|layout| Compaction::frees_room(&layout, live_bytes)))
+    /// Takes up a chunk if the disks will hold less once it is emptied. Only the root knows its code.
+    async fn consider_if_it_frees_room(
+        &self,
+        compaction: &mut Compaction,
+        coding_rooms: &mut CodingRooms,
+        chunk: ChunkId,
+        record: &ChunkRecord,
+    ) -> Result<(), FilesError> {
+        let Some(layout) = self.commands.chunk(chunk, false).await? else { return Ok(()) };
+        if Compaction::frees_room(&layout, record.referenced_bytes) {
+            compaction.consider(chunk, record);
+            return Ok(());
+        }
+        let storage = storage_of(&layout);
+        let coding_room = match coding_rooms.get(&storage).copied() {
+            Some(known) => known,
+            None => self.leader.coding_room(storage).await?,
+        };
+        coding_rooms.insert(storage, coding_room);
+        if let Some(coding_room) = coding_room {
+            compaction.consider_coded(&layout, record, coding_room);
+        }
+        Ok(())
     }
 
     /// The records of chunks. Bytes that belong to another group are alive too.
@@ -232,7 +280,7 @@ impl LocalFiles {
         let mut bytes = 0;
         for extents in extents.chunks(MOVES_MAX) {
             let layout = self.commands.chunk(extents[0].chunk, false).await?;
-            let storage = layout.and_then(|it| it.wanted.settings().next()).unwrap_or_default();
+            let storage = layout.as_ref().map(storage_of).unwrap_or_default();
             // Holds the new chunks until the file refers to them.
             let mut writer =
                 PieceWriter::new(self.pools.filling(filling, group, storage), &self.held);
@@ -262,6 +310,11 @@ impl LocalFiles {
     }
 }
 
+/// The setting with which the live bytes of a chunk are written anew.
+fn storage_of(layout: &Layout) -> Storage {
+    layout.wanted.settings().next().unwrap_or_default()
+}
+
 /// A page of the chunks that may be worth emptying. Only the mostly empty ones have an index.
 fn candidates(
     replica: &Group,
@@ -269,5 +322,5 @@ fn candidates(
     after: Option<ChunkId>,
 ) -> Result<Vec<ChunkId>, FilesError> {
     let view = replica.view();
-    if room.is_full { Query(&view).chunks(after, PAGE) } else { Query(&view).sparse(after, PAGE) }
+    if room.is_tight { Query(&view).chunks(after, PAGE) } else { Query(&view).sparse(after, PAGE) }
 }

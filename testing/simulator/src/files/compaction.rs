@@ -71,7 +71,8 @@ impl Process {
         if Query(&self.view()).sparse(None, 1)?.is_empty() {
             return Ok(BTreeSet::new());
         }
-        let room = CompactionRoom::of(&master.stock().await?.usage.servers);
+        let usage = master.stock().await?.usage;
+        let room = CompactionRoom::of(&usage.servers, usage.garbage_bytes);
         let mut compaction = Compaction::new(room);
         let view = self.view();
         let query = Query(&view);
