@@ -35,7 +35,7 @@ pub enum StoreError {
     /// The folder belongs to another cluster.
     #[error(
         "the chunk folder {path} belongs to cluster {found}, and this node to {expected}; give it back \
-         to its own cluster, or empty it"
+         to its own cluster, and empty it only if no cluster needs its chunks"
     )]
     OtherCluster {
         /// The folder.
