@@ -22,6 +22,7 @@ use parking_lot::Mutex;
 
 use crate::client_faults::ClientLink;
 use crate::etcd::session::Address;
+use crate::excuses::Excuses;
 use crate::http::{Connection, Endpoint};
 use crate::interposer::{self, Controls};
 use crate::machines::{Admission, Ending, Launch, Machines};
@@ -154,6 +155,7 @@ pub struct Cluster {
     pub program: Program,
     /// All times of a run are counted from here.
     pub epoch: Instant,
+    pub excuses: Arc<Excuses>,
     /// The machines whose nodes have joined and are not leaving, with the numbers of these in the cluster.
     members: Mutex<BTreeMap<u64, NodeId>>,
 }
@@ -224,6 +226,7 @@ impl Cluster {
                 client_links.insert(node.id, node.put_behind_link().await?);
             }
         }
+        let epoch = Instant::now();
         let cluster = Self {
             machines,
             network,
@@ -232,7 +235,8 @@ impl Cluster {
             client_links,
             client,
             program,
-            epoch: Instant::now(),
+            epoch,
+            excuses: Arc::new(Excuses::new(epoch)),
             members: Mutex::default(),
         };
         let forming = async {

@@ -20,6 +20,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::cluster::{Cluster, TIMEOUT};
 use crate::disks;
+use crate::excuses::Cause;
 use crate::faults::Injector;
 use crate::plan::{Fault, Step};
 use crate::replicas::{self, Demand};
@@ -51,6 +52,9 @@ pub async fn inject(injector: &Injector<'_>, cluster: &Cluster, step: &Step) -> 
     let folders = cluster.machines.chunk_dirs(machine);
     let folder = &folders[(step.detail >> 8) as usize % folders.len()];
     injector.count(step.fault, step.victim);
+    // A node with further disks still has room.
+    let fills_node = step.fault == Fault::FillDisk && folders.len() == 1;
+    let _full = fills_node.then(|| cluster.excuses.begin(Cause::FullDisk));
     let done = match step.fault {
         Fault::PullDisk => pull(folder, step.lasts).await,
         Fault::FillDisk => fill(folder, step.lasts).await,

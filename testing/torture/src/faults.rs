@@ -11,6 +11,7 @@ use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::cluster::TIMEOUT;
+use crate::excuses::Cause;
 use crate::network::Flow;
 use crate::plan::{Fault, Lane, Step, Victim};
 use crate::roles::{self, View};
@@ -137,6 +138,7 @@ impl<'a> Injector<'a> {
         }
         if fault.lane() == Lane::Clocks {
             let hit = self.aim(fault, victim, detail).await;
+            let _wrong = self.run.cluster.excuses.begin(Cause::WrongClock);
             return clock_faults::set_wrong(machines, fault, &hit, lasting).await;
         }
         if fault.lane() == Lane::Clients {
@@ -149,6 +151,7 @@ impl<'a> Injector<'a> {
             if self.run.report.lock().count_fault(fault) > clock_faults::SKIPPED_HOURS_MAX {
                 return Ok(());
             }
+            let _skipped = self.run.cluster.excuses.begin(Cause::SkippedHour);
             return clock_faults::skip_hour(machines);
         }
         if fault.is_of_machine() {

@@ -10,6 +10,7 @@
 //! resize     grows and shrinks the cluster; `replicas` says whether it has healed
 //! releases   has its nodes run two releases
 //! liveness   does every system answer in time?
+//! excuses    when faults were in place for which requests may be refused
 //! workloads  for each system: its load, its probe and its judge
 //! etcd       the clients of the etcd API
 //! ledger     a service, its clients and their judge
@@ -30,6 +31,7 @@ mod cluster;
 mod disk_faults;
 mod disks;
 mod etcd;
+mod excuses;
 mod faults;
 mod findings;
 pub mod http;

@@ -11,6 +11,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use crate::disks::{self, InodeBallast};
+use crate::excuses::Cause;
 use crate::faults::{Hit, pick};
 use crate::machines::{Ending, Machines};
 use crate::plan::Fault;
@@ -40,6 +41,7 @@ pub async fn inject(
     let machines = &run.cluster.machines;
     let lasting = lasting(hit);
     let began = run.cluster.now();
+    let _full = fault.fills_data_dirs().then(|| run.cluster.excuses.begin(Cause::FullDisk));
     let done = match fault {
         Fault::SlowNode => {
             slow_node(machines, hit.victim, lasting).await;

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::Samples;
 use crate::cluster::{Node, TIMEOUT};
 use crate::disks;
+use crate::excuses::Cause;
 use crate::liveness::OVERTIME;
 use crate::plan::Fault;
 use crate::run::Run;
@@ -29,6 +30,7 @@ const WRITING_TIME_MAX: Duration = Duration::from_secs(90);
 pub(super) async fn run(run: &Run, samples: &Samples) -> anyhow::Result<()> {
     let members = run.cluster.members();
     run.report.lock().count_fault(Fault::FillAll);
+    let full = run.cluster.excuses.begin(Cause::FullDisk);
     let mut ballast = Vec::new();
     for node in &members {
         ballast.push(disks::fill(&run.cluster.machines.entry(node.id).data_dir, LEFT_BYTES)?);
@@ -55,6 +57,7 @@ pub(super) async fn run(run: &Run, samples: &Samples) -> anyhow::Result<()> {
     run.report.lock().judge_wait("a deletion", served, began.elapsed(), when);
 
     drop(ballast);
+    drop(full);
     let began = Instant::now();
     let served = at_each(&members, began + run.liveness_bound + OVERTIME, |node| {
         samples.put(node, payload::fresh(OBJECT_BYTES))

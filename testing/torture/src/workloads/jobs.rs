@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{Caller, Callers, System, Workload, create_bucket};
 use crate::cluster::{Node, TIMEOUT};
+use crate::excuses::{Cause, Excuses};
 use crate::findings::Findings;
 use crate::run::{Round, Run};
 use crate::word_count::{self, Counts};
@@ -44,14 +45,15 @@ const REDUCER: &str =
 struct Accepted {
     job: JobId,
     output: String,
+    /// From its submission until its client saw that it had ended; without an end if it did not.
+    lifetime: Range<Nanos>,
 }
 
 /// The jobs of a run.
 pub struct Jobs {
     client: Client,
     expected: Counts,
-    /// One full node and one that is down leave a group of three no majority with room, so it refuses new data.
-    may_lack_space: bool,
+    excuses: Arc<Excuses>,
     callers: Callers<Accepted>,
 }
 
@@ -76,12 +78,12 @@ impl Jobs {
             };
             retry_for(TIMEOUT, put).await?;
         }
-        let may_lack_space = run.faults.iter().any(|fault| fault.fills_data_dirs());
-        Ok(Self { client, expected, may_lack_space, callers: Callers::new() })
+        let excuses = run.cluster.excuses.clone();
+        Ok(Self { client, expected, excuses, callers: Callers::new() })
     }
 
     async fn judge_job(&self, accepted: &Accepted, found: &mut Findings) -> anyhow::Result<()> {
-        let Accepted { job, output } = accepted;
+        let Accepted { job, output, lifetime } = accepted;
         let status = match wait(&self.client, *job, Instant::now() + TIMEOUT).await {
             Ok(status) => status,
             Err(error) => {
@@ -94,7 +96,7 @@ impl Jobs {
         };
         if status.summary.phase != Phase::Succeeded {
             let reason = status.error.unwrap_or_default();
-            if !(self.may_lack_space && reason.contains(NO_SPACE)) {
+            if !is_excused(&reason, lifetime, &self.excuses) {
                 found.add(Guarantee::RefusedRightly, || format!("{job} failed: {reason}"));
             }
             return Ok(());
@@ -122,20 +124,22 @@ impl Workload for Jobs {
         self.callers.spawn(run, round, client);
     }
 
-    /// One job of one map task and one reduce task runs from its submission to its end.
+    /// A small job succeeds. One that is refused room is tried again, as the requests of other probes are.
     async fn probe(&self, nodes: &[Node], deadline: Instant) -> anyhow::Result<()> {
         let addresses = nodes.iter().flat_map(|node| node.client.addresses().to_vec());
         let client = self.client.at(None, addresses.collect())?;
-        let submit = || async {
-            let mut spec = JobSpec::new(Program::WordCount, vec![input("0")], output("probes"));
-            spec.reducers = Some(1);
-            Ok(client.mapreduce().submit(spec).await?)
-        };
-        let job = retry_for(deadline - Instant::now(), submit).await?;
-        let status = wait(&client, job, deadline).await?;
-        let reason = status.error.unwrap_or_default();
-        ensure!(status.summary.phase == Phase::Succeeded, "{job} failed: {reason}");
-        Ok(())
+        loop {
+            let submitted = self.excuses.now();
+            let status = run_small_job(&client, deadline).await?;
+            if status.summary.phase == Phase::Succeeded {
+                return Ok(());
+            }
+            let reason = status.error.unwrap_or_default();
+            let lacked_room = is_excused(&reason, &(submitted..self.excuses.now()), &self.excuses);
+            let job = status.summary.job;
+            ensure!(lacked_room && Instant::now() < deadline, "{job} failed: {reason}");
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
     async fn judge(&mut self, run: &Run, _: Round, _: &Range<Nanos>) -> anyhow::Result<()> {
@@ -152,6 +156,22 @@ impl Workload for Jobs {
         report.add(System::Jobs, violations);
         Ok(())
     }
+}
+
+/// Whether a job has failed for lack of room, and a disk was full in its time.
+fn is_excused(reason: &str, lifetime: &Range<Nanos>, excuses: &Excuses) -> bool {
+    reason.contains(NO_SPACE) && excuses.cover(Cause::FullDisk, lifetime)
+}
+
+/// Runs a job of one map task and one reduce task from its submission to its end.
+async fn run_small_job(client: &Client, deadline: Instant) -> anyhow::Result<JobStatus> {
+    let submit = || async {
+        let mut spec = JobSpec::new(Program::WordCount, vec![input("0")], output("probes"));
+        spec.reducers = Some(1);
+        Ok(client.mapreduce().submit(spec).await?)
+    };
+    let job = retry_for(deadline - Instant::now(), submit).await?;
+    wait(client, job, deadline).await
 }
 
 fn input(file: &str) -> String {
@@ -177,10 +197,15 @@ async fn client(mut caller: Caller) -> Vec<Accepted> {
         let output = output("output");
         let mut spec = JobSpec::new(program, vec![input("")], &output);
         spec.reducers = Some(REDUCERS);
+        let submitted = caller.now();
         let Ok(job) = client.mapreduce().submit(spec).await else { continue };
-        accepted.push(Accepted { job, output });
         // How it ended is the judge's matter.
-        caller.stop.run_until_cancelled(wait(&client, job, Instant::now() + TIMEOUT)).await;
+        let waiting = wait(&client, job, Instant::now() + TIMEOUT);
+        let ended = match caller.stop.run_until_cancelled(waiting).await {
+            Some(Ok(_)) => caller.now(),
+            Some(Err(_)) | None => Nanos::MAX,
+        };
+        accepted.push(Accepted { job, output, lifetime: submitted..ended });
     }
     accepted
 }
@@ -201,4 +226,19 @@ async fn wait(client: &Client, job: JobId, deadline: Instant) -> anyhow::Result<
         sleep(POLL_INTERVAL).await;
     }
     anyhow::bail!("{job} does not end: {last}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MINUTE: Nanos = 60_000_000_000;
+
+    #[test]
+    fn a_job_may_lack_room_only_if_a_disk_was_full_in_its_time() {
+        let excuses = Excuses::of(Cause::FullDisk, MINUTE..2 * MINUTE);
+        assert!(is_excused(NO_SPACE, &(0..3 * MINUTE), &excuses));
+        assert!(!is_excused(NO_SPACE, &(3 * MINUTE..4 * MINUTE), &excuses));
+        assert!(!is_excused("the mapper failed", &(0..3 * MINUTE), &excuses));
+    }
 }

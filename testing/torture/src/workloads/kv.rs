@@ -7,8 +7,8 @@ use std::time::Duration;
 use anyhow::Context;
 use async_trait::async_trait;
 use futures::future::try_join_all;
-use onefold_checker::history::{Action, History, Nanos, Operation, Record};
-use onefold_checker::judge;
+use onefold_checker::history::{Action, History, Nanos, Operation, Outcome, Record};
+use onefold_checker::{Guarantee, Violation, judge};
 use onefold_local::retry_for;
 use onefold_types::{GroupId, Revision};
 use tokio::time::{Instant, sleep, timeout};
@@ -21,11 +21,15 @@ use crate::etcd::readback::{count, present, read_copy, read_history};
 use crate::etcd::recorder::Recorder;
 use crate::etcd::session::Address;
 use crate::etcd::{Clients, Keys};
+use crate::excuses::{Cause, Excuses};
+use crate::findings::Findings;
 use crate::report::{Report, longest_silence_ms};
 use crate::roles;
 use crate::run::{Round, Run};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+const NO_SPACE: &str = "database space exceeded";
 
 /// Which of a node's ten ports the further keyspace has.
 const KEYSPACE_PORT: u16 = 6;
@@ -119,6 +123,8 @@ impl Workload for Store {
         let members = addresses(&run.cluster.members(), self.port);
         let mut history = self.settle(&Keys::of_round(round.number), &members).await?;
         count_operations(&history.operations, under_faults, &mut run.report.lock());
+        let refusals = judge_refusals(&history.operations, &run.cluster.excuses);
+        run.report.lock().add(self.system, refusals);
         let carried_over = self.open.len();
         history.operations.append(&mut self.open);
         let judging = tokio::task::spawn_blocking(move || (judge(&history), history));
@@ -193,6 +199,20 @@ async fn wait_for_leases(keys: &Keys, members: &[Address]) -> anyhow::Result<()>
         sleep(POLL_INTERVAL).await;
     }
     Ok(())
+}
+
+/// Finds the requests that lacked room although no disk was full.
+fn judge_refusals(operations: &[Operation], excuses: &Excuses) -> Vec<Violation> {
+    let mut found = Findings::default();
+    for operation in operations {
+        if matches!(&operation.outcome, Outcome::Unknown(said) if said.contains(NO_SPACE)) {
+            let was_full = excuses.cover(Cause::FullDisk, &(operation.called..operation.returned));
+            found.check(Guarantee::RefusedRightly, was_full, || {
+                format!("no disk was full for {operation}")
+            });
+        }
+    }
+    found.into_violations()
 }
 
 fn count_operations(operations: &[Operation], under_faults: &Range<Nanos>, report: &mut Report) {

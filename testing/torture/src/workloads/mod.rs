@@ -17,6 +17,7 @@ mod timers;
 mod versions;
 
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -36,9 +37,10 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 pub use kv::begin_segments;
-use s3_client::S3User;
+use s3_client::{Refused, S3User};
 
 use crate::cluster::{Cluster, Node, TIMEOUT};
+use crate::excuses::{Cause, Excuses};
 use crate::run::{Round, Run};
 use crate::system::System;
 
@@ -158,14 +160,25 @@ fn change_bucket_soon(run: &Run, bucket: &'static str) {
 /// What one client of files or jobs has: any node, a clock, chance, and an end.
 pub struct Caller {
     nodes: Vec<Node>,
-    epoch: std::time::Instant,
+    excuses: Arc<Excuses>,
     random: SmallRng,
     stop: CancellationToken,
 }
 
 impl Caller {
     fn now(&self) -> Nanos {
-        u64::try_from(self.epoch.elapsed().as_nanos()).unwrap_or(Nanos::MAX)
+        self.excuses.now()
+    }
+
+    /// Whether such a fault may have met the request that was `called` then, and has just been answered.
+    fn has_met(&self, cause: Cause, called: Nanos) -> bool {
+        self.excuses.cover(cause, &(called..self.now()))
+    }
+
+    /// Whether S3 has just refused the request that was `called` then, and no fault excuses that.
+    fn is_refused(&self, error: &anyhow::Error, called: Nanos) -> bool {
+        let Some(refused) = error.downcast_ref::<Refused>() else { return false };
+        refused.excuse.is_none_or(|cause| !self.has_met(cause, called))
     }
 
     /// The position of any machine in `nodes`.
@@ -196,8 +209,9 @@ impl<T: Send + 'static> Callers<T> {
         F: Future<Output = Vec<T>> + Send + 'static,
     {
         let random = SmallRng::seed_from_u64(round.seed ^ self.tasks.len() as u64);
-        let (nodes, epoch) = (run.cluster.nodes_for_clients.clone(), run.cluster.epoch);
-        self.tasks.spawn(boxed(client(Caller { nodes, epoch, random, stop: self.stop.clone() })));
+        let nodes = run.cluster.nodes_for_clients.clone();
+        let excuses = run.cluster.excuses.clone();
+        self.tasks.spawn(boxed(client(Caller { nodes, excuses, random, stop: self.stop.clone() })));
     }
 
     /// Stops them after their last request, and gives all that they saw.

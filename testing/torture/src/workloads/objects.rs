@@ -23,7 +23,7 @@ use rand::RngExt;
 use tokio::time::Instant;
 
 use super::probe::at_each;
-use super::s3_client::{Refused, S3Client};
+use super::s3_client::S3Client;
 use super::{
     Caller, Callers, System, Workload, change_bucket_soon, create_bucket, create_s3_key, payload,
 };
@@ -175,7 +175,9 @@ async fn client(mut caller: Caller, round: u64, in_parts: bool) -> Vec<Seen> {
         connected = outcome.is_ok().then_some(s3);
         let event = match (outcome, write) {
             (Ok(event), _) => event,
-            (Err(error), _) if error.is::<Refused>() => Event::Refused(error.to_string()),
+            (Err(error), _) if caller.is_refused(&error, called) => {
+                Event::Refused(error.to_string())
+            }
             (Err(error), Some(id)) if !is_unsent(&error) => Event::Write(id, false),
             (Err(_), _) => continue,
         };

@@ -21,6 +21,7 @@ use super::probe::at_each;
 use super::s3_client::S3Client;
 use super::{Caller, Callers, System, Workload, create_bucket, create_s3_key};
 use crate::cluster::{Node, TIMEOUT};
+use crate::excuses::{Cause, Excuses};
 use crate::findings::Findings;
 use crate::http::Connection;
 use crate::run::{Round, Run};
@@ -46,14 +47,27 @@ struct Counts {
     failed: u64,
 }
 
+impl Counts {
+    fn ended(self) -> u64 {
+        self.done + self.failed
+    }
+}
+
+/// What a client was told, and when.
+#[derive(Clone, Copy, Debug, Default)]
+struct Told {
+    called: Nanos,
+    returned: Nanos,
+    counts: Counts,
+}
+
 /// The service, with what one round hands to the next.
 pub struct Orders {
     port: u16,
     writes_key: bool,
-    /// Each returns the numbers of requests that it was told.
-    callers: Callers<u64>,
-    /// As they were at the end of the last round.
-    before: Counts,
+    callers: Callers<Told>,
+    /// The answer at the end of the last round.
+    before: Told,
     versions_before: usize,
 }
 
@@ -82,7 +96,7 @@ impl Orders {
             port,
             writes_key: !run.systems.contains(&System::Kv),
             callers: Callers::new(),
-            before: Counts::default(),
+            before: Told::default(),
             versions_before: 0,
         })
     }
@@ -126,12 +140,13 @@ impl Workload for Orders {
         let node = &cluster.members()[0];
         let told = self.callers.finish().await;
         let settled = || async {
+            let called = cluster.now();
             let counts = ask(node, self.port, Method::GET).await?;
-            ensure!(counts.done + counts.failed >= counts.given, "orders do not end: {counts:?}");
-            Ok(counts)
+            ensure!(counts.ended() >= counts.given, "orders do not end: {counts:?}");
+            Ok(Told { called, returned: cluster.now(), counts })
         };
-        let counts = match retry_for(TIMEOUT, settled).await {
-            Ok(counts) => counts,
+        let after = match retry_for(TIMEOUT, settled).await {
+            Ok(after) => after,
             Err(error) => {
                 run.report.lock().add_stall(format!("{}: {error:#}", System::Orders));
                 return Ok(());
@@ -145,28 +160,28 @@ impl Workload for Orders {
             key_version = Some(answer.kvs.first().map_or(0, |record| record.version));
         }
         let outcome = Outcome {
-            before: std::mem::replace(&mut self.before, counts),
-            after: counts,
-            last_told: told.into_iter().max().unwrap_or(0),
+            before: std::mem::replace(&mut self.before, after),
+            after,
+            told,
             written,
             key_version,
         };
-        let may_fail = run.faults.iter().any(|fault| fault.fills_data_dirs());
         let mut report = run.report.lock();
         report.count(System::Orders, "versions read back", outcome.written.len());
-        report.add(System::Orders, outcome.judge(may_fail));
+        report.add(System::Orders, outcome.judge(&cluster.excuses));
         Ok(())
     }
 }
 
-async fn client(mut caller: Caller, port: u16, method: Method) -> Vec<u64> {
+async fn client(mut caller: Caller, port: u16, method: Method) -> Vec<Told> {
     let mut told = Vec::new();
     while caller.rest(REST_MAX).await {
         let node = caller.any_node();
         // A request that comes while an order is being carried out must not make it happen again.
         for _ in 0..2 {
+            let called = caller.now();
             if let Ok(counts) = ask(&caller.nodes[node], port, method.clone()).await {
-                told.push(counts.requests);
+                told.push(Told { called, returned: caller.now(), counts });
             }
         }
     }
@@ -186,10 +201,10 @@ async fn ask(node: &Node, port: u16, method: Method) -> anyhow::Result<Counts> {
 
 /// What a round has left.
 struct Outcome {
-    before: Counts,
-    after: Counts,
-    /// The highest number of requests that a client was told.
-    last_told: u64,
+    before: Told,
+    after: Told,
+    /// The answers that clients got in between.
+    told: Vec<Told>,
     /// The file's new versions, oldest first.
     written: Vec<u64>,
     /// How often the key was ever put, if the service puts it.
@@ -197,20 +212,43 @@ struct Outcome {
 }
 
 impl Outcome {
-    /// Orders `may_fail` where disks are full, and then leave gaps.
-    fn judge(&self, may_fail: bool) -> Vec<Violation> {
-        let Counts { requests, given, done, failed } = self.after;
+    /// For each rise of the count of failed orders, a time that includes those orders from when they were given.
+    fn times_of_failures(&self) -> Vec<Range<Nanos>> {
+        let mut answers = [&[self.before, self.after][..], &self.told[..]].concat();
+        answers.sort_by_key(|told| (told.counts.failed, told.returned));
+        let mut times = Vec::new();
+        let mut ended = 0;
+        for (earlier, told) in answers.iter().zip(&answers[1..]) {
+            ended = earlier.counts.ended().max(ended);
+            if told.counts.failed > earlier.counts.failed {
+                // Orders end in sequence, so those that have failed came after the first `ended`.
+                let preceding = answers.iter().filter(|other| other.counts.given <= ended);
+                let given = preceding.map(|other| other.called).max().unwrap_or(0);
+                times.push(given..told.returned);
+            }
+        }
+        times
+    }
+
+    /// Orders may fail while a disk is full, and then leave gaps.
+    fn judge(&self, excuses: &Excuses) -> Vec<Violation> {
+        let before = self.before.counts;
+        let Counts { requests, given, done, failed } = self.after.counts;
         let mut found = Findings::default();
-        found.check(Guarantee::Durable, requests >= self.last_told, || {
-            format!("the service has had {requests} requests, after {}", self.last_told)
+        let last_told = self.told.iter().map(|told| told.counts.requests).max().unwrap_or(0);
+        found.check(Guarantee::Durable, requests >= last_told, || {
+            format!("the service has had {requests} requests, after {last_told}")
         });
         found.check(Guarantee::ExecutedOnce, done + failed == given, || {
             format!("{} of {given} orders were reported", done + failed)
         });
-        found.check(Guarantee::RefusedRightly, failed == 0 || may_fail, || {
-            format!("{failed} orders failed; the service's log says why")
-        });
-        let mut last = self.before.requests;
+        for time in self.times_of_failures() {
+            found.check(Guarantee::RefusedRightly, excuses.cover(Cause::FullDisk, &time), || {
+                let seconds = Duration::from_nanos(time.end).as_secs();
+                format!("an order has failed after {seconds} s of the run, when no disk was full")
+            });
+        }
+        let mut last = before.requests;
         let mut distinct = 0;
         for &number in &self.written {
             found.check(Guarantee::ExecutedOnce, number > last, || {
@@ -220,8 +258,8 @@ impl Outcome {
             last = last.max(number);
         }
         found.check(Guarantee::Caused, last <= requests, || format!("nobody ordered {last}"));
-        let ordered = requests.saturating_sub(self.before.requests);
-        let least = ordered.saturating_sub(failed.saturating_sub(self.before.failed));
+        let ordered = requests.saturating_sub(before.requests);
+        let least = ordered.saturating_sub(failed.saturating_sub(before.failed));
         found.check(Guarantee::Durable, distinct >= least, || {
             format!("{distinct} of {least} writes to the file have happened")
         });
@@ -238,31 +276,41 @@ impl Outcome {
 mod tests {
     use super::*;
 
-    /// What is found after three requests.
-    fn found(written: &[u64], key_version: u64, failed: u64, may_fail: bool) -> Vec<Guarantee> {
+    const MINUTE: Nanos = 60_000_000_000;
+
+    /// The answer in this minute, after so many requests. Each has given two orders.
+    fn told(minute: Nanos, requests: u64, done: u64, failed: u64) -> Told {
+        let counts = Counts { requests, given: 2 * requests, done, failed };
+        Told { called: minute * MINUTE, returned: minute * MINUTE + 1, counts }
+    }
+
+    /// What is found after three requests, two minutes apart. If an order fails, it is one of the second.
+    fn found(written: &[u64], key_version: u64, failed: u64, full_minute: Nanos) -> Vec<Guarantee> {
         let outcome = Outcome {
-            before: Counts::default(),
-            after: Counts { requests: 3, given: 6, done: 6 - failed, failed },
-            last_told: 3,
+            before: Told::default(),
+            after: told(8, 3, 6 - failed, failed),
+            told: vec![told(2, 1, 0, 0), told(4, 2, 2, 0), told(6, 3, 4 - failed, failed)],
             written: written.to_vec(),
             key_version: Some(key_version),
         };
-        outcome.judge(may_fail).into_iter().map(|violation| violation.promise).collect()
+        let excuses = Excuses::of(Cause::FullDisk, full_minute * MINUTE..full_minute * MINUTE + 1);
+        outcome.judge(&excuses).into_iter().map(|violation| violation.promise).collect()
     }
 
     #[test]
     fn an_order_that_is_repeated_late_or_skipped_is_found() {
-        assert_eq!(found(&[1, 2, 3], 3, 0, false), []);
-        assert_eq!(found(&[1, 2, 2, 3], 3, 0, false), [Guarantee::ExecutedOnce]);
-        assert_eq!(found(&[1, 2, 3, 1], 3, 0, false), [Guarantee::ExecutedOnce]);
-        assert_eq!(found(&[1, 2, 3], 4, 0, false), [Guarantee::ExecutedOnce]);
-        assert_eq!(found(&[1, 3], 3, 0, false), [Guarantee::Durable]);
-        assert_eq!(found(&[1, 2, 3], 2, 0, false), [Guarantee::Durable]);
+        assert_eq!(found(&[1, 2, 3], 3, 0, 0), []);
+        assert_eq!(found(&[1, 2, 2, 3], 3, 0, 0), [Guarantee::ExecutedOnce]);
+        assert_eq!(found(&[1, 2, 3, 1], 3, 0, 0), [Guarantee::ExecutedOnce]);
+        assert_eq!(found(&[1, 2, 3], 4, 0, 0), [Guarantee::ExecutedOnce]);
+        assert_eq!(found(&[1, 3], 3, 0, 0), [Guarantee::Durable]);
+        assert_eq!(found(&[1, 2, 3], 2, 0, 0), [Guarantee::Durable]);
     }
 
     #[test]
-    fn orders_may_fail_only_where_disks_are_full() {
-        assert_eq!(found(&[1, 3], 3, 1, true), []);
-        assert_eq!(found(&[1, 3], 3, 1, false), [Guarantee::RefusedRightly]);
+    fn an_order_may_fail_only_if_a_disk_was_full_in_its_time() {
+        assert_eq!(found(&[1, 3], 3, 1, 5), []);
+        assert_eq!(found(&[1, 3], 3, 1, 1), [Guarantee::RefusedRightly]);
+        assert_eq!(found(&[1, 3], 3, 1, 7), [Guarantee::RefusedRightly]);
     }
 }

@@ -18,6 +18,7 @@ use tokio::time::{Instant, timeout};
 use super::probe::at_each;
 use super::{Caller, Callers, System, Workload, change_bucket_soon, create_bucket, payload};
 use crate::cluster::{Node, TIMEOUT};
+use crate::excuses::Cause;
 use crate::findings::Findings;
 use crate::run::{Round, Run};
 
@@ -37,6 +38,8 @@ enum Event {
     Append(u64, Option<(u64, u64)>),
     /// The last bytes of the file, and where they begin.
     Look(u64, Bytes),
+    /// What an append was told that lacked room although no disk was full.
+    Refused(String),
 }
 
 #[derive(Clone, Debug)]
@@ -104,6 +107,7 @@ impl Workload for Records {
                 Event::Append(_, Some(_)) => "records acknowledged",
                 Event::Append(_, None) => "records of unknown outcome",
                 Event::Look(..) => "reads of the end",
+                Event::Refused(_) => "refusals",
             };
             report.count(System::Appends, what, 1);
         }
@@ -132,8 +136,15 @@ async fn client(mut caller: Caller, key: String) -> Vec<Seen> {
             Event::Look(offset, bytes)
         } else {
             let id = payload::fresh(caller.random.random_range(RECORD_BYTES));
-            let answer = timeout(ANSWER_TIMEOUT, append(files, &key, id)).await;
-            Event::Append(id, answer.ok().and_then(Result::ok).map(|it| (it.first, it.offset)))
+            match timeout(ANSWER_TIMEOUT, append(files, &key, id)).await {
+                Ok(Ok(appended)) => Event::Append(id, Some((appended.first, appended.offset))),
+                Ok(Err(error @ FilesError::NoSpace { .. }))
+                    if !caller.has_met(Cause::FullDisk, called) =>
+                {
+                    Event::Refused(error.to_string())
+                }
+                Ok(Err(_)) | Err(_) => Event::Append(id, None),
+            }
         };
         history.push(Seen { called, returned: caller.now(), event });
     }
@@ -191,6 +202,7 @@ fn judge(history: &[Seen], content: &[u8]) -> Vec<Violation> {
                 });
                 sizes.push((offset + bytes.len() as u64, called, returned));
             }
+            Event::Refused(said) => found.add(Guarantee::RefusedRightly, || said.clone()),
         }
     }
     for id in places.keys() {

@@ -9,7 +9,6 @@ use std::time::Duration;
 use anyhow::ensure;
 use async_trait::async_trait;
 use bytes::Bytes;
-use hyper::StatusCode;
 use onefold_admin::{Access, Grant, Holder, Kind, RightsChange};
 use onefold_checker::history::Nanos;
 use onefold_checker::{Guarantee, Violation};
@@ -193,10 +192,7 @@ async fn is_allowed(node: &Node, user: &S3User, call: Call, bucket: &str) -> any
         Call::List => s3.list("").await.map(drop),
     };
     let Err(error) = outcome else { return Ok(true) };
-    match error.downcast_ref::<Refused>() {
-        Some(refused) if refused.status == StatusCode::FORBIDDEN => Ok(false),
-        _ => Err(error),
-    }
+    if Refused::is_denial(&error) { Ok(false) } else { Err(error) }
 }
 
 fn judge(history: &[Seen]) -> Vec<Violation> {

@@ -15,21 +15,39 @@ use onefold_local::{S3_ACCESS_KEY, S3_SECRET_KEY};
 use rusty_s3::{Bucket, Method, UrlStyle};
 
 use crate::cluster::Node;
+use crate::excuses::Cause;
 use crate::http::Connection;
 
 const REGION: &str = "us-east-1";
 /// A signature holds for days before and after the node's time, since that may skip while it is under way.
 const SIGNATURE_AGE: SignedDuration = SignedDuration::from_hours(3 * 24);
 const SIGNATURE_SECONDS: u64 = 2 * SIGNATURE_AGE.as_secs().unsigned_abs();
-/// What S3 says when the clock has jumped further than that.
-const OUT_OF_TIME: [&str; 2] = ["Request has expired", "Request is not valid yet"];
+/// The codes and messages of the refusals that a fault may make right.
+const EXCUSABLE: [(&str, Cause); 6] = [
+    ("InsufficientStorage", Cause::FullDisk),
+    ("RequestTimeout", Cause::SkippedHour),
+    ("RequestTimeTooSkewed", Cause::WrongClock),
+    ("Request has expired", Cause::WrongClock),
+    ("Request is not valid yet", Cause::WrongClock),
+    ("the retain until date must be in the future", Cause::WrongClock),
+];
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// An answer that puts the blame on the request.
+/// An answer that puts the blame on the request, or on a lack of room.
 #[derive(Debug)]
 pub struct Refused {
-    pub status: StatusCode,
+    status: StatusCode,
+    /// The fault during which it is right.
+    pub excuse: Option<Cause>,
     said: String,
+}
+
+impl Refused {
+    /// Whether the error says that a right is missing, or that a lock forbids the request.
+    pub fn is_denial(error: &anyhow::Error) -> bool {
+        let Some(refused) = error.downcast_ref::<Self>() else { return false };
+        refused.status == StatusCode::FORBIDDEN && refused.excuse.is_none()
+    }
 }
 
 impl fmt::Display for Refused {
@@ -261,11 +279,13 @@ fn success(answer: Response<Bytes>) -> anyhow::Result<Response<Bytes>> {
     if status.is_success() {
         return Ok(answer);
     }
-    let said = ["Code", "Message"].map(|name| elements(answer.body(), name).concat()).join(": ");
-    let said = format!("S3 answers {} {said}", status.as_u16());
-    let is_out_of_time = OUT_OF_TIME.iter().any(|message| said.ends_with(message));
-    if status.is_client_error() && !is_out_of_time {
-        return Err(Refused { status, said }.into());
+    let code = elements(answer.body(), "Code").concat();
+    let message = elements(answer.body(), "Message").concat();
+    let excusable = EXCUSABLE.into_iter().find(|(text, _)| code == *text || message == *text);
+    let excuse = excusable.map(|(_, cause)| cause);
+    let said = format!("S3 answers {} {code}: {message}", status.as_u16());
+    if status.is_client_error() || excuse.is_some() {
+        return Err(Refused { status, excuse, said }.into());
     }
     Err(anyhow!(said))
 }
@@ -286,4 +306,35 @@ fn elements(xml: &[u8], name: &str) -> Vec<String> {
     let tag = format!("<{name}>");
     let texts = xml.split(&tag).skip(1).filter_map(|rest| rest.split('<').next());
     texts.map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn error(status: u16, code: &str, message: &str) -> anyhow::Error {
+        let body = format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>");
+        let answer = Response::builder().status(status).body(Bytes::from(body)).unwrap();
+        success(answer).unwrap_err()
+    }
+
+    #[test]
+    fn a_refusal_names_the_fault_that_would_excuse_it() {
+        for (status, code, message, expected) in [
+            (507, "InsufficientStorage", "no space is left", Some(Cause::FullDisk)),
+            (400, "RequestTimeout", "the body arrives too slowly", Some(Cause::SkippedHour)),
+            (403, "AccessDenied", "Request has expired", Some(Cause::WrongClock)),
+            (400, "InvalidArgument", "anything else", None),
+        ] {
+            let refused: Refused = error(status, code, message).downcast().unwrap();
+            assert_eq!(refused.excuse, expected, "{code}");
+        }
+        assert!(!error(503, "ServiceUnavailable", "no leader").is::<Refused>());
+    }
+
+    #[test]
+    fn a_signature_that_is_out_of_time_says_nothing_of_rights() {
+        assert!(Refused::is_denial(&error(403, "AccessDenied", "Access Denied")));
+        assert!(!Refused::is_denial(&error(403, "AccessDenied", "Request has expired")));
+    }
 }

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use anyhow::Context;
 use async_trait::async_trait;
-use hyper::StatusCode;
 use jiff::{SignedDuration, Timestamp};
 use onefold_admin::{Access, Grant, Kind};
 use onefold_checker::history::Nanos;
@@ -26,7 +25,6 @@ use super::{Caller, Callers, System, Workload, add_user, change_bucket_soon, pay
 use crate::clock_faults::DAY_SECONDS;
 use crate::cluster::{Node, TIMEOUT};
 use crate::findings::Findings;
-use crate::plan::Lane;
 use crate::run::{Round, Run};
 
 const BUCKET: &str = "versions";
@@ -64,7 +62,7 @@ struct Written {
     /// None unless the put was acknowledged.
     version: Option<String>,
     deletion: Deletion,
-    /// What S3 said when it refused the put, or the deletion of a version without a lock.
+    /// What S3 said when it refused the put or a deletion, and neither a lock nor a fault is the reason.
     refusal: Option<String>,
 }
 
@@ -171,8 +169,7 @@ impl Workload for Versions {
         for number in round.number.saturating_sub(1)..=round.number {
             stored.extend(self.read_back(node, &folder(number)).await?);
         }
-        let has_wrong_clocks = run.faults.iter().any(|fault| fault.lane() == Lane::Clocks);
-        let violations = judge(&history, &stored, has_wrong_clocks);
+        let violations = judge(&history, &stored);
         if !violations.is_empty() {
             let name = format!("versions-{}.txt", round.number);
             run.keep(&name, format!("{history:#?}\n{stored:#?}").as_bytes())?;
@@ -199,7 +196,7 @@ async fn client(mut caller: Caller, user: S3User, folder: String) -> Vec<Written
         let random = &mut caller.random;
         if random.random_ratio(2, 5) {
             if let Some(written) = history.choose_mut(random) {
-                delete(&mut s3, written).await;
+                delete(&caller, &mut s3, written).await;
             }
             continue;
         }
@@ -207,8 +204,9 @@ async fn client(mut caller: Caller, user: S3User, folder: String) -> Vec<Written
         let payload = payload::fresh(random.random_range(OBJECT_BYTES));
         let is_locked: bool = random.random();
         let locked_until = is_locked.then(|| Timestamp::now() + LOCK_TIME);
+        let called = caller.now();
         let outcome = s3.put_version(&key, payload::bytes(payload), locked_until).await;
-        let refusal = outcome.as_ref().err().filter(|error| error.is::<Refused>());
+        let refusal = outcome.as_ref().err().filter(|error| caller.is_refused(error, called));
         let refusal = refusal.map(ToString::to_string);
         let version = outcome.ok();
         history.push(Written {
@@ -223,19 +221,23 @@ async fn client(mut caller: Caller, user: S3User, folder: String) -> Vec<Written
     history
 }
 
-async fn delete(s3: &mut S3Client, written: &mut Written) {
+async fn delete(caller: &Caller, s3: &mut S3Client, written: &mut Written) {
     let Some(version) = &written.version else { return };
     if written.deletion == Deletion::Acknowledged {
         return;
     }
+    let called = caller.now();
     let Err(error) = s3.delete_version(&written.key, version).await else {
         written.deletion = Deletion::Acknowledged;
         return;
     };
-    match error.downcast_ref::<Refused>() {
-        Some(refused) if written.is_locked && refused.status == StatusCode::FORBIDDEN => {}
-        Some(refused) => written.refusal = Some(refused.to_string()),
-        None => written.deletion = Deletion::Unknown,
+    if written.is_locked && Refused::is_denial(&error) {
+        return;
+    }
+    if caller.is_refused(&error, called) {
+        written.refusal = Some(error.to_string());
+    } else {
+        written.deletion = Deletion::Unknown;
     }
 }
 
@@ -252,8 +254,7 @@ fn count(history: &[Written], run: &Run) {
     }
 }
 
-/// With wrong clocks a lock may be refused, since its end seems to be past. One that is taken has to hold.
-fn judge(history: &[Written], stored: &[Stored], has_wrong_clocks: bool) -> Vec<Violation> {
+fn judge(history: &[Written], stored: &[Stored]) -> Vec<Violation> {
     let mut found = Findings::default();
     let keys: BTreeMap<u64, &String> =
         history.iter().map(|written| (written.payload, &written.key)).collect();
@@ -277,8 +278,7 @@ fn judge(history: &[Written], stored: &[Stored], has_wrong_clocks: bool) -> Vec<
     for written in history {
         let Written { key, is_locked, deletion, .. } = written;
         if let Some(said) = &written.refusal {
-            let is_excused = has_wrong_clocks && *is_locked && written.version.is_none();
-            found.check(Guarantee::RefusedRightly, is_excused, || format!("{key}: {said}"));
+            found.add(Guarantee::RefusedRightly, || format!("{key}: {said}"));
         }
         let Some(version) = &written.version else { continue };
         let is_there = versions.get(&written.payload) == Some(&version);
@@ -309,14 +309,14 @@ mod tests {
         Written { key: "k".to_owned(), payload: 1, is_locked, version, deletion, refusal: None }
     }
 
-    fn found(written: Written, contents: &[Content], has_wrong_clocks: bool) -> Vec<Guarantee> {
+    fn found(written: Written, contents: &[Content]) -> Vec<Guarantee> {
         let stored = |content: &Content| Stored {
             key: "k".to_owned(),
             version: "v".to_owned(),
             content: *content,
         };
         let stored: Vec<Stored> = contents.iter().map(stored).collect();
-        let violations = judge(&[written], &stored, has_wrong_clocks);
+        let violations = judge(&[written], &stored);
         violations.into_iter().map(|violation| violation.promise).collect()
     }
 
@@ -332,7 +332,7 @@ mod tests {
             (true, Deletion::Acknowledged, &[], &[Guarantee::Locked]),
         ] {
             let written = written(is_locked, deletion);
-            assert_eq!(found(written.clone(), contents, false), expected, "{written:?}");
+            assert_eq!(found(written.clone(), contents), expected, "{written:?}");
         }
     }
 
@@ -345,15 +345,14 @@ mod tests {
             (ITS_OWN, Guarantee::ExecutedOnce),
         ] {
             let written = written(false, Deletion::None);
-            assert_eq!(found(written, &[ITS_OWN, further], true), [expected]);
+            assert_eq!(found(written, &[ITS_OWN, further]), [expected]);
         }
     }
 
     #[test]
-    fn only_wrong_clocks_excuse_the_refusal_of_a_lock() {
+    fn a_refusal_without_an_excuse_is_found() {
         let refusal = Some("the date is past".to_owned());
         let refused = Written { version: None, refusal, ..written(true, Deletion::None) };
-        assert_eq!(found(refused.clone(), &[], true), []);
-        assert_eq!(found(refused, &[], false), [Guarantee::RefusedRightly]);
+        assert_eq!(found(refused, &[]), [Guarantee::RefusedRightly]);
     }
 }
