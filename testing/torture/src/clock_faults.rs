@@ -8,7 +8,7 @@ const HOUR_SECONDS: i64 = 60 * 60;
 pub const DAY_SECONDS: i64 = 24 * HOUR_SECONDS;
 
 /// By how much a clock is wrong. Most errors reach beyond every lock and rule of the workloads.
-const ERRORS_SECONDS: [i64; 6] = [
+pub const ERRORS_SECONDS: [i64; 6] = [
     400 * DAY_SECONDS,
     400 * DAY_SECONDS,
     7_000 * DAY_SECONDS,

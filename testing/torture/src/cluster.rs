@@ -20,6 +20,7 @@ use onefold_tls::{Connector, Login, NewKey, Protocol, Role, write_secret};
 use onefold_types::NodeId;
 use parking_lot::Mutex;
 
+use crate::certificates;
 use crate::client_faults::ClientLink;
 use crate::etcd::session::Address;
 use crate::excuses::Excuses;
@@ -55,6 +56,8 @@ pub struct Options {
     pub node_flags: Vec<String>,
     pub is_encrypted: bool,
     pub has_disks: bool,
+    /// Whether clocks are wrong or skip, so that nodes cannot issue their own certificates.
+    pub changes_clocks: bool,
     /// Whether clocks or syncs have faults.
     pub has_interposer: bool,
     /// Whether the connections of clients have faults.
@@ -156,6 +159,8 @@ pub struct Cluster {
     /// All times of a run are counted from here.
     pub epoch: Instant,
     pub excuses: Arc<Excuses>,
+    /// Whether the cluster is its own certificate authority, and so lets nodes in by tokens.
+    has_authority: bool,
     /// The machines whose nodes have joined and are not leaving, with the numbers of these in the cluster.
     members: Mutex<BTreeMap<u64, NodeId>>,
 }
@@ -177,6 +182,13 @@ impl Cluster {
             let key = format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>());
             write_secret(&path, &key)?;
             flags.push(format!("--encryption-key-file={}", path.display()));
+        }
+        let has_authority = is_encrypted && !options.changes_clocks;
+        let mut login = None;
+        if is_encrypted && !has_authority {
+            let issued = certificates::issue(&folder)?;
+            flags.extend(issued.node_flags);
+            login = Some(issued.login);
         }
         flags.extend(options.node_flags);
         let mut controls = BTreeMap::new();
@@ -203,19 +215,22 @@ impl Cluster {
             chunk_disks: options.chunk_disks,
         };
         let machines = Machines::new(launch, entries);
-        let founders = if is_encrypted { 1 } else { founders_among(nodes as usize) as u64 };
-        let mut client = Client::new(peers.clone())?;
-        if is_encrypted {
+        let founders = if has_authority { 1 } else { founders_among(nodes as usize) as u64 };
+        if has_authority {
             machines.install(1, Admission::Found).await?;
-            let login = while_running(&machines, retry_for(TIMEOUT, || log_in(&machines))).await?;
-            let path = folder.join("login.pem");
-            Login::write(&path, &[], &login)?;
-            client = client.with_login(&Login::read(&path)?)?;
-            program.login = Some(path);
+            let logging_in = retry_for(TIMEOUT, || log_in(&machines));
+            login = Some(while_running(&machines, logging_in).await?);
         } else {
             for id in 1..=founders {
                 machines.install(id, Admission::Join(peers[..founders as usize].to_vec())).await?;
             }
+        }
+        let mut client = Client::new(peers.clone())?;
+        if let Some(login) = login {
+            let path = folder.join("login.pem");
+            Login::write(&path, &[], &login)?;
+            client = client.with_login(&Login::read(&path)?)?;
+            program.login = Some(path);
         }
         let reach = |id| Node::new(machines.entry(id), &client, controls.get(&id).cloned());
         let all: Vec<Node> = (1..=options.machines).map(reach).collect::<anyhow::Result<_>>()?;
@@ -237,6 +252,7 @@ impl Cluster {
             program,
             epoch,
             excuses: Arc::new(Excuses::new(epoch)),
+            has_authority,
             members: Mutex::default(),
         };
         let forming = async {
@@ -279,7 +295,7 @@ impl Cluster {
 
     /// Has a new node join from an empty machine, and says which number it got.
     pub async fn add(&self, id: u64) -> anyhow::Result<NodeId> {
-        let admission = if self.client.keys().is_some() {
+        let admission = if self.has_authority {
             let invite = || async { Ok(self.client.invite_node(TOKEN_LIFETIME).await?) };
             Admission::Token(retry_for(CHANGE_TIMEOUT, invite).await?)
         } else {

@@ -14,7 +14,7 @@
 //! workloads  for each system: its load, its probe and its judge
 //! etcd       the clients of the etcd API
 //! ledger     a service, its clients and their judge
-//! cluster    the nodes as clients reach them; joining and leaving
+//! cluster    the nodes as clients reach them; joining and leaving; `certificates` that outlast wrong clocks
 //! machines   their processes, on `disks` that can lose power, also `tearing`, with an `interposer` for clocks and syncs
 //! network    the relays between them; `client_faults` has those between them and their clients
 //! report     what is printed in the end
@@ -25,6 +25,7 @@
 // `pub` marks what a module offers to its neighbours.
 #![allow(unreachable_pub)]
 
+mod certificates;
 mod client_faults;
 mod clock_faults;
 mod cluster;
@@ -156,6 +157,7 @@ async fn torture(
         chunk_disks: settings.disks,
         has_disks: faults.iter().any(|fault| fault.needs_file_systems()),
         has_client_links: faults.iter().any(|fault| fault.lane() == Lane::Clients),
+        changes_clocks: faults.iter().any(|fault| fault.changes_clocks()),
         has_interposer: faults.iter().any(|fault| fault.needs_interposer()),
     };
     let liveness = Liveness { bound_seconds: liveness_seconds, ..Liveness::default() };

@@ -42,7 +42,7 @@ pub struct Launch {
 
 /// How a new node finds its cluster.
 pub enum Admission {
-    /// It forms a plain one with the nodes at these addresses, or joins theirs.
+    /// It forms one with the nodes at these addresses, or joins theirs. It is plain, or has been given a certificate.
     Join(Vec<String>),
     /// It founds an encrypted one.
     Found,

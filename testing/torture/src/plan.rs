@@ -213,11 +213,14 @@ impl Fault {
         )
     }
 
+    /// Whether it takes the nodes' clocks away from the true time.
+    pub(crate) fn changes_clocks(self) -> bool {
+        self.lane() == Lane::Clocks || self == Self::SkipHour
+    }
+
     /// Whether a library has to be preloaded into the nodes for it.
     pub fn needs_interposer(self) -> bool {
-        self.lane() == Lane::Clocks
-            || self.tears()
-            || matches!(self, Self::SkipHour | Self::SlowDisk | Self::FailSync)
+        self.changes_clocks() || self.tears() || matches!(self, Self::SlowDisk | Self::FailSync)
     }
 
     /// Whether it takes the room of logs and tables.

@@ -243,12 +243,6 @@ impl Settings {
             !faults.contains(&Fault::FillAll) || !systems.contains(&System::Jobs),
             JOBS_NEED_ROOM
         );
-        let sets_clocks =
-            faults.contains(&Fault::WrongClock) || faults.contains(&Fault::WrongClockAll);
-        ensure!(
-            !(self.encrypted && sets_clocks),
-            "no certificate is valid by a clock that is so wrong; leave out --encrypted, or give other --faults"
-        );
         let changes_size = !self.resize.is_empty() || has(Lane::Membership);
         ensure!(
             !faults.contains(&Fault::BootUnmounted) || self.nodes >= NODES_DEFAULT && !changes_size,
@@ -306,6 +300,10 @@ mod tests {
         assert_eq!(
             left_out(&everything(), ABLE),
             "damage-disk fill-all fill-disk grow pull-disk replace-disk shrink"
+        );
+        assert_eq!(
+            left_out(&Settings { encrypted: true, ..everything() }, ABLE),
+            left_out(&everything(), ABLE)
         );
         assert_eq!(
             left_out(&Settings { disks: 2, ..everything() }, ABLE),

@@ -96,6 +96,15 @@ fn versions_rights_and_copies_outlast_failing_syncs_and_slow_disks() {
 }
 
 #[test]
+fn an_encrypted_cluster_serves_its_limited_users_through_wrong_clocks() {
+    let flags =
+        "--seconds 12 --encrypted --workloads versions,rights --faults kill,wrong-clock-all";
+    let looked_at =
+        ["/faults/wrong-clock-all", "/checked/versions/locked versions", "/checked/rights/denied"];
+    clean_run(flags, &looked_at);
+}
+
+#[test]
 #[ignore = "takes two minutes"]
 fn an_encrypted_cluster_grows_and_shrinks_under_load() {
     let report = clean_run("--seconds 60 --encrypted --faults grow,shrink,kill", &ALL_SYSTEMS);
