@@ -147,22 +147,19 @@ impl<'a> Injector<'a> {
             return Ok(());
         }
         let _disturbed = self.processes.lock().await;
-        if fault == Fault::SkipHour {
-            if self.run.report.lock().count_fault(fault) > clock_faults::SKIPPED_HOURS_MAX {
-                return Ok(());
-            }
-            let _skipped = self.run.cluster.excuses.begin(Cause::SkippedHour);
-            return clock_faults::skip_hour(machines);
-        }
         if fault.is_of_machine() {
             let hit = self.aim(fault, victim, detail).await;
             return node_faults::inject(self.run, fault, &hit, lasting).await;
         }
         let mut protected = None;
         if self.run.systems.contains(&System::Pair)
-            && matches!(fault, Fault::Kill | Fault::KillBoth | Fault::PowerCut | Fault::TornCut)
+            && matches!(
+                fault,
+                Fault::Kill | Fault::KillBoth | Fault::PowerCut | Fault::TornCut | Fault::SkipHour
+            )
         {
-            let spares = self.run.systems == [System::Pair];
+            // Within a skipped hour the service would give up on members that are cut off.
+            let spares = self.run.systems == [System::Pair] || fault == Fault::SkipHour;
             let give_up = if spares { ends } else { Instant::now() + VIEW_TIMEOUT };
             let waiting = async {
                 let quiet = self.network.lock().await;
@@ -172,6 +169,13 @@ impl<'a> Injector<'a> {
             if spares && protected.is_none() {
                 return Ok(());
             }
+        }
+        if fault == Fault::SkipHour {
+            if self.run.report.lock().count_fault(fault) > clock_faults::SKIPPED_HOURS_MAX {
+                return Ok(());
+            }
+            let _skipped = self.run.cluster.excuses.begin(Cause::SkippedHour);
+            return clock_faults::skip_hour(machines);
         }
         let hit = self.aim(fault, victim, detail).await;
         let down = match fault {
