@@ -174,7 +174,9 @@ impl Workload for Ledger {
 
 /// A time of the run before which all that the service has answered is in a snapshot.
 fn snapshot_time(run: &Run, info: Option<ServiceInfo>) -> Option<Nanos> {
-    let written = std::time::UNIX_EPOCH + Duration::from_millis(info?.running?.snapshot?.0);
-    let age = written.elapsed().ok()? + SNAPSHOT_AGE_MAX;
+    let written_ms = info?.running?.snapshot?.0;
+    // That date includes the hours that the nodes have skipped.
+    let now_ms = run.cluster.nodes[0].wall_clock().as_millisecond().unsigned_abs();
+    let age = Duration::from_millis(now_ms.checked_sub(written_ms)?) + SNAPSHOT_AGE_MAX;
     run.cluster.now().checked_sub(age.as_nanos().try_into().ok()?)
 }
