@@ -59,6 +59,17 @@ pub async fn read_history(
     }
 }
 
+/// The same, again and again for up to `timeout`: a node whose replica moves ends the watch.
+pub async fn read_history_within(
+    address: &Address,
+    recorder: &Recorder,
+    from: Revision,
+    until: Revision,
+    timeout: Duration,
+) -> anyhow::Result<Reading> {
+    retry_for(timeout, || read_history(address, recorder, from, until)).await
+}
+
 /// The present revision, by all nodes' account.
 pub async fn present(address: &Address) -> anyhow::Result<Revision> {
     let mut client = KvClient::new(address.connect().await?);

@@ -7,7 +7,6 @@ mod full;
 
 use anyhow::{Context, ensure};
 use futures::future::try_join_all;
-use onefold_files::Removal;
 use onefold_local::retry_for;
 
 use crate::cluster::{Cluster, Node, TIMEOUT};
@@ -15,7 +14,7 @@ use crate::faults::Injector;
 use crate::plan::Fault;
 use crate::run::{Round, Run};
 use crate::workloads::s3_client::S3Client;
-use crate::workloads::{create_bucket, create_s3_key, payload};
+use crate::workloads::{create_bucket, create_s3_key, payload, remove_files};
 
 /// An object that lies in the namespace's record, one in a shared chunk, and one with a whole stripe.
 const SAMPLE_BYTES: [usize; 3] = [100, 70_000, 5 << 20];
@@ -34,7 +33,7 @@ pub async fn run(
         _ => unreachable!("{fault} is no trial"),
     }
     if run.report.lock().is_clean() {
-        samples.remove(&run.cluster).await?;
+        remove_files(&run.cluster, &samples.bucket, "").await?;
     }
     Ok(())
 }
@@ -73,11 +72,5 @@ impl Samples {
 
     async fn get_all(&self, node: &Node) -> anyhow::Result<()> {
         try_join_all(self.payloads.map(|id| self.get(node, id))).await.map(drop)
-    }
-
-    async fn remove(&self, cluster: &Cluster) -> anyhow::Result<()> {
-        let files = cluster.client.files();
-        let remove = || async { Ok(files.remove_tree(&self.bucket, "", Removal::Final).await?) };
-        retry_for(TIMEOUT, remove).await.map(drop)
     }
 }

@@ -8,12 +8,12 @@ use anyhow::Context;
 use async_trait::async_trait;
 use onefold_checker::Guarantee;
 use onefold_checker::history::Nanos;
-use onefold_files::Removal;
+use onefold_files::FilesError;
 use onefold_local::retry_for;
 use tokio::time::Instant;
 
 use super::sequence::Sequence;
-use super::{Callers, System, Workload};
+use super::{Callers, System, Workload, remove_files};
 use crate::cluster::{Cluster, Node, TIMEOUT};
 use crate::findings::Findings;
 use crate::program::Program;
@@ -139,8 +139,20 @@ impl Workload for Backups {
 }
 
 async fn remove_copy(cluster: &Cluster, copy: &str) -> anyhow::Result<()> {
-    let files = cluster.client.files();
-    files.remove_tree(copy, "", Removal::Final).await?;
-    files.delete_bucket(copy).await?;
-    Ok(cluster.client.delete_keyspace(copy).await?)
+    remove_files(cluster, copy, "").await?;
+    let delete_bucket = || async {
+        match cluster.client.files().delete_bucket(copy).await {
+            Ok(()) | Err(FilesError::NoSuchBucket { .. }) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    };
+    retry_for(TIMEOUT, delete_bucket).await?;
+    let delete_keyspace = || async {
+        let known = cluster.client.keyspaces().await?;
+        if known.iter().any(|keyspace| keyspace.name == copy) {
+            cluster.client.delete_keyspace(copy).await?;
+        }
+        Ok(())
+    };
+    retry_for(TIMEOUT, delete_keyspace).await
 }

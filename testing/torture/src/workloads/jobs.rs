@@ -11,14 +11,14 @@ use bytes::Bytes;
 use onefold_checker::Guarantee;
 use onefold_checker::history::Nanos;
 use onefold_client::Client;
-use onefold_files::{CreateOptions, FileSystem, FinishOptions, Removal};
+use onefold_files::{CreateOptions, FileSystem, FinishOptions};
 use onefold_local::retry_for;
 use onefold_mapreduce::{JobId, JobSpec, JobStatus, MapReduceError, Phase, Program};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{Caller, Callers, System, Workload, create_bucket};
+use super::{Caller, Callers, System, Workload, create_bucket, remove_files};
 use crate::cluster::{Node, TIMEOUT};
 use crate::excuses::{Cause, Excuses};
 use crate::findings::Findings;
@@ -149,7 +149,7 @@ impl Workload for Jobs {
         }
         let violations = found.into_violations();
         if violations.is_empty() {
-            self.client.files().remove_tree(BUCKET, "output/", Removal::Final).await?;
+            remove_files(&run.cluster, BUCKET, "output/").await?;
         }
         let mut report = run.report.lock();
         report.count(System::Jobs, "results compared", accepted.len());

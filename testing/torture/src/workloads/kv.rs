@@ -17,7 +17,7 @@ use super::probe::at_each;
 use super::{System, Workload, create_keyspace};
 use crate::cluster::{Cluster, Node, TIMEOUT};
 use crate::etcd::probe::{watch_nothing, write_nothing};
-use crate::etcd::readback::{count, present, read_copy, read_history};
+use crate::etcd::readback::{count, present, read_copy, read_history_within};
 use crate::etcd::recorder::Recorder;
 use crate::etcd::session::Address;
 use crate::etcd::{Clients, Keys};
@@ -67,7 +67,9 @@ impl Store {
         let recorder = clients.recorder.clone();
         clients.finish(end, TIMEOUT).await;
         let from = recorder.compacted().next();
-        let readings = members.iter().map(|address| read_history(address, &recorder, from, end));
+        let readings = members
+            .iter()
+            .map(|address| read_history_within(address, &recorder, from, end, TIMEOUT));
         let readings = try_join_all(readings).await.context("history cannot be read back")?;
         let copies = members.iter().map(|address| read_copy(address, end, TIMEOUT));
         let copies = try_join_all(copies).await?;

@@ -25,8 +25,8 @@ use onefold_admin::{
     Grant, Holder, KeyspaceLimits, Mode, NewKeyspace, NewS3Key, RightsChange, User,
 };
 use onefold_checker::history::Nanos;
-use onefold_files::FilesError;
 use onefold_files::storage::Storage;
+use onefold_files::{FilesError, Removal};
 use onefold_local::{S3_ACCESS_KEY, S3_SECRET_KEY, retry_for};
 use onefold_tls::Role;
 use onefold_worker::{boxed, spawn};
@@ -142,6 +142,13 @@ pub async fn create_bucket(cluster: &Cluster, bucket: &str) -> anyhow::Result<()
         }
     };
     retry_for(TIMEOUT, create).await
+}
+
+/// Removes for good the files whose keys have this prefix.
+pub async fn remove_files(cluster: &Cluster, bucket: &str, prefix: &str) -> anyhow::Result<()> {
+    let files = cluster.client.files();
+    let remove = || async { Ok(files.remove_tree(bucket, prefix, Removal::Final).await?) };
+    retry_for(TIMEOUT, remove).await.map(drop)
 }
 
 /// At some moment of a round, gives a bucket copies or a code, and moves it to another group of the namespace if there

@@ -16,7 +16,6 @@ use onefold_checker::linearizability::{
     Operation, Register, RegisterInput, RegisterOutput, Unproven, check, simplify,
 };
 use onefold_checker::{Guarantee, Violation};
-use onefold_files::Removal;
 use onefold_files::limits::PART_BYTES_MIN;
 use onefold_local::retry_for;
 use rand::RngExt;
@@ -26,6 +25,7 @@ use super::probe::at_each;
 use super::s3_client::S3Client;
 use super::{
     Caller, Callers, System, Workload, change_bucket_soon, create_bucket, create_s3_key, payload,
+    remove_files,
 };
 use crate::cluster::{Cluster, Node, TIMEOUT};
 use crate::findings::Findings;
@@ -126,11 +126,7 @@ impl Workload for Objects {
             run.keep(&name, lines.as_bytes())?;
             run.report.lock().add(System::S3, violations);
         } else if let Some(former) = round.number.checked_sub(1) {
-            cluster
-                .client
-                .files()
-                .remove_tree(BUCKET, &self::folder(former), Removal::Final)
-                .await?;
+            remove_files(cluster, BUCKET, &self::folder(former)).await?;
         }
         history.retain(|seen| seen.key.starts_with(&folder));
         self.before = history;

@@ -95,7 +95,10 @@ impl Workload for Records {
         let mut found = judge(&history, &content);
         if let Some((key, then)) = self.before.replace((key(round), content)) {
             if read_back(&key).await?.starts_with(&then) {
-                files.remove_many(BUCKET, &[key], Removal::Final).await?;
+                let keys = [key];
+                let remove =
+                    || async { Ok(files.remove_many(BUCKET, &keys, Removal::Final).await?) };
+                retry_for(TIMEOUT, remove).await?;
             } else {
                 let what = format!("{key} has changed since it was read back");
                 found.push(Violation { promise: Guarantee::Durable, what, evidence: Vec::new() });
