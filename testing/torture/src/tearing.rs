@@ -10,6 +10,7 @@ use std::io::{self, ErrorKind};
 use std::ops::AddAssign;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use rand::RngExt;
 use serde::Serialize;
@@ -19,6 +20,9 @@ const SECTOR_BYTES: usize = 512;
 const PIECE_BYTES: usize = 2048 * SECTOR_BYTES;
 /// The chance of each sector, of which each file draws one. Some sectors in a row make a whole record.
 const CHANCES_TO_SURVIVE: [f64; 3] = [0.2, 0.5, 0.9];
+
+/// The kernel has written an older file by itself, and comparing those would take longer with each round.
+const UNSYNCED_AGE_MAX: Duration = Duration::from_secs(120);
 
 /// What became of sectors that were not synced.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
@@ -56,7 +60,7 @@ impl Written {
         let kind = entry.file_type()?;
         if kind.is_dir() {
             self.open(&entry.path())?;
-        } else if kind.is_file() {
+        } else if kind.is_file() && !is_old(&entry.metadata()?)? {
             self.0.push((entry.path(), File::open(entry.path())?));
         }
         Ok(())
@@ -82,6 +86,10 @@ impl Written {
         }
         Ok(torn)
     }
+}
+
+fn is_old(file: &Metadata) -> io::Result<bool> {
+    Ok(file.modified()?.elapsed().is_ok_and(|age| age > UNSYNCED_AGE_MAX))
 }
 
 /// A name that was not synced may stand for another file after the cut, and the number of an inode is reused.
@@ -143,6 +151,19 @@ mod tests {
         assert_eq!((torn.kept, torn.dropped), (2, 3));
         let length = synced.metadata().unwrap().len();
         assert_eq!(read_piece(&synced, 0, length).unwrap(), sectors(&[1, 2, 5, 0, 7]));
+    }
+
+    #[test]
+    fn a_file_that_was_written_long_ago_is_not_compared() {
+        let folder = tempfile::tempdir().unwrap();
+        let recent = folder.path().join("recent");
+        fs::write(&recent, "text").unwrap();
+        let old = File::create(folder.path().join("old")).unwrap();
+        old.set_modified(std::time::UNIX_EPOCH).unwrap();
+        let mut written = Written::default();
+        written.open(folder.path()).unwrap();
+        let paths: Vec<PathBuf> = written.0.into_iter().map(|(path, _)| path).collect();
+        assert_eq!(paths, [recent]);
     }
 
     #[test]

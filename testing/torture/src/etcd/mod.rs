@@ -40,6 +40,9 @@ const LEASE_CLIENTS: u64 = 3;
 const VANISHING_CLIENTS: u64 = 2;
 const SILENT_WATCHERS: u64 = 2;
 
+/// All rounds write the same large keys. Each would otherwise leave more than a megabyte.
+const BULK_FOLDER: &str = "m/";
+
 /// The keys of one round, which no other round uses.
 pub struct Keys {
     round: u64,
@@ -117,7 +120,7 @@ impl Clients {
             let client = LeaseClient { session: session(), prefix: keys.folder('l') };
             workload.clients.spawn(boxed(client.run(stop())));
         }
-        let bulk = BulkClient { session: session(), prefix: keys.folder('m') };
+        let bulk = BulkClient { session: session(), prefix: BULK_FOLDER.to_owned() };
         workload.clients.spawn(boxed(bulk.run(stop())));
         for _ in 0..VANISHING_CLIENTS {
             let client = VanishingClient { session: session(), prefix: keys.folder('v') };

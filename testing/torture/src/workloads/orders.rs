@@ -1,6 +1,7 @@
 //! A service that orders writes to a file and a key, each of which has to happen once and in sequence.
 //!
-//! The service is `orders.wat`. It writes 1, 2, 3 and so on, and the file's bucket keeps every version.
+//! The service is `orders.wat`. It writes 1, 2, 3 and so on, and the file's bucket keeps every version
+//! until it has been judged.
 //! The key is in the default keyspace, so it is written only in runs whose store has no other judge.
 
 use std::ops::Range;
@@ -18,9 +19,9 @@ use onefold_local::retry_for;
 use tokio::time::Instant;
 
 use super::probe::at_each;
-use super::s3_client::S3Client;
+use super::s3_client::{ListedVersion, S3Client};
 use super::{Caller, Callers, System, Workload, create_bucket, create_s3_key};
-use crate::cluster::{Node, TIMEOUT};
+use crate::cluster::{Cluster, Node, TIMEOUT};
 use crate::excuses::{Cause, Excuses};
 use crate::findings::Findings;
 use crate::http::Connection;
@@ -36,6 +37,8 @@ const VERSIONING: &str =
 const PORT: u16 = 7;
 const CLIENTS: usize = 2;
 const REST_MAX: Duration = Duration::from_millis(600);
+/// Clients only look while more orders wait. A slow machine would fall ever further behind.
+const WAITING_ORDERS_MAX: u64 = 200;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What the service says of itself.
@@ -51,6 +54,10 @@ impl Counts {
     fn ended(self) -> u64 {
         self.done + self.failed
     }
+
+    fn waiting(self) -> u64 {
+        self.given.saturating_sub(self.ended())
+    }
 }
 
 /// What a client was told, and when.
@@ -61,6 +68,15 @@ struct Told {
     counts: Counts,
 }
 
+/// The service and what it has written, at a moment at which no order waits.
+struct Settled {
+    told: Told,
+    /// Oldest first.
+    versions: Vec<ListedVersion>,
+    /// As that of an [`Outcome`].
+    key_version: Option<u64>,
+}
+
 /// The service, with what one round hands to the next.
 pub struct Orders {
     port: u16,
@@ -68,7 +84,6 @@ pub struct Orders {
     callers: Callers<Told>,
     /// The answer at the end of the last round.
     before: Told,
-    versions_before: usize,
 }
 
 impl Orders {
@@ -97,23 +112,38 @@ impl Orders {
             writes_key: !run.systems.contains(&System::Kv),
             callers: Callers::new(),
             before: Told::default(),
-            versions_before: 0,
         })
     }
 
-    /// The contents of the versions that came since the last round, oldest first.
-    async fn read_new_versions(&mut self, node: &Node) -> anyhow::Result<Vec<u64>> {
-        let list = || async { S3Client::new(node, BUCKET).list_versions("").await };
-        let listed = retry_for(TIMEOUT, list).await?;
-        let mut numbers = Vec::new();
-        for entry in listed.iter().rev().skip(self.versions_before) {
-            let get = || async { S3Client::new(node, BUCKET).get_version(entry).await };
-            let mut content = retry_for(TIMEOUT, get).await?;
-            numbers.push(content.try_get_u64_le().unwrap_or(0));
+    /// Fails while orders wait, or if the service has changed meanwhile: a request whose client has given up may
+    /// still arrive.
+    async fn settle(&self, cluster: &Cluster, node: &Node) -> anyhow::Result<Settled> {
+        let called = cluster.now();
+        let counts = ask(node, self.port, Method::GET).await?;
+        ensure!(counts.waiting() == 0, "orders do not end: {counts:?}");
+        let told = Told { called, returned: cluster.now(), counts };
+        let mut versions = S3Client::new(node, BUCKET).list_versions("").await?;
+        versions.reverse();
+        let mut key_version = None;
+        if self.writes_key {
+            let answer = cluster.client.kv().range(RangeRequest::key(KEY)).await?;
+            key_version = Some(answer.kvs.first().map_or(0, |record| record.version));
         }
-        self.versions_before = listed.len();
-        Ok(numbers)
+        let later = ask(node, self.port, Method::GET).await?;
+        ensure!(later == counts, "it says {later:?} after {counts:?}, although no client is left");
+        Ok(Settled { told, versions, key_version })
     }
+}
+
+/// The number that each of these versions holds.
+async fn read_numbers(node: &Node, versions: &[ListedVersion]) -> anyhow::Result<Vec<u64>> {
+    let mut s3 = S3Client::new(node, BUCKET);
+    let mut numbers = Vec::new();
+    for version in versions {
+        let mut content = s3.get_version(version).await?;
+        numbers.push(content.try_get_u64_le().unwrap_or(0));
+    }
+    Ok(numbers)
 }
 
 #[async_trait]
@@ -139,44 +169,38 @@ impl Workload for Orders {
         let cluster = &run.cluster;
         let node = &cluster.members()[0];
         let told = self.callers.finish().await;
-        let settled = || async {
-            let called = cluster.now();
-            let counts = ask(node, self.port, Method::GET).await?;
-            ensure!(counts.ended() >= counts.given, "orders do not end: {counts:?}");
-            Ok(Told { called, returned: cluster.now(), counts })
-        };
-        let after = match retry_for(TIMEOUT, settled).await {
-            Ok(after) => after,
+        let settled = match retry_for(TIMEOUT, || self.settle(cluster, node)).await {
+            Ok(settled) => settled,
             Err(error) => {
                 run.report.lock().add_stall(format!("{}: {error:#}", System::Orders));
                 return Ok(());
             }
         };
-        let written = self.read_new_versions(node).await?;
-        let mut key_version = None;
-        if self.writes_key {
-            let get = || async { Ok(cluster.client.kv().range(RangeRequest::key(KEY)).await?) };
-            let answer = retry_for(TIMEOUT, get).await?;
-            key_version = Some(answer.kvs.first().map_or(0, |record| record.version));
-        }
         let outcome = Outcome {
-            before: std::mem::replace(&mut self.before, after),
-            after,
+            before: std::mem::replace(&mut self.before, settled.told),
+            after: settled.told,
             told,
-            written,
-            key_version,
+            written: retry_for(TIMEOUT, || read_numbers(node, &settled.versions)).await?,
+            key_version: settled.key_version,
         };
-        let mut report = run.report.lock();
-        report.count(System::Orders, "versions read back", outcome.written.len());
-        report.add(System::Orders, outcome.judge(&cluster.excuses));
-        Ok(())
+        run.report.lock().count(System::Orders, "versions read back", outcome.written.len());
+        let violations = outcome.judge(&cluster.excuses);
+        if !violations.is_empty() {
+            run.report.lock().add(System::Orders, violations);
+            return Ok(());
+        }
+        let delete =
+            || async { S3Client::new(node, BUCKET).delete_versions(&settled.versions).await };
+        retry_for(TIMEOUT, delete).await
     }
 }
 
 async fn client(mut caller: Caller, port: u16, method: Method) -> Vec<Told> {
-    let mut told = Vec::new();
+    let mut told: Vec<Told> = Vec::new();
     while caller.rest(REST_MAX).await {
         let node = caller.any_node();
+        let is_behind = told.last().is_some_and(|last| last.counts.waiting() > WAITING_ORDERS_MAX);
+        let method = if is_behind { Method::GET } else { method.clone() };
         // A request that comes while an order is being carried out must not make it happen again.
         for _ in 0..2 {
             let called = caller.now();

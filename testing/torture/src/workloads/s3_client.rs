@@ -31,6 +31,7 @@ const EXCUSABLE: [(&str, Cause); 6] = [
     ("Request is not valid yet", Cause::WrongClock),
     ("the retain until date must be in the future", Cause::WrongClock),
 ];
+const DELETIONS_AT_ONCE: usize = 200;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// An answer that puts the blame on the request, or on a lack of room.
@@ -141,6 +142,25 @@ impl S3Client {
     pub async fn delete_version(&mut self, key: &str, version: &str) -> anyhow::Result<()> {
         let query = [("versionId", version)];
         success(self.send(Method::Delete, key, &query, Bytes::new()).await?).map(drop)
+    }
+
+    pub async fn delete_versions(&mut self, listed: &[ListedVersion]) -> anyhow::Result<()> {
+        for batch in listed.chunks(DELETIONS_AT_ONCE) {
+            let mut xml = "<Delete>".to_owned();
+            for ListedVersion { key, version, .. } in batch {
+                xml +=
+                    &format!("<Object><Key>{key}</Key><VersionId>{version}</VersionId></Object>");
+            }
+            xml += "</Delete>";
+            let digest = content_md5(xml.as_bytes());
+            let headers = [("content-md5", digest.as_str())];
+            let query = [("delete", "")];
+            let answer =
+                success(self.send_with(Method::Post, "", &query, &headers, xml.into()).await?)?;
+            let codes = elements(answer.body(), "Code");
+            anyhow::ensure!(codes.is_empty(), "some versions are not deleted: {codes:?}");
+        }
+        Ok(())
     }
 
     /// The versions and delete markers with this prefix. A key's versions come newest first.

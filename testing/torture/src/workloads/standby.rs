@@ -169,6 +169,7 @@ impl Site {
         let mut command = NodeProcess::command(&self.program.path, &self.entry);
         command
             .arg(format!("--keyspace-port-offset={}", Machines::port_offset(self.entry.id)))
+            .arg("--undelete-hours=0")
             .env("XDG_CONFIG_HOME", &self.program.config_home)
             .kill_on_drop(true);
         *process = Some(NodeProcess::spawn(command, &self.entry)?);

@@ -108,14 +108,13 @@ impl Versions {
     }
 
     async fn read_back(&self, node: &Node, folder: &str) -> anyhow::Result<Vec<Stored>> {
-        let list = || async { self.client(node).list_versions(folder).await };
+        let mut s3 = self.client(node);
         let mut stored = Vec::new();
-        for entry in retry_for(TIMEOUT, list).await? {
+        for entry in s3.list_versions(folder).await? {
             let content = if entry.is_delete_marker {
                 Content::DeleteMarker
             } else {
-                let get = || async { self.client(node).get_version(&entry).await };
-                let bytes = retry_for(TIMEOUT, get).await;
+                let bytes = s3.get_version(&entry).await;
                 let bytes = bytes.with_context(|| format!("{entry:?} cannot be read"))?;
                 payload::of(&bytes).map_or(Content::Garbled, Content::Payload)
             };
@@ -167,7 +166,8 @@ impl Workload for Versions {
         history.extend(written);
         let mut stored = Vec::new();
         for number in round.number.saturating_sub(1)..=round.number {
-            stored.extend(self.read_back(node, &folder(number)).await?);
+            let prefix = folder(number);
+            stored.extend(retry_for(TIMEOUT, || self.read_back(node, &prefix)).await?);
         }
         let violations = judge(&history, &stored);
         if !violations.is_empty() {
