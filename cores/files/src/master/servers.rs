@@ -275,8 +275,10 @@ impl Servers {
         if chosen.len() >= needed {
             return Ok(chosen);
         }
-        let usable =
-            |node: &NodeId, server: &Server| server.is_usable(now) && !without.contains(node);
+        // A node without a disk is missing, not full.
+        let usable = |node: &NodeId, server: &Server| {
+            server.is_usable(now) && server.has_disk() && !without.contains(node)
+        };
         let alive: Vec<_> =
             self.nodes.iter().filter(|(node, server)| usable(node, server)).collect();
         if alive.len() < needed {
@@ -528,6 +530,12 @@ mod tests {
         servers.heard(NodeId(2), 1, (0, 0, 0));
         let full = NoPlace::NoSpace { full: nodes(&[2, 3]) };
         assert_eq!(place(&servers, 2, 3, &[]), Err(full));
+        for without_disk in nodes(&[2, 3]) {
+            servers.set_disks(without_disk, 0);
+            servers.heard(without_disk, 2 + DEAD_AFTER_MS, (0, 0, 0));
+        }
+        let too_few = NoPlace::TooFew { alive: 0, needed: 2 };
+        assert_eq!(place(&servers, 2 + DEAD_AFTER_MS, 3, &[]), Err(too_few));
     }
 
     #[test]
