@@ -1,4 +1,4 @@
-//! The table on a disk that is nearly full. A write that fails stops the table, so none is begun without room:
+//! The table on a disk that is nearly full. A write that fails leaves files behind or stops the table, so none is begun without room:
 //! a flush waits for it, and a merge is put off.
 
 use lsm_tree::AbstractTree;

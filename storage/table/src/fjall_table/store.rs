@@ -9,6 +9,7 @@ use lsm_tree::AbstractTree;
 use parking_lot::{Condvar, Mutex, RwLock};
 
 use super::buffer::Buffer;
+use super::guard::is_disk_full;
 use super::layers::Layers;
 use super::tree::{FLUSHES_MERGED, Tree};
 use super::values::Values;
@@ -123,11 +124,21 @@ impl Store {
         if before.frozen.is_empty() {
             return Ok(());
         }
-        self.await_room(before.frozen.iter().map(|buffer| buffer.bytes() as u64).sum())?;
+        let bytes = before.frozen.iter().map(|buffer| buffer.bytes() as u64).sum();
+        self.await_room(bytes)?;
         let remember = before.values.flush();
-        self.tree.add(before.frozen_changes().inspect(|change| {
-            change.iter().for_each(|(key, value)| remember(key, value.as_deref()));
-        }))?;
+        loop {
+            let changes = before.frozen_changes().inspect(|change| {
+                if let Ok((key, value)) = change {
+                    remember(key, value.as_deref());
+                }
+            });
+            match self.tree.add(changes) {
+                Err(error) if is_disk_full(&error) => self.tree.guard.check()?,
+                added => break added?,
+            }
+            self.await_room(bytes).inspect_err(|error| self.tree.guard.stop(error.to_string()))?;
+        }
         self.change(|layers| {
             layers.frozen.drain(..before.frozen.len());
             layers.flushes += 1;

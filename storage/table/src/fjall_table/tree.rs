@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use super::blobs::BlobFolder;
 use super::buffer::Change;
 use super::folder::{Folder, io_error};
-use super::guard::Guard;
+use super::guard::{Guard, is_disk_full};
 use super::seeks::SlowSeeks;
 use super::synced::SyncedFile;
 use super::{TableOptions, journal, pieces, verify};
@@ -144,8 +144,10 @@ impl Tree {
             let kind = if value.is_some() { ValueType::Value } else { ValueType::Tombstone };
             Ok(InternalValue::from_components(key, value.unwrap_or_default(), number, kind))
         });
+        let written =
+            self.guard.run_write_of_new_files(|| Ok(self.lsm.flush_to_tables(records)?))?;
         self.guard.run_write(|| {
-            if let Some((tables, values)) = self.lsm.flush_to_tables(records)? {
+            if let Some((tables, values)) = written {
                 if values.as_ref().is_some_and(|files| !files.is_empty()) {
                     self.blobs.sync()?;
                 }
@@ -160,7 +162,11 @@ impl Tree {
         let strategy =
             Leveled::default().with_table_target_size(FILE_BYTES).with_l0_threshold(FLUSHES_MERGED);
         let (before, strategy) = (self.visible.get(), Arc::new(strategy));
-        self.guard.run_write(|| Ok(self.lsm.compact(strategy, self.oldest_read())?))?;
+        let compact = || Ok(self.lsm.compact(strategy, self.oldest_read())?);
+        match self.guard.run_write_of_new_files(compact) {
+            Err(error) if is_disk_full(&error) => self.guard.check()?,
+            merged => merged?,
+        }
         Ok(self.visible.get() != before)
     }
 

@@ -5,6 +5,7 @@
 mod conformance;
 mod disk;
 mod folder;
+mod full_disk;
 mod journal;
 mod large;
 mod power_cut;
