@@ -17,7 +17,7 @@ pub enum Cause {
     FullDisk,
     /// A node judges signatures and the ends of new locks by its own clock.
     WrongClock,
-    /// A body that is under way seems to have taken an hour.
+    /// A body that is under way seems to have taken an hour, and a lease loses one tick of its leader.
     SkippedHour,
 }
 

@@ -31,6 +31,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 const NO_SPACE: &str = "database space exceeded";
 
+/// Of an hour that is skipped, a leader counts 200 ms against leases, as of any stall. The shortest have two seconds.
+const SKIPPED_HOUR_DRIFT_PPM: u64 = 125_000;
+
 /// Which of a node's ten ports the further keyspace has.
 const KEYSPACE_PORT: u16 = 6;
 
@@ -124,6 +127,9 @@ impl Workload for Store {
     ) -> anyhow::Result<()> {
         let members = addresses(&run.cluster.members(), self.port);
         let mut history = self.settle(&Keys::of_round(round.number), &members).await?;
+        if run.cluster.excuses.cover(Cause::SkippedHour, under_faults) {
+            history.clock_drift_ppm = SKIPPED_HOUR_DRIFT_PPM;
+        }
         count_operations(&history.operations, under_faults, &mut run.report.lock());
         let refusals = judge_refusals(&history.operations, &run.cluster.excuses);
         run.report.lock().add(self.system, refusals);
