@@ -183,12 +183,17 @@ async fn active_groups_send_their_heartbeats_in_one_frame_for_each_node() {
     let cluster = Cluster::start(setup(100)).await;
     // Quiet groups that wake at any moment fall in step with the others.
     all_quiet(&cluster).await;
+    // Side by side: on a slow disk the first groups would be quiet again before the last one wakes.
+    let mut waking = tokio::task::JoinSet::new();
     for (place, id) in cluster.setup.groups.iter().enumerate() {
         let node = NodeId(place as u64 % 3 + 1);
         let group = cluster.node(node).host.group(*id).expect("every node hosts every group");
-        propose(&group, "add").await.expect("a majority runs");
-        tokio::time::sleep(Duration::from_millis(place as u64 % 7)).await;
+        waking.spawn(async move {
+            tokio::time::sleep(Duration::from_millis(3 * place as u64)).await;
+            propose(&group, "add").await.expect("a majority runs");
+        });
     }
+    waking.join_all().await;
     let before = metrics(&cluster);
     eventually("all groups are active and heartbeat", || async {
         let more = metrics(&cluster).iter().zip(&before).all(|(now, before)| {
