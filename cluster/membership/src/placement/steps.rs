@@ -163,8 +163,10 @@ async fn order_change(
 /// Has a node that leaves the cluster turn its clients away first. One that does not, or of an older
 /// version, leaves all the same.
 async fn drain_clients(member: &Membership, id: NodeId) {
-    // If such a node answers, its directory is back, and it is about to be a member again.
-    if member.registry.get().may_return(id) {
+    // The node cannot take the order back. If one that may return answers, its directory is back: it is about to be
+    // a member again, or has become one since the step was planned.
+    let registry = member.registry.get();
+    if registry.may_return(id) || registry.state(id).is_some_and(NodeState::is_staying) {
         return;
     }
     if let Err(error) = member.peers.ask::<DrainClients>(id, &(), LEAVE_TIMEOUT).await {
