@@ -14,44 +14,9 @@ from pathlib import Path
 from typing import Any, Optional
 
 from cluster import ENVIRONMENT, PATIENCE_SECONDS, Node, eventually, running, same
+from lists import Facts, check, fields, missing, record
 
-LISTS = Path(__file__).parent / "interface"
 MODULE = Path(__file__).parents[2] / "crates/cli/tests/cluster/modules/counter.wat"
-TYPES = {bool: "boolean", int: "number", float: "number", str: "string"}
-# Objects whose keys are data, by the field that holds them.
-MAPS = ("faults", "operations", "task")
-
-# For each command or metric, its fields or labels.
-Facts = dict[str, set[str]]
-
-
-def fields(value: Any, path: str = "") -> Iterator[str]:
-    """`.a[].b=number` for each scalar; a path that ends in `?` has null or nothing below it."""
-    if value is None or value == [] or value == {}:
-        yield f"{path}?"
-    elif isinstance(value, list):
-        for element in value:
-            yield from fields(element, f"{path}[]")
-    elif isinstance(value, dict):
-        for key, inner in value.items():
-            is_data = key.isdigit() or path.rpartition(".")[2] in MAPS
-            yield from fields(inner, f"{path}.{'*' if is_data else key.replace(' ', '_')}")
-    else:
-        yield f"{path}={TYPES[type(value)]}"
-
-
-def is_within(field: str, empty: str) -> bool:
-    """Whether a field is what a run with a value would show in the place of an empty one."""
-    below = re.escape(empty[:-1]) + r"[.\[=]"
-    return empty.endswith("?") and bool(re.match(below, field))
-
-
-def is_kept(promised: str, seen: set[str]) -> bool:
-    """Whether a field is there, or this run had no value in which it could be."""
-    if promised in seen or any(is_within(it, promised) for it in seen):
-        return True
-    holders = [it for it in seen if is_within(promised, it)]
-    return any(not any(is_within(it, holder) for it in seen) for holder in holders)
 
 
 def documents(text: str) -> Iterator[Any]:
@@ -214,6 +179,17 @@ def survey_standby(it: Survey, standby: Node) -> None:
     it.run("standby status")
 
 
+def survey_states(it: Survey, standby: Node) -> bool:
+    """Asks for what background tasks fill in, and says whether all of that has been seen."""
+    it.run("standby status", at=standby)
+    it.run("service status", "counter")
+    labels = ("standby status", "service list", "status")
+    for label in labels:
+        it.run(label)
+    subjects = tuple(f"{label} of " for label in (*labels, "service status"))
+    return not any(line.startswith(subjects) for line in missing(it.json, "json.txt"))
+
+
 def survey_cluster(it: Survey, unused_address: str) -> None:
     for label in ("status", "doctor", "node list", "upgrade status"):
         it.run(label)
@@ -269,23 +245,12 @@ def survey(program: str, folder: Path, base_port: int) -> Survey:
         survey_cluster(it, unused.address("http-listen"))
         # Some metrics appear with the first round of a background task.
         eventually(lambda: not missing(it.scrape([*nodes, standby]), "metrics.txt"))
+        eventually(lambda: survey_states(it, standby))
         it.run("standby promote", "--force", at=standby)
         it.run("backup schedule remove")
         it.run("service remove", "counter")
     survey_local_clusters(it, folder, base_port)
     return it
-
-
-def missing(seen: Facts, name: str) -> list[str]:
-    """What any release's list of this name has, and the survey has not."""
-    found = []
-    for path in sorted(LISTS.glob(f"*/{name}")):
-        for line in path.read_text().splitlines():
-            subject, _, promised = line.partition(": ")
-            lost = [it for it in promised.split() if not is_kept(it, seen.get(subject, set()))]
-            if lost:
-                found.append(f"{subject} of {path.parent.name} has lost {' '.join(lost)}")
-    return found
 
 
 def main() -> None:
@@ -298,15 +263,8 @@ def main() -> None:
         it = survey(given.program, Path(folder), given.base_port)
     lists = {"json.txt": it.json, "metrics.txt": it.metrics}
     if given.record:
-        (LISTS / given.record).mkdir(exist_ok=True)
-        for name, facts in lists.items():
-            lines = [
-                f"{subject}: {' '.join(sorted(facts[subject]))}\n" for subject in sorted(facts)
-            ]
-            (LISTS / given.record / name).write_text("".join(lines))
-    lost = [line for name, facts in lists.items() for line in missing(facts, name)]
-    if lost:
-        raise SystemExit("\n".join(lost))
+        record(given.record, lists)
+    check(lists)
     print(f"{len(it.json)} commands and {len(it.metrics)} metrics are as they were released")
 
 

@@ -126,18 +126,68 @@ fn every_other_library_says_that_it_is_internal() {
     assert!(silent.is_empty(), "{silent:#?} must say {DESCRIPTION} and {NOTICE}");
 }
 
+/// The lines of every release's list of this name.
+fn listed(name: &str) -> Vec<String> {
+    let mut lines = Vec::new();
+    for release in entries(&root().join("tests/released/interface")) {
+        let list = fs::read_to_string(release.join(name)).unwrap_or_default();
+        lines.extend(list.lines().map(str::to_owned));
+    }
+    assert!(!lines.is_empty(), "no release has a list {name}");
+    lines
+}
+
+fn all_sources() -> String {
+    crates().iter().map(|folder| source(&folder.join("src"))).collect()
+}
+
 /// Those of flags are held with their flags. These are read by the program, or set for commands that
 /// it runs; some are spelled in lower case and converted.
 #[test]
 fn every_other_variable_of_a_release_is_still_named() {
-    let sources: String = crates().iter().map(|folder| source(&folder.join("src"))).collect();
-    let sources = sources.to_ascii_lowercase();
-    let releases = entries(&root().join("tests/released/interface"));
-    let read = |release: &PathBuf| fs::read_to_string(release.join("variables.txt")).unwrap();
-    for variable in releases.iter().map(read).collect::<String>().lines() {
+    let sources = all_sources().to_ascii_lowercase();
+    for variable in listed("variables.txt") {
         assert!(
             sources.contains(&format!("\"{}\"", variable.to_ascii_lowercase())),
             "{variable} is gone"
         );
     }
+}
+
+/// Those that the jobs of `behaviour.py` do not have, or only by chance.
+#[test]
+fn every_other_counter_of_a_release_is_still_named() {
+    let sources = all_sources();
+    for counter in listed("counter-names.txt") {
+        assert!(sources.contains(&format!("\"{counter}\"")), "{counter} is gone");
+    }
+}
+
+/// Older nodes and clients call by number. Their messages are held by the rolling upgrade.
+#[test]
+fn every_call_of_the_peer_port_keeps_its_number() {
+    let mut declared = BTreeSet::new();
+    for line in all_sources().lines() {
+        // As in `321 pub GetNodeStatus "node.status" () => NodeStatus, …`.
+        if let Some(number) = words(line).next()
+            && let Some(name) = line.split('"').nth(1)
+        {
+            declared.insert(format!("{number} {name}"));
+        }
+    }
+    let mut gone = listed("peer-calls.txt");
+    gone.retain(|call| !declared.contains(call));
+    assert!(gone.is_empty(), "no `methods!` has {gone:?}");
+}
+
+/// The trait answers `NotImplemented` for an operation that is left out, so the compiler does not notice.
+#[test]
+fn every_operation_of_s3_is_still_in_the_table() {
+    let gateway = source(&root().join("gateways/s3/src/gateway"));
+    let (_, table) = gateway.split_once("\noperations! {").expect("the table has not moved");
+    let (table, _) = table.split_once("\n}").expect("the table ends");
+    let names: BTreeSet<&str> = words(table).collect();
+    let mut gone = listed("s3-operations.txt");
+    gone.retain(|operation| !names.contains(operation.as_str()));
+    assert!(gone.is_empty(), "the gateway has lost {gone:?}");
 }

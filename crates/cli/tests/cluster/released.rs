@@ -41,3 +41,8 @@ fn the_tree_that_a_mount_wrote_at_level_3_is_read_back() {
 fn every_json_field_and_metric_of_a_release_is_kept() {
     check("interface.py", &[]);
 }
+
+#[test]
+fn every_exit_code_route_and_counter_of_a_release_is_kept() {
+    check("behaviour.py", &[]);
+}
