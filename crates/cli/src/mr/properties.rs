@@ -1,13 +1,13 @@
-//! `-D NAME=VALUE`, as Hadoop's tools take it. A property of Hadoop is heeded, or known not to change the
-//! result, or refused. Other names are the user's own.
+//! `-D NAME=VALUE`, as Hadoop's tools take it. A property of Hadoop is heeded, or refused because it
+//! would change the result, or passed to the commands with a warning. Other names are the user's own.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use onefold_mapreduce::limits::SPLIT_BYTES_MAX;
-use onefold_mapreduce::{JobSpec, Setting};
+use onefold_mapreduce::limits::{MAP_TASKS_MAX, SPLIT_BYTES_MAX};
+use onefold_mapreduce::{JobSpec, Program, Setting};
 use serde::Deserialize;
 
 use super::RunArgs;
@@ -60,6 +60,7 @@ const TUNING: &[&str] = &[
     "mapred.job.tracker",
     "mapred.map.child.java.",
     "mapred.map.output.compression.",
+    "mapred.output.committer.",
     "mapred.output.compression.",
     "mapred.reduce.child.java.",
     "mapred.reduce.parallel.",
@@ -70,6 +71,7 @@ const TUNING: &[&str] = &[
     "mapreduce.fileoutputcommitter.algorithm.",
     "mapreduce.framework.name",
     "mapreduce.input.fileinputformat.list-status.",
+    "mapreduce.job.acl-",
     "mapreduce.job.counters.",
     "mapreduce.job.jvm.",
     "mapreduce.job.max.split.locations",
@@ -91,6 +93,7 @@ const TUNING: &[&str] = &[
     "mapreduce.map.output.compress",
     "mapreduce.map.sort.",
     "mapreduce.output.fileoutputformat.compress.",
+    "mapreduce.outputcommitter.",
     "mapreduce.reduce.cpu.",
     "mapreduce.reduce.input.buffer.",
     "mapreduce.reduce.java.",
@@ -104,30 +107,113 @@ const TUNING: &[&str] = &[
     "mapreduce.tasktracker.",
 ];
 
-/// Properties that have one value here: their names, that value, and how to do without another one.
-const FIXED: &[(&[&str], &str, &str)] = &[
-    (
-        &["mapreduce.input.fileinputformat.input.dir.recursive", "mapred.input.dir.recursive"],
-        "true",
-        "a folder is read with all below it; a pattern can name its files alone",
-    ),
-    (&["mapreduce.fileoutputcommitter.marksuccessfuljobs"], "true", "_SUCCESS is always written"),
-    (
-        &["stream.map.input", "stream.map.output", "stream.reduce.input", "stream.reduce.output"],
-        "text",
-        "-io knows only lines; with --input-format raw a mapper gets whole files",
-    ),
-    (
-        &[
+/// Beginnings of the names with which Hadoop would read or write other data. So would it with most
+/// classes, whose names end in `.class`.
+const CHANGES_RESULT: &[&str] = &[
+    "aggregate.max.num.unique.values",
+    "aggregator.descriptor.",
+    "mapred.input.dir.formats",
+    "mapred.input.dir.mappers",
+    "mapred.join.",
+    "mapred.linerecordreader.maxlength",
+    "mapred.output.key.comparator",
+    "mapred.text.key",
+    "mapreduce.input.fileinputformat.inputdir",
+    "mapreduce.input.linerecordreader.line.maxlength",
+    "mapreduce.input.multipleinputs.",
+    "mapreduce.job.output.key.comparator",
+    "mapreduce.join.",
+    "mapreduce.map.output.key.field",
+    "mapreduce.partition.",
+    "stream.",
+];
+
+/// Properties that have one value here.
+struct Fixed {
+    names: Names,
+    value: &'static str,
+    /// Whether another value asks for other data, and is refused. Else it gets a warning.
+    changes_result: bool,
+    /// What happens here, or how to do without another value.
+    remedy: &'static str,
+}
+
+const FIXED: &[Fixed] = &[
+    Fixed {
+        names: &[
+            "mapreduce.input.fileinputformat.input.dir.recursive",
+            "mapred.input.dir.recursive",
+        ],
+        value: "true",
+        // Without it, Hadoop fails at a folder within the input.
+        changes_result: false,
+        remedy: "a folder is read with all below it; a pattern can name its files alone",
+    },
+    Fixed {
+        names: &["mapreduce.input.fileinputformat.input.dir.nonrecursive.ignore.subdirs"],
+        value: "false",
+        changes_result: true,
+        remedy: "a folder is read with all below it; a pattern can name its files alone",
+    },
+    Fixed {
+        names: &["mapreduce.fileoutputcommitter.marksuccessfuljobs"],
+        value: "true",
+        changes_result: false,
+        remedy: "_SUCCESS is always written",
+    },
+    Fixed {
+        names: &[
+            "stream.map.input",
+            "stream.map.output",
+            "stream.reduce.input",
+            "stream.reduce.output",
+        ],
+        value: "text",
+        changes_result: true,
+        remedy: "-io knows only lines; with --input-format raw a mapper gets whole files",
+    },
+    Fixed {
+        names: &[
             "mapreduce.map.output.key.class",
             "mapreduce.map.output.value.class",
             "mapreduce.job.output.key.class",
             "mapreduce.job.output.value.class",
+            "mapred.mapoutput.key.class",
+            "mapred.mapoutput.value.class",
+            "mapred.output.key.class",
+            "mapred.output.value.class",
         ],
-        "org.apache.hadoop.io.Text",
-        "keys and values are text",
-    ),
-    (&["mapred.create.symlink"], "yes", "files that are sent along are always linked"),
+        value: "org.apache.hadoop.io.Text",
+        // Hadoop Streaming sets them itself.
+        changes_result: false,
+        remedy: "keys and values are text",
+    },
+    Fixed {
+        names: &["mapreduce.job.inputformat.class"],
+        value: "org.apache.hadoop.mapreduce.lib.input.TextInputFormat",
+        changes_result: true,
+        remedy: "-inputformat knows some others",
+    },
+    Fixed {
+        names: &["mapreduce.job.outputformat.class"],
+        value: "org.apache.hadoop.mapreduce.lib.output.TextOutputFormat",
+        changes_result: true,
+        remedy: "-outputformat knows another one",
+    },
+    Fixed {
+        names: &["mapred.create.symlink"],
+        value: "yes",
+        changes_result: false,
+        remedy: "files that are sent along are always linked",
+    },
+];
+
+/// Settings that only say how often a task is run.
+const SCHEDULING: [Setting; 4] = [
+    Setting::MapAttempts,
+    Setting::ReduceAttempts,
+    Setting::MapSpeculative,
+    Setting::ReduceSpeculative,
 ];
 
 /// The names of the properties that are heeded here and are no [`Setting`], the present one first.
@@ -266,6 +352,9 @@ impl Properties {
         }
         for Property { name, value } in self.left {
             match Setting::named(&name) {
+                Some(setting) if is_idle(spec, setting, &value) => {
+                    warnings.push(format!("-D {name}={value} has no effect on this job"));
+                }
                 Some(setting) => spec.configure(setting, &value),
                 None => warnings.extend(set_variable(spec, &name, &value)?),
             }
@@ -312,7 +401,7 @@ impl Properties {
             spec.configure(Setting::PartitionBy, &format!("-k1,{fields}"));
         }
         if let Some(maps) = self.number(MAPS)? {
-            spec.configure(Setting::Maps, &maps.max(1).to_string());
+            spec.configure(Setting::Maps, &maps.clamp(1, MAP_TASKS_MAX as u64).to_string());
         }
         if let Some(reducers) = self.number(REDUCES)? {
             spec.reducers = Some(reducers.try_into().unwrap_or(u32::MAX));
@@ -349,24 +438,45 @@ fn read_file(path: &Path) -> anyhow::Result<Vec<Property>> {
     Ok(property)
 }
 
+/// Whether a job with this setting would be refused, although its result is the same without it.
+fn is_idle(spec: &JobSpec, setting: Setting, value: &str) -> bool {
+    if SCHEDULING.contains(&setting) {
+        let mut trial = JobSpec::new(Program::WordCount, vec!["/any/in".to_owned()], "/any/out");
+        trial.configure(setting, value);
+        return trial.validate().is_err();
+    }
+    let has_commands = matches!(spec.program, Program::Streaming { .. });
+    let is_sort = spec.setting(Setting::Builtin) == Some("sort");
+    match setting {
+        Setting::OutputSeparator => !has_commands && value == "\t",
+        Setting::KeySeparator => !has_commands && !is_sort,
+        _ => false,
+    }
+}
+
 /// Makes a variable of a property that no field of the job stands for, unless the result depends on it.
 fn set_variable(spec: &mut JobSpec, name: &str, value: &str) -> anyhow::Result<Option<String>> {
     let is_among = |beginnings: &[&str]| beginnings.iter().any(|it| name.starts_with(it));
     // As Hadoop Streaming does it: a shell drops variables with other characters.
     let variable = name.replace(|character: char| !character.is_ascii_alphanumeric(), "_");
     let mut warning = None;
-    if let Some((_, only, remedy)) = FIXED.iter().find(|(names, ..)| names.contains(&name)) {
-        ensure!(
-            value.eq_ignore_ascii_case(only),
-            "-D {name} is supported only as {only:?}: {remedy}"
-        );
+    if let Some(fixed) = FIXED.iter().find(|fixed| fixed.names.contains(&name)) {
+        if !value.eq_ignore_ascii_case(fixed.value) {
+            let Fixed { value: only, changes_result, remedy, .. } = fixed;
+            ensure!(!changes_result, "-D {name} is supported only as {only:?}: {remedy}");
+            warning = Some(format!("-D {name}={value} has no effect here: {remedy}"));
+        }
     } else if is_among(TUNING) {
         warning = Some(format!("-D {name} tunes Hadoop, and has no effect here"));
-    } else if is_among(HADOOP) {
+    } else if is_among(CHANGES_RESULT) || (is_among(HADOOP) && name.ends_with(".class")) {
         bail!(
             "-D {name} is not supported, and the result may depend on it; leave it out, or give \
              --env {variable}=VALUE if only your commands read it"
         );
+    } else if is_among(HADOOP) && name.ends_with(".env") {
+        warning = Some(format!("-D {name} has no effect here; set each variable with --env"));
+    } else if is_among(HADOOP) {
+        warning = Some(format!("-D {name} has no effect here, except as the variable {variable}"));
     }
     spec.environment.insert(name.replace('.', "_"), value.to_owned());
     spec.environment.insert(variable, value.to_owned());
@@ -375,8 +485,6 @@ fn set_variable(spec: &mut JobSpec, name: &str, value: &str) -> anyhow::Result<O
 
 #[cfg(test)]
 mod tests {
-    use onefold_mapreduce::Program;
-
     use super::*;
 
     fn spec() -> JobSpec {
@@ -442,18 +550,44 @@ mod tests {
     }
 
     #[test]
+    fn what_leaves_the_result_alone_is_accepted_with_a_warning() {
+        for property in [
+            "mapreduce.job.acl-view-job=*",
+            "mapred.max.map.failures.percent=0",
+            "mapreduce.map.skip.maxrecords=1",
+            "aggregator.window=5",
+            "mapreduce.map.env=A=1",
+            "mapreduce.of.a.later.version=1",
+            "mapreduce.input.fileinputformat.input.dir.recursive=false",
+            "mapreduce.fileoutputcommitter.marksuccessfuljobs=false",
+            "mapred.output.committer.class=DirectCommitter",
+            "mapreduce.map.maxattempts=1000",
+            "mapreduce.output.textoutputformat.separator=\t",
+        ] {
+            let name = property.split('=').next().expect("a first part");
+            let mut spec = JobSpec { input: vec!["/b/in".to_owned()], ..spec() };
+            let warning = set(&mut spec, property).expect(property);
+            assert!(warning.is_some_and(|warning| warning.contains(name)), "{property}");
+            assert_eq!(spec.validate(), Ok(()), "{property}");
+        }
+        let mut spec = spec();
+        assert_eq!(set(&mut spec, "mapreduce.map.maxattempts=2").expect("valid"), None);
+        assert_eq!(spec.setting(Setting::MapAttempts), Some("2"));
+        set(&mut spec, "aggregator.window=5").expect("the user's own");
+        assert_eq!(spec.environment["aggregator_window"], "5");
+    }
+
+    #[test]
     fn what_would_change_the_result_is_refused_by_name() {
         for property in [
             "nothing",
             "mapreduce.job.reduces=many",
             "stream.map.input=typedbytes",
-            "mapreduce.input.fileinputformat.input.dir.recursive=false",
+            "mapreduce.input.fileinputformat.input.dir.nonrecursive.ignore.subdirs=true",
             "stream.recordreader.slowmatch=true",
             "mapreduce.input.pathFilter.class=OnlyLogs",
-            "mapreduce.map.env=A=1",
-            "mapreduce.map.failures.maxpercent=5",
-            "mapreduce.map.skip.maxrecords=1",
-            "mapreduce.of.a.later.version=1",
+            "mapreduce.job.output.group.comparator.class=ByUser",
+            "mapreduce.input.linerecordreader.line.maxlength=100",
         ] {
             let name = property.split('=').next().expect("a first part");
             let error = set(&mut spec(), property).expect_err(property).to_string();
