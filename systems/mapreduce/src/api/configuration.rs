@@ -256,6 +256,27 @@ impl JobSpec {
         matches!(self.program, Program::Streaming { .. })
     }
 
+    /// Whether its mapper is a command that gets a file as one stream, in which nothing here looks for
+    /// records or characters. Such a command may well read an archive.
+    pub(crate) fn takes_containers(&self) -> bool {
+        use Setting::*;
+        let by_record =
+            [Table, LinesPerMap, RecordDelimiter, RecordBegin, InputKeyEnd, SkipBadRecords];
+        self.has_commands()
+            && self.encoding().is_none()
+            && !self.is_off(IgnoreInputKey)
+            && !by_record.into_iter().any(|setting| self.has(setting))
+    }
+
+    /// Whether its reducer is a command that runs also when no mapper has written a line, as `wc -l`
+    /// has to. Hadoop drops what it writes then, and a total is no row of a table.
+    pub(crate) fn reduces_nothing(&self) -> bool {
+        let has_reducer = matches!(self.program, Program::Streaming { reducer: Some(_), .. });
+        let is_like_hadoop = self.is_on(Setting::ShortPartNames);
+        let writes_table = self.has(Setting::OutputColumns) || self.has(Setting::OutputFolders);
+        has_reducer && !is_like_hadoop && !writes_table
+    }
+
     /// What its output is compressed with.
     pub(crate) fn codec(&self) -> Option<Codec> {
         let codec = self.setting(Setting::Codec).map_or(Some(Codec::Deflate), Codec::named);

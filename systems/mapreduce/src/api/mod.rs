@@ -32,5 +32,6 @@ pub(crate) use table::{Column, ColumnType, OutputTable};
 pub use timeline::{AttemptOutcome, AttemptSpan, JobTimeline};
 pub use warnings::warnings;
 pub(crate) use warnings::{
-    BINARY_MATCHES, BYTES_NOT_UTF8, IGNORED_FAILURES, REFUSED_COUNTS, RESUMED_MAPS, SKIPPED_RECORDS,
+    AMBIGUOUS_CODES, BINARY_MATCHES, BYTES_NOT_UTF8, IGNORED_FAILURES, REDUCED_NOTHING,
+    REDUCER_DROPPED, REFUSED_COUNTS, RESUMED_MAPS, SKIPPED_RECORDS,
 };

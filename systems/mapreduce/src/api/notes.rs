@@ -17,8 +17,10 @@ pub(crate) enum Note {
     NoFile,
     /// Several input paths mean it.
     Repeated,
-    /// It has zero bytes, and was read as lines all the same.
+    /// It has zero bytes or is an archive, and was read all the same.
     NotText,
+    /// The job names an encoding, but its mapper got the stored bytes.
+    NotDecoded,
     /// It is named like a table, and was not split for that reason.
     WholeTable,
 }
@@ -45,8 +47,13 @@ impl Note {
             ),
             Self::NotText => (
                 "input_not_text",
-                "read as lines, although it has zero bytes and may be no text (--input-format raw \
-                 gives a mapper whole files)",
+                "read unchanged, although it may be no text (--input-format raw gives a mapper whole \
+                 files, and --input-format parquet the rows of Parquet)",
+            ),
+            Self::NotDecoded => (
+                "input_not_decoded",
+                "read raw, so --encoding had no effect (it needs --input-format text, and a mapper \
+                 that reads lines)",
             ),
         }
     }
@@ -63,7 +70,8 @@ impl Note {
 
     /// One sentence for each kind of note that there is.
     pub(crate) fn sentences(counters: &Counters) -> impl Iterator<Item = String> {
-        Self::PLANNED.into_iter().chain([Self::NotText, Self::WholeTable]).filter_map(|note| {
+        let found = [Self::NotText, Self::NotDecoded, Self::WholeTable];
+        Self::PLANNED.into_iter().chain(found).filter_map(|note| {
             let (counter, meaning) = note.words();
             let named = counters.0.get(&note.group())?;
             let names = Vec::from_iter(named.keys().map(String::as_str)).join(", ");

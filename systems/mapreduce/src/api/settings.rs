@@ -229,12 +229,6 @@ impl JobSpec {
     /// What is wrong with a setting.
     pub(super) fn broken_setting(&self) -> Option<String> {
         let label = self.encoding()?;
-        if self.input_format() == Some(InputFormat::Raw) {
-            return Some(format!(
-                "its input is read raw, so it cannot be decoded from {label}; leave out --encoding, \
-                 or give --input-format text and a mapper that reads lines"
-            ));
-        }
         if encoding_rs::Encoding::for_label(label.as_bytes()).is_some() {
             return None;
         }

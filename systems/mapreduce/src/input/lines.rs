@@ -3,7 +3,7 @@
 //! A split owns the lines that start in it: it skips to behind its first line end unless it begins
 //! the file, and reads on behind its end until its last line is whole. So every line of a file
 //! belongs to exactly one of the splits that cover it, wherever these begin. What has to be decoded
-//! from its beginning belongs to the first split as a whole.
+//! from its beginning belongs to the first split as a whole, and so does an archive.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -114,13 +114,14 @@ impl<'a> LineBlocks<'a> {
             pieces = is_whole.then(|| Box::new(peeked) as Box<dyn Pieces + 'a>);
         }
         let is_decoded = matches!(form, Form::Compressed(_) | Form::Encoded(..));
+        let is_indivisible = is_decoded || form == Form::Container;
         let pieces = match pieces {
             Some(pieces) => pieces,
-            None if is_decoded && span.start > 0 => {
+            None if is_indivisible && span.start > 0 => {
                 state = State::Done;
                 file.read(0..0)
             }
-            None if is_decoded => file.read(0..file.size()),
+            None if is_indivisible => file.read(0..file.size()),
             // The first line starts behind the mark, and belongs to the first split.
             None if span.start == 0 => file.read(0..end.max(form.mark() as u64 + 1)),
             None => file.read(position..end),

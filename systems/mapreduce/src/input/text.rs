@@ -28,6 +28,8 @@ pub(crate) struct Reading {
     pub(super) is_aligned: bool,
     /// Line ends within quotes belong to a field.
     has_quotes: bool,
+    /// Whoever reads may know what to do with an archive, a database or a document.
+    takes_containers: bool,
 }
 
 impl Reading {
@@ -43,6 +45,7 @@ impl Reading {
             keeps_ends: false,
             is_aligned,
             has_quotes: spec.row_delimiter().is_some(),
+            takes_containers: spec.takes_containers(),
         }
     }
 
@@ -68,6 +71,8 @@ pub(super) enum Form {
     },
     /// No text: no byte is to be changed.
     Binary,
+    /// An archive, a database or a document: no byte is to be changed, and a part of it means nothing.
+    Container,
 }
 
 /// How the lines of a file end.
@@ -111,8 +116,13 @@ impl Form {
         if let Some(compression) = Compression::of(head, name) {
             return Ok(Self::Compressed(compression));
         }
-        match Self::of_content(head, name, reading)? {
-            Self::Binary if !is_splittable(name) => {
+        if is_splittable(name) {
+            return Self::of_content(head, name, reading);
+        }
+        // Its mapper expects what was compressed.
+        let reading = Reading { takes_containers: false, ..*reading };
+        match Self::of_content(head, name, &reading)? {
+            Self::Binary => {
                 Err(unreadable(name, "named like a compressed file, but damaged at its beginning"))
             }
             form => Ok(form),
@@ -129,6 +139,9 @@ impl Form {
             return Err(unreadable(name, "in UTF-32"));
         }
         if let Some(what) = unreadable_format(head) {
+            if reading.takes_containers {
+                return Ok(Self::Container);
+            }
             return Err(unreadable(name, what));
         }
         if let Some((encoding, mark)) = Encoding::for_bom(head) {
@@ -193,7 +206,7 @@ impl Form {
                 let text = Peeked::new(Box::new(text))?;
                 Ok((Self::unmarked(&text.head, reading), Box::new(text)))
             }
-            Self::Text { .. } | Self::Binary => Ok((self, pieces)),
+            Self::Text { .. } | Self::Binary | Self::Container => Ok((self, pieces)),
         }
     }
 }
@@ -217,14 +230,15 @@ fn end_of_first_row(head: &[u8]) -> Option<LineEnd> {
 
 /// What a file is, if it is known not to consist of lines.
 fn unreadable_format(head: &[u8]) -> Option<&'static str> {
-    let is_binary = memchr(0, head).is_some();
-    // Text may well begin with `ORCL` or `SEQ_ID`.
+    let has_zero = memchr(0, head).is_some();
+    // Text may well begin with `ORCL` or `SEQ_ID`, and a log may have a few zero bytes.
+    let is_binary = has_zero && !is_utf8_with_zeros(head);
     let is_certain = |magic: &[u8]| is_binary || !magic.iter().all(u8::is_ascii_alphanumeric);
     let known = UNREADABLE.iter().find(|(magic, _)| head.starts_with(magic) && is_certain(magic));
     match known {
         Some((_, what)) => Some(what),
         None if Compression::of(head, "").is_some() => Some("compressed twice"),
-        None if is_binary && head.get(257..262) == Some(b"ustar") => Some("a tar archive"),
+        None if has_zero && head.get(257..262) == Some(b"ustar") => Some("a tar archive"),
         None => None,
     }
 }
@@ -295,8 +309,8 @@ mod tests {
         {
             let refused = Form::of_content(content, "/b/x", &reading).expect_err(what).to_string();
             assert!(refused.contains(what), "{refused}");
-            let stream = Reading { whole_lines: false, ..reading };
-            Form::of_content(content, "/b/x", &stream).expect_err("nor is it text to a command");
+            let command = Reading { takes_containers: true, ..reading };
+            assert_eq!(Form::of_content(content, "/b/x", &command).expect(what), Form::Container);
         }
     }
 
@@ -310,6 +324,7 @@ mod tests {
         assert_eq!(form(b"\xef\xbb\xbfa\n"), Form::Text { mark: 3, end: LineEnd::Feed });
         assert_eq!(form(b"\x89PNG\r\n\x1a\n\0\0\0\rIHDR"), Form::Binary);
         assert_eq!(form(b"a\0b\0c\0"), Form::Binary, "names that end in zeros");
+        assert_eq!(form(b"ORCL has started\n\0\0ORCL has ended\n"), Form::Binary, "a log");
         assert_eq!(form(b"\x01\0\x0a\0\x02\0"), Form::Binary, "16-bit numbers");
         assert_eq!(form("Größe isn’t it\n\0A third line.\n".as_bytes()), Form::Binary, "a zero");
         for (text, little) in [("мир и труд\n", true), ("a\tb\r\n", true), ("a\tb\r\n", false)]

@@ -23,7 +23,7 @@ use crate::job::{
     Scheduler, Work, WorkerId,
 };
 use crate::shuffle::{Run, Source, SourceBytes};
-use crate::task::{TaskInput, execute, report_of, set_up};
+use crate::task::{ReduceInput, TaskInput, execute, may_reduce_nothing, report_of, set_up};
 use crate::timing::wall_clock;
 
 /// The one job of a local run.
@@ -226,25 +226,21 @@ impl LocalRun {
                 let input = TaskInput::Map { input, output: &output };
                 execute(attempt, input, &self.files, sources)
             }
-            TaskKind::Reduce => match self.segments(index, sources) {
-                Ok((segments, records)) => {
-                    let input = TaskInput::Reduce { segments, records };
-                    execute(attempt, input, &self.files, sources)
-                }
+            TaskKind::Reduce => match self.segments(attempt, sources) {
+                Ok(input) => execute(attempt, TaskInput::Reduce(input), &self.files, sources),
                 Err(error) => report_of(error, sources),
             },
         }
     }
 
-    fn segments(
-        &self,
-        partition: u32,
-        sources: &[MapSource],
-    ) -> Result<(Vec<Source>, u64), TaskError> {
+    fn segments(&self, attempt: &Attempt, sources: &[MapSource]) -> Result<ReduceInput, TaskError> {
         let (mut segments, mut records) = (Vec::new(), 0);
+        let mut are_all_empty = true;
         for (map, source) in (0..).zip(sources) {
             let path = map_output(&self.scratch, map, source.attempt);
-            let segment = Run::open(&path)?.segment(partition)?;
+            let run = Run::open(&path)?;
+            are_all_empty &= run.is_empty();
+            let segment = run.segment(attempt.task.index)?;
             records += segment.records;
             if segment.length > 0 {
                 let (offset, length) = (segment.offset, segment.length);
@@ -252,7 +248,8 @@ impl LocalRun {
                 segments.push(Source { bytes, origin: Some(map) });
             }
         }
-        Ok((segments, records))
+        let reduces_nothing = are_all_empty && may_reduce_nothing(attempt, records);
+        Ok(ReduceInput { segments, records, reduces_nothing })
     }
 
     fn act(&self, scheduler: &mut Scheduler) -> Option<Outcome> {

@@ -7,7 +7,7 @@ use std::os::unix::fs::symlink;
 use bytes::Bytes;
 
 use super::tests::{Place, streaming};
-use crate::api::{JobSpec, Program, ShippedFile, warnings};
+use crate::api::{JobSpec, Program, Setting, ShippedFile, warnings};
 
 fn gzip(text: &[u8]) -> Vec<u8> {
     let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
@@ -67,8 +67,8 @@ fn only_a_mapper_that_decompresses_its_input_gets_it_compressed() {
     }
     let mut spec = job(&place, "gzip -dc", None, None);
     spec.set_encoding("latin1");
-    let error = place.run(spec).expect_err("nothing would decode it").to_string();
-    assert!(error.contains("--encoding"), "{error}");
+    let said = warnings(&place.succeed(spec));
+    assert!(said[0].contains("--encoding had no effect"), "{said:?}");
 }
 
 #[test]
@@ -81,6 +81,35 @@ fn commands_without_input_add_nothing() {
     assert_eq!(place.sorted_output(), ["1\t"]);
     place.succeed(job(&place, "grep none", Some("cat; echo total"), None));
     assert_eq!(place.sorted_output(), [""; 0]);
+}
+
+#[test]
+fn a_reducer_counts_to_zero_when_nothing_matches() {
+    let place = Place::new(&[("a", b"k\n"), ("b", b"l\n")]);
+    let said = warnings(&place.succeed(job(&place, "grep none", None, Some("wc -l"))));
+    assert_eq!(place.sorted_output(), ["0"]);
+    assert!(said[0].ends_with("what the reducer writes without input"), "{said:?}");
+    for reducer in ["cat; printf 'None\\t0\\n'", "echo half; exit 3"] {
+        let said = warnings(&place.succeed(job(&place, "grep none", None, Some(reducer))));
+        assert_eq!(place.sorted_output(), [""; 0], "{reducer}");
+        assert!(said[0].contains("the result is empty"), "{said:?}");
+    }
+    // Whichever partition has the only key, the others add nothing.
+    for key in ["a", "b", "c", "d", "e"] {
+        let mapper = format!("sed s/.*/{key}/");
+        place.succeed(job(&place, &mapper, None, Some("wc -l")));
+        assert_eq!(place.sorted_output(), ["2"], "{key}");
+    }
+}
+
+#[test]
+fn a_mapper_gets_an_archive_whole_and_unchanged() {
+    let zip = [b"PK\x03\x04".as_slice(), &b"row\r\n".repeat(100), b"end"].concat();
+    let place = Place::new(&[("a.zip", &zip), ("b.zip.gz", &gzip(&zip))]);
+    let spec = JobSpec { split_bytes: 100, ..job(&place, "wc -c", None, None) };
+    let said = warnings(&place.succeed(spec));
+    assert_eq!(place.sorted_output(), ["507\t", "507\t"]);
+    assert!(said[0].contains("a.zip") && said[0].contains("b.zip.gz"), "{said:?}");
 }
 
 #[test]
@@ -108,7 +137,9 @@ fn formats_without_lines_are_refused_by_name() {
         let place = Place::new(&[("rows", b"a\n"), ("table", content)]);
         let mut decoded = place.spec(Program::WordCount);
         decoded.set_encoding("latin1");
-        for spec in [job(&place, "cat", None, None), decoded] {
+        let mut by_rows = job(&place, "cat", None, None);
+        by_rows.configure(Setting::Table, "tsv");
+        for spec in [by_rows, decoded] {
             let error = place.fail(spec);
             assert!(error.contains("in/table is") && error.contains(what), "{error}");
         }
@@ -172,7 +203,7 @@ fn an_empty_folder_or_result_is_an_empty_input() {
     let place = Place::new(&[("result/_SUCCESS", b"")]);
     fs::create_dir(place.path("in/folder")).expect("a folder");
     for input in ["in/result", "in/folder", "in/*"] {
-        let mut spec = job(&place, "cat", None, Some("wc -l"));
+        let mut spec = job(&place, "cat", None, Some("uniq -c"));
         spec.input = vec![place.path(input)];
         assert_eq!(warnings(&place.succeed(spec)), ["the input is empty, and so is the result"]);
         assert_eq!(place.sorted_output(), [""; 0]);

@@ -3,7 +3,10 @@
 use super::syntax::{Command, Kind, List, parse};
 
 /// Programs whose exit code 1 means that no line matched.
-const SEARCHES: [&str; 16] = [
+const SEARCHES: [&str; 23] = [
+    "ack",
+    "ag",
+    "agrep",
     "bzgrep",
     "egrep",
     "fgrep",
@@ -13,14 +16,43 @@ const SEARCHES: [&str; 16] = [
     "lzgrep",
     "pcre2grep",
     "pcregrep",
+    "pdfgrep",
+    "pgrep",
     "rg",
+    "rgrep",
     "ugrep",
     "xzgrep",
     "zegrep",
     "zfgrep",
     "zgrep",
+    "zipgrep",
     "zstdgrep",
 ];
+
+/// Other programs whose exit code 1 is an answer: the files differ, no line begins so, the value is 0.
+/// Their errors have higher codes.
+const COMPARISONS: [&str; 14] = [
+    "bzcmp",
+    "bzdiff",
+    "cmp",
+    "colordiff",
+    "diff",
+    "diff3",
+    "expr",
+    "look",
+    "sdiff",
+    "wdiff",
+    "xzcmp",
+    "xzdiff",
+    "zcmp",
+    "zdiff",
+];
+
+/// The exit code of `xargs` when a run of its program has ended with 1 to 125.
+const XARGS_FAILED: i32 = 123;
+
+/// Options of `xargs` whose value may be the next word.
+const XARGS_OPTIONS_WITH_VALUE: [&str; 8] = ["-E", "-I", "-L", "-P", "-a", "-d", "-n", "-s"];
 
 /// Programs that want the bytes of a file: those that decompress, unpack, hash or dump it.
 const READ_BYTES: [&str; 39] = [
@@ -76,13 +108,31 @@ const STANDARD_INPUT: [&str; 4] = ["-", "/dev/stdin", "pipe:", "pipe:0"];
 
 /// Whether standard input goes to a program that wants bytes rather than text.
 pub(crate) fn reads_bytes(line: &str) -> bool {
-    let Some(list) = parse(line) else { return false };
+    let Some(list) = parse(line) else { return begins_by_reading_bytes(line) };
     let Some((first, is_only_reader)) = first_command(&list) else { return false };
-    let Some((program, arguments)) = invocation(first) else { return false };
+    if !invocation(first).is_some_and(|(program, _)| READ_BYTES.contains(&file_name(program))) {
+        return false;
+    }
+    if is_only_reader && !first.has_own_input {
+        return true;
+    }
+    // It may only unpack a file that was sent along, as in `tar xf libs.tar && zcat | ./map`.
+    let mut later = list.iter().skip(1).filter_map(|pipeline| pipeline.commands.first());
+    takes_bytes_of_input(first) || later.any(takes_bytes_of_input)
+}
+
+/// Whether the first command of a line that is beyond the parser wants the bytes of standard input.
+fn begins_by_reading_bytes(line: &str) -> bool {
+    let beginning = line.split(['|', ';', '&', '\n']).next().and_then(parse).unwrap_or_default();
+    first_command(&beginning).is_some_and(|(first, _)| takes_bytes_of_input(first))
+}
+
+fn takes_bytes_of_input(command: &Command<'_>) -> bool {
+    let Some((program, arguments)) = invocation(command) else { return false };
     let program = file_name(program);
     READ_BYTES.contains(&program)
-        && !first.has_own_input
-        && (is_only_reader || reads_standard_input(program, arguments))
+        && !command.has_own_input
+        && reads_standard_input(program, arguments)
 }
 
 /// The name of the first program.
@@ -91,12 +141,50 @@ pub(crate) fn first_program(line: &str) -> Option<&str> {
     invocation(first_command(&list)?.0).map(|(program, _)| file_name(program))
 }
 
-/// Whether it is `grep` or one of its kind. A relative path leads to a script of the user's.
+/// Whether it is `grep` or one of its kind.
 pub(super) fn is_search(command: &Command<'_>) -> bool {
-    invocation(command).is_some_and(|(program, _)| {
-        let is_installed = program.starts_with('/') || !program.contains('/');
-        is_installed && SEARCHES.contains(&file_name(program))
-    })
+    invocation(command).is_some_and(|(program, _)| is_among(program, &SEARCHES))
+}
+
+/// Whether it is `diff` or one of its kind.
+pub(super) fn is_comparison(command: &Command<'_>) -> bool {
+    invocation(command).is_some_and(|(program, _)| is_among(program, &COMPARISONS))
+}
+
+/// Whether it has run a search or comparison for many files, and its exit code is the same for an
+/// answer of theirs as for an error.
+pub(super) fn is_ambiguous(command: &Command<'_>, code: i32) -> bool {
+    let Some((program, arguments)) = invocation(command) else { return false };
+    let started = match (file_name(program), code) {
+        ("xargs", XARGS_FAILED) => started_by_xargs(arguments),
+        ("find", 1) if arguments.contains(&"+") => started_by_find(arguments),
+        _ => None,
+    };
+    started.is_some_and(|program| is_among(program, &SEARCHES) || is_among(program, &COMPARISONS))
+}
+
+fn started_by_xargs<'a>(arguments: &[&'a str]) -> Option<&'a str> {
+    let mut words = arguments.iter().copied();
+    loop {
+        let word = words.next()?;
+        if !word.starts_with('-') {
+            return Some(word);
+        }
+        if XARGS_OPTIONS_WITH_VALUE.contains(&word) {
+            words.next();
+        }
+    }
+}
+
+fn started_by_find<'a>(arguments: &[&'a str]) -> Option<&'a str> {
+    let action = arguments.iter().position(|word| matches!(*word, "-exec" | "-execdir"))?;
+    arguments.get(action + 1).copied()
+}
+
+/// Whether it is one of these installed programs. A relative path leads to a script of the user's.
+fn is_among(program: &str, names: &[&str]) -> bool {
+    let is_installed = program.starts_with('/') || !program.contains('/');
+    is_installed && names.contains(&file_name(program))
 }
 
 /// The command that runs first, and whether no other one inherits standard input.

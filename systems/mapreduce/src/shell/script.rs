@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use memchr::memmem;
 use onefold_mapreduce_core::api::limits::SPEC_BYTES_MAX;
 
-use super::programs::is_search;
+use super::programs::{is_ambiguous, is_comparison, is_search};
 use super::syntax::{Command, Kind, List, Pipeline, parse};
 
 /// What precedes `START,CODE` and a line feed on standard error.
@@ -25,6 +25,8 @@ pub(crate) enum Verdict<'a> {
     Succeeded,
     /// The shell ended with 0, after it had gone on behind a command that failed, as in `false; true`.
     IgnoredFailure { command: &'a str, code: i32 },
+    /// The shell ended well, after a command such as `xargs grep` that found nothing or failed.
+    Ambiguous { command: &'a str, code: i32 },
     /// A command failed, which the shell's exit code does not show.
     CommandFailed { command: &'a str, code: i32 },
     /// The shell's own status says how.
@@ -70,8 +72,12 @@ impl<'a> Script<'a> {
         }
         let found_nothing = shell_code == Some(1) && codes.ends_without_match(&self.list);
         match (codes.ignored_failure(&self.list), shell_code) {
-            (None, Some(0)) => Verdict::Succeeded,
-            (None, _) if found_nothing => Verdict::Succeeded,
+            (None, _) if shell_code == Some(0) || found_nothing => {
+                match codes.ambiguous_end(&self.list) {
+                    Some((command, code)) => Verdict::Ambiguous { command, code },
+                    None => Verdict::Succeeded,
+                }
+            }
             (Some((command, code)), Some(0)) => Verdict::IgnoredFailure { command, code },
             (Some((command, code)), _) if found_nothing => Verdict::CommandFailed { command, code },
             _ => Verdict::Failed,
@@ -215,11 +221,44 @@ impl ExitCodes {
         })
     }
 
+    /// The first command that may have failed or found nothing, unless the line itself tests that.
+    fn ambiguous_end<'a>(&self, list: &List<'a>) -> Option<Failure<'a>> {
+        for pipeline in list {
+            let last = pipeline.commands.last()?.start;
+            for command in self.relevant(pipeline) {
+                let inner = command.bodies().iter().find_map(|body| self.ambiguous_end(body));
+                if inner.is_some() {
+                    return inner;
+                }
+                let is_tested = pipeline.is_tested && command.start == last;
+                if let Some(exit) = self.0.get(&command.start)
+                    && !is_tested
+                    && is_ambiguous(command, exit.code)
+                {
+                    return Some((command.text, exit.code));
+                }
+            }
+        }
+        None
+    }
+
     fn failure<'a>(&self, command: &Command<'a>) -> Option<Failure<'a>> {
         let code = self.0.get(&command.start)?.code;
         // A loop ends with 1 when its last round ends with a test that is false.
-        let is_answer = code == 1 && matches!(command.kind, Kind::Repeated);
-        (code != 0 && !is_answer && !self.is_without_match(command)).then_some((command.text, code))
+        let is_end_of_loop = code == 1 && matches!(command.kind, Kind::Repeated);
+        (code != 0 && !is_end_of_loop && !self.has_answered(command))
+            .then_some((command.text, code))
+    }
+
+    /// Whether its exit code can be an answer, such as that files differ. A line that ends with a
+    /// comparison fails all the same, by the shell's exit code.
+    fn has_answered(&self, command: &Command<'_>) -> bool {
+        let Some(exit) = self.0.get(&command.start) else { return false };
+        let mut last_commands =
+            command.bodies().iter().filter_map(|body| body.last()?.commands.last());
+        (exit.code == 1 && (is_search(command) || is_comparison(command)))
+            || is_ambiguous(command, exit.code)
+            || last_commands.any(|last| self.has_answered(last))
     }
 
     /// Whether the last command of a list has run, and was a search that found nothing.

@@ -61,6 +61,35 @@ fn a_search_without_a_match_and_a_reader_that_has_enough_are_no_failures() {
 }
 
 #[test]
+fn an_answer_within_a_pipeline_is_no_failure() {
+    for line in [
+        "echo cow >old; diff old - | grep '^>'",
+        "diff /dev/null - | grep cow",
+        "(cd . && cmp /dev/null -) | cat",
+        "expr 1 - 1 | cat",
+        "echo ant >a; { echo a | xargs grep cow || true; } | sort",
+    ] {
+        check(line, &Verdict::Succeeded);
+    }
+    for (line, command, code) in [
+        ("cat >a; echo a | xargs grep cow | sort", "xargs grep cow", 123),
+        ("cat >a; (echo a | xargs -n 1 -r grep cow) | grep x", "xargs -n 1 -r grep cow", 123),
+        ("cat >a; find a -exec grep cow {} + | sort", "find a -exec grep cow {} +", 1),
+    ] {
+        check(line, &Verdict::Ambiguous { command, code });
+    }
+    for (line, command, code) in [
+        ("diff missing - | cat", "diff missing -", 2),
+        ("xargs false grep | cat", "xargs false grep", 123),
+        ("{ false && diff /dev/null -; } | cat", "{ false && diff /dev/null -; }", 1),
+    ] {
+        check(line, &Verdict::CommandFailed { command, code });
+    }
+    // At the end of a line, a comparison is meant as a check.
+    check("cat | diff /dev/null -", &Verdict::Failed);
+}
+
+#[test]
 fn a_failure_anywhere_in_a_pipeline_is_found() {
     for (line, command, code) in [
         ("false | grep ant", "false", 1),
@@ -133,6 +162,8 @@ fn input_is_raw_only_for_a_program_that_reads_it_as_bytes() {
         "tar xz -C . && cat *.txt",
         "tar -xzf - && cat *.txt",
         "zcat >plain && sort plain",
+        "tar xzf libs.tgz && cd libs && zcat | ./map",
+        "zcat | awk -f /dev/fd/3 3<<END\n{ print }\nEND",
     ] {
         assert!(reads_bytes(line), "{line}");
     }
@@ -147,6 +178,8 @@ fn input_is_raw_only_for_a_program_that_reads_it_as_bytes() {
         "(zcat libs.tgz | tar x) && ./map",
         "sha256sum -c sums >&2 && ./map",
         "tar --version >&2; ./map",
+        "tar xf libs.tar && ./map | gzip",
+        "tar xf libs.tar; ./map 3<<END\nEND",
     ] {
         assert!(!reads_bytes(line), "{line}");
     }

@@ -211,6 +211,11 @@ impl Run {
         &self.file
     }
 
+    /// Whether no partition has a record.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.index_offset == HEADER_BYTES as u64
+    }
+
     /// How many partitions it has.
     pub(crate) fn partitions(&self) -> u32 {
         self.partitions

@@ -269,6 +269,9 @@ pub(super) fn open<'a>(
     if is_text && !reader.lines.is_text() && range.offset == 0 {
         Note::NotText.add(&mut attempt.lock_counters(), range.shown_name());
     }
+    if !is_text && spec.encoding().is_some() && range.offset == 0 {
+        Note::NotDecoded.add(&mut attempt.lock_counters(), range.shown_name());
+    }
     if is_text && spec.is_whole_table(&range.file) && range.length > spec.split_bytes {
         Note::WholeTable.add(&mut attempt.lock_counters(), range.shown_name());
     }

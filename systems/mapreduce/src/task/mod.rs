@@ -11,9 +11,12 @@ mod bad_records;
 mod checkpoint;
 mod map;
 mod module;
+mod nothing;
 mod outcome;
 mod reduce;
 mod setup;
 
+pub(crate) use nothing::may_reduce_nothing;
 pub(crate) use outcome::{TaskInput, execute, report_of};
+pub(crate) use reduce::ReduceInput;
 pub(crate) use setup::set_up;

@@ -5,13 +5,12 @@ use std::path::Path;
 use std::time::Instant;
 
 use super::map::run_map;
-use super::reduce::run_reduce;
+use super::reduce::{ReduceInput, run_reduce};
 use crate::api::limits::REASON_BYTES_MAX;
 use crate::attempt::{Attempt, TaskError, TaskFiles};
 use crate::input::MapInput;
 use crate::job::{MapSource, Report};
 use crate::program::streaming::file_socket::serve_during;
-use crate::shuffle::Source;
 
 /// What a task works on.
 pub(crate) enum TaskInput<'a> {
@@ -23,12 +22,7 @@ pub(crate) enum TaskInput<'a> {
         output: &'a Path,
     },
     /// The segments of one partition.
-    Reduce {
-        /// By ascending map task.
-        segments: Vec<Source>,
-        /// Records in them.
-        records: u64,
-    },
+    Reduce(ReduceInput),
 }
 
 /// Makes an attempt, and says how it ended. `sources` are the map outputs that a reduce reads.
@@ -46,7 +40,7 @@ pub(crate) fn execute(
     };
     let work = AssertUnwindSafe(|| match input {
         TaskInput::Map { input, output } => run_map(attempt, input, files, output),
-        TaskInput::Reduce { segments, records } => run_reduce(attempt, segments, records, files),
+        TaskInput::Reduce(input) => run_reduce(attempt, input, files),
     });
     let result = serve_during(attempt, files, || catch_unwind(work));
     attempt.count_time(timer, began);

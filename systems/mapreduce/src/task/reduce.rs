@@ -1,5 +1,6 @@
 //! An attempt at a reduce task, once its input is here.
 
+use super::nothing::reduce_nothing;
 use crate::api::{Counters, KeyEnd, Program, Setting};
 use crate::attempt::{Attempt, Part, TaskError, TaskFiles, quoted};
 use crate::program::aggregate::Aggregator;
@@ -16,18 +17,27 @@ const LARGE_KEY_RECORDS: u64 = 100_000;
 /// Bytes of `key<TAB>value` lines handed to a command at once.
 const FEED_BYTES: usize = 64 << 10;
 
-/// Reduces one partition: `sources` are its segments by ascending map task, `records` the number of
-/// records in them. The result is the attempt's output file.
+/// What the mappers wrote for one partition.
+pub(crate) struct ReduceInput {
+    /// By ascending map task.
+    pub(crate) segments: Vec<Source>,
+    /// Records in them.
+    pub(crate) records: u64,
+    /// Whether the reducer is to run although there are none: see [`super::may_reduce_nothing`].
+    pub(crate) reduces_nothing: bool,
+}
+
+/// Reduces one partition. The result is the attempt's output file.
 pub(crate) fn run_reduce(
     attempt: &Attempt,
-    sources: Vec<Source>,
-    records: u64,
+    input: ReduceInput,
     files: &dyn TaskFiles,
 ) -> Result<(), TaskError> {
+    let ReduceInput { segments, records, reduces_nothing } = input;
     attempt.stop.check()?;
     streaming::fetch_side_files(attempt, files)?;
     let sources =
-        merge_passes(sources, attempt.limits.merge_ways, &attempt.scratch, &attempt.stop)?;
+        merge_passes(segments, attempt.limits.merge_ways, &attempt.scratch, &attempt.stop)?;
     let merge = Merge::open(sources, attempt.task.index, attempt.stop.clone())?;
     let layout = Layout::new(&attempt.spec, Setting::ReduceInputSeparator);
     let mut input = Input {
@@ -51,6 +61,9 @@ pub(crate) fn run_reduce(
             Aggregator(attempt).reduce(&mut input, &mut part)?
         }
         Program::WordCount | Program::Grep { .. } => reduce_by_sum(&mut input, &mut part)?,
+        Program::Streaming { reducer: Some(command), .. } if reduces_nothing => {
+            reduce_nothing(attempt, command, &mut part)?;
+        }
         Program::Streaming { reducer: Some(command), .. } => {
             reduce_by_command(&mut input, command, &mut part)
                 .map_err(|error| input.name_key(error))?;

@@ -14,8 +14,7 @@ use crate::attempt::space::check_room;
 use crate::attempt::{Attempt, ClusterFiles, Rights, TaskError};
 use crate::coordinator::{OutputFolder, WorkOrderInput};
 use crate::job::{AttemptName, MapSource, Report, WorkerId};
-use crate::shuffle::Source;
-use crate::task::{TaskInput, execute, report_of};
+use crate::task::{ReduceInput, TaskInput, execute, report_of};
 use crate::timing::Timing;
 
 /// The attempts whose logs are not on disk yet.
@@ -96,14 +95,13 @@ impl Executor {
             }
             WorkOrderInput::Reduce(sources) => {
                 let began = Instant::now();
-                let (segments, records) = match self.fetch(attempt.clone(), &sources).await {
+                let fetched = match self.fetch(attempt.clone(), &sources).await {
                     Ok(fetched) => fetched,
                     Err(error) => return report_of(error, &sources),
                 };
                 attempt.count_time("shuffle_milliseconds", began);
                 tokio::task::spawn_blocking(move || {
-                    let input = TaskInput::Reduce { segments, records };
-                    execute(&attempt, input, &files, &sources)
+                    execute(&attempt, TaskInput::Reduce(fetched), &files, &sources)
                 })
                 .await
             }
@@ -115,7 +113,7 @@ impl Executor {
         &self,
         attempt: Arc<Attempt>,
         sources: &[MapSource],
-    ) -> Result<(Vec<Source>, u64), TaskError> {
+    ) -> Result<ReduceInput, TaskError> {
         let (folder, peers) = (self.folder.clone(), self.peers.clone());
         let fetch = Fetch::open(attempt, self.me, folder, peers, self.timing.fetch_timeout);
         fetch.await?.run(sources).await

@@ -19,6 +19,7 @@ use crate::api::limits::FETCHES_MAX;
 use crate::attempt::{Attempt, TaskError};
 use crate::job::{MapSource, WorkerId};
 use crate::shuffle::{Run, Source, SourceBytes};
+use crate::task::{ReduceInput, may_reduce_nothing};
 
 /// How long one piece may take.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -67,9 +68,8 @@ impl Fetch {
         Ok(Self { attempt, me, folder, peers, retry_timeout, memory, spool })
     }
 
-    /// Fetches a segment from each map output; those that are not empty, in the order of the map
-    /// tasks, and the number of records in all.
-    pub(super) async fn run(self, sources: &[MapSource]) -> Result<(Vec<Source>, u64), TaskError> {
+    /// Fetches a segment from each map output, and keeps those that are not empty.
+    pub(super) async fn run(self, sources: &[MapSource]) -> Result<ReduceInput, TaskError> {
         let mut by_worker: BTreeMap<WorkerId, Vec<(u32, MapSource)>> = BTreeMap::new();
         for (map, &source) in (0..).zip(sources) {
             by_worker.entry(source.worker).or_default().push((map, source));
@@ -82,7 +82,46 @@ impl Fetch {
         let mut fetched: Vec<_> = fetches.buffer_unordered(FETCHES_MAX).try_concat().await?;
         fetched.sort_by_key(|(source, _)| source.origin);
         let records = fetched.iter().fold(0, |sum, (_, records)| records.saturating_add(sum));
-        Ok((fetched.into_iter().map(|(source, _)| source).collect(), records))
+        let segments = fetched.into_iter().map(|(source, _)| source).collect();
+        let reduces_nothing =
+            may_reduce_nothing(&self.attempt, records) && self.are_all_empty(sources).await?;
+        Ok(ReduceInput { segments, records, reduces_nothing })
+    }
+
+    /// Whether no map output has a record, for any partition.
+    async fn are_all_empty(&self, sources: &[MapSource]) -> Result<bool, TaskError> {
+        for (map, &source) in (0..).zip(sources) {
+            self.attempt.stop.check()?;
+            if !self.is_empty(map, source).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    async fn is_empty(&self, map: u32, source: MapSource) -> Result<bool, TaskError> {
+        if source.worker == self.me {
+            let path = self.folder.map_output(self.attempt.job, map, source.attempt);
+            let is_empty = blocking(move || Ok(Run::open(&path)?.is_empty())).await;
+            self.attempt.stop.note_activity();
+            return is_empty.map_err(|error| lost(map, &error));
+        }
+        let own = self.request(map, source, 0);
+        let partitions = 0..self.attempt.reduces;
+        let requests =
+            Vec::from_iter(partitions.map(|partition| FetchRequest { partition, ..own }));
+        let mut left = requests.as_slice();
+        while let Some(&first) = left.first() {
+            let responses = match self.pieces(&left[..left.len().min(REQUESTS_MAX)]).await {
+                Some((responses, _)) => responses,
+                None => vec![self.piece(first).await?.0],
+            };
+            if responses.iter().any(|response| response.length > 0) {
+                return Ok(false);
+            }
+            left = &left[responses.len()..];
+        }
+        Ok(true)
     }
 
     /// The segments that are not empty of one worker's map outputs. Small ones share a call.
@@ -100,7 +139,10 @@ impl Fetch {
             asks_for_many = many.is_some();
             let (responses, mut bytes) = match many {
                 Some(answer) => answer,
-                None => self.piece(map, source, 0).await.map(|(it, bytes)| (vec![it], bytes))?,
+                None => {
+                    let (response, bytes) = self.piece(self.request(map, source, 0)).await?;
+                    (vec![response], bytes)
+                }
             };
             for (&(map, source), &response) in left.iter().zip(&responses) {
                 if response.length > 0 {
@@ -116,12 +158,18 @@ impl Fetch {
         Ok(fetched)
     }
 
-    /// The beginnings of the first few of one worker's segments. `None` after any failure, as with a
-    /// worker of 0.2.0: [`piece`](Self::piece) then tries again and tells which output is lost.
+    /// The beginnings of the first few of one worker's segments.
     async fn first_pieces(&self, maps: &[(u32, MapSource)]) -> Option<(Vec<FetchResponse>, Bytes)> {
-        let node = maps.first()?.1.worker.node;
         let maps = maps.iter().take(REQUESTS_MAX);
         let requests: Vec<_> = maps.map(|&(map, source)| self.request(map, source, 0)).collect();
+        self.pieces(&requests).await
+    }
+
+    /// Answers to the first few of some requests to one worker. `None` after any failure, as with a
+    /// worker of 0.2.0: [`piece`](Self::piece) then tries again and tells which output is lost.
+    async fn pieces(&self, requests: &[FetchRequest]) -> Option<(Vec<FetchResponse>, Bytes)> {
+        let node = requests.first()?.worker.node;
+        let requests = requests.to_vec();
         let (body, timeout) = (Bytes::new(), self.retry_timeout);
         let call = self.peers.call::<FetchManyMethod>(node, Class::Bulk, &requests, body, timeout);
         let (responses, bytes) = call.await.ok()?;
@@ -191,7 +239,7 @@ impl Fetch {
             if offset == length {
                 break;
             }
-            let (response, next) = self.piece(map, source, offset).await?;
+            let (response, next) = self.piece(self.request(map, source, offset)).await?;
             if response != expected {
                 let reason = "it changed while it was fetched".to_owned();
                 return Err(TaskError::Fetch { map, reason });
@@ -211,18 +259,12 @@ impl Fetch {
         self.memory.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).ok().map(|_| length)
     }
 
-    async fn piece(
-        &self,
-        map: u32,
-        source: MapSource,
-        offset: u64,
-    ) -> Result<(FetchResponse, Bytes), TaskError> {
-        let request = self.request(map, source, offset);
+    async fn piece(&self, request: FetchRequest) -> Result<(FetchResponse, Bytes), TaskError> {
         let deadline = Instant::now() + self.retry_timeout;
         loop {
             self.attempt.stop.check()?;
             let call = self.peers.call::<FetchMethod>(
-                source.worker.node,
+                request.worker.node,
                 Class::Bulk,
                 &request,
                 Bytes::new(),
@@ -234,7 +276,7 @@ impl Fetch {
                     return Ok(answer);
                 }
                 Err(error) if is_permanent(&error) || Instant::now() >= deadline => {
-                    return Err(TaskError::Fetch { map, reason: error.to_string() });
+                    return Err(TaskError::Fetch { map: request.map, reason: error.to_string() });
                 }
                 Err(_) => sleep(RETRY_PAUSE).await,
             }

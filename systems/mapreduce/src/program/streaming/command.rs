@@ -12,7 +12,7 @@ use super::folder::{script_without_interpreter, shared_folder};
 use super::output::{self, AnyLineEnd, LineSink};
 use super::process::{Exit, Process};
 use super::reporter;
-use crate::api::{FileRange, IGNORED_FAILURES, Setting};
+use crate::api::{AMBIGUOUS_CODES, FileRange, IGNORED_FAILURES, Setting};
 use crate::attempt::{Attempt, TaskError};
 use crate::shell::{Script, Verdict};
 
@@ -148,6 +148,15 @@ impl<'a> Command<'a> {
                     format!("[`{}` {}; the shell went on]\n", abbreviate(command), exited(code));
                 attempt.lock_log().append(note.as_bytes());
                 attempt.count(IGNORED_FAILURES, 1);
+                Ok(())
+            }
+            Verdict::Ambiguous { command, code } => {
+                let note = format!(
+                    "[`{}` ended with exit code {code}: no match, or an error]\n",
+                    abbreviate(command)
+                );
+                attempt.lock_log().append(note.as_bytes());
+                attempt.count(AMBIGUOUS_CODES, 1);
                 Ok(())
             }
             Verdict::CommandFailed { command, code } => {

@@ -42,13 +42,27 @@ async fn an_empty_result_is_an_empty_input_and_an_unfinished_one_is_none() {
     cluster.wait(cluster.client().submit(first).await.expect("accepted")).await;
     let input = vec!["/books/step".to_owned()];
     let status = cluster.succeed(JobSpec { input, ..spec(streaming("cat", Some("wc -l"))) }).await;
-    assert_eq!(cluster.output().await, [""; 0]);
-    assert_eq!(warnings(&status), ["the input is empty, and so is the result"]);
+    assert_eq!(cluster.output().await, ["0"]);
+    assert!(warnings(&status)[0].starts_with("the input is empty;"), "{status:?}");
 
     cluster.files.make_directory("books", "running/_temporary/job").await.expect("a marker");
     let input = vec!["/books/running".to_owned()];
     let early = JobSpec { input, overwrite: true, ..spec(Program::WordCount) };
     let error = cluster.client().submit(early).await.expect_err("it is no result").to_string();
     assert!(error.contains("begin with . or _"), "{error}");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reducer_runs_without_input_only_if_no_node_has_any() {
+    let cluster = Cluster::start(2).await;
+    for key in ["a", "b", "c", "d", "e", "f"] {
+        cluster.put(&format!("in/{key}"), format!("{key}\n")).await;
+    }
+    for (pattern, count) in [("none", "0"), ("a", "1"), ("b", "1"), ("e", "1"), ("f", "1")] {
+        let program = streaming(&format!("grep {pattern}"), Some("wc -l"));
+        cluster.succeed(JobSpec { overwrite: true, ..spec(program) }).await;
+        assert_eq!(cluster.output().await, [count], "{pattern}");
+    }
     cluster.stop().await;
 }
