@@ -156,11 +156,14 @@ impl<H: Host> Mount<H> {
                 dirty.write(start, alloc::vec![0; (end.min(HEAD_BYTES) - start) as usize].into());
             }
         })?;
+        if is_hole {
+            // As for a truncation.
+            self.commit(inode, &turn).await?;
+        }
         self.relieve(inode, &turn).await
     }
 
-    /// While a program here writes the file, this waits for its commit: others then never see the empty file
-    /// between `O_TRUNC` and `close`.
+    /// Is committed at once: later, it would erase what others have written since it returned.
     pub(crate) async fn truncate(
         &self,
         inode: &Inode<H>,
@@ -169,8 +172,7 @@ impl<H: Host> Mount<H> {
         update: Update,
     ) -> Result<()> {
         check_size(size)?;
-        let writers = inode.with_file(|it| it.writers).ok();
-        if writers.is_none() {
+        if inode.with(|it| it.file.is_none()) {
             self.reload(inode, turn).await?;
         }
         self.place_appended(inode, turn).await?;
@@ -179,7 +181,7 @@ impl<H: Host> Mount<H> {
             dirty.truncate(size);
             dirty.update = dirty.update.then(update);
         })?;
-        let committed = if writers > Some(0) { Ok(()) } else { self.commit(inode, turn).await };
+        let committed = self.commit(inode, turn).await;
         inode.with(|it| it.file.take_if(|file| file.handles == 0));
         committed
     }
