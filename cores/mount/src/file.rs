@@ -148,6 +148,10 @@ pub(crate) struct File<H: Host> {
     pub(crate) clean: Ranges<Data<H>>,
     pub(crate) clean_stamp: Stamp,
     pub(crate) clean_size: u64,
+    /// An answer has shown other bytes than its attributes do.
+    pub(crate) is_outdated: bool,
+    /// Until then no read commits appended bytes.
+    pub(crate) readers_wait_until: Duration,
     /// Those that have added to `clean`; each keeps its chunks by itself.
     pub(crate) commits: usize,
     pub(crate) dirty: Option<Dirty<H>>,
@@ -169,6 +173,8 @@ impl<H: Host> File<H> {
             clean: Ranges::new(),
             clean_stamp: stat.stamp,
             clean_size: stat.size,
+            is_outdated: false,
+            readers_wait_until: Duration::ZERO,
             commits: 0,
             dirty: None,
             md5: (stat.size == 0).then(Md5::new),
@@ -187,6 +193,12 @@ impl<H: Host> File<H> {
     pub(crate) fn size(&self) -> u64 {
         let dirty = self.dirty.as_ref();
         dirty.map_or(self.clean_size, |it| it.end(self.clean_size) + it.appended.len() as u64)
+    }
+
+    /// Whether a range reaches appended bytes, whose offset is not known until they are committed.
+    pub(crate) fn reaches_appended(&self, range: &Range<u64>) -> bool {
+        let dirty = self.dirty.as_ref().filter(|dirty| !dirty.appended.is_empty());
+        dirty.is_some_and(|dirty| range.end > dirty.end(self.clean_size))
     }
 
     /// Where the bytes of a range are, without a gap up to the file's end.

@@ -100,8 +100,9 @@ pub trait Host: Send + Sync + 'static {
     /// The headers and the cipher of a new encrypted file.
     fn new_cipher(&self) -> (Vec<(String, String)>, Cipher);
 
-    /// Has the kernel forget the attributes and pages of an inode. It may read and write the file meanwhile.
-    fn invalidate(&self, ino: Ino) -> BoxFuture<'_, ()>;
+    /// Has the kernel forget the attributes of an inode, and its pages from the one with an offset on. It may read and
+    /// write the file meanwhile.
+    fn invalidate(&self, ino: Ino, from: u64) -> BoxFuture<'_, ()>;
 
     /// A clock that never goes back.
     fn now(&self) -> Duration;

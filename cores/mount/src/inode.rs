@@ -10,6 +10,7 @@ use onefold_files_core::mount::{Ino, Stat};
 
 use crate::file::{Dirty, File};
 use crate::locks::Locks;
+use crate::pages::Pages;
 use crate::sync::Gate;
 use crate::{Error, Host, Mutex, Result};
 
@@ -65,9 +66,7 @@ pub(crate) struct State<H: Host> {
     pub(crate) removed_by: Option<Remover>,
     /// Meanwhile nobody can tell whether an answer includes the dirty bytes.
     pub(crate) is_committing: bool,
-    /// Changes that did not go through the kernel, and how many of them it has been told of.
-    pub(crate) changes: u64,
-    pub(crate) invalidated: u64,
+    pub(crate) pages: Pages,
     pub(crate) file: Option<Box<File<H>>>,
     pub(crate) locks: Locks,
 }
@@ -81,8 +80,7 @@ impl<H: Host> Inode<H> {
             entered_at: Moment::default(),
             removed_by: None,
             is_committing: false,
-            changes: 0,
-            invalidated: 0,
+            pages: Pages::default(),
             file: None,
             locks: Locks::default(),
         };
@@ -97,6 +95,10 @@ impl<H: Host> Inode<H> {
     /// Works on what it has while it is open.
     pub(crate) fn with_file<T>(&self, work: impl FnOnce(&mut File<H>) -> T) -> Result<T> {
         self.with(|it| it.file.as_deref_mut().map(work).ok_or(Error::BadHandle))
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.with(|state| state.file.is_some())
     }
 
     /// The entries from the top of the mount to it.
@@ -133,14 +135,39 @@ impl<H: Host> State<H> {
         self.file.as_ref()?.dirty.as_ref()
     }
 
+    /// Whether its size and stamp are newer than the bytes that it has.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.file.as_ref().is_some_and(|file| file.clean_stamp != self.stat.stamp)
+    }
+
+    pub(crate) fn needs_reload(&self) -> bool {
+        let is_outdated = self.file.as_ref().is_some_and(|file| file.is_outdated);
+        self.removed_by.is_none() && (is_outdated || self.is_behind())
+    }
+
     /// Takes in what the cluster has answered, unless something later is known.
-    pub(crate) fn learn(&mut self, stat: Stat, as_of: Moment) {
+    ///
+    /// Of two questions that are under way at once, either may see the later state. An open file would then seem to
+    /// shrink, so it only notes that its bytes have to be asked for.
+    pub(crate) fn learn(&mut self, mut stat: Stat, as_of: Moment) {
         if as_of < self.as_of || self.is_committing {
             return;
         }
+        if let Some(file) = self.file.as_mut().filter(|_| stat.stamp != self.stat.stamp) {
+            file.is_outdated = true;
+            stat.stamp = self.stat.stamp;
+            stat.size = self.stat.size;
+        }
+        self.learn_in_turn(stat, as_of);
+    }
+
+    /// Takes in an answer that was asked for and has come while the gate was held.
+    pub(crate) fn learn_in_turn(&mut self, stat: Stat, as_of: Moment) {
         let seen =
             |it: &Stat| (it.stamp, it.posix.mtime, it.posix.mode, it.posix.uid, it.posix.gid);
-        self.changes += u64::from(seen(&stat) != seen(&self.stat));
+        if seen(&stat) != seen(&self.stat) {
+            self.pages.note_change(0);
+        }
         if let Some(file) = self.file.as_mut().filter(|_| stat.stamp != self.stat.stamp) {
             file.note_foreign_change();
         }
@@ -154,15 +181,12 @@ impl<H: Host> State<H> {
         self.as_of.number = now.number;
     }
 
-    /// From now on it has the bytes that this mount knows of.
+    /// From now on it has the bytes that this mount knows of. If it is [behind](Self::is_behind), reading fails.
     pub(crate) fn note_removal(&mut self, remover: Remover, as_of: Moment) {
         if self.removed_by != Some(Remover::ThisMount) {
             self.removed_by = Some(remover);
         }
         (self.stat.links, self.as_of) = (0, as_of);
-        if let Some(file) = &self.file {
-            (self.stat.size, self.stat.stamp) = (file.clean_size, file.clean_stamp);
-        }
     }
 
     /// Gives up the dirty bytes, as Linux does when a disk fails. Each handle hears of it.
@@ -171,7 +195,7 @@ impl<H: Host> State<H> {
             && file.dirty.take().is_some()
         {
             (file.md5, file.losses, file.loss) = (None, file.losses + 1, Some(error.clone()));
-            self.changes += 1;
+            self.pages.note_change(0);
         }
     }
 }

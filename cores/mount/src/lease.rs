@@ -209,7 +209,7 @@ impl<H: Host> Mount<H> {
             }
             for inodes in open.chunks(CHECKS_MAX) {
                 let _ = self.revalidate(inodes).await;
-                join_all(inodes.iter().map(|inode| self.tell_kernel(inode))).await;
+                join_all(inodes.iter().map(|inode| self.settled_attr(inode))).await;
             }
         }
     }

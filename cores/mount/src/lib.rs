@@ -6,7 +6,7 @@
 //! listing   open directories                                        inode    what is cached of one, and where it is
 //! read      open, read, read ahead                                  file     its clean and its dirty ranges
 //! write     gather, upload, commit                                  lease    the mount's lease, and background work
-//! locks     `flock` and `fcntl`, here and in the cluster
+//! locks     `flock` and `fcntl`, here and in the cluster            pages    when the kernel has to forget them
 //! ```
 //!
 //! It must never acknowledge a `close` or an `fsync` whose bytes are not durable, nor write for a program whose lock
@@ -26,6 +26,7 @@ mod listing;
 mod locks;
 mod mount;
 mod names;
+mod pages;
 mod ranges;
 mod read;
 mod sync;
@@ -37,6 +38,7 @@ pub use inode::Attr;
 pub use locks::OwnedLock;
 pub use mount::{Config, HandleId, Mount};
 pub use names::NAME_BYTES_MAX;
+pub use pages::Placement;
 
 type Result<T> = core::result::Result<T, Error>;
 type Mutex<H, T> = lock_api::Mutex<<H as Host>::Lock, T>;

@@ -192,13 +192,20 @@ impl<H: Host> Mount<H> {
         // The kernel must not get a name back that it has removed since.
         let valid_until =
             if entered_at > page.as_of { Duration::ZERO } else { page.as_of.time + CACHE_TIME };
+        let mut open = Vec::new();
         for Entry { shown, named, position } in &page.entries[before..] {
-            let attr = self.remember_found(directory, named.name.clone(), named.stat, page.as_of);
-            let attr = Attr { valid_for: valid_until.saturating_sub(now), ..attr };
+            let inode = self.remember_found(directory, named.name.clone(), named.stat, page.as_of);
+            let attr = Attr { valid_for: valid_until.saturating_sub(now), ..inode.attr(now) };
             if !take(shown, attr.for_entry(), *position) {
                 self.forget(named.stat.ino, 1);
                 break;
             }
+            if inode.is_open() {
+                open.push(inode);
+            }
+        }
+        for inode in open {
+            self.tell_kernel(&inode).await;
         }
         Ok(())
     }

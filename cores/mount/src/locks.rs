@@ -235,7 +235,7 @@ impl<H: Host> Mount<H> {
         inode.with(|it| it.locks.delegated_until = is_delegated.then_some(now + DELEGATION_TIME));
         match stat {
             _ if inode.with(|it| it.removed_by.is_some()) => {}
-            Some(stat) => inode.with(|it| it.learn(stat, self.moment())),
+            Some(stat) => inode.with(|it| it.learn_in_turn(stat, self.moment())),
             // It was renamed. The lock is held whatever becomes of this.
             None if probe.is_some() => drop(self.relocate(inode).await),
             None => {}

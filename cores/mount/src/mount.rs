@@ -17,7 +17,7 @@ use crate::lease::Lease;
 use crate::listing::Listing;
 use crate::read::Handle;
 use crate::sync::{Budget, Gate};
-use crate::{Attr, Error, Host, Mutex, Result};
+use crate::{Error, Host, Mutex, Result};
 
 /// How often one request follows an inode that keeps moving.
 const RELOCATIONS_MAX: usize = 32;
@@ -136,13 +136,13 @@ impl<H: Host> Mount<H> {
         name: String,
         stat: Stat,
         as_of: Moment,
-    ) -> Attr {
+    ) -> Arc<Inode<H>> {
         let known = self.inode(stat.ino).ok();
         let kept = known.and_then(|inode| {
             inode.with(|state| state.place.clone().filter(|_| state.keeps_place()))
         });
         let (parent, name) = kept.unwrap_or_else(|| (parent.clone(), name));
-        self.remember(&parent, name, stat, as_of).attr(self.host.now())
+        self.remember(&parent, name, stat, as_of)
     }
 
     /// Takes in that a directory has an entry, and counts a reference to its inode.
@@ -248,15 +248,5 @@ impl<H: Host> Mount<H> {
         operation: impl Fn([Target; N]) -> Operation,
     ) -> Result<Outcome> {
         Ok(self.following(inodes, |targets| self.change_anew(operation(targets))).await?.0)
-    }
-
-    /// Has the kernel forget what others have changed. The inode's gate must not be held: the kernel first waits for
-    /// the reads and writes that are under way.
-    pub(crate) async fn tell_kernel(&self, inode: &Inode<H>) {
-        let (changes, invalidated) = inode.with(|it| (it.changes, it.invalidated));
-        if changes > invalidated {
-            self.host.invalidate(inode.ino).await;
-            inode.with(|it| it.invalidated = it.invalidated.max(changes));
-        }
     }
 }

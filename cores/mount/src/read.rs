@@ -13,7 +13,7 @@ use futures_util::future::try_join_all;
 use onefold_files_core::mount::{Ino, Outcome, Posix, Question, Refusal};
 
 use crate::file::{Data, File, Stored};
-use crate::inode::{Inode, Remover};
+use crate::inode::{Inode, Remover, State};
 use crate::ranges::{Ranges, Span};
 use crate::sync::{Charge, Promise, Turn};
 use crate::{Attr, Error, HandleId, Host, Mount, Mutex, Result, Source};
@@ -30,6 +30,9 @@ const DISORDER_BYTES: u64 = 1 << 20;
 
 /// A handle that does not read for so long gives its blocks up.
 const IDLE_TIME: Duration = Duration::from_secs(5);
+
+/// The longest that a read waits before it commits appended bytes.
+const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 pub(crate) struct Handle<H: Host> {
     pub(crate) inode: Arc<Inode<H>>,
@@ -105,14 +108,28 @@ async fn fetch_span<H: Host>(span: Span<Data<H>>, handle: Option<&Handle<H>>) ->
     Ok(joined(parts))
 }
 
-/// A range of an open file as this mount knows it.
-pub(crate) async fn fetch<H: Host>(
-    inode: &Inode<H>,
-    range: Range<u64>,
-    handle: Option<&Handle<H>>,
-) -> Result<Bytes> {
-    let plan = inode.with_file(|file| file.plan(range))?;
+/// Where the bytes of a range are.
+type Plan<H> = Vec<Span<Data<H>>>;
+
+async fn fetch_plan<H: Host>(plan: Plan<H>, handle: Option<&Handle<H>>) -> Result<Bytes> {
     try_join_all(plan.into_iter().map(|span| fetch_span(span, handle))).await.map(joined)
+}
+
+/// A range of an open file as this mount knows it.
+pub(crate) async fn fetch<H: Host>(inode: &Inode<H>, range: Range<u64>) -> Result<Bytes> {
+    fetch_plan(inode.with_file(|file| file.plan(range))?, None).await
+}
+
+impl<H: Host> State<H> {
+    /// Nothing if the cluster has to be asked first.
+    fn plan_read(&mut self, range: &Range<u64>) -> Option<Plan<H>> {
+        let file = self.file.as_ref()?;
+        if self.is_behind() || file.reaches_appended(range) {
+            return None;
+        }
+        self.pages.note_use();
+        Some(file.plan(range.clone()))
+    }
 }
 
 impl<H: Host> Mount<H> {
@@ -129,13 +146,14 @@ impl<H: Host> Mount<H> {
         inode.with(|state| {
             // It may have been removed while the answer was on its way.
             let removed_by = state.removed_by;
-            state.learn(stat, self.moment());
+            state.learn_in_turn(stat, self.moment());
             let file = state.file.get_or_insert_with(|| Box::new(File::new(&stat, rules)));
             // What was uploaded as a secret cannot be committed as it is.
             rules.encrypts |= file.rules.encrypts;
             (file.rules, file.clean, file.clean_stamp, file.clean_size) =
                 (rules, Ranges::new(), stat.stamp, stat.size);
             file.commits = 0;
+            file.is_outdated = false;
             file.clean.insert(Span::new(0, stat.size, Data::stored(source)));
             removed_by.into_iter().for_each(|it| state.note_removal(it, self.moment()));
         });
@@ -210,24 +228,47 @@ impl<H: Host> Mount<H> {
         if inode.with(|it| it.locks.are_lost(epoch)) {
             return Err(Refusal::LeaseEnded.into());
         }
-        let is_behind = || {
-            inode.with(|state| {
-                state.file.as_ref().is_some_and(|it| it.clean_stamp != state.stat.stamp)
-            })
-        };
-        if is_behind() {
-            let turn = inode.gate.enter().await;
-            if is_behind() {
-                self.reload(inode, &turn).await?;
-            }
-        }
+        let plan = self.plan_read(inode, &range).await?;
         self.read_ahead(&handle, &range)?;
-        match fetch(inode, range.clone(), Some(&handle)).await {
+        match fetch_plan(plan, Some(&handle)).await {
             // Its chunks may have been compacted while this machine slept.
             Err(Error::Files(_)) => self.reload(inode, &inode.gate.enter().await).await?,
             read => return read,
         }
-        fetch(inode, range, None).await
+        fetch_plan(self.plan_read(inode, &range).await?, None).await
+    }
+
+    /// Appended bytes are committed before they are read. Another mount's may come before them, and the reader
+    /// would miss those and get these twice.
+    async fn plan_read(&self, inode: &Inode<H>, range: &Range<u64>) -> Result<Plan<H>> {
+        if let Some(plan) = inode.with(|state| state.plan_read(range)) {
+            return Ok(plan);
+        }
+        let pause =
+            inode.with_file(|file| file.readers_wait_until)?.saturating_sub(self.host.now());
+        if !pause.is_zero() {
+            self.host.sleep(pause).await;
+        }
+        let turn = inode.gate.enter().await;
+        self.catch_up(inode, &turn).await?;
+        if inode.with_file(|file| file.reaches_appended(range))? {
+            let began = self.host.now();
+            // The next `write`, `fsync` or `close` hears of a failure.
+            let _ = self.commit(inode, &turn).await;
+            // Writers wait for each commit. They get as long again, or `tail -f` would cost one for each line.
+            let now = self.host.now();
+            inode.with_file(|file| file.readers_wait_until = now + (now - began).min(PAUSE_MAX))?;
+            self.catch_up(inode, &turn).await?;
+        }
+        // It was removed before this mount had the bytes that it knows of.
+        inode.with(|state| state.plan_read(range)).ok_or(Error::Removed)
+    }
+
+    async fn catch_up(&self, inode: &Inode<H>, turn: &Turn<'_, H>) -> Result<()> {
+        if inode.with(|state| state.is_behind()) {
+            self.reload(inode, turn).await?;
+        }
+        Ok(())
     }
 
     fn read_ahead(&self, handle: &Handle<H>, read: &Range<u64>) -> Result<()> {

@@ -33,7 +33,8 @@ impl<H: Host> Mount<H> {
     pub async fn look_up(&self, parent: Ino, name: &[u8]) -> Result<Attr> {
         let (parent, as_of) = (self.inode(parent)?, self.moment());
         let Named { name, stat, .. } = self.find(&parent, name).await?;
-        Ok(self.remember_found(&parent, name, stat, as_of).for_entry())
+        let inode = self.remember_found(&parent, name, stat, as_of);
+        Ok(self.settled_attr(&inode).await.for_entry())
     }
 
     /// Asks for the attributes of some inodes, wherever they are now.
@@ -69,7 +70,7 @@ impl<H: Host> Mount<H> {
             Err(Error::Denied(_)) if inode.with(|it| it.file.is_some()) => {}
             checked => checked?,
         }
-        Ok(inode.attr(self.host.now()))
+        Ok(self.settled_attr(&inode).await)
     }
 
     /// chmod(2), chown(2), utimensat(2) and truncate(2). While a file has dirty bytes, this goes with them.
@@ -82,11 +83,14 @@ impl<H: Host> Mount<H> {
         let inode = self.inode(ino)?;
         let update = Update { ctime: Some(self.host.wall_time()), ..update };
         let turn = inode.gate.enter().await;
-        match size {
-            Some(size) => self.truncate(&inode, &turn, size, update).await?,
-            None => self.update(&inode, &turn, update).await?,
+        if let Some(size) = size {
+            self.truncate(&inode, &turn, size, update).await?;
+            // The kernel writes no page back until it has this answer, so it could not forget a dirty one.
+            return Ok(inode.attr(self.host.now()));
         }
-        Ok(inode.attr(self.host.now()))
+        self.update(&inode, &turn, update).await?;
+        drop(turn);
+        Ok(self.settled_attr(&inode).await)
     }
 
     /// Clears the bits with which a program runs as its owner or group, as a write without privileges does.
@@ -97,8 +101,9 @@ impl<H: Host> Mount<H> {
             mode::SET_USER | if before & mode::GROUP_EXECUTE == 0 { 0 } else { mode::SET_GROUP };
         if before & bits != 0 {
             let update = Update { permissions: Some(before & !bits), ..Update::default() };
-            self.set_attributes(ino, update, None).await?;
-            inode.with(|it| it.changes += 1);
+            let update = Update { ctime: Some(self.host.wall_time()), ..update };
+            self.update(&inode, &inode.gate.enter().await, update).await?;
+            inode.with(|state| state.pages.note_change(0));
         }
         Ok(())
     }
@@ -139,7 +144,7 @@ impl<H: Host> Mount<H> {
         inode.with(|state| {
             // The kernel knows of this change.
             state.stat.posix = stat.posix;
-            state.learn(stat, self.moment());
+            state.learn_in_turn(stat, self.moment());
         });
         Ok(())
     }
@@ -221,8 +226,9 @@ impl<H: Host> Mount<H> {
         let (stat, _) = self.entered(&[&parent], outcome)?;
         // It stays with its old name, which the kernel may use without a lookup for another second.
         self.retain(&inode);
-        inode.with(|state| state.learn(stat, self.moment()));
-        Ok(inode.attr(self.host.now()).for_entry())
+        inode.with(|state| state.learn_in_turn(stat, self.moment()));
+        drop(turn);
+        Ok(self.settled_attr(&inode).await.for_entry())
     }
 
     /// unlink(2) and rmdir(2).

@@ -16,6 +16,7 @@ use onefold_files_core::mount::{
 
 use crate::file::{Data, Dirty};
 use crate::inode::Inode;
+use crate::pages::{Pages, Placement};
 use crate::ranges::{Ranges, Span};
 use crate::read::{Handle, fetch};
 use crate::sync::{Promise, Turn};
@@ -70,22 +71,22 @@ struct Commit<H: Host> {
 }
 
 impl<H: Host> Mount<H> {
-    /// Changes the dirty bytes of a file. `work` also gets the file's size before, and its running MD5.
+    /// Changes the dirty bytes of a file. `work` also gets the file's size before, its running MD5, and its pages.
     fn edit(
         &self,
         inode: &Inode<H>,
         epoch: u64,
-        work: impl FnOnce(&mut Dirty<H>, u64, &mut Option<Md5>),
+        work: impl FnOnce(&mut Dirty<H>, u64, &mut Option<Md5>, &mut Pages),
     ) -> Result<()> {
         let (since, time) = (self.host.now(), Some(self.host.wall_time()));
-        inode.with_file(|file| {
-            let size = file.size();
-            let dirty = file
-                .dirty
-                .get_or_insert_with(|| Dirty::new(epoch, since, self.write_budget.charge(0)));
-            (dirty.update.mtime, dirty.update.ctime) = (time, time);
-            work(dirty, size, &mut file.md5);
-        })
+        let state = &mut *inode.state.lock();
+        let file = state.file.as_deref_mut().ok_or(Error::BadHandle)?;
+        let size = file.size();
+        let dirty =
+            file.dirty.get_or_insert_with(|| Dirty::new(epoch, since, self.write_budget.charge(0)));
+        (dirty.update.mtime, dirty.update.ctime) = (time, time);
+        work(dirty, size, &mut file.md5, &mut state.pages);
+        Ok(())
     }
 
     /// Appended bytes have no offset until they are committed, so nothing can be put over or behind them before.
@@ -96,13 +97,14 @@ impl<H: Host> Mount<H> {
         }
     }
 
-    /// pwrite(2). Without an offset the bytes go to the file's end, in one piece whoever else appends.
+    /// pwrite(2). [`drop_stale_pages`](Self::drop_stale_pages) has to follow.
     pub async fn write(
         self: &Arc<Self>,
         handle: HandleId,
-        offset: Option<u64>,
+        placement: Placement,
         bytes: Bytes,
     ) -> Result<()> {
+        let offset = (!placement.appends).then_some(placement.offset);
         let handle = self.handle(handle)?;
         let (inode, turn) = (&handle.inode, handle.inode.gate.enter().await);
         self.check_epoch(handle.epoch)?;
@@ -113,7 +115,8 @@ impl<H: Host> Mount<H> {
         if offset.is_some() {
             self.place_appended(inode, &turn).await?;
         }
-        self.edit(inode, handle.epoch, |dirty, size, md5| {
+        self.edit(inode, handle.epoch, |dirty, size, md5, pages| {
+            pages.note_write(placement, size);
             md5.take_if(|_| offset.is_some_and(|offset| offset != size));
             md5.iter_mut().for_each(|md5| md5.update(&bytes));
             match offset {
@@ -140,7 +143,7 @@ impl<H: Host> Mount<H> {
         check_size(if is_hole { 0 } else { range.end })?;
         self.place_appended(inode, &turn).await?;
         let (start, end) = (range.start, range.end.min(inode.attr(self.host.now()).stat.size));
-        self.edit(inode, handle.epoch, |dirty, _, md5| {
+        self.edit(inode, handle.epoch, |dirty, _, md5, _| {
             *md5 = None;
             dirty.size_min = dirty.size_min.max(if is_hole { end } else { range.end });
             if is_hole {
@@ -172,11 +175,12 @@ impl<H: Host> Mount<H> {
         update: Update,
     ) -> Result<()> {
         check_size(size)?;
-        if inode.with(|it| it.file.is_none()) {
+        if !inode.is_open() {
             self.reload(inode, turn).await?;
         }
         self.place_appended(inode, turn).await?;
-        self.edit(inode, self.epoch(), |dirty, before, md5| {
+        self.edit(inode, self.epoch(), |dirty, before, md5, pages| {
+            pages.note_use();
             *md5 = md5.take().filter(|_| size == before).or((size == 0).then(Md5::new));
             dirty.truncate(size);
             dirty.update = dirty.update.then(update);
@@ -330,8 +334,7 @@ impl<H: Host> Mount<H> {
             return Err(Error::TooLarge);
         }
         for start in (0..size).step_by(UPLOAD_BYTES) {
-            let mut bytes =
-                Vec::from(fetch(inode, start..start + UPLOAD_BYTES as u64, None).await?);
+            let mut bytes = Vec::from(fetch(inode, start..start + UPLOAD_BYTES as u64).await?);
             md5.update(&bytes);
             cipher(start, &mut bytes);
             let mut piece = Piece { offset: Some(start), bytes: bytes.into(), extents: Vec::new() };
@@ -368,7 +371,7 @@ impl<H: Host> Mount<H> {
         };
         if before != edit.base {
             file.note_foreign_change();
-            state.changes += 1;
+            state.pages.note_change(0);
         }
         (file.is_new, file.clean_stamp) = (stat.size == 0, Stamp::default());
         if edit.encryption.is_empty() {

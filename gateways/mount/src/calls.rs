@@ -23,6 +23,7 @@ use tokio::runtime::Handle;
 use crate::Mount;
 use crate::convert::{file_attr, nanos, open_flags, owned, owned_lock, posix};
 use crate::requests::{self, Pending, Reply};
+use crate::writes::Write;
 
 /// Most bytes of one write, and so of an append that stays in one piece.
 const WRITE_BYTES_MAX: u32 = 1 << 20;
@@ -404,24 +405,19 @@ impl Filesystem for Calls {
         data: &[u8],
         origin: WriteFlags,
         flags: OpenFlags,
-        _: Option<LockOwner>,
+        owner: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let appends =
-            flags.0 & libc::O_APPEND != 0 && !origin.contains(WriteFlags::FUSE_WRITE_CACHE);
-        let (handle, bytes, length) =
-            (HandleId(handle.0), Bytes::copy_from_slice(data), data.len() as u32);
-        self.serve(request, reply, |mount, reply| async move {
-            mount.write(handle, (!appends).then_some(offset), bytes).await?;
-            if origin.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
-                mount.drop_privileges(Ino(ino.0)).await?;
-            }
-            // The kernel sends no `fsync` behind a write that has passed its pages by.
-            if flags.0 & libc::O_DSYNC != 0 {
-                mount.sync(handle).await?;
-            }
-            reply.send(|it| it.written(length))
-        });
+        let write = Write {
+            ino: Ino(ino.0),
+            handle: HandleId(handle.0),
+            offset,
+            bytes: Bytes::copy_from_slice(data),
+            origin,
+            flags: flags.0,
+            has_owner: owner.is_some(),
+        };
+        self.serve(request, reply, |mount, reply| write.serve(mount, reply));
     }
 
     fn fallocate(

@@ -97,12 +97,12 @@ impl Host for ClusterHost {
         )
     }
 
-    fn invalidate(&self, ino: Ino) -> BoxFuture<'_, ()> {
+    fn invalidate(&self, ino: Ino, from: u64) -> BoxFuture<'_, ()> {
         let kernel = self.kernel.get().cloned();
+        let from = i64::try_from(from).unwrap_or(0);
         // It waits for locked pages, and fails only if the kernel has nothing of the inode.
-        tokio::task::spawn_blocking(move || kernel.map(|it| it.inval_inode(INodeNo(ino.0), 0, 0)))
-            .map(drop)
-            .boxed()
+        let invalidate = move || kernel.map(|it| it.inval_inode(INodeNo(ino.0), from, 0));
+        tokio::task::spawn_blocking(invalidate).map(drop).boxed()
     }
 
     fn now(&self) -> Duration {

@@ -14,6 +14,7 @@ mod convert;
 mod host;
 mod mountpoint;
 mod requests;
+mod writes;
 
 use std::io;
 use std::path::PathBuf;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use onefold_files_core::mount::{Ino, Lock, Posix, mode};
-use onefold_mount_core::{Error, HandleId, Host, OwnedLock};
+use onefold_mount_core::{Error, HandleId, Host, OwnedLock, Placement};
 use parking_lot::Mutex;
 
 use super::world::{LEASE_MS, Mount, Shared, read};
@@ -96,7 +96,7 @@ async fn count(
             .map_or(0, |it| u64::from_be_bytes(*it));
         shared.pause_ms(0..=150).await;
         mount.host().forget_pages(ino);
-        mount.write(handle, Some(0), Bytes::copy_from_slice(&next.to_be_bytes())).await?;
+        mount.write(handle, Placement::at(0), Bytes::copy_from_slice(&next.to_be_bytes())).await?;
         mount.sync(handle).await?;
         counted.lock().push(next);
         read(mount, ino, handle).await?;

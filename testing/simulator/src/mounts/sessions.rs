@@ -7,7 +7,7 @@ use onefold_files_core::api::{Condition, CreateOptions, FilePath, Removal};
 use onefold_files_core::content::Content;
 use onefold_files_core::mount::{Ino, Posix, Update, mode};
 use onefold_files_core::namespace::{Command, Query};
-use onefold_mount_core::{Error, HandleId};
+use onefold_mount_core::{Error, HandleId, Placement};
 
 use super::world::{BUCKET, Mount, Shared, read};
 use crate::random::Random;
@@ -125,15 +125,21 @@ impl Model {
     ) -> Result<(), Error> {
         let (at, noise) = (self.size(), self.noise());
         let (bytes, end) = (&mut self.inodes[inode].0, at + noise.len());
+        let kind = self.random.within(0..=5);
+        // An append passes the kernel's pages by, and Linux 6.1 leaves them as they are.
+        if kind == 1 {
+            let placement =
+                Placement { offset: bytes.len() as u64, appends: true, is_direct: true };
+            bytes.extend_from_slice(&noise);
+            mount.write(handle, placement, noise).await?;
+            mount.drop_stale_pages(handle).await;
+            return Ok(());
+        }
         mount.host().forget_pages(ino);
-        match self.random.within(0..=5) {
+        match kind {
             0 => {
                 bytes.resize(at, 0);
                 mount.set_attributes(ino, Update::default(), Some(at as u64)).await.map(drop)
-            }
-            1 => {
-                bytes.extend_from_slice(&noise);
-                mount.write(handle, None, noise).await
             }
             2 => {
                 let size = bytes.len();
@@ -143,7 +149,7 @@ impl Model {
             _ => {
                 bytes.resize(end.max(bytes.len()), 0);
                 bytes[at..end].copy_from_slice(&noise);
-                mount.write(handle, Some(at as u64), noise).await
+                mount.write(handle, Placement::at(at as u64), noise).await
             }
         }
     }

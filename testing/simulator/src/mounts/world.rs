@@ -364,7 +364,7 @@ impl Host for Machine {
         unreachable!("the bucket does not encrypt")
     }
 
-    fn invalidate(&self, ino: Ino) -> BoxFuture<'_, ()> {
+    fn invalidate(&self, ino: Ino, _: u64) -> BoxFuture<'_, ()> {
         if self.shared.lock().sabotage != Some(Sabotage::StaleCacheAfterClose) {
             self.forget_pages(ino);
         }

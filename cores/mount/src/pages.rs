@@ -1,0 +1,125 @@
+//! When the kernel has to forget the pages of a file (`docs/decisions/0061-mounts.md`).
+//!
+//! The kernel fills the page in which a file ends with zeros, and serves them as soon as it believes the file to be
+//! longer. So that page has to go before the kernel hears of a larger size, be it from attributes or from the answer
+//! to a write that has passed its pages by.
+
+use crate::inode::Inode;
+use crate::{Attr, HandleId, Host, Mount, Result};
+
+/// Where the bytes of a write go, and how they have come.
+#[derive(Clone, Copy, Debug)]
+pub struct Placement {
+    /// Of an append, where the kernel believes the file to end.
+    pub offset: u64,
+    /// They go to the file's end, in one piece whoever else appends.
+    pub appends: bool,
+    /// The kernel has left its pages as they were.
+    pub is_direct: bool,
+}
+
+impl Placement {
+    /// That of an ordinary pwrite(2).
+    pub fn at(offset: u64) -> Self {
+        Self { offset, appends: false, is_direct: false }
+    }
+}
+
+/// What the kernel may have cached of an inode.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Pages {
+    /// Changes that its cache lacks, and how many of them it has been told of.
+    changes: u64,
+    invalidated: u64,
+    /// The lowest offset of those that it has not been told of.
+    stale_from: u64,
+    /// Whether it may have the page in which the file ends. Otherwise an append makes no page wrong.
+    may_have_end: bool,
+}
+
+impl Pages {
+    /// The attributes have changed, and the bytes from an offset on may have.
+    pub(crate) fn note_change(&mut self, from: u64) {
+        let is_first = self.changes == self.invalidated;
+        self.stale_from = if is_first { from } else { self.stale_from.min(from) };
+        self.changes += 1;
+    }
+
+    /// The kernel gets pages, or the file ends in another one.
+    pub(crate) fn note_use(&mut self) {
+        self.may_have_end = true;
+    }
+
+    /// A write to a file of this size.
+    pub(crate) fn note_write(&mut self, placement: Placement, size: u64) {
+        let Placement { offset, appends, is_direct } = placement;
+        let makes_stale = if is_direct { !appends || self.may_have_end } else { appends };
+        if makes_stale {
+            self.note_change(offset.min(size));
+        }
+        self.may_have_end = !is_direct;
+    }
+}
+
+impl<H: Host> Mount<H> {
+    /// Has the kernel forget what is out of date. The inode's gate must not be held: the kernel first waits for
+    /// the reads and writes that are under way.
+    pub(crate) async fn tell_kernel(&self, inode: &Inode<H>) {
+        let Pages { changes, invalidated, stale_from, .. } = inode.with(|state| state.pages);
+        if changes > invalidated {
+            self.host.invalidate(inode.ino, stale_from).await;
+            inode.with(|state| state.pages.invalidated = state.pages.invalidated.max(changes));
+        }
+    }
+
+    /// Has the kernel forget the pages that a write has made wrong. For a [direct](Placement::is_direct) write this
+    /// comes before its answer. For another it comes after that, since the kernel keeps pages locked until then.
+    pub async fn drop_stale_pages(&self, handle: HandleId) {
+        if let Ok(handle) = self.handle(handle) {
+            self.tell_kernel(&handle.inode).await;
+        }
+    }
+
+    /// The attributes of an inode, once it is safe to give them to the kernel. The bytes of an open file are
+    /// fetched with its size: after its removal nobody could ask for them.
+    pub(crate) async fn settled_attr(&self, inode: &Inode<H>) -> Attr {
+        if inode.with(|state| state.needs_reload()) {
+            // Until it succeeds the file is shown as it was.
+            let _ = self.reload_if_needed(inode).await;
+        }
+        let attr = inode.attr(self.host.now());
+        if inode.is_open() {
+            self.tell_kernel(inode).await;
+        }
+        attr
+    }
+
+    async fn reload_if_needed(&self, inode: &Inode<H>) -> Result<()> {
+        let turn = inode.gate.enter().await;
+        if inode.with(|state| state.needs_reload()) {
+            self.reload(inode, &turn).await?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_append_drops_the_last_page_only_if_the_kernel_may_have_it() {
+        let append = |offset| Placement { offset, appends: true, is_direct: true };
+        let mut pages = Pages::default();
+        pages.note_write(append(0), 0);
+        assert_eq!(pages.changes, 0);
+
+        pages.note_use();
+        pages.note_write(append(5000), 5000);
+        pages.note_write(append(5004), 5004);
+        assert_eq!((pages.changes, pages.stale_from), (1, 5000));
+
+        pages.note_write(Placement { is_direct: true, ..Placement::at(7) }, 5008);
+        assert_eq!((pages.changes, pages.stale_from), (2, 7));
+    }
+}
