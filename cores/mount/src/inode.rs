@@ -26,14 +26,6 @@ pub struct Attr {
     pub valid_for: Duration,
 }
 
-impl Attr {
-    /// The same as the answer to a lookup. The kernel names only the inode when it opens a file, so it has to look up
-    /// each use of a file with several names.
-    pub(crate) fn for_entry(self) -> Self {
-        if self.stat.links > 1 { Self { valid_for: Duration::ZERO, ..self } } else { self }
-    }
-}
-
 /// A point in the life of a mount. Answers overtake each other, and that to the later question counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Moment {
@@ -67,6 +59,8 @@ pub(crate) struct State<H: Host> {
     /// Meanwhile nobody can tell whether an answer includes the dirty bytes.
     pub(crate) is_committing: bool,
     pub(crate) pages: Pages,
+    /// The handles that [retries](crate::retries) have of it.
+    pub(crate) pins: usize,
     pub(crate) file: Option<Box<File<H>>>,
     pub(crate) locks: Locks,
 }
@@ -81,6 +75,7 @@ impl<H: Host> Inode<H> {
             removed_by: None,
             is_committing: false,
             pages: Pages::default(),
+            pins: 0,
             file: None,
             locks: Locks::default(),
         };
@@ -111,6 +106,13 @@ impl<H: Host> Inode<H> {
         }
         path.reverse();
         path
+    }
+
+    /// Its attributes as the answer to a lookup. The kernel names only the inode when it opens a file, so it has to
+    /// look up each use of a file with several names, and of one that opens even after it was replaced.
+    pub(crate) fn entry(&self, attr: Attr) -> Attr {
+        let is_uncached = attr.stat.links > 1 || self.with(|state| state.pins > 0);
+        if is_uncached { Attr { valid_for: Duration::ZERO, ..attr } } else { attr }
     }
 
     pub(crate) fn attr(&self, now: Duration) -> Attr {

@@ -171,6 +171,7 @@ impl<H: Host> Mount<H> {
             Err(error) => return Err(error),
         }
         self.host.spawn(Box::pin(self.clone().watch_open_files()));
+        self.host.spawn(Box::pin(self.clone().watch_retries()));
         Ok(())
     }
 
@@ -185,6 +186,12 @@ impl<H: Host> Mount<H> {
         while self.pause(pause).await {
             // The next call of a program meets the same error.
             let _ = self.change_anew(Operation::Renew(self.mounted.folder.clone())).await;
+        }
+    }
+
+    async fn watch_retries(self: Arc<Self>) {
+        while self.pause(CACHE_TIME / 2).await {
+            self.end_old_retries().await;
         }
     }
 

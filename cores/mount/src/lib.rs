@@ -6,7 +6,8 @@
 //! listing   open directories                                        inode    what is cached of one, and where it is
 //! read      open, read, read ahead                                  file     its clean and its dirty ranges
 //! write     gather, upload, commit                                  lease    the mount's lease, and background work
-//! locks     `flock` and `fcntl`, here and in the cluster            pages    when the kernel has to forget them
+//! locks     `flock` and `fcntl`, here and in the cluster            pages    what the kernel has to forget
+//! retries   calls on a name that others replace meanwhile
 //! ```
 //!
 //! It must never acknowledge a `close` or an `fsync` whose bytes are not durable, nor write for a program whose lock
@@ -29,6 +30,7 @@ mod names;
 mod pages;
 mod ranges;
 mod read;
+mod retries;
 mod sync;
 mod tree;
 mod write;
@@ -39,6 +41,7 @@ pub use locks::OwnedLock;
 pub use mount::{Config, HandleId, Mount};
 pub use names::NAME_BYTES_MAX;
 pub use pages::Placement;
+pub use retries::{Caller, Existing};
 
 type Result<T> = core::result::Result<T, Error>;
 type Mutex<H, T> = lock_api::Mutex<<H as Host>::Lock, T>;

@@ -196,7 +196,7 @@ impl<H: Host> Mount<H> {
         for Entry { shown, named, position } in &page.entries[before..] {
             let inode = self.remember_found(directory, named.name.clone(), named.stat, page.as_of);
             let attr = Attr { valid_for: valid_until.saturating_sub(now), ..inode.attr(now) };
-            if !take(shown, attr.for_entry(), *position) {
+            if !take(shown, inode.entry(attr), *position) {
                 self.forget(named.stat.ino, 1);
                 break;
             }

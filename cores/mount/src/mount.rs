@@ -16,6 +16,7 @@ use crate::inode::{Inode, Moment, Remover};
 use crate::lease::Lease;
 use crate::listing::Listing;
 use crate::read::Handle;
+use crate::retries::Retries;
 use crate::sync::{Budget, Gate};
 use crate::{Error, Host, Mutex, Result};
 
@@ -47,6 +48,8 @@ pub struct Mount<H: Host> {
     inodes: Mutex<H, BTreeMap<Ino, Counted<H>>>,
     pub(crate) handles: Mutex<H, BTreeMap<HandleId, Arc<Handle<H>>>>,
     pub(crate) listings: Mutex<H, BTreeMap<HandleId, Arc<Listing<H>>>>,
+    /// The kernel's limit on threads bounds it.
+    pub(crate) retries: Mutex<H, Retries>,
     pub(crate) lease: Mutex<H, Lease>,
     /// Held while a lease is begun.
     pub(crate) leasing: Gate<H>,
@@ -71,6 +74,7 @@ impl<H: Host> Mount<H> {
             inodes: Default::default(),
             handles: Default::default(),
             listings: Default::default(),
+            retries: Default::default(),
             lease: Default::default(),
             leasing: Gate::new(),
             write_budget: Budget::new(buffer_bytes / 2),

@@ -205,6 +205,20 @@ impl<H: Host> Mount<H> {
         Ok(handle)
     }
 
+    /// Opens a file that is open here once more, wherever it is now and even if it has no name.
+    pub(crate) async fn reopen(&self, ino: Ino, is_for_writing: bool) -> Result<HandleId> {
+        let inode = self.inode(ino)?;
+        let turn = inode.gate.enter().await;
+        match self.ask_about(&inode, |file| Question::Open { file, is_for_writing }).await {
+            Err(Error::Removed) if inode.is_open() => {}
+            answer => self.take_content(&inode, &turn, answer?)?,
+        }
+        let handle = self.add_handle(&inode, is_for_writing)?;
+        drop(turn);
+        self.tell_kernel(&inode).await;
+        Ok(handle)
+    }
+
     /// open(2) with `O_CREAT | O_EXCL`.
     pub async fn create(&self, parent: Ino, name: &[u8], posix: Posix) -> Result<(Attr, HandleId)> {
         let (inode, stat, rules) = self.make_inode(parent, name, posix, Bytes::new()).await?;

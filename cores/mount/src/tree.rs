@@ -12,6 +12,7 @@ use onefold_files_core::mount::{
 use crate::file::Dirty;
 use crate::inode::{Inode, Remover};
 use crate::names::{self, NAME_BYTES_MAX};
+use crate::read::fetch;
 use crate::sync::Turn;
 use crate::{Attr, Error, Host, Mount, Result, Source};
 
@@ -34,7 +35,7 @@ impl<H: Host> Mount<H> {
         let (parent, as_of) = (self.inode(parent)?, self.moment());
         let Named { name, stat, .. } = self.find(&parent, name).await?;
         let inode = self.remember_found(&parent, name, stat, as_of);
-        Ok(self.settled_attr(&inode).await.for_entry())
+        Ok(inode.entry(self.settled_attr(&inode).await))
     }
 
     /// Asks for the attributes of some inodes, wherever they are now.
@@ -204,11 +205,16 @@ impl<H: Host> Mount<H> {
     /// readlink(2).
     pub async fn read_link(&self, ino: Ino) -> Result<Bytes> {
         let inode = self.inode(ino)?;
-        match self.ask_about(&inode, |file| Question::Open { file, is_for_writing: false }).await? {
-            (Outcome::Opened { stat, .. }, Some(source)) => {
+        match self.ask_about(&inode, |file| Question::Open { file, is_for_writing: false }).await {
+            Ok((Outcome::Opened { stat, .. }, Some(source))) => {
                 source.read(0..stat.size.min(LINK_BYTES_MAX)).await
             }
-            _ => Err(Error::unexpected()),
+            Ok(_) => Err(Error::unexpected()),
+            // A retry has pinned it, and may give it up meanwhile.
+            Err(Error::Removed) if inode.is_open() => {
+                fetch(&inode, 0..LINK_BYTES_MAX).await.or(Err(Error::Removed))
+            }
+            Err(error) => Err(error),
         }
     }
 
@@ -228,7 +234,7 @@ impl<H: Host> Mount<H> {
         self.retain(&inode);
         inode.with(|state| state.learn_in_turn(stat, self.moment()));
         drop(turn);
-        Ok(self.settled_attr(&inode).await.for_entry())
+        Ok(inode.entry(self.settled_attr(&inode).await))
     }
 
     /// unlink(2) and rmdir(2).

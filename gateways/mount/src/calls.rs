@@ -16,12 +16,14 @@ use fuser::{
     ReplyXattr, Request, RequestId, TimeOrNow, WriteFlags,
 };
 use onefold_files::mount::{Ino, Posix, Refusal, Update, mode};
-use onefold_mount_core::{Attr, Error, HandleId, NAME_BYTES_MAX, OwnedLock};
+use onefold_mount_core::{Attr, Error, Existing, HandleId, NAME_BYTES_MAX, OwnedLock};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
 use crate::Mount;
-use crate::convert::{file_attr, nanos, open_flags, owned, owned_lock, posix};
+use crate::convert::{
+    caller, file_attr, is_for_writing, nanos, open_flags, owned, owned_lock, posix, surely_may_open,
+};
 use crate::requests::{self, Pending, Reply};
 use crate::writes::Write;
 
@@ -78,6 +80,29 @@ impl Calls {
     {
         requests::start(&self.runtime, request.pid(), reply, |reply| {
             work(self.mount.clone(), reply)
+        });
+    }
+
+    /// For a call that the kernel repeats with a new lookup if its inode is stale.
+    fn serve_by_name<R: Reply, F>(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        reply: R,
+        work: impl FnOnce(Arc<Mount>, Pending<R>) -> F,
+    ) where
+        F: Future<Output = Result<(), Error>> + Send + 'static,
+    {
+        let caller = caller(request);
+        self.serve(request, reply, |mount, reply| {
+            let work = work(mount.clone(), reply);
+            async move {
+                work.await.inspect_err(|error| {
+                    if matches!(error, Error::Removed | Error::Refused(Refusal::Stale)) {
+                        mount.expect_retry(caller, Ino(ino.0));
+                    }
+                })
+            }
         });
     }
 
@@ -169,8 +194,9 @@ impl Filesystem for Calls {
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let name = owned(name);
+        let caller = caller(request);
         self.serve_entry(request, reply, |mount| async move {
-            mount.look_up(Ino(parent.0), &name).await
+            mount.look_up_for(caller, Ino(parent.0), &name).await
         });
     }
 
@@ -179,7 +205,7 @@ impl Filesystem for Calls {
     }
 
     fn getattr(&self, request: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        self.serve(request, reply, |mount, reply| async move {
+        self.serve_by_name(request, ino, reply, |mount, reply| async move {
             let attr = mount.attributes(Ino(ino.0)).await?;
             reply.send(|it| it.attr(&attr.valid_for, &file_attr(&attr)))
         });
@@ -214,14 +240,14 @@ impl Filesystem for Calls {
             mtime: mtime.map(time),
             ctime: None,
         };
-        self.serve(request, reply, |mount, reply| async move {
+        self.serve_by_name(request, ino, reply, |mount, reply| async move {
             let attr = mount.set_attributes(Ino(ino.0), update, size).await?;
             reply.send(|it| it.attr(&attr.valid_for, &file_attr(&attr)))
         });
     }
 
     fn readlink(&self, request: &Request, ino: INodeNo, reply: ReplyData) {
-        self.serve(request, reply, |mount, reply| async move {
+        self.serve_by_name(request, ino, reply, |mount, reply| async move {
             let target = mount.read_link(Ino(ino.0)).await?;
             reply.send(|it| it.data(&target))
         });
@@ -333,9 +359,9 @@ impl Filesystem for Calls {
     }
 
     fn open(&self, request: &Request, ino: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
-        self.serve(request, reply, |mount, reply| async move {
-            let handle =
-                mount.open(Ino(ino.0), flags.0 & libc::O_ACCMODE != libc::O_RDONLY).await?;
+        let caller = caller(request);
+        self.serve_by_name(request, ino, reply, |mount, reply| async move {
+            let handle = mount.open_for(caller, Ino(ino.0), is_for_writing(flags.0)).await?;
             if reply.send(|it| it.opened(FileHandle(handle.0), open_flags(flags.0))).is_err() {
                 mount.release(handle).await?;
             }
@@ -357,13 +383,16 @@ impl Filesystem for Calls {
     ) {
         let name = owned(name);
         self.serve(request, reply, |mount, reply| async move {
-            let (attr, handle) = match mount.create(Ino(parent.0), &name, posix(mode, owner)).await
-            {
-                // Another machine was faster. The kernel looks again, and checks the mode of what it finds.
-                Err(Error::Refused(Refusal::Exists)) if flags & libc::O_EXCL == 0 => {
-                    return Err(Refusal::Stale.into());
-                }
-                created => created?,
+            let (parent, posix) = (Ino(parent.0), posix(mode, owner));
+            let existing = Existing {
+                is_allowed: move |attr: &Attr| surely_may_open(attr, owner, flags),
+                is_for_writing: is_for_writing(flags),
+                truncates: flags & libc::O_TRUNC != 0,
+            };
+            let (attr, handle) = if flags & libc::O_EXCL == 0 {
+                mount.create_or_open(parent, &name, posix, existing).await?
+            } else {
+                mount.create(parent, &name, posix).await?
             };
             let (valid_for, file) = (attr.valid_for, FileHandle(handle.0));
             if reply

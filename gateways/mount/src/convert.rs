@@ -6,10 +6,12 @@ use std::sync::LazyLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use fuser::{Errno, FileAttr, FileHandle, FileType, FopenFlags, INodeNo, LockOwner, Owner};
+use fuser::{
+    Errno, FileAttr, FileHandle, FileType, FopenFlags, INodeNo, LockOwner, Owner, Request,
+};
 use onefold_files::ErrorKind;
 use onefold_files::mount::{Lock, Nanos, Posix, Refusal, SECOND, Stat, mode};
-use onefold_mount_core::{Attr, Error, HandleId, OwnedLock};
+use onefold_mount_core::{Attr, Caller, Error, HandleId, OwnedLock};
 
 /// What programs size their buffers by.
 const IO_BYTES: u32 = 128 << 10;
@@ -123,6 +125,37 @@ pub(crate) fn posix(mode: u32, owner: Owner) -> Posix {
     Posix { mode, uid: Some(owner.uid), gid: Some(owner.gid), ..Posix::default() }
 }
 
+pub(crate) fn caller(request: &Request) -> Caller {
+    Caller(Some(request.pid()).filter(|pid| *pid != 0))
+}
+
+pub(crate) fn is_for_writing(flags: i32) -> bool {
+    flags & libc::O_ACCMODE != libc::O_RDONLY
+}
+
+/// Whether the kernel would let a user open a file with these flags, whatever further groups that user has.
+pub(crate) fn surely_may_open(attr: &Attr, user: Owner, flags: i32) -> bool {
+    let FileAttr { uid, gid, perm, .. } = file_attr(attr);
+    let mode = u32::from(perm);
+    let truncates = flags & libc::O_TRUNC != 0;
+    // The kernel would clear these bits.
+    if truncates && mode & (mode::SET_USER | mode::SET_GROUP) != 0 {
+        return false;
+    }
+    let granted = if user.uid == 0 {
+        libc::S_IRWXO
+    } else if user.uid == uid {
+        mode >> 6
+    } else if user.gid == gid {
+        mode >> 3
+    } else {
+        mode & (mode >> 3)
+    };
+    let reads = flags & libc::O_ACCMODE != libc::O_WRONLY;
+    let writes = truncates || is_for_writing(flags);
+    (!reads || granted & libc::S_IROTH != 0) && (!writes || granted & libc::S_IWOTH != 0)
+}
+
 /// The core tells the kernel when pages are out of date. Appends pass them by, since the kernel does not know
 /// where the file ends.
 pub(crate) fn open_flags(flags: i32) -> FopenFlags {
@@ -141,4 +174,35 @@ pub(crate) fn owned_lock(
     let (start, last) = range.unwrap_or((0, u64::MAX));
     let lock = Lock { is_flock: range.is_none(), is_exclusive: kind == libc::F_WRLCK, start, last };
     OwnedLock { lock, owner: owner.0, pid, handle: HandleId(handle.0) }
+}
+
+#[cfg(test)]
+mod tests {
+    use onefold_files::mount::{Ino, Stamp};
+
+    use super::*;
+
+    #[test]
+    fn a_file_that_another_mount_has_made_opens_only_as_its_mode_allows() {
+        let may_open = |mode, uid, gid, flags| {
+            let stat = Stat {
+                ino: Ino(2),
+                salt: 0,
+                posix: posix(mode::FILE | mode, Owner { uid: 1, gid: 1 }),
+                size: 0,
+                links: 1,
+                stamp: Stamp(0),
+                has_xattrs: false,
+            };
+            surely_may_open(&Attr { stat, valid_for: Duration::ZERO }, Owner { uid, gid }, flags)
+        };
+        assert!(may_open(0o000, 0, 0, libc::O_RDWR));
+        assert!(may_open(0o640, 1, 9, libc::O_RDWR));
+        assert!(may_open(0o640, 2, 1, libc::O_RDONLY));
+        assert!(may_open(0o622, 2, 2, libc::O_WRONLY));
+        assert!(!may_open(0o466, 1, 1, libc::O_WRONLY));
+        assert!(!may_open(0o640, 2, 1, libc::O_RDONLY | libc::O_TRUNC));
+        assert!(!may_open(0o606, 2, 2, libc::O_RDONLY));
+        assert!(!may_open(0o4777, 2, 2, libc::O_WRONLY | libc::O_TRUNC));
+    }
 }
