@@ -148,6 +148,8 @@ pub(crate) struct File<H: Host> {
     pub(crate) clean: Ranges<Data<H>>,
     pub(crate) clean_stamp: Stamp,
     pub(crate) clean_size: u64,
+    /// Others have changed it since it was opened here.
+    pub(crate) is_shared: bool,
     /// An answer has shown other bytes than its attributes do.
     pub(crate) is_outdated: bool,
     /// Until then no read commits appended bytes.
@@ -173,6 +175,7 @@ impl<H: Host> File<H> {
             clean: Ranges::new(),
             clean_stamp: stat.stamp,
             clean_size: stat.size,
+            is_shared: false,
             is_outdated: false,
             readers_wait_until: Duration::ZERO,
             commits: 0,
@@ -187,6 +190,7 @@ impl<H: Host> File<H> {
     /// Another writer has changed the bytes under those that are dirty.
     pub(crate) fn note_foreign_change(&mut self) {
         self.is_new = false;
+        self.is_shared = true;
         self.md5.take_if(|_| self.dirty.as_ref().is_none_or(|dirty| dirty.cut != Some(0)));
     }
 

@@ -40,7 +40,7 @@ pub use inode::Attr;
 pub use locks::OwnedLock;
 pub use mount::{Config, HandleId, Mount};
 pub use names::NAME_BYTES_MAX;
-pub use pages::Placement;
+pub use pages::{End, Placement};
 pub use retries::{Caller, Existing};
 
 type Result<T> = core::result::Result<T, Error>;

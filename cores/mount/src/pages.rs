@@ -25,6 +25,15 @@ impl Placement {
     }
 }
 
+/// Where an open file ends.
+#[derive(Clone, Copy, Debug)]
+pub struct End {
+    /// As this mount knows it.
+    pub offset: u64,
+    /// Others have changed the file since it was opened here, so it may end elsewhere.
+    pub is_shared: bool,
+}
+
 /// What the kernel may have cached of an inode.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Pages {
@@ -70,6 +79,12 @@ impl<H: Host> Mount<H> {
             self.host.invalidate(inode.ino, stale_from).await;
             inode.with(|state| state.pages.invalidated = state.pages.invalidated.max(changes));
         }
+    }
+
+    /// Where an append would go now.
+    pub fn end_of(&self, handle: HandleId) -> Result<End> {
+        let handle = self.handle(handle)?;
+        handle.inode.with_file(|file| End { offset: file.size(), is_shared: file.is_shared })
     }
 
     /// Has the kernel forget the pages that a write has made wrong. For a [direct](Placement::is_direct) write this

@@ -25,7 +25,7 @@ use crate::convert::{
     caller, file_attr, is_for_writing, nanos, open_flags, owned, owned_lock, posix, surely_may_open,
 };
 use crate::requests::{self, Pending, Reply};
-use crate::writes::Write;
+use crate::writes::{Habits, Write};
 
 /// Most bytes of one write, and so of an append that stays in one piece.
 const WRITE_BYTES_MAX: u32 = 1 << 20;
@@ -46,6 +46,7 @@ pub(crate) struct Calls {
     runtime: Handle,
     /// The requests that wait for a lock, each with whether a signal has come.
     waiting: Arc<Mutex<BTreeMap<u64, bool>>>,
+    habits: Arc<Habits>,
 }
 
 fn send_sized(reply: ReplyXattr, room: u32, bytes: &[u8]) {
@@ -67,7 +68,7 @@ fn is_stored_xattr(name: &OsStr) -> bool {
 
 impl Calls {
     pub(crate) fn new(mount: Arc<Mount>) -> Self {
-        Self { mount, runtime: Handle::current(), waiting: Arc::default() }
+        Self { mount, runtime: Handle::current(), waiting: Arc::default(), habits: Arc::default() }
     }
 
     fn serve<R: Reply, F>(
@@ -438,6 +439,7 @@ impl Filesystem for Calls {
         reply: ReplyWrite,
     ) {
         let write = Write {
+            pid: request.pid(),
             ino: Ino(ino.0),
             handle: HandleId(handle.0),
             offset,
@@ -446,7 +448,7 @@ impl Filesystem for Calls {
             flags: flags.0,
             has_owner: owner.is_some(),
         };
-        self.serve(request, reply, |mount, reply| write.serve(mount, reply));
+        self.serve(request, reply, |mount, reply| write.serve(mount, self.habits.clone(), reply));
     }
 
     fn fallocate(
@@ -492,6 +494,7 @@ impl Filesystem for Calls {
         _: bool,
         reply: ReplyEmpty,
     ) {
+        self.habits.forget(HandleId(handle.0));
         self.serve_empty(
             request,
             reply,

@@ -9,6 +9,7 @@
 //!
 //! Internal to Onefold: this crate has no stable API.
 
+mod callers;
 mod calls;
 mod convert;
 mod host;

@@ -13,15 +13,13 @@ use onefold_mount_core::Error;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
+use crate::callers::is_killed;
 use crate::convert::{errno, reason};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// The reason for an error is logged at most so often.
 const LOG_EVERY: Duration = Duration::from_secs(1);
-
-/// `PF_SIGNALED` among the flags in proc_pid_stat(5).
-const IS_DYING: u64 = 0x400;
 
 /// An answer that the kernel waits for.
 pub(crate) trait Reply: Send + 'static {
@@ -112,19 +110,4 @@ fn log(error: &Error) {
             tracing::error!("{}", reason(error));
         }
     }
-}
-
-/// Whether a thread is about to die of a signal, or closes its files after that. The kernel turns every fatal signal
-/// into a pending `SIGKILL`.
-async fn is_killed(pid: u32) -> bool {
-    // On another thread: it waits while the process closes files in execve(2), which may be this very request.
-    let Ok(stat) = tokio::fs::read(format!("/proc/{pid}/task/{pid}/stat")).await else {
-        return false;
-    };
-    let stat = String::from_utf8_lossy(&stat);
-    // As the manual counts them; the second is the name, which may have spaces.
-    let field =
-        |number: usize| stat.rsplit(") ").next()?.split(' ').nth(number - 3)?.parse::<u64>().ok();
-    field(9).is_some_and(|flags| flags & IS_DYING != 0)
-        || field(31).is_some_and(|pending| pending & (1 << (libc::SIGKILL - 1)) != 0)
 }

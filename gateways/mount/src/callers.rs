@@ -1,0 +1,63 @@
+//! What `/proc` tells of the thread that waits for a request, where FUSE does not.
+
+use std::time::Duration;
+
+/// `PF_SIGNALED` among the flags in proc_pid_stat(5).
+const IS_DYING: u64 = 0x400;
+
+/// A thread shows its system call only once it sleeps, which it does right after it has sent its request.
+const LOOKS_MAX: usize = 1000;
+const LOOK_EVERY: Duration = Duration::from_micros(200);
+
+/// Whether a thread is about to die of a signal, or closes its files after that. The kernel turns every fatal signal
+/// into a pending `SIGKILL`.
+pub(crate) async fn is_killed(pid: u32) -> bool {
+    // On another thread: it waits while the process closes files in execve(2), which may be this very request.
+    let Ok(stat) = tokio::fs::read(format!("/proc/{pid}/task/{pid}/stat")).await else {
+        return false;
+    };
+    let stat = String::from_utf8_lossy(&stat);
+    // As the manual counts them; the second is the name, which may have spaces.
+    let field =
+        |number: usize| stat.rsplit(") ").next()?.split(' ').nth(number - 3)?.parse::<u64>().ok();
+    field(9).is_some_and(|flags| flags & IS_DYING != 0)
+        || field(31).is_some_and(|pending| pending & (1 << (libc::SIGKILL - 1)) != 0)
+}
+
+/// The `RWF_` flags of a thread that is in pwritev2(2). Nothing for any other call, or if the mount may not look.
+pub(crate) async fn write_flags(pid: u32) -> Option<i32> {
+    let look = move || {
+        for _ in 0..LOOKS_MAX {
+            let call = std::fs::read_to_string(format!("/proc/{pid}/syscall")).ok()?;
+            if !call.starts_with("running") {
+                return parse_write_flags(&call);
+            }
+            std::thread::sleep(LOOK_EVERY);
+        }
+        None
+    };
+    tokio::task::spawn_blocking(look).await.ok()?
+}
+
+/// proc_pid_syscall(5): the call's number, and its six arguments in hexadecimal.
+fn parse_write_flags(call: &str) -> Option<i32> {
+    let mut words = call.split(' ');
+    if words.next()?.parse() != Ok(libc::SYS_pwritev2) {
+        return None;
+    }
+    let flags = u64::from_str_radix(words.nth(5)?.strip_prefix("0x")?, 16).ok()?;
+    Some(flags as i32)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_pwritev2_has_flags() {
+        let call = |number| format!("{number} 0x3 0x7f10 0x1 0x0 0x0 0x10 0x7ffd 0x7f2c\n");
+        assert_eq!(parse_write_flags(&call(libc::SYS_pwritev2)), Some(libc::RWF_APPEND));
+        assert_eq!(parse_write_flags(&call(libc::SYS_write)), None);
+        assert_eq!(parse_write_flags("-1 0x7ffd 0x7f2c\n"), None);
+    }
+}
