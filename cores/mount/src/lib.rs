@@ -37,7 +37,7 @@ mod write;
 
 pub use host::{Cipher, Error, Host, Source};
 pub use inode::Attr;
-pub use locks::OwnedLock;
+pub use locks::{Locker, OwnedLock};
 pub use mount::{Config, HandleId, Mount};
 pub use names::NAME_BYTES_MAX;
 pub use pages::{End, Placement};

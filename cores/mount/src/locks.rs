@@ -40,6 +40,16 @@ pub struct OwnedLock {
     pub handle: HandleId,
 }
 
+/// The caller of [`Mount::lock`].
+#[derive(Clone, Copy)]
+pub struct Locker<'a> {
+    /// Given if it waits for the lock: whether a signal has ended the wait.
+    pub is_interrupted: Option<&'a (dyn Fn() -> bool + Sync)>,
+    /// Whether it was killed, and let go without an answer. It may have closed its files since, and would then never
+    /// give a lock up.
+    pub is_gone: &'a (dyn Fn() -> bool + Sync),
+}
+
 /// The locks on one file.
 #[derive(Default)]
 pub(crate) struct Locks {
@@ -101,20 +111,16 @@ impl Locks {
 }
 
 impl<H: Host> Mount<H> {
-    /// Takes a lock; the file then has all that its last holder wrote. `is_interrupted` is given if the caller waits.
-    pub async fn lock(
-        self: &Arc<Self>,
-        wanted: OwnedLock,
-        is_interrupted: Option<&(dyn Fn() -> bool + Sync)>,
-    ) -> Result<()> {
+    /// Takes a lock; the file then has all that its last holder wrote.
+    pub async fn lock(self: &Arc<Self>, wanted: OwnedLock, locker: Locker<'_>) -> Result<()> {
         let inode = self.handle(wanted.handle)?.inode.clone();
         let mut pause = PAUSE_MIN;
-        while self.attempt(&inode, wanted, true).await?.is_some() {
+        while self.attempt(&inode, wanted, Some(locker)).await?.is_some() {
             // As flock(2) says. Two that both want more would otherwise wait for each other.
             if wanted.lock.is_flock {
                 self.unlock(wanted).await?;
             }
-            if is_interrupted.ok_or(Error::WouldBlock)?() {
+            if locker.is_interrupted.ok_or(Error::WouldBlock)?() || (locker.is_gone)() {
                 return Err(Error::Interrupted);
             }
             self.host.sleep(pause).await;
@@ -126,18 +132,19 @@ impl<H: Host> Mount<H> {
 
     /// A lock that would be in the way of one, and its process.
     pub async fn test_lock(self: &Arc<Self>, wanted: OwnedLock) -> Result<Option<(Lock, u32)>> {
-        self.attempt(&self.handle(wanted.handle)?.inode, wanted, false).await
+        self.attempt(&self.handle(wanted.handle)?.inode, wanted, None).await
     }
 
+    /// Without a locker it only tests.
     async fn attempt(
         self: &Arc<Self>,
         inode: &Arc<Inode<H>>,
         wanted: OwnedLock,
-        takes: bool,
+        locker: Option<Locker<'_>>,
     ) -> Result<Option<(Lock, u32)>> {
         let until = self.host.now() + RECALL_TIME_MAX;
         while self.host.now() < until {
-            match self.attempt_once(inode, wanted, takes).await? {
+            match self.attempt_once(inode, wanted, locker).await? {
                 Some(Obstacle::Delegation) => self.host.sleep(DELEGATION_TIME / 8).await,
                 Some(Obstacle::Lock(lock, pid)) => return Ok(Some((lock, pid))),
                 None => return Ok(None),
@@ -151,9 +158,10 @@ impl<H: Host> Mount<H> {
         self: &Arc<Self>,
         inode: &Arc<Inode<H>>,
         wanted: OwnedLock,
-        takes: bool,
+        locker: Option<Locker<'_>>,
     ) -> Result<Option<Obstacle>> {
         let turn = inode.gate.enter().await;
+        let takes = locker.is_some();
         let is_own = |it: &OwnedLock| it.owner == wanted.owner;
         let met = inode.with(|it| {
             Vec::from_iter(
@@ -188,7 +196,12 @@ impl<H: Host> Mount<H> {
             }
             self.return_delegation_later(inode);
         }
-        inode.with(|it| it.locks.held = held);
+        let before = inode.with(|it| core::mem::replace(&mut it.locks.held, held));
+        // Asked after the lock is entered: a caller that goes later finds it when it closes the file.
+        if locker.is_some_and(|locker| (locker.is_gone)()) {
+            self.keep_only(inode, &turn, before).await;
+            return Err(Error::Interrupted);
+        }
         // The next lease may have begun while these locks were not entered here.
         self.check_epoch(epoch).map(|()| None)
     }

@@ -16,7 +16,7 @@ use fuser::{
     ReplyXattr, Request, RequestId, TimeOrNow, WriteFlags,
 };
 use onefold_files::mount::{Ino, Posix, Refusal, Update, mode};
-use onefold_mount_core::{Attr, Error, Existing, HandleId, NAME_BYTES_MAX, OwnedLock};
+use onefold_mount_core::{Attr, Error, Existing, HandleId, Locker, NAME_BYTES_MAX, OwnedLock};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
@@ -160,15 +160,22 @@ impl Calls {
         reply: ReplyEmpty,
     ) {
         let (id, waiting) = (request.request_id().0, self.waiting.clone());
-        self.serve_empty(request, reply, |mount| async move {
+        self.serve(request, reply, |mount, reply| async move {
             if kind == libc::F_UNLCK {
-                return mount.unlock(lock).await;
+                mount.unlock(lock).await?;
+                return reply.send(ReplyEmpty::ok);
             }
             waiting.lock().insert(id, false);
             let is_interrupted = || waiting.lock()[&id];
-            let locked = mount.lock(lock, if waits { Some(&is_interrupted) } else { None }).await;
+            let is_gone = || reply.is_abandoned();
+            let locker = Locker {
+                is_interrupted: if waits { Some(&is_interrupted) } else { None },
+                is_gone: &is_gone,
+            };
+            let locked = mount.lock(lock, locker).await;
             waiting.lock().remove(&id);
-            locked
+            locked?;
+            reply.send(ReplyEmpty::ok)
         });
     }
 }

@@ -47,6 +47,11 @@ impl<R> Pending<R> {
         self.0.lock().take().map(answer).ok_or(Error::Interrupted)
     }
 
+    /// Whether the caller was killed, and has been let go.
+    pub(crate) fn is_abandoned(&self) -> bool {
+        self.0.lock().is_none()
+    }
+
     /// Adds to the answer, unless the caller was killed.
     pub(crate) fn with<T>(&self, add: impl FnOnce(&mut R) -> T) -> Option<T> {
         self.0.lock().as_mut().map(add)

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use onefold_files_core::mount::{Ino, Lock, Posix, mode};
-use onefold_mount_core::{Error, HandleId, Host, OwnedLock, Placement};
+use onefold_mount_core::{Error, HandleId, Host, Locker, OwnedLock, Placement};
 use parking_lot::Mutex;
 
 use super::world::{LEASE_MS, Mount, Shared, read};
@@ -89,7 +89,7 @@ async fn count(
         handle,
     };
     for _ in 0..shared.within(1..=4) {
-        mount.lock(lock, Some(&|| false)).await?;
+        mount.lock(lock, Locker { is_interrupted: Some(&|| false), is_gone: &|| false }).await?;
         let next = 1 + read(mount, ino, handle)
             .await?
             .first_chunk()
