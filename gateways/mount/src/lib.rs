@@ -12,6 +12,7 @@
 mod callers;
 mod calls;
 mod convert;
+mod guard;
 mod host;
 mod mountpoint;
 mod requests;
@@ -29,6 +30,7 @@ use onefold_mount_core::{Config, Error};
 use tokio::task::JoinHandle;
 
 use crate::calls::Calls;
+pub use crate::guard::run_if_guard;
 use crate::host::ClusterHost;
 
 type Mount = onefold_mount_core::Mount<ClusterHost>;
@@ -67,7 +69,8 @@ pub struct Attached {
     session: JoinHandle<io::Result<()>>,
 }
 
-/// Mounts; programs can use the directory when this returns.
+/// Mounts; programs can use the directory when this returns. It starts this program once more, which has to call
+/// [`run_if_guard`] first.
 ///
 /// # Errors
 /// When the machine has no FUSE, the directory cannot be used, or the cluster refuses.
@@ -119,6 +122,9 @@ pub async fn attach(files: RemoteFiles, options: Options) -> Result<Attached, Mo
     };
     if let Err(error) = mountpoint::widen_read_ahead(&directory) {
         tracing::debug!(%error, "the kernel reads ahead by its default");
+    }
+    if let Err(error) = mountpoint::device(&directory).and_then(|(_, minor)| guard::start(minor)) {
+        tracing::debug!(%error, "the mount has no guard");
     }
     mount.host().attach(session.notifier());
     let unmounter = session.unmount_callable();

@@ -67,12 +67,17 @@ pub(crate) fn detach(directory: &Path) -> io::Result<()> {
         .ok_or_else(|| io::Error::other(String::from_utf8_lossy(&output.stderr)))
 }
 
-/// Has the kernel read ahead by whole pieces instead of 128 KiB, which only root may ask for.
-pub(crate) fn widen_read_ahead(directory: &Path) -> io::Result<()> {
+/// The major and the minor device number of a mount.
+pub(crate) fn device(directory: &Path) -> io::Result<(u32, u32)> {
     // Nobody answers the kernel's requests yet.
     let found = statx(CWD, directory, AtFlags::STATX_DONT_SYNC, StatxFlags::empty())?;
-    let setting =
-        format!("/sys/class/bdi/{}:{}/read_ahead_kb", found.stx_dev_major, found.stx_dev_minor);
+    Ok((found.stx_dev_major, found.stx_dev_minor))
+}
+
+/// Has the kernel read ahead by whole pieces instead of 128 KiB, which only root may ask for.
+pub(crate) fn widen_read_ahead(directory: &Path) -> io::Result<()> {
+    let (major, minor) = device(directory)?;
+    let setting = format!("/sys/class/bdi/{major}:{minor}/read_ahead_kb");
     std::fs::write(setting, (PIECE_BYTES_MAX >> 10).to_string())
 }
 

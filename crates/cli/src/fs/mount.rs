@@ -78,7 +78,11 @@ pub struct MountsArgs {
 }
 
 /// Turns `mount.onefold SOURCE DIRECTORY -o OPTION,…` into `onefold fs mount`. An option is a flag without its dashes.
+/// The guard of a mount does its work here, and ends.
 pub fn accept_program_name(arguments: &mut Vec<OsString>) -> anyhow::Result<()> {
+    if onefold_mount::run_if_guard(arguments) {
+        std::process::exit(0);
+    }
     if arguments.first().and_then(|it| Path::new(it).file_name()) != Some("mount.onefold".as_ref())
     {
         return Ok(());
