@@ -45,6 +45,8 @@ def run(*command, **options):
 class Rig(unittest.TestCase):
     """One cluster for all tests of a class; each has a bucket, mounted at `a` and `b`."""
 
+    NODES = 3
+
     @classmethod
     def setUpClass(cls):
         folder = tempfile.TemporaryDirectory()
@@ -52,10 +54,10 @@ class Rig(unittest.TestCase):
         cls.folder = Path(folder.name)
         cls.data = cls.folder / "data"
         os.environ.update(XDG_CACHE_HOME=folder.name, XDG_CONFIG_HOME=folder.name)
-        cls.start(cls.data, BASE_PORT, 3)
+        cls.start(cls.data, BASE_PORT, cls.NODES)
         os.environ["ONEFOLD_ENDPOINT"] = ",".join(node["peer"] for node in cls.nodes())
         run(PROGRAM, "s3", "key", "create", "--access-key=key", "--secret-key=key-secret")
-        until(lambda: len(cls.json("fs", "groups")) == 2)
+        until(lambda: len(cls.json("fs", "groups")) == 1 + cls.NODES // 3)
 
     @classmethod
     def start(cls, data, port, nodes):

@@ -32,6 +32,12 @@ fn mounts_behave_as_a_disk_and_share_files_with_s3() {
 
 #[test]
 #[ignore = "needs root"]
+fn mounts_that_race_lose_and_invent_nothing() {
+    run_module("test_races");
+}
+
+#[test]
+#[ignore = "needs root"]
 fn mounts_outlive_nodes_and_each_other() {
     run_module("test_faults");
 }
