@@ -60,6 +60,8 @@ pub enum Feature {
     SeparateNames,
     /// The root knows which commands the former group of a bucket may have answered.
     SessionSummaries,
+    /// A file that is copied onto itself stays the same inode.
+    CopyOntoItself,
 }
 
 impl Feature {
@@ -87,7 +89,8 @@ impl Feature {
             | Self::GuardedOrders
             | Self::Reseed
             | Self::SeparateNames
-            | Self::SessionSummaries => 4,
+            | Self::SessionSummaries
+            | Self::CopyOntoItself => 4,
         }
     }
 

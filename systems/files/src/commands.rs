@@ -111,6 +111,11 @@ impl Commands {
         command: &'a Command,
     ) -> BoxFuture<'a, Result<Reply, FilesError>> {
         Box::pin(async move {
+            if let Some(copy) = command.as_copy_onto_itself()
+                && self.groups().confirm(Feature::CopyOntoItself).await?
+            {
+                return self.run(&copy).await;
+            }
             if let Some(swap) = &self.swap {
                 let swap = GuardSwap::clone(swap);
                 return self

@@ -276,6 +276,12 @@ pub enum Command {
         grace_ms: u64,
         limit: u32,
     },
+    /// As `CopyVersion` to the same path, but a copy of the latest version stays the same inode. Of format level 4.
+    CopyOntoItself {
+        file: FilePath,
+        version: Option<Version>,
+        options: CopyOptions,
+    },
 }
 
 /// What a command answers when it was carried out.
@@ -342,6 +348,21 @@ impl Command {
     /// The same command, which keeps the file that it replaces.
     pub fn keeping(self) -> Self {
         Self::Keeping(Box::new(self))
+    }
+
+    /// The form that keeps the inode, if it copies a file onto itself.
+    pub fn as_copy_onto_itself(&self) -> Option<Self> {
+        let (from, version, to, options) = match self {
+            Self::Keeping(command) => return command.as_copy_onto_itself().map(Self::keeping),
+            Self::Copy { from, to, options } => (from, None, to, options),
+            Self::CopyVersion { from, version, to, options } => (from, *version, to, options),
+            _ => return None,
+        };
+        (from == to).then(|| Self::CopyOntoItself {
+            file: to.clone(),
+            version,
+            options: options.clone(),
+        })
     }
 
     /// Whether it changes what users see, so that a namespace which is closed refuses it.

@@ -402,6 +402,18 @@ impl Change<'_> {
         to: &FilePath,
         options: CopyOptions,
     ) -> Applied<Reply> {
+        let file = self.copied(from, version, to, options)?;
+        Ok(Reply::File(self.place(to.bucket(), to.key(), file)?))
+    }
+
+    /// The record of a copy, whose content is referenced.
+    pub(super) fn copied(
+        &mut self,
+        from: &FilePath,
+        version: Option<Version>,
+        to: &FilePath,
+        options: CopyOptions,
+    ) -> Applied<FileRecord> {
         validate_key(to.key())?;
         let source = (from.bucket(), from.key());
         let mut file = get_version(&self.table, &self.bucket(from.bucket())?, source, version)?;
@@ -422,6 +434,6 @@ impl Change<'_> {
             file.info.attributes = attributes;
         }
         self.share_file(&file)?;
-        Ok(Reply::File(self.place(to.bucket(), to.key(), file)?))
+        Ok(file)
     }
 }

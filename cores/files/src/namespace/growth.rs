@@ -16,6 +16,7 @@ impl Command {
             | Self::MakeDirectory { .. }
             | Self::Copy { .. }
             | Self::CopyVersion { .. }
+            | Self::CopyOntoItself { .. }
             | Self::CreateUpload { .. }
             | Self::PutPart { .. }
             | Self::Snapshot { .. }

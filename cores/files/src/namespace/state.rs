@@ -206,6 +206,9 @@ impl Change<'_> {
             Command::CopyVersion { from, version, to, options } => {
                 self.copy(&from, version, &to, options)
             }
+            Command::CopyOntoItself { file, version, options } => {
+                self.copy_onto_itself(&file, version, options)
+            }
             Command::CreateUpload { bucket, key, options } => {
                 self.create_upload(&bucket, &key, options)
             }

@@ -103,6 +103,14 @@ pub(super) fn xattr_header(name: &[u8]) -> String {
     [XATTR_HEADERS, &hexadecimal(name)].concat()
 }
 
+/// Gives a record the extended attributes of another one, in place of its own.
+pub(super) fn copy_xattrs(from: &Attributes, to: &mut Attributes) {
+    to.headers.retain(|name, _| !name.starts_with(XATTR_HEADERS));
+    for (name, value) in from.headers.iter().filter(|(name, _)| name.starts_with(XATTR_HEADERS)) {
+        to.headers.insert(name.clone(), value.clone());
+    }
+}
+
 pub(super) fn has_xattrs(attributes: &Attributes) -> bool {
     attributes.headers.keys().any(|name| name.starts_with(XATTR_HEADERS))
 }

@@ -1,13 +1,14 @@
-//! What commands that know nothing of mounts do to inode numbers: a rename and a change in place keep them, and
-//! whatever is copied or brought back gets new ones.
+//! What commands that know nothing of mounts do to inode numbers: a rename, a change in place and a copy onto itself
+//! keep them, and whatever else is copied or brought back gets new ones.
 //!
 //! Where a mount has never been, nothing here writes a row. So until format level 3
 //! replicas of the last release come to the same state.
 
-use super::header::{Header, History, set_metadata_time};
+use super::header::{Header, History, copy_xattrs, metadata_time, set_metadata_time};
 use super::nodes::{file_header, nanos};
-use crate::api::{Attributes, FileInfo, FilePath, Versioning};
+use crate::api::{Attributes, CopyOptions, FileInfo, FilePath, Version, Versioning};
 use crate::namespace::command::Reply;
+use crate::namespace::files::check_attributes;
 use crate::namespace::groups::Access;
 use crate::namespace::keys;
 use crate::namespace::records::{FileRecord, encode};
@@ -78,6 +79,38 @@ impl Change<'_> {
             self.renumber_at(bucket, to.key())?;
         }
         Ok(reply)
+    }
+
+    /// S3 has no other way to change an object's metadata. Were the result a new inode, mounts that have the file
+    /// open would go on writing to one without a name.
+    pub(in crate::namespace) fn copy_onto_itself(
+        &mut self,
+        path: &FilePath,
+        version: Option<Version>,
+        options: CopyOptions,
+    ) -> Applied<Reply> {
+        let (bucket, key) = (path.bucket(), path.key());
+        let latest = find_file(&self.table, &self.bucket(bucket)?.tree, key)?.map(|it| it.info);
+        let source = latest.filter(|info| version.is_none_or(|it| it == info.attributes.version()));
+        let Some(source) = source else { return self.copy(path, version, path, options) };
+        let mut header = match Header::of(&source.attributes) {
+            Some(header) => header,
+            None if !path.is_directory() && self.is_mounted(bucket)? => file_header(&source),
+            None => return self.copy(path, version, path, options),
+        };
+
+        let mut file = self.copied(path, version, path, options)?;
+        let attributes = &mut file.info.attributes;
+        // rclone sets a file's time in this way. All names of a file have the same time, and this changes only one.
+        if let Some(mtime) = metadata_time(attributes)
+            && header.history != History::Linked
+        {
+            header.posix.mtime = mtime;
+        }
+        header.store(attributes);
+        copy_xattrs(&source.attributes, attributes);
+        check_attributes(attributes)?;
+        Ok(Reply::File(self.place_same(bucket, key, file)?))
     }
 
     /// Is called before a file's bytes change in place. The file keeps its number, unless other names have that.

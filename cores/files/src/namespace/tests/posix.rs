@@ -344,6 +344,37 @@ fn a_marker_keeps_its_bytes_when_its_folder_becomes_a_bucket() {
 }
 
 #[test]
+fn a_copy_onto_itself_is_the_same_inode_with_other_metadata() {
+    use crate::api::{Attributes, CopyOptions};
+
+    for versioning in [Versioning::Never, Versioning::Enabled] {
+        let mut store = mounted();
+        store.run(Command::SetVersioning { bucket: BUCKET.into(), versioning }).unwrap();
+        store.create("", "made");
+        store.operate(Operation::Link { file: store.target("made"), to: store.at("", "twin") });
+        store.operate(Operation::SetXattr {
+            file: store.target("made"),
+            name: "user.a".into(),
+            value: Some("b".into()),
+            exists: None,
+        });
+        for key in ["d/f", "made"] {
+            let before = store.stat(key);
+            let mut attributes = Attributes::default();
+            attributes.metadata.insert("color".into(), "red".into());
+            let options = CopyOptions { attributes: Some(attributes), ..CopyOptions::default() };
+            let copy = Command::Copy { from: path(key), to: path(key), options }.keeping();
+            store.run(copy.as_copy_onto_itself().unwrap()).unwrap();
+            store.check();
+
+            assert_eq!(store.stat(key), before, "{key}");
+            let after = store.query().file(BUCKET, key).unwrap().info.attributes;
+            assert_eq!(after.metadata["color"], "red");
+        }
+    }
+}
+
+#[test]
 fn a_separated_name_keeps_its_bytes_and_leads_to_no_other() {
     let mut store = mounted();
     for name in ["kept", "apart"] {
