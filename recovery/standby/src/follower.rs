@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::api::{Following, GetStandby, GiveWay, Link, Promotion, Report, Standby};
 use crate::loss::Loss;
+use crate::mark::Mark;
 use crate::orders::{check_whole, withdrawn};
 use crate::site::{
     HALTED, Moment, Order, STANDBYS, STATE, Site, State, Wish, change, delete, now, put,
@@ -194,10 +195,12 @@ impl Follower {
                 "waiting for the other site to be the primary".to_owned(),
             ));
         }
-        let revision = self.primary.system().range(RangeRequest::key(ORDER)).await?.header.revision;
-        if let Some(loss) = self.accepted_loss(revision, &source, &own).await? {
+        let mark = Mark::read(&self.primary, own.manifest().cluster).await?;
+        if let Some(loss) = self.accepted_loss(&mark, &source, &own).await? {
             own.forget_histories(&loss.keyspaces);
         }
+        let revision = mark.read;
+        let marked = mark.renew(&self.primary).await?;
         if self.before.is_none_or(|before| before.records != condition.records) {
             self.choose_own_records(&source, &own).await?;
         }
@@ -205,6 +208,7 @@ impl Follower {
         let mut done =
             State { holds: Some(moment), problem: None, loss: None, ..self.state.clone() };
         done.seen.revision = revision;
+        done.seen.marked = marked;
         if let Some(stamps) = &stamps {
             done.seen.groups = stamps.values().map(|(group, _)| *group).collect();
         }
@@ -241,7 +245,7 @@ impl Follower {
     /// Fails while the primary has lost data that the standby has, until an operator gives that up.
     async fn accepted_loss(
         &mut self,
-        revision: Revision,
+        mark: &Mark,
         source: &Image,
         own: &Image,
     ) -> Outcome<Option<Loss>> {
@@ -249,8 +253,8 @@ impl Follower {
         let Some(holds) = self.state.holds else { return Ok(None) };
         if self.state.loss.is_none() {
             let seen = &self.state.seen;
-            let loss = Loss::find(&self.primary, revision, source.manifest(), own.manifest(), seen)
-                .await?;
+            let loss =
+                Loss::find(&self.primary, mark, source.manifest(), own.manifest(), seen).await?;
             // It is stored, since the primary's next writes may hide it.
             if loss.is_some() {
                 self.save(State { loss, ..self.state.clone() }, Vec::new()).await?;

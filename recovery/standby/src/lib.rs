@@ -20,6 +20,7 @@ mod bound;
 pub mod doctor;
 mod follower;
 mod loss;
+mod mark;
 pub mod missing;
 pub mod orders;
 mod server;

@@ -11,6 +11,8 @@ use onefold_kv::{RangeRequest, StoreHead};
 use onefold_types::{GroupId, Revision};
 use serde::{Deserialize, Serialize};
 
+use crate::mark::Mark;
+
 /// A revived keyspace skips twice as many revisions, less those that it has lost. No system keyspace writes so many
 /// between two rounds.
 const LEAP_REVISIONS_MIN: u64 = 500_000_000;
@@ -20,6 +22,9 @@ const LEAP_REVISIONS_MIN: u64 = 500_000_000;
 pub(crate) struct Seen {
     /// Of its system keyspace, which every round writes to.
     pub(crate) revision: Revision,
+    /// When the standby wrote its [`Mark`]; zero if it wrote none.
+    #[serde(default)]
+    pub(crate) marked: Revision,
     /// The groups of its namespace that had buckets.
     pub(crate) groups: BTreeSet<GroupId>,
 }
@@ -34,25 +39,27 @@ pub(crate) struct Loss {
 }
 
 impl Loss {
-    /// Compares the `primary`'s image and the `revision` of its system keyspace with the standby's `own` image, and
+    /// Compares the `primary`'s image and `mark` with the standby's `own` image, and
     /// with what it has `seen` in the round before.
     pub(crate) async fn find(
         primary: &Cluster,
-        revision: Revision,
+        mark: &Mark,
         source: &Manifest,
         own: &Manifest,
         seen: &Seen,
     ) -> Result<Option<Self>, ImageError> {
-        if revision < seen.revision {
+        let notice = primary.system().range(RangeRequest::key(REVIVAL)).await?;
+        let noticed = notice.kvs.first().map(|record| record.mod_revision);
+        let is_revived = was_revived(seen.revision, mark.read, noticed);
+        let lacks_mark = mark.written < seen.marked && !is_revived;
+        if mark.read < seen.revision || lacks_mark {
             let what =
                 "it is in an earlier state than before, as after a start from old disks".to_owned();
             let keyspaces = own.keyspaces.iter().map(|keyspace| keyspace.name.clone()).collect();
             return Ok(Some(Self { what, keyspaces }));
         }
-        let notice = primary.system().range(RangeRequest::key(REVIVAL)).await?;
-        let noticed = notice.kvs.first().map(|record| record.mod_revision);
         let mut what = None;
-        if was_revived(seen.revision, revision, noticed) {
+        if is_revived {
             what = Some(
                 "groups of it were revived without their majority, and may lack their last changes"
                     .to_owned(),

@@ -4,6 +4,7 @@
 //! standby/order            whom to follow, and what an operator wishes; only in a standby
 //! standby/state            how far the follower is; written under its epoch
 //! standby/by/CLUSTER       in a primary: how far a standby is
+//! standby/mark/CLUSTER     in a primary: written by a standby in each round
 //! standby/stopped/CLUSTER  in a primary: exists from when a standby stops over lost data until its next report
 //! standby/halted           in a primary: exists while it may be closed for a standby's sake
 //! ```

@@ -196,6 +196,37 @@ fn a_standby_keeps_what_its_primary_has_lost_until_it_is_told() {
 }
 
 #[test]
+fn a_primary_that_was_set_back_is_noticed_although_it_has_more_revisions_by_now() {
+    let mut site = Site::new();
+    let start = |site: &mut Site, node: u16| {
+        site.start(node, "");
+        site.until(&format!("onefold --endpoint $PEER{node} kv get a"));
+    };
+    start(&mut site, 1);
+    start(&mut site, 2);
+    site.must("export ONEFOLD_ENDPOINT=$PEER1; onefold fs mkdir /data; onefold kv put a 1");
+    site.must("onefold --endpoint $PEER2 standby follow --from $PEER1 --interval 2s");
+    site.until("onefold --endpoint $PEER2 kv get a | grep 1");
+    site.kill(1);
+    site.must("cp -a n1 old");
+    start(&mut site, 1);
+    site.must("echo x | onefold --endpoint $PEER1 fs put - /data/only");
+    site.until("onefold --endpoint $PEER2 fs cat /data/only");
+
+    site.kill(2);
+    site.kill(1);
+    site.must("rm -r n1; mv old n1");
+    start(&mut site, 1);
+    // Each of these writes to the system keyspace.
+    site.must(
+        "for n in $(seq 20); do for verb in pause resume; do onefold --endpoint $PEER1 rebalance $verb; done; done",
+    );
+    start(&mut site, 2);
+    site.until("onefold --endpoint $PEER2 standby status | grep 'primary has lost data'");
+    site.must("onefold --endpoint $PEER2 fs cat /data/only");
+}
+
+#[test]
 fn encrypted_sites_keep_their_own_administrators_and_share_the_other_users() {
     let (mut first, mut second) = (Site::new(), Site::new());
     for site in [&mut first, &mut second] {
