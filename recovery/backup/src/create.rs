@@ -55,6 +55,9 @@ impl Repository {
         let mut images = 0;
         loop {
             let image = Image::take(cluster).await?;
+            if let Err(error) = image.mark().await {
+                tracing::debug!("the next backup has to find its files by their names: {error}");
+            }
             let created = self.create_with(&image, options, meter, packers).await;
             image.release().await;
             images += 1;
@@ -148,8 +151,9 @@ impl Repository {
         }
         let mut known = Index::default();
         for (at, backup) in earlier.iter().enumerate() {
-            // Another cluster has other bytes under the same numbers of chunks.
-            let is_own = backup.image.cluster == source.manifest().cluster;
+            // Another cluster has other bytes under the same numbers of chunks, and so has one that was set back.
+            let is_own = backup.image.cluster == source.manifest().cluster
+                && source.shares_blobs_with(&backup.image).await;
             let is_taken_over = at == 0 && !is_own;
             match known.read(self, backup, is_own || is_taken_over).await {
                 Err(error) if error.is_damage() => tracing::warn!("{error}; it is stored anew"),

@@ -113,6 +113,11 @@ impl Source for StoppedImage {
         &self.manifest
     }
 
+    /// The folders may be of any moment.
+    async fn shares_blobs_with(&self, _: &Manifest) -> bool {
+        false
+    }
+
     fn pages(&self, part: &Part) -> BoxStream<'_, Result<Bytes, ImageError>> {
         let (group, omitted) = match part {
             Part::Records => (Some(GroupId::SYSTEM), None),

@@ -36,6 +36,13 @@ pub trait Source: Send + Sync {
         self.pages(part)
     }
 
+    /// Whether the blobs of an earlier image of its cluster name the same bytes here. They do not if the cluster was
+    /// set back to old disks since, and has given the numbers of its chunks anew.
+    async fn shares_blobs_with(&self, earlier: &Manifest) -> bool {
+        let _ = earlier;
+        true
+    }
+
     /// Exactly the bytes of a blob.
     async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError>;
 }
@@ -125,7 +132,7 @@ impl fmt::Display for Part {
     }
 }
 
-/// At most 1 MiB of a file. Within one cluster it names the same bytes for ever.
+/// At most 1 MiB of a file. Within one cluster it names the same bytes, [unless that is set back](Source::shares_blobs_with).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Blob {
     /// The chunk that it lies in.

@@ -46,6 +46,9 @@ pub const ORDER: &str = "standby/order";
 /// what the cluster lacks afterwards may not have been deleted.
 pub const REVIVAL: &str = "cluster/revival";
 
+/// In front of the time of an image that was backed up. A cluster that was set back to before the image lacks the key.
+pub(crate) const TAKEN: &str = "image/taken/";
+
 /// What the keys of jobs and of services begin with, one for each.
 pub const WORK: [&str; 2] = ["mapreduce/spec/", SERVICES];
 

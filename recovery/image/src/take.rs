@@ -9,15 +9,16 @@ use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use onefold_files::image::HIDDEN;
+use onefold_kv::{DeleteRangeRequest, Operation, PutRequest, RangeRequest, TxnRequest};
 use onefold_transport::Class;
-use onefold_types::{NodeId, Revision};
+use onefold_types::{NodeId, Revision, Timestamp};
 use onefold_worker::spawn;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::methods::{Condition, Cursor, GetStamps, Hold, Read, ReadRequest, Stamps, Take, Taken};
-use crate::records::Unfinished;
+use crate::records::{TAKEN, Unfinished};
 use crate::{Blob, Cluster, ImageError, Manifest, Part, Source};
 
 /// How often the nodes hear that the image is still needed.
@@ -29,6 +30,9 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the end of a standby's round is waited for, and the pause between two looks.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(60);
 const ROUND_PAUSE: Duration = Duration::from_millis(300);
+
+/// How long the cluster remembers that an image was backed up: longer than between monthly backups.
+const MARK_KEPT_MS: u64 = 40 * 24 * 3_600_000;
 
 /// An image that a cluster's nodes hold, with the bytes of its files, for as long as this lives.
 pub struct Image {
@@ -105,6 +109,27 @@ impl Image {
         }
     }
 
+    /// Notes in the cluster that it was taken, so that later images [know](Source::shares_blobs_with) that they
+    /// come after it.
+    ///
+    /// # Errors
+    /// When the cluster does not answer, or refuses.
+    pub async fn mark(&self) -> Result<(), ImageError> {
+        let taken = self.taken.manifest.taken;
+        let oldest = Timestamp(taken.get().saturating_sub(MARK_KEPT_MS));
+        let outdated = DeleteRangeRequest {
+            range_end: mark_key(oldest).into(),
+            ..DeleteRangeRequest::key(TAKEN)
+        };
+        let success = vec![
+            Operation::DeleteRange(outdated),
+            Operation::Put(PutRequest::new(mark_key(taken), "")),
+        ];
+        let request = TxnRequest { compare: Vec::new(), success, failure: Vec::new() };
+        self.cluster.system().txn(request).await?;
+        Ok(())
+    }
+
     /// How the cluster was.
     pub fn condition(&self) -> Condition {
         self.taken.condition
@@ -169,6 +194,10 @@ impl Image {
     }
 }
 
+fn mark_key(taken: Timestamp) -> String {
+    format!("{TAKEN}{:020}", taken.get())
+}
+
 /// Whether nothing was ever written to a keyspace.
 pub(crate) fn is_blank(head: &onefold_kv::StoreHead) -> bool {
     head.revision <= Revision(1) && head.digest == 0 && !head.is_filling
@@ -190,6 +219,11 @@ impl Source for Image {
         revision: Revision,
     ) -> BoxStream<'_, Result<Bytes, ImageError>> {
         self.read(part, Some(revision))
+    }
+
+    async fn shares_blobs_with(&self, earlier: &Manifest) -> bool {
+        let found = self.cluster.system().range(RangeRequest::key(mark_key(earlier.taken))).await;
+        found.is_ok_and(|found| !found.kvs.is_empty())
     }
 
     async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError> {

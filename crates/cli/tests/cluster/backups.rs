@@ -244,3 +244,27 @@ fn a_backup_names_the_keyspace_that_has_lost_its_majority_and_status_shows_the_f
     cluster.must(&["kv", "keyspace", "delete", "team", "--force"]);
     cluster.must(&["backup", "create", &target("once")]);
 }
+
+#[test]
+fn a_cluster_that_was_set_back_stores_the_new_bytes_of_chunk_numbers_that_it_gives_again() {
+    let mut site = Site::new();
+    let start = |site: &mut Site, node: u16| {
+        site.start(node, "");
+        site.until(&format!("onefold --endpoint $PEER{node} fs ls"));
+    };
+    start(&mut site, 1);
+    site.must("for name in lost new; do head -c 200000 /dev/urandom >$name; done");
+    site.must("onefold --endpoint $PEER1 fs mkdir /data");
+    site.kill(1);
+    site.must("cp -a n1 old");
+    start(&mut site, 1);
+    site.must("export ONEFOLD_ENDPOINT=$PEER1; onefold fs put lost /data/lost; onefold backup create $PWD/target");
+
+    site.kill(1);
+    site.must("rm -r n1; mv old n1");
+    start(&mut site, 1);
+    site.must("export ONEFOLD_ENDPOINT=$PEER1; onefold fs put new /data/new; onefold backup create $PWD/target");
+
+    start(&mut site, 2);
+    site.must("export ONEFOLD_ENDPOINT=$PEER2; onefold backup restore $PWD/target; onefold fs cat /data/new | cmp - new");
+}
