@@ -146,15 +146,12 @@ impl Tree {
         });
         let written =
             self.guard.run_write_of_new_files(|| Ok(self.lsm.flush_to_tables(records)?))?;
-        self.guard.run_write(|| {
-            if let Some((tables, values)) = written {
-                if values.as_ref().is_some_and(|files| !files.is_empty()) {
-                    self.blobs.sync()?;
-                }
-                self.lsm.register_tables(&tables, values.as_deref(), None, &[], 0)?;
-            }
-            Ok(())
-        })
+        let Some((tables, values)) = written else { return Ok(()) };
+        if values.as_ref().is_some_and(|files| !files.is_empty()) {
+            self.guard.run_write(|| Ok(self.blobs.sync()?))?;
+        }
+        let register = || Ok(self.lsm.register_tables(&tables, values.as_deref(), None, &[], 0)?);
+        self.guard.run_write_of_new_files(register)
     }
 
     /// Takes the step of merging that is most due. False if the files are the same afterwards.
