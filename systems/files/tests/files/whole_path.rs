@@ -142,9 +142,10 @@ async fn the_space_of_small_files_comes_back_though_others_share_their_chunk() {
         )
         .await
         .unwrap();
-    for number in (0..80).filter(|number| number % 8 != 7) {
-        assert!(files.remove(BUCKET, &key(number)).await.unwrap());
-    }
+    // In one step: a compaction in between would leave a chunk that may stay half dead.
+    let keys = Vec::from_iter((0..80).filter(|number| number % 8 != 7).map(key));
+    let removed = files.remove_many(BUCKET, &keys, Removal::Undoable).await.unwrap();
+    assert_eq!(removed, [true; 70]);
     let kept = 10 * 900_000;
     eventually("the disks hold little more than the files", || async {
         let usage = files.usage().await.ok()?;
