@@ -200,7 +200,7 @@ fn a_primary_that_was_set_back_is_noticed_although_it_has_more_revisions_by_now(
     let mut site = Site::new();
     let start = |site: &mut Site, node: u16| {
         site.start(node, "");
-        site.until(&format!("onefold --endpoint $PEER{node} kv get a"));
+        site.until(&format!("onefold --endpoint $PEER{node} fs ls"));
     };
     start(&mut site, 1);
     start(&mut site, 2);
