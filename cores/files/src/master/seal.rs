@@ -249,7 +249,7 @@ impl<H: Host> Master<H> {
         fenced: &[(NodeId, ReplicaReport)],
         silent: &[NodeId],
     ) -> Result<Command, FilesError> {
-        let Some((length, survivors)) = plan::seal(record, fenced, silent.len()) else {
+        let Some((mut length, survivors)) = plan::seal(record, fenced, silent.len()) else {
             if let Some(length) = self.length_at_stand_in(term, chunk, record).await {
                 // The record keeps its nodes. The stand-in is adopted afterwards, as any whole replica is.
                 let survivors = record.replicas.clone();
@@ -266,12 +266,20 @@ impl<H: Host> Master<H> {
         let now = self.now();
         let since = *self.state(term).seals.answered.entry(chunk).or_insert(now);
         let tried_for_ms = now.saturating_sub(since);
-        let may_finish = plan::may_finish(record, survivors.len(), silent.len(), tried_for_ms)
-            || self.is_copy_sooner(term, survivors[0], silent)
-                && self.is_readable(survivors[0], chunk, record, length).await;
-        if !may_finish {
-            let reason = format!("only one replica of chunk {chunk} answers; waiting for others");
-            return Err(FilesError::Unavailable { reason });
+        let is_alone = !plan::may_finish(record, survivors.len(), silent.len(), 0);
+        if is_alone {
+            let has_waited = plan::may_finish(record, survivors.len(), silent.len(), tried_for_ms);
+            let is_due = has_waited || self.is_copy_sooner(term, survivors[0], silent);
+            let is_whole = is_due && self.is_readable(survivors[0], chunk, record, length).await;
+            if !is_whole && !has_waited {
+                let reason =
+                    format!("only one replica of chunk {chunk} answers; waiting for others");
+                return Err(FilesError::Unavailable { reason });
+            }
+            if !is_whole {
+                // The others may be shorter than this one. At this length each can repair it on its return.
+                length = record.committed_end;
+            }
         }
         // Before the record shows that a replica is missing, or it would be made anew at once.
         if let [node] = silent[..] {

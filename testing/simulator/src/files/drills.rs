@@ -91,7 +91,10 @@ impl Run {
         {
             let mut world = self.shared.lock();
             let holders = world.record(extent.chunk).expect("a file refers to it").replicas;
-            let survivor = world.random.pick(&holders);
+            // For a damaged one the leader waits longer, since the others are needed to repair it.
+            let mut sound = holders.clone();
+            sound.retain(|id| !world.checker.is_harmed(*id, extent.chunk));
+            let survivor = world.random.pick(&sound);
             holders.into_iter().filter(|id| *id != survivor).for_each(|id| world.stop(id, true));
         }
         self.pass(COPY_MAX)?;
