@@ -35,7 +35,8 @@ pub enum StoreError {
     /// The folder belongs to another cluster.
     #[error(
         "the chunk folder {path} belongs to cluster {found}, and this node to {expected}; give it back \
-         to its own cluster, and empty it only if no cluster needs its chunks"
+         to its own cluster. If --force-new-cluster made this cluster out of that one, take the disk over \
+         at the node that was forced. Empty it only if no cluster needs its chunks"
     )]
     OtherCluster {
         /// The folder.
