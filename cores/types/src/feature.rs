@@ -3,11 +3,16 @@
 //! A cluster uses the level that all of its nodes know. Code asks whether that level has a feature, and never
 //! whether it is the newest: a later build must go on doing at an older level all that this level allows.
 
+use serde::de::value::{Error, StrDeserializer};
+use serde::{Deserialize, Serialize};
+
 /// The format level of this build. Release 0.1.0 has level 1, 0.2.0 has level 2, and 0.3.0 has level 3.
 pub const LEVEL: u32 = 4;
 
 /// Something that nodes of an earlier release could not read, or would get wrong.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+///
+/// [Tagged values](crate::tagged) name the features that they require, so a variant is never renamed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Feature {
     /// Users, accounts, their rights and their access keys.
@@ -62,6 +67,8 @@ pub enum Feature {
     SessionSummaries,
     /// A file that is copied onto itself stays the same inode.
     CopyOntoItself,
+    /// Records and messages have [tagged fields](crate::tagged).
+    TaggedRecords,
 }
 
 impl Feature {
@@ -90,8 +97,14 @@ impl Feature {
             | Self::Reseed
             | Self::SeparateNames
             | Self::SessionSummaries
-            | Self::CopyOntoItself => 4,
+            | Self::CopyOntoItself
+            | Self::TaggedRecords => 4,
         }
+    }
+
+    /// The feature whose variant has this name, if this build knows it.
+    pub(crate) fn named(name: &str) -> Option<Self> {
+        Self::deserialize(StrDeserializer::<Error>::new(name)).ok()
     }
 
     /// Whether a cluster that uses `level` has the feature.

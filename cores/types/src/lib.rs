@@ -27,6 +27,8 @@ mod seldom;
 mod serialized;
 mod session;
 pub mod share;
+#[doc(hidden)]
+pub mod tagged;
 
 pub use adaptive_timeout::AdaptiveTimeout;
 pub use cluster_time::ClusterTime;
