@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use md5::{Digest, Md5};
-use onefold_files_core::mount::{Rules, Stamp, Stat, Update};
+use onefold_files_api::mount::{Rules, Stamp, Stat, Update};
 
 use crate::ranges::{Ranges, Span};
 use crate::sync::{Charge, Promise};

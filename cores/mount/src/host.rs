@@ -9,9 +9,9 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use onefold_files_core::api::FilesError;
-use onefold_files_core::content::Extent;
-use onefold_files_core::mount::{Ino, Nanos, Operation, Outcome, Question, Refusal, Token};
+use onefold_files_api::FilesError;
+use onefold_files_api::content::Extent;
+use onefold_files_api::mount::{Ino, Nanos, Operation, Outcome, Question, Refusal, Token};
 
 use crate::Result;
 

@@ -6,7 +6,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use onefold_files_core::mount::{Ino, Stat};
+use onefold_files_api::mount::{Ino, Stat};
 
 use crate::file::{Dirty, File};
 use crate::locks::Locks;

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use futures_util::future::join_all;
-use onefold_files_core::mount::{CHECKS_MAX, Operation, Refusal, Token};
+use onefold_files_api::mount::{CHECKS_MAX, Operation, Refusal, Token};
 
 use crate::host::Answer;
 use crate::inode::CACHE_TIME;

@@ -8,7 +8,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use onefold_files_core::mount::{Ino, Named, Outcome, Question, Refusal};
+use onefold_files_api::mount::{Ino, Named, Outcome, Question, Refusal};
 
 use crate::inode::{CACHE_TIME, Inode, Moment};
 use crate::{Attr, Error, HandleId, Host, Mount, Mutex, Result, names};

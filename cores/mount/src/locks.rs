@@ -8,7 +8,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use onefold_files_core::mount::{FILE_LOCKS_MAX, Lock, Operation, Outcome, Refusal};
+use onefold_files_api::mount::{FILE_LOCKS_MAX, Lock, Operation, Outcome, Refusal};
 
 use crate::inode::Inode;
 use crate::sync::Turn;

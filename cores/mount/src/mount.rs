@@ -6,10 +6,10 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::sync::atomic::{AtomicU64, Ordering};
 
-use onefold_files_core::api::{Quota, Totals};
-use onefold_files_core::mount::{
+use onefold_files_api::mount::{
     Ino, Mounted, Named, Operation, Outcome, Question, Refusal, Stat, Target,
 };
+use onefold_files_api::{Quota, Totals};
 
 use crate::host::Answer;
 use crate::inode::{Inode, Moment, Remover};

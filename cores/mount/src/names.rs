@@ -6,7 +6,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use onefold_files_core::mount::Refusal;
+use onefold_files_api::mount::Refusal;
 
 use crate::Result;
 

@@ -10,7 +10,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use onefold_files_core::mount::{Ino, Outcome, Posix, Question, Refusal};
+use onefold_files_api::mount::{Ino, Outcome, Posix, Question, Refusal};
 
 use crate::file::{Data, File, Stored};
 use crate::inode::{Inode, Remover, State};

@@ -9,7 +9,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use onefold_files_core::mount::{Ino, Posix, Refusal, Update, mode};
+use onefold_files_api::mount::{Ino, Posix, Refusal, Update, mode};
 
 use crate::{Attr, Error, HandleId, Host, Mount, Result, names};
 

@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use onefold_files_core::mount::{
+use onefold_files_api::mount::{
     Ino, Named, Operation, Outcome, Place, Posix, Question, Refusal, Rules, Stat, Target, Update,
     mode,
 };

@@ -8,9 +8,9 @@ use core::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use md5::{Digest, Md5};
-use onefold_files_core::api::limits::{FILE_BYTES_MAX, INLINE_BYTES_MAX, PIECE_BYTES_MAX};
-use onefold_files_core::content::Extent;
-use onefold_files_core::mount::{
+use onefold_files_api::content::Extent;
+use onefold_files_api::limits::{FILE_BYTES_MAX, INLINE_BYTES_MAX, PIECE_BYTES_MAX};
+use onefold_files_api::mount::{
     Edit, Operation, Outcome, PIECES_MAX, Piece, Refusal, Stamp, Stat, Update,
 };
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use futures::{StreamExt, stream};
-use onefold_files_core::api::limits::PIECE_BYTES_MAX;
+use onefold_files_api::limits::PIECE_BYTES_MAX;
 use onefold_image::{Blob, Part};
 use serde::{Deserialize, Serialize};
 

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use onefold_files_core::chunk::Throttle;
+use onefold_files_chunkserver::Throttle;
 use parking_lot::Mutex;
 
 /// The progress of one operation and its throttle. Bytes count as the cluster has them, uncompressed.

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::{StreamExt, stream};
-use onefold_files_core::api::image::{BucketEntry, StoredVersion};
-use onefold_files_core::content::{Content, pieces};
+use onefold_files_api::content::{Content, pieces};
+use onefold_files_api::image::{BucketEntry, StoredVersion};
 use onefold_image::pages::Entries;
 use onefold_image::{Blob, ImageError, Part, Source, has_same_bytes};
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use onefold_files::Setting;
-use onefold_files_core::chunk::Throttle;
+use onefold_files_chunkserver::Throttle;
 use onefold_image::Cluster;
 use onefold_s3_client::{Client, Listed};
 use onefold_transport::Sessions;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use md5::{Digest, Md5};
 use onefold_files::{FileSystem, FilesError, LocalFiles, Setting, VersionedFiles, Versioning};
-use onefold_files_core::router::SERVICES_BUCKET;
+use onefold_files_client::router::SERVICES_BUCKET;
 use onefold_image::server::from_files;
 use onefold_s3::AccessKeys;
 use onefold_s3::import::{bucket_setting, is_same_setting};

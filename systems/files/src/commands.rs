@@ -5,7 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use onefold_files_core::router::{Groups, Name, Router};
+use onefold_files_client::router::{Groups, Name, Router};
+use onefold_files_layout::Layout;
+use onefold_files_namespace::{
+    Command, Found, GuardSwap, Lookup, Query, ROOT, Reply, StorageCommand,
+};
 use onefold_replica::{Consistency, RoutedGroup};
 use onefold_table::SpaceView;
 use onefold_transport::Sessions;
@@ -18,9 +22,6 @@ use tokio::time::Instant;
 use crate::api::FilesError;
 use crate::durations::{OperationHistograms, Timer};
 use crate::groups::NamespaceGroups;
-use crate::namespace::{
-    Command, Found, GuardSwap, Layout, Lookup, Query, ROOT, Reply, StorageCommand,
-};
 use crate::sessions::Once;
 
 /// How long a command or a read may take, leader elections included.

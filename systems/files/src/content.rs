@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::StreamExt;
-pub use onefold_files_core::content::{Content, Extent};
-pub(crate) use onefold_files_core::content::{Pieces, pieces};
+pub use onefold_files_api::content::{Content, Extent};
+pub(crate) use onefold_files_api::content::{Pieces, pieces};
 use onefold_transport::Class;
 
 use crate::streams::ByteStream;

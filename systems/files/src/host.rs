@@ -6,9 +6,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use onefold_files_core::chunk::{Answer, ChunkError, FragmentChecksum, ReadRequest, Request};
-use onefold_files_core::host::Host;
-use onefold_files_core::router::Groups;
+use onefold_files_chunkserver::{Answer, ChunkError, ReadRequest, Request};
+use onefold_files_client::router::Groups;
+use onefold_files_host::Host;
+use onefold_files_layout::{FragmentChecksum, Layout};
+use onefold_files_namespace::{Command, Lookup, Query, Reply};
 use onefold_replica::Consistency;
 use onefold_table::SpaceView;
 use onefold_transport::Turn;
@@ -21,7 +23,6 @@ use tokio_util::task::TaskTracker;
 use crate::api::{FilesError, Totals, Usage};
 use crate::chunk::ChunkServer;
 use crate::commands::Commands;
-use crate::namespace::{Command, Layout, Lookup, Query, Reply};
 use crate::slow::SlowNodes;
 
 /// This node, to the core. Cheap to clone.

@@ -14,7 +14,7 @@
 //! chunk/                   replicas on each node's disks, appends, fences
 //! ```
 //!
-//! These are drivers: what they decide is in `onefold-files-core`.
+//! These are drivers: what they decide is in the crates of `cores/files`.
 //!
 //! Without the feature `node` only what clients need is here: `api/` and `remote/`.
 //!
@@ -37,7 +37,7 @@ mod commands;
 mod content;
 #[cfg(feature = "node")]
 // Not under test, where the harness itself would be warned of the module's tests.
-#[cfg_attr(not(test), deprecated(since = "0.3.0", note = "use `onefold-files-core`"))]
+#[cfg_attr(not(test), deprecated(since = "0.3.0", note = "use the crates in `cores/files`"))]
 #[allow(deprecated)]
 pub mod core;
 #[cfg(feature = "node")]
@@ -66,10 +66,7 @@ mod versioned;
 #[cfg(feature = "node")]
 mod write;
 
-pub use onefold_files_core::api::{repairs, storage};
-pub use onefold_files_core::etag;
-#[cfg(feature = "node")]
-use onefold_files_core::namespace;
+pub use onefold_files_api::{etag, repairs, storage};
 
 pub use api::{
     AppendRequest, Appended, Attributes, BucketInfo, ByteStream, Condition, CopyOptions,
@@ -94,16 +91,18 @@ pub use etag::has_appended;
 pub use groups::{GroupPlace, NamespaceGroups};
 #[cfg(feature = "node")]
 pub use local::{FilesConfig, FilesNode, LocalFiles, MountMetrics};
+pub use onefold_files_api::content::pieces;
 #[cfg(feature = "node")]
-pub use namespace::{
-    ChunkRecord, ChunkState, Command, GroupCommand, GroupState, GuardSwap, Layout, Namespace,
-    NamespaceGroup, Query, TransferId, finished, unfinished,
+pub use onefold_files_layout::{ChunkRecord, ChunkState, Layout};
+#[cfg(feature = "node")]
+pub use onefold_files_namespace::{
+    Command, GroupCommand, GroupState, GuardSwap, Namespace, NamespaceGroup, Query, TransferId,
+    finished, unfinished,
 };
-pub use onefold_files_core::content::pieces;
 pub use remote::{RemoteFiles, methods, vouchers};
 
 // The protocol between mounts and nodes is internal, although the client re-exports this crate.
 #[doc(hidden)]
-pub use onefold_files_core::mount;
+pub use onefold_files_api::mount;
 #[doc(hidden)]
 pub use remote::{MountClient, MountError, StoredBytes};

@@ -1,16 +1,17 @@
 //! The master as any node reaches it, and the calls that it answers: numbers 144 to 159, 612, 619 and 620.
-//! What it does is in [`onefold_files_core::master`].
+//! What it does is in [`onefold_files_master`].
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use onefold_files_core::chunk::{Filling, HeartbeatRequest, Reporter, Slowness};
-use onefold_files_core::host::Host;
-use onefold_files_core::master::{CodingRoom, Grant, Master, Stock, Voters};
-use onefold_files_core::router::Groups;
-use onefold_files_core::write::Allocator;
+use onefold_files_chunkserver::{Filling, HeartbeatRequest, Reporter, Slowness};
+use onefold_files_client::router::Groups;
+use onefold_files_client::write::Allocator;
+use onefold_files_host::{Grant, Host};
+use onefold_files_layout::Layout;
+use onefold_files_master::{CodingRoom, Master, Stock, Voters};
 use onefold_transport::{
     Class, LeaderSearch, Method, Peers, RemoteCode, RemoteError, Router, methods,
 };
@@ -21,7 +22,6 @@ use crate::api::{FilesError, FilesMetrics, NamespaceGroupInfo, Usage};
 use crate::chunk::Scrubber;
 use crate::chunk::methods::ScrubNow;
 use crate::host::NodeHost;
-use crate::namespace::Layout;
 use crate::repairs::WaitingChunks;
 use crate::storage::{Redundancy, Storage, StorageInfo};
 

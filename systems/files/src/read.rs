@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use futures::StreamExt;
-pub(crate) use onefold_files_core::read::Counts;
+pub(crate) use onefold_files_client::read::Counts;
 use onefold_worker::spawn;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -13,8 +13,8 @@ use crate::api::{ByteStream, RangeSource};
 use crate::content::{Content, PIECES_AHEAD, inline, pieces, until_error};
 use crate::host::NodeHost;
 
-pub(crate) type ChunkReader = onefold_files_core::read::ChunkReader<NodeHost>;
-pub(crate) type OpenFiles = onefold_files_core::read::OpenFiles<parking_lot::RawMutex>;
+pub(crate) type ChunkReader = onefold_files_client::read::ChunkReader<NodeHost>;
+pub(crate) type OpenFiles = onefold_files_client::read::OpenFiles<parking_lot::RawMutex>;
 
 /// The content of an opened file, read on this node.
 pub(crate) struct LocalSource {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use onefold_files_core::chunk::Slowness;
+use onefold_files_chunkserver::Slowness;
 use onefold_transport::Peers;
 use onefold_types::NodeId;
 use parking_lot::RwLock;

@@ -5,7 +5,7 @@ use std::ops::Range;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use onefold_files_core::api::{FileInfo, FilesError, FinishOptions};
+use onefold_files_api::{FileInfo, FilesError, FinishOptions};
 
 /// Pieces of a file in order, each at most [`PIECE_BYTES_MAX`](super::limits::PIECE_BYTES_MAX) and
 /// verified. After an error the stream ends.

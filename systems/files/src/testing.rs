@@ -10,6 +10,9 @@ use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
 use md5::{Digest, Md5};
+use onefold_files_namespace::{
+    Command, Counters, Found, Lookup, Query, ROOT, Reply, Work, WriteTargetExt, apply,
+};
 use onefold_replica::Consistency;
 use onefold_table::{MemoryTable, Overlay, Space};
 use onefold_types::limits::CHUNK_BYTES_MAX;
@@ -22,7 +25,6 @@ use crate::api::{
     WriteTarget,
 };
 use crate::content::{Content, Extent, inline, pieces};
-use crate::namespace::{Command, Counters, Found, Lookup, Query, ROOT, Reply, Work, apply};
 use crate::versioned::Hosted;
 use crate::write::check_append;
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use onefold_files_namespace::{Command, FileRecord, Found, Lookup, Reply};
 use onefold_replica::Consistency;
 use onefold_types::ClusterTime;
 
@@ -13,7 +14,6 @@ use crate::api::{
     FilesError, HeaderChanges, RemoveTarget, Removed, Response, Setting, Version, VersionPage,
     VersionedFiles, Versioning, VersionsRequest, WriteTarget,
 };
-use crate::namespace::{Command, FileRecord, Found, Lookup, Reply};
 
 /// How long the last linearizable read stands for the reads that follow it in the same request. A view
 /// with any bound on its lag has all that this read saw.

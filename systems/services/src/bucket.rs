@@ -5,7 +5,7 @@ use onefold_files::{CreateOptions, FileSystem, FilesError, FinishOptions, ListRe
 
 use crate::store::Deployment;
 
-pub(crate) const BUCKET: &str = onefold_files_core::router::SERVICES_BUCKET;
+pub(crate) const BUCKET: &str = onefold_files_client::router::SERVICES_BUCKET;
 
 /// What the keys of a service's files begin with.
 pub(crate) fn folder(deployment: &Deployment) -> String {

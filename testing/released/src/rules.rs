@@ -11,10 +11,9 @@ const DESCRIPTION: &str = "(internal to Onefold)\"";
 const NOTICE: &str = "//! Internal to Onefold: this crate has no stable API.";
 
 /// The modules whose public types the stable crates export.
-const EXPORTED: [&str; 14] = [
+const EXPORTED: [&str; 13] = [
     "cluster/admin/src",
-    "cores/files/src/api",
-    "cores/files/src/request",
+    "cores/files/api/src",
     "cores/kv/src/api",
     "cores/mapreduce/src/api",
     "cores/node/src/api",
@@ -28,6 +27,9 @@ const EXPORTED: [&str; 14] = [
     "systems/mapreduce/src/api",
 ];
 
+/// Lies among them, and is internal: the protocol of mounts.
+const NOT_EXPORTED: &str = "cores/files/api/src/mount";
+
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
@@ -39,6 +41,7 @@ fn entries(folder: &Path) -> Vec<PathBuf> {
 /// The folders of the workspace's crates.
 fn crates() -> Vec<PathBuf> {
     let mut folders: Vec<_> = entries(&root()).iter().flat_map(|layer| entries(layer)).collect();
+    folders.extend(entries(&root().join("cores/files")));
     folders.extend(entries(&root().join("crates/cli")));
     folders.retain(|folder| {
         let manifest = fs::read_to_string(folder.join("Cargo.toml"));
@@ -83,7 +86,10 @@ fn exhaustive_types(source: &str) -> Vec<&str> {
 fn new_public_types_are_non_exhaustive() {
     let released = source(&root().join("tests/released/api/0.2.0"));
     let mut released: BTreeSet<&str> = words(&released).collect();
-    let sources = EXPORTED.map(|module| (module, source(&root().join(module))));
+    let internal = source(&root().join(NOT_EXPORTED));
+    assert!(!internal.is_empty(), "{NOT_EXPORTED} has moved");
+    let exported = |module: &str| source(&root().join(module)).replace(&internal, "");
+    let sources = EXPORTED.map(|module| (module, exported(module)));
     // A released type keeps its form under a new name.
     for line in sources.iter().flat_map(|(_, source)| source.lines()) {
         match words(line).collect::<Vec<_>>()[..] {

@@ -2,7 +2,7 @@
 
 use alloc::string::{String, ToString};
 
-use onefold_files_core::api::FilesError;
+use onefold_files_api::FilesError;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 

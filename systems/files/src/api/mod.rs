@@ -6,8 +6,8 @@ mod system;
 mod versions;
 
 pub use native::NativeFiles;
-pub use onefold_files_core::api::*;
-pub use onefold_files_core::request::{Request, Response, WriteTarget};
+pub use onefold_files_api::request::{Request, Response, WriteTarget};
+pub use onefold_files_api::*;
 pub use system::{FileReader, FileSystem};
 pub use versions::VersionedFiles;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use onefold_files_core::chunk::{ChunkError, DiskId};
+use onefold_files_chunkserver::{ChunkError, DiskId};
 use onefold_types::ChunkId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;

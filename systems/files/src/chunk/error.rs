@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use onefold_files_core::chunk::Watchdog;
+use onefold_files_chunkserver::Watchdog;
 use onefold_types::{ClusterId, NodeId};
 use thiserror::Error;
 

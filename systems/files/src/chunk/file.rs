@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use crc_fast::{CrcAlgorithm, Digest};
 use onefold_cipher::{Vault, VaultFile};
-use onefold_files_core::chunk::{
+use onefold_files_chunkserver::{
     ChunkError, Crc32c, DATA_AT, Identity, Image, Medium, Operation, Summary,
 };
 use onefold_types::limits::CHUNK_BYTES_MAX;

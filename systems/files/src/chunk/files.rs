@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use onefold_cipher::Vault;
-use onefold_files_core::chunk::{ChunkError, Identity, Operation, Summary};
+use onefold_files_chunkserver::{ChunkError, Identity, Operation, Summary};
 use onefold_types::{ChunkId, ChunkVersion, ClusterId, NodeId};
 use parking_lot::Mutex;
 

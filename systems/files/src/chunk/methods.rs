@@ -1,10 +1,9 @@
 //! The calls that chunkservers answer. Numbers 128 to 143.
 
-use onefold_files_core::chunk::{
-    At, CopyRequest, CreateRequest, DeleteRequest, FenceRequest, ReadRequest, ReplicaReport,
-    SealRequest, WriteRequest,
+use onefold_files_chunkserver::{
+    At, BuildRequest, CopyRequest, CreateRequest, DeleteRequest, FenceRequest, ReadRequest,
+    ReplicaReport, SealRequest, WriteRequest,
 };
-use onefold_files_core::erasure::BuildRequest;
 use onefold_transport::methods;
 use onefold_types::{ChunkId, Timestamp};
 

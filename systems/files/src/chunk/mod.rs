@@ -1,4 +1,4 @@
-//! A node's chunkserver: carries out what [`onefold_files_core::chunk`] decides, on its `disks` (`store`) and
+//! A node's chunkserver: carries out what [`onefold_files_chunkserver`] decides, on its `disks` (`store`) and
 //! at other nodes (`server`).
 
 mod disk;
@@ -23,11 +23,11 @@ mod tests;
 pub(crate) use disks::DisksConfig;
 pub use disks::{DiskLatency, Disks};
 pub use error::StoreError;
-pub use onefold_files_core::chunk::ChunkError;
+pub use onefold_files_chunkserver::ChunkError;
 pub(crate) use scrub::{Scrubber, wall_time};
 pub(crate) use server::ChunkServer;
 pub(crate) use store::ChunkStore;
 pub use stored::StoredChunks;
 
 /// The checksum of the blocks of a replica.
-pub(crate) const CRC32C: onefold_files_core::chunk::Crc32c = file::crc32c;
+pub(crate) const CRC32C: onefold_files_chunkserver::Crc32c = file::crc32c;

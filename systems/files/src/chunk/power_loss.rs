@@ -9,7 +9,7 @@ use std::path::Path;
 use bytes::Bytes;
 use onefold_cipher::{Key, Vault};
 use onefold_crash::{Crash, Recording, scratch_folder};
-use onefold_files_core::chunk::{ChunkError, Operation, Summary};
+use onefold_files_chunkserver::{ChunkError, Operation, Summary};
 use onefold_types::{ChunkId, ChunkVersion, ClusterId, NodeId};
 
 use super::files::Files;

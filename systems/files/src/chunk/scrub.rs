@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use onefold_files_core::chunk::{ChunkError, ReplicaReport};
+use onefold_files_chunkserver::{ChunkError, ReplicaReport};
 use onefold_transport::Router;
 use onefold_types::{ChunkId, Timestamp};
 use onefold_worker::Worker;

@@ -8,11 +8,11 @@ use bytes::Bytes;
 use futures::future::{BoxFuture, ready, try_join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use onefold_files_core::chunk::{
-    Answer, At, ChunkError, CopyRequest, Demand, FragmentChecksum, Input, Operation, Output,
+use onefold_files_chunkserver::{
+    Answer, At, BuildRequest, ChunkError, CopyRequest, Demand, Input, Operation, Output,
     ReadRequest, Request, Served, Throttle, WriteRequest, fetch,
 };
-use onefold_files_core::erasure::BuildRequest;
+use onefold_files_layout::FragmentChecksum;
 use onefold_transport::{CallError, Method, Peers, RemoteCode, RemoteError, Router};
 use onefold_types::limits::CHUNK_BYTES_MAX;
 use onefold_types::{ChunkId, NodeId};

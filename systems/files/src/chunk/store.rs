@@ -7,11 +7,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use onefold_files_core::chunk::{
-    Answer, ChunkError, DiskEvent, DiskId, FragmentChecksum, Input, Operation, Output,
-    ReplicaReport, Replicas, Request, Summary,
+use onefold_files_chunkserver::{
+    Answer, ChunkError, DiskEvent, DiskId, Input, Operation, Output, ReplicaReport, Replicas,
+    Request, Summary,
 };
-use onefold_files_core::erasure::FragmentId;
+use onefold_files_erasure::FragmentId;
+use onefold_files_layout::FragmentChecksum;
 use onefold_types::{ChunkId, ChunkVersion, NodeId};
 use onefold_worker::spawn;
 use parking_lot::{Mutex, MutexGuard, RwLock};

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use futures::future::{FutureExt, ready};
 use onefold_cipher::Vault;
-use onefold_files_core::chunk::{ChunkError, Identity, Image, ReadRequest};
-use onefold_files_core::erasure::Fragments;
+use onefold_files_chunkserver::{ChunkError, Fragments, Identity, Image, ReadRequest};
+use onefold_files_layout::Layout;
 use onefold_types::{ChunkId, ClusterId, NodeId};
 
 use super::StoreError;
@@ -17,7 +17,6 @@ use super::file::{Access, OnDisk, io_error};
 use super::folder::{path_of, read_label};
 use super::keys::WrappedKeys;
 use crate::content::Extent;
-use crate::namespace::Layout;
 
 /// One node's folders of chunks.
 #[derive(Clone)]

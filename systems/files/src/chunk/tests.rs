@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use onefold_cipher::Vault;
-use onefold_files_core::chunk::{
+use onefold_files_chunkserver::{
     Answer, At, Change, ChunkError, CreateRequest, DATA_AT, DeleteRequest, FenceRequest, Identity,
     Image, Input, Operation, Order, ReplicaReport, Request, SLOT_AT, SealRequest,
 };

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 
 use bytes::Bytes;
-use onefold_files_core::chunk::{
+use onefold_files_chunkserver::{
     self as today, ChunkError, Crc32c, DATA_AT, Identity, Medium, Summary,
 };
 use onefold_types::limits::CHUNK_BLOCK_BYTES;

@@ -1,5 +1,5 @@
 //! Deprecated: the file system without a node around it, under the names of release 0.1.0. Each item
-//! passes on to `onefold-files-core`.
+//! passes on to a crate in `cores/files`.
 
 mod image;
 pub mod namespace;
@@ -10,7 +10,7 @@ pub mod write;
 
 /// What a chunkserver decides, and what its files are.
 pub mod chunk {
-    pub use onefold_files_core::chunk::{
+    pub use onefold_files_chunkserver::{
         At, CopyRequest, CreateRequest, DATA_AT, DeleteRequest, FenceRequest, LEASE_MS, Operation,
         Order, ReadRequest, ReplicaReport, SealRequest, Summary, WriteRequest,
     };
@@ -21,6 +21,6 @@ pub mod chunk {
 
 /// What the namespace's leader decides.
 pub mod master {
-    pub use onefold_files_core::master::Grant;
-    pub use onefold_files_core::master::deprecated::*;
+    pub use onefold_files_host::Grant;
+    pub use onefold_files_master::deprecated::*;
 }

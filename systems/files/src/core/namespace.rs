@@ -1,16 +1,16 @@
 //! Commands to the state machine [`Namespace`](crate::Namespace), and reads of its state.
 
 use bytes::Bytes;
+use onefold_files_namespace::{Command, Query, Reply, decode_answer};
 use onefold_types::{ChunkId, ChunkVersion, NodeId, Term, Timestamp};
 
-use crate::namespace::{Command, Query, Reply, decode_answer};
 use crate::{
     ChunkRecord, Condition, Content, CopyOptions, CreateOptions, Extent, FilePath, FilesError,
     Removal,
 };
 
 /// Most chunks that one command names.
-pub const COMMAND_CHUNKS_MAX: usize = crate::namespace::COMMAND_CHUNKS_MAX;
+pub const COMMAND_CHUNKS_MAX: usize = onefold_files_namespace::COMMAND_CHUNKS_MAX;
 
 /// What a command answers when it was carried out.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! A chunkserver's replicas, with one input for each kind of request.
 
 use bytes::Bytes;
-use onefold_files_core::chunk::{
+use onefold_files_chunkserver::{
     self as today, At, ChunkError, CopyRequest, CreateRequest, DeleteRequest, DiskEvent, DiskId,
     FenceRequest, Operation, ReplicaReport, Request, SealRequest, Summary, WriteRequest,
 };

@@ -8,14 +8,13 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::FutureExt;
-use onefold_files_core::chunk::{Answer, ChunkError, ReadRequest, Request};
-use onefold_files_core::host::Host;
-use onefold_files_core::master::Grant;
-use onefold_files_core::write::{self as today, Allocator};
+use onefold_files_chunkserver::{Answer, ChunkError, ReadRequest, Request};
+use onefold_files_client::write::{self as today, Allocator};
+use onefold_files_host::{Grant, Host};
+use onefold_files_namespace::{Command, Reply};
 use onefold_table::SpaceView;
 use onefold_types::{ChunkId, Locations, NodeId, Timestamp};
 
-use crate::namespace::{Command, Reply};
 use crate::{Content, FilesError};
 
 /// Reaches primaries and the leader for the writers of a node.

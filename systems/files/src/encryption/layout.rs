@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use onefold_files_core::api::{FileInfo, FilesError, PartInfo};
+use onefold_files_api::{FileInfo, FilesError, PartInfo};
 
 use super::WHOLE;
 

@@ -9,7 +9,7 @@ mod reader;
 mod writer;
 
 use onefold_cipher::{Key, Sectors};
-use onefold_files_core::api::{Attributes, FilesError};
+use onefold_files_api::{Attributes, FilesError};
 
 use crate::streams::FileWriter;
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use futures::{StreamExt, TryStreamExt, stream};
 use onefold_cipher::{SECTOR_BYTES, Sectors};
-use onefold_files_core::api::limits::PIECE_BYTES_MAX;
-use onefold_files_core::api::{FileInfo, FilesError};
+use onefold_files_api::limits::PIECE_BYTES_MAX;
+use onefold_files_api::{FileInfo, FilesError};
 
 use super::{FileKey, layout};
 use crate::content::until_error;

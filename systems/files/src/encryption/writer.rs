@@ -6,7 +6,7 @@
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use onefold_cipher::{SECTOR_BYTES, Sectors};
-use onefold_files_core::api::{FileInfo, FilesError, FinishOptions};
+use onefold_files_api::{FileInfo, FilesError, FinishOptions};
 
 use super::FileKey;
 use crate::etag;

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use onefold_files_namespace::{COMMAND_CHUNKS_MAX, Lookup, Query, ROOT, StorageCommand};
 use onefold_replica::Group;
 use onefold_table::SpaceView;
 use onefold_types::{Feature, GroupId, LogIndex};
@@ -13,7 +14,6 @@ use onefold_worker::Worker;
 
 use super::NamespaceGroups;
 use crate::api::FilesError;
-use crate::namespace::{COMMAND_CHUNKS_MAX, Lookup, Query, ROOT, StorageCommand};
 
 /// Time between two looks whether a census is due.
 const INTERVAL: Duration = Duration::from_secs(2);

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
+use onefold_files_namespace::{COMMAND_CHUNKS_MAX, Command, GroupCommand, Query};
 use onefold_types::{Feature, GroupId, NodeId};
 use tokio::time::sleep;
 
 use super::NamespaceGroups;
 use crate::api::FilesError;
-use crate::namespace::{COMMAND_CHUNKS_MAX, Command, GroupCommand, Query};
 
 /// Time between two looks, and commands in one.
 const PURGE_INTERVAL: Duration = Duration::from_secs(5);

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
+use onefold_files_namespace::{Found, Lookup, Query};
 use onefold_replica::{
     AnswerSize, Consistency, Group, ProposeError, ReadError, Route, RoutedGroup,
 };
@@ -20,7 +21,6 @@ use tokio::time::{Instant, sleep};
 use super::holders::{Holders, LookUp, LookUpMany, Proposal, Propose, wait_of};
 use crate::api::{FilesError, Response};
 use crate::commands::DEADLINE;
-use crate::namespace::{Found, Lookup, Query};
 
 /// Most commands of one node under way in one group; more wait their turn.
 const COMMANDS_MAX: usize = 256;

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use onefold_files_namespace::{Found, Lookup, ROOT};
 use onefold_replica::{Consistency, Route};
 use onefold_transport::{Batcher, CallError, Class, Method, Peers, RemoteCode, methods};
 use onefold_types::{GroupId, LogIndex, NodeId, SessionTag};
@@ -20,7 +21,6 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::api::limits::KEY_BYTES_MAX;
 use crate::api::{FilesError, Request};
 use crate::content::class;
-use crate::namespace::{Found, Lookup, ROOT};
 
 /// Pause after every holder has failed to answer.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);

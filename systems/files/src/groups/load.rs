@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use onefold_files_core::router::Rates;
+use onefold_files_client::router::Rates;
 use onefold_transport::{Router, methods};
 use parking_lot::Mutex;
 

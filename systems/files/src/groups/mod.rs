@@ -1,5 +1,5 @@
 //! The groups of the namespace as this node reaches them: the exits of the core's
-//! [`Router`](onefold_files_core::router::Router).
+//! [`Router`](onefold_files_client::router::Router).
 //!
 //! ```text
 //! full    what a group does when its nodes have no room
@@ -26,7 +26,10 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use onefold_files_core::router::{Groups, Router, Survey};
+use onefold_files_client::router::{Groups, Router, Survey};
+use onefold_files_namespace::{
+    Command, Declined, Found, Located, Lookup, ROOT, Reply, decode_answer, not_yet,
+};
 use onefold_replica::{Consistency, Group, Route, RoutedGroup};
 use onefold_transport::{Peers, Sessions};
 use onefold_types::{ClusterTime, Feature, GroupId, NodeId, SessionTag, Timestamp};
@@ -40,9 +43,6 @@ use self::holders::{LookUp, LookUpMany, Propose};
 pub(crate) use self::load::Load;
 use crate::api::FilesError;
 use crate::commands::{DEADLINE, FormatLevel};
-use crate::namespace::{
-    Command, Declined, Found, Located, Lookup, ROOT, Reply, decode_answer, not_yet,
-};
 use crate::sessions::{Once, sessions};
 
 /// Routes that a node remembers: more than there may be buckets.

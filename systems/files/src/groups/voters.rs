@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use onefold_files_core::master::Voters;
+use onefold_files_master::Voters;
 use onefold_replica::{Group, GroupStatus};
 use onefold_transport::{Router, methods};
 use onefold_types::GroupId;

@@ -6,14 +6,14 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
-use onefold_files_core::router::{Auditor, Balancer, Graces, Groups, Upkeep};
+use onefold_files_client::router::{Auditor, Balancer, Graces, Groups, Upkeep};
+use onefold_files_namespace::{Query, ROOT};
 use onefold_types::GroupId;
 use onefold_worker::Worker;
 use tokio::time::sleep;
 
 use super::{NamespaceGroups, census, full, load};
 use crate::api::FilesError;
-use crate::namespace::{Query, ROOT};
 
 /// Time between two looks for space to give back.
 const TIDY_INTERVAL: Duration = Duration::from_secs(5);

@@ -3,8 +3,8 @@
 mod pool;
 
 use bytes::Bytes;
-use onefold_files_core::api::FilesError;
-use onefold_files_core::md5::Md5;
+use onefold_files_api::FilesError;
+use onefold_files_api::md5::Md5;
 
 use self::pool::{POOL, Stream};
 

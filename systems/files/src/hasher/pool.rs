@@ -8,7 +8,7 @@ use std::task::{Poll, Waker};
 use std::thread;
 
 use bytes::Bytes;
-use onefold_files_core::md5::{LANES, Md5};
+use onefold_files_api::md5::{LANES, Md5};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 /// Pieces that wait in all streams together, beside two for each. Their writers hold as many for the disks anyway.

@@ -12,9 +12,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::StreamExt;
-use onefold_files_core::chunk::Filling;
-use onefold_files_core::master::{CodingRoom, CompactionRoom};
-use onefold_files_core::router::Groups;
+use onefold_files_chunkserver::Filling;
+use onefold_files_client::router::Groups;
+use onefold_files_layout::{ChunkRecord, Layout};
+use onefold_files_master::{CodingRoom, Compaction, CompactionRoom};
+use onefold_files_namespace::{Command, Query, ROOT};
 use onefold_replica::Group;
 use onefold_types::{ChunkId, GroupId};
 use onefold_worker::Worker;
@@ -23,8 +25,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::LocalFiles;
 use crate::api::FilesError;
+use crate::content::Extent;
 use crate::groups::GroupAccess;
-use crate::namespace::{ChunkRecord, Command, Compaction, Extent, Layout, Query, ROOT};
 use crate::storage::Storage;
 use crate::write::{PieceWriter, copy_extents};
 

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use onefold_files_core::chunk::Slowness;
+use onefold_files_chunkserver::Slowness;
 use onefold_types::NodeId;
 
 use super::LocalFiles;

@@ -7,8 +7,11 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use onefold_files_core::host::Host;
-use onefold_files_core::router::Groups;
+use onefold_files_client::router::Groups;
+use onefold_files_host::Host;
+use onefold_files_namespace::{
+    Command, FileRecord, Found, Lookup, Query, Reply, Work, WriteTargetExt,
+};
 use onefold_replica::Consistency;
 use onefold_transport::Peers;
 use onefold_types::{ClusterTime, NodeId, Timestamp};
@@ -19,13 +22,12 @@ use crate::api::{
     RangeSource, Request, Response, VersionedFiles, WriteTarget,
 };
 use crate::commands::Commands;
-use crate::content::class;
+use crate::content::{Content, class};
 use crate::durations::FilesDurations;
 use crate::encryption::{FileKey, WHOLE, no_appends};
 use crate::groups::NamespaceGroups;
 use crate::host::NodeHost;
 use crate::master::Leader;
-use crate::namespace::{Command, Content, FileRecord, Found, Lookup, Query, Reply, Work};
 use crate::read::{ChunkReader, Counts, LocalSource, OpenFiles};
 use crate::remote::methods::{Append, AppendCall};
 use crate::sessions::Once;

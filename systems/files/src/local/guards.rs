@@ -1,11 +1,11 @@
 //! Changes of files behind a guard, for the orders of services.
 
 use bytes::Bytes;
+use onefold_files_namespace::{GuardSwap, Lookup};
 use onefold_replica::Consistency;
 
 use super::LocalFiles;
 use crate::api::FilesError;
-use crate::namespace::{GuardSwap, Lookup};
 
 impl LocalFiles {
     /// The same file system for one write or removal, which is carried out together with the swap or fails with

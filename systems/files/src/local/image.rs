@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use onefold_files_core::read::keep_chunks;
-use onefold_files_core::write::confirm;
+use onefold_files_client::read::keep_chunks;
+use onefold_files_client::write::confirm;
+use onefold_files_namespace::{COMMAND_CHUNKS_MAX, Command, Lookup, Query, Reply};
 use onefold_replica::Consistency;
 use onefold_table::SpaceView;
 use onefold_types::{ChunkId, SessionTag};
@@ -13,7 +14,6 @@ use crate::api::FilesError;
 use crate::content::Extent;
 use crate::image::Load;
 use crate::import::{Import, ImportStep};
-use crate::namespace::{COMMAND_CHUNKS_MAX, Command, Lookup, Query, Reply};
 
 impl LocalFiles {
     /// Takes steps of a load, once for this tag.

@@ -3,11 +3,12 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use onefold_files_namespace::{Command, FileRecord, ROOT};
 
 use super::LocalFiles;
 use crate::api::limits::APPEND_BYTES_MAX;
 use crate::api::{ErrorKind, FileInfo, FilePath, FilesError, NativeFiles};
-use crate::namespace::{Command, Extent, FileRecord, ROOT};
+use crate::content::Extent;
 use crate::storage::Storage;
 use crate::versioned::Hosted;
 use crate::write::{ChunkPool, PieceWriter};

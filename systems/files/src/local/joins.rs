@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use onefold_files_core::host::Host;
+use onefold_files_host::Host;
+use onefold_files_namespace::{Command, FileRecord, Joined, Lookup, RUN_EXTENTS_MIN, scattered};
 use onefold_replica::Consistency;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -16,8 +17,8 @@ use tokio::time::{Instant, sleep};
 
 use super::LocalFiles;
 use crate::api::FilesError;
+use crate::content::Extent;
 use crate::mount::EXTENTS_MAX;
-use crate::namespace::{Command, Extent, FileRecord, Joined, Lookup, RUN_EXTENTS_MIN, scattered};
 use crate::write::{PieceWriter, copy_extents};
 
 /// Files that are joined at once, and that wait for it.

@@ -1,11 +1,11 @@
 //! The names of a file with hard links, for the authorizer. The cluster must have `Feature::SeparateNames`.
 
+use onefold_files_namespace::{Command, Lookup, OtherName, Reply};
 use onefold_replica::Consistency;
 
 use super::LocalFiles;
 use crate::api::FilesError;
 use crate::mount::Target;
-use crate::namespace::{Command, Lookup, OtherName, Reply};
 
 impl LocalFiles {
     /// The other names of a file; nothing if the target is stale.

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use onefold_files_core::write::confirm;
+use onefold_files_client::write::confirm;
+use onefold_files_namespace::{Command, Lookup, Query, Reply};
 use onefold_replica::Consistency;
 use onefold_transport::Router;
 use onefold_types::Feature;
@@ -14,12 +15,11 @@ use tokio::time::timeout;
 use super::LocalFiles;
 use super::joins::Joins;
 use crate::api::FilesError;
-use crate::content::extents_in;
+use crate::content::{Content, extents_in};
 use crate::methods::{AskMount, ChangeMount, EvictMount, ListMounts, MountAnswer, StoreForMount};
 use crate::mount::{
     CALL_BYTES_MAX, MountCommand, MountId, Operation, Outcome, PIECES_MAX, Piece, Question, Token,
 };
-use crate::namespace::{Command, Content, Lookup, Query, Reply};
 use crate::sessions::Once;
 
 /// A file of up to this size comes with the answer to `open`, if it is read in this time.

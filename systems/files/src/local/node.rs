@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_cipher::Vault;
-use onefold_files_core::host::Host;
-use onefold_files_core::master::{Master, MasterConfig};
-use onefold_files_core::read::keep_chunks;
-use onefold_files_core::router::Graces;
+use onefold_files_client::read::keep_chunks;
+use onefold_files_client::router::Graces;
+use onefold_files_host::Host;
+use onefold_files_master::{Master, MasterConfig};
 use onefold_replica::{Group, RoutedGroup};
 use onefold_transport::{Peers, Router};
 use onefold_types::{ClusterId, LEVEL, Locations, NodeId, Timestamp};

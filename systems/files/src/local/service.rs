@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, TryStreamExt};
-use onefold_files_core::read::keep_chunks;
-use onefold_files_core::write::Unconfirmed;
+use onefold_files_client::read::keep_chunks;
+use onefold_files_client::write::Unconfirmed;
 use onefold_transport::Router;
 use onefold_types::limits::CHUNK_BYTES_MAX;
 use onefold_worker::spawn;
@@ -18,10 +18,9 @@ use super::LocalFiles;
 use crate::api::{
     FileInfo, FileSystem, FileWriter, FilesError, FinishOptions, NativeFiles, WriteTarget,
 };
-use crate::content::PIECES_AHEAD;
+use crate::content::{Content, Extent, PIECES_AHEAD};
 use crate::encryption::FileKey;
 use crate::hasher::Hasher;
-use crate::namespace::{Content, Extent};
 use crate::remote::methods::{
     AbortWriter, Advance, Answer, Append, CALL_EXTENTS_MAX, Call, Checkpoint, FinishWriter,
     KeepExtents, ListGroups, MoveBucket, OpenWriter, Piece, ReadExtents, ResumeCall, ResumeWriter,

@@ -1,5 +1,6 @@
 //! What people ask about copies and codes.
 
+use onefold_files_namespace::{Lookup, StorageCommand};
 use onefold_replica::Consistency;
 use onefold_transport::Router;
 use onefold_types::Feature;
@@ -7,7 +8,6 @@ use onefold_types::Feature;
 use super::LocalFiles;
 use crate::api::{FilesError, validate_bucket_name};
 use crate::image::BucketPlace;
-use crate::namespace::{Lookup, StorageCommand};
 use crate::remote::methods::{GetRedundancy, GetStorage, ListUnavailable, SetStorage};
 use crate::storage::{FilesPage, Redundancy, Storage, StorageInfo};
 

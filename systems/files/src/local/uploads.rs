@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use futures::future::BoxFuture;
-use onefold_files_core::write::{Unconfirmed, confirm};
+use onefold_files_client::write::{Unconfirmed, confirm};
+use onefold_files_namespace::Lookup;
 use onefold_replica::Consistency;
 
 use super::LocalFiles;
 use crate::api::FilesError;
-use crate::namespace::{Content, Extent, Lookup};
+use crate::content::{Content, Extent};
 
 impl LocalFiles {
     /// Makes sure that running nodes have the bytes of the chosen parts. The upload stays open after a

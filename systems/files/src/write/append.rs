@@ -11,6 +11,7 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use onefold_files_namespace::{Command, FileRecord, Lookup, Reply};
 use onefold_replica::Consistency;
 use onefold_worker::spawn;
 use parking_lot::Mutex;
@@ -20,8 +21,8 @@ use super::{HeldChunks, OwnedChunk, PieceWriter, Pools, copy_extents};
 use crate::api::limits::{APPEND_BYTES_MAX, APPEND_RECORDS_MAX};
 use crate::api::{AppendRequest, Appended, FilesError, validate_key};
 use crate::commands::Commands;
+use crate::content::Extent;
 use crate::durations::Timer;
-use crate::namespace::{Command, Extent, FileRecord, Lookup, Reply};
 use crate::read::ChunkReader;
 use crate::sessions::Once;
 

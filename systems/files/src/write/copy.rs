@@ -8,8 +8,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use super::PieceWriter;
 use crate::api::FilesError;
 use crate::api::limits::PIECE_BYTES_MAX;
-use crate::content::{extents_in, pieces};
-use crate::namespace::{Content, Extent};
+use crate::content::{Content, Extent, extents_in, pieces};
 use crate::read::ChunkReader;
 
 /// Each of up to a piece.

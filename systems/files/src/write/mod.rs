@@ -14,7 +14,7 @@ mod copy;
 mod pools;
 mod writer;
 
-use onefold_files_core::write;
+use onefold_files_client::write;
 
 pub(crate) use self::append::{Appender, check as check_append};
 pub(crate) use self::copy::copy_extents;

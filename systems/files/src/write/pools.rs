@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use onefold_files_core::chunk::Filling;
-use onefold_files_core::router::Groups;
-use onefold_files_core::write::StripeWriters;
+use onefold_files_chunkserver::Filling;
+use onefold_files_client::router::Groups;
+use onefold_files_client::write::StripeWriters;
+use onefold_files_namespace::{Lookup, ROOT};
 use onefold_replica::Consistency;
 use onefold_types::{ChunkId, Feature, GroupId};
 use parking_lot::Mutex;
@@ -16,7 +17,6 @@ use quick_cache::sync::Cache;
 use super::{ChunkPool, HeldChunks, PieceWriter};
 use crate::commands::Commands;
 use crate::master::{ChunkAllocator, Leader};
-use crate::namespace::{Lookup, ROOT};
 use crate::storage::Storage;
 
 /// Buckets whose settings are remembered for small writes, and for how long. Those get copies first whatever the

@@ -4,15 +4,16 @@ use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 
 use futures::future::BoxFuture;
-use onefold_files_core::write::Unconfirmed;
+use onefold_files_client::write::Unconfirmed;
+use onefold_files_namespace::WriteTargetExt;
 
 use super::PieceWriter;
 use crate::api::limits::{FILE_BYTES_MAX, INLINE_BYTES_MAX, PART_BYTES_MAX, PIECE_BYTES_MAX};
 use crate::api::{FileInfo, FileWriter, FilesError, FinishOptions, WriteTarget};
 use crate::commands::Commands;
+use crate::content::{Content, Extent};
 use crate::durations::Timer;
 use crate::hasher::{self, Hasher};
-use crate::namespace::{Content, Extent};
 use crate::remote::methods::CHECKPOINT_BYTES_MAX;
 
 /// A file that has grown beyond this gets buffers of a whole piece.

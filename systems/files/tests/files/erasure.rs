@@ -4,8 +4,8 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 use onefold_files::{FileSystem, FilesError};
-use onefold_files_core::chunk::SLOT_AT;
-use onefold_files_core::erasure::FragmentId;
+use onefold_files_chunkserver::SLOT_AT;
+use onefold_files_erasure::FragmentId;
 use onefold_types::ChunkId;
 
 use crate::cluster::{BUCKET, Cluster, chunk_files, content, eventually, get, put};

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use onefold_files_core::api::FilesError;
-use onefold_files_core::namespace::{
-    ChunkState, Command, GroupCommand, Query, ROOT, Reply, check_invariants, finished, unfinished,
+use onefold_files_api::FilesError;
+use onefold_files_layout::ChunkState;
+use onefold_files_namespace::{
+    Command, GroupCommand, Query, ROOT, Reply, check_invariants, finished, unfinished,
 };
 use onefold_types::{GroupId, SessionTag};
 

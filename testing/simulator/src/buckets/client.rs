@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use futures::channel::oneshot;
 use futures::future::BoxFuture;
-use onefold_files_core::api::FilesError;
-use onefold_files_core::content::Extent;
-use onefold_files_core::namespace::{Command, Found, Lookup, ROOT, Reply};
-use onefold_files_core::router::Name;
+use onefold_files_api::{FilesError, content::Extent};
+use onefold_files_client::router::Name;
+use onefold_files_namespace::{Command, Found, Lookup, ROOT, Reply};
 use onefold_replica_core::Consistency;
 use onefold_types::NodeId;
 use parking_lot::Mutex;

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use onefold_files_core::api::FilesError;
-use onefold_files_core::namespace::{Command, Found, GroupCommand, Located, Lookup, Query, Reply};
-use onefold_files_core::router::{Groups, Router};
+use onefold_files_api::FilesError;
+use onefold_files_client::router::{Groups, Router};
+use onefold_files_namespace::{Command, Found, GroupCommand, Located, Lookup, Query, Reply};
 use onefold_replica_core::Consistency;
 use onefold_table_core::Overlay;
 use onefold_types::{Feature, GroupId, SessionTag, Timestamp};

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{join, join_all};
-use onefold_files_core::api::FilesError;
-use onefold_files_core::namespace::{
+use onefold_files_api::FilesError;
+use onefold_files_client::router::{Auditor, Balancer, Graces, Rates, Upkeep};
+use onefold_files_namespace::{
     Command, Counters, FORMER_MS, GroupCommand, GroupState, Query, ROOT, Reply, check_invariants,
 };
-use onefold_files_core::router::{Auditor, Balancer, Graces, Rates, Upkeep};
 use onefold_types::{ChunkId, GroupId, NodeId};
 use parking_lot::Mutex;
 

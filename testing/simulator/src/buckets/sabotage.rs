@@ -1,7 +1,7 @@
 //! Bugs put in on purpose, to see that the world finds them. They change what goes into the real cores and comes
 //! out of them; the cores stay as they are.
 
-use onefold_files_core::namespace::{Command, Declined, Found, GroupCommand, Reply, Scope};
+use onefold_files_namespace::{Command, Declined, Found, GroupCommand, Reply, Scope};
 
 crate::counted::listed! {
     /// One deliberate bug.

@@ -1,13 +1,13 @@
 //! One client that uses all that a bucket can hold. Run on a namespace of one group, the same seed has to give the
 //! same transcript.
 
-use onefold_files_core::api::{
+use onefold_files_api::{
     Attributes, Condition, CopyOptions, CreateOptions, FilePath, FilesError, FinishOptions, Quota,
     Removal, RemoveTarget, Setting, VersionEntry, VersionPage, Versioning, VersionsRequest,
+    content::{Content, Extent},
+    request::{Request, Response},
 };
-use onefold_files_core::content::{Content, Extent};
-use onefold_files_core::namespace::{Command, Found, Lookup, Reply};
-use onefold_files_core::request::{Request, Response};
+use onefold_files_namespace::{Command, Found, Lookup, Reply};
 
 use super::client::Client;
 use crate::random::Random;

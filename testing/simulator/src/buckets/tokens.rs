@@ -2,9 +2,10 @@
 //! has to be linearizable.
 
 use onefold_checker::linearizability::{Model, Operation, check};
-use onefold_files_core::api::{Condition, CreateOptions, FilePath, FilesError, Removal};
-use onefold_files_core::content::Content;
-use onefold_files_core::namespace::{Command, FileRecord, Lookup};
+use onefold_files_api::{
+    Condition, CreateOptions, FilePath, FilesError, Removal, content::Content,
+};
+use onefold_files_namespace::{Command, FileRecord, Lookup};
 
 use super::client::Client;
 use super::world::{MILLISECOND, Micros, idle};

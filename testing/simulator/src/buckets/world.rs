@@ -5,9 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::channel::oneshot;
-use onefold_files_core::api::FilesError;
-use onefold_files_core::api::image::BucketEntry;
-use onefold_files_core::namespace::{
+use onefold_files_api::{FilesError, image::BucketEntry};
+use onefold_files_namespace::{
     Command, Declined, GroupCommand, NamespaceGroup, Query, ROOT, Reply, decode_answer,
 };
 use onefold_raft::{Entry, Membership, Payload};

@@ -4,12 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use onefold_files_core::{
-    api::{FilePath, FilesError},
-    chunk::{At, DATA_AT, LEASE_MS, Summary},
-    erasure::chunk_of,
-    namespace::{ChunkRecord, ChunkState, Command, Extent, Query, Reply},
-};
+use onefold_files_api::{FilePath, FilesError, content::Extent};
+use onefold_files_chunkserver::{At, DATA_AT, LEASE_MS, Summary};
+use onefold_files_erasure::chunk_of;
+use onefold_files_layout::{ChunkRecord, ChunkState};
+use onefold_files_namespace::{Command, Query, Reply};
 use onefold_types::{ChunkId, ChunkVersion, NodeId};
 
 use super::{

@@ -7,14 +7,11 @@ use std::{
 
 use bytes::Bytes;
 use futures::channel::oneshot;
-use onefold_files_core::{
-    chunk::{
-        Answer, At, ChunkError, CopyRequest, DATA_AT, DiskEvent, DiskId, Image, Input, Medium,
-        Operation, Output, ReadRequest, Reporter, Request, Summary, WriteRequest, fetch,
-    },
-    erasure::BuildRequest,
-    host::Host,
+use onefold_files_chunkserver::{
+    Answer, At, BuildRequest, ChunkError, CopyRequest, DATA_AT, DiskEvent, DiskId, Image, Input,
+    Medium, Operation, Output, ReadRequest, Reporter, Request, Summary, WriteRequest, fetch,
 };
+use onefold_files_host::Host;
 use onefold_types::{ChunkId, NodeId};
 
 use super::{

@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use onefold_files_core::{
-    api::{Condition, CopyOptions, CreateOptions, FilePath, FilesError, Removal},
-    host::Host,
-    namespace::{Command, Content, Extent, Query},
-    write::PieceWriter,
+use onefold_files_api::{
+    Condition, CopyOptions, CreateOptions, FilePath, FilesError, Removal,
+    content::{Content, Extent},
 };
+use onefold_files_client::write::PieceWriter;
+use onefold_files_host::Host;
+use onefold_files_namespace::{Command, Query};
 use onefold_types::ChunkId;
 
 use super::{

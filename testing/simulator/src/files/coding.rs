@@ -5,13 +5,15 @@
 
 use bytes::Bytes;
 use futures::FutureExt;
-use onefold_files_core::{
-    api::storage::{Code, Storage},
-    chunk::{ChunkError, DATA_AT, ReadRequest, WriteRequest},
-    erasure::{BuildRequest, FragmentId, interpolate},
-    host::Host,
-    namespace::{ChunkState, Coded, Extent, Layout, Query, ROOT, StorageCommand},
+use onefold_files_api::{
+    content::Extent,
+    storage::{Code, Storage},
 };
+use onefold_files_chunkserver::{BuildRequest, ChunkError, DATA_AT, ReadRequest, WriteRequest};
+use onefold_files_erasure::{FragmentId, interpolate};
+use onefold_files_host::Host;
+use onefold_files_layout::{ChunkState, Coded, Layout};
+use onefold_files_namespace::{Query, ROOT, StorageCommand};
 use onefold_types::{ChunkId, NodeId};
 
 use super::{

@@ -6,13 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use onefold_files_core::{
-    api::FilesError,
-    content::pieces,
-    host::Host,
-    master::{CompactionRoom, Master},
-    namespace::{ChunkState, Command, Compaction, Content, Extent, Query},
+use onefold_files_api::{
+    FilesError,
+    content::{Content, Extent, pieces},
 };
+use onefold_files_host::Host;
+use onefold_files_layout::ChunkState;
+use onefold_files_master::{Compaction, CompactionRoom, Master};
+use onefold_files_namespace::{Command, Query};
 use onefold_types::ChunkId;
 
 use super::{

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use crc_fast::{CrcAlgorithm, Digest};
-use onefold_files_core::chunk::{ChunkError, Crc32c, DiskId, Identity, Image, Medium};
+use onefold_files_chunkserver::{ChunkError, Crc32c, DiskId, Identity, Image, Medium};
 use onefold_types::{ChunkId, ClusterId, NodeId};
 
 use crate::random::Random;

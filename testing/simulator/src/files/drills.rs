@@ -2,11 +2,9 @@
 //! leave no time in which a repair could be demanded.
 
 use bytes::Bytes;
-use onefold_files_core::{
-    api::FilePath,
-    host::Host,
-    namespace::{Extent, Query},
-};
+use onefold_files_api::{FilePath, content::Extent};
+use onefold_files_host::Host;
+use onefold_files_namespace::Query;
 use onefold_types::NodeId;
 
 use super::{

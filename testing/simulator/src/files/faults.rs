@@ -1,6 +1,6 @@
 //! What breaks.
 
-use onefold_files_core::chunk::{DATA_AT, DiskEvent, Input};
+use onefold_files_chunkserver::{DATA_AT, DiskEvent, Input};
 use onefold_types::{ChunkId, NodeId};
 
 use super::{

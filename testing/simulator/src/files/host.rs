@@ -3,15 +3,14 @@
 use std::{collections::BTreeSet, fmt::Arguments, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use onefold_files_core::{
-    api::FilesError,
-    chunk::{Answer, ChunkError, ReadRequest, Request},
-    erasure::FragmentId,
-    host::Host,
-    master::{Grant, Master},
-    namespace::{Command, Layout, Reply},
-    write::Allocator,
-};
+use onefold_files_api::FilesError;
+use onefold_files_chunkserver::{Answer, ChunkError, ReadRequest, Request};
+use onefold_files_client::write::Allocator;
+use onefold_files_erasure::FragmentId;
+use onefold_files_host::{Grant, Host};
+use onefold_files_layout::Layout;
+use onefold_files_master::Master;
+use onefold_files_namespace::{Command, Reply};
 use onefold_table_core::SpaceView;
 use onefold_types::{ChunkId, Locations, NodeId, Timestamp, limits::CHUNK_BYTES_MAX};
 

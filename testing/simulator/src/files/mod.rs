@@ -1,13 +1,13 @@
 //! The write path of files: one to eight nodes with their chunkservers, writers and the leader's work.
 //!
 //! ```text
-//!   clients ──▶ write::PieceWriter, read::ChunkReader ──▶ chunk::Replicas ── chunk::Image ── Disk
-//!                      │                                    │         ▲                    × nodes
-//!                      ▼                    chunk::Reporter ▼         │ fence, seal, copy, delete
+//!   clients ──▶ write::PieceWriter, read::ChunkReader ──▶ chunkserver::Replicas ── chunkserver::Image ── Disk
+//!                      │                                    │         ▲                                × nodes
+//!                      ▼              chunkserver::Reporter ▼         │ fence, seal, copy, delete
 //!     namespace::Namespace behind one log ◀──────────── master::Master, on who leads
 //! ```
 //!
-//! What is named with a module is the code of [`onefold_files_core`] that serves users; [`host`] gives
+//! What is named with a module is the code in `cores/files` that serves users; [`host`] gives
 //! it its exits. Modelled are the network, the disks with their folder and the kernel's cache, clocks,
 //! Raft (which [`crate::cluster`] runs), and the loops that hand outputs to disk and network.
 //!

@@ -13,13 +13,10 @@ use std::{
 };
 
 use bytes::Bytes;
-use onefold_files_core::{
-    api::FilesError,
-    erasure::chunk_of,
-    namespace::{
-        ChunkRecord, Command, Layout, Namespace, Query, Reply, check_invariants, decode_answer,
-    },
-};
+use onefold_files_api::FilesError;
+use onefold_files_erasure::chunk_of;
+use onefold_files_layout::{ChunkRecord, Layout};
+use onefold_files_namespace::{Command, Namespace, Query, Reply, check_invariants, decode_answer};
 use onefold_raft::{Entry, Membership, Payload};
 use onefold_replica_core::{
     Apply, ProposeError, SessionTag, StateMachine,

@@ -2,13 +2,13 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use onefold_files_core::{
-    chunk::{DiskId, Image, Replicas},
-    host::Host,
-    master::{Master, MasterConfig},
+use onefold_files_chunkserver::{DiskId, Image, Replicas};
+use onefold_files_client::{
     read::ChunkReader,
     write::{ChunkPool, HeldChunks},
 };
+use onefold_files_host::Host;
+use onefold_files_master::{Master, MasterConfig};
 use onefold_replica_core::SessionTag;
 use onefold_table_core::SpaceView;
 use onefold_types::{ChunkId, NodeId};

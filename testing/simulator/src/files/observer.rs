@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use onefold_files_core::{
-    chunk::{Answer, At, ChunkError, ReadRequest, Request},
-    erasure::chunk_of,
-    namespace::{ChunkState, Command},
-};
+use onefold_files_chunkserver::{Answer, At, ChunkError, ReadRequest, Request};
+use onefold_files_erasure::chunk_of;
+use onefold_files_layout::ChunkState;
+use onefold_files_namespace::Command;
 use onefold_types::{ChunkId, ChunkVersion, NodeId};
 
 use super::{

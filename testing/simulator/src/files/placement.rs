@@ -3,10 +3,9 @@
 //!
 //! All of this is judged from the sites of the nodes, without the cores' own measures.
 
-use onefold_files_core::{
-    erasure::chunk_of,
-    namespace::{ChunkState, Command, Layout, StorageCommand},
-};
+use onefold_files_erasure::chunk_of;
+use onefold_files_layout::{ChunkState, Layout};
+use onefold_files_namespace::{Command, StorageCommand};
 use onefold_types::{ChunkId, NodeId, limits::CHUNK_REPLICAS};
 
 use super::{

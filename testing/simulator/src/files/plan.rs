@@ -1,6 +1,6 @@
 //! How a seed's world is: drawn once, at its beginning.
 
-use onefold_files_core::api::storage::{Code, Storage};
+use onefold_files_api::storage::{Code, Storage};
 
 use super::world::{MILLISECOND, Micros, SECOND};
 use crate::random::Random;

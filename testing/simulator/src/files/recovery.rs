@@ -3,13 +3,15 @@
 
 use std::collections::BTreeSet;
 
-use onefold_files_core::{
-    api::FilePath,
-    erasure::chunk_of,
-    host::Host,
-    namespace::{ChunkRecord, ChunkState, Content, Extent, Query},
-    read::request,
+use onefold_files_api::{
+    FilePath,
+    content::{Content, Extent},
 };
+use onefold_files_chunkserver::read::request;
+use onefold_files_erasure::chunk_of;
+use onefold_files_host::Host;
+use onefold_files_layout::{ChunkRecord, ChunkState};
+use onefold_files_namespace::Query;
 use onefold_types::{ChunkId, NodeId, limits::CHUNK_REPLICAS};
 
 use super::{

@@ -3,7 +3,8 @@
 //! Each is a mistake that systems of this kind have made. They are made by the simulated drivers,
 //! which change what goes into the real cores and comes out of them; the cores stay as they are.
 
-use onefold_files_core::{chunk::HeartbeatRequest, namespace::Command};
+use onefold_files_chunkserver::HeartbeatRequest;
+use onefold_files_namespace::Command;
 
 use super::world::{Process, World};
 

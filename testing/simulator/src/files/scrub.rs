@@ -3,7 +3,7 @@
 //! The order of the replicas, their verification and all that follows from damage are the core's. The loop
 //! is modelled: a round takes seconds, and begins anew with its process.
 
-use onefold_files_core::chunk::{ChunkError, DATA_AT, DiskId, Image, Input, Medium, ReplicaReport};
+use onefold_files_chunkserver::{ChunkError, DATA_AT, DiskId, Image, Input, Medium, ReplicaReport};
 use onefold_types::NodeId;
 
 use super::{

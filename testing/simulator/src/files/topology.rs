@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use onefold_files_core::namespace::Query;
+use onefold_files_namespace::Query;
 use onefold_types::{Location, Locations, NodeId, limits::CHUNK_REPLICAS};
 
 use super::{

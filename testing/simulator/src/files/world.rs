@@ -9,7 +9,7 @@ use futures::{
     channel::oneshot,
     future::{Either, select},
 };
-use onefold_files_core::host::Host;
+use onefold_files_host::Host;
 use onefold_types::{Locations, NodeId, Timestamp};
 
 use super::{

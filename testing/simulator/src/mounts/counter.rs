@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use onefold_files_core::mount::{Ino, Lock, Posix, mode};
+use onefold_files_api::mount::{Ino, Lock, Posix, mode};
 use onefold_mount_core::{Error, HandleId, Host, Locker, OwnedLock, Placement};
 use parking_lot::Mutex;
 

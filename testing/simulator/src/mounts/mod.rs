@@ -16,7 +16,7 @@ mod counter;
 mod sessions;
 mod world;
 
-use onefold_files_core::namespace::check_invariants;
+use onefold_files_namespace::check_invariants;
 
 use self::world::Shared;
 use crate::counted::{counted, listed};

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use onefold_files_core::api::{Condition, CreateOptions, FilePath, Removal};
-use onefold_files_core::content::Content;
-use onefold_files_core::mount::{Ino, Posix, Update, mode};
-use onefold_files_core::namespace::{Command, Query};
+use onefold_files_api::{
+    Condition, CreateOptions, FilePath, Removal,
+    content::Content,
+    mount::{Ino, Posix, Update, mode},
+};
+use onefold_files_namespace::{Command, Query};
 use onefold_mount_core::{Error, HandleId, Placement};
 
 use super::world::{BUCKET, Mount, Shared, read};

@@ -9,12 +9,12 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::channel::oneshot;
 use futures::future::BoxFuture;
-use onefold_files_core::api::FilesError;
-use onefold_files_core::content::{Content, Extent, pieces};
-use onefold_files_core::mount::{
-    Ino, MountCommand, Mounted, Nanos, Operation, Outcome, Question, Refusal, Token,
+use onefold_files_api::{
+    FilesError,
+    content::{Content, Extent, pieces},
+    mount::{Ino, MountCommand, Mounted, Nanos, Operation, Outcome, Question, Refusal, Token},
 };
-use onefold_files_core::namespace::{Command, Query, Reply, apply};
+use onefold_files_namespace::{Command, Query, Reply, apply};
 use onefold_mount_core::{Cipher, Config, Error, HandleId, Host, Source};
 use onefold_table_core::{MemoryTable, Overlay, Table};
 use onefold_types::{ChunkId, NodeId, Term, Timestamp};

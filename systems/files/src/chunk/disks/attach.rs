@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use onefold_cipher::Vault;
 use onefold_disk::Room;
-use onefold_files_core::chunk::{ChunkError, Identity};
+use onefold_files_chunkserver::{ChunkError, Identity};
 use onefold_types::ChunkId;
 
 use super::list::{Entry, data_dir};

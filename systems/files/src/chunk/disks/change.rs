@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use onefold_files_core::chunk::{DiskEvent, Input};
+use onefold_files_chunkserver::{DiskEvent, Input};
 use onefold_worker::spawn;
 
 use super::list::Entry;

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use onefold_files_core::chunk::{DiskEvent, Input};
+use onefold_files_chunkserver::{DiskEvent, Input};
 
 use super::Disks;
 use super::list::data_dir;

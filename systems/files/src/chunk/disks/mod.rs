@@ -25,7 +25,7 @@ use std::sync::atomic::Ordering;
 
 use onefold_cipher::Vault;
 use onefold_disk::Room;
-use onefold_files_core::chunk::DiskUsage;
+use onefold_files_chunkserver::DiskUsage;
 use onefold_types::limits::CHUNK_BYTES_MAX;
 use onefold_types::{ClusterId, NodeId};
 use onefold_worker::Worker;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use onefold_cipher::Key;
 use onefold_crash::{Recording, scratch_folder};
-use onefold_files_core::chunk::{At, ChunkError, Order, Request, SealRequest};
+use onefold_files_chunkserver::{At, ChunkError, Order, Request, SealRequest};
 use onefold_types::{ChunkId, ChunkVersion};
 
 use super::*;

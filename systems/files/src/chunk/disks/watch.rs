@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use onefold_files_core::chunk::{DiskEvent, DiskId, Input};
+use onefold_files_chunkserver::{DiskEvent, DiskId, Input};
 use onefold_worker::boxed;
 use rustix::io::Errno;
 use tokio::time::{sleep, timeout};

@@ -1,0 +1,192 @@
+//! What the root's leader checks slowly: pins that no group knows, and routes that remember too much. After a
+//! disaster, it first makes routes and pins agree with the groups that are left.
+
+use alloc::borrow::ToOwned;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use futures_util::future::join_all;
+use onefold_files_api::{BucketInfo, FilesError};
+use onefold_files_layout::{ChunkRecord, ChunkState};
+use onefold_files_namespace::{
+    BucketSummary, COMMAND_CHUNKS_MAX, Directory, FORMER_MS, GroupCommand, GroupState, Lookup, Pin,
+    Query, ROOT,
+};
+use onefold_table_core::SpaceView;
+use onefold_types::{ChunkId, GroupId};
+
+use super::Router;
+
+/// The pause after all pins were looked at.
+const PASS_PAUSE: Duration = Duration::from_secs(600);
+
+/// How far a leader of the root has come.
+#[derive(Default)]
+pub struct Auditor {
+    after: Option<(ChunkId, GroupId)>,
+    next_pass: Duration,
+}
+
+impl Auditor {
+    /// How often a [`round`](Self::round) is due.
+    pub const INTERVAL: Duration = Duration::from_secs(10);
+
+    /// Looks at the routes, and at the next page of pins.
+    ///
+    /// # Errors
+    /// When a group does not answer.
+    pub async fn round(&mut self, router: Router<'_>, root: SpaceView) -> Result<(), FilesError> {
+        let groups: BTreeSet<GroupId> = Query(&root).groups()?.iter().map(|it| it.group).collect();
+        if Query(&root).group_state()?.is_recovering {
+            return recover(router, &groups).await;
+        }
+        summarize_former_groups(router, &root).await?;
+        let due = router.0.wall_time().0.saturating_sub(FORMER_MS);
+        let routes = Query(&root).routes()?.into_iter();
+        let old = routes.filter(|(_, route)| route.former.iter().any(|(_, left)| left.0 < due));
+        let old: Vec<String> = old.map(|(name, _)| name).take(COMMAND_CHUNKS_MAX).collect();
+        if !old.is_empty() {
+            router.step(ROOT, GroupCommand::ExpireRoutes(old)).await?;
+        }
+        if router.0.now() < self.next_pass {
+            return Ok(());
+        }
+        let page = Query(&root).pins(self.after)?;
+        drop(root);
+        self.after =
+            page.last().filter(|_| page.len() == COMMAND_CHUNKS_MAX).map(|it| (it.chunk, it.group));
+        if self.after.is_none() {
+            self.next_pass = router.0.now() + PASS_PAUSE;
+        }
+        let mut by_group = BTreeMap::<GroupId, Vec<(ChunkId, u64)>>::new();
+        page.iter()
+            .for_each(|pin| by_group.entry(pin.group).or_default().push((pin.chunk, pin.number)));
+        let mut outcome = Ok(());
+        for (group, pins) in by_group {
+            outcome = outcome.and(router.glance(group, check_pins(router, group, pins)).await);
+        }
+        outcome
+    }
+}
+
+/// Has the groups summarized that a bucket has left since their last summary.
+async fn summarize_former_groups(router: Router<'_>, root: &SpaceView) -> Result<(), FilesError> {
+    let mut due = BTreeSet::new();
+    let mut as_of = 0;
+    for (bucket, route) in Query(root).routes()? {
+        as_of = as_of.max(route.generation);
+        for &(group, _) in &route.former {
+            if !Query(root).has_summary(group, &bucket, &route)? {
+                due.insert(group);
+            }
+        }
+    }
+    let summarize = |group| router.glance(group, router.summarize(group, as_of));
+    // One that does not answer is asked again in the next round.
+    join_all(due.into_iter().map(summarize)).await;
+    Ok(())
+}
+
+/// A writer may have died between pinning and entering, or a leader between collecting and unpinning.
+async fn check_pins(
+    router: Router<'_>,
+    group: GroupId,
+    mut pins: Vec<(ChunkId, u64)>,
+) -> Result<(), FilesError> {
+    if !router.exists(group).await? {
+        router.step(ROOT, GroupCommand::Unpin { group, pins }).await?;
+        return Ok(());
+    }
+    let known = router.chunks(group, &Vec::from_iter(pins.iter().map(|(chunk, _)| *chunk))).await?;
+    pins.retain(|(chunk, _)| !known.contains_key(chunk));
+    if !pins.is_empty() {
+        router.unpin(group, &GroupCommand::DisownPins(pins).into()).await?;
+    }
+    Ok(())
+}
+
+/// The survivor of a disaster has each group as of another moment.
+async fn recover(router: Router<'_>, groups: &BTreeSet<GroupId>) -> Result<(), FilesError> {
+    let mut places = BTreeMap::<String, Vec<GroupId>>::new();
+    for &group in groups.iter().chain(&[ROOT]) {
+        let state: GroupState = router.read(group, Lookup::State).await?;
+        if state.has_move() {
+            // Upkeep ends these within a lease.
+            return Ok(());
+        }
+        let buckets: Vec<BucketSummary> = router.read(group, Lookup::Summaries).await?;
+        buckets.into_iter().for_each(|bucket| places.entry(bucket.name).or_default().push(group));
+    }
+    let routes: BTreeMap<_, _> =
+        router.read::<Directory>(ROOT, Lookup::Directory(None)).await?.routes.into_iter().collect();
+    places.retain(|bucket, places| *places != [routes.get(bucket).map_or(ROOT, |it| it.group)]);
+    for (bucket, places) in places {
+        recover_route(router, &bucket, &places).await?;
+    }
+    for &group in groups {
+        recover_pins(router, group).await?;
+    }
+    router.step(ROOT, GroupCommand::Recovered).await?;
+    Ok(())
+}
+
+/// Has a bucket's route lead to one of the groups that have it, and the others give it up.
+async fn recover_route(
+    router: Router<'_>,
+    bucket: &str,
+    places: &[GroupId],
+) -> Result<(), FilesError> {
+    let route = router.locate(bucket).await?;
+    // Users may have created or deleted it since the groups were asked.
+    let kept = match router.read::<BucketInfo>(route.group, Lookup::Frozen(bucket.to_owned())).await
+    {
+        Err(FilesError::NoSuchBucket { .. }) => places[0],
+        found => found.map(|_| route.group)?,
+    };
+    if kept != route.group {
+        let point = GroupCommand::Point {
+            bucket: bucket.to_owned(),
+            generation: route.generation,
+            group: kept,
+        };
+        router.step(ROOT, point).await?;
+    }
+    if router.locate(bucket).await?.group != kept {
+        return Ok(());
+    }
+    for &group in places.iter().filter(|group| **group != kept) {
+        router.0.info(format_args!(
+            "a second copy of a bucket is given up bucket={bucket} group={group}"
+        ));
+        router.step(group, GroupCommand::Discard(bucket.to_owned())).await?;
+    }
+    Ok(())
+}
+
+/// Pins again what a group refers to, as far as the root still has it.
+async fn recover_pins(router: Router<'_>, group: GroupId) -> Result<(), FilesError> {
+    let mut after = None;
+    loop {
+        let page: Vec<Pin> = router.read(group, Lookup::Pins(after)).await?;
+        let Some(last) = page.last() else { return Ok(()) };
+        after = Some((last.chunk, group));
+        let chunks = Vec::from_iter(page.iter().map(|pin| pin.chunk));
+        let (theirs, roots) =
+            (router.chunks(group, &chunks).await?, router.chunks(ROOT, &chunks).await?);
+        let missing = theirs.iter().filter_map(|(chunk, (record, _))| {
+            let (root, _) = roots.get(chunk).filter(|(_, pinned)| !pinned.contains(&group))?;
+            let most = if root.state == ChunkState::Sealed { root.length } else { u64::MAX };
+            Some((*chunk, record.committed_end.min(most)))
+        });
+        router.pin(group, missing.collect()).await?;
+        // The master closes no pin of a chunk that it has sealed already, or never knew.
+        for Pin { chunk, number, .. } in page {
+            let is_open = |it: &(ChunkRecord, Vec<GroupId>)| it.0.state != ChunkState::Sealed;
+            if theirs.get(&chunk).is_some_and(is_open) && !roots.get(&chunk).is_some_and(is_open) {
+                router.step(group, GroupCommand::ClosePin { chunk, number }).await?;
+            }
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! The namespace: which files there are, and where their bytes lie. A deterministic state machine,
+//! replicated by the Raft group `files`, whose leader is what GFS calls the master, and by further groups.
+//!
+//! ```text
+//! Request ─▶ work               a Command, or a question for query
+//! Command ─▶ apply ─┬─ tree     directories and their entries
+//!                   ├─ files    put, remove, rename, copy
+//!                   ├─ replace  a folder in the place of another one
+//!                   ├─ append   records at the end of files, ranges written anew
+//!                   ├─ removed  what can be brought back
+//!                   ├─ snapshot second directories with the same content, by layers
+//!                   ├─ versions what was replaced and removed, settings of buckets
+//!                   ├─ uploads  multipart
+//!                   ├─ load     copies of another cluster's buckets
+//!                   ├─ groups   routes, pins and transfers between the groups
+//!                   ├─ posix    what mounts need: inodes, links, leases, locks
+//!                   ├─ pages    long lists of extents; `join` shortens them
+//!                   ├─ storage  copies or fragments: what buckets want, and what chunks have
+//!                   └─ chunks   allocate, seal, references, garbage
+//! Lookup ─▶ query, walk         stat, list, splits: reads, never through the log
+//! ```
+//!
+//! A directory is a stack of layers, nearly always one; entries are keyed `(layer, name)`, a file's name
+//! as it is, a sub-directory's with a `/` at its end. So a file `a` and a folder `a/` live beside each other as in
+//! S3, walking the tree in key order gives keys in byte order, and renaming a folder moves one entry.
+//! A directory exists exactly as long as it has entries; `mkdir` makes an entry with an empty name.
+//!
+//! This crate never reads a clock, a disk or a random number: time comes with the command. It never speaks to a
+//! chunkserver either: the master does that, and enters the outcome with a command.
+//!
+//! Internal to Onefold: this crate has no stable API.
+
+#![cfg_attr(not(test), no_std)]
+
+extern crate alloc;
+
+mod append;
+mod chores;
+mod chunks;
+mod command;
+mod files;
+mod former;
+mod groups;
+mod growth;
+mod guards;
+mod image;
+mod imported;
+mod invariants;
+mod join;
+mod keys;
+mod layers;
+mod load;
+mod lookup;
+mod pages;
+mod posix;
+mod query;
+mod records;
+mod redate;
+mod relocate;
+mod removed;
+mod replace;
+mod snapshot;
+mod splits;
+mod state;
+mod storage;
+mod target;
+#[cfg(test)]
+mod tests;
+mod tree;
+mod uploads;
+mod version_list;
+mod versions;
+mod walk;
+mod work;
+
+pub use chores::Chore;
+pub use command::{COMMAND_CHUNKS_MAX, Command, Reply, decode_answer};
+pub use former::not_yet;
+pub use groups::{
+    Arrival, Arrived, BucketSummary, Cursor, Declined, Enrolled, Export, FORMER_MS, GroupCommand,
+    GroupState, Intent, IntentKind, Item, Located, Page, Pin, Prepare, ROOT, Route, Scope,
+    Selection, SessionSummary, TransferId, finished, unfinished,
+};
+pub use guards::GuardSwap;
+pub use invariants::check_invariants;
+pub use join::{Joined, RUN_EXTENTS_MIN, scattered};
+pub use lookup::{Directory, Found, Lookup};
+pub use posix::OtherName;
+pub use query::Query;
+pub use records::{Counters, FileRecord};
+pub use relocate::Users;
+pub use splits::SplitFiles;
+pub use state::{Namespace, NamespaceGroup, apply, apply_in, is_final};
+pub use storage::{Holders, StorageCommand};
+pub use target::WriteTargetExt;
+pub use work::{Question, Work};

@@ -1,0 +1,164 @@
+//! POSIX attributes as headers of a file. They are text, as images and `onefold fs stat` show them.
+
+use alloc::borrow::ToOwned;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use onefold_files_api::Attributes;
+use onefold_files_api::etag::hexadecimal;
+use onefold_files_api::mount::{Ino, Nanos, Posix, SECOND};
+
+/// `SALT MODE UID GID RDEV ATIME MTIME CTIME HISTORY`, and for some directories `PLACE GENERATION`.
+const POSIX_HEADER: &str = "x-onefold-posix";
+/// Followed by the name of an extended attribute. Name and value are in hexadecimal.
+const XATTR_HEADERS: &str = "x-onefold-xattr-";
+/// The inode number that a name had before it was [separated](super::separate), in hexadecimal.
+const FORMER_NUMBER_HEADER: &str = "x-onefold-former-inode";
+/// The metadata in which `onefold fs sync` and rclone keep a file's time.
+const MTIME: &str = "mtime";
+
+/// Whether [hints](super::hints) lead to an entry.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum History {
+    #[default]
+    Created,
+    Renamed,
+    /// It may have other names.
+    Linked,
+}
+
+const HISTORIES: [(History, &str); 3] =
+    [(History::Created, "created"), (History::Renamed, "renamed"), (History::Linked, "linked")];
+
+/// What a record says of its inode.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Header {
+    /// With the hash of its place, this makes the inode number.
+    pub(super) salt: u64,
+    pub(super) posix: Posix,
+    pub(super) history: History,
+    /// Of a directory that took its number from a place which it has left: the hash of that place, and the salt of the
+    /// next directory there.
+    pub(super) vacated: Option<(u64, u64)>,
+}
+
+impl Header {
+    /// One that cannot be read counts as none.
+    pub(super) fn of(attributes: &Attributes) -> Option<Self> {
+        let mut words = attributes.headers.get(POSIX_HEADER)?.split(' ');
+        let number = |word: Option<&str>| u64::from_str_radix(word?, 16).ok();
+        let salt = number(words.next())?;
+        let posix = Posix {
+            mode: u32::from_str_radix(words.next()?, 8).ok()?,
+            uid: words.next()?.parse().ok(),
+            gid: words.next()?.parse().ok(),
+            rdev: words.next()?.parse().ok()?,
+            atime: words.next()?.parse().ok()?,
+            mtime: words.next()?.parse().ok()?,
+            ctime: words.next()?.parse().ok()?,
+        };
+        let word = words.next()?;
+        let (history, _) = HISTORIES.into_iter().find(|(_, name)| *name == word)?;
+        Some(Self { salt, posix, history, vacated: number(words.next()).zip(number(words.next())) })
+    }
+
+    pub(super) fn store(&self, attributes: &mut Attributes) {
+        let Posix { mode, uid, gid, rdev, atime, mtime, ctime } = self.posix;
+        let [uid, gid] = [uid, gid].map(|id| id.map_or("-".to_owned(), |id| id.to_string()));
+        let (salt, (_, history)) = (self.salt, HISTORIES[self.history as usize]);
+        let mut text =
+            format!("{salt:x} {mode:o} {uid} {gid} {rdev} {atime} {mtime} {ctime} {history}");
+        text.extend(self.vacated.map(|(place, next)| format!(" {place:x} {next:x}")));
+        attributes.headers.insert(POSIX_HEADER.to_owned(), text);
+    }
+}
+
+/// The time that a file had before it was stored.
+pub(super) fn metadata_time(attributes: &Attributes) -> Option<Nanos> {
+    let text = attributes.metadata.get(MTIME)?;
+    let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
+    let nanos: u32 = format!("{fraction:0<9.9}").parse().ok()?;
+    let sign = if text.starts_with('-') { -1 } else { 1 };
+    Some(Nanos::from(seconds.parse::<i64>().ok()?) * SECOND + sign * Nanos::from(nanos))
+}
+
+pub(super) fn set_metadata_time(attributes: &mut Attributes, time: Nanos) {
+    let sign = if time < 0 { "-" } else { "" };
+    let text = format!("{sign}{}.{:09}", (time / SECOND).abs(), (time % SECOND).abs());
+    attributes.metadata.insert(MTIME.to_owned(), text);
+}
+
+pub(super) fn former_number(attributes: &Attributes) -> Option<Ino> {
+    u64::from_str_radix(attributes.headers.get(FORMER_NUMBER_HEADER)?, 16).ok().map(Ino)
+}
+
+pub(super) fn set_former_number(attributes: &mut Attributes, ino: Ino) {
+    attributes.headers.insert(FORMER_NUMBER_HEADER.to_owned(), format!("{:x}", ino.0));
+}
+
+pub(super) fn xattr_header(name: &[u8]) -> String {
+    [XATTR_HEADERS, &hexadecimal(name)].concat()
+}
+
+/// Gives a record the extended attributes of another one, in place of its own.
+pub(super) fn copy_xattrs(from: &Attributes, to: &mut Attributes) {
+    to.headers.retain(|name, _| !name.starts_with(XATTR_HEADERS));
+    for (name, value) in from.headers.iter().filter(|(name, _)| name.starts_with(XATTR_HEADERS)) {
+        to.headers.insert(name.clone(), value.clone());
+    }
+}
+
+pub(super) fn has_xattrs(attributes: &Attributes) -> bool {
+    attributes.headers.keys().any(|name| name.starts_with(XATTR_HEADERS))
+}
+
+pub(super) fn xattrs(attributes: &Attributes) -> Vec<(Bytes, Bytes)> {
+    let bytes = |text: &str| -> Option<Bytes> {
+        let byte = |at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
+        (0..text.len()).step_by(2).map(byte).collect()
+    };
+    let headers = attributes.headers.iter();
+    headers
+        .filter_map(|(name, value)| bytes(name.strip_prefix(XATTR_HEADERS)?).zip(bytes(value)))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_header_has_its_format() {
+        let posix = Posix {
+            mode: 0o40755,
+            uid: Some(7),
+            gid: None,
+            rdev: 0,
+            atime: -1,
+            mtime: 2,
+            ctime: 3,
+        };
+        let header = Header { salt: 255, posix, history: History::Renamed, vacated: Some((16, 1)) };
+        let mut attributes = Attributes::default();
+        header.store(&mut attributes);
+        assert_eq!(attributes.headers[POSIX_HEADER], "ff 40755 7 - 0 -1 2 3 renamed 10 1");
+        assert_eq!(Header::of(&attributes), Some(header));
+    }
+
+    #[test]
+    fn times_in_metadata_are_those_of_rclone() {
+        let mut attributes = Attributes::default();
+        for time in [0, -1, 17 * SECOND + 5, -3 * SECOND - 5] {
+            set_metadata_time(&mut attributes, time);
+            assert_eq!(metadata_time(&attributes), Some(time));
+        }
+        for (text, time) in
+            [("2", Some(2 * SECOND)), ("0.5", Some(SECOND / 2)), ("1.ä", None), ("", None)]
+        {
+            attributes.metadata.insert(MTIME.to_owned(), text.to_owned());
+            assert_eq!(metadata_time(&attributes), time);
+        }
+    }
+}

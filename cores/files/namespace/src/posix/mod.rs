@@ -1,0 +1,113 @@
+//! What mounts need of the namespace (`docs/decisions/0061-mounts.md`).
+//!
+//! ```text
+//! header    a file's attributes, in a header of its record; a directory's, in that of its marker
+//! nodes     from a path to an inode number
+//! hints     from an inode number to its paths, for what was renamed or linked
+//! names     create, link, remove, rename
+//! separate  names of one file become files of their own
+//! write     bytes and attributes; `splice` computes the extents
+//! leases    mounts and their locks
+//! reads     the answers to questions
+//! others    what the commands of S3 and `onefold fs` do to inode numbers
+//! ```
+//!
+//! Every name has a whole, ordinary record. So whatever lists, copies, moves or backs up files carries all of this
+//! without knowing of it.
+
+mod header;
+mod hints;
+mod leases;
+mod names;
+mod nodes;
+mod others;
+mod reads;
+mod separate;
+mod splice;
+mod write;
+
+use alloc::vec::Vec;
+
+pub use separate::OtherName;
+
+use onefold_files_api::FilesError;
+use onefold_files_api::image::LoadStep;
+use onefold_files_api::mount::{MountCommand, Operation, Question, Refusal};
+
+use super::command::{Command, Reply};
+use super::groups::Access;
+use super::state::{Applied, Change, Stop};
+
+impl From<Refusal> for Stop {
+    fn from(refusal: Refusal) -> Self {
+        Self::Posix(refusal)
+    }
+}
+
+fn require(holds: bool, refusal: Refusal) -> Applied<()> {
+    if holds { Ok(()) } else { Err(refusal.into()) }
+}
+
+impl Command {
+    /// Whether it comes from a mount, or loads files that did. Replicas of the last release would keep no hints.
+    pub fn is_of_mounts(&self) -> bool {
+        let has_header = |step: &LoadStep| matches!(step, LoadStep::Put(_, it) if it.info.as_ref().is_some_and(|it| header::Header::of(&it.attributes).is_some()));
+        match self {
+            Self::Load(load) => load.steps.iter().any(has_header),
+            other => matches!(other, Self::Mount(_)),
+        }
+    }
+}
+
+/// What a mount's question reads.
+pub(super) fn question_access<'a>(bucket: &'a str, question: &'a Question) -> Access<'a> {
+    match question {
+        Question::Open { file, .. } | Question::Xattrs(file) => Access::key(bucket, &file.key),
+        Question::Find(place) => Access::prefix(bucket, &place.directory.key),
+        Question::List { directory, .. } => Access::prefix(bucket, &directory.key),
+        Question::Folder(folder)
+        | Question::Space(folder)
+        | Question::Check { folder, .. }
+        | Question::Locate { folder, .. } => Access::prefix(bucket, folder),
+    }
+}
+
+impl Change<'_> {
+    /// Which keys a command changes shows only while it runs: each is [claimed](Self::claim) then.
+    pub(super) fn dispatch_mount(&mut self, command: MountCommand) -> Applied<Reply> {
+        let MountCommand { bucket, token, now, operation } = command;
+        let (bucket, mount) = (&bucket[..], token.id());
+        if !matches!(operation, Operation::Begin { .. } | Operation::Evict(_)) {
+            self.lease(bucket, mount)?;
+        }
+        let outcome = match operation {
+            Operation::Begin { mounted, before } => {
+                self.begin_lease(bucket, mount, mounted, before)
+            }
+            Operation::Renew(folder) => self.renew_lease(bucket, mount, &folder),
+            Operation::End => self.end_lease(bucket, mount),
+            Operation::Evict(other) => self.evict(bucket, other),
+            Operation::Lock { file, held, probe, wants_delegation } => {
+                let wanted: Vec<_> = held.iter().copied().chain(probe).collect();
+                self.set_locks((bucket, &file), mount, (held, &wanted), wants_delegation)
+            }
+            Operation::Create { place, posix, content } => {
+                self.create_node(bucket, &place, posix, content, now)
+            }
+            Operation::Link { file, to } => self.link(bucket, &file, &to, now),
+            Operation::Remove(place) => self.remove_node(bucket, &place, now),
+            Operation::Rename { from, to, may_replace } => {
+                self.rename_node(bucket, &from, &to, may_replace, now)
+            }
+            Operation::Write { file, update, edit } => self.write_node(bucket, &file, update, edit),
+            Operation::SetXattr { file, name, value, exists } => {
+                self.set_xattr(bucket, &file, (&name, value.as_deref()), exists, now)
+            }
+        };
+        match outcome {
+            // A mount repeats what is unavailable under the same name, and would get this answer for ever.
+            Err(Stop::Refused(FilesError::Unavailable { .. })) => Err(Refusal::BytesLost.into()),
+            outcome => Ok(Reply::Mount(outcome?.into())),
+        }
+    }
+}

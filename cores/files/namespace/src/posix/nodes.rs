@@ -1,0 +1,283 @@
+//! From a path to an inode.
+//!
+//! An inode number is `hash(number of the directory, name) XOR salt`. A rename changes the entry's salt so that the
+//! number stays, and with it all numbers below. A snapshot has another name at its top, so all its numbers differ
+//! although it shares the records. A record without a header has a salt that follows from the rest of it.
+
+use alloc::borrow::ToOwned;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use md5::{Digest, Md5};
+use onefold_files_api::content::Content;
+use onefold_files_api::mount::{Ino, Nanos, Posix, Refusal, Rules, Stamp, Stat, Target, mode};
+use onefold_files_api::{Attributes, FileInfo, Setting, Versioning, etag};
+use onefold_table_core::{TableError, View};
+use onefold_types::Timestamp;
+
+use super::header::{Header, History, has_xattrs, metadata_time};
+use super::require;
+use crate::groups::Access;
+use crate::keys;
+use crate::records::{BucketRecord, Directory, EntryHead, FileRecord, decode, encode};
+use crate::state::{Applied, Change};
+
+/// Part of the format: inode numbers follow from it.
+pub(super) fn hash(number: u64, text: &str) -> u64 {
+    let digest = Md5::new().chain_update(number.to_be_bytes()).chain_update(text).finalize();
+    u128::from_be_bytes(digest.into()) as u64
+}
+
+pub(super) fn nanos(time: Timestamp) -> Nanos {
+    Nanos::from(time.0) * 1_000_000
+}
+
+/// The header of a file, or what stands for it.
+pub(super) fn file_header(info: &FileInfo) -> Header {
+    let stored = Header::of(&info.attributes).filter(|it| !it.posix.is(mode::DIRECTORY));
+    stored.unwrap_or_else(|| {
+        let ctime = nanos(info.modified);
+        let mtime = metadata_time(&info.attributes).unwrap_or(ctime);
+        let posix =
+            Posix { mode: mode::FILE | 0o644, atime: mtime, mtime, ctime, ..Posix::default() };
+        Header { salt: hash(info.modified.0, &info.etag), posix, ..Header::default() }
+    })
+}
+
+/// A file or directory under one of its names.
+#[derive(Clone)]
+pub(super) struct Node {
+    pub(super) key: String,
+    /// Where the name begins in the key.
+    name_at: usize,
+    pub(super) parent: Ino,
+    pub(super) ino: Ino,
+    pub(super) header: Header,
+    /// Of a directory, that of its marker.
+    pub(super) info: Option<FileInfo>,
+    pub(super) directory: Option<Directory>,
+}
+
+impl Node {
+    pub(super) fn name(&self) -> &str {
+        &self.key[self.name_at..]
+    }
+
+    /// Whether its header is written down.
+    pub(super) fn is_stored(&self) -> bool {
+        self.info.as_ref().and_then(|it| Header::of(&it.attributes)) == Some(self.header)
+    }
+
+    /// Whether it stands for the bytes that somebody has put under the key of a directory.
+    pub(super) fn is_marker(&self) -> bool {
+        self.directory.is_none() && self.name().is_empty()
+    }
+
+    pub(super) fn stat_with(&self, links: usize) -> Stat {
+        let file = self.info.as_ref().filter(|_| self.directory.is_none());
+        Stat {
+            ino: self.ino,
+            salt: self.header.salt,
+            posix: self.header.posix,
+            size: file.map_or(0, |it| it.size),
+            links: links as u32,
+            stamp: Stamp(file.map_or(0, |it| hash(it.size, &it.etag))),
+            has_xattrs: self.info.as_ref().is_some_and(|it| has_xattrs(&it.attributes)),
+        }
+    }
+}
+
+/// One state of a bucket, as mounts see it.
+pub(super) struct Tree<'a> {
+    pub(super) view: &'a dyn View,
+    pub(super) bucket: BucketRecord,
+}
+
+impl Tree<'_> {
+    /// No key is empty, so the marker of the top is kept among the bucket's settings.
+    fn root(&self) -> Applied<Node> {
+        let row = self.view.get(&keys::root_marker(self.bucket.id))?;
+        let info: Option<FileInfo> = row.and_then(|row| decode("marker", &row).ok());
+        let header = self.directory_header(info.as_ref(), 0)?;
+        let (key, directory) = (String::new(), Some(self.bucket.tree.clone()));
+        Ok(Node { key, name_at: 0, parent: Ino::ROOT, ino: Ino::ROOT, header, info, directory })
+    }
+
+    fn directory_header(&self, marker: Option<&FileInfo>, place: u64) -> Applied<Header> {
+        let stored = marker.and_then(|it| Header::of(&it.attributes));
+        if let Some(header) = stored.filter(|it| it.posix.is(mode::DIRECTORY)) {
+            return Ok(header);
+        }
+        let time = nanos(marker.map_or(self.bucket.created, |it| it.modified));
+        let posix = Posix {
+            mode: mode::DIRECTORY | 0o755,
+            atime: time,
+            mtime: time,
+            ctime: time,
+            ..Posix::default()
+        };
+        Ok(Header { salt: self.generation(place)?, posix, ..Header::default() })
+    }
+
+    /// How many directories have taken their number from a place, and left it.
+    pub(super) fn generation(&self, place: u64) -> Result<u64, TableError> {
+        let row = self.view.get(&keys::generation(self.bucket.id, place))?;
+        row.map_or(Ok(0), |row| decode("generation", &row))
+    }
+
+    fn row(&self, directory: &Directory, name: &str) -> Result<Option<bytes::Bytes>, TableError> {
+        let mut rows =
+            directory.layers.iter().map(|it| self.view.get(&keys::entry(*it, name.as_bytes())));
+        rows.find_map(Result::transpose).transpose()
+    }
+
+    pub(super) fn child(&self, parent: &Node, name: &str) -> Applied<Option<Node>> {
+        let Some(directory) = &parent.directory else { return Ok(None) };
+        self.row(directory, name)?.map_or(Ok(None), |row| self.node(parent, name, &row))
+    }
+
+    /// What a row of a directory stands for.
+    pub(super) fn node(&self, parent: &Node, name: &str, row: &[u8]) -> Applied<Option<Node>> {
+        let place = hash(parent.ino.0, name);
+        let (header, info, directory) = match EntryHead::decode(row)? {
+            EntryHead::Gone => return Ok(None),
+            EntryHead::File(info, _) if name.is_empty() && info.size == 0 => return Ok(None),
+            EntryHead::File(info, _) => (file_header(&info), Some(info), None),
+            EntryHead::Directory(directory) => {
+                let row = self.row(&directory, "")?;
+                let marker = match row.as_deref().map(EntryHead::decode).transpose()? {
+                    Some(EntryHead::File(info, _)) => Some(info),
+                    _ => None,
+                };
+                (self.directory_header(marker.as_ref(), place)?, marker, Some(directory))
+            }
+        };
+        let (key, name_at) = (format!("{}{name}", parent.key), parent.key.len());
+        Ok(Some(Node {
+            key,
+            name_at,
+            parent: parent.ino,
+            ino: Ino(place ^ header.salt),
+            header,
+            info,
+            directory,
+        }))
+    }
+
+    /// All from the top of the bucket to a key; empty if nothing is there.
+    pub(super) fn path(&self, key: &str) -> Applied<Vec<Node>> {
+        let mut path = vec![self.root()?];
+        for name in key.split_inclusive('/') {
+            let Some(next) = self.child(&path[path.len() - 1], name)? else {
+                return Ok(Vec::new());
+            };
+            path.push(next);
+        }
+        Ok(path)
+    }
+
+    pub(super) fn at(&self, key: &str) -> Applied<Option<Node>> {
+        Ok(self.path(key)?.pop())
+    }
+
+    pub(super) fn existing(&self, key: &str) -> Applied<Node> {
+        Ok(self.at(key)?.ok_or(Refusal::NotFound)?)
+    }
+
+    /// What is at a key, if it has this number.
+    pub(super) fn matching(&self, key: &str, ino: Ino) -> Applied<Option<Node>> {
+        match self.at(key)? {
+            Some(other) if other.ino != ino => {
+                Ok(self.child(&other, "")?.filter(|it| it.ino == ino))
+            }
+            found => Ok(found),
+        }
+    }
+
+    pub(super) fn target(&self, target: &Target) -> Applied<Node> {
+        Ok(self.matching(&target.key, target.ino)?.ok_or(Refusal::Stale)?)
+    }
+
+    pub(super) fn directory(&self, target: &Target) -> Applied<Node> {
+        let node = self.target(target)?;
+        require(node.directory.is_some(), Refusal::NotDirectory)?;
+        Ok(node)
+    }
+
+    /// A file under each of its other names.
+    pub(super) fn other_names(&self, node: &Node) -> Applied<Vec<Node>> {
+        if node.header.history != History::Linked {
+            return Ok(Vec::new());
+        }
+        let mut names = self.hinted(node.ino)?;
+        names.retain(|it| it.key != node.key);
+        Ok(names)
+    }
+
+    pub(super) fn stat(&self, node: &Node) -> Applied<Stat> {
+        Ok(node.stat_with(1 + self.other_names(node)?.len()))
+    }
+
+    pub(super) fn rules(&self, node: &Node) -> Applied<Rules> {
+        let is_encrypted = node.info.as_ref().is_some_and(|it| it.attributes.is_encrypted());
+        let by_default = self.view.get(&keys::setting(self.bucket.id, Setting::Encryption))?;
+        Ok(Rules {
+            has_versions: self.bucket.versioning != Versioning::Never,
+            encrypts: is_encrypted || by_default.is_some(),
+        })
+    }
+}
+
+impl Change<'_> {
+    pub(super) fn tree(&self, bucket: &str) -> Applied<Tree<'_>> {
+        Ok(Tree { view: &self.table, bucket: self.bucket(bucket)? })
+    }
+
+    /// The time is in it because a restored bucket has salts from another cluster's counter.
+    pub(super) fn new_salt(&mut self) -> u64 {
+        hash(self.next_global_id(), &format!("{}", self.time.0))
+    }
+
+    /// The record of a file whose few bytes are all in it.
+    pub(super) fn small_file(&self, bytes: bytes::Bytes) -> FileRecord {
+        let (size, etag) = (bytes.len() as u64, etag::plain(Md5::digest(&bytes).into()));
+        let info = FileInfo { size, etag, modified: self.time, attributes: Attributes::default() };
+        FileRecord::new(info, Content::inline(bytes))
+    }
+
+    /// Writes down the header that a node has now, and whatever `amend` does to its other attributes. A directory
+    /// gets a marker for that. No version is made.
+    pub(super) fn save_with(
+        &mut self,
+        bucket: &str,
+        node: &mut Node,
+        amend: impl FnOnce(&mut Attributes),
+    ) -> Applied<()> {
+        require(!node.is_marker(), Refusal::NotPermitted)?;
+        let has_record = node.info.is_some();
+        let info = node.info.get_or_insert_with(|| self.small_file(bytes::Bytes::new()).info);
+        node.header.store(&mut info.attributes);
+        amend(&mut info.attributes);
+        if node.key.is_empty() {
+            self.claim(Access::settings(bucket))?;
+            self.table.put(keys::root_marker(self.bucket(bucket)?.id), encode(info));
+            return Ok(());
+        }
+        self.claim(Access::key(bucket, &node.key))?;
+        if has_record {
+            return self.change_in_place(bucket, &node.key, |_, file| {
+                info.attributes.clone_into(&mut file.info.attributes);
+                Ok(())
+            });
+        }
+        *info =
+            self.place_same(bucket, &node.key, FileRecord::new(info.clone(), Content::default()))?;
+        Ok(())
+    }
+
+    pub(super) fn save(&mut self, bucket: &str, node: &mut Node) -> Applied<()> {
+        self.save_with(bucket, node, |_| {})
+    }
+}

@@ -1,0 +1,143 @@
+//! What commands that know nothing of mounts do to inode numbers: a rename, a change in place and a copy onto itself
+//! keep them, and whatever else is copied or brought back gets new ones.
+//!
+//! Where a mount has never been, nothing here writes a row. So until format level 3
+//! replicas of the last release come to the same state.
+
+use onefold_files_api::{Attributes, CopyOptions, FileInfo, FilePath, Version, Versioning};
+
+use super::header::{Header, History, copy_xattrs, metadata_time, set_metadata_time};
+use super::nodes::{file_header, nanos};
+use crate::command::Reply;
+use crate::files::check_attributes;
+use crate::groups::Access;
+use crate::keys;
+use crate::records::{FileRecord, encode};
+use crate::state::{Applied, Change};
+use crate::tree::find_file;
+
+impl Change<'_> {
+    /// Makes a record that of a new inode with the same attributes.
+    pub(crate) fn renumber(&mut self, attributes: &mut Attributes) {
+        if let Some(Header { posix, .. }) = Header::of(attributes) {
+            Header { salt: self.new_salt(), posix, ..Header::default() }.store(attributes);
+        }
+    }
+
+    /// Renumbers a file, or a folder and thereby all in it. Without a header it would have the numbers of a twin
+    /// that was there before, which matters if a part of that has moved away and kept its number.
+    pub(crate) fn renumber_at(&mut self, bucket: &str, key: &str) -> Applied<()> {
+        // One that holds bytes stays, or a rename would lose them.
+        let has_bare_marker = key.is_empty()
+            && self.is_at_level_3()?
+            && find_file(&self.table, &self.bucket(bucket)?.tree, key)?
+                .is_some_and(|it| it.info.size == 0);
+        if !has_bare_marker && self.header_at(bucket, key)?.is_none() && !self.has_hints(bucket)? {
+            return Ok(());
+        }
+        if key.is_empty() {
+            // A folder has become a bucket, in which no key is empty.
+            let Some(marker) = self.take_file(bucket, key)? else { return Ok(()) };
+            self.claim(Access::settings(bucket))?;
+            self.table.put(keys::root_marker(self.bucket(bucket)?.id), encode(&marker.info));
+            return self.give_up_file(&marker);
+        }
+        let mut node = self.tree(bucket)?.existing(key)?;
+        node.header =
+            Header { salt: self.new_salt(), posix: node.header.posix, ..Header::default() };
+        self.save(bucket, &mut node)
+    }
+
+    fn header_at(&self, bucket: &str, key: &str) -> Applied<Option<Header>> {
+        let file = find_file(&self.table, &self.bucket(bucket)?.tree, key)?;
+        Ok(file.and_then(|it| Header::of(&it.info.attributes)))
+    }
+
+    /// Carries out a command that moves a file or a folder, so that mounts can follow it.
+    pub(crate) fn moving(
+        &mut self,
+        (from, to): (&FilePath, &FilePath),
+        command: impl FnOnce(&mut Self) -> Applied<Reply>,
+    ) -> Applied<Reply> {
+        let bucket = to.bucket();
+        if from.bucket() != bucket {
+            let reply = command(self)?;
+            return self.renumber_at(bucket, to.key()).map(|()| reply);
+        }
+        let is_followed = from != to
+            && (self.is_mounted(bucket)? || self.header_at(bucket, from.key())?.is_some());
+        let before = if is_followed { self.tree(bucket)?.at(from.key())? } else { None };
+        let reply = command(self)?;
+        let has_versions = self.bucket(bucket)?.versioning != Versioning::Never;
+        // No quota refuses a rename for the marker that its folder may get.
+        self.ignores_quota |= !has_versions;
+        // In a bucket with versions a folder moves file by file, and each is a new one.
+        if let Some(before) = before
+            && !(before.directory.is_some() && has_versions)
+        {
+            self.keep_number(bucket, &before, to.key())?;
+        } else if from != to {
+            self.renumber_at(bucket, to.key())?;
+        }
+        Ok(reply)
+    }
+
+    /// S3 has no other way to change an object's metadata. Were the result a new inode, mounts that have the file
+    /// open would go on writing to one without a name.
+    pub(crate) fn copy_onto_itself(
+        &mut self,
+        path: &FilePath,
+        version: Option<Version>,
+        options: CopyOptions,
+    ) -> Applied<Reply> {
+        let (bucket, key) = (path.bucket(), path.key());
+        let latest = find_file(&self.table, &self.bucket(bucket)?.tree, key)?.map(|it| it.info);
+        let source = latest.filter(|info| version.is_none_or(|it| it == info.attributes.version()));
+        let Some(source) = source else { return self.copy(path, version, path, options) };
+        let mut header = match Header::of(&source.attributes) {
+            Some(header) => header,
+            None if !path.is_directory() && self.is_mounted(bucket)? => file_header(&source),
+            None => return self.copy(path, version, path, options),
+        };
+
+        let mut file = self.copied(path, version, path, options)?;
+        let attributes = &mut file.info.attributes;
+        // rclone sets a file's time in this way. All names of a file have the same time, and this changes only one.
+        if let Some(mtime) = metadata_time(attributes)
+            && header.history != History::Linked
+        {
+            header.posix.mtime = mtime;
+        }
+        header.store(attributes);
+        copy_xattrs(&source.attributes, attributes);
+        check_attributes(attributes)?;
+        Ok(Reply::File(self.place_same(bucket, key, file)?))
+    }
+
+    /// Is called before a file's bytes change in place. The file keeps its number, unless other names have that.
+    pub(crate) fn note_edit(&mut self, bucket: &str, info: &mut FileInfo) -> Applied<()> {
+        if Header::of(&info.attributes).is_none() && !self.is_mounted(bucket)? {
+            return Ok(());
+        }
+        let (mut header, now) = (file_header(info), nanos(self.time));
+        (header.posix.mtime, header.posix.ctime) = (now, now);
+        header.store(&mut info.attributes);
+        set_metadata_time(&mut info.attributes, now);
+        if header.history == History::Linked {
+            self.renumber(&mut info.attributes);
+        }
+        Ok(())
+    }
+
+    /// Enters a file from an image or from another group, with the hints that led to it there.
+    pub(crate) fn enter_loaded(
+        &mut self,
+        bucket: &str,
+        key: &str,
+        file: FileRecord,
+    ) -> Applied<()> {
+        let history = Header::of(&file.info.attributes).unwrap_or_default().history;
+        self.enter_file(bucket, key, file)?;
+        if history == History::Created { Ok(()) } else { self.add_hints(bucket, key) }
+    }
+}

@@ -1,0 +1,227 @@
+//! Changes of an inode's bytes and attributes, under all its names.
+
+use alloc::string::String;
+
+use onefold_files_api::content::Content;
+use onefold_files_api::limits::ATTRIBUTE_BYTES_MAX;
+use onefold_files_api::mount::{
+    EXTENTS_MAX, Edit, Nanos, Outcome, PIECES_MAX, Refusal, Target, Update, mode,
+};
+use onefold_files_api::{Attributes, Removal, Versioning, etag, lock};
+
+use super::header::{Header, set_metadata_time, xattr_header};
+use super::nodes::Node;
+use super::require;
+use super::splice::{splice, touched_by};
+use crate::groups::Access;
+use crate::pages::extent_count;
+use crate::records::FileRecord;
+use crate::state::{Applied, Change};
+
+/// What extended attributes leave of a record's bound, for tags, locks and keys.
+const RESERVED_BYTES: usize = 4 << 10;
+
+/// What the names of headers start with that describe the parts of a multipart upload.
+const PART_HEADERS: &str = "x-onefold-part-";
+
+/// An edit, and what it makes of a file.
+struct Edited<'a> {
+    edit: &'a Edit,
+    etag: String,
+    /// Of a file with several names, the content under the one that is written. Only that name is joined, so the
+    /// others follow it.
+    shared: Option<Content>,
+    /// These two are known once a name is written.
+    size: u64,
+    extents: usize,
+}
+
+impl Edited<'_> {
+    fn content_after(&mut self, old: &Content) -> Applied<Content> {
+        let new = splice(self.shared.as_ref().unwrap_or(old), self.edit).ok_or(Refusal::Invalid)?;
+        (self.size, self.extents) = (new.size(), extent_count(&new));
+        require(self.extents <= EXTENTS_MAX.max(extent_count(old)), Refusal::RecordFull)?;
+        Ok(new)
+    }
+}
+
+impl Change<'_> {
+    /// [Saves](Self::save_with) a node, and gives its other names the same attributes.
+    pub(super) fn save_all(
+        &mut self,
+        bucket: &str,
+        node: &mut Node,
+        amend: impl Fn(&mut Attributes),
+    ) -> Applied<()> {
+        for mut other in self.tree(bucket)?.other_names(node)? {
+            other.header.posix = node.header.posix;
+            self.save_with(bucket, &mut other, &amend)?;
+        }
+        self.save_with(bucket, node, amend)
+    }
+
+    pub(super) fn set_xattr(
+        &mut self,
+        bucket: &str,
+        file: &Target,
+        (name, value): (&[u8], Option<&[u8]>),
+        exists: Option<bool>,
+        now: Nanos,
+    ) -> Applied<Outcome> {
+        let (mut node, header) = (self.tree(bucket)?.target(file)?, xattr_header(name));
+        let is_there =
+            node.info.as_ref().is_some_and(|it| it.attributes.headers.contains_key(&header));
+        require(
+            exists != Some(!is_there),
+            if is_there { Refusal::Exists } else { Refusal::NoXattr },
+        )?;
+        require(
+            name.len() + value.map_or(0, <[u8]>::len) <= ATTRIBUTE_BYTES_MAX,
+            Refusal::RecordFull,
+        )?;
+        node.header.posix.ctime = now;
+        self.save_all(bucket, &mut node, |attributes| {
+            attributes.headers.remove(&header);
+            attributes.headers.extend(value.map(|it| (header.clone(), etag::hexadecimal(it))));
+        })?;
+        let bytes = node.info.as_ref().map_or(0, |it| it.attributes.size_bytes());
+        require(
+            value.is_none() || bytes + RESERVED_BYTES <= ATTRIBUTE_BYTES_MAX,
+            Refusal::RecordFull,
+        )?;
+        self.amended(bucket, &node)
+    }
+
+    fn amended(&self, bucket: &str, node: &Node) -> Applied<Outcome> {
+        let stat = self.tree(bucket)?.stat(node)?;
+        Ok(Outcome::Written { stat, before: stat.stamp, extents: 0 })
+    }
+
+    pub(super) fn write_node(
+        &mut self,
+        bucket: &str,
+        file: &Target,
+        update: Update,
+        edit: Option<Edit>,
+    ) -> Applied<Outcome> {
+        let mut node = self.tree(bucket)?.target(file)?;
+        let posix = update.applied_to(node.header.posix);
+        node.header.posix = posix;
+        let Some(edit) = edit else {
+            let (mtime, now) = (update.mtime.filter(|_| node.directory.is_none()), self.time);
+            self.save_all(bucket, &mut node, |attributes| {
+                // Nothing that S3 shows of a locked version changes.
+                if let Some(mtime) = mtime
+                    && lock::reason(attributes, now, false).is_none()
+                {
+                    set_metadata_time(attributes, mtime);
+                }
+            })?;
+            return self.amended(bucket, &node);
+        };
+        let (before, mut edited) = (node.stat_with(1).stamp, self.edited(bucket, &node, &edit)?);
+        let others = self.tree(bucket)?.other_names(&node)?;
+        if !others.is_empty() {
+            edited.shared = Some(self.record_of(bucket, &node)?.content);
+        }
+        for name in others.iter().chain([&node]) {
+            self.write_name(bucket, name, Header { posix, ..name.header }, &mut edited)?;
+        }
+
+        if let Some(info) = &mut node.info {
+            (info.size, info.etag) = (edited.size, edited.etag);
+        }
+        Ok(Outcome::Written {
+            stat: node.stat_with(1 + others.len()),
+            before,
+            extents: edited.extents,
+        })
+    }
+
+    fn edited<'a>(&mut self, bucket: &str, node: &Node, edit: &'a Edit) -> Applied<Edited<'a>> {
+        require(!node.is_marker(), Refusal::NotPermitted)?;
+        require(
+            node.header.posix.is(mode::FILE) && edit.pieces.len() <= PIECES_MAX,
+            Refusal::Invalid,
+        )?;
+        let (is_base, is_whole) = (node.stat_with(1).stamp == edit.base, edit.cut == Some(0));
+        if edit.encryption.is_empty() {
+            require(!self.tree(bucket)?.rules(node)?.encrypts, Refusal::MustEncrypt)?;
+        } else {
+            let mut headers = Attributes::default();
+            headers.headers.extend(edit.encryption.iter().cloned());
+            let is_small = headers.size_bytes() <= RESERVED_BYTES;
+            headers.forget_encryption();
+            require(is_whole && is_small && headers.headers.is_empty(), Refusal::Invalid)?;
+            require(is_base, Refusal::Changed)?;
+        }
+        let etag = match edit.md5.filter(|_| is_base || is_whole) {
+            Some(digest) => etag::plain(digest),
+            None => self.changed_etag(1),
+        };
+        Ok(Edited { edit, etag, shared: None, size: 0, extents: 0 })
+    }
+
+    /// What a file had stays as a version where the bucket has versions, and for `onefold fs undelete` if all of it
+    /// is written anew.
+    fn write_name(
+        &mut self,
+        bucket: &str,
+        node: &Node,
+        header: Header,
+        edited: &mut Edited<'_>,
+    ) -> Applied<()> {
+        self.claim(Access::key(bucket, &node.key))?;
+        let has_versions = self.bucket(bucket)?.versioning != Versioning::Never;
+        let is_empty = node.stat_with(1).size == 0;
+        if !has_versions && (is_empty || edited.edit.cut != Some(0)) {
+            return self.change_in_place(bucket, &node.key, |change, file| {
+                let (is_shared, is_touched) = (edited.shared.is_some(), touched_by(edited.edit));
+                change.edit_paged(&mut file.content, &|it| is_shared || is_touched(it), |old| {
+                    edited.content_after(old)
+                })?;
+                change.describe_edited(file, header, edited)
+            });
+        }
+        let mut file = self.record_of(bucket, node)?;
+        self.share_file(&file)?;
+        let is_locked =
+            lock::reason(&file.info.attributes, self.cluster_time.earliest(), false).is_some();
+        if edited.edit.is_first
+            && is_empty
+            && !is_locked
+            && Header::of(&file.info.attributes).is_some()
+        {
+            self.drop_file(bucket, &node.key, Removal::Final)?;
+        }
+        let content = edited.content_after(&file.content)?;
+        self.replace_content(&mut file.content, content)?;
+        self.describe_edited(&mut file, header, edited)?;
+        self.lock_anew(bucket, &mut file.info.attributes)?;
+        self.replaced = Removal::Undoable;
+        self.place_same(bucket, &node.key, file).map(drop)
+    }
+
+    /// Brings the rest of a record in line with its new content.
+    fn describe_edited(
+        &mut self,
+        file: &mut FileRecord,
+        header: Header,
+        edited: &Edited<'_>,
+    ) -> Applied<()> {
+        let (FileRecord { info, content, records }, edit) = (file, edited.edit);
+        let (kept, size) = (info.size.min(edit.cut.unwrap_or(u64::MAX)), content.size());
+        self.fit_records(records, info.size, kept)?;
+        self.fit_records(records, kept, size)?;
+        (info.size, info.modified, info.etag) = (size, self.time, edited.etag.clone());
+
+        let attributes = &mut info.attributes;
+        attributes.forget_checksums();
+        attributes.forget_encryption();
+        attributes.headers.retain(|name, _| !name.starts_with(PART_HEADERS));
+        attributes.headers.extend(edit.encryption.iter().cloned());
+        header.store(attributes);
+        set_metadata_time(attributes, header.posix.mtime);
+        Ok(())
+    }
+}

@@ -1,0 +1,151 @@
+//! How buckets want their bytes kept, and how each chunk is kept (`docs/decisions/0060-erasure-coding.md`).
+//!
+//! ```text
+//! setting of a bucket ─┬─▶ writers allocate chunks with it ─────┬─▶ class of the chunk ─▶ the master recodes it
+//!                      └─▶ census of a group's files ─▶ claims ─┘
+//! ```
+//!
+//! A chunk that has copies and is to keep them has none of these rows: it is as earlier releases wrote it.
+
+mod census;
+mod chunks;
+
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use onefold_files_api::storage::Storage;
+use onefold_files_api::{FilesError, Setting};
+use onefold_files_layout::{Coding, Wanted};
+use onefold_table_core::{TableError, View};
+use onefold_types::{ChunkId, ChunkVersion, GroupId, NodeId};
+use serde::{Deserialize, Serialize};
+
+pub(super) use self::chunks::{indexed_class, layout_of};
+use super::command::{Command, Reply};
+use super::keys;
+use super::query::Query;
+use super::records::{BucketId, decode, encode};
+use super::state::{Applied, Change};
+
+/// A command of format level 3. The order of variants and fields is the format of the log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "fields are described with their variants")]
+pub enum StorageCommand {
+    /// Root: buckets that are created from now on get `auto`.
+    Enable,
+    /// Changes a bucket's setting.
+    Set { bucket: String, storage: Storage },
+    /// Root: a new open chunk for buckets with this setting.
+    Allocate { holders: Holders, writer: NodeId, storage: Storage },
+    /// Root: as [`Command::FinishSeal`] for a coded chunk, with the checksums of the fragments that took part.
+    FinishSeal { chunk: ChunkId, version: ChunkVersion, length: u64, checksums: Vec<Option<u32>> },
+    /// Root: what the buckets of a group want for these chunks.
+    Claim { group: GroupId, chunks: Vec<(ChunkId, Wanted)> },
+    /// Root: these files of a sealed chunk are durable, and take the place of all that it had.
+    Switch { chunk: ChunkId, holders: Holders },
+    /// Root: a fragment of a sealed chunk is durable on `node`, which becomes its holder if the checksum is right.
+    Move { file: ChunkId, node: NodeId, checksum: u32 },
+}
+
+/// Where the files of a chunk are.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Holders {
+    /// Of an open chunk, the primary first.
+    Replicas(Vec<NodeId>),
+    /// It is coded.
+    Fragments(Coding),
+}
+
+impl Holders {
+    /// The node of each file, and the coding.
+    pub fn into_parts(self) -> (Vec<NodeId>, Option<Coding>) {
+        match self {
+            Self::Replicas(nodes) => (nodes, None),
+            Self::Fragments(coding) => (coding.holders(), Some(coding)),
+        }
+    }
+}
+
+impl From<StorageCommand> for Command {
+    fn from(command: StorageCommand) -> Self {
+        Self::Storage(command)
+    }
+}
+
+/// What cannot be read is taken for no setting.
+fn setting_of(view: &dyn View, bucket: BucketId) -> Result<Option<Storage>, TableError> {
+    let value = view.get(&keys::storage_setting(bucket))?;
+    Ok(value.and_then(|value| Storage::from_setting(&value)))
+}
+
+impl Query<'_> {
+    /// Whether a bucket encrypts by default, and its storage setting.
+    pub fn write_settings(&self, bucket: &str) -> Result<(bool, Storage), FilesError> {
+        let bucket = self.bucket_id(bucket)?;
+        let encrypts = self.0.get(&keys::setting(bucket, Setting::Encryption))?.is_some();
+        Ok((encrypts, setting_of(self.0, bucket)?.unwrap_or_default()))
+    }
+
+    /// The parity fragments of the code that a bucket was given; 0 for `auto` and for copies.
+    pub(super) fn chosen_parity(&self, bucket: BucketId) -> Result<usize, FilesError> {
+        match setting_of(self.0, bucket)? {
+            Some(Storage::Code(code)) => Ok(code.parity()),
+            _ => Ok(0),
+        }
+    }
+
+    /// How often somebody has changed the setting of a bucket in this group.
+    pub fn storage_changes(&self) -> Result<u64, FilesError> {
+        Ok(changes(self.0)?)
+    }
+}
+
+fn changes(view: &dyn View) -> Result<u64, TableError> {
+    view.get(keys::STORAGE)?.map_or(Ok(0), |row| decode("storage", &row))
+}
+
+impl Change<'_> {
+    pub(super) fn dispatch_storage(&mut self, command: StorageCommand) -> Applied<Reply> {
+        use StorageCommand as C;
+        match command {
+            C::Enable => self.table.put(keys::STORAGE, encode(&changes(&self.table)?)),
+            C::Set { bucket, storage } => {
+                self.set_storage(&bucket, storage)?;
+                self.table.put(keys::STORAGE, encode(&(changes(&self.table)? + 1)));
+            }
+            C::Allocate { holders, writer, storage } => {
+                return self.allocate_for(holders, writer, storage.into());
+            }
+            C::FinishSeal { chunk, version, length, checksums } => {
+                return self.finish_coded_seal(chunk, version, length, checksums);
+            }
+            C::Claim { group, chunks } => {
+                for (chunk, wanted) in chunks {
+                    self.settle_claims(chunk, Some((group, wanted)))?;
+                }
+            }
+            C::Switch { chunk, holders } => return self.switch(chunk, holders),
+            C::Move { file, node, checksum } => return self.move_fragment(file, node, checksum),
+        }
+        Ok(Reply::Done)
+    }
+
+    fn set_storage(&mut self, bucket: &str, storage: Storage) -> Applied<()> {
+        let key = keys::storage_setting(self.bucket(bucket)?.id);
+        self.table.put(key, storage.to_string().into_bytes());
+        Ok(())
+    }
+
+    /// Whether all replicas are known to be of format level 3. That is so once a bucket was created at that level.
+    pub(super) fn is_at_level_3(&self) -> Applied<bool> {
+        Ok(self.group != super::ROOT || self.table.get(keys::STORAGE)?.is_some())
+    }
+
+    /// Gives a new bucket its setting, once all nodes know of it.
+    pub(super) fn set_default_storage(&mut self, bucket: &str) -> Applied<()> {
+        match self.table.get(keys::STORAGE)? {
+            Some(_) => self.set_storage(bucket, Storage::Auto),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,84 @@
+use onefold_files_api::storage::Storage;
+use onefold_files_layout::Wanted;
+use onefold_types::GroupId;
+
+use super::*;
+use crate::{GroupCommand, ROOT, StorageCommand};
+
+fn text(wanted: Wanted) -> String {
+    Vec::from_iter(wanted.settings().map(|setting| setting.to_string())).join(" ")
+}
+
+impl Store {
+    fn bucket_with(&mut self, bucket: &str, setting: &str) {
+        self.run(Command::CreateBucket { bucket: bucket.to_owned() }).unwrap();
+        let (bucket, storage) = (bucket.to_owned(), setting.parse().unwrap());
+        self.run(StorageCommand::Set { bucket, storage }.into()).unwrap();
+    }
+
+    fn sealed_file(&mut self, key: &str) -> ChunkId {
+        let chunk = self.allocate(&[1, 2, 3]);
+        self.put(key, Content::in_chunks(vec![extent(chunk, 0, 10)])).unwrap();
+        self.seal(chunk, 10, &[1, 2, 3]).unwrap();
+        chunk
+    }
+
+    fn claim(&mut self, group: GroupId, chunk: ChunkId, setting: &str) -> String {
+        let chunks = vec![(chunk, setting.parse::<Storage>().unwrap().into())];
+        self.run(StorageCommand::Claim { group, chunks: chunks.clone() }.into()).unwrap();
+        assert_eq!(self.query().new_claims(group, &chunks).unwrap(), []);
+        self.check();
+        text(self.query().layout(chunk).unwrap().unwrap().wanted)
+    }
+}
+
+#[test]
+fn only_buckets_that_are_created_at_level_3_get_auto() {
+    let mut store = Store::default();
+    store.run(Command::CreateBucket { bucket: "old".to_owned() }).unwrap();
+    store.run(StorageCommand::Enable.into()).unwrap();
+    store.run(Command::CreateBucket { bucket: "new".to_owned() }).unwrap();
+    let settings = ["old", "new"].map(|it| store.query().write_settings(it).unwrap().1);
+    assert_eq!(settings, [Storage::Copies, Storage::Auto]);
+}
+
+#[test]
+fn one_scan_finds_the_buckets_and_their_greatest_parity() {
+    let mut store = Store::default();
+    store.bucket_with("coded", "4+3");
+    store.bucket_with("narrow", "2+1");
+    store.bucket_with("plain", "copies");
+    let (buckets, parity) = store.query().summaries_and_parity().unwrap();
+    assert_eq!(buckets.len(), 3);
+    assert_eq!(parity, 3);
+}
+
+#[test]
+fn the_census_gives_shared_bytes_the_safer_setting() {
+    let mut store = Store::default();
+    store.bucket_with(BUCKET, "2+1");
+    store.bucket_with("safer", "4+2");
+    let chunks = ["own", "deep/er/file", "removed"].map(|key| store.sealed_file(key));
+    let safer = |key| FilePath::new("safer", key).unwrap();
+    store.run(Command::Snapshot { from: path("deep/"), to: safer("deep/") }).unwrap();
+    let options = CopyOptions::default();
+    store.run(Command::Copy { from: path("removed"), to: safer("x"), options }).unwrap();
+    let (bucket, keys) = ("safer".to_owned(), vec!["x".to_owned()]);
+    store.run(Command::Remove { bucket, keys, removal: Removal::Undoable }).unwrap();
+    let found = store.query().census(&chunks).unwrap().into_iter().map(|(_, wanted)| text(wanted));
+    assert_eq!(Vec::from_iter(found), ["2+1", "4+2", "4+2"]);
+}
+
+#[test]
+fn a_chunk_has_the_safest_claim_of_the_groups_that_refer_to_it() {
+    let (mut store, group) = (Store::default(), GroupId(77));
+    store.bucket_with(BUCKET, "2+1");
+    let chunk = store.sealed_file("file");
+    store.run(GroupCommand::Pin { group, chunks: vec![(chunk, 10)] }.into()).unwrap();
+    assert_eq!(store.claim(ROOT, chunk, "2+1"), "2+1 copies");
+    assert_eq!(store.claim(group, chunk, "4+2"), "4+2");
+    store.run(GroupCommand::Unpin { group, pins: vec![(chunk, u64::MAX)] }.into()).unwrap();
+    assert_eq!(text(store.query().layout(chunk).unwrap().unwrap().wanted), "2+1");
+    assert_eq!(store.claim(ROOT, chunk, "copies"), "copies");
+    assert!([b'c', b'k', b'n'].iter().all(|tag| store.keys_of(*tag).is_empty()));
+}
