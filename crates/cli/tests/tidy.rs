@@ -124,6 +124,23 @@ fn the_client_is_built_without_what_only_nodes_need() {
     for crate_name in ["fjall", "onefold-raft", "onefold-log", "onefold-table", "onefold-replica"] {
         assert!(!tree.lines().any(|line| line.split(' ').next() == Some(crate_name)), "{tree}");
     }
+    // Every other crate in `cores/files` stands on this one.
+    assert!(!tree.contains("onefold-files-erasure"), "{tree}");
+}
+
+/// Cargo refuses a circle, but would let one of these use the other.
+#[test]
+fn cores_of_files_that_stand_side_by_side_do_not_use_each_other() {
+    let uses = |user: &str, used: &str| {
+        let path = root().join("cores/files").join(user).join("Cargo.toml");
+        let manifest = fs::read_to_string(path).expect("every crate has a manifest");
+        manifest.contains(&format!("onefold-files-{used}"))
+    };
+    assert!(uses("master", "namespace"), "dependencies are not written as they are looked for");
+    for (left, right) in [("namespace", "chunkserver"), ("master", "client")] {
+        assert!(!uses(left, right), "{left} uses {right}");
+        assert!(!uses(right, left), "{right} uses {left}");
+    }
 }
 
 #[test]
