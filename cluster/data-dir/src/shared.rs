@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use onefold_worker::blocking;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::{DataDir, DataDirError};
@@ -40,17 +41,5 @@ impl SharedDataDir {
     ) -> Result<(), DataDirError> {
         let data_dir = self.clone();
         blocking(move || write(&mut data_dir.lock())).await
-    }
-}
-
-/// Runs disk work on a blocking thread. A panic there continues in the caller.
-pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    // Boxed, so that the runtime's task is compiled once for each result type.
-    let work: Box<dyn FnOnce() -> T + Send> = Box::new(work);
-    match tokio::task::spawn_blocking(work).await.map_err(|error| error.try_into_panic()) {
-        Ok(outcome) => outcome,
-        Err(Ok(panic)) => std::panic::resume_unwind(panic),
-        // The runtime shuts down, and drops the caller too.
-        Err(Err(_)) => std::future::pending().await,
     }
 }

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use onefold_cipher::Vault;
 use onefold_log::{Log, LogError, LogOptions, Recovered};
 use onefold_table::{FjallTable, SealedTable, Table, TableError, TableOptions};
+use onefold_worker::blocking;
 
-use super::{DataDir, blocking};
+use super::DataDir;
 
 impl DataDir {
     /// Opens the log.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use onefold_data_dir::{DataDir, SharedDataDir, blocking, decrypted};
+use onefold_data_dir::{DataDir, SharedDataDir, decrypted};
 use onefold_files::{FilesConfig, FilesNode, Namespace, NamespaceGroup};
 use onefold_keyspaces::ServiceLogs;
 use onefold_kv::{
@@ -26,6 +26,7 @@ use onefold_services::{ServicesNode, SystemLeader};
 use onefold_table::Table;
 use onefold_transport::Peers;
 use onefold_types::{Feature, GroupId, LogIndex};
+use onefold_worker::blocking;
 
 use crate::config::{NodeConfig, NodeError};
 use crate::open_files::OpenFiles;

@@ -8,7 +8,7 @@ use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use onefold_admin::S3Key;
 use onefold_console::Console;
-use onefold_data_dir::{DataDir, blocking};
+use onefold_data_dir::DataDir;
 use onefold_disaster::{Fence, ForceOptions, Survivors, begin_forcing, finish_forcing};
 use onefold_etcd::Directory;
 use onefold_membership::joining::duplicate::until_duplicated;
@@ -22,6 +22,7 @@ use onefold_replica::HostError;
 use onefold_services::Topology;
 use onefold_tls::Listener;
 use onefold_transport::Server;
+use onefold_worker::blocking;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{NodeConfig, NodeError, NodeEvent};

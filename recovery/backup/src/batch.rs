@@ -9,10 +9,11 @@ use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt, stream};
 use onefold_image::{Blob, ImageError};
+use onefold_worker::blocking;
 
 use crate::index::Pieces;
 use crate::pack::Packer;
-use crate::piece::{Digest, Piece, compute};
+use crate::piece::{Digest, Piece};
 use crate::{Error, Repository};
 
 const BLOBS_AT_ONCE: usize = 16;
@@ -145,7 +146,7 @@ impl ReadBatch {
         let (mut reads, mut pieces) = (read(batch, read_blob), Vec::new());
         for blobs in batch {
             let (codec, plain) = (repository.codec.clone(), join(blobs, &mut reads).await?);
-            pieces.push(compute(move || (codec.digest(&plain), plain)).await);
+            pieces.push(blocking(move || (codec.digest(&plain), plain)).await);
         }
         Ok(Self { repository, pieces })
     }

@@ -4,9 +4,10 @@ use bytes::{Buf, Bytes};
 use futures::{StreamExt, stream};
 use onefold_image::Manifest;
 use onefold_types::Timestamp;
+use onefold_worker::blocking;
 use serde::{Deserialize, Serialize};
 
-use crate::piece::{Digest, PIECE_BYTES_MAX, Piece, compute};
+use crate::piece::{Digest, PIECE_BYTES_MAX, Piece};
 use crate::repository::{BACKUPS, FORMAT, SPLIT_BLOBS_FORMAT};
 use crate::{BackupName, Error, Repository};
 
@@ -124,7 +125,7 @@ impl Repository {
         }
         let (digest, plain_bytes, rest) = split_check(rest).ok_or_else(damaged)?;
         let codec = self.codec.clone();
-        let plain = compute(move || codec.decode(&digest, plain_bytes, rest)).await;
+        let plain = blocking(move || codec.decode(&digest, plain_bytes, rest)).await;
         let head: serde_json::Value =
             plain.and_then(|plain| serde_json::from_slice(&plain).ok()).ok_or_else(damaged)?;
         if head["image"]["format"].as_u64() > Some(onefold_image::FORMAT.into()) {
@@ -145,7 +146,7 @@ impl Repository {
         }
         let codec = self.codec.clone();
         let format = if backup.has_split_blobs { SPLIT_BLOBS_FORMAT } else { FORMAT };
-        let stored = compute(move || {
+        let stored = blocking(move || {
             let (line, digest) = (format!("{MAGIC}{format}\n"), codec.digest(&plain));
             let length = (plain.len() as u32).to_le_bytes();
             [line.as_bytes(), &digest, &length, &codec.encode(&digest, &plain)].concat()

@@ -1,11 +1,11 @@
 //! Gathering pieces into packs, and writing those while the next one fills.
 
 use bytes::Bytes;
-use onefold_worker::boxed;
+use onefold_worker::{blocking, boxed};
 use tokio::task::JoinSet;
 
 use crate::index::{Number, Pieces};
-use crate::piece::{Digest, PIECE_BYTES_MAX, PackId, Piece, compute};
+use crate::piece::{Digest, PIECE_BYTES_MAX, PackId, Piece};
 use crate::{Error, Repository};
 
 /// A pack ends with the piece that takes it beyond this.
@@ -34,7 +34,7 @@ impl Packer {
             return Err(onefold_image::ImageError::Damaged(reason).into());
         }
         let (codec, bytes) = (self.repository.codec.clone(), plain.clone());
-        let digest = compute(move || codec.digest(&bytes)).await;
+        let digest = blocking(move || codec.digest(&bytes)).await;
         self.add_digested(pieces, digest, plain).await
     }
 
@@ -49,7 +49,7 @@ impl Packer {
             return Ok(number);
         }
         let (codec, plain_bytes) = (self.repository.codec.clone(), plain.len() as u32);
-        let stored = compute(move || codec.encode(&digest, &plain)).await;
+        let stored = blocking(move || codec.encode(&digest, &plain)).await;
         let (offset, stored_bytes) = (self.pack.len() as u32, stored.len() as u32);
         let number = pieces.add(Piece { pack: self.id, offset, stored_bytes, plain_bytes, digest });
         self.pack.extend_from_slice(&stored);

@@ -53,7 +53,7 @@ impl Piece {
     }
 }
 
-/// Turns bytes into what is stored, and back. All of it computes for long: see [`compute`].
+/// Turns bytes into what is stored, and back. All of it computes for long: call it through `blocking`.
 #[derive(Clone)]
 pub(crate) struct Codec(Vault);
 
@@ -84,15 +84,5 @@ impl Codec {
         let length = Some(plain_bytes as usize).filter(|length| *length <= PIECE_BYTES_MAX)?;
         let plain = zstd::bulk::decompress(&self.0.open(digest, stored)?, length).ok()?;
         (plain.len() == length && self.digest(&plain) == *digest).then(|| plain.into())
-    }
-}
-
-/// Computes where that holds up no request of a node.
-pub(crate) async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    match tokio::task::spawn_blocking(work).await {
-        Ok(value) => value,
-        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-        // The runtime shuts down, and drops the caller next.
-        Err(_) => std::future::pending().await,
     }
 }

@@ -10,11 +10,12 @@ use onefold_admin::BackupTarget;
 use onefold_cipher::Key;
 use onefold_image::{Blob, ImageError, Part};
 use onefold_s3_client::Role;
+use onefold_worker::blocking;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use crate::Error;
-use crate::piece::{Codec, PackId, Piece, compute};
+use crate::piece::{Codec, PackId, Piece};
 use crate::store::{self, ARCHIVED, Listed, Store};
 
 /// The version of the layout, and of all objects in it.
@@ -213,7 +214,7 @@ impl Repository {
             return Err(Error::damaged(object, "is cut off"));
         }
         let codec = self.codec.clone();
-        let plain = compute(move || codec.decode(&piece.digest, piece.plain_bytes, stored)).await;
+        let plain = blocking(move || codec.decode(&piece.digest, piece.plain_bytes, stored)).await;
         plain.ok_or_else(|| Error::damaged(object, "does not match its checksum"))
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use onefold_data_dir::{DataDir, Forcing, SharedDataDir, blocking};
+use onefold_data_dir::{DataDir, Forcing, SharedDataDir};
 use onefold_files::{Command, GroupCommand, Query, StoredChunks};
 use onefold_kv::{Kv, PutRequest, RangeRequest, StoreImage};
 use onefold_membership::Membership;
@@ -14,6 +14,7 @@ use onefold_node_core::registry::Member;
 use onefold_replica::{Consistency, ReadError};
 use onefold_table::SpaceView;
 use onefold_types::{ClusterId, Feature, GroupId, NodeId, Revision, Timestamp};
+use onefold_worker::blocking;
 use serde::{Deserialize, Serialize};
 
 use crate::error::RecoveryError;

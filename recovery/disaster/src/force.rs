@@ -8,7 +8,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use onefold_admin::Revival;
-use onefold_data_dir::{DataDir, DataDirError, Forcing, SharedDataDir, blocking, decrypted};
+use onefold_data_dir::{DataDir, DataDirError, Forcing, SharedDataDir, decrypted};
 use onefold_log::{Log, LogError};
 use onefold_membership::Membership;
 use onefold_membership::joining::PeerConfig;
@@ -18,6 +18,7 @@ use onefold_node_core::registry::{Formed, Member};
 use onefold_node_core::words::list;
 use onefold_replica::{Consistency, StoredReplica};
 use onefold_types::{ClusterId, Feature, GroupId, NodeId};
+use onefold_worker::blocking;
 
 use crate::error::RecoveryError;
 use crate::replicas::{lacking_common_group, open_replicas};

@@ -18,6 +18,8 @@ use onefold_image::server::{self, Contents, Head, contents};
 use onefold_image::{Blob, ImageError, Manifest, Part, Source};
 use onefold_node_core::catalog::KeyspaceRecord;
 use onefold_types::{GroupId, NodeId};
+use onefold_worker::try_blocking;
+use tokio::task::JoinError;
 
 use crate::error::RecoveryError;
 use crate::missing::ShortChunks;
@@ -100,11 +102,8 @@ fn is_omitted(omitted: &Omitted, entry: &BucketEntry) -> bool {
     omitted.contains(&(slot.key.clone(), slot.sequence))
 }
 
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, String> + Send + 'static,
-) -> Result<T, ImageError> {
-    let done = tokio::task::spawn_blocking(work).await;
-    done.unwrap_or_else(|error| Err(error.to_string())).map_err(ImageError::Source)
+fn unfinished(error: JoinError) -> ImageError {
+    ImageError::Source(error.to_string())
 }
 
 #[async_trait]
@@ -136,10 +135,11 @@ impl Source for StoppedImage {
             let Some(request) = request else { return Ok::<_, ImageError>(None) };
             let (view, asked) = (self.nodes.views[&group].clone(), request.clone());
             let omitted = omitted.cloned();
-            let answer = blocking(move || {
+            let answer = try_blocking(unfinished, move || {
                 let is_wanted =
                     |it: &BucketEntry| omitted.as_ref().is_none_or(|o| !is_omitted(o, it));
-                server::pages(&view, asked, &is_wanted).map_err(|error| error.message)
+                server::pages(&view, asked, &is_wanted)
+                    .map_err(|error| ImageError::Source(error.message))
             });
             let answer = answer.await?;
             let next = answer.next.map(|cursor| ReadRequest { cursor: Some(cursor), ..request });
@@ -152,14 +152,16 @@ impl Source for StoppedImage {
         let data_dirs = Arc::clone(&self.chunks);
         let (root, piece) =
             (self.nodes.namespace.views[&GroupId::NAMESPACE].clone(), blob.extent());
-        blocking(move || {
+        let read = move || -> Result<Bytes, String> {
             let layout = Query(&root).layout(piece.chunk).map_err(|error| error.to_string())?;
             let layout = layout.ok_or_else(|| format!("there is no chunk {}", piece.chunk))?;
-            StoredChunks::read_among(&data_dirs, &layout, piece).map_err(|error| format!(
-"{error}; add another node's directory, or move the damaged file away, so that its \
-                     chunk counts as missing"
-))
-        })
-        .await
+            StoredChunks::read_among(&data_dirs, &layout, piece).map_err(|error| {
+                format!(
+                    "{error}; add another node's directory, or move the damaged file away, so that \
+                     its chunk counts as missing"
+                )
+            })
+        };
+        try_blocking(unfinished, move || read().map_err(ImageError::Source)).await
     }
 }

@@ -17,7 +17,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use onefold_admin::{ClusterStatus, GetClusterStatus, GetNodeStatus, NodeStatus, group_name};
-use onefold_data_dir::{DataDir, DataDirError, blocking};
+use onefold_data_dir::{DataDir, DataDirError};
 use onefold_log::LogError;
 use onefold_node_core::placement::{COMMON_GROUPS, GroupView, views};
 use onefold_node_core::registry::Formed;
@@ -25,6 +25,7 @@ use onefold_table::{FjallTable, KeyRange, Order, TableError, TableOptions, View}
 use onefold_tls::Connector;
 use onefold_transport::{Class, Identity, IdentityCell, Limits, Peers};
 use onefold_types::{GroupId, NodeId};
+use onefold_worker::blocking;
 use tokio::time::Instant;
 
 /// How long the other nodes may take to become healthy: they may be starting, too.

@@ -11,9 +11,9 @@ use onefold_log::{Log, Recovered};
 use onefold_table::Table;
 use onefold_transport::{Peers, RemoteError, Router};
 use onefold_types::{GroupId, NodeId};
-use onefold_worker::boxed;
+use onefold_worker::{boxed, try_blocking};
 use tokio::sync::watch;
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 use tokio::time::Instant;
 
 use crate::forward::proposals;
@@ -180,7 +180,7 @@ impl Host {
     /// See [`GroupError`].
     pub async fn create_group(&self, spec: GroupSpec) -> Result<Group, GroupError> {
         let shared = self.shared.clone();
-        let cell = on_blocking_thread(move || lifecycle::create(&shared, spec)).await?;
+        let cell = try_blocking(unfinished, move || lifecycle::create(&shared, spec)).await?;
         Ok(Group::new(self.shared.clone(), cell, self.life.clone()))
     }
 
@@ -195,7 +195,7 @@ impl Host {
     /// See [`GroupError`].
     pub async fn destroy_group(&self, group: GroupId) -> Result<bool, GroupError> {
         let shared = self.shared.clone();
-        on_blocking_thread(move || lifecycle::destroy(&shared, group)).await
+        try_blocking(unfinished, move || lifecycle::destroy(&shared, group)).await
     }
 
     /// All nodes understand a time that goes back: from now on, leaders here stamp [two times](onefold_types::ClusterTime)
@@ -291,9 +291,6 @@ fn successor(status: &GroupStatus) -> Option<NodeId> {
     others.copied().max_by_key(reach)
 }
 
-async fn on_blocking_thread<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, GroupError> + Send + 'static,
-) -> Result<T, GroupError> {
-    let done = tokio::task::spawn_blocking(work).await;
-    done.unwrap_or_else(|error| Err(GroupError::Stopped { reason: error.to_string() }))
+fn unfinished(error: JoinError) -> GroupError {
+    GroupError::Stopped { reason: error.to_string() }
 }

@@ -1,10 +1,12 @@
-//! Background work: spawning tasks, and the name and state of a worker for `onefold status --workers` and `onefold doctor`.
+//! Background work: spawning tasks, work that blocks, and the name and state of a worker for
+//! `onefold status --workers` and `onefold doctor`.
 //!
 //! A long-lived loop holds a [`Worker`] and reports to it when it has work and how each attempt ended. The
 //! handle only records: it never starts, stops or delays the loop.
 //!
 //! Internal to Onefold: this crate has no stable API.
 
+mod blocking;
 mod task;
 
 use std::fmt::Display;
@@ -15,6 +17,7 @@ use onefold_types::Timestamp;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+pub use self::blocking::{blocking, try_blocking};
 pub use self::task::{boxed, spawn};
 
 /// Characters of an error message that are kept.

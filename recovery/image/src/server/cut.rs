@@ -15,10 +15,11 @@ use onefold_kv::StoreHead;
 use onefold_node_core::catalog::KeyspaceRecord;
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use onefold_types::{ClusterId, GroupId, NodeId, Timestamp};
+use onefold_worker::try_blocking;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use super::{ImageServer, blocking, from_call, from_files, pins, read, unavailable};
+use super::{ImageServer, from_call, from_files, pins, read, unavailable};
 
 /// The longest that writes wait for one attempt.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -85,9 +86,10 @@ pub(super) fn register(server: &Arc<ImageServer>, router: &mut Router) {
     router.answer_node(Pin, server, async |server, _, (id, groups)| pin(&server, id, groups).await);
     router.answer_node(FinishTransfers, server, async |server, _, (id, group, ids, time)| {
         let view = server.pins.view(id, group)?;
-        let view = blocking(move || finished(group, view, &ids, time).map_err(from_files)).await?;
+        let finish = move || finished(group, view, &ids, time).map_err(from_files);
+        let view = try_blocking(unavailable, finish).await?;
         server.pins.replace(id, group, view.clone());
-        blocking(move || read::head(group, &view, (0, 0))).await
+        try_blocking(unavailable, move || read::head(group, &view, (0, 0))).await
     });
     router.answer_node(Delegate, server, async |server, _, (id, holders)| {
         server.pins.delegate(id, holders);
@@ -121,7 +123,7 @@ async fn pin(
         .map(|(it, applied)| (it.id(), (applied, it.status().last.get())));
     let between: BTreeMap<_, _> = between.collect();
     server.pins.pin(id, views.iter().cloned().collect());
-    blocking(move || {
+    try_blocking(unavailable, move || {
         let head = |group: GroupId, view| {
             read::head(group, view, between.get(&group).copied().unwrap_or_default())
         };

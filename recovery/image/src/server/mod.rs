@@ -139,10 +139,3 @@ fn from_call(error: CallError) -> RemoteError {
         error => unavailable(error),
     }
 }
-
-/// Runs long reads of the table on a blocking thread.
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, RemoteError> + Send + 'static,
-) -> Result<T, RemoteError> {
-    tokio::task::spawn_blocking(work).await.map_err(unavailable)?
-}

@@ -17,10 +17,11 @@ use onefold_node_core::records::Record;
 use onefold_table::SpaceView;
 use onefold_transport::{Class, RemoteCode, RemoteError, Router};
 use onefold_types::GroupId;
+use onefold_worker::try_blocking;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::cut::Head;
-use super::{ImageServer, blocking, from_call, from_files, from_kv};
+use super::{ImageServer, from_call, from_files, from_kv, unavailable};
 
 /// How long the node that holds a view may take for some pages.
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
@@ -44,7 +45,7 @@ pub(super) fn register(server: &Arc<ImageServer>, router: &mut Router) {
             return Ok(passed.await.map_err(from_call)?.0);
         }
         let view = server.pins.view(request.id, group)?;
-        blocking(move || pages(&view, request, &|_| true)).await
+        try_blocking(unavailable, move || pages(&view, request, &|_| true)).await
     });
     router
         .answer(GetStamps, server, async |server, (id, holder)| stamps(&server, id, holder).await);
@@ -63,7 +64,8 @@ async fn stamps(server: &ImageServer, id: u64, holder: Holder) -> Result<Stamps,
         let asking: Vec<_> = server.pins.delegates(id).into_iter().map(&ask).collect();
         return Ok(try_join_all(asking).await?.into_iter().flatten().collect());
     }
-    let stamps = blocking(move || Query(&view).bucket_stamps().map_err(from_files)).await?;
+    let read = move || Query(&view).bucket_stamps().map_err(from_files);
+    let stamps = try_blocking(unavailable, read).await?;
     Ok(stamps.into_iter().map(|(bucket, stamp)| (bucket, (group, stamp))).collect())
 }
 

@@ -8,6 +8,8 @@ use onefold_files_namespace::{COMMAND_CHUNKS_MAX, Command, Lookup, Query, Reply}
 use onefold_replica::Consistency;
 use onefold_table::SpaceView;
 use onefold_types::{ChunkId, SessionTag};
+use onefold_worker::try_blocking;
+use tokio::task::JoinError;
 
 use super::LocalFiles;
 use crate::api::FilesError;
@@ -67,16 +69,16 @@ impl LocalFiles {
         Box::pin(async move {
             if self.commands.root().is_local() {
                 let now = self.commands.root_view().await?;
-                let needed =
-                    blocking(move || Query(&now).garbage_needed_by(&Query(&earlier))).await?;
+                let scan = move || Query(&now).garbage_needed_by(&Query(&earlier));
+                let needed = try_blocking(unfinished, scan).await?;
                 return self.keep(&needed).await;
             }
             // The replica has moved away since, so another node says which of the chunks are garbage now.
             let mut after = None;
             loop {
                 let earlier = earlier.clone();
-                let chunks =
-                    blocking(move || Query(&earlier).chunks(after, COMMAND_CHUNKS_MAX)).await?;
+                let scan = move || Query(&earlier).chunks(after, COMMAND_CHUNKS_MAX);
+                let chunks = try_blocking(unfinished, scan).await?;
                 let Some(last) = chunks.last() else { return Ok(()) };
                 after = Some(*last);
                 keep_chunks(self.host(), chunks.into_iter().collect()).await?;
@@ -109,9 +111,6 @@ impl LocalFiles {
     }
 }
 
-async fn blocking(
-    scan: impl FnOnce() -> Result<Vec<ChunkId>, FilesError> + Send + 'static,
-) -> Result<Vec<ChunkId>, FilesError> {
-    let scanned = tokio::task::spawn_blocking(scan).await;
-    scanned.map_err(|error| FilesError::Internal { reason: error.to_string() })?
+fn unfinished(error: JoinError) -> FilesError {
+    FilesError::Internal { reason: error.to_string() }
 }

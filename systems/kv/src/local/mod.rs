@@ -35,7 +35,7 @@ use onefold_transport::Peers;
 use onefold_types::{GroupId, Revision, SessionTag};
 use onefold_worker::{Worker, spawn};
 use tokio::sync::{Semaphore, watch};
-use tokio::task::{AbortHandle, JoinHandle, spawn_blocking};
+use tokio::task::{AbortHandle, JoinHandle};
 
 use crate::limits::REQUEST_TIMEOUT;
 use crate::{Caller, KvError, KvOptions, Load, StatusResponse};
@@ -218,13 +218,7 @@ async fn propose(group: &Group, duty: LeaderCommand) -> Result<Answer, KvError> 
     Answer::decode(&answer.map_err(from_propose)?)
 }
 
-/// Runs what may read much from the table where it stops nobody.
-pub(crate) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, KvError> + Send + 'static,
-) -> Result<T, KvError> {
-    spawn_blocking(work).await.map_err(unfinished)?
-}
-
-fn unfinished(error: tokio::task::JoinError) -> KvError {
+/// The error of work on a blocking thread that panicked, or that a shutdown left undone.
+pub(crate) fn unfinished(error: tokio::task::JoinError) -> KvError {
     KvError::Internal { reason: format!("a read did not end well: {error}") }
 }

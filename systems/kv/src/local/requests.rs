@@ -8,11 +8,12 @@ use onefold_kv_core::store::{Answer, Asker, Change, Question};
 use onefold_replica::{AnswerSize, Consistency};
 use onefold_table::SpaceView;
 use onefold_types::{GroupId, NodeId, Term};
+use onefold_worker::try_blocking;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::errors::{from_propose, from_read};
-use super::{LocalKv, blocking};
+use super::{LocalKv, unfinished};
 use crate::limits::{REQUEST_BYTES_LIMIT, REQUEST_TIMEOUT};
 use crate::remote::methods::{At, Range};
 use crate::{AuthQuery, KvError, RangeRequest, RangeResponse};
@@ -69,7 +70,7 @@ impl LocalKv {
             return question.ask_as(&view, &asker);
         }
         let turn = self.acquire_permit(&self.inner.ranges).await?;
-        blocking(move || {
+        try_blocking(unfinished, move || {
             let _turn = turn;
             question.ask_as(&view, &asker)
         })

@@ -9,13 +9,13 @@ use onefold_kv_core::store::question::{History, Question};
 use onefold_kv_core::watch::{WatchCursor, WatchUpdate};
 use onefold_replica::{Consistency, Group, Leadership, ReadError};
 use onefold_types::{Revision, Term};
-use onefold_worker::boxed;
+use onefold_worker::{boxed, try_blocking};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
 use super::auth::WatchPermit;
 use super::errors::from_read;
-use super::{Feed, LocalKv, blocking, unfinished};
+use super::{Feed, LocalKv, unfinished};
 use crate::limits::REQUEST_TIMEOUT;
 use crate::{Buffered, Event, EventSink, Header, KvError, WatchBatch, WatchRequest, Watcher};
 
@@ -80,7 +80,7 @@ impl LocalWatcher {
         task.spawn(boxed(async move {
             let turn = turns.acquire_owned().await.expect("the semaphore is never closed");
             let view = group.read(Consistency::Local, REQUEST_TIMEOUT).await.map_err(from_read)?;
-            blocking(move || {
+            try_blocking(unfinished, move || {
                 let _turn = turn;
                 query.ask(&view)
             })

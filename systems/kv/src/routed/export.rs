@@ -10,14 +10,14 @@ use bytes::Bytes;
 use onefold_table::{KeyRange, Order, Scan, SpaceView, TableError, View};
 use onefold_transport::{Class, Peers, RemoteCode, RemoteError, Router, methods};
 use onefold_types::{GroupId, NodeId, Term};
-use onefold_worker::{boxed, spawn};
+use onefold_worker::{boxed, spawn, try_blocking};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 
 use super::{Holders, Keyspaces};
 use crate::limits::REQUEST_TIMEOUT;
-use crate::local::blocking;
+use crate::local::unfinished;
 use crate::remote::error_of_call;
 use crate::{Caller, Export, KvError};
 
@@ -68,7 +68,7 @@ pub(crate) fn register_exports(keyspaces: &Keyspaces, router: &mut Router) {
         Ok(view.and_then(|view| Ok((open(&views, view)?, kv.term()))))
     });
     router.answer_node(ReadView, &views, async |views, _, request| {
-        Ok(blocking(move || read(&views, request)).await)
+        Ok(try_blocking(unfinished, move || read(&views, request)).await)
     });
     router.answer_node(CloseView, &views, async |views, _, number| {
         views.lock().remove(&number);
@@ -135,7 +135,8 @@ pub(super) async fn from_holder(
                 let (number, term) = opened?;
                 let view =
                     RemoteView { peers: peers.clone(), node, number, runtime: Handle::current() };
-                return blocking(move || Export::new(SpaceView::whole(Arc::new(view)), term)).await;
+                let export = move || Export::new(SpaceView::whole(Arc::new(view)), term);
+                return try_blocking(unfinished, export).await;
             }
             Err(error) => last = error_of_call(error),
         }

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::GroupId;
-use onefold_worker::boxed;
+use onefold_worker::{boxed, try_blocking};
+use tokio::task::JoinError;
 
 use super::GIVEN_UP_AFTER;
 use crate::HostError;
@@ -74,15 +75,18 @@ pub(crate) fn register(shared: &Arc<Shared>, router: &mut Router) {
     let host = shared.clone();
     router.node_call::<SnapshotBegin, _, _>(move |_, request, _| {
         let shared = host.clone();
-        async move { on_blocking_thread(move || Ok((begin(&shared, request)?, Bytes::new()))).await }
+        async move {
+            let begun = try_blocking(unfinished, move || begin(&shared, request)).await?;
+            Ok((begun, Bytes::new()))
+        }
     });
     let host = shared.clone();
     router.node_call::<SnapshotPiece, _, _>(move |_, request, body| {
         let shared = host.clone();
         async move {
             check_room(&shared)?;
-            on_blocking_thread(move || piece(&shared, request, body).map(|()| ((), Bytes::new())))
-                .await
+            try_blocking(unfinished, move || piece(&shared, request, body)).await?;
+            Ok(((), Bytes::new()))
         }
     });
 }
@@ -97,11 +101,8 @@ fn check_room(shared: &Shared) -> Result<(), RemoteError> {
     Ok(())
 }
 
-async fn on_blocking_thread<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, RemoteError> + Send + 'static,
-) -> Result<T, RemoteError> {
-    let done = tokio::task::spawn_blocking(work).await;
-    done.unwrap_or_else(|error| Err(RemoteError::new(RemoteCode::Internal, error.to_string())))
+fn unfinished(error: JoinError) -> RemoteError {
+    RemoteError::new(RemoteCode::Internal, error.to_string())
 }
 
 fn begin(shared: &Shared, request: SnapshotBeginRequest) -> Result<SnapshotBegun, RemoteError> {

@@ -22,7 +22,7 @@ use onefold_files::{FileSystem, FilesError};
 use onefold_pair::{Fault, ModuleId, Modules, Program};
 use onefold_transport::Peers;
 use onefold_types::NodeId;
-use onefold_worker::spawn;
+use onefold_worker::{spawn, try_blocking};
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use tokio::runtime::Handle;
@@ -150,7 +150,7 @@ impl ModuleStore {
     /// Brings a module's code to this node's disk, if there is room. False if that is worth another try.
     pub(crate) async fn prefetch(self: &Arc<Self>, file: &ModuleFile) -> bool {
         let id = file.id;
-        let is_wanted = self.blocking(move |it| !it.cache.has(&it.name(id)) && it.cache.has_room());
+        let is_wanted = self.offload(move |it| !it.cache.has(&it.name(id)) && it.cache.has_room());
         if is_wanted.await != Some(true) {
             return true;
         }
@@ -216,7 +216,7 @@ impl ModuleStore {
         phase: &watch::Sender<Phase>,
     ) -> Result<Compiled, String> {
         let source = module.clone();
-        if let Some(compiled) = self.blocking(move |it| it.load_own(id, &source)).await.flatten() {
+        if let Some(compiled) = self.offload(move |it| it.load_own(id, &source)).await.flatten() {
             return Ok(compiled);
         }
         let mut tried = BTreeSet::new();
@@ -226,14 +226,14 @@ impl ModuleStore {
                 continue;
             };
             let loading = self
-                .blocking(move |it| it.engine.load(&source, &code).inspect(|_| it.store(id, code)));
+                .offload(move |it| it.engine.load(&source, &code).inspect(|_| it.store(id, code)));
             if let Some(compiled) = loading.await.flatten() {
                 return Ok(compiled);
             }
         }
         phase.send_replace(Phase::Compiling(Instant::now()));
         let _turn = self.compilers.acquire().await;
-        let compiled = self.blocking(move |it| it.compile(id, &module)).await;
+        let compiled = self.offload(move |it| it.compile(id, &module)).await;
         compiled.unwrap_or_else(|| Err("the compiler gave up on the module".to_owned()))
     }
 
@@ -268,12 +268,12 @@ impl ModuleStore {
     }
 
     /// Runs what waits for the disk or the engine. `None` after a panic, which was logged.
-    async fn blocking<T: Send + 'static>(
+    async fn offload<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> Option<T> {
         let modules = Arc::clone(self);
-        tokio::task::spawn_blocking(move || work(&modules)).await.ok()
+        try_blocking(drop, move || Ok(work(&modules))).await.ok()
     }
 
     /// How many modules this process has compiled.

@@ -68,7 +68,7 @@ impl ModuleStore {
         tried: &BTreeSet<NodeId>,
         phase: &watch::Sender<Phase>,
     ) -> Option<NodeId> {
-        let target = self.blocking(|it| it.engine.target()).await?;
+        let target = self.offload(|it| it.engine.target()).await?;
         let mut claims = true;
         loop {
             phase.send_replace(if claims { Phase::Claimed } else { Phase::Looking });
@@ -151,7 +151,7 @@ impl ModuleStore {
         let missing =
             || RemoteError::new(RemoteCode::NotFound, "this node has no such machine code");
         router.answer_node(FindCode, self, move |modules, _, id| async move {
-            modules.blocking(move |it| (it.engine.target(), it.state(id))).await.ok_or_else(missing)
+            modules.offload(move |it| (it.engine.target(), it.state(id))).await.ok_or_else(missing)
         });
         router.answer_node(ListCompilations, self, async |modules, _, ()| {
             Ok(modules.own_compilations())
@@ -164,7 +164,7 @@ impl ModuleStore {
         router.node_call::<ReadCode, _, _>(move |_, (id, offset), _| {
             let modules = Arc::clone(&modules);
             async move {
-                let piece = modules.blocking(move |it| it.piece(id, offset)).await.flatten();
+                let piece = modules.offload(move |it| it.piece(id, offset)).await.flatten();
                 Ok(((), piece.ok_or_else(missing)?))
             }
         });

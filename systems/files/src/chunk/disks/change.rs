@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_files_chunkserver::{DiskEvent, Input};
-use onefold_worker::spawn;
+use onefold_worker::{blocking, spawn};
 
 use super::list::Entry;
-use super::{Disks, SlotId, State, TakeOver, blocking, check_path};
+use super::{Disks, SlotId, State, TakeOver, check_path};
 use crate::chunk::StoreError;
 
 /// How long a removal waits for an empty disk to drop its label.

@@ -277,13 +277,3 @@ fn check_path<'a>(
     };
     Err(StoreError::Refused(path.to_owned(), reason))
 }
-
-/// Runs work on the data directory.
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    match tokio::task::spawn_blocking(work).await.map_err(|error| error.try_into_panic()) {
-        Ok(done) => done,
-        Err(Ok(panic)) => std::panic::resume_unwind(panic),
-        // The runtime shuts down, and drops this task too.
-        Err(Err(_)) => std::future::pending().await,
-    }
-}

@@ -5,11 +5,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use onefold_worker::blocking;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
 use super::list::{DiskList, Entry, data_dir};
-use super::{Disks, DisksConfig, SlotId, State, blocking, check_path};
+use super::{Disks, DisksConfig, SlotId, State, check_path};
 use crate::chunk::queue::Queue;
 use crate::chunk::{ChunkStore, StoreError, folder};
 

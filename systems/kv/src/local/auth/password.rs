@@ -2,10 +2,11 @@
 
 use std::sync::{Arc, LazyLock};
 
+use onefold_worker::try_blocking;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::super::blocking;
+use super::super::unfinished;
 use crate::limits::REQUEST_TIMEOUT;
 use crate::{AuthError, KvError, Password};
 
@@ -67,7 +68,7 @@ impl Hasher {
             let reason = "other passwords took all the time of this one".to_owned();
             return Err(KvError::Overloaded { reason });
         };
-        blocking(move || {
+        try_blocking(unfinished, move || {
             let _room = room.expect("the semaphore is never closed");
             work()
         })
