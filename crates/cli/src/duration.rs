@@ -3,37 +3,34 @@
 use std::any::TypeId;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::{anyhow, bail, ensure};
 use clap::{ArgMatches, Command};
+use humantime::DurationError;
 
-const DAY: Duration = Duration::from_hours(24);
+/// Far beyond any use, and small enough to be counted in milliseconds and added to any time.
+const DURATION_MAX: Duration = Duration::from_hours(24 * u32::MAX as u64);
 
 /// Reads a duration. A number alone is hours, as it is in every release; [`warnings`] tells the user so.
 pub fn parse(text: &str) -> anyhow::Result<Duration> {
     if let Some(hours) = bare_number(text) {
         return Ok(Duration::from_hours(hours.into()));
     }
-    let mut sum = Duration::ZERO;
-    let mut rest = text;
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len());
-        let (number, tail) = rest.split_at(digits);
-        let letters = tail.find(|c: char| c.is_ascii_digit()).unwrap_or(tail.len());
-        let (unit, tail) = tail.split_at(letters);
-        let unit = match unit {
-            "d" => DAY,
-            "h" => Duration::from_hours(1),
-            "m" => Duration::from_mins(1),
-            "s" => Duration::from_secs(1),
-            "ms" => Duration::from_millis(1),
-            _ => bail!("{text:?} is no time; write it like 30m, 1h30m or 7d"),
-        };
-        let number: u32 = number.parse().with_context(|| format!("{text:?} is no time"))?;
-        let part = unit.checked_mul(number).and_then(|part| sum.checked_add(part));
-        sum = part.with_context(|| format!("{text:?} is too long"))?;
-        rest = tail;
+    // Releases took this for zero, and a variable that is set to nothing gives it.
+    if text.is_empty() {
+        return Ok(Duration::ZERO);
     }
-    Ok(sum)
+    let malformed = || anyhow!("{text:?} is not a duration; write it like 30m, 1h30m or 7d");
+    // humantime would read `5M` as five months, and `1 30m` as 130 minutes.
+    if text.contains('M') || text.contains(char::is_whitespace) {
+        return Err(malformed());
+    }
+    let duration = match humantime::parse_duration(text) {
+        Ok(duration) => duration,
+        Err(DurationError::NumberOverflow) => bail!("{text:?} is too long, or too precise"),
+        Err(_) => return Err(malformed()),
+    };
+    ensure!(duration <= DURATION_MAX, "{text:?} is too long");
+    Ok(duration)
 }
 
 fn bare_number(text: &str) -> Option<u32> {
@@ -80,6 +77,38 @@ mod tests {
             assert_eq!(parse(text).unwrap(), Duration::from_secs(seconds), "{text}");
         }
         for text in ["h", "1x", "-1h", "1h1"] {
+            assert!(parse(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn what_releases_accepted_keeps_its_meaning() {
+        for (text, milliseconds) in [
+            ("", 0),
+            ("0", 0),
+            ("0s", 0),
+            ("+2", 7_200_000),
+            ("007s", 7_000),
+            ("1000ms", 1_000),
+            ("1s1m", 61_000),
+            ("1m1m500ms500ms", 121_000),
+            ("4294967295ms", 4_294_967_295),
+            ("4294967295h1s", 4_294_967_295 * 3_600_000 + 1_000),
+        ] {
+            assert_eq!(parse(text).unwrap(), Duration::from_millis(milliseconds), "{text}");
+        }
+    }
+
+    #[test]
+    fn fractions_and_small_units_are_read_as_etcd_reads_them() {
+        for (text, microseconds) in [("1.5h", 5_400_000_000), ("0.25s", 250_000), ("300us", 300)] {
+            assert_eq!(parse(text).unwrap(), Duration::from_micros(microseconds), "{text}");
+        }
+    }
+
+    #[test]
+    fn what_could_be_misread_or_overflow_is_refused() {
+        for text in ["5M", "1 30m", "1.5", "4294967296", "4294967296d", "99999999999999999999s"] {
             assert!(parse(text).is_err(), "{text}");
         }
     }
