@@ -17,20 +17,25 @@ pub async fn from_files(pairs: Vec<Pair>) -> anyhow::Result<Counts> {
         for pair in pairs {
             let content = std::fs::read(&pair.local)
                 .with_context(|| format!("cannot read {}", pair.local.display()))?;
-            let is_word = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
-            for word in content.split(|byte| !is_word(byte)).filter(|word| !word.is_empty()) {
-                if let Some(count) = counts.get_mut(word) {
-                    *count += 1;
-                } else {
-                    counts.insert(word.to_owned(), 1);
-                }
-            }
+            add_words(&mut counts, &content);
             progress.add(pair.bytes);
         }
         progress.finish();
         anyhow::Ok(counts)
     };
     tokio::task::spawn_blocking(count).await?
+}
+
+/// Adds the words of a text: runs of ASCII letters, digits and underscores.
+pub fn add_words(counts: &mut Counts, text: &[u8]) {
+    let is_word = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
+    for word in text.split(|byte| !is_word(byte)).filter(|word| !word.is_empty()) {
+        if let Some(count) = counts.get_mut(word) {
+            *count += 1;
+        } else {
+            counts.insert(word.to_owned(), 1);
+        }
+    }
 }
 
 /// The most frequent words; among equals in alphabetical order.

@@ -11,11 +11,14 @@ use onefold_mapreduce::leads_through_hidden;
 use crate::output::bytes;
 use crate::transfer::{Pair, pairs_below};
 
-/// Enough that the job is under way for a while, and no more than a minute's work.
+/// Enough that the job is under way for a while on a fast machine.
 const TEXT_BYTES_MAX: u64 = 256 << 20;
 
 /// A folder with less text is left alone.
 const TEXT_BYTES_MIN: u64 = 16 << 20;
+
+/// Smaller files are taken last: storing one costs more for its name than for its bytes.
+const SMALL_FILE_BYTES: u64 = 32 << 10;
 
 /// Where systems keep text, the best first.
 const SYSTEM_FOLDERS: [&str; 4] =
@@ -35,43 +38,66 @@ const MADE_FILE_BYTES: u64 = 2 << 20;
 /// What is stored and counted.
 pub struct Input {
     pub pairs: Vec<Pair>,
-    pub bytes: u64,
-    /// What it is, for people.
-    pub what: String,
-}
-
-/// Everything in the folder that was asked for. Without one, text that this machine has: the source code
-/// of the crates that cargo downloaded, else what the system brings; and if that is too little, text
-/// that is made up in `scratch`.
-pub fn choose(asked: Option<PathBuf>, target: &FilePath, scratch: &Path) -> anyhow::Result<Input> {
-    if let Some(folder) = asked {
-        let kind = std::fs::metadata(&folder)
-            .with_context(|| format!("cannot read --input {}", folder.display()))?;
-        ensure!(kind.is_dir(), "--input {} is no folder; name one", folder.display());
-        let mut pairs = pairs_below(&folder, target)?;
-        pairs.retain(|pair| !is_hidden(pair, target));
-        ensure!(!pairs.is_empty(), "{} holds no files; choose another --input", folder.display());
-        return Ok(Input::new(pairs, &format!("in {}", folder.display())));
-    }
-    let sources = cargo_home().map(|home| home.join("registry/src"));
-    for folder in sources.into_iter().chain(SYSTEM_FOLDERS.map(PathBuf::from)) {
-        let pairs = texts(&folder, target);
-        if pairs.iter().map(|pair| pair.bytes).sum::<u64>() >= TEXT_BYTES_MIN {
-            return Ok(Input::new(pairs, &format!("of text in {}", folder.display())));
-        }
-    }
-    let folder = scratch.join("text");
-    make(&folder).with_context(|| format!("cannot write {}", folder.display()))?;
-    let what = "of made-up text, since this machine has little; --input DIR takes yours";
-    Ok(Input::new(pairs_below(&folder, target)?, what))
+    /// Where it is from, for people.
+    origin: String,
 }
 
 impl Input {
-    fn new(pairs: Vec<Pair>, what: &str) -> Self {
-        let total = pairs.iter().map(|pair| pair.bytes).sum();
-        let what = format!("{} files, {} {what}", pairs.len(), bytes(total));
-        Self { pairs, bytes: total, what }
+    /// Everything in the folder that was asked for.
+    pub fn of_folder(folder: &Path, target: &FilePath) -> anyhow::Result<Self> {
+        let kind = std::fs::metadata(folder)
+            .with_context(|| format!("cannot read --input {}", folder.display()))?;
+        ensure!(kind.is_dir(), "--input {} is no folder; name one", folder.display());
+        let mut pairs = pairs_below(folder, target)?;
+        pairs.retain(|pair| !is_hidden(pair, target));
+        ensure!(!pairs.is_empty(), "{} holds no files; choose another --input", folder.display());
+        Ok(Self { pairs, origin: format!("in {}", folder.display()) })
     }
+
+    /// Text that this machine has, unless that is too little: the source code of the crates that cargo
+    /// downloaded, else what the system brings.
+    pub fn of_machine(target: &FilePath) -> Option<Self> {
+        let sources = cargo_home().map(|home| home.join("registry/src"));
+        for folder in sources.into_iter().chain(SYSTEM_FOLDERS.map(PathBuf::from)) {
+            let pairs = texts(&folder, target);
+            if total_bytes(&pairs) >= TEXT_BYTES_MIN {
+                return Some(Self { pairs, origin: format!("of text in {}", folder.display()) });
+            }
+        }
+        None
+    }
+
+    /// Text that is made up, and written below `scratch`.
+    pub fn made_up(scratch: &Path, target: &FilePath) -> anyhow::Result<Self> {
+        let folder = scratch.join("text");
+        make(&folder).with_context(|| format!("cannot write {}", folder.display()))?;
+        let origin = "of made-up text, since this machine has little; --input DIR takes yours";
+        Ok(Self { pairs: pairs_below(&folder, target)?, origin: origin.to_owned() })
+    }
+
+    /// Keeps the first files that fit into so many bytes. If none does, the smallest stays.
+    pub fn shrink_to(&mut self, bytes_max: u64) {
+        let smallest = self.pairs.iter().map(|pair| pair.bytes).min().unwrap_or(0);
+        let mut room = bytes_max.max(smallest);
+        self.pairs.retain(|pair| {
+            let fits = pair.bytes <= room;
+            if fits {
+                room -= pair.bytes;
+            }
+            fits
+        });
+    }
+
+    /// What it is, for people.
+    pub fn describe(&self) -> String {
+        let size = bytes(total_bytes(&self.pairs));
+        format!("{} files, {size} {}", self.pairs.len(), self.origin)
+    }
+}
+
+/// The size of all these files.
+pub fn total_bytes(pairs: &[Pair]) -> u64 {
+    pairs.iter().map(|pair| pair.bytes).sum()
 }
 
 fn cargo_home() -> Option<PathBuf> {
@@ -80,23 +106,25 @@ fn cargo_home() -> Option<PathBuf> {
         .or_else(|| std::env::home_dir().map(|home| home.join(".cargo")))
 }
 
-/// The text files of a folder, as many as the demo has time for.
+/// The text files of a folder, up to [`TEXT_BYTES_MAX`]; the small ones last.
 fn texts(folder: &Path, target: &FilePath) -> Vec<Pair> {
     if !folder.is_dir() {
         return Vec::new();
     }
-    let pairs = pairs_below(folder, target).unwrap_or_else(|error| {
+    let mut pairs = pairs_below(folder, target).unwrap_or_else(|error| {
         tracing::debug!("not used: {error:#}");
         Vec::new()
     });
+    pairs.sort_by_key(|pair| pair.bytes < SMALL_FILE_BYTES);
     let mut room = TEXT_BYTES_MAX;
-    let mut fits = |pair: &Pair| {
-        let fits = pair.bytes <= room;
-        room -= if fits { pair.bytes } else { 0 };
-        fits
-    };
-    let is_taken = |pair: &Pair| is_text(pair) && !is_hidden(pair, target);
-    pairs.into_iter().filter(|pair| is_taken(pair) && fits(pair)).collect()
+    pairs.retain(|pair| {
+        let is_taken = pair.bytes <= room && !is_hidden(pair, target) && is_text(pair);
+        if is_taken {
+            room -= pair.bytes;
+        }
+        is_taken
+    });
+    pairs
 }
 
 /// Whether jobs leave the file out: it would only be missing in the comparison.
@@ -169,6 +197,23 @@ mod tests {
         let taken = texts(folder.path(), &"/demo/input/".parse().unwrap());
         let taken: Vec<_> = taken.iter().map(|pair| pair.remote.key()).collect();
         assert_eq!(taken, ["input/a.txt"]);
+    }
+
+    #[test]
+    fn small_files_come_last_and_input_shrinks_to_what_fits() {
+        let folder = tempfile::tempdir().unwrap();
+        for (name, kib) in [("a.txt", 1), ("b.txt", 40), ("c.txt", 90), ("d.txt", 50)] {
+            std::fs::write(folder.path().join(name), "x".repeat(kib << 10)).unwrap();
+        }
+        let pairs = texts(folder.path(), &"/demo/input/".parse().unwrap());
+        let kib_within = |bytes_max: u64| -> Vec<u64> {
+            let mut input = Input { pairs: pairs.clone(), origin: String::new() };
+            input.shrink_to(bytes_max);
+            input.pairs.iter().map(|pair| pair.bytes >> 10).collect()
+        };
+        assert_eq!(kib_within(u64::MAX), [40, 90, 50, 1]);
+        assert_eq!(kib_within(90 << 10), [40, 50]);
+        assert_eq!(kib_within(0), [1]);
     }
 
     #[test]

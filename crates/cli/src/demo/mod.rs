@@ -3,6 +3,7 @@
 
 pub mod count;
 mod input;
+mod pace;
 mod probe;
 mod service;
 
@@ -24,7 +25,8 @@ use onefold_types::{GroupId, NodeId};
 use crate::etcd_options::EtcdArgs;
 use crate::output::{Progress, Unit, bytes};
 use crate::transfer::{self, Pair};
-use input::Input;
+use input::{Input, total_bytes};
+use pace::Pace;
 use probe::Probe;
 use service::Service;
 use word_count::Counts;
@@ -37,9 +39,8 @@ const MAP_TASKS_AIM: u64 = 60;
 const SPLIT_BYTES_MIN: u64 = 16 << 10;
 /// The share of the job, in thousandths, after which the node is killed.
 const KILL_AT_PERMILLE: u32 = 100;
-/// A job over less input would be over before anybody could look at its progress: there the node is
-/// killed as soon as the job is accepted.
-const SMALL_INPUT_BYTES: u64 = 64 << 20;
+/// How long text that the demo chose is stored. What is left then is not counted: a slow disk is not known before.
+const STORE_TIME: Duration = Duration::from_secs(15);
 /// How long to look at a job's status before looking again.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a cluster that lost a node may take to answer.
@@ -56,16 +57,37 @@ pub struct DemoArgs {
     input: Option<PathBuf>,
 }
 
+/// What the demo stores and counts.
+struct Work {
+    pairs: Vec<Pair>,
+    /// Whether files may be left out to end in time. Those of `--input` never are.
+    may_shrink: bool,
+    pace: Pace,
+}
+
 /// Runs the verb: exit code 0 when both counts are equal, and nothing that clients were told is lost.
 pub async fn run(arguments: DemoArgs) -> anyhow::Result<ExitCode> {
     let started = Instant::now();
+    let target: FilePath = format!("/{BUCKET}/input/").parse()?;
+    let found = match &arguments.input {
+        Some(folder) => Some(Input::of_folder(folder, &target)?),
+        None => Input::of_machine(&target),
+    };
     let data = tempfile::Builder::new()
         .prefix("onefold-demo-")
         .tempdir()
         .context("cannot create a temporary folder")?;
-    let target: FilePath = format!("/{BUCKET}/input/").parse()?;
-    let Input { pairs, bytes: total, what } = input::choose(arguments.input, &target, data.path())?;
-    step(started, &format!("input: {what}"));
+    let mut input = match found {
+        Some(input) => input,
+        None => Input::made_up(data.path(), &target)?,
+    };
+    let pace = Pace::measure(&input.pairs);
+    let may_shrink = arguments.input.is_none();
+    if may_shrink {
+        input.shrink_to(pace.input_bytes_max());
+    }
+    step(started, &format!("input: {}", input.describe()));
+    let work = Work { pairs: input.pairs, may_shrink, pace };
 
     // The ports behind those of the nodes are the service's.
     let base_port = Some(free_base_port(NODES + 1)?);
@@ -83,7 +105,7 @@ pub async fn run(arguments: DemoArgs) -> anyhow::Result<ExitCode> {
     };
     step(started, &format!("cluster: {NODES} nodes run in {}", data.path().display()));
     let equal = tokio::select! {
-        equal = demonstrate(&mut cluster, service_port, pairs, total, started) => equal,
+        equal = demonstrate(&mut cluster, service_port, work, started) => equal,
         _ = tokio::signal::ctrl_c() => Err(anyhow::anyhow!("interrupted")),
     };
     cluster.stop().await?;
@@ -93,10 +115,10 @@ pub async fn run(arguments: DemoArgs) -> anyhow::Result<ExitCode> {
 async fn demonstrate(
     cluster: &mut LocalCluster,
     service_port: u16,
-    pairs: Vec<Pair>,
-    total: u64,
+    work: Work,
     started: Instant,
 ) -> anyhow::Result<bool> {
+    let Work { mut pairs, may_shrink, pace } = work;
     let client = cluster.client()?;
     let files: Arc<dyn FileSystem> = client.files();
     files.create_bucket(BUCKET).await?;
@@ -105,10 +127,16 @@ async fn demonstrate(
     let deploying = Service::start(client.clone(), service_port, leader);
     let began = Instant::now();
     let storing = async {
-        transfer::upload_all(&files, pairs.clone()).await?;
+        if may_shrink {
+            let stored = transfer::upload_until(&files, &pairs, began + STORE_TIME).await?;
+            pairs.truncate(stored);
+        } else {
+            transfer::upload_all(&files, pairs.clone()).await?;
+        }
         anyhow::Ok(began.elapsed())
     };
     let (stored_in, service) = tokio::try_join!(storing, deploying)?;
+    let total = total_bytes(&pairs);
     let rate = bytes((total as f64 / stored_in.as_secs_f64()) as u64);
     step(started, &format!("stored: {} as S3 objects, three copies each, {rate}/s", bytes(total)));
 
@@ -121,7 +149,7 @@ async fn demonstrate(
     spec.split_bytes = (total / MAP_TASKS_AIM).clamp(SPLIT_BYTES_MIN, SPLIT_BYTES_MAX);
     let began = Instant::now();
     let job = client.mapreduce().submit(spec).await?;
-    let kill_at = if total < SMALL_INPUT_BYTES { 0 } else { KILL_AT_PERMILLE };
+    let kill_at = if pace.is_brief(total) { 0 } else { KILL_AT_PERMILLE };
     let (killed, status) = run_job(cluster, &client, &service, job, kill_at, started).await?;
     let took = began.elapsed();
     let probed = probe.stop().await?;

@@ -10,7 +10,7 @@ use onefold_files::{
 };
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-use super::{BUFFER_BYTES, Found, Meter, Pair, all, check_distinct};
+use super::{BUFFER_BYTES, Failures, Found, Meter, Pair, all, check_distinct};
 
 /// How long a file is tried again after it last got further than before.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -23,6 +23,27 @@ pub const MODIFIED: &str = "mtime";
 /// Stores many local files, and goes on with the others where one cannot be stored.
 pub async fn upload_all(files: &Arc<dyn FileSystem>, pairs: Vec<Pair>) -> anyhow::Result<()> {
     upload_found(files, Found { files: pairs, ..Found::default() }).await
+}
+
+/// Stores local files in their order, and begins none but the first after the deadline. Says how many it stored.
+pub async fn upload_until(
+    files: &Arc<dyn FileSystem>,
+    pairs: &[Pair],
+    deadline: Instant,
+) -> anyhow::Result<usize> {
+    let meter = Meter::new("storing", pairs.iter().map(|pair| pair.bytes).sum());
+    let mut begun: usize = 0;
+    // `all` takes the next file only when it has room for it.
+    let in_time = pairs.iter().take_while(|_| {
+        let is_in_time = begun == 0 || Instant::now() < deadline;
+        begun += usize::from(is_in_time);
+        is_in_time
+    });
+    let uploads = in_time.map(|pair| upload_file(files, pair, &meter));
+    let outcome = all(uploads, Failures::default()).await;
+    meter.finish();
+    outcome?;
+    Ok(begun)
 }
 
 /// Stores what was found in local folders, and fails in the end if something could not be.
