@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
 use futures::future::{join_all, try_join_all};
 use onefold_admin::{NewNode, NewS3Key, NodeInfo, NodeRemoval, NodeState};
 use onefold_client::Client;
@@ -84,6 +84,15 @@ pub struct LocalCluster {
 impl LocalCluster {
     /// Starts every node and waits until the cluster answers.
     pub async fn start(options: ClusterOptions) -> anyhow::Result<Self> {
+        Self::start_unless(options, std::future::pending::<()>()).await
+    }
+
+    /// As [`Self::start`], but fails if `interruption` comes first. No node runs any more by then, whereas the nodes
+    /// of a start that is dropped end some time later.
+    pub async fn start_unless(
+        options: ClusterOptions,
+        interruption: impl Future<Output = ()>,
+    ) -> anyhow::Result<Self> {
         if let Some(nodes) = options.nodes {
             ensure!(
                 (1..=NODES_MAX).contains(&nodes),
@@ -115,7 +124,11 @@ impl LocalCluster {
         let serves = false;
         let mut cluster =
             Self { folder, base_port, node_flags, zones, join, slots, serves, _lock: lock };
-        match cluster.bring_up(existed).await {
+        let brought_up = tokio::select! {
+            outcome = cluster.bring_up(existed) => outcome,
+            () = interruption => Err(anyhow!("interrupted")),
+        };
+        match brought_up {
             Ok(()) => Ok(cluster),
             Err(error) => {
                 cluster.stop().await?;

@@ -12,11 +12,11 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, anyhow, ensure};
 use clap::Args;
 use onefold_client::Client;
 use onefold_files::{FilePath, FileSystem};
-use onefold_local::{ClusterOptions, LocalCluster, Ports, free_base_port};
+use onefold_local::{ClusterOptions, LocalCluster, Ports, StopSignals, free_base_port};
 use onefold_mapreduce::limits::SPLIT_BYTES_MAX;
 use onefold_mapreduce::{InputFormat, JobId, JobSpec, JobStatus, Phase, Program, Words};
 use onefold_torture::word_count;
@@ -73,6 +73,8 @@ pub async fn run(arguments: DemoArgs) -> anyhow::Result<ExitCode> {
         Some(folder) => Some(Input::of_folder(folder, &target)?),
         None => Input::of_machine(&target),
     };
+    // From here on there is something to clean up.
+    let mut signals = StopSignals::listen().context("cannot listen for signals")?;
     let data = tempfile::Builder::new()
         .prefix("onefold-demo-")
         .tempdir()
@@ -99,15 +101,13 @@ pub async fn run(arguments: DemoArgs) -> anyhow::Result<ExitCode> {
         node_flags: EtcdArgs::default().arguments(),
         zones: 0,
     };
-    let mut cluster = tokio::select! {
-        cluster = LocalCluster::start(options) => cluster?,
-        _ = tokio::signal::ctrl_c() => bail!("interrupted"),
-    };
+    let mut cluster = LocalCluster::start_unless(options, signals.received()).await?;
     step(started, &format!("cluster: {NODES} nodes run in {}", data.path().display()));
     let equal = tokio::select! {
         equal = demonstrate(&mut cluster, service_port, work, started) => equal,
-        _ = tokio::signal::ctrl_c() => Err(anyhow::anyhow!("interrupted")),
+        () = signals.received() => Err(anyhow!("interrupted")),
     };
+    // The nodes end before their folder is removed, or they would write into it again.
     cluster.stop().await?;
     Ok(if equal? { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
