@@ -14,7 +14,6 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::faults::Hit;
 use crate::network::{Conditions, Flow, carry, relay};
 use crate::plan::Fault;
 
@@ -107,14 +106,16 @@ impl ClientLink {
 }
 
 /// Does a fault to the clients of the victim or of all machines, and mends it when `lasting` has ended.
+/// `detail`, the random number of the fault's step, chooses between the two.
 pub async fn inject(
     links: &BTreeMap<u64, Arc<ClientLink>>,
     fault: Fault,
-    hit: &Hit,
+    victim: u64,
+    detail: u64,
     lasting: impl Future<Output = ()>,
 ) {
-    let is_general = (hit.detail >> 8).is_multiple_of(FAULTS_PER_GENERAL);
-    let hit_links = links.iter().filter(|(id, _)| is_general || **id == hit.victim);
+    let is_general = (detail >> 8).is_multiple_of(FAULTS_PER_GENERAL);
+    let hit_links = links.iter().filter(|(id, _)| is_general || **id == victim);
     let disturbing = join_all(hit_links.map(|(_, link)| link.disturb(fault)));
     tokio::select! {
         _ = disturbing => {}

@@ -143,7 +143,8 @@ impl<'a> Injector<'a> {
         }
         if fault.lane() == Lane::Clients {
             let hit = self.aim(fault, victim, detail).await;
-            client_faults::inject(&self.run.cluster.client_links, fault, &hit, lasting(&hit)).await;
+            let links = &self.run.cluster.client_links;
+            client_faults::inject(links, fault, hit.victim, hit.detail, lasting(&hit)).await;
             return Ok(());
         }
         let _disturbed = self.processes.lock().await;

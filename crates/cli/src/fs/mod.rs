@@ -4,6 +4,7 @@ mod copies;
 mod disks;
 mod folders;
 mod groups;
+pub mod home;
 mod import;
 mod list;
 pub mod mount;

@@ -8,8 +8,8 @@ use anyhow::ensure;
 use clap::Parser;
 use onefold_mapreduce::{Counters, JobStatus, Phase};
 
-use super::Home;
 use crate::Global;
+use crate::fs::home::Home;
 use crate::mr::{self, RunArgs, Submission};
 use crate::output::plain;
 

@@ -15,8 +15,8 @@ use super::properties::Properties;
 use super::side_files::SideFiles;
 use super::spec::spec;
 use crate::Global;
+use crate::fs::home::Home;
 use crate::fs::{ensure_bucket, uri};
-use crate::hadoop::Home;
 
 /// Sees each status of a job.
 type Observer<'a> = &'a mut (dyn FnMut(&JobStatus) + Send);

@@ -9,9 +9,12 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail, ensure};
 
+use super::home::Home;
 use super::{Files, Native};
 use crate::Global;
-use crate::hadoop::{Home, USAGE_EXIT_CODE};
+
+/// Java's -1.
+const USAGE_EXIT_CODE: u8 = 255;
 
 /// Each verb, its flags, and the least and the most paths that it takes.
 const VERBS: [(&str, &[&str], usize, usize); 19] = [

@@ -11,8 +11,8 @@ use tokio_util::io::StreamReader;
 
 use super::item::{Item, missing};
 use super::{Call, Shell};
+use crate::fs::home::Home;
 use crate::fs::{copies, interruptible, records, uri};
-use crate::hadoop::Home;
 use crate::transfer;
 
 /// What `-head` and `-tail` print.
