@@ -16,7 +16,6 @@ use onefold_transport::Sessions;
 use onefold_types::{ChunkId, Feature, SessionTag};
 use onefold_worker::spawn;
 use quick_cache::sync::Cache;
-use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::api::FilesError;
@@ -24,16 +23,10 @@ use crate::durations::{OperationHistograms, Timer};
 use crate::groups::NamespaceGroups;
 use crate::sessions::Once;
 
-/// How long a command or a read may take, leader elections included.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(15);
-
 /// Chunks whose places a node without a replica of the root remembers, and for how long. As with a replica that
 /// lags, an old place costs a reader one more attempt and never gives wrong bytes.
 const CHUNKS_CACHED_MAX: usize = 16 << 10;
 const CHUNK_CACHE_TIME: Duration = Duration::from_secs(60);
-
-/// The format level that the cluster uses; nothing while the node does not know yet.
-pub type FormatLevel = watch::Receiver<Option<u32>>;
 
 /// The namespace as a node reaches it. Cheap to clone.
 #[derive(Clone)]

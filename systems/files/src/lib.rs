@@ -81,14 +81,12 @@ pub use api::{
 };
 #[cfg(feature = "node")]
 pub use chunk::{ChunkError, DiskLatency, Disks, StoreError, StoredChunks};
-#[cfg(feature = "node")]
-pub use commands::FormatLevel;
 pub use content::{Content, Extent};
 #[cfg(feature = "node")]
 pub use durations::FilesDurations;
 pub use etag::has_appended;
 #[cfg(feature = "node")]
-pub use groups::{GroupPlace, NamespaceGroups};
+pub use groups::{FormatLevel, GroupPlace, NamespaceGroups};
 #[cfg(feature = "node")]
 pub use local::{FilesConfig, FilesNode, LocalFiles, MountMetrics};
 pub use onefold_files_api::content::pieces;

@@ -18,9 +18,9 @@ use postcard::serialize_with_flavor;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep};
 
+use super::DEADLINE;
 use super::holders::{Holders, LookUp, LookUpMany, Proposal, Propose, wait_of};
 use crate::api::{FilesError, Response};
-use crate::commands::DEADLINE;
 
 /// Most commands of one node under way in one group; more wait their turn.
 const COMMANDS_MAX: usize = 256;

@@ -42,11 +42,16 @@ use self::group::{answer_size, not_here};
 use self::holders::{LookUp, LookUpMany, Propose};
 pub(crate) use self::load::Load;
 use crate::api::FilesError;
-use crate::commands::{DEADLINE, FormatLevel};
 use crate::sessions::{Once, sessions};
 
 /// Routes that a node remembers: more than there may be buckets.
 const ROUTES_CACHED_MAX: usize = 16 << 10;
+
+/// How long a command or a read may take, leader elections included.
+const DEADLINE: Duration = Duration::from_secs(15);
+
+/// The format level that the cluster uses; nothing while the node does not know yet.
+pub type FormatLevel = watch::Receiver<Option<u32>>;
 
 /// Where a group beside the root is, as the cluster's records say.
 #[derive(Clone)]
