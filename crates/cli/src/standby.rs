@@ -310,10 +310,8 @@ async fn missing(old: &Link, cluster: &Cluster, format: Format) -> anyhow::Resul
     let promotion = current_status(cluster).await?.promotion.filter(|it| it.from == old.cluster);
     let promotion = promotion
         .context("this cluster has not taken that one's place; ask the one that was promoted")?;
-    let (old, new) = (
-        Image::take(&Cluster::new(old.client()?.any_node().clone())).await?,
-        Image::take(cluster).await?,
-    );
+    let old = Image::take(&old.reach()?).await?;
+    let new = Image::take(cluster).await?;
     ensure!(
         !old.condition().is_standby,
         "cluster {} is a standby by now, and has nothing of its own",

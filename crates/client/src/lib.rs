@@ -48,9 +48,7 @@ use onefold_files::{NativeFiles, RemoteFiles};
 use onefold_kv::{Kv, RemoteKv};
 use onefold_mapreduce::{MapReduce, RemoteMapReduce};
 use onefold_tls::{Connector, Keys, Protocol};
-use onefold_transport::{
-    AnyNode, Attempts, Class, Identity, IdentityCell, Limits, Method, Peers, Persistence,
-};
+use onefold_transport::{AnyNode, Attempts, Class, Identity, Method, Persistence};
 use onefold_types::{ClusterId, GroupId, NodeId, Timestamp};
 
 pub use bytes::Bytes;
@@ -68,9 +66,6 @@ const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long the nodes may take to try the target of backups.
 const SCHEDULE_TIMEOUT: Duration = Duration::from_secs(90);
-
-/// How long one of several nodes may take to greet.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How often all nodes are asked before it is given up: on a busy cluster none may greet in time at first.
 const ROUNDS: usize = 2;
@@ -201,13 +196,8 @@ impl Client {
             }
         }
         let connector = tls.as_ref().map(|(_, connector)| connector.clone());
-        let cell = Arc::new(IdentityCell::new(identity).dialling(connector));
-        let mut limits = Limits::default();
-        if addresses.len() > 1 {
-            // Another node answers sooner than one that stands still.
-            limits.handshake_timeout = HANDSHAKE_TIMEOUT;
-        }
-        Ok(Self { nodes: AnyNode::new(Peers::new(cell, limits), addresses), identity, tls })
+        let nodes = AnyNode::from_outside(identity, connector, addresses);
+        Ok(Self { nodes, identity, tls })
     }
 
     /// The default keyspace of the key-value store.

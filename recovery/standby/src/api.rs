@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use onefold_client::{Client, Login};
 use onefold_image::{Cluster, ImageError};
-use onefold_tls::Keys;
-use onefold_transport::methods;
-use onefold_types::{ClusterId, Revision, Timestamp};
+use onefold_tls::{Connector, Keys, Protocol};
+use onefold_transport::{AnyNode, Identity, methods};
+use onefold_types::{ClusterId, Revision, Timestamp, address};
 use serde::{Deserialize, Serialize};
 
 methods! {
@@ -46,22 +45,32 @@ pub struct Link {
 }
 
 impl Link {
-    /// A client of it.
+    /// The cluster at its end. Connects when it is first used.
     ///
     /// # Errors
-    /// When an address or the login is none.
-    pub fn client(&self) -> Result<Client, ImageError> {
-        let refused = |error: &dyn std::error::Error| ImageError::Refused(error.to_string());
-        let client =
-            Client::of_cluster(self.cluster, self.addresses.clone()).map_err(|it| refused(&it))?;
-        let Some(text) = &self.login else { return Ok(client) };
-        let keys = Keys::from_pem(text).map_err(|it| refused(&it))?;
-        client.with_login(&Login { addresses: Vec::new(), keys }).map_err(|it| refused(&it))
+    /// When there is no address, or an address or the login is malformed.
+    pub fn reach(&self) -> Result<Cluster, ImageError> {
+        if self.addresses.is_empty() {
+            let reason = "no address of a node was given; give one as HOST:PORT";
+            return Err(ImageError::Refused(reason.to_owned()));
+        }
+        for given in &self.addresses {
+            if address::split(given).is_none() {
+                let reason =
+                    format!("{given:?} is not the address of a node; write it as HOST:PORT");
+                return Err(ImageError::Refused(reason));
+            }
+        }
+        let connector = self.login.as_deref().map(connector_of).transpose()?;
+        let identity = Identity { cluster: Some(self.cluster), node: None };
+        Ok(Cluster::new(AnyNode::from_outside(identity, connector, self.addresses.clone())))
     }
+}
 
-    pub(crate) fn reach(&self) -> Result<Cluster, ImageError> {
-        Ok(Cluster::new(self.client()?.any_node().clone()))
-    }
+/// What encrypts connections with a login, which is PEM.
+fn connector_of(login: &str) -> Result<Connector, ImageError> {
+    let keys = Keys::from_pem(login).map_err(|error| ImageError::Refused(error.to_string()))?;
+    Connector::new(Protocol::Peer, &keys).map_err(|error| ImageError::Refused(error.to_string()))
 }
 
 /// Whom a standby follows, and how.

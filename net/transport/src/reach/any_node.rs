@@ -7,15 +7,21 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
+use onefold_tls::Connector;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
 use crate::call::{Exchange, RawRequest, RawResponse, ResponseFuture};
-use crate::{CallError, Class, Method, Peers, RemoteCode, RemoteError};
+use crate::{
+    CallError, Class, Identity, IdentityCell, Limits, Method, Peers, RemoteCode, RemoteError,
+};
 
 /// Pause after every node has failed; doubled each round up to the longest.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
+
+/// How long one of several nodes may take to greet.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Calls that a node passes on to the leader before the next node is tried. Fewer are not worth a
 /// further connection, maybe to a node that is down.
@@ -79,6 +85,22 @@ impl<R: DeserializeOwned> Reply<R> {
 }
 
 impl AnyNode {
+    /// The nodes at these peer addresses, for a process that is none of them: over connections of its own, which are
+    /// encrypted if there is a connector. Must be used within a tokio runtime.
+    pub fn from_outside(
+        identity: Identity,
+        connector: Option<Connector>,
+        addresses: Vec<String>,
+    ) -> Self {
+        let cell = Arc::new(IdentityCell::new(identity).dialling(connector));
+        let mut limits = Limits::default();
+        if addresses.len() > 1 {
+            // Another node answers sooner than one that stands still.
+            limits.handshake_timeout = HANDSHAKE_TIMEOUT;
+        }
+        Self::new(Peers::new(cell, limits), addresses)
+    }
+
     /// The nodes at these peer addresses, `host:port` each.
     pub fn new(peers: Peers, addresses: Vec<String>) -> Self {
         let (preferred, passed_on) = Default::default();
@@ -240,7 +262,6 @@ fn doubt(error: &CallError) -> Doubt {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Identity, IdentityCell, Limits};
 
     const TWICE: Attempts = Attempts {
         class: Class::Call,
