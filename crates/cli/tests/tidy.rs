@@ -1,5 +1,7 @@
 //! The house rules that a program can check.
 
+#[path = "tidy/graph.rs"]
+mod graph;
 #[path = "tidy/pages.rs"]
 mod pages;
 
@@ -100,9 +102,9 @@ fn every_dependency_is_explained() {
 fn checks_install_run_and_test_as_the_readme_says() {
     let read = |path: &str| fs::read_to_string(root().join(path)).expect("it exists");
     for (command, check) in [
-        ("cargo install --locked --path crates/cli", ".ci/long"),
-        ("onefold demo", ".ci/long"),
+        ("cargo run -- demo", ".ci/run"),
         ("cargo test --workspace", ".ci/run"),
+        ("cargo install --locked --path crates/cli", ".ci/long"),
     ] {
         for name in ["README.md", check] {
             let has_it = read(name).lines().any(|line| line.trim() == command);
