@@ -188,7 +188,7 @@ export async function newTab(browser, options) {
   page.setDefaultTimeout(PATIENCE_MS);
   if (process.env.PAGE_FROM_DISK) {
     await page.route("**/page/**", (route) =>
-      route.fulfill({ path: join(ROOT, "gateways/console", new URL(route.request().url()).pathname) }),
+      route.fulfill({ path: join(ROOT, "cluster/console", new URL(route.request().url()).pathname) }),
     );
   }
   return page;

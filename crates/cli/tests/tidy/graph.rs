@@ -1,7 +1,10 @@
 //! What cargo says about the workspace's crates, without building any.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::process::Command;
+
+use serde_json::Value;
 
 use super::root;
 
@@ -52,4 +55,52 @@ fn the_tests_reuse_all_that_the_demo_has_built() {
         "`cargo test --workspace` builds these with other features than `cargo run`: {built_twice:#?}\n\
          `cargo tree --workspace --edges features --invert CRATE` shows who asks for them"
     );
+}
+
+/// How high a crate's folder stands in the picture of ARCHITECTURE.md.
+fn floor(folder: &str) -> usize {
+    let (layer, _) = folder.split_once('/').expect("every crate is in a layer");
+    match layer {
+        "cores" => 0,
+        "storage" => 1,
+        "net" => 2,
+        "systems" => 3,
+        "gateways" => 4,
+        "cluster" | "recovery" => 5,
+        "crates" | "testing" => 6,
+        _ => panic!("{folder} is in no layer"),
+    }
+}
+
+#[test]
+fn no_crate_depends_on_a_layer_above_its_own() {
+    /// The types of operators' calls include those of services.
+    const EXCEPTION: (&str, &str) = ("systems/services", "cluster/admin");
+
+    let metadata = cargo(&["metadata", "--no-deps", "--format-version", "1"]);
+    let metadata: Value = serde_json::from_str(&metadata).expect("it is JSON");
+    let workspace = metadata["workspace_root"].as_str().expect("it is a path");
+    let relative = |path: &Path| -> String {
+        path.strip_prefix(workspace).expect("it is in the workspace").display().to_string()
+    };
+    let mut arrows = 0;
+    let mut upwards = Vec::new();
+    for package in metadata["packages"].as_array().expect("it is a list") {
+        let manifest = Path::new(package["manifest_path"].as_str().expect("it is a path"));
+        let from = relative(manifest.parent().expect("it is in a folder"));
+        for dependency in package["dependencies"].as_array().expect("it is a list") {
+            let Some(path) = dependency["path"].as_str() else { continue };
+            // Tests may use anything.
+            if dependency["kind"] == "dev" {
+                continue;
+            }
+            let to = relative(Path::new(path));
+            arrows += 1;
+            if floor(&to) > floor(&from) && (from.as_str(), to.as_str()) != EXCEPTION {
+                upwards.push(format!("{from} depends on {to}"));
+            }
+        }
+    }
+    assert!(arrows > 100, "the crates are not where they are looked for: {arrows}");
+    assert!(upwards.is_empty(), "{}", upwards.join("\n"));
 }
