@@ -6,8 +6,8 @@ use onefold_transport::methods;
 use onefold_types::{GroupId, NodeId, Timestamp};
 
 use crate::{
-    ClusterStatus, Invitation, KeyspaceInfo, KeyspaceUsage, LimitsChange, Members, NewKeyspace,
-    NewNode, NodeDrain, NodeInfo, NodeRemoval, NodeStatus,
+    Invitation, KeyspaceInfo, KeyspaceUsage, LimitsChange, Members, NewKeyspace, NewNode,
+    NodeDrain, NodeInfo, NodeRemoval, NodeStatus,
 };
 
 methods! {
@@ -41,8 +41,6 @@ methods! {
 methods! {
     /// Asks a node for its own status.
     321 pub GetNodeStatus "node.status" () => NodeStatus, Discover on Cluster;
-    /// Asks any node for the status of all.
-    322 pub GetClusterStatus "node.cluster_status" () => ClusterStatus, Monitor on Cluster;
 }
 
 methods! {

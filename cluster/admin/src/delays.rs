@@ -1,5 +1,4 @@
-//! What holds a cluster up: slow disks and nodes, repairs that wait, and rebalancing that is paused. A node of 0.3.0
-//! does not know these calls.
+//! What holds a cluster up: slow disks and nodes, repairs that wait, and rebalancing that is paused.
 
 use onefold_files::repairs::WaitingChunks;
 use onefold_transport::methods;
@@ -7,14 +6,13 @@ use onefold_types::NodeId;
 use serde::{Deserialize, Serialize};
 
 methods! {
-    /// Has a node gather them. What it cannot find out soon is left out.
-    621 pub GetDelays "cluster.delays" () => Delays, Monitor on Cluster;
-    /// Pauses rebalancing or, with `false`, resumes it.
+    /// Pauses rebalancing or, with `false`, resumes it. A node of 0.3.0 does not know the call.
     622 pub PauseRebalancing "cluster.pause_rebalancing" bool => (), Operate on Cluster;
 }
 
 /// What holds a cluster up.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 #[non_exhaustive]
 pub struct Delays {
     /// What is much slower than its like.

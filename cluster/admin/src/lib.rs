@@ -10,6 +10,7 @@ mod access;
 mod backups;
 mod buckets;
 mod cluster;
+mod compat;
 mod console;
 mod delays;
 mod details;
@@ -19,6 +20,7 @@ mod keys;
 mod logins;
 mod owners;
 mod placement;
+mod report;
 mod services;
 mod space;
 mod status;
@@ -36,13 +38,16 @@ pub use backups::{
 };
 pub use buckets::{BucketLoad, GetBusiestBuckets};
 pub use cluster::{
-    AddNode, CreateKeyspace, DeleteKeyspace, DrainNode, FindKeyspace, GetClusterStatus,
-    GetKeyspaceUsage, GetMembers, GetNodeStatus, ListKeyspaces, ListNodes, RemoveNode, ScrubFiles,
-    SetKeyspace,
+    AddNode, CreateKeyspace, DeleteKeyspace, DrainNode, FindKeyspace, GetKeyspaceUsage, GetMembers,
+    GetNodeStatus, ListKeyspaces, ListNodes, RemoveNode, ScrubFiles, SetKeyspace,
+};
+pub use compat::{
+    ClusterStatus, GetBriefStatus, GetClusterStatus, GetStatusDetails, GetWorkers, NodeReport,
+    StatusDetails,
 };
 pub use console::{ConsoleLink, OpenConsole};
-pub use delays::{Delays, GetDelays, PauseRebalancing, SlowCause, SlowPart};
-pub use details::{ForcedCluster, GetStatusDetails, GetWorkers, Ownerless, StatusDetails};
+pub use delays::{Delays, PauseRebalancing, SlowCause, SlowPart};
+pub use details::{ForcedCluster, Ownerless};
 pub use disks::{AddDisk, DiskName, DrainDisk, GetDisks, RemoveDisk, TakeOverDisk};
 pub use keys::{
     CreateAccountKey, CreateS3Key, ListS3Accounts, ListS3Keys, NewAccountKey, NewS3Key,
@@ -59,11 +64,15 @@ pub use placement::{
     GetEvents, GetPlacement, GiveUpNamespaceGroup, PlanRevival, REPLICA_COUNTS, Revive,
     SetKeyspaceReplicas, SetMaintenance,
 };
+pub use report::{
+    ClusterReport, GetClusterReport, GetMemberReport, MemberReport, ReportParts, StandbyLag,
+    StandbyProgress,
+};
 pub use services::{
     Compilation, DeployService, GetCompilation, GetServiceLog, ListServices, MoveService,
     NewService, Protocol, RemoveService, ServiceEndpoint, ServiceInfo, ServiceLine, ServiceReport,
     ServiceState, UpgradeService,
 };
-pub use space::{FullNodes, GetFullNodes, Shortage};
-pub use status::{ClusterStatus, GetBriefStatus, GetScopedStatus, NodeReport, StatusScope};
+pub use space::{FullNodes, Shortage};
+pub use status::{GetScopedStatus, StatusScope};
 pub use upgrade::{FinishUpgrade, GetLevel, GetUpgrade, LEVEL, LEVEL_2, Upgrade};

@@ -1,17 +1,12 @@
-//! Which nodes have a full data directory. Disks that hold only chunks are in [`StatusDetails`](crate::StatusDetails).
+//! Which nodes have a full data directory. Disks that hold only chunks are in [`MemberReport`](crate::MemberReport).
 
 use std::collections::BTreeMap;
 
-use onefold_transport::methods;
 use onefold_types::NodeId;
 use serde::{Deserialize, Serialize};
 
-methods! {
-    /// Any node answers for all, since a full one tells every other. Nodes up to 0.3.0 neither tell nor answer.
-    611 pub GetFullNodes "node.full_nodes" () => FullNodes, Monitor on Cluster;
-}
-
-/// The nodes whose data directories are full.
+/// The nodes whose data directories are full. Any node knows all, since a full one tells every other. Nodes up to 0.3.0
+/// do not tell.
 pub type FullNodes = BTreeMap<NodeId, Shortage>;
 
 /// What the file system of a data directory lacks.

@@ -1,35 +1,29 @@
 //! The cluster's calls in JSON: `POST /api/call/NAME`, by the names that they have in the audit log.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::StatusCode;
 use onefold_admin::*;
-use onefold_files::mount::Mounts;
 use onefold_files::{FilePath, FileSystem, NativeFiles, RemoteFiles};
 use onefold_mapreduce::methods::{
     CancelMethod, DescribeMethod, ListMethod, LogsMethod, StatusMethod, TimelineMethod,
 };
-use onefold_standby::api::{GetLags, GetStandby, Lag, Status as Sites};
-use onefold_standby::doctor::judge_lag;
+use onefold_standby::api::{GetStandby, Status as Sites};
 use onefold_transport::{Class, Method, Peers, RequestContext, methods};
-use onefold_types::{ClusterTime, NodeId};
+use onefold_types::NodeId;
 use serde_json::json;
 
 use crate::front::ApiRequest;
+use crate::health;
 use crate::history::GetHistory;
 use crate::reply::{Refusal, Reply, json, parse};
 use crate::session::Session;
 
 /// Moving a service takes longest.
 const CALL_TIMEOUT: Duration = Duration::from_secs(90);
-/// Without a majority the health is shown without mounts and standbys.
-const MOUNTS_TIMEOUT: Duration = Duration::from_secs(1);
 
 methods! {
-    /// Brief facts and the failing workers. In a large cluster they may be some seconds old.
-    464 pub GetOverview "console.overview" () => (doctor::Facts, StatusDetails), Monitor on Cluster;
     /// The latest lines of each node's audit log: of refusals, or of changes.
     465 pub ReadAudit "audit.read" bool => AuditLines, Administer on Cluster;
 }
@@ -87,28 +81,8 @@ impl Calls {
         let files = RemoteFiles::new(peers, addresses);
         match name {
             "health" => {
-                let mounts = tokio::time::timeout(MOUNTS_TIMEOUT, files.mounts());
-                let time = self.ask::<doctor::GetClusterTime>(&());
-                let lags = tokio::time::timeout(MOUNTS_TIMEOUT, self.ask::<GetLags>(&()));
-                let (overview, full, delays, mounts, time, lags) = tokio::join!(
-                    self.ask::<GetOverview>(&()),
-                    self.ask::<GetFullNodes>(&()),
-                    self.ask::<GetDelays>(&()),
-                    mounts,
-                    time,
-                    lags
-                );
-                let mounts = mounts.ok().and_then(Result::ok).unwrap_or_default();
-                let lags = lags.ok().and_then(Result::ok).unwrap_or_default();
-                json(&health(
-                    overview?,
-                    &full.unwrap_or_default(),
-                    &mounts,
-                    time.ok().flatten(),
-                    &delays.unwrap_or_default(),
-                    &lags,
-                    parse(body)?,
-                ))
+                let report = self.report().await?;
+                json(&health::for_page(report, parse(body)?))
             }
             GetStandby::NAME => json(&with_ids_as_text(&self.ask::<GetStandby>(&()).await?)),
             "files.buckets" => json(&files.list_buckets().await.map_err(Refusal::unavailable)?),
@@ -131,51 +105,4 @@ fn with_ids_as_text(sites: &Sites) -> serde_json::Value {
         shown["standbys"][at]["cluster"] = standby.cluster.to_string().into();
     }
     shown
-}
-
-/// The findings and the nodes. Only the node that is `shown` keeps its list of groups; the others' are counted.
-fn health(
-    (facts, details): (doctor::Facts, StatusDetails),
-    full: &FullNodes,
-    mounts: &Mounts,
-    time: Option<ClusterTime>,
-    delays: &Delays,
-    lags: &[Lag],
-    shown: Option<NodeId>,
-) -> serde_json::Value {
-    let mut findings = doctor::judge(&facts);
-    doctor::explain_repairs(&mut findings, delays);
-    findings.extend(doctor::judge_delays(delays));
-    findings.extend(doctor::judge_workers(&details));
-    findings.extend(doctor::judge_disks(&details));
-    findings.extend(doctor::judge_full_nodes(full));
-    findings.extend(doctor::judge_redundancy(&details));
-    findings.extend(time.and_then(|time| doctor::judge_time(&facts, time)));
-    findings.extend(doctor::judge_mounts(mounts));
-    findings.extend(lags.iter().filter_map(judge_lag));
-    findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
-    let (mut status, mut members) = (facts.status, facts.members);
-    members.iter_mut().for_each(|member| member.groups.clear());
-    let mut groups = BTreeMap::new();
-    for node in status.nodes.iter_mut().flat_map(|report| &mut report.status) {
-        let leads = node.groups.iter().filter(|it| it.role == Role::Leader).count();
-        groups.insert(node.node, json!({ "holds": node.groups.len(), "leads": leads }));
-        if shown != Some(node.node) {
-            node.groups.clear();
-        }
-    }
-    let named = status.nodes.iter().flat_map(|report| &report.status).flat_map(|it| &it.groups);
-    status.keyspaces = named.filter_map(|it| status.keyspaces.remove_entry(&it.group)).collect();
-    let disks = shown.and_then(|node| details.disks.get(&node));
-    let failed_disks: BTreeMap<_, _> = details
-        .disks
-        .iter()
-        .map(|(node, disks)| {
-            (node, disks.iter().filter(|disk| disk.state.is_out_of_service()).count())
-        })
-        .collect();
-    json!({
-        "findings": findings, "status": status, "members": members, "groups": groups, "disks": disks,
-        "failed_disks": failed_disks, "redundancy": details.redundancy, "mounts": mounts.live
-    })
 }

@@ -5,6 +5,7 @@
 //!   assets   the page itself, from `page/`
 //!   session  who asks                       the node answers for users and keys: `Authenticator`
 //!   calls    the cluster's calls, in JSON   ─► the peer port's router, authorized as any call
+//!   health   the cluster's report, judged   ─► the same
 //!   keys     the key-value store            ─► the same
 //!   objects  files, and links to them       ─► the S3 gateway
 //!   offers   which buttons to show          ─► the authorizer
@@ -19,6 +20,7 @@
 mod assets;
 mod calls;
 mod front;
+mod health;
 pub mod history;
 mod keys;
 mod objects;
@@ -26,6 +28,6 @@ mod offers;
 mod reply;
 mod session;
 
-pub use calls::{AuditLines, GetOverview, ReadAudit};
+pub use calls::{AuditLines, ReadAudit};
 pub use front::{Backend, Connection, Console};
 pub use session::{AccessKey, Authenticator, Identity};

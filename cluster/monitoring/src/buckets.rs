@@ -22,26 +22,33 @@ methods! {
     375 GetBucketRates "node.bucket_rates" () => Vec<(String, BucketRates)>, Peer on Cluster;
 }
 
-struct Buckets {
+/// The S3 traffic of all nodes.
+pub struct Buckets {
     member: Arc<Membership>,
     traffic: Arc<Traffic>,
     recent: Recent<(), Vec<BucketLoad>>,
 }
 
-/// Enters the methods into the node's router.
-pub fn register(member: &Arc<Membership>, traffic: &Arc<Traffic>, router: &mut Router) {
-    router.answer_node(GetBucketRates, traffic, async |traffic, _, ()| {
-        Ok(traffic.buckets.busiest(BUCKETS_REPORTED_MAX))
-    });
-    let (member, traffic) = (member.clone(), traffic.clone());
-    let buckets = Arc::new(Buckets { member, traffic, recent: Recent::default() });
-    router.answer(GetBusiestBuckets, &buckets, async |buckets, ()| {
-        let gather = Box::pin(buckets.gather());
-        Ok(Some(buckets.recent.get((), age_max(&buckets.member), gather).await))
-    });
-}
-
 impl Buckets {
+    /// `traffic` is that of this node.
+    pub fn new(member: Arc<Membership>, traffic: Arc<Traffic>) -> Self {
+        Self { member, traffic, recent: Recent::default() }
+    }
+
+    /// Enters the methods into the node's router.
+    pub fn register(self: &Arc<Self>, router: &mut Router) {
+        router.answer_node(GetBucketRates, &self.traffic, async |traffic, _, ()| {
+            Ok(traffic.buckets.busiest(BUCKETS_REPORTED_MAX))
+        });
+        router
+            .answer(GetBusiestBuckets, self, async |buckets, ()| Ok(Some(buckets.busiest().await)));
+    }
+
+    /// The busiest first. Callers share a recent answer.
+    pub(crate) async fn busiest(&self) -> Vec<BucketLoad> {
+        self.recent.get((), age_max(&self.member), Box::pin(self.gather())).await
+    }
+
     async fn gather(&self) -> Vec<BucketLoad> {
         let ask = |id, left| self.member.peers.ask::<GetBucketRates>(id, &(), left);
         let others = ask_each(self.member.others(), STATUS_TIMEOUT, ask).await;

@@ -1,17 +1,13 @@
-//! The details of `onefold status`: background workers, disks, a forced cluster, and work without an owner.
+//! The details of `onefold status`: background workers, a forced cluster, and work without an owner.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use onefold_admin::{
-    ForcedCluster, GetStatusDetails, GetWorkers, Ownerless, StatusDetails, group_name,
-};
+use onefold_admin::{ForcedCluster, Ownerless, group_name};
 use onefold_backup::scheduler::Scheduler;
 use onefold_disaster::Fence;
 use onefold_membership::STATUS_TIMEOUT;
-use onefold_membership::fan_out::ask_each;
-use onefold_transport::Router;
 use onefold_worker::{Worker, WorkerStatus};
 use parking_lot::Mutex;
 
@@ -49,12 +45,6 @@ impl Details {
         self.workers.lock().push(worker);
     }
 
-    /// Enters the methods into the node's router.
-    pub fn register(self: &Arc<Self>, router: &mut Router) {
-        router.answer(GetWorkers, self, async |details, ()| Ok(details.workers()));
-        router.answer(GetStatusDetails, self, async |details, ()| Ok(details.gather().await));
-    }
-
     /// Keeps the services without an owner current. Never ends.
     pub async fn watch_owners(&self, worker: &Worker) {
         loop {
@@ -74,6 +64,12 @@ impl Details {
         ownerless
     }
 
+    /// As [`Self::ownerless`], read anew. Without a majority, the owners that were read last count.
+    pub(crate) async fn read_ownerless(&self) -> Ownerless {
+        let _ = tokio::time::timeout(STATUS_TIMEOUT, self.read_owners()).await;
+        self.ownerless()
+    }
+
     async fn read_owners(&self) -> Result<(), onefold_kv::KvError> {
         if let Some(services) = self.local.services.as_ref().filter(|_| self.has_logins) {
             let ownerless =
@@ -84,7 +80,7 @@ impl Details {
     }
 
     /// This node's workers by name. Those that every keyspace has are merged, so that the list stays short.
-    fn workers(&self) -> Vec<WorkerStatus> {
+    pub(crate) fn workers(&self) -> Vec<WorkerStatus> {
         let mut all: Vec<_> = self.workers.lock().iter().map(Worker::status).collect();
         let catalog = self.local.member.catalog.get();
         for kv in self.local.stores.all_local() {
@@ -107,24 +103,5 @@ impl Details {
             by_name.insert(merged.name.clone(), merged);
         }
         by_name.into_values().collect()
-    }
-
-    pub(crate) async fn gather(&self) -> StatusDetails {
-        let member = &self.local.member;
-        let ask = |id, left| member.peers.ask::<GetWorkers>(id, &(), left);
-        // Without a majority, the owners that were read last are shown.
-        let owners = tokio::time::timeout(STATUS_TIMEOUT, self.read_owners());
-        let workers = ask_each(member.others(), STATUS_TIMEOUT, ask);
-        let redundancy = tokio::time::timeout(STATUS_TIMEOUT, self.local.files.redundancy());
-        let (others, disks, redundancy, _) =
-            tokio::join!(workers, crate::disks::gather(&self.local), redundancy, owners);
-        let others = others.into_iter().filter_map(|(id, workers)| Some((id, workers.ok()?)));
-        let mut details = StatusDetails::default();
-        details.workers = others.chain([(member.id, self.workers())]).collect();
-        details.disks = disks;
-        details.redundancy = redundancy.ok().and_then(Result::ok);
-        details.forced = self.forced();
-        details.ownerless = self.ownerless();
-        details
     }
 }

@@ -73,7 +73,7 @@ pub fn register(local: &Arc<LocalStatus>, router: &mut Router) {
 }
 
 /// The disks of all nodes that answer.
-pub(crate) async fn gather(local: &LocalStatus) -> BTreeMap<NodeId, Vec<DiskInfo>> {
+async fn gather(local: &LocalStatus) -> BTreeMap<NodeId, Vec<DiskInfo>> {
     let others = ask_each(local.member.others(), STATUS_TIMEOUT, |id, left| list(local, id, left));
     let others = others.await.into_iter().filter_map(|(id, disks)| Some((id, disks.ok()?)));
     others.chain([(local.member.id, local.disks.list())]).collect()

@@ -5,13 +5,15 @@
 //! lifecycle         whether the node starts, joins, serves or stops
 //! bundle            its part of a support bundle
 //! metrics           its Prometheus metrics; `history` keeps the console's charts
-//! overview, buckets the console's health, and the busiest buckets; `recent` shares such answers among callers
-//! doctor, machine   the facts that `onefold doctor` judges
+//! report            gathers the status from all below; `recent` shares one among the console's pages
+//! compat            the status calls of releases up to 0.3.0: their answers, and asking such a node
+//! buckets           the busiest buckets
+//! doctor, machine   this node's machine, and whether the cluster takes writes
 //! details           background workers, a forced cluster, work without an owner
-//! slow, delays      whether this node or one of its disks is slow; what holds the cluster up
+//! slow              whether this node or one of its disks is slow
 //! disks             passes the calls of `onefold disk` to the files of the node that they name
 //! space             whether data directories are full; fills the reserve of this one
-//! status            `onefold status`, and what placement learns of this node
+//! status            this node's ports and replicas, also for placement
 //! ```
 //!
 //! Beyond that, this crate only reads the other parts. It must answer without a majority.
@@ -20,7 +22,7 @@
 
 pub mod buckets;
 pub mod bundle;
-pub mod delays;
+pub mod compat;
 pub mod details;
 pub mod disks;
 pub mod doctor;
@@ -30,8 +32,8 @@ pub mod lifecycle;
 pub mod machine;
 pub mod metrics;
 pub mod not_ready;
-pub mod overview;
 mod recent;
+pub mod report;
 pub mod slow;
 pub mod space;
 pub mod status;

@@ -48,8 +48,6 @@ const BUSY_SHARE: f64 = 0.25;
 methods! {
     /// Times a round trip. It carries the caller's and the usual latency if the caller finds the node slow.
     623 Compare "node.compare" Option<(Duration, Duration)> => Latencies, Peer on Cluster;
-    /// Asks a node what is slow there.
-    624 pub(crate) GetSlowParts "node.slow_parts" () => Vec<SlowPart>, Peer on Cluster;
 }
 
 /// What a node has lately measured of itself.
@@ -97,7 +95,7 @@ impl SlowWatch {
         Self { local, state: Mutex::default() }
     }
 
-    /// Enters the methods into the node's router.
+    /// Enters the method into the node's router.
     pub fn register(self: &Arc<Self>, router: &mut Router) {
         router.answer_node(Compare, self, async |watch, from, complaint| {
             let mut state = watch.state.lock();
@@ -107,7 +105,6 @@ impl SlowWatch {
             }
             Ok(state.latencies())
         });
-        router.answer_node(GetSlowParts, self, async |watch, _, ()| Ok(watch.slow_parts()));
     }
 
     /// Probes and judges. Never ends.

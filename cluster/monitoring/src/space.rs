@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use onefold_admin::{FullNodes, GetFullNodes, Shortage};
+use onefold_admin::{FullNodes, Shortage};
 use onefold_data_dir::blocking;
 use onefold_disk::{Reserve, Room};
 use onefold_transport::{MethodId, Router};
@@ -115,9 +115,8 @@ impl Space {
         Self { local, own: Mutex::default(), told: Mutex::default() }
     }
 
-    /// Enters the methods into the node's router.
+    /// Enters the message of full nodes into the node's router.
     pub fn register(self: &Arc<Self>, router: &mut Router) {
-        router.answer(GetFullNodes, self, async |space, ()| Ok(space.full_nodes()));
         let space = self.clone();
         router.one_way(FULL, move |from, message| {
             if let Ok(shortage) = serde_json::from_slice(&message) {
@@ -131,7 +130,7 @@ impl Space {
         *self.own.lock()
     }
 
-    fn full_nodes(&self) -> FullNodes {
+    pub(crate) fn full_nodes(&self) -> FullNodes {
         let own = self.own().shortage.map(|shortage| (self.local.member.id, shortage));
         let mut told = self.told.lock();
         told.retain(|_, (at, _)| at.elapsed() < TOLD_FOR);

@@ -1,4 +1,4 @@
-//! The status of this node and of the cluster.
+//! This node's ports and replicas, and what else placement has to know of it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,18 +6,16 @@ use std::time::Instant;
 
 use futures::future::BoxFuture;
 use onefold_admin::{
-    ClusterStatus, GetBriefStatus, GetClusterStatus, GetKeyspaceUsage, GetMembers, GetNodeStatus,
-    GetScopedStatus, GroupMembers, GroupReport, KeyspaceUsage, Members, NodeReport, NodeState,
-    NodeStatus, Role, ScrubFiles, StatusScope,
+    GetKeyspaceUsage, GetMembers, GetNodeStatus, GetScopedStatus, GroupMembers, GroupReport,
+    KeyspaceUsage, Members, NodeState, NodeStatus, Role, ScrubFiles, StatusScope,
 };
 use onefold_data_dir::SharedDataDir;
 use onefold_files::{Disks, FileSystem, LocalFiles, Usage};
 use onefold_keyspaces::ServedKeyspaces;
 use onefold_kv::{Keyspaces, LocalKv};
 use onefold_log::Log;
-use onefold_membership::fan_out::ask_each;
+use onefold_membership::placement::LocalNode;
 use onefold_membership::placement::pinned::PinnedLeaders;
-use onefold_membership::placement::{LocalNode, Placement};
 use onefold_membership::{Membership, STATUS_TIMEOUT};
 use onefold_node_core::placement::Contents;
 use onefold_node_core::registry::Registry;
@@ -72,16 +70,9 @@ pub struct LocalStatus {
 }
 
 /// Enters the methods into the node's router.
-pub fn register(local: &Arc<LocalStatus>, placement: &Arc<Placement>, router: &mut Router) {
+pub fn register(local: &Arc<LocalStatus>, router: &mut Router) {
     router.answer(GetNodeStatus, local, async |local, ()| Ok(local.status(StatusScope::Full)));
     router.answer_node(GetScopedStatus, local, async |local, _, scope| Ok(local.status(scope)));
-    let both = (local.clone(), placement.clone());
-    router.answer(GetClusterStatus, &both, async |(local, placement), ()| {
-        Ok(cluster_status(&local, &placement, StatusScope::Full).await)
-    });
-    router.answer(GetBriefStatus, &both, async |(local, placement), ()| {
-        Ok(cluster_status(&local, &placement, StatusScope::Problems).await)
-    });
     router.answer(GetMembers, &local.member, async |member, ()| {
         let addresses = member.registry.get().members().map(|it| it.address.clone()).collect();
         Ok(Members { cluster: member.cluster, addresses })
@@ -202,27 +193,7 @@ impl LocalStatus {
     }
 
     /// What the file system holds, if it says so in time.
-    async fn files_usage(&self) -> Option<Usage> {
+    pub(crate) async fn files_usage(&self) -> Option<Usage> {
         tokio::time::timeout(STATUS_TIMEOUT, self.files.usage()).await.ok()?.ok()
     }
-}
-
-/// The status of every node.
-pub(crate) async fn cluster_status(
-    local: &LocalStatus,
-    placement: &Placement,
-    scope: StatusScope,
-) -> ClusterStatus {
-    let registry = local.member.registry.get();
-    let members = registry.members().map(|record| record.id).collect();
-    let answers =
-        ask_each(members, STATUS_TIMEOUT, |id, left| placement.status_of(id, scope, left));
-    let (answers, files) = tokio::join!(answers, local.files_usage());
-    let reports = registry.members().zip(answers).map(|(record, (node, status))| {
-        let error = status.as_ref().err().map(ToString::to_string);
-        NodeReport { node, address: record.address.clone(), status: status.ok(), error }
-    });
-    let nodes = reports.collect();
-    let (cluster, answered_by) = (local.member.cluster, local.member.id);
-    ClusterStatus { cluster, answered_by, nodes, files, keyspaces: local.keyspace_names() }
 }

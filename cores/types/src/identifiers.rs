@@ -150,7 +150,9 @@ impl fmt::Display for GroupId {
 }
 
 /// The identity of a cluster, drawn at random when it is formed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 #[serde(transparent)]
 pub struct ClusterId(pub u64);
 

@@ -5,14 +5,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use clap::{Args, Subcommand};
-use onefold_admin::doctor::Finding;
 use onefold_client::{Client, Login};
 use onefold_image::{Cluster, Image, ImageError, Source};
 use onefold_standby::api::{
-    Follow, Following, Forget, GetLags, GetStandby, Link, Phase, Promote, Promotion, Status, Switch,
+    Follow, Following, Forget, GetStandby, Link, Phase, Promote, Promotion, Status, Switch,
 };
 use onefold_standby::current_status;
-use onefold_standby::doctor::judge_lag;
 use onefold_standby::missing::{Difference, Kind, compare};
 use onefold_types::ClusterId;
 
@@ -22,7 +20,7 @@ use crate::output::{self, Format, print_outcome};
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 const OPENING_MAX: Duration = Duration::from_secs(5);
 
-/// How long `status` and `doctor` wait for what they say about the other site.
+/// How long `status` waits for what it says about the other site.
 const GLANCE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What can be done.
@@ -232,14 +230,6 @@ pub async fn summary(client: &Client) -> Option<String> {
         tokio::time::timeout(GLANCE_TIMEOUT, asking.ask::<GetStandby>(&())).await.ok()?.ok()?;
     (status.following.is_some() || !status.standbys.is_empty())
         .then(|| describe(&status).join("\n"))
-}
-
-/// What `onefold doctor` says about this cluster's standbys. Nothing if no node tells.
-pub async fn findings(client: &Client) -> Vec<Finding> {
-    let asking = Cluster::new(client.any_node().clone());
-    let answer = tokio::time::timeout(GLANCE_TIMEOUT, asking.ask::<GetLags>(&())).await;
-    let Ok(Ok(lags)) = answer else { return Vec::new() };
-    lags.iter().filter_map(judge_lag).collect()
 }
 
 fn describe(status: &Status) -> Vec<String> {

@@ -1,53 +1,41 @@
-//! What `onefold doctor` asks.
+//! What `onefold status` and `onefold doctor` ask.
 
-use onefold_admin::doctor::{
-    Facts, GetBriefFacts, GetClusterTime, GetFacts, GetSupportBundle, SupportBundle,
-};
-use onefold_admin::{
-    ClusterStatus, FullNodes, GetBriefStatus, GetFullNodes, GetStatusDetails, StatusDetails,
-};
-use onefold_types::{ClusterTime, NodeId};
+use onefold_admin::doctor::{GetSupportBundle, SupportBundle};
+use onefold_admin::{ClusterReport, GetClusterReport, ReportParts};
+use onefold_transport::Method;
+use onefold_types::NodeId;
+use onefold_types::tagged::Tagged;
 
-use crate::{Client, ClientError, RemoteCode};
+use crate::{CallError, Client, ClientError};
 
 impl Client {
-    /// What [`judge`](onefold_admin::doctor::judge) needs, as the first node gathers it that answers.
+    /// How the cluster and its nodes are, as the first node gathers it that answers. It needs no majority.
+    ///
+    /// ```no_run
+    /// # use onefold_client::Client;
+    /// use onefold_client::admin::{ReportParts, doctor};
+    ///
+    /// # async fn example(client: &Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// let report = client.report(ReportParts::for_doctor()).await?;
+    /// for finding in doctor::judge_report(&report) {
+    ///     println!("{finding}");
+    /// }
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
-    /// When no node answers, or that node is of an older release.
-    pub async fn facts(&self) -> Result<Facts, ClientError> {
-        self.ask::<GetFacts>(&()).await
-    }
-
-    /// As [`Self::facts`], with the status of [`Self::brief_status`].
-    ///
-    /// # Errors
-    /// As [`Self::facts`].
-    pub async fn brief_facts(&self) -> Result<Facts, ClientError> {
-        match self.ask::<GetBriefFacts>(&()).await {
-            Err(ClientError::Call(error))
-                if error.remote_code() == Some(RemoteCode::Unsupported) =>
-            {
-                self.facts().await
-            }
-            answer => answer,
-        }
-    }
-
-    /// As [`Self::status`], but a node's `serving` may be empty, and its `client_ports` may have only those
-    /// that are not open. With many keyspaces that is much less.
-    ///
-    /// # Errors
-    /// When no node answers.
-    pub async fn brief_status(&self) -> Result<ClusterStatus, ClientError> {
-        match self.ask::<GetBriefStatus>(&()).await {
-            Err(ClientError::Call(error))
-                if error.remote_code() == Some(RemoteCode::Unsupported) =>
-            {
-                self.status().await
-            }
-            answer => answer,
-        }
+    /// When no node answers, or that node runs 0.3.0 or earlier.
+    pub async fn report(&self, parts: ReportParts) -> Result<ClusterReport, ClientError> {
+        let request = Tagged::new(&parts);
+        let answer = self.ask::<GetClusterReport>(&request).await?;
+        answer.decode().map_err(|error| {
+            ClientError::Call(CallError::Protocol {
+                address: "the cluster".to_owned(),
+                method: GetClusterReport::NAME,
+                reason: error.to_string(),
+                unsent: false,
+            })
+        })
     }
 
     /// A node's settings, metrics and recent log, without secrets.
@@ -56,38 +44,5 @@ impl Client {
     /// When that node does not answer, or who asks is no administrator.
     pub async fn support_bundle(&self, node: NodeId) -> Result<SupportBundle, ClientError> {
         self.ask::<GetSupportBundle>(&node).await
-    }
-
-    /// The former name of [`support_bundle`](Self::support_bundle).
-    ///
-    /// # Errors
-    /// As for that.
-    #[deprecated(since = "0.3.0", note = "use `support_bundle`")]
-    pub async fn dossier(&self, node: NodeId) -> Result<SupportBundle, ClientError> {
-        self.support_bundle(node).await
-    }
-
-    /// The time by which files expire and locks end; none while the clocks of no majority are known.
-    ///
-    /// # Errors
-    /// When no node answers, or that node runs 0.3.0 or earlier.
-    pub async fn cluster_time(&self) -> Result<Option<ClusterTime>, ClientError> {
-        self.ask::<GetClusterTime>(&()).await
-    }
-
-    /// The background workers of every node, whether the cluster was forced, and what has no owner.
-    ///
-    /// # Errors
-    /// When no node answers, or that node runs 0.2.0 or earlier.
-    pub async fn status_details(&self) -> Result<StatusDetails, ClientError> {
-        self.ask::<GetStatusDetails>(&()).await
-    }
-
-    /// The nodes whose data directories are full.
-    ///
-    /// # Errors
-    /// When no node answers, or that node runs 0.3.0 or earlier.
-    pub async fn full_nodes(&self) -> Result<FullNodes, ClientError> {
-        self.ask::<GetFullNodes>(&()).await
     }
 }

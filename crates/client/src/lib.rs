@@ -23,6 +23,7 @@
 //! Retries are safe: what a client repeats travels with a session and a sequence number and is
 //! executed once.
 
+mod compat;
 mod disks;
 mod doctor;
 mod logins;
@@ -224,7 +225,7 @@ impl Client {
         Arc::new(RemoteMapReduce::new(self.nodes.peers().clone(), self.addresses().to_vec()))
     }
 
-    /// How the cluster is, as the first node sees it that answers.
+    /// How the cluster is, as the first node sees it that answers. [`report`](Self::report) tells more.
     ///
     /// # Errors
     /// When no node answers.

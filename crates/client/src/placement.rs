@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_admin::{
-    BucketLoad, ClusterEvent, Delays, GetBusiestBuckets, GetDelays, GetEvents, GetPlacement,
-    GiveUpNamespaceGroup, Maintenance, PauseRebalancing, PlacementStatus, PlanRevival, Revival,
-    Revive, SetKeyspaceReplicas, SetMaintenance,
+    BucketLoad, ClusterEvent, GetBusiestBuckets, GetEvents, GetPlacement, GiveUpNamespaceGroup,
+    Maintenance, PauseRebalancing, PlacementStatus, PlanRevival, Revival, Revive,
+    SetKeyspaceReplicas, SetMaintenance,
 };
 use onefold_files::methods::{ListGroups, MoveBucket};
 use onefold_files::{FilesError, NamespaceGroupInfo};
@@ -100,14 +100,6 @@ impl Client {
     /// When no node answers, or that node runs 0.2.0 or earlier.
     pub async fn events(&self) -> Result<Vec<ClusterEvent>, ClientError> {
         self.ask::<GetEvents>(&()).await
-    }
-
-    /// Slow disks and nodes, what repairs wait for, and whether rebalancing is paused.
-    ///
-    /// # Errors
-    /// When no node answers, or that node runs 0.3.0 or earlier.
-    pub async fn delays(&self) -> Result<Delays, ClientError> {
-        self.ask::<GetDelays>(&()).await
     }
 
     /// Pauses or resumes the moves of data that make none of it safer.

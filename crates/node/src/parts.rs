@@ -11,11 +11,13 @@ use onefold_membership::Membership;
 use onefold_membership::joining::{Joined, admission, announce};
 use onefold_membership::placement::Placement;
 use onefold_membership::sync::RegistrySync;
+use onefold_monitoring::buckets::Buckets;
 use onefold_monitoring::details::Details;
 use onefold_monitoring::doctor::Doctor;
 use onefold_monitoring::history::{self, Sampler};
 use onefold_monitoring::machine::CertificateExpiry;
 use onefold_monitoring::metrics::Metrics;
+use onefold_monitoring::report::Reporter;
 use onefold_monitoring::slow::SlowWatch;
 use onefold_monitoring::space::Space;
 use onefold_monitoring::status::{self, ListenAddresses, LocalStatus};
@@ -55,6 +57,7 @@ pub(crate) struct MonitoringParts {
     pub(crate) doctor: Arc<Doctor>,
     pub(crate) space: Arc<Space>,
     pub(crate) slow: Arc<SlowWatch>,
+    pub(crate) reporter: Arc<Reporter>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) sampler: Arc<Sampler>,
 }
@@ -150,19 +153,13 @@ impl Parts {
         recovery.reviver.register(&mut router);
         onefold_import::server::register(systems.files.files(), self.access.for_s3(), &mut router);
 
-        status::register(&monitoring.local, &self.placement, &mut router);
+        status::register(&monitoring.local, &mut router);
         onefold_monitoring::disks::register(&monitoring.local, &mut router);
-        monitoring.details.register(&mut router);
-        monitoring.doctor.register(&mut router);
         monitoring.space.register(&mut router);
         monitoring.slow.register(&mut router);
-        onefold_monitoring::delays::register(&monitoring.local, &monitoring.slow, &mut router);
-        onefold_monitoring::overview::register(
-            &monitoring.doctor,
-            &monitoring.details,
-            &mut router,
-        );
-        onefold_monitoring::buckets::register(member, &monitoring.sampler.s3, &mut router);
+        monitoring.reporter.buckets.register(&mut router);
+        monitoring.reporter.register(&mut router);
+        onefold_monitoring::compat::register(&monitoring.reporter, &mut router);
         history::register(&monitoring.sampler, &mut router);
         let settings = settings::for_bundle(config, *open_files, security.ports.peer.is_some());
         onefold_monitoring::bundle::register(&monitoring.metrics, settings, &mut router);
@@ -210,7 +207,6 @@ fn monitoring(
     let details = Arc::new(Details::new(local.clone(), fence.clone(), backups.clone(), has_logins));
     let doctor = Arc::new(Doctor {
         local: local.clone(),
-        placement: placement.clone(),
         backups: backups.clone(),
         standby: standby.clone(),
         certificate_expiry: certificate_expiry.clone(),
@@ -226,6 +222,16 @@ fn monitoring(
     });
     let space = Arc::new(Space::new(local.clone()));
     let slow = Arc::new(SlowWatch::new(local.clone()));
+    let reporter = Arc::new(Reporter {
+        local: local.clone(),
+        placement: placement.clone(),
+        details: details.clone(),
+        doctor: doctor.clone(),
+        space: space.clone(),
+        slow: slow.clone(),
+        buckets: Arc::new(Buckets::new(local.member.clone(), sampler.s3.clone())),
+        recent: Default::default(),
+    });
     let metrics = Arc::new(Metrics {
         local: local.clone(),
         space: space.clone(),
@@ -238,7 +244,7 @@ fn monitoring(
         s3: sampler.s3.clone(),
         inbound,
     });
-    MonitoringParts { local, details, doctor, space, slow, metrics, sampler }
+    MonitoringParts { local, details, doctor, space, slow, reporter, metrics, sampler }
 }
 
 fn etcd_frontend(

@@ -23,8 +23,6 @@ methods! {
     545 pub Report "standby.report" Standby => (), Administer on Cluster;
     /// From a standby to its primary: refuse writes, and follow.
     546 pub GiveWay "standby.give_way" Following => (), Administer on Cluster;
-    /// Asks a primary how far each of its standbys is behind.
-    547 pub GetLags "standby.lags" () => Vec<Lag>, Monitor on Cluster;
 }
 
 /// The shortest time from one round to the next, in milliseconds.
@@ -149,17 +147,6 @@ pub struct Standby {
     pub holds: Timestamp,
     /// See [`Following::lag_max_ms`].
     pub lag_max_ms: Option<u64>,
-}
-
-/// How far a standby is behind, as its primary knows it.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct Lag {
-    /// The standby.
-    pub cluster: ClusterId,
-    /// Milliseconds since the beginning of the last round that it has reported.
-    pub lag_ms: u64,
-    /// Whether it has said since then that it keeps data which the primary has lost, and waits for an operator.
-    pub has_stopped: bool,
 }
 
 /// With what a standby became a primary.

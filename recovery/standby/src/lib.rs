@@ -17,7 +17,6 @@
 
 pub mod api;
 mod bound;
-pub mod doctor;
 mod follower;
 mod loss;
 mod mark;

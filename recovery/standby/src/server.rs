@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use onefold_admin::StandbyLag;
 use onefold_image::server::{own_cluster, require_level};
 use onefold_image::{Cluster, ImageError};
 use onefold_membership::Membership;
@@ -12,7 +13,7 @@ use onefold_types::GroupId;
 use onefold_worker::Worker;
 use parking_lot::Mutex;
 
-use crate::api::{Follow, Forget, GetLags, GetStandby, GiveWay, Promote, Report, Status, Switch};
+use crate::api::{Follow, Forget, GetStandby, GiveWay, Promote, Report, Status, Switch};
 use crate::site::{Site, status};
 use crate::{POLL_INTERVAL, RETRY_PAUSE, Services, bound, follower, orders};
 
@@ -36,10 +37,6 @@ impl StandbyServer {
         let member = &self.member;
         router.answer(GetStandby, member, async |member, ()| {
             status(member.cluster, &member.system).await.map_err(to_remote)
-        });
-        router.answer(GetLags, member, async |member, ()| {
-            let site = Site::read_here(&member.system).await.map_err(to_remote)?;
-            Ok(site.lags())
         });
         router.answer(Follow, member, async |member, following| {
             require_level(&member).await?;
@@ -69,6 +66,15 @@ impl StandbyServer {
     /// The status as it was last read.
     pub fn status(&self) -> Option<Status> {
         self.latest.lock().clone()
+    }
+
+    /// How far each standby of this cluster is behind, by the nearest replica.
+    ///
+    /// # Errors
+    /// When no replica of the system group answers.
+    pub async fn lags(&self) -> Result<Vec<StandbyLag>, ImageError> {
+        let site = Site::read_here(&self.member.system).await?;
+        Ok(site.lags())
     }
 
     /// Keeps the [status](Self::status) current, and does the cluster's part, as a standby or as the primary of

@@ -12,7 +12,7 @@
 use std::collections::BTreeSet;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use onefold_admin::GetMembers;
+use onefold_admin::{GetMembers, StandbyLag};
 use onefold_image::records::ORDER;
 use onefold_image::{Cluster, ImageError};
 use onefold_kv::{
@@ -23,7 +23,7 @@ use onefold_types::{ClusterId, Revision, Timestamp};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::api::{Following, Lag, Link, Phase, Progress, Promotion, Standby, Status};
+use crate::api::{Following, Link, Phase, Progress, Promotion, Standby, Status};
 use crate::loss::{Loss, Seen};
 
 const PREFIX: &str = "standby/";
@@ -132,14 +132,17 @@ impl Site {
     }
 
     /// Of each standby that has reported here.
-    pub(crate) fn lags(&self) -> Vec<Lag> {
+    pub(crate) fn lags(&self) -> Vec<StandbyLag> {
         let now = now();
-        let lag = |standby: &Standby| Lag {
-            cluster: standby.cluster,
-            lag_ms: now.get().saturating_sub(standby.holds.get()),
-            has_stopped: self.stopped.contains(&stopped_key(standby.cluster)),
-        };
-        self.standbys.iter().map(lag).collect()
+        let mut lags = Vec::new();
+        for standby in &self.standbys {
+            let mut lag = StandbyLag::default();
+            lag.cluster = standby.cluster;
+            lag.lag_ms = now.get().saturating_sub(standby.holds.get());
+            lag.has_stopped = self.stopped.contains(&stopped_key(standby.cluster));
+            lags.push(lag);
+        }
+        lags
     }
 }
 

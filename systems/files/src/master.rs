@@ -1,4 +1,4 @@
-//! The master as any node reaches it, and the calls that it answers: numbers 144 to 159, 612, 619 and 620.
+//! The master as any node reaches it, and the calls that it answers: numbers 144 to 159, 612 and 619.
 //! What it does is in [`onefold_files_master`].
 
 use std::collections::BTreeMap;
@@ -22,7 +22,6 @@ use crate::api::{FilesError, FilesMetrics, NamespaceGroupInfo, Usage};
 use crate::chunk::Scrubber;
 use crate::chunk::methods::ScrubNow;
 use crate::host::NodeHost;
-use crate::repairs::WaitingChunks;
 use crate::storage::{Redundancy, Storage, StorageInfo};
 
 /// How long the leader is looked for.
@@ -62,8 +61,6 @@ methods! {
     612 AllocateForCompaction "files.allocate_for_compaction" (NodeId, Storage) => Result<Grant, FilesError>, Peer on Cluster;
     /// A group's leader to the root's: how much compaction may write as copies that have to be coded.
     619 GetCodingRoom "files.coding_room" Storage => Result<Option<CodingRoom>, FilesError>, Peer on Cluster;
-    /// Any node to leader: what the under-replicated chunks wait for.
-    620 GetWaiting "files.waiting" () => Result<Vec<WaitingChunks>, FilesError>, Peer on Cluster;
 }
 
 /// The nodes that are slow, and at what.
@@ -183,15 +180,6 @@ impl Leader {
         let mut info = self.master.describe(storage).await?;
         info.tolerance = self.master.promised_with(info.tolerance, &voters)?;
         Ok(info)
-    }
-
-    /// What the under-replicated chunks wait for. A leader of 0.3.0 does not know the call, so it is made once.
-    pub(crate) async fn waiting(&self) -> Result<Vec<WaitingChunks>, FilesError> {
-        if self.master.term().is_ok() {
-            return Ok(self.master.stock().await?.waiting);
-        }
-        let answer = self.peers.ask::<GetWaiting>(self.known_leader()?, &(), LEADER_TIMEOUT).await;
-        answer.map_err(|error| FilesError::Unavailable { reason: error.to_string() })?
     }
 
     /// The room for copies that have to be coded. A leader of 0.3.0 does not know the call, so it is made once, and
@@ -367,9 +355,6 @@ impl Leader {
         self.route::<DescribeStorage, _>(router, async |own, _, it| own.describe_here(it).await);
         self.route::<GetCodingRoom, _>(router, async |own, _, it| own.master.coding_room(it));
         self.route::<GetStock, _>(router, async |own, _, ()| own.stock_here().await);
-        self.route::<GetWaiting, _>(router, async |own, _, ()| {
-            Ok(own.master.stock().await?.waiting)
-        });
         self.route::<SealChunks, _>(router, async |own, _, chunks| {
             chunks.into_iter().for_each(|chunk| own.master.seal_soon(chunk));
         });

@@ -29,11 +29,6 @@ impl SlowNodes {
         peers.set_slow(in_groups.map(|(node, _)| *node).collect());
     }
 
-    /// The nodes that are slow at something.
-    pub(crate) fn nodes(&self) -> Vec<NodeId> {
-        self.heard.read().keys().copied().collect()
-    }
-
     pub(crate) fn reads_slowly(&self, node: NodeId) -> bool {
         self.heard.read().get(&node).is_some_and(|(slowness, _)| slowness.reads)
     }

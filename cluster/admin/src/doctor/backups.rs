@@ -1,15 +1,16 @@
 //! Whether the scheduled backups are made. A cluster without a schedule may be backed up from outside.
 
 use super::Severity::{Failure, Warning};
-use super::{Check, Facts, Finding};
+use super::{Check, Finding};
+use crate::ClusterReport;
 use crate::words::duration;
 
 /// One that is missing may still be under way.
 const INTERVALS_MAX: u64 = 2;
 
-pub(super) fn judge(facts: &Facts) -> Option<Finding> {
-    let schedule = facts.backups.as_ref()?;
-    let now_ms = facts.health.get(&facts.status.answered_by)?.health.clock_ms;
+pub(super) fn judge(cluster: &ClusterReport) -> Option<Finding> {
+    let schedule = cluster.backups.as_ref()?;
+    let now_ms = cluster.health_of(cluster.answered_by)?.clock_ms;
     let success = schedule.last_success.as_ref();
     let last_ms = success.map_or(schedule.since, |it| it.began).get();
     let age_s = now_ms.saturating_sub(last_ms) / 1000;

@@ -5,38 +5,34 @@ use std::collections::{BTreeMap, BTreeSet};
 use onefold_types::{GroupId, NodeId};
 
 use super::Severity::{Failure, Note, Warning};
-use super::{Check, Facts, Finding, nodes};
+use super::{Check, Finding, nodes};
 use crate::words::bytes;
-use crate::{ClusterStatus, GroupReport, NodeState, NodeStatus, ServiceState};
+use crate::{ClusterReport, GroupReport, NodeState, ServiceState};
 
 /// Entries that a replica may be behind. Nodes are not asked at one moment, so a busy group shows some.
 const LAG_ENTRIES_MAX: u64 = 50_000;
 /// How much of its quota a keyspace may take.
 const QUOTA_PERCENT_MAX: u64 = 80;
 
-pub(super) fn judge(facts: &Facts) -> Vec<Finding> {
-    let groups = newest_reports(&facts.status);
+pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
+    let groups = newest_reports(cluster);
     let mut found = Vec::new();
-    states(facts, &mut found);
-    votes(facts, &groups, &mut found);
-    lag(&facts.status, &groups, &mut found);
-    quotas(facts, &mut found);
-    ports(facts, &mut found);
-    versions(facts, &mut found);
-    services(facts, &mut found);
+    states(cluster, &mut found);
+    votes(cluster, &groups, &mut found);
+    lag(cluster, &groups, &mut found);
+    quotas(cluster, &mut found);
+    ports(cluster, &mut found);
+    versions(cluster, &mut found);
+    services(cluster, &mut found);
     found
-}
-
-fn answering(status: &ClusterStatus) -> impl Iterator<Item = &NodeStatus> {
-    status.nodes.iter().filter_map(|node| node.status.as_ref())
 }
 
 type Groups<'a> = BTreeMap<GroupId, &'a GroupReport>;
 
 /// Of each group, what the replica says that knows most.
-fn newest_reports(status: &ClusterStatus) -> Groups<'_> {
+fn newest_reports(cluster: &ClusterReport) -> Groups<'_> {
     let mut newest = Groups::new();
-    for report in answering(status).flat_map(|node| &node.groups) {
+    for report in cluster.statuses().flat_map(|node| &node.groups) {
         let known = newest.entry(report.group).or_insert(report);
         if report.commit > known.commit {
             *known = report;
@@ -45,17 +41,23 @@ fn newest_reports(status: &ClusterStatus) -> Groups<'_> {
     newest
 }
 
-/// How many more nodes may fail, whichever they are, before a group that has names of files loses its quorum.
-pub fn namespace_tolerance(status: &ClusterStatus) -> Option<usize> {
-    let up: BTreeSet<NodeId> = answering(status).map(|node| node.node).collect();
-    let reports = newest_reports(status).into_values().filter(|it| it.group.is_namespace());
-    let voters = reports.map(|it| &it.members.voters);
-    voters.map(|it| it.intersection(&up).count().saturating_sub(it.len() / 2 + 1)).min()
+impl ClusterReport {
+    /// How many more nodes may fail, whichever they are, before a group that has names of files loses its quorum.
+    pub fn namespace_tolerance(&self) -> Option<usize> {
+        let up: BTreeSet<NodeId> = self.statuses().map(|node| node.node).collect();
+        let spare_votes = |report: &GroupReport| {
+            let voters = &report.members.voters;
+            let majority = voters.len() / 2 + 1;
+            voters.intersection(&up).count().saturating_sub(majority)
+        };
+        let reports = newest_reports(self).into_values();
+        reports.filter(|report| report.group.is_namespace()).map(spare_votes).min()
+    }
 }
 
 /// The first of some groups by name, and how many more: a node is in hundreds.
-fn named(status: &ClusterStatus, groups: &[GroupId]) -> Option<String> {
-    let first = status.group_name(*groups.first()?);
+fn named(cluster: &ClusterReport, groups: &[GroupId]) -> Option<String> {
+    let first = cluster.group_name(*groups.first()?);
     Some(match groups.len() - 1 {
         0 => first,
         1 => format!("{first} and one more group"),
@@ -63,8 +65,8 @@ fn named(status: &ClusterStatus, groups: &[GroupId]) -> Option<String> {
     })
 }
 
-fn states(facts: &Facts, found: &mut Vec<Finding>) {
-    for member in &facts.members {
+fn states(cluster: &ClusterReport, found: &mut Vec<Finding>) {
+    for member in &cluster.registry {
         let node = member.node;
         let remedy = match member.state {
             NodeState::Active | NodeState::Removed => continue,
@@ -80,10 +82,9 @@ fn states(facts: &Facts, found: &mut Vec<Finding>) {
 }
 
 /// Groups that the loss of one node or zone would stop; within a single zone, that of a rack.
-fn votes(facts: &Facts, groups: &Groups<'_>, found: &mut Vec<Finding>) {
-    let status = &facts.status;
-    let up: BTreeSet<NodeId> = answering(status).map(|node| node.node).collect();
-    let members = facts.members.iter().filter(|member| member.state.is_member());
+fn votes(cluster: &ClusterReport, groups: &Groups<'_>, found: &mut Vec<Finding>) {
+    let up: BTreeSet<NodeId> = cluster.statuses().map(|node| node.node).collect();
+    let members = cluster.registry.iter().filter(|member| member.state.is_member());
     let has_zones = members.clone().map(|it| &it.location.zone).collect::<BTreeSet<_>>().len() > 1;
     let kind = if has_zones { "zone" } else { "rack" };
     let places: BTreeMap<NodeId, &str> = members
@@ -107,25 +108,25 @@ fn votes(facts: &Facts, groups: &Groups<'_>, found: &mut Vec<Finding>) {
             in_place.entry(place).or_default().push(*group);
         }
     }
-    if let Some(groups) = named(status, &bare) {
+    if let Some(groups) = named(cluster, &bare) {
         let problem = format!("the loss of one more node can stop {groups}");
         let remedy = "stop none until those that do not answer are back or replaced";
         found.push(Finding::new(Warning, Check::Replicas, problem, remedy));
     }
-    if let Some(groups) = named(status, &few) {
+    if let Some(groups) = named(cluster, &few) {
         let problem = format!("with fewer than three voters, the loss of one stops {groups}");
         found.push(Finding::new(Note, Check::Replicas, problem, "add nodes until there are three"));
     }
     for (place, groups) in in_place {
-        let Some(groups) = named(status, &groups) else { continue };
+        let Some(groups) = named(cluster, &groups) else { continue };
         let problem = format!("the loss of {kind} {place:?} stops {groups}");
         let remedy = &format!("spread the nodes that vote over three {kind}s");
         found.push(Finding::new(Note, Check::Replicas, problem, remedy));
     }
 }
 
-fn lag(status: &ClusterStatus, groups: &Groups<'_>, found: &mut Vec<Finding>) {
-    for node in answering(status) {
+fn lag(cluster: &ClusterReport, groups: &Groups<'_>, found: &mut Vec<Finding>) {
+    for node in cluster.statuses() {
         let behind = node.groups.iter().filter_map(|report| {
             let newest = groups.get(&report.group)?;
             let entries = newest.commit.get().saturating_sub(report.applied.get());
@@ -133,7 +134,7 @@ fn lag(status: &ClusterStatus, groups: &Groups<'_>, found: &mut Vec<Finding>) {
             (counts && entries > LAG_ENTRIES_MAX).then_some((entries, report.group))
         });
         if let Some((entries, group)) = behind.max() {
-            let (node, name) = (node.node, status.group_name(group));
+            let (node, name) = (node.node, cluster.group_name(group));
             let problem = format!("node {node} is {entries} entries behind in {name}");
             let remedy = "if that does not fall, its disk or network is too slow for the load";
             found.push(Finding::new(Warning, Check::Replicas, problem, remedy).at(node));
@@ -141,14 +142,14 @@ fn lag(status: &ClusterStatus, groups: &Groups<'_>, found: &mut Vec<Finding>) {
     }
 }
 
-fn quotas(facts: &Facts, found: &mut Vec<Finding>) {
+fn quotas(cluster: &ClusterReport, found: &mut Vec<Finding>) {
     // Two nodes may both think that they lead.
-    let led = facts.health.values().flat_map(|it| &it.health.keyspaces);
+    let led = cluster.healths().flat_map(|(_, health)| &health.keyspaces);
     let led: BTreeMap<_, _> = led.map(|usage| (usage.group, usage)).collect();
     for usage in led.values().filter(|usage| usage.quota_bytes > 0) {
         let name = match usage.group {
             GroupId::KV => "default".to_owned(),
-            group => facts.status.group_name(group),
+            group => cluster.group_name(group),
         };
         let taken = usage.live_bytes.saturating_add(usage.history_bytes);
         let (severity, how) = match taken.saturating_mul(100) / usage.quota_bytes {
@@ -163,15 +164,14 @@ fn quotas(facts: &Facts, found: &mut Vec<Finding>) {
     }
 }
 
-fn ports(facts: &Facts, found: &mut Vec<Finding>) {
-    let status = &facts.status;
-    let of_keyspaces = answering(status).flat_map(|node| {
+fn ports(cluster: &ClusterReport, found: &mut Vec<Finding>) {
+    let of_keyspaces = cluster.statuses().flat_map(|node| {
         node.client_ports.iter().map(|port| {
-            (node.node, format!("keyspace {}", status.group_name(port.group)), &port.problem)
+            (node.node, format!("keyspace {}", cluster.group_name(port.group)), &port.problem)
         })
     });
-    let up: BTreeSet<NodeId> = answering(status).map(|node| node.node).collect();
-    let of_services = facts.services.iter().flat_map(|service| {
+    let up: BTreeSet<NodeId> = cluster.statuses().map(|node| node.node).collect();
+    let of_services = cluster.services.iter().flat_map(|service| {
         let endpoints = service.endpoints.iter().filter(|endpoint| up.contains(&endpoint.node));
         endpoints.map(|it| (it.node, format!("service {}", service.name), &it.problem))
     });
@@ -181,19 +181,19 @@ fn ports(facts: &Facts, found: &mut Vec<Finding>) {
         let remedy = "free the port; nodes that share a host need their own --keyspace-port-offset";
         found.push(Finding::new(Warning, Check::Ports, problem, remedy).at(node));
     }
-    for (node, examined) in &facts.health {
-        let cut_off: Vec<_> = examined.health.unheard.intersection(&up).copied().collect();
+    for (node, health) in cluster.healths() {
+        let cut_off: Vec<_> = health.unheard.intersection(&up).copied().collect();
         if !cut_off.is_empty() {
             let problem = format!(
                 "node {node} hears nothing of {}, which node {} reaches",
                 nodes(cut_off),
-                status.answered_by
+                cluster.answered_by
             );
             let remedy = "open the peer ports between all nodes, in both directions";
-            found.push(Finding::new(Warning, Check::Ports, problem, remedy).at(*node));
+            found.push(Finding::new(Warning, Check::Ports, problem, remedy).at(node));
         }
     }
-    for port in facts.visitor.iter().flat_map(|visitor| &visitor.closed_ports) {
+    for port in cluster.visitor.iter().flat_map(|visitor| &visitor.closed_ports) {
         let problem = format!(
             "the {} port of node {}, {}, is not reached from this machine: {}",
             port.purpose, port.node, port.address, port.reason
@@ -203,10 +203,10 @@ fn ports(facts: &Facts, found: &mut Vec<Finding>) {
     }
 }
 
-fn versions(facts: &Facts, found: &mut Vec<Finding>) {
+fn versions(cluster: &ClusterReport, found: &mut Vec<Finding>) {
     let mut builds = BTreeMap::<_, Vec<NodeId>>::new();
-    for node in answering(&facts.status) {
-        let level = facts.health.get(&node.node).map(|it| it.health.level);
+    for node in cluster.statuses() {
+        let level = cluster.health_of(node.node).map(|health| health.level);
         // Release 0.2.0 reports itself as 0.1.0, which has level 1.
         let is_0_2_0 = node.version == "0.1.0" && level == Some(2);
         let version = if is_0_2_0 { "0.2.0" } else { node.version.as_str() };
@@ -231,17 +231,17 @@ fn versions(facts: &Facts, found: &mut Vec<Finding>) {
         let remedy = "an older build does not tell of them: upgrade it";
         found.push(Finding::new(Note, Check::Versions, problem, remedy));
     }
-    let known = |node: NodeId| facts.health.get(&node).map(|it| it.health.level);
-    let lowest = facts.status.nodes.iter().map(|node| known(node.node)).min().flatten();
-    if let Some((used, known)) = facts.level.zip(lowest).filter(|(used, known)| used < known) {
+    let known = |node: NodeId| cluster.health_of(node).map(|health| health.level);
+    let lowest = cluster.nodes.iter().map(|node| known(node.node)).min().flatten();
+    if let Some((used, known)) = cluster.level.zip(lowest).filter(|(used, known)| used < known) {
         let problem = format!("every node knows level {known}, and the cluster uses level {used}");
         let remedy = "once no node shall go back, run `onefold upgrade finish`";
         found.push(Finding::new(Note, Check::Versions, problem, remedy));
     }
 }
 
-fn services(facts: &Facts, found: &mut Vec<Finding>) {
-    for service in &facts.services {
+fn services(cluster: &ClusterReport, found: &mut Vec<Finding>) {
+    for service in &cluster.services {
         let (severity, how) = match service.state {
             ServiceState::Protected => continue,
             ServiceState::Starting => (Note, "is starting"),

@@ -16,7 +16,7 @@ pub fn judge_delays(delays: &Delays) -> Vec<Finding> {
 }
 
 /// Has the finding about under-replicated chunks say what they wait for.
-pub fn explain_repairs(findings: &mut [Finding], delays: &Delays) {
+pub(super) fn explain_repairs(findings: &mut [Finding], delays: &Delays) {
     let reasons = match &delays.waiting[..] {
         [] => return,
         [only] => vec![format!("they {}", only.reason)],

@@ -6,16 +6,23 @@ use onefold_types::NodeId;
 use super::Severity::{Failure, Note, Warning};
 use super::machines::FREE_PERCENT_MIN;
 use super::{Check, Finding};
-use crate::StatusDetails;
+use crate::ClusterReport;
 use crate::words::bytes;
 
 /// The disks that are out of service, short of room, being emptied, or not disks of their own.
-pub fn judge_disks(details: &StatusDetails) -> Vec<Finding> {
-    let all = details.disks.iter().flat_map(|(node, disks)| disks.iter().map(|disk| (*node, disk)));
-    all.filter_map(|(node, disk)| Some(judge(node, disk)?.at(node))).collect()
+pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for member in &cluster.nodes {
+        for disk in member.disks.iter().flatten() {
+            if let Some(finding) = judge_disk(member.node, disk) {
+                found.push(finding.at(member.node));
+            }
+        }
+    }
+    found
 }
 
-fn judge(node: NodeId, disk: &DiskInfo) -> Option<Finding> {
+fn judge_disk(node: NodeId, disk: &DiskInfo) -> Option<Finding> {
     let DiskInfo { path, free_bytes, size_bytes, replicas, replicas_damaged, .. } = disk;
     if let Some(problem) = &disk.problem {
         let (problem, remedy) = problem.rsplit_once("; ").unwrap_or((problem, "replace it"));
@@ -50,7 +57,8 @@ mod tests {
 
     #[test]
     fn a_disk_gets_its_worst_finding_and_a_healthy_one_none() {
-        let verdict = |disk: &DiskInfo| judge(NodeId(2), disk).map(|it| (it.severity, it.check));
+        let verdict =
+            |disk: &DiskInfo| judge_disk(NodeId(2), disk).map(|it| (it.severity, it.check));
         let mut disk = DiskInfo::default();
         (disk.state, disk.size_bytes, disk.free_bytes) = (DiskState::Active, 1000, 500);
         assert_eq!(verdict(&disk), None);

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use super::Severity::{Failure, Note, Warning};
-use super::{Certificate, Check, Examined, Facts, Finding, Machine};
+use super::{Certificate, Check, Finding, Machine};
 use crate::words::{bytes, duration};
+use crate::{ClusterReport, MemberReport};
 
 /// As many open files as a node can use.
 pub const OPEN_FILES_WANTED: usize = 48 << 10;
@@ -31,11 +32,11 @@ const CLOCK_APART_MS_FATAL: u64 = 15 * 60 * 1000;
 
 const CERTIFICATE_NOTICE_S: u64 = 14 * 24 * 3600;
 
-pub(super) fn judge(facts: &Facts) -> Vec<Finding> {
-    let mut found = clocks(facts);
-    let servers = facts.status.files.iter().flat_map(|files| &files.servers);
+pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
+    let mut found = clocks(cluster);
+    let servers = cluster.files.iter().flat_map(|files| &files.servers);
     let full: Vec<_> = servers.filter(|it| it.is_full).map(|it| it.node).collect();
-    for (&node, Examined { health, .. }) in &facts.health {
+    for (node, health) in cluster.healths() {
         let who = format!("node {node}");
         let mut own = judge_machine(&who, &health.machine);
         // The status has said so.
@@ -49,7 +50,7 @@ pub(super) fn judge(facts: &Facts) -> Vec<Finding> {
         }
         found.extend(own.into_iter().map(|finding| finding.at(node)));
     }
-    found.extend(login(facts));
+    found.extend(login(cluster));
     found
 }
 
@@ -115,14 +116,15 @@ fn open_files(who: &str, machine: &Machine) -> Option<Finding> {
 
 /// How far a node's clock is ahead of the asking node's, at least and at most: it was read at some
 /// moment between question and answer.
-fn ahead_ms(examined: &Examined) -> (i128, i128) {
-    let clock = i128::from(examined.health.clock_ms);
-    (clock - i128::from(examined.answered_ms), clock - i128::from(examined.asked_ms))
+fn ahead_ms(member: &MemberReport) -> Option<(i128, i128)> {
+    let clock = i128::from(member.health.as_ref()?.clock_ms);
+    Some((clock - i128::from(member.answered_ms), clock - i128::from(member.asked_ms)))
 }
 
 /// The clock in the middle is taken for right, since the asking node's may be the wrong one.
-fn clocks(facts: &Facts) -> Vec<Finding> {
-    let mut all: Vec<_> = facts.health.iter().map(|(node, it)| (*node, ahead_ms(it))).collect();
+fn clocks(cluster: &ClusterReport) -> Vec<Finding> {
+    let mut all: Vec<_> =
+        cluster.nodes.iter().filter_map(|member| Some((member.node, ahead_ms(member)?))).collect();
     all.sort_by_key(|(_, (least, most))| least + most);
     let Some(&(middle, (middle_least, middle_most))) = all.get(all.len() / 2) else {
         return Vec::new();
@@ -163,9 +165,9 @@ fn certificate(who: &str, certificate: Certificate) -> Option<Finding> {
     ))
 }
 
-fn login(facts: &Facts) -> Option<Finding> {
-    let left_s = facts.visitor.as_ref()?.login_left_s?;
-    let lifetimes = facts.health.values().filter_map(|it| it.health.certificate);
+fn login(cluster: &ClusterReport) -> Option<Finding> {
+    let left_s = cluster.visitor.as_ref()?.login_left_s?;
+    let lifetimes = cluster.healths().filter_map(|(_, health)| health.certificate);
     let lifetime_s = lifetimes.map(|it| it.own_lifetime_s).min().unwrap_or(u64::MAX);
     (left_s < notice_s(lifetime_s)).then(|| {
         let problem = format!("this login ends in {}", duration(left_s));

@@ -1,22 +1,23 @@
 //! What is wrong with a cluster, or soon will be.
 //!
 //! ```text
-//! each node's Health ─┐
-//! ClusterStatus ──────┼─▶ Facts ─▶ judge ─▶ Findings ─▶ `onefold doctor`, the console
-//! services, members ──┘
+//! ClusterReport ─▶ judge_report ─▶ findings ─▶ `onefold doctor`, the console
+//!               └▶ troubles ─────▶ findings ─▶ `onefold status`
 //! ```
 //!
 //! Nodes gather; nothing here reads a clock, disk or socket. `docs/doctor.md` lists the bounds.
 
 mod backups;
 mod cluster;
+mod compat;
 mod delays;
 mod disks;
-mod facts;
+mod health;
 mod machines;
 mod mounts;
 mod redundancy;
 mod space;
+mod standbys;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -30,37 +31,60 @@ use std::fmt;
 use onefold_types::NodeId;
 use serde::Serialize;
 
-pub use cluster::namespace_tolerance;
-pub use delays::{explain_repairs, judge_delays};
-pub use disks::judge_disks;
-pub use facts::{
-    Certificate, ClosedPort, Disk, Examined, Facts, GetBriefFacts, GetFacts, GetHealth,
-    GetSupportBundle, Health, Machine, OpenFiles, SupportBundle, Syncs, Visitor,
+use crate::ClusterReport;
+
+#[allow(deprecated)]
+pub use compat::Dossier;
+pub use compat::{
+    Examined, Facts, GetBriefFacts, GetFacts, GetHealth, judge, judge_disks, judge_redundancy,
+    judge_status, judge_workers, namespace_tolerance,
+};
+pub use delays::judge_delays;
+pub use health::{
+    Certificate, ClosedPort, Disk, GetSupportBundle, Health, Machine, OpenFiles, SupportBundle,
+    Syncs, Visitor,
 };
 pub use machines::{OPEN_FILES_SCARCE, OPEN_FILES_WANTED, SLOW_SYNC, judge_machine};
 pub use mounts::judge_mounts;
-pub use redundancy::judge_redundancy;
-pub use space::judge_full_nodes;
-pub use status::judge_status;
-pub use time::{GetClusterTime, judge_time};
-pub use workers::judge_workers;
-
-/// The former name of [`SupportBundle`].
-#[deprecated(since = "0.3.0", note = "use `SupportBundle`")]
-pub type Dossier = SupportBundle;
+pub use workers::failing_workers;
 
 /// The former name of [`GetSupportBundle`].
 #[deprecated(since = "0.3.0", note = "use `GetSupportBundle`")]
-pub use facts::GetSupportBundle as GetDossier;
+pub use health::GetSupportBundle as GetDossier;
 
-/// All that is wrong, the worst first.
-pub fn judge(facts: &Facts) -> Vec<Finding> {
-    let mut findings = judge_status(&facts.status);
-    findings.extend(cluster::judge(facts));
-    findings.extend(machines::judge(facts));
-    findings.extend(backups::judge(facts));
-    findings.extend(writes::judge(facts));
+/// All that is wrong, the worst first. The report needs [these parts](crate::ReportParts::for_doctor); what no node
+/// has told is not judged.
+pub fn judge_report(report: &ClusterReport) -> Vec<Finding> {
+    let mut findings = status::judge(report);
+    findings.extend(cluster::judge(report));
+    findings.extend(machines::judge(report));
+    findings.extend(backups::judge(report));
+    findings.extend(writes::judge(report));
+    if let Some(delays) = &report.delays {
+        delays::explain_repairs(&mut findings, delays);
+        findings.extend(judge_delays(delays));
+    }
+    findings.extend(failing_workers(report));
+    findings.extend(disks::judge(report));
+    findings.extend(space::judge(&report.full_nodes));
+    findings.extend(redundancy::judge(report));
+    findings.extend(time::judge(report));
+    findings.extend(report.mounts.iter().flat_map(judge_mounts));
+    findings.extend(report.standby_lags.iter().filter_map(standbys::judge));
     findings.sort_by_key(|finding| (Reverse(finding.severity), finding.check));
+    findings
+}
+
+/// What `onefold status` names. Its exit code is 1 for each, so scripts rely on what is not here.
+pub fn troubles(report: &ClusterReport) -> Vec<Finding> {
+    let mut findings = status::judge(report);
+    let mut of_disks = disks::judge(report);
+    of_disks.retain(|finding| finding.severity == Severity::Failure);
+    findings.extend(of_disks);
+    findings.extend(space::judge(&report.full_nodes));
+    if let Some(delays) = &report.delays {
+        delays::explain_repairs(&mut findings, delays);
+    }
     findings
 }
 

@@ -7,7 +7,7 @@ use crate::words::bytes;
 use crate::{FullNodes, Shortage};
 
 /// A failure for each such node.
-pub fn judge_full_nodes(full: &FullNodes) -> Vec<Finding> {
+pub(super) fn judge(full: &FullNodes) -> Vec<Finding> {
     let finding = |(node, shortage): (&NodeId, &Shortage)| {
         let how = match *shortage {
             Shortage::Bytes { free, needed } => {

@@ -7,7 +7,7 @@ use onefold_types::{GroupId, NodeId};
 
 use super::Severity::{Failure, Warning};
 use super::{Check, Finding};
-use crate::ClusterStatus;
+use crate::ClusterReport;
 use crate::words::bytes;
 
 /// Seconds that a disk may take for one write before somebody should look at it.
@@ -16,10 +16,11 @@ const WRITING_S_MAX: u64 = 3;
 /// What is said of under-replicated chunks where the leader of the files does not tell what they wait for.
 pub(super) const UNDER_REPLICATED_REMEDY: &str = "they are repaired as soon as their nodes are no longer waited for, if other nodes or disks have room";
 
-/// What `onefold status` names. Its exit code is 1 for each, so scripts rely on what is not here.
-pub fn judge_status(status: &ClusterStatus) -> Vec<Finding> {
-    let (mut found, leaders) = (Vec::new(), status.leaders());
-    for node in status.nodes.iter().filter(|node| node.status.is_none()) {
+/// Each of these is among the [`troubles`](super::troubles), and so changes the exit code of `onefold status`.
+pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
+    let mut found = Vec::new();
+    let leaders = cluster.leaders();
+    for node in cluster.nodes.iter().filter(|node| node.status.is_none()) {
         let (node, reason) = (node.node, node.error.as_deref().unwrap_or("no reason given"));
         let problem = format!("node {node} does not answer: {reason}");
         let remedy = match leaders.get(&GroupId::SYSTEM) {
@@ -28,8 +29,7 @@ pub fn judge_status(status: &ClusterStatus) -> Vec<Finding> {
         };
         found.push(Finding::new(Failure, Check::Nodes, problem, &remedy).at(node));
     }
-    let answering = status.nodes.iter().filter_map(|node| node.status.as_ref());
-    for node in answering.filter(|node| node.log_writing_s >= WRITING_S_MAX) {
+    for node in cluster.statuses().filter(|node| node.log_writing_s >= WRITING_S_MAX) {
         let problem = format!(
             "the disk of node {} has not finished a write for {} s; the node leads nothing until it \
              does",
@@ -38,18 +38,18 @@ pub fn judge_status(status: &ClusterStatus) -> Vec<Finding> {
         let remedy = "look for errors of that disk in the kernel's log";
         found.push(Finding::new(Failure, Check::Disk, problem, remedy).at(node.node));
     }
-    for (group, members) in members(status) {
+    for (group, members) in members(cluster) {
         if !leaders.contains_key(&group) {
-            let name = status.group_name(group);
-            let voters = if status.nodes.len() > 5 { "its nodes" } else { "the nodes" };
+            let name = cluster.group_name(group);
+            let voters = if cluster.nodes.len() > 5 { "its nodes" } else { "the nodes" };
             let problem = format!("{name} has no leader: a majority of {voters} must run");
             let remedy = "start them, and see that they reach each other; if they are gone for good, run `onefold node revive`";
             found.push(Finding::new(Failure, Check::Leaders, problem, remedy));
         }
-        found.extend(lost_state(status, group, members));
+        found.extend(lost_state(cluster, group, members));
     }
-    found.extend(chunks(status.files.as_ref()));
-    let servers = status.files.iter().flat_map(|files| &files.servers);
+    found.extend(chunks(cluster.files.as_ref()));
+    let servers = cluster.files.iter().flat_map(|files| &files.servers);
     for server in servers.filter(|server| server.is_full) {
         let (node, free) = (server.node, bytes(server.free_bytes));
         let (problem, remedy) = match (server.used_bytes, server.free_bytes) {
@@ -97,13 +97,13 @@ fn chunks(files: Option<&Usage>) -> Option<Finding> {
 ///
 /// Most nodes lack most groups. One that no node reports is listed while nodes are silent, which may be all
 /// of its holders; otherwise it is a keyspace that comes or goes.
-fn members(status: &ClusterStatus) -> BTreeMap<GroupId, Vec<(NodeId, bool)>> {
+fn members(cluster: &ClusterReport) -> BTreeMap<GroupId, Vec<(NodeId, bool)>> {
     let mut groups = BTreeMap::<_, Vec<_>>::new();
-    if status.nodes.iter().any(|node| node.status.is_none()) {
+    if cluster.nodes.iter().any(|node| node.status.is_none()) {
         let own = [GroupId::SYSTEM, GroupId::KV, GroupId::NAMESPACE];
-        groups.extend(own.iter().chain(status.keyspaces.keys()).map(|group| (*group, Vec::new())));
+        groups.extend(own.iter().chain(cluster.keyspaces.keys()).map(|group| (*group, Vec::new())));
     }
-    for node in status.nodes.iter().filter_map(|node| node.status.as_ref()) {
+    for node in cluster.statuses() {
         for report in &node.groups {
             let member =
                 report.members.contains(node.node).then_some((node.node, report.is_state_lost));
@@ -115,13 +115,13 @@ fn members(status: &ClusterStatus) -> BTreeMap<GroupId, Vec<(NodeId, bool)>> {
 
 /// Which nodes have lost what a group had stored, and what becomes of it.
 fn lost_state(
-    status: &ClusterStatus,
+    cluster: &ClusterReport,
     group: GroupId,
     members: Vec<(NodeId, bool)>,
 ) -> Option<Finding> {
     let (lost, whole): (Vec<_>, Vec<_>) = members.into_iter().partition(|(_, is_lost)| *is_lost);
     let (first, _) = lost.first()?;
-    let name = status.group_name(group);
+    let name = cluster.group_name(group);
     if whole.is_empty() {
         let problem = format!("no node that answers has the data of {name} any more");
         let remedy = "start one that has it, with its whole data directory";

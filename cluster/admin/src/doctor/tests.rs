@@ -1,7 +1,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use onefold_files::Usage;
+use onefold_files::{DiskInfo, Usage};
 use onefold_types::{
     ClusterId, ClusterTime, DurationHistogram, GroupId, Location, LogIndex, NodeId, Term, Timestamp,
 };
@@ -9,8 +9,9 @@ use onefold_types::{
 use super::Severity::{Failure, Note, Warning};
 use super::*;
 use crate::{
-    BackupFailure, BackupSchedule, BackupSuccess, ClusterStatus, GroupMembers, GroupReport,
-    KeyspaceUsage, NodeInfo, NodeReport, NodeState, NodeStatus, Role,
+    BackupFailure, BackupSchedule, BackupSuccess, ClusterReport, ClusterStatus, Delays,
+    GroupMembers, GroupReport, KeyspaceUsage, NodeInfo, NodeReport, NodeState, NodeStatus, Role,
+    Shortage, StandbyLag,
 };
 
 const GIB: u64 = 1 << 30;
@@ -129,6 +130,41 @@ fn restores_of_parts_are_named_unless_the_whole_cluster_is_closed() {
 }
 
 #[test]
+fn the_doctor_judges_all_parts_of_a_report_and_the_status_only_what_does_not_work() {
+    let checks = |findings: Vec<Finding>| -> Vec<Check> {
+        findings.into_iter().map(|finding| finding.check).collect()
+    };
+    let mut report = ClusterReport::from(healthy(3));
+    report.delays = Some(Delays { is_rebalancing_paused: true, ..Delays::default() });
+    report.standby_lags.push(StandbyLag { has_stopped: true, ..StandbyLag::default() });
+    let mut disk = DiskInfo::default();
+    disk.replicas_damaged = 1;
+    report.nodes[0].disks = Some(vec![disk.clone()]);
+    assert_eq!(checks(judge_report(&report)), [Check::Disk, Check::Writes, Check::Space]);
+    assert_eq!(troubles(&report), []);
+
+    disk.problem = Some("it is gone; mount it".to_owned());
+    report.nodes[1].disks = Some(vec![disk]);
+    report.full_nodes.insert(NodeId(3), Shortage::Bytes { free: 1, needed: 2 });
+    assert_eq!(checks(troubles(&report)), [Check::Disk, Check::Space]);
+}
+
+#[test]
+fn released_facts_come_out_of_a_report_as_they_went_in() {
+    let mut facts = healthy(3);
+    stop(&mut facts, 3);
+    facts.status.nodes[2].error = Some("silent".to_owned());
+    facts.status.keyspaces.insert(GroupId(16), "team".to_owned());
+    examined(&mut facts, 2).answered_ms += 5;
+    facts.refusal = Some("closed".to_owned());
+    facts.buckets_being_restored.push("half".to_owned());
+    facts.standby = Some((HOUR, Some("cut off".to_owned())));
+    facts.visitor = Some(Visitor::default());
+    let converted = Facts::from(ClusterReport::from(facts.clone()));
+    assert_eq!(format!("{converted:?}"), format!("{facts:?}"));
+}
+
+#[test]
 fn a_lost_node_endangers_three_and_not_five() {
     let (mut three, mut five) = (healthy(3), healthy(5));
     finds(&three, &[]);
@@ -178,7 +214,8 @@ fn the_wrong_clock_is_named_even_if_it_is_that_of_who_asks() {
 fn clocks_that_the_cluster_does_not_trust_are_named() {
     let judged = |facts: &Facts, trusted_ms: u64| {
         let time = ClusterTime::new(Timestamp(trusted_ms), Timestamp(trusted_ms), true);
-        judge_time(facts, time).map(|finding| (finding.severity, finding.to_string()))
+        let report = ClusterReport { time: Some(time), ..ClusterReport::from(facts.clone()) };
+        super::time::judge(&report).map(|finding| (finding.severity, finding.to_string()))
     };
     let mut facts = healthy(2);
     examined(&mut facts, 2).health.clock_ms += 365 * DAY_S * 1000;

@@ -1,25 +1,21 @@
 //! Whether the cluster trusts the time that its nodes' clocks show.
 
-use onefold_transport::methods;
 use onefold_types::ClusterTime;
 
-use super::{Check, Facts, Finding, Severity};
+use super::{Check, Finding, Severity};
+use crate::ClusterReport;
 use crate::words::duration;
-
-methods! {
-    /// Asks for the time by which files expire and locks end; none while no majority is heard.
-    601 pub GetClusterTime "cluster.time" () => Option<ClusterTime>, Monitor on Cluster;
-}
 
 /// A cluster may well have been switched off, or unchanged before a restart, for so long.
 const PLAUSIBLE_PAUSE_MS_MAX: u64 = 90 * 24 * 3_600_000;
 
-/// The clocks and the cluster's time are read by two calls, which may be this far apart.
+/// The clocks and the cluster's time are read by different calls, which may be this far apart.
 const CALLS_APART_MS_MAX: u64 = 30_000;
 
 /// A finding while the median of the nodes' clocks is not the time that the cluster trusts.
-pub fn judge_time(facts: &Facts, time: ClusterTime) -> Option<Finding> {
-    let mut clocks: Vec<u64> = facts.health.values().map(|node| node.health.clock_ms).collect();
+pub(super) fn judge(cluster: &ClusterReport) -> Option<Finding> {
+    let time = cluster.time?;
+    let mut clocks: Vec<u64> = cluster.healths().map(|(_, health)| health.clock_ms).collect();
     clocks.sort_unstable();
     let trusted_ms = time.steady.get();
     // Of two clocks in the middle, the wrong one is named by another finding.
@@ -32,8 +28,7 @@ pub fn judge_time(facts: &Facts, time: ClusterTime) -> Option<Finding> {
     let is_ahead = shown_ms > trusted_ms;
     let probation_s = ClusterTime::probation_ms(apart_ms) / 1000;
     // A difference that came with the last start would have ended by now.
-    let mut statuses = facts.status.nodes.iter().filter_map(|node| node.status.as_ref());
-    let has_restarted = statuses.any(|status| status.uptime_s <= probation_s);
+    let has_restarted = cluster.statuses().any(|status| status.uptime_s <= probation_s);
     let is_plausible = is_ahead && has_restarted && apart_ms <= PLAUSIBLE_PAUSE_MS_MAX;
     let problem = format!(
         "the nodes' clocks are {} {} the last time that the cluster trusted{}; locks and expiry go by the earlier time",

@@ -2,15 +2,17 @@
 
 use super::{Check, Finding, Severity};
 use crate::words::duration;
-use crate::{StatusDetails, WorkerState};
+use crate::{ClusterReport, WorkerState};
 
 /// Every worker retries, and an election or a restart fails a few attempts.
 const FAILING_S_MAX: u64 = 60;
 
 /// The workers that have had no success for a minute or more.
-pub fn judge_workers(details: &StatusDetails) -> Vec<Finding> {
+pub fn failing_workers(cluster: &ClusterReport) -> Vec<Finding> {
     let mut found = Vec::new();
-    for (node, workers) in &details.workers {
+    for member in &cluster.nodes {
+        let node = member.node;
+        let workers = member.workers.as_deref().unwrap_or_default();
         let failing = workers.iter().filter(|it| it.state == WorkerState::Failing);
         for worker in failing.filter(|it| it.elapsed_s >= FAILING_S_MAX) {
             let reason = worker.last_error.as_ref().map_or("", |error| &error.message);
@@ -18,7 +20,7 @@ pub fn judge_workers(details: &StatusDetails) -> Vec<Finding> {
             let problem = format!("{name} on node {node} has been failing for {time}: {reason}");
             let remedy =
                 "it retries by itself once the cause is gone; see `onefold status --workers`";
-            found.push(Finding::new(Severity::Warning, Check::Workers, problem, remedy).at(*node));
+            found.push(Finding::new(Severity::Warning, Check::Workers, problem, remedy).at(node));
         }
     }
     found
@@ -30,6 +32,8 @@ mod tests {
     use onefold_worker::Worker;
 
     use super::*;
+    use crate::StatusDetails;
+    use crate::doctor::judge_workers;
 
     #[test]
     fn only_a_worker_that_keeps_failing_is_a_finding() {

@@ -161,23 +161,26 @@ async fn contents(placement: &Placement, world: &World) -> Contents {
 /// Tells operators what the controller saw, wherever it runs.
 pub(super) fn register(placement: &Arc<Placement>, router: &mut Router) {
     router.answer_node(GetLastRound, placement, async |placement, _, ()| last_round(&placement));
-    router.answer(GetPlacement, placement, async |placement, ()| {
-        let member = &placement.member;
+    router.answer(GetPlacement, placement, async |placement, ()| placement.last_status().await);
+}
+
+impl Placement {
+    /// What the controller saw in its last round, on whichever node it runs.
+    ///
+    /// # Errors
+    /// When the system group has no leader, or that does not answer in time.
+    pub async fn last_status(&self) -> Result<PlacementStatus, RemoteError> {
+        let member = &self.member;
         let leader = member.routes.system.leadership().borrow().leader;
-        match leader.filter(|leader| *leader != member.id) {
-            Some(leader) => {
-                Ok(member.peers.ask::<GetLastRound>(leader, &(), STATUS_TIMEOUT).await.map_err(
-                    |error| {
-                        RemoteError::new(
-                            RemoteCode::Unavailable,
-                            format!("the controller on node {leader}: {error}"),
-                        )
-                    },
-                )?)
-            }
-            None => last_round(&placement),
-        }
-    });
+        let Some(leader) = leader.filter(|leader| *leader != member.id) else {
+            return last_round(self);
+        };
+        let answer = member.peers.ask::<GetLastRound>(leader, &(), STATUS_TIMEOUT).await;
+        answer.map_err(|error| {
+            let reason = format!("the controller on node {leader}: {error}");
+            RemoteError::new(RemoteCode::Unavailable, reason)
+        })
+    }
 }
 
 fn last_round(placement: &Placement) -> Result<PlacementStatus, RemoteError> {

@@ -83,9 +83,15 @@ pub(super) async fn logged(member: &Membership) -> Result<Vec<ClusterEvent>, KvE
     Ok(events)
 }
 
+/// The latest events as operators get them, the oldest first. It needs no majority.
+///
+/// # Errors
+/// When no replica of the system group answers.
+pub async fn latest(member: &Membership) -> Result<Vec<ClusterEvent>, RemoteError> {
+    let events = logged(member).await;
+    events.map_err(|error| RemoteError::new(RemoteCode::Unavailable, error.to_string()))
+}
+
 pub(super) fn register(member: &Arc<Membership>, router: &mut Router) {
-    router.answer(GetEvents, member, async |member, ()| {
-        let events = logged(&member).await;
-        events.map_err(|error| RemoteError::new(RemoteCode::Unavailable, error.to_string()))
-    });
+    router.answer(GetEvents, member, async |member, ()| latest(&member).await);
 }

@@ -6,7 +6,7 @@
 
 pub mod controller;
 mod counts;
-mod events;
+pub mod events;
 pub mod keyspaces;
 pub mod maintenance;
 mod namespace;

@@ -7,6 +7,7 @@ use std::time::UNIX_EPOCH;
 use anyhow::{Context, ensure};
 use flate2::write::GzEncoder;
 use futures::{StreamExt, stream};
+use onefold_admin::ClusterReport;
 use onefold_admin::doctor::{Facts, SupportBundle};
 use onefold_client::{Client, ClientError};
 use onefold_types::NodeId;
@@ -38,14 +39,14 @@ impl Bundle {
     pub(super) async fn write(
         mut self,
         report: &Report,
-        cluster: Option<(Client, Facts)>,
+        cluster: Option<(Client, ClusterReport)>,
     ) -> anyhow::Result<String> {
         let path = self.path.clone();
         let writing = async {
             self.add("findings.txt", (report.text() + "\n").as_bytes())?;
             self.add("findings.json", &serde_json::to_vec_pretty(report)?)?;
             let missing = match cluster {
-                Some((client, facts)) => self.add_cluster(&client, facts).await?,
+                Some((client, cluster)) => self.add_cluster(&client, cluster).await?,
                 None => vec!["no node answers".to_owned()],
             };
             let file = self.archive.into_inner()?.finish()?;
@@ -59,21 +60,40 @@ impl Bundle {
     }
 
     /// Says what is missing.
-    async fn add_cluster(&mut self, client: &Client, mut facts: Facts) -> io::Result<Vec<String>> {
-        // It may quote what a user's program said.
-        facts.services.iter_mut().for_each(|service| service.problem = None);
-        let mut value = serde_json::to_value(&facts)?;
-        // The number does not fit into what many readers of JSON take for numbers.
-        value["status"]["cluster"] = facts.status.cluster.to_string().into();
-        self.add("facts.json", &serde_json::to_vec_pretty(&value)?)?;
+    async fn add_cluster(
+        &mut self,
+        client: &Client,
+        cluster: ClusterReport,
+    ) -> io::Result<Vec<String>> {
+        let nodes: Vec<NodeId> = cluster.nodes.iter().map(|member| member.node).collect();
+        self.add_report(cluster)?;
         let ask = async |node| (node, client.support_bundle(node).await);
-        let nodes = stream::iter(facts.status.nodes.iter().map(|node| node.node));
-        let mut answers = nodes.map(ask).buffered(NODES_AT_ONCE_MAX);
+        let mut answers = stream::iter(nodes).map(ask).buffered(NODES_AT_ONCE_MAX);
         let mut missing = Vec::new();
         while let Some((node, answer)) = answers.next().await {
             missing.extend(self.add_node(node, answer)?);
         }
         Ok(missing)
+    }
+
+    fn add_report(&mut self, mut cluster: ClusterReport) -> io::Result<()> {
+        for service in &mut cluster.services {
+            // It may quote what a user's program said.
+            service.problem = None;
+        }
+        // They name users and their folders.
+        cluster.mounts = None;
+        // The number does not fit into what many readers of JSON take for numbers.
+        let id = cluster.cluster.to_string();
+
+        let mut value = serde_json::to_value(&cluster)?;
+        value["cluster"] = id.as_str().into();
+        self.add("report.json", &serde_json::to_vec_pretty(&value)?)?;
+
+        // Readers of older bundles look for this one.
+        value = serde_json::to_value(Facts::from(cluster))?;
+        value["status"]["cluster"] = id.into();
+        self.add("facts.json", &serde_json::to_vec_pretty(&value)?)
     }
 
     fn add_node(

@@ -1,52 +1,45 @@
-//! The facts of a cluster, with what this machine adds to them.
+//! The report of a cluster, with what this machine adds to it.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use futures::{StreamExt, stream};
-use onefold_admin::ClusterStatus;
-use onefold_admin::doctor::{ClosedPort, Facts, Visitor};
-use onefold_client::{Client, ClientError, RemoteCode};
+use onefold_admin::doctor::{ClosedPort, Visitor};
+use onefold_admin::{ClusterReport, ReportParts};
+use onefold_client::Client;
 use onefold_node::client_address;
 use tokio::net::TcpStream;
 
 use crate::Global;
 use crate::reach::is_loopback;
-use crate::status::ask_others;
+use crate::status::compat;
 
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 const DIALS_AT_ONCE_MAX: usize = 128;
 
-/// The facts, and a client of the node that gave them.
-pub(super) async fn facts(global: &Global) -> anyhow::Result<(Client, Facts)> {
+/// The report, and a client of the node that gave it.
+pub(super) async fn report(global: &Global) -> anyhow::Result<(Client, ClusterReport)> {
     let client = global.client().await?;
-    let (client, mut facts) = match client.brief_facts().await {
-        Err(ClientError::Call(error)) if error.remote_code() == Some(RemoteCode::Unsupported) => {
-            of_older(client).await?
-        }
-        facts => (client, facts?),
+    let answer = client.report(ReportParts::for_doctor()).await;
+    let (client, mut report) = match answer {
+        Err(error) if compat::is_unknown(&error) => compat::doctor_report(client).await?,
+        answer => (client, answer?),
     };
     let now_s = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
     let expiry_s = client.keys().and_then(|keys| u64::try_from(keys.expiry()?).ok());
-    facts.visitor = Some(Visitor {
-        login_left_s: expiry_s.map(|it| it.saturating_sub(now_s)),
-        closed_ports: closed_ports(&facts.status).await,
+    report.visitor = Some(Visitor {
+        login_left_s: expiry_s.map(|expiry_s| expiry_s.saturating_sub(now_s)),
+        closed_ports: closed_ports(&report).await,
     });
-    Ok((client, facts))
-}
-
-/// An older build tells only the status, and in it where a newer one may be.
-async fn of_older(client: Client) -> Result<(Client, Facts), ClientError> {
-    let status = client.status().await?;
-    let newer = ask_others(&client, &status, async |other| other.brief_facts().await).await;
-    Ok(newer.unwrap_or_else(|| (client, status.into())))
+    Ok((client, report))
 }
 
 /// Connects to each port that a node says it listens on, and sends nothing.
-async fn closed_ports(status: &ClusterStatus) -> Vec<ClosedPort> {
+async fn closed_ports(report: &ClusterReport) -> Vec<ClosedPort> {
     let is_local = |address: &str| is_loopback(onefold_types::address::host(address));
     let mut ports = Vec::new();
-    for report in &status.nodes {
-        let (Some(node), peer) = (&report.status, &report.address) else { continue };
+    for member in &report.nodes {
+        let Some(node) = &member.status else { continue };
+        let peer = &member.address;
         for (purpose, listen) in
             [("peer", peer), ("etcd", &node.etcd), ("S3", &node.s3), ("HTTP", &node.http)]
         {

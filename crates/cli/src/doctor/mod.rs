@@ -9,13 +9,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
-use onefold_admin::doctor::{
-    Check, Facts, Finding, Severity, explain_repairs, judge, judge_delays, judge_disks,
-    judge_full_nodes, judge_mounts, judge_redundancy, judge_time, judge_workers,
-};
-use onefold_admin::{Delays, FullNodes, ServiceOwner, StatusDetails};
-use onefold_files::mount::Mounts;
-use onefold_types::ClusterTime;
+use onefold_admin::doctor::{Check, Finding, Severity, judge_report};
+use onefold_admin::{ClusterReport, ServiceOwner};
+use onefold_client::Client;
 use serde::Serialize;
 
 use crate::Global;
@@ -78,42 +74,26 @@ impl Report {
         Self { subject, passed: checks.iter().copied().filter(is_passed).collect(), findings }
     }
 
-    fn of_cluster(
-        facts: &Facts,
-        owners: &[ServiceOwner],
-        details: Option<&StatusDetails>,
-        mounts: Option<&Mounts>,
-        time: Option<ClusterTime>,
-        full: &FullNodes,
-        delays: &Delays,
-    ) -> Self {
-        let status = &facts.status;
-        let answering = status.nodes.iter().filter(|node| node.status.is_some()).count();
+    fn of_cluster(cluster: &ClusterReport, owners: &[ServiceOwner]) -> Self {
+        let answering = cluster.statuses().count();
         let subject = format!(
             "cluster {}: {answering} of {} nodes answer",
-            status.cluster,
-            status.nodes.len()
+            cluster.cluster,
+            cluster.nodes.len()
         );
-        let checks = match facts.health.is_empty() {
-            true => &[Check::Nodes, Check::Leaders, Check::Replicas],
-            false => Check::ALL,
+        let checks: &[Check] = if cluster.healths().next().is_some() {
+            Check::ALL
+        } else {
+            &[Check::Nodes, Check::Leaders, Check::Replicas]
         };
-        let mut findings = judge(facts);
-        explain_repairs(&mut findings, delays);
-        findings.extend(judge_delays(delays));
+        let mut findings = judge_report(cluster);
         findings.extend(owners.iter().filter_map(ServiceOwner::finding));
-        findings.extend(details.into_iter().flat_map(judge_workers));
-        findings.extend(details.into_iter().flat_map(judge_disks));
-        findings.extend(judge_full_nodes(full));
-        findings.extend(details.into_iter().flat_map(judge_redundancy));
-        findings.extend(time.and_then(|time| judge_time(facts, time)));
-        findings.extend(mounts.into_iter().flat_map(judge_mounts));
         findings.sort_by_key(|finding| (Reverse(finding.severity), finding.check));
         let mut report = Self::new(subject, findings, checks);
-        if mounts.is_none() {
+        if cluster.mounts.is_none() {
             report.passed.retain(|check| *check != Check::Mounts);
         }
-        if details.is_none() {
+        if cluster.nodes.iter().all(|member| member.workers.is_none()) {
             report.passed.retain(|check| *check != Check::Workers);
         }
         if !report.passed.contains(&Check::Leaders) {
@@ -123,14 +103,6 @@ impl Report {
                 .retain(|it| !matches!(it, Check::Services | Check::Backups | Check::Writes));
         }
         report
-    }
-
-    /// The same report with further findings.
-    fn and(self, more: Vec<Finding>) -> Self {
-        let mut findings = self.findings;
-        findings.extend(more);
-        findings.sort_by_key(|finding| (Reverse(finding.severity), finding.check));
-        Self::new(self.subject, findings, &self.passed)
     }
 
     fn of_silence(error: &anyhow::Error) -> Self {
@@ -163,42 +135,24 @@ fn plain(text: &str) -> String {
     output::plain(text.replace(char::is_control, " "))
 }
 
+/// As with the parts of the report, what is missing is not judged.
+async fn owners(client: &Client, cluster: &ClusterReport) -> Vec<ServiceOwner> {
+    if cluster.services.is_empty() {
+        return Vec::new();
+    }
+    client.service_owners().await.unwrap_or_default()
+}
+
 /// Runs the verb.
 pub async fn run(arguments: DoctorArgs, global: &Global) -> anyhow::Result<ExitCode> {
     // Before the cluster is troubled.
     let bundle = arguments.bundle.as_deref().map(bundle::Bundle::begin).transpose()?;
     let (report, cluster) = match &arguments.machine {
         Some(folder) => (machine::examine(folder)?, None),
-        None => match gather::facts(global).await {
-            Ok((client, facts)) => {
-                let owners = match facts.services.is_empty() {
-                    true => Vec::new(),
-                    // As with other facts, what is missing is not judged.
-                    false => client.service_owners().await.unwrap_or_default(),
-                };
-                let details =
-                    crate::status::details(&client, client.status_details().await, &facts.status)
-                        .await;
-                let (mounts, time, full, delays, standbys) = tokio::join!(
-                    crate::fs::mount::for_status(&client),
-                    client.cluster_time(),
-                    client.full_nodes(),
-                    client.delays(),
-                    crate::standby::findings(&client)
-                );
-                (
-                    Report::of_cluster(
-                        &facts,
-                        &owners,
-                        details.as_ref(),
-                        mounts.as_ref(),
-                        time.ok().flatten(),
-                        &full.unwrap_or_default(),
-                        &delays.unwrap_or_default(),
-                    )
-                    .and(standbys),
-                    Some((client, facts)),
-                )
+        None => match gather::report(global).await {
+            Ok((client, cluster)) => {
+                let owners = owners(&client, &cluster).await;
+                (Report::of_cluster(&cluster, &owners), Some((client, cluster)))
             }
             Err(error) => (Report::of_silence(&error), None),
         },

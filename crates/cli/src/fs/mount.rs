@@ -24,9 +24,8 @@ const IS_DETACHED: &str = "_ONEFOLD_DETACHED";
 
 const BUFFER_BYTES_MIN: u64 = 16 << 20;
 
-/// Mounts that `onefold status` names without `--all`, and how long it waits for them.
+/// Mounts that `onefold status` names without `--all`.
 const SHOWN_MAX: usize = 10;
-const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Options of `/etc/fstab` that are for mount(8) itself, or that every mount has.
 const IMPLIED: [&str; 14] = [
@@ -117,7 +116,7 @@ pub fn accept_program_name(arguments: &mut Vec<OsString>) -> anyhow::Result<()> 
     Ok(())
 }
 
-fn files(client: &Client) -> RemoteFiles {
+pub fn files(client: &Client) -> RemoteFiles {
     RemoteFiles::new(client.any_node().peers().clone(), client.addresses().to_vec())
 }
 
@@ -244,12 +243,6 @@ pub(super) async fn list(
             [source_of(it), it.mounted.at.clone(), it.mounted.user.clone()].map(plain);
         vec![it.id.to_string(), source, at, user, mode.to_owned(), time(it.since.0)]
     })
-}
-
-/// None where that cannot be found out at once.
-pub async fn for_status(client: &Client) -> Option<Mounts> {
-    let mounts = tokio::time::timeout(STATUS_TIMEOUT, files(client).mounts()).await.ok()?;
-    mounts.ok().filter(|it| !it.are_hidden)
 }
 
 pub fn print_summary(mounts: &[MountInfo], shows_all: bool) {

@@ -3,25 +3,26 @@
 //! A small cluster is shown node by node, with its troubles last. A large one begins with its troubles, and has a
 //! summary in place of the nodes that are well.
 
+pub mod compat;
+mod json;
 mod nodes;
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use futures::{StreamExt, stream};
-use onefold_admin::doctor::{
-    Finding, Severity, explain_repairs, judge_delays, judge_disks, judge_full_nodes, judge_status,
-    judge_workers, namespace_tolerance,
-};
+use onefold_admin::doctor::{self, Finding, failing_workers, judge_delays};
 use onefold_admin::words::duration;
-use onefold_admin::{ClusterStatus, ServiceInfo, ServiceState, StatusDetails, WorkerState};
-use onefold_client::{Client, ClientError};
+use onefold_admin::{
+    ClusterReport, PlacementStatus, ReportParts, ServiceInfo, ServiceState, WorkerState,
+};
+use onefold_client::{CallError, Client, ClientError};
+use onefold_files::mount::MountInfo;
 use onefold_image::Cluster;
 use onefold_image::records::{UNFINISHED, Unfinished};
 use onefold_kv::RangeRequest;
-use serde_json::{Value, json};
-use tokio::time::{Instant, timeout, timeout_at};
+use onefold_transport::RemoteError;
+use tokio::time::timeout;
 
 pub use self::nodes::{SMALL_CLUSTER_NODES_MAX, names};
 use crate::copying::copying;
@@ -31,15 +32,6 @@ use crate::placement;
 
 /// Troubles of one kind that are named without `--all`; further ones are only counted.
 const TROUBLES_SHOWN_MAX: usize = 10;
-
-/// How long all may take that is shown beside the status. What is later is left out.
-const EXTRAS_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// How long other nodes are asked for the details. This machine may not reach them.
-const DETAILS_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// Other nodes that are asked at once. Each of them asks all nodes.
-const OTHERS_AT_ONCE_MAX: usize = 3;
 
 /// The flags of the verb.
 #[derive(clap::Args)]
@@ -58,41 +50,47 @@ pub struct StatusArgs {
     all: bool,
 }
 
-/// The details in `answer`. If the node that gave it runs an older release, those of any newer one.
-pub async fn details(
-    client: &Client,
-    answer: Result<StatusDetails, ClientError>,
-    status: &ClusterStatus,
-) -> Option<StatusDetails> {
-    if answer.is_ok() {
-        return answer.ok();
+impl StatusArgs {
+    /// No more than is shown, since some parts grow with the cluster.
+    fn parts(&self, format: Format) -> ReportParts {
+        let is_json = format == Format::Json;
+        let mut parts = ReportParts::default();
+        parts.status = true;
+        parts.all_keyspaces = is_json;
+        parts.details = true;
+        parts.all_workers = is_json || self.workers;
+        parts.services = !is_json;
+        parts.delays = true;
+        parts.placement = true;
+        parts.events = self.events;
+        parts.mounts = true;
+        parts.busiest_buckets = self.placement;
+        parts
     }
-    let asking = ask_others(client, status, async |other| other.status_details().await);
-    Some(timeout(DETAILS_TIMEOUT, asking).await.ok()??.1)
 }
 
-/// The first answer of a node other than the one that gave `status`, and a client of it. Nodes of another
-/// version are asked first.
-pub async fn ask_others<T>(
-    client: &Client,
-    status: &ClusterStatus,
-    ask: impl AsyncFn(&Client) -> Result<T, ClientError>,
-) -> Option<(Client, T)> {
-    let answering = status.nodes.iter().filter_map(|it| Some((it, &it.status.as_ref()?.version)));
-    let (first, mut others): (Vec<_>, Vec<_>) =
-        answering.partition(|(it, _)| it.node == status.answered_by);
-    others.sort_by_key(|(_, version)| first.iter().any(|(_, of_first)| of_first == version));
-    let answers = stream::iter(others).map(async |(node, _)| {
-        let other = client.at(Some(status.cluster), vec![node.address.clone()]).ok()?;
-        let answer = ask(&other).await.ok()?;
-        Some((other, answer))
-    });
-    answers
-        .buffer_unordered(OTHERS_AT_ONCE_MAX)
-        .filter_map(std::future::ready)
-        .boxed_local()
-        .next()
-        .await
+async fn report(client: &Client, parts: ReportParts) -> Result<ClusterReport, ClientError> {
+    match client.report(parts).await {
+        Err(error) if compat::is_unknown(&error) => compat::status_report(client, parts).await,
+        answer => answer,
+    }
+}
+
+/// None on an older node, and in a cluster without a controller.
+fn placement_of(report: &ClusterReport) -> Option<&PlacementStatus> {
+    report.placement.as_ref()?.as_ref().ok()
+}
+
+fn live_mounts(report: &ClusterReport) -> &[MountInfo] {
+    match &report.mounts {
+        Some(mounts) => &mounts.live,
+        None => &[],
+    }
+}
+
+/// Why a part is missing that a flag has asked for, in the form that [`explain`](crate::reach::explain) knows.
+fn missing(error: &RemoteError) -> anyhow::Error {
+    ClientError::Call(CallError::Remote(error.clone())).into()
 }
 
 /// False where that cannot be found out at once.
@@ -112,117 +110,98 @@ pub async fn run(
     client: &Client,
     format: Format,
 ) -> anyhow::Result<ExitCode> {
-    let (deadline, is_text) = (Instant::now() + EXTRAS_TIMEOUT, format == Format::Table);
-    let (status, answer, full, placement, buckets, events, mounts, delays, extras) = tokio::join!(
-        async { if is_text { client.brief_status().await } else { client.status().await } },
-        client.status_details(),
-        client.full_nodes(),
-        client.placement(),
-        async {
-            let asking =
-                arguments.placement.then(|| timeout_at(deadline, client.busiest_buckets()))?;
-            asking.await.ok()?.ok()?
-        },
-        async { if arguments.events { client.events().await.map(Some) } else { Ok(None) } },
-        mount::for_status(client),
-        client.delays(),
-        async { if is_text { Extras::gather(client, deadline).await } else { Extras::default() } },
-    );
-    let (status, events, mounts) = (status?, events?, mounts.unwrap_or_default().live);
-    // An older node, or a cluster without a controller, still has a status.
-    let placement = if arguments.placement { Some(placement?) } else { placement.ok() };
-    let details = details(client, answer, &status).await;
-    let mut troubles = judge_status(&status);
-    troubles
-        .extend(details.iter().flat_map(judge_disks).filter(|it| it.severity == Severity::Failure));
-    let full = full.unwrap_or_default();
-    troubles.extend(judge_full_nodes(&full));
-    placement.iter().for_each(|it| placement::heed_maintenance(&mut troubles, it));
-    let delays = delays.ok();
-    if let Some(delays) = &delays {
-        explain_repairs(&mut troubles, delays);
+    let (answer, extras) =
+        tokio::join!(report(client, arguments.parts(format)), Extras::gather(client, format));
+    let report = answer?;
+    if let Some(Err(error)) = &report.events {
+        return Err(missing(error));
     }
-    let code = if troubles.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
-    if !is_text {
-        let mut value = serde_json::to_value(&status)?;
-        // The number does not fit into what many readers of JSON take for numbers.
-        value["cluster"] = status.cluster.to_string().into();
-        add_details(&mut value, &status, details.as_ref());
-        value["full_nodes"] = json!(full);
-        value["placement"] = json!(placement);
-        value["delays"] = json!(delays);
-        value["mounts"] = mounts.iter().map(mount::as_json).collect();
-        if arguments.placement {
-            value["busiest_buckets"] = json!(buckets);
-        }
-        if let Some(events) = events {
-            value["events"] = json!(events);
-        }
-        return print_json(&value).map(|()| code);
+    if arguments.placement
+        && let Some(Err(error)) = &report.placement
+    {
+        return Err(missing(error));
     }
+    let mut troubles = doctor::troubles(&report);
+    if let Some(placement) = placement_of(&report) {
+        placement::heed_maintenance(&mut troubles, placement);
+    }
+    match format {
+        Format::Json => print_json(&json::of_cluster(&report, &arguments))?,
+        Format::Table => print_text(&report, &troubles, &extras, &arguments)?,
+    }
+    Ok(if troubles.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
 
-    let is_large = status.nodes.len() > SMALL_CLUSTER_NODES_MAX;
-    let troubles = trouble_lines(&troubles, extras.has_unfinished_restore, arguments.all);
-    println!("cluster {}\n", status.cluster);
+fn print_text(
+    report: &ClusterReport,
+    troubles: &[Finding],
+    extras: &Extras,
+    arguments: &StatusArgs,
+) -> anyhow::Result<()> {
+    let is_large = report.nodes.len() > SMALL_CLUSTER_NODES_MAX;
+    let troubles = trouble_lines(troubles, extras.has_unfinished_restore, arguments.all);
+    println!("cluster {}\n", report.cluster);
     if is_large && !troubles.is_empty() {
         println!("{}\n", troubles.join("\n"));
     }
     if is_large {
-        nodes::summary(&status).iter().for_each(|line| println!("{line}"));
+        print_lines(&nodes::summary(report));
     }
     if !is_large || arguments.all {
-        nodes::print_table(&status)?;
+        nodes::print_table(report)?;
     }
-    if let Some(details) = &details {
-        crate::disk::print_status(&details.disks, arguments.all)?;
+    let disks = report.nodes.iter().filter_map(|member| Some((member.node, member.disks.clone()?)));
+    crate::disk::print_status(&disks.collect(), arguments.all)?;
+    print_files(report);
+    if let Some(line) = report.redundancy.as_ref().and_then(crate::fs::storage::summary) {
+        println!("{line}");
     }
-    print_files(&status);
-    let redundancy = details.as_ref().and_then(|it| it.redundancy.as_ref());
-    redundancy.and_then(crate::fs::storage::summary).inspect(|line| println!("{line}"));
-    mount::print_summary(&mounts, arguments.all);
-    print_services(&extras.services);
-    extras.sites.iter().for_each(|sites| println!("{sites}"));
-    details.iter().flat_map(notices).for_each(|line| println!("{line}"));
-    for finding in delays.iter().flat_map(judge_delays) {
-        println!("{}", plain(finding.to_string()));
+    mount::print_summary(live_mounts(report), arguments.all);
+    print_services(&report.services);
+    if let Some(sites) = &extras.sites {
+        println!("{sites}");
     }
-    if let Some(placement) = &placement {
-        let notices = placement::notices(placement, arguments.placement || arguments.all);
-        notices.iter().for_each(|line| println!("{line}"));
+    print_lines(&notices(report));
+    if let Some(placement) = placement_of(report) {
+        print_lines(&placement::notices(placement, arguments.placement || arguments.all));
         if arguments.placement {
             placement::print_loads(placement, arguments.all)?;
-            placement::print_buckets(&buckets.unwrap_or_default())?;
+            placement::print_buckets(report.busiest_buckets.as_deref().unwrap_or_default())?;
         }
     }
-    if let Some(events) = events {
-        placement::print_events(&events)?;
+    if let Some(Ok(events)) = &report.events {
+        placement::print_events(events)?;
     }
     if arguments.workers {
-        print_workers(&status, details.as_ref(), !is_large || arguments.all)?;
+        print_workers(report, !is_large || arguments.all)?;
     }
     if !is_large {
-        troubles.iter().for_each(|line| println!("{line}"));
+        print_lines(&troubles);
     }
-    Ok(code)
+    Ok(())
 }
 
-/// What only the text shows.
+fn print_lines(lines: &[String]) {
+    for line in lines {
+        println!("{line}");
+    }
+}
+
+/// What the text shows beside the report: the records of standbys and restores, which their own commands read.
 #[derive(Default)]
 struct Extras {
-    services: Vec<ServiceInfo>,
     sites: Option<String>,
     has_unfinished_restore: bool,
 }
 
 impl Extras {
-    async fn gather(client: &Client, deadline: Instant) -> Self {
-        let (services, sites, has_unfinished_restore) = tokio::join!(
-            timeout_at(deadline, client.services()),
-            crate::standby::summary(client),
-            has_unfinished_restore(client),
-        );
-        let services = services.ok().and_then(Result::ok).unwrap_or_default();
-        Self { services, sites, has_unfinished_restore }
+    async fn gather(client: &Client, format: Format) -> Self {
+        if format == Format::Json {
+            return Self::default();
+        }
+        let (sites, has_unfinished_restore) =
+            tokio::join!(crate::standby::summary(client), has_unfinished_restore(client));
+        Self { sites, has_unfinished_restore }
     }
 }
 
@@ -253,27 +232,10 @@ fn trouble_lines(
     lines
 }
 
-/// What no node could report is `null`.
-fn add_details(value: &mut Value, status: &ClusterStatus, details: Option<&StatusDetails>) {
-    value["redundancy"] = json!(details.and_then(|it| it.redundancy.as_ref()));
-    value["namespace_tolerance"] = json!(namespace_tolerance(status));
-    for (place, report) in status.nodes.iter().enumerate() {
-        value["nodes"][place]["disks"] = json!(details.and_then(|it| it.disks.get(&report.node)));
-        value["nodes"][place]["workers"] =
-            json!(details.and_then(|it| it.workers.get(&report.node)));
-    }
-    value["ownerless"] = json!(details.map(|it| &it.ownerless));
-    let forced = details.and_then(|it| it.forced);
-    value["forced"] = json!(forced);
-    if let Some(forced) = forced {
-        value["forced"]["former"] = forced.former.to_string().into();
-    }
-}
-
 /// What an operator should know, and that leaves the exit code as it is.
-fn notices(details: &StatusDetails) -> Vec<String> {
+fn notices(report: &ClusterReport) -> Vec<String> {
     let mut lines = Vec::new();
-    if let Some(forced) = details.forced {
+    if let Some(forced) = report.forced {
         lines.push(format!(
             "forced with --force-new-cluster from node {} of cluster {}, whose writes after {} UTC are not here",
             forced.survivor,
@@ -281,33 +243,34 @@ fn notices(details: &StatusDetails) -> Vec<String> {
             time(forced.newest_entry.get()),
         ));
     }
-    if !details.ownerless.services.is_empty() {
+    let ownerless = report.ownerless.clone().unwrap_or_default();
+    if !ownerless.services.is_empty() {
         lines.push(format!(
             "services without an owner, which may change every key and file: {}; run `onefold service take-over` for each",
-            plain(details.ownerless.services.join(", ")),
+            plain(ownerless.services.join(", ")),
         ));
     }
-    if details.ownerless.backup_schedule {
+    if ownerless.backup_schedule {
         lines.push("the backup schedule has no owner; set it again as an administrator".to_owned());
     }
-    if let failing @ 1.. = judge_workers(details).len() {
+    if let failing @ 1.. = failing_workers(report).len() {
         lines.push(format!(
             "background workers that keep failing: {failing}; see `onefold status --workers`"
         ));
     }
+    for finding in report.delays.iter().flat_map(judge_delays) {
+        lines.push(plain(finding.to_string()));
+    }
     lines
 }
 
-fn print_workers(
-    status: &ClusterStatus,
-    details: Option<&StatusDetails>,
-    shows_all: bool,
-) -> anyhow::Result<()> {
-    let (mut rows, mut unknown) = (Vec::new(), Vec::new());
-    for report in status.nodes.iter().filter(|report| report.status.is_some()) {
-        match details.and_then(|it| it.workers.get(&report.node)) {
-            Some(workers) => rows.extend(workers.iter().map(|worker| (report.node, worker))),
-            None => unknown.push(report.node),
+fn print_workers(report: &ClusterReport, shows_all: bool) -> anyhow::Result<()> {
+    let mut rows = Vec::new();
+    let mut unknown = Vec::new();
+    for member in report.nodes.iter().filter(|member| member.status.is_some()) {
+        match &member.workers {
+            Some(workers) => rows.extend(workers.iter().map(|worker| (member.node, worker))),
+            None => unknown.push(member.node),
         }
     }
     let count = rows.len();
@@ -339,8 +302,8 @@ fn print_workers(
     Ok(())
 }
 
-fn print_files(status: &ClusterStatus) {
-    if let Some(files) = &status.files {
+fn print_files(report: &ClusterReport) {
+    if let Some(files) = &report.files {
         println!(
             "{} files in {} buckets, {}; {} chunks, {} short of replicas, {} unavailable, {} \
              being replicated",
@@ -375,7 +338,7 @@ fn print_services(services: &[ServiceInfo]) {
 
 #[cfg(test)]
 mod tests {
-    use onefold_admin::doctor::Check;
+    use onefold_admin::doctor::{Check, Severity};
 
     use super::*;
 

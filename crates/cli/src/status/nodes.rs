@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use onefold_admin::{ClusterStatus, NodeReport, NodeStatus, Role};
+use onefold_admin::{ClusterReport, MemberReport, NodeStatus, Role};
 use onefold_types::{GroupId, NodeId};
 
 use crate::output::{Format, bytes, plain, print_rows};
@@ -13,7 +13,7 @@ pub const SMALL_CLUSTER_NODES_MAX: usize = 20;
 /// Keyspaces that a row names; further ones are only counted.
 const KEYSPACES_SHOWN_MAX: usize = 4;
 
-pub(super) fn print_table(status: &ClusterStatus) -> anyhow::Result<()> {
+pub(super) fn print_table(status: &ClusterReport) -> anyhow::Result<()> {
     let head = ["node", "state", "peer", "etcd", "s3", "http", "leads", "log", "table"];
     let leaders = status.leaders();
     print_rows(Format::Table, &head, &status.nodes, |node| cells(status, &leaders, node))?;
@@ -22,9 +22,9 @@ pub(super) fn print_table(status: &ClusterStatus) -> anyhow::Result<()> {
 }
 
 fn cells(
-    cluster: &ClusterStatus,
+    cluster: &ClusterReport,
     leaders: &BTreeMap<GroupId, NodeId>,
-    report: &NodeReport,
+    report: &MemberReport,
 ) -> Vec<String> {
     let mut cells = vec![report.node.to_string()];
     let Some(status) = &report.status else {
@@ -52,8 +52,8 @@ fn led(node: &NodeStatus, leaders: &BTreeMap<GroupId, NodeId>) -> impl Iterator<
 }
 
 /// A few lines, however many nodes and keyspaces there are.
-pub(super) fn summary(status: &ClusterStatus) -> Vec<String> {
-    let answering: Vec<_> = status.nodes.iter().flat_map(|report| &report.status).collect();
+pub(super) fn summary(status: &ClusterReport) -> Vec<String> {
+    let answering: Vec<_> = status.statuses().collect();
     let leaders = status.leaders();
     let range = |of: &dyn Fn(&NodeStatus) -> u64, show: fn(u64) -> String| {
         let values = || answering.iter().map(|node| of(node));

@@ -2,9 +2,13 @@
 
 use std::net::TcpListener;
 
+use onefold_admin::{MemberReport, ReportParts};
+use onefold_client::Client;
+use onefold_types::NodeId;
 use serde_json::Value;
 
 use crate::encrypted::site::Site;
+use crate::local_cluster::LocalCluster;
 
 #[test]
 fn troubles_are_named_with_their_remedies_until_no_node_is_left() {
@@ -31,12 +35,54 @@ fn troubles_are_named_with_their_remedies_until_no_node_is_left() {
     site.kill(2);
     site.until("(onefold doctor || :) | grep 'failure *leaders *system has no leader'");
     let said = site.must("onefold doctor --bundle b.tar.gz && tar -tf b.tar.gz");
-    for words in ["not in it: node 2", "node-1/log.txt", "node-3/missing.txt"] {
+    for words in
+        ["not in it: node 2", "report.json", "facts.json", "node-1/log.txt", "node-3/missing.txt"]
+    {
         assert!(said.contains(words), "{said}");
     }
     site.refuses("onefold doctor --bundle b.tar.gz", "exists");
     site.kill(1);
     site.refuses("onefold doctor --output json", "\"problem\": \"no cluster answers");
+}
+
+#[test]
+fn a_report_has_the_wanted_parts_and_the_released_calls_tell_the_same() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let mut cluster = LocalCluster::start(folder.path(), 3);
+    cluster.act("kill", 3);
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let address = cluster.nodes[0].peer.clone();
+    let client = runtime.block_on(async { Client::new(vec![address]) }).expect("an address");
+    let running = [NodeId(1), NodeId(2)];
+
+    let bare = runtime.block_on(client.report(ReportParts::default())).expect("node 1 answers");
+    assert_eq!(bare.nodes.len(), 3);
+    assert!(bare.nodes[2].error.is_some());
+    assert!(bare.files.is_none() && bare.delays.is_none() && bare.placement.is_none());
+    for member in &bare.nodes {
+        assert!(member.status.is_none() && member.workers.is_none() && member.health.is_none());
+    }
+
+    // On a busy machine a node may answer late.
+    cluster.wait_for("both nodes to tell all", |_| {
+        let report = runtime.block_on(client.report(ReportParts::for_doctor()));
+        let is_whole = |member: &MemberReport| {
+            member.status.is_some() && member.health.is_some() && member.disks.is_some()
+        };
+        report.is_ok_and(|report| report.nodes[..2].iter().all(is_whole))
+    });
+    cluster.wait_for("the released facts to have both", |_| {
+        let facts = runtime.block_on(client.facts()).expect("node 1 answers");
+        assert_eq!(facts.members.len(), 3);
+        assert!(facts.status.nodes[2].error.is_some());
+        facts.health.keys().eq(&running) && facts.status.nodes[1].status.is_some()
+    });
+    cluster.wait_for("the released details to have both", |_| {
+        let details = runtime.block_on(client.status_details()).expect("node 1 answers");
+        assert!(details.workers[&NodeId(1)].iter().any(|worker| worker.name == "space-watch"));
+        details.workers.keys().eq(&running) && details.disks.keys().eq(&running)
+    });
+    cluster.stop();
 }
 
 #[test]

@@ -3,7 +3,6 @@
 use std::sync::atomic::Ordering;
 
 use onefold_files_chunkserver::Slowness;
-use onefold_types::NodeId;
 
 use super::LocalFiles;
 use crate::api::FilesError;
@@ -18,17 +17,12 @@ impl LocalFiles {
             Slowness { writes: is_node_slow, reads: is_node_slow, consensus };
     }
 
-    /// The nodes that are slow or have a slow disk, as the leader has last said.
-    pub fn slow_nodes(&self) -> Vec<NodeId> {
-        self.leader.host.0.slow.nodes()
-    }
-
     /// What the under-replicated chunks wait for.
     ///
     /// # Errors
-    /// When the namespace has no leader, or that runs 0.3.0 or earlier.
+    /// When this node does not lead the namespace.
     pub async fn waiting_chunks(&self) -> Result<Vec<WaitingChunks>, FilesError> {
-        self.leader.waiting().await
+        Ok(self.leader.master.stock().await?.waiting)
     }
 
     /// Stops or resumes the moves of chunks and buckets that make no data safer. Whichever node leads the namespace

@@ -18,7 +18,8 @@ use crate::api::FilesError;
 use crate::content::{Content, extents_in};
 use crate::methods::{AskMount, ChangeMount, EvictMount, ListMounts, MountAnswer, StoreForMount};
 use crate::mount::{
-    CALL_BYTES_MAX, MountCommand, MountId, Operation, Outcome, PIECES_MAX, Piece, Question, Token,
+    CALL_BYTES_MAX, MountCommand, MountId, Mounts, Operation, Outcome, PIECES_MAX, Piece, Question,
+    Token,
 };
 use crate::sessions::Once;
 
@@ -44,6 +45,17 @@ pub struct MountMetrics {
 }
 
 impl LocalFiles {
+    /// The mounts of all machines.
+    ///
+    /// # Errors
+    /// When the namespace does not answer.
+    pub async fn mounts(&self) -> Result<Mounts, FilesError> {
+        if !self.groups().has(Feature::Mounts) {
+            return Ok(Mounts::default());
+        }
+        self.commands.router().mounts().await
+    }
+
     /// What this node does for mounts.
     pub fn mount_metrics(&self) -> MountMetrics {
         let mut mounts = 0;
@@ -188,13 +200,7 @@ impl MountService {
         router.answer(EvictMount, self, async |service, (bucket, mount)| {
             Ok(service.evict(bucket, mount).await)
         });
-        router.answer(ListMounts, &self.files, async |files, ()| {
-            Ok(if files.groups().has(Feature::Mounts) {
-                files.commands.router().mounts().await
-            } else {
-                Ok(Default::default())
-            })
-        });
+        router.answer(ListMounts, &self.files, async |files, ()| Ok(files.mounts().await));
         let service = self.clone();
         router.call::<StoreForMount, _, _>(move |_, (bucket, _), body| {
             let service = service.clone();

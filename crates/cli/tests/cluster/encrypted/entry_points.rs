@@ -62,6 +62,11 @@ const TABLE: &[(&str, &str)] = &[
     ("peer fs storage", "AOR------"),
     ("peer fs unavailable", "AORCMG---"),
     ("peer status --events", "AOR------"),
+    (
+        r#"{ peer status --placement --output json || true; } | grep '"busiest_buckets": \['"#,
+        "A-R------",
+    ),
+    (r#"{ peer doctor --output json || true; } | grep '"mounts"'"#, "A-R------"),
     ("peer node maintenance 1 --end", "AO-------"),
     ("peer node revive", "A--------"),
     ("peer rebalance resume", "AO-------"),

@@ -1,8 +1,7 @@
 //! What `onefold doctor` and the console say at a primary about its standbys.
 
-use onefold_admin::doctor::{Check, Finding, Severity};
-
-use crate::api::Lag;
+use super::{Check, Finding, Severity};
+use crate::StandbyLag;
 
 /// A primary does not know a standby's interval, so a lag of this length may be meant so.
 const NOTE_LAG_MS: u64 = 30_000;
@@ -11,7 +10,7 @@ const NOTE_LAG_MS: u64 = 30_000;
 const WARNING_LAG_MS: u64 = 300_000;
 
 /// A finding if the standby has stopped, or has not ended a round for long.
-pub fn judge_lag(lag: &Lag) -> Option<Finding> {
+pub(super) fn judge(lag: &StandbyLag) -> Option<Finding> {
     let cluster = lag.cluster;
     let seconds = lag.lag_ms / 1000;
     if lag.has_stopped {
@@ -39,8 +38,8 @@ mod tests {
     use super::*;
 
     fn severity(lag_ms: u64, has_stopped: bool) -> Option<Severity> {
-        let lag = Lag { cluster: ClusterId(7), lag_ms, has_stopped };
-        judge_lag(&lag).map(|finding| finding.severity)
+        let lag = StandbyLag { cluster: ClusterId(7), lag_ms, has_stopped };
+        judge(&lag).map(|finding| finding.severity)
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! What is gathered to be judged.
+//! How a machine is, and what goes into a support bundle.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,70 +8,11 @@ use onefold_types::{DurationCounts, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::SLOW_SYNC;
-use crate::{BackupSchedule, ClusterStatus, KeyspaceUsage, NodeInfo, ServiceInfo};
+use crate::KeyspaceUsage;
 
 methods! {
-    /// Asks a node about its machine.
-    370 pub GetHealth "node.health" () => Health, Monitor on Cluster;
-    /// Has a node ask all others. It answers without a majority, too.
-    371 pub GetFacts "node.facts" () => Facts, Monitor on Cluster;
-    /// As [`GetFacts`], with a status that leaves out the keyspaces that each node serves without a problem.
-    373 pub GetBriefFacts "node.brief_facts" () => Facts, Monitor on Cluster;
     /// Has any node fetch what this one puts into a support bundle.
     372 pub GetSupportBundle "node.dossier" NodeId => SupportBundle, Administer on Cluster;
-}
-
-/// All that is known of a cluster. What is missing is not judged.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Facts {
-    /// What `onefold status` shows.
-    pub status: ClusterStatus,
-    /// The nodes, with their states and zones.
-    pub members: Vec<NodeInfo>,
-    /// The machines of those that answer, and are new enough to tell.
-    pub health: BTreeMap<NodeId, Examined>,
-    /// The services.
-    pub services: Vec<ServiceInfo>,
-    /// The schedule of backups, if there is one.
-    pub backups: Option<BackupSchedule>,
-    /// Why it takes no writes.
-    pub refusal: Option<String>,
-    /// Buckets whose restore has begun and not ended.
-    pub buckets_being_restored: Vec<String>,
-    /// Of a standby: how far it is behind, and what keeps it from following.
-    pub standby: Option<(Duration, Option<String>)>,
-    /// The level that the cluster uses.
-    pub level: Option<u32>,
-    /// What who asks adds of its own.
-    pub visitor: Option<Visitor>,
-}
-
-impl From<ClusterStatus> for Facts {
-    fn from(status: ClusterStatus) -> Self {
-        Self {
-            status,
-            members: Vec::new(),
-            health: BTreeMap::new(),
-            services: Vec::new(),
-            backups: None,
-            refusal: None,
-            buckets_being_restored: Vec::new(),
-            standby: None,
-            level: None,
-            visitor: None,
-        }
-    }
-}
-
-/// What a node said, and when by the clock of the node that asked, in milliseconds since 1970.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Examined {
-    /// What it said.
-    pub health: Health,
-    /// When it was asked.
-    pub asked_ms: u64,
-    /// When its answer came.
-    pub answered_ms: u64,
 }
 
 /// How a node's machine is.

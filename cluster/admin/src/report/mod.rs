@@ -1,0 +1,263 @@
+//! The status of a cluster and of each of its nodes: all that `onefold status`, `onefold doctor`, the support bundle
+//! and the console show.
+//!
+//! ```text
+//! client ── ReportParts ─▶ any node ── ReportParts ─▶ every node
+//!        ◀─ ClusterReport ─         ◀─ MemberReport ─
+//! ```
+//!
+//! All three are tagged records, so each can gain a field. `CONTRIBUTING.md` says how.
+
+mod packed;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use onefold_files::mount::Mounts;
+use onefold_files::repairs::WaitingChunks;
+use onefold_files::storage::Redundancy;
+use onefold_files::{DiskInfo, Usage};
+use onefold_transport::{RemoteCode, RemoteError, methods};
+use onefold_types::tagged::{Record, Tagged};
+use onefold_types::{ClusterId, ClusterTime, GroupId, NodeId};
+use serde::{Deserialize, Serialize};
+
+use crate::doctor::{Health, Visitor};
+use crate::status::leaders;
+use crate::{
+    BackupSchedule, BucketLoad, ClusterEvent, Delays, ForcedCluster, FullNodes, NodeInfo,
+    NodeStatus, Ownerless, PlacementStatus, ServiceInfo, SlowPart, StatusScope, WorkerStatus,
+    group_name,
+};
+
+methods! {
+    /// Has any node gather the report. It answers without a majority, too. Nodes up to 0.3.0 do not know the call.
+    625 pub GetClusterReport "cluster.report" Tagged<ReportParts> => Tagged<ClusterReport>, Monitor on Cluster;
+    /// From the node that gathers to each other one. Nodes up to 0.3.0 do not know the call.
+    626 pub GetMemberReport "node.report" Tagged<ReportParts> => Tagged<MemberReport>, Peer on Cluster;
+}
+
+/// Which parts of a report are wanted. The default is none of them. A node ignores a part that it does not know.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct ReportParts {
+    /// Each node's ports and replicas, and what the file system holds.
+    pub status: bool,
+    /// With `status`: every keyspace that each node serves, and not only the ports that are not open. This grows
+    /// with the number of nodes times that of keyspaces.
+    pub all_keyspaces: bool,
+    /// Each node's disks and failing workers, the redundancy of files, a forced start, and work without an owner.
+    pub details: bool,
+    /// With `details`: the workers that do not fail, too.
+    pub all_workers: bool,
+    /// With `status`: each node's machine, and what else only the doctor judges.
+    pub health: bool,
+    /// The services.
+    pub services: bool,
+    /// What is slow, what repairs wait for, and whether rebalancing is paused.
+    pub delays: bool,
+    /// What the controller saw in its last round.
+    pub placement: bool,
+    /// The latest events of nodes and groups.
+    pub events: bool,
+    /// The mounts. Left out for a user who may not read all buckets.
+    pub mounts: bool,
+    /// The buckets with the most S3 traffic. Left out for a user who may not read all buckets.
+    pub busiest_buckets: bool,
+    /// Whether a report will do that was gathered for another caller: up to 100 ms ago for each node, and at most 30 s.
+    pub may_be_recent: bool,
+}
+
+impl Record for ReportParts {
+    const NAME: &'static str = "the request for a report";
+}
+
+impl ReportParts {
+    /// All that [`judge_report`](crate::doctor::judge_report) looks at.
+    pub fn for_doctor() -> Self {
+        Self {
+            status: true,
+            details: true,
+            health: true,
+            services: true,
+            delays: true,
+            mounts: true,
+            ..Self::default()
+        }
+    }
+
+    /// What a call asks for.
+    ///
+    /// # Errors
+    /// When its request is damaged.
+    pub fn of_request(request: &Tagged<Self>) -> Result<Self, RemoteError> {
+        request.decode().map_err(|error| RemoteError::new(RemoteCode::Invalid, error.to_string()))
+    }
+
+    /// These without the parts that only a user gets who may read all buckets.
+    #[must_use]
+    pub fn without_restricted(self) -> Self {
+        Self { mounts: false, busiest_buckets: false, ..self }
+    }
+
+    /// How much a node's status says of the keyspaces.
+    pub fn scope(self) -> StatusScope {
+        if self.all_keyspaces { StatusScope::Full } else { StatusScope::Problems }
+    }
+}
+
+/// How the cluster is. A field is empty if its [part](ReportParts) was not wanted, if its source did not answer in
+/// time, or if the node that gathered the report does not know it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct ClusterReport {
+    /// The cluster.
+    pub cluster: ClusterId,
+    /// The node that gathered the report.
+    pub answered_by: NodeId,
+    /// Every member, by ascending number, whether it answers or not.
+    pub nodes: Vec<MemberReport>,
+    /// The names of the keyspaces, by their groups.
+    pub keyspaces: BTreeMap<GroupId, String>,
+    /// The nodes whose data directories are full.
+    pub full_nodes: FullNodes,
+
+    /// What the file system holds. Part `status`.
+    pub files: Option<Usage>,
+
+    /// How file data is kept, and what it survives. Part `details`.
+    pub redundancy: Option<Redundancy>,
+    /// How the cluster was forced, if it was. Part `details`.
+    pub forced: Option<ForcedCluster>,
+    /// What runs without any user's rights being checked. Part `details`.
+    pub ownerless: Option<Ownerless>,
+
+    /// Every node that the cluster knows, removed ones included, with its state and zone. Part `health`.
+    pub registry: Vec<NodeInfo>,
+    /// The level that the cluster uses. Part `health`.
+    pub level: Option<u32>,
+    /// The time by which files expire and locks end; none while no majority is heard. Part `health`.
+    pub time: Option<ClusterTime>,
+    /// The schedule of backups, if there is one. Part `health`.
+    pub backups: Option<BackupSchedule>,
+    /// Why the cluster takes no writes. Part `health`.
+    pub refusal: Option<String>,
+    /// Buckets whose restore has begun and not ended. Part `health`.
+    pub buckets_being_restored: Vec<String>,
+    /// How the cluster follows its primary, if it is a standby. Part `health`.
+    pub standby: Option<StandbyProgress>,
+    /// How far each standby of this cluster is behind. Part `health`.
+    pub standby_lags: Vec<StandbyLag>,
+
+    /// The services. Part `services`.
+    #[serde(with = "packed")]
+    pub services: Vec<ServiceInfo>,
+    /// What holds the cluster up. Part `delays`.
+    pub delays: Option<Delays>,
+    /// The controller's last round, or why there is none. Part `placement`.
+    pub placement: Option<Result<PlacementStatus, RemoteError>>,
+    /// The latest events, the oldest first, or why they cannot be read. Part `events`.
+    pub events: Option<Result<Vec<ClusterEvent>, RemoteError>>,
+    /// The mounts of all machines. Part `mounts`.
+    pub mounts: Option<Mounts>,
+    /// The busiest buckets, the busiest first. Part `busiest_buckets`.
+    pub busiest_buckets: Option<Vec<BucketLoad>>,
+
+    /// What only the machine knows on which somebody asks. No node fills it in.
+    pub visitor: Option<Visitor>,
+}
+
+impl Record for ClusterReport {
+    const NAME: &'static str = "the cluster's report";
+}
+
+impl ClusterReport {
+    /// The status of each node that answers.
+    pub fn statuses(&self) -> impl Iterator<Item = &NodeStatus> {
+        self.nodes.iter().filter_map(|member| member.status.as_ref())
+    }
+
+    /// The machine of each node that tells of it.
+    pub fn healths(&self) -> impl Iterator<Item = (NodeId, &Health)> {
+        self.nodes.iter().filter_map(|member| Some((member.node, member.health.as_ref()?)))
+    }
+
+    /// The machine of one node, if it tells of it.
+    pub fn health_of(&self, node: NodeId) -> Option<&Health> {
+        self.nodes.iter().find(|member| member.node == node)?.health.as_ref()
+    }
+
+    /// The leader of each group that has one: what the replica with the highest term says.
+    pub fn leaders(&self) -> BTreeMap<GroupId, NodeId> {
+        leaders(self.statuses())
+    }
+
+    /// What a group is called in tables.
+    pub fn group_name(&self, group: GroupId) -> String {
+        self.keyspaces.get(&group).cloned().unwrap_or_else(|| group_name(group))
+    }
+}
+
+/// How one node is. A field is empty if its [part](ReportParts) was not wanted, if the node does not answer, or if
+/// that node or the one that gathered the report does not know it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct MemberReport {
+    /// The node.
+    pub node: NodeId,
+    /// Its peer address. This and the next three fields come from the node that gathered the report.
+    pub address: String,
+    /// Why it does not answer.
+    pub error: Option<String>,
+    /// When it was asked, in milliseconds since 1970.
+    pub asked_ms: u64,
+    /// When its answer came, by the same clock.
+    pub answered_ms: u64,
+
+    /// Its ports and replicas. Part `status`.
+    #[serde(with = "packed")]
+    pub status: Option<NodeStatus>,
+    /// Its background workers, by name. Part `details`.
+    pub workers: Option<Vec<WorkerStatus>>,
+    /// Its disks for chunks. Part `details`.
+    pub disks: Option<Vec<DiskInfo>>,
+    /// Its machine. Part `health`.
+    pub health: Option<Health>,
+    /// What is slow there. Part `delays`.
+    pub slow: Vec<SlowPart>,
+    /// What the under-replicated chunks wait for, if it leads the files. Part `delays`.
+    pub waiting: Vec<WaitingChunks>,
+}
+
+impl Record for MemberReport {
+    const NAME: &'static str = "a node's report";
+}
+
+/// How a standby follows its primary.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct StandbyProgress {
+    /// How far it is behind.
+    pub lag: Duration,
+    /// What keeps it from following.
+    pub problem: Option<String>,
+}
+
+/// How far a standby is behind, as its primary knows it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct StandbyLag {
+    /// The standby.
+    pub cluster: ClusterId,
+    /// Milliseconds since the beginning of the last round that it has reported.
+    pub lag_ms: u64,
+    /// Whether it has said since then that it keeps data which the primary has lost, and waits for an operator.
+    pub has_stopped: bool,
+}

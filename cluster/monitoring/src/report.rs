@@ -1,0 +1,314 @@
+//! Gathers the reports of this node and of the cluster. It needs no majority, and writes nothing.
+//!
+//! All sources are asked at once, and each has a time limit. What does not answer leaves its field empty, and never
+//! costs the rest of the report.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use onefold_admin::{
+    ClusterEvent, ClusterReport, Delays, GetClusterReport, GetMemberReport, MemberReport, NodeInfo,
+    ReportParts, ServiceInfo, WorkerState,
+};
+use onefold_membership::STATUS_TIMEOUT;
+use onefold_membership::fan_out::ask_each;
+use onefold_membership::placement::{LocalNode, Placement, events, nodes, rebalancing};
+use onefold_node_core::placement::World;
+use onefold_node_core::registry::Registry;
+use onefold_transport::{Peers, RemoteCode, RemoteError, Router};
+use onefold_types::NodeId;
+use onefold_types::tagged::Tagged;
+use tokio::time::{Instant, timeout};
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::buckets::Buckets;
+use crate::compat::report_of_older;
+use crate::details::Details;
+use crate::doctor::Doctor;
+use crate::machine::clock_ms;
+use crate::recent::{Recent, age_max};
+use crate::slow::SlowWatch;
+use crate::space::Space;
+use crate::status::LocalStatus;
+
+/// How long a node waits for a part of its own report. It is less than [`STATUS_TIMEOUT`], after which the whole
+/// node passes for silent.
+const OWN_PART_TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// Long enough to get past a silent replica of the system group, and less than the 10 s that a client waits.
+const EVENTS_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// What the reports are read from.
+pub struct Reporter {
+    /// This node.
+    pub local: Arc<LocalStatus>,
+    /// What the controller sees.
+    pub placement: Arc<Placement>,
+    /// Workers, a forced start, and work without an owner.
+    pub details: Arc<Details>,
+    /// The machine, backups and standbys.
+    pub doctor: Arc<Doctor>,
+    /// Which data directories are full.
+    pub space: Arc<Space>,
+    /// What is slow on this node.
+    pub slow: Arc<SlowWatch>,
+    /// The busiest buckets.
+    pub buckets: Arc<Buckets>,
+    /// What callers may share.
+    pub recent: RecentReports,
+}
+
+/// The latest reports for callers that accept [recent ones](ReportParts::may_be_recent).
+#[derive(Default)]
+pub struct RecentReports(Recent<ReportParts, ClusterReport>);
+
+impl Reporter {
+    /// Enters the methods into the node's router.
+    pub fn register(self: &Arc<Self>, router: &mut Router) {
+        router.answer(GetClusterReport, self, async |reporter, request| {
+            let parts = ReportParts::of_request(&request)?;
+            let report = reporter.cluster_report(parts).await;
+            Ok(Tagged::new(&report))
+        });
+        router.answer_node(GetMemberReport, self, async |reporter, _, request| {
+            let parts = ReportParts::of_request(&request)?;
+            let report = reporter.own_report(parts).await;
+            Ok(Tagged::new(&report))
+        });
+    }
+
+    /// The report of the cluster. The caller's right to the restricted parts has been checked.
+    pub(crate) async fn cluster_report(&self, parts: ReportParts) -> ClusterReport {
+        // The restricted parts are gathered for each caller, so that users with other rights can share the rest.
+        let mut report = ClusterReport::default();
+        let mut mounts = None;
+        let mut busiest_buckets = None;
+        tokio::join!(
+            fill(true, &mut report, self.shared_report(parts.without_restricted())),
+            fill(parts.mounts, &mut mounts, in_time(self.local.files.mounts())),
+            fill(parts.busiest_buckets, &mut busiest_buckets, some(self.buckets.busiest())),
+        );
+        report.mounts = mounts;
+        report.busiest_buckets = busiest_buckets;
+        report
+    }
+
+    async fn shared_report(&self, parts: ReportParts) -> ClusterReport {
+        let gathering = Box::pin(self.gather(parts));
+        if !parts.may_be_recent {
+            return gathering.await;
+        }
+        self.recent.0.get(parts, age_max(&self.local.member), gathering).await
+    }
+
+    /// Fills in the fields of the cluster's report.
+    async fn gather(&self, parts: ReportParts) -> ClusterReport {
+        let local = &self.local;
+        let member = &local.member;
+        let doctor = &self.doctor;
+        let registry = member.registry.get();
+
+        let mut report = ClusterReport::default();
+        let mut being_restored = None;
+        let mut standby_lags = None;
+        let mut is_paused = None;
+        let files = local.files.clone();
+        let redundancy = apart(STATUS_TIMEOUT, async move { files.redundancy().await.ok() });
+        tokio::join!(
+            fill(true, &mut report.nodes, self.ask_members(&registry, parts)),
+            fill(parts.status, &mut report.files, local.files_usage()),
+            fill(parts.details, &mut report.redundancy, redundancy),
+            fill(parts.details, &mut report.ownerless, some(self.details.read_ownerless())),
+            fill(parts.health, &mut report.level, in_time(member.level.current(true))),
+            fill(parts.health, &mut report.time, doctor.cluster_time()),
+            fill(parts.health, &mut report.refusal, doctor.refusal()),
+            fill(parts.health, &mut being_restored, in_time(local.files.buckets_being_restored())),
+            fill(parts.health, &mut standby_lags, in_time(doctor.standby.lags())),
+            fill(parts.services, &mut report.services, self.services()),
+            fill(parts.delays, &mut is_paused, in_time(rebalancing::is_paused(member))),
+            fill(parts.placement, &mut report.placement, some(self.placement.last_status())),
+            fill(parts.events, &mut report.events, some(self.events())),
+        );
+
+        report.cluster = member.cluster;
+        report.answered_by = member.id;
+        report.keyspaces = local.keyspace_names();
+        report.full_nodes = self.space.full_nodes();
+        if parts.details {
+            report.forced = self.details.forced();
+        }
+        if parts.health {
+            report.registry = self.describe_registry(&registry, &report);
+            report.backups = doctor.backups.schedule();
+            report.buckets_being_restored = being_restored.unwrap_or_default();
+            report.standby = doctor.standby_progress();
+            report.standby_lags = standby_lags.unwrap_or_default();
+        }
+        if parts.delays {
+            report.delays = Some(delays(&report.nodes, is_paused == Some(true)));
+        }
+        report
+    }
+
+    /// Fills in the fields of this node's report.
+    async fn own_report(&self, parts: ReportParts) -> MemberReport {
+        let mut report = MemberReport::default();
+        let mut waiting = None;
+        let doctor = self.doctor.clone();
+        let health = apart(OWN_PART_TIMEOUT, async move { doctor.health().await });
+        let files = self.local.files.clone();
+        let chunks = apart(OWN_PART_TIMEOUT, async move { files.waiting_chunks().await.ok() });
+        tokio::join!(
+            fill(parts.health, &mut report.health, health),
+            fill(parts.delays, &mut waiting, chunks),
+        );
+
+        report.node = self.local.member.id;
+        if parts.status {
+            report.status = Some(self.local.status(parts.scope()));
+        }
+        if parts.details {
+            let mut workers = self.details.workers();
+            workers.retain(|worker| parts.all_workers || worker.state == WorkerState::Failing);
+            report.workers = Some(workers);
+            report.disks = Some(self.local.disks.list());
+        }
+        if parts.delays {
+            report.slow = self.slow.slow_parts();
+            report.waiting = waiting.unwrap_or_default();
+        }
+        report
+    }
+
+    async fn ask_members(&self, registry: &Registry, parts: ReportParts) -> Vec<MemberReport> {
+        let ids: Vec<NodeId> = registry.members().map(|record| record.id).collect();
+        let ask = |id, time_left| self.member_report(id, parts, time_left);
+        let answers = ask_each(ids, STATUS_TIMEOUT, ask).await;
+        let mut reports = Vec::new();
+        for (record, (_, mut report)) in registry.members().zip(answers) {
+            report.node = record.id;
+            report.address.clone_from(&record.address);
+            reports.push(report);
+        }
+        reports
+    }
+
+    async fn member_report(
+        &self,
+        id: NodeId,
+        parts: ReportParts,
+        time_left: Duration,
+    ) -> MemberReport {
+        let member = &self.local.member;
+        let asked_ms = clock_ms();
+        // Boxed, since one of these futures exists for each node.
+        let mut report = if id == member.id {
+            Box::pin(self.own_report(parts)).await
+        } else {
+            Box::pin(ask_member(&member.peers, id, parts, time_left)).await
+        };
+        report.asked_ms = asked_ms;
+        report.answered_ms = clock_ms();
+        report
+    }
+
+    async fn services(&self) -> Vec<ServiceInfo> {
+        match &self.local.services {
+            Some(services) => services.list().await,
+            None => Vec::new(),
+        }
+    }
+
+    async fn events(&self) -> Result<Vec<ClusterEvent>, RemoteError> {
+        let Ok(answer) = timeout(EVENTS_TIMEOUT, events::latest(&self.local.member)).await else {
+            let reason = "no replica of the system group answers, so the events cannot be read";
+            return Err(RemoteError::new(RemoteCode::Unavailable, reason));
+        };
+        answer
+    }
+
+    fn describe_registry(&self, registry: &Registry, report: &ClusterReport) -> Vec<NodeInfo> {
+        let member = &self.local.member;
+        let statuses = report.statuses().map(|status| (status.node, status.clone()));
+        let world = World::new(
+            registry.clone(),
+            &member.catalog.get(),
+            &member.assignments.get(),
+            &statuses.collect(),
+            Default::default(),
+        );
+        nodes::infos(&world)
+    }
+}
+
+/// The report of another node, or one that says why there is none.
+pub(crate) async fn ask_member(
+    peers: &Peers,
+    id: NodeId,
+    parts: ReportParts,
+    time_left: Duration,
+) -> MemberReport {
+    let deadline = Instant::now() + time_left;
+    let request = Tagged::new(&parts);
+    let answer = peers.ask::<GetMemberReport>(id, &request, time_left).await;
+    let reason = match answer {
+        Ok(tagged) => match tagged.decode() {
+            Ok(report) => return report,
+            Err(error) => error.to_string(),
+        },
+        Err(error) if error.remote_code() == Some(RemoteCode::Unsupported) => {
+            return report_of_older(peers, id, parts, deadline).await;
+        }
+        Err(error) => error.to_string(),
+    };
+    let mut report = MemberReport::default();
+    report.error = Some(reason);
+    report
+}
+
+fn delays(members: &[MemberReport], is_rebalancing_paused: bool) -> Delays {
+    let mut delays = Delays::default();
+    delays.is_rebalancing_paused = is_rebalancing_paused;
+    for member in members {
+        delays.slow.extend_from_slice(&member.slow);
+        // Around an election, two nodes may answer as the leader of the files.
+        if delays.waiting.is_empty() {
+            delays.waiting.clone_from(&member.waiting);
+        }
+    }
+    delays
+}
+
+/// Sets a field to what its source gives. A source that is not wanted is never started.
+fn fill<'a, T: Send + 'a>(
+    is_wanted: bool,
+    field: &'a mut T,
+    source: impl Future<Output = T> + Send + 'a,
+) -> BoxFuture<'a, ()> {
+    Box::pin(async move {
+        if is_wanted {
+            *field = source.await;
+        }
+    })
+}
+
+/// The answer of a source, unless it fails or is late.
+async fn in_time<T, E>(source: impl Future<Output = Result<T, E>>) -> Option<T> {
+    timeout(STATUS_TIMEOUT, source).await.ok()?.ok()
+}
+
+/// The answer of a source that has a time limit of its own.
+async fn some<T>(source: impl Future<Output = T>) -> Option<T> {
+    Some(source.await)
+}
+
+/// The answer of a source that may block on a disk or compute for long, unless it is late. It runs in a task of its
+/// own, so that neither the timeout nor the other sources wait for it.
+async fn apart<T: Send + 'static>(
+    time_max: Duration,
+    source: impl Future<Output = Option<T>> + Send + 'static,
+) -> Option<T> {
+    let task = AbortOnDropHandle::new(tokio::spawn(source));
+    timeout(time_max, task).await.ok()?.ok()?
+}
