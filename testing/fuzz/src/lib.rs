@@ -1,28 +1,26 @@
-//! A mutation fuzzer for the parsers of this workspace. Internal: no stable API.
+//! Fuzz targets for the parsers of this workspace.
 //!
 //! A fuzz target is a test whose name begins with `fuzz_` and that runs a [`Target`]. As a test it
 //! reaches private parsers, and costs no build of its own. It replays its seeds and its corpus, then
-//! mutants of them: a fixed sequence in the ordinary tests, and new ones under `.ci/fuzz`.
+//! mutants of them:
 //!
-//! | variable | effect |
-//! | --- | --- |
-//! | `ONEFOLD_FUZZ_MILLISECONDS` | how long each target runs, in place of its number of cases |
-//! | `ONEFOLD_FUZZ_SEED` | chooses the sequence of mutants |
-//!
-//! Guidance comes from the parser's answers and not from coverage, which would need an instrumented
-//! build: a mutant is mutated further if it is accepted, or refused with a message not seen before.
+//! | where | mutants | a mutant is mutated further if it |
+//! | --- | --- | --- |
+//! | the ordinary tests | a fixed sequence | is accepted, or refused with a message not seen before |
+//! | `.ci/fuzz` | libFuzzer's | reaches new code |
 //!
 //! Internal to Onefold: this crate has no stable API.
 
 mod corpus;
+mod libfuzzer;
 mod mutate;
 mod watch;
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
-use std::time::{Duration, Instant};
 
 pub use corpus::corpus;
+use libfuzzer::Search;
 use mutate::Random;
 use watch::Watch;
 
@@ -34,6 +32,9 @@ const KINDS_MAX: usize = 4096;
 
 /// Fewer cases than this may all be accepted by chance.
 const CASES_FOR_A_REFUSAL: u64 = 50;
+
+/// Accepts an input, or says why not.
+type Parse<'a> = dyn FnMut(&[u8]) -> Result<(), String> + 'a;
 
 /// A parser's inputs, and how to fuzz it.
 pub struct Target {
@@ -65,6 +66,7 @@ impl Target {
     }
 
     /// Runs `parse`, which accepts or refuses each input, and asserts what else must hold.
+    /// Under libFuzzer this ends the process, so a test runs one target.
     ///
     /// # Panics
     /// When anything on this thread panics, even in a task that survives it; the input is printed in
@@ -73,28 +75,53 @@ impl Target {
         self.explore(&mut |input| parse(input).map(drop).map_err(|error| error.to_string()));
     }
 
-    fn explore(mut self, parse: &mut dyn FnMut(&[u8]) -> Result<(), String>) {
-        let (name, watch) = (self.name, Watch::start(self.name));
+    fn explore(self, parse: &mut Parse<'_>) {
+        let watch = Watch::start(self.name);
         let mut parse = |input: &[u8]| watch.over(input, &mut *parse);
-        let mut pool = std::mem::take(&mut self.seeds);
-        assert!(!pool.is_empty(), "{name} has no seeds");
-        for (at, seed) in pool.iter().enumerate() {
+        let known = self.replay(&mut parse);
+        let bytes_max = 2 * known.iter().map(Vec::len).max().unwrap_or_default() + 4096;
+        if let Some(search) = Search::requested() {
+            search.run(&known, bytes_max, &mut |input| {
+                // A refusal is as good as an acceptance: only coverage guides libFuzzer.
+                let _ = parse(&self.mostly_repaired(input));
+            });
+        }
+        self.try_fixed_mutants(known, bytes_max, &mut parse);
+    }
+
+    /// Checks the seeds and the corpus, and returns them.
+    fn replay(&self, parse: &mut Parse<'_>) -> Vec<Vec<u8>> {
+        let name = self.name;
+        let mut known = self.seeds.clone();
+        assert!(!known.is_empty(), "{name} has no seeds");
+        for (at, seed) in known.iter().enumerate() {
             assert_eq!(parse(seed), Ok(()), "seed {at} of {name}");
         }
         for (file, input) in corpus::inputs(name) {
             let outcome = parse(&input);
             let forbidden = if outcome.is_ok() { "-bad" } else { "-good" };
             assert!(!file.ends_with(forbidden), "{name}/{file}: {outcome:?}");
-            pool.push(input);
+            known.push(input);
         }
+        known
+    }
 
+    /// Repairs seven inputs of eight. Their bytes decide which, since libFuzzer expects an input to do the same again.
+    fn mostly_repaired(&self, input: &[u8]) -> Vec<u8> {
+        let mut input = input.to_vec();
+        let sum: usize = input.iter().copied().map(usize::from).sum();
+        if !sum.is_multiple_of(8) {
+            (self.repair)(&mut input);
+        }
+        input
+    }
+
+    fn try_fixed_mutants(&self, mut pool: Vec<Vec<u8>>, bytes_max: usize, parse: &mut Parse<'_>) {
         let fixed = pool.len();
-        let bytes_max = 2 * pool.iter().map(Vec::len).max().unwrap_or_default() + 4096;
-        let seed = number("ONEFOLD_FUZZ_SEED").unwrap_or_default();
-        let time = number("ONEFOLD_FUZZ_MILLISECONDS").map(Duration::from_millis);
-        let (mut random, start) = (Random(seed), Instant::now());
-        let (mut cases, mut accepted, mut kinds) = (0, 0, BTreeSet::new());
-        while time.map_or(cases < self.cases, |time| start.elapsed() < time) {
+        let mut random = Random(0);
+        let mut accepted = 0;
+        let mut kinds = BTreeSet::new();
+        for _ in 0..self.cases {
             // Half of the mutants begin at a seed or the corpus, so that no format dies out.
             let among = if random.below(2) == 0 { fixed } else { pool.len() };
             let mut input = random.pick(&pool[..among]).clone();
@@ -107,7 +134,6 @@ impl Target {
                 (self.repair)(&mut input);
             }
             let outcome = parse(&input);
-            cases += 1;
             accepted += u64::from(outcome.is_ok());
             let is_kept = match outcome {
                 Ok(()) => true,
@@ -119,6 +145,7 @@ impl Target {
                 pool[fixed + random.below(POOL_MAX)] = input;
             }
         }
+        let Self { name, cases, .. } = *self;
         assert!(accepted < cases || cases < CASES_FOR_A_REFUSAL, "{name} refuses nothing");
         println!("{name}: {cases} cases, {accepted} accepted, {} kinds of refusal", kinds.len());
     }
@@ -129,11 +156,6 @@ fn kind(message: &str) -> String {
     let unquoted = message.split(['"', '`']).step_by(2);
     let words = unquoted.flat_map(str::split_whitespace).filter(|word| !word.contains('/'));
     words.flat_map(str::chars).filter(char::is_ascii_alphabetic).take(100).collect()
-}
-
-fn number(variable: &str) -> Option<u64> {
-    let text = std::env::var(variable).ok()?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{variable} must be a number, not {text:?}")))
 }
 
 #[cfg(test)]
@@ -162,6 +184,22 @@ mod tests {
     fn a_panic_that_the_parser_catches_is_a_failure() {
         Target::new("caught", [[0, 0xff, 9]])
             .run(|input| std::panic::catch_unwind(|| planted(input)).unwrap_or(Ok(0)));
+    }
+
+    /// The answers tell nothing of the way to this bug, so the fixed mutants miss it. `.ci/fuzz` must find it.
+    #[test]
+    fn fuzz_a_bug_that_only_coverage_finds() {
+        Target::new("hidden", ["a harmless seed"]).run(|input| {
+            if input.len() < 6 {
+                return Err("it is cut off");
+            }
+            // One branch for each byte, which the compiler must not merge.
+            let has = |at: usize, byte: u8| std::hint::black_box(input[at]) == byte;
+            if has(0, b'h') && has(1, b'i') && has(2, b'd') {
+                assert!(!(has(3, b'd') && has(4, b'e') && has(5, b'n')), "the planted bug");
+            }
+            Ok(())
+        });
     }
 
     #[test]

@@ -220,17 +220,21 @@ fn fuzz_a_table_that_is_cut_fails_or_reads_as_the_whole() {
 }
 
 #[test]
-fn fuzz_blocks_of_hadoop() {
-    // One block in two chunks, each a literal, and an empty block.
-    let snappy = b"\0\0\0\x04\0\0\0\x04\x02\x04a\n\0\0\0\x04\x02\x04b\n\0\0\0\0".as_slice();
-    let lz4 = b"\0\0\0\x04\0\0\0\x03\x20a\n\0\0\0\x03\x20b\n\0\0\0\0".as_slice();
-    for (name, stored) in [("f.snappy", snappy), ("f.lz4", lz4)] {
-        let read = |stored: &[u8]| read(name, stored, &[], usize::MAX);
-        assert_eq!(read(stored).unwrap(), "a\nb\n");
-        assert!(
-            (1..stored.len() - 4)
-                .all(|end| read(&stored[..end]).is_err_and(|it| it.contains(name)))
-        );
-        onefold_fuzz::Target::new("blocks", [stored]).cases(200).run(read);
-    }
+fn fuzz_snappy_blocks_of_hadoop() {
+    blocks_of_hadoop("f.snappy", b"\0\0\0\x04\0\0\0\x04\x02\x04a\n\0\0\0\x04\x02\x04b\n\0\0\0\0");
+}
+
+#[test]
+fn fuzz_lz4_blocks_of_hadoop() {
+    blocks_of_hadoop("f.lz4", b"\0\0\0\x04\0\0\0\x03\x20a\n\0\0\0\x03\x20b\n\0\0\0\0");
+}
+
+/// `stored` is one block in two chunks, each a literal, and an empty block.
+fn blocks_of_hadoop(name: &str, stored: &[u8]) {
+    let read = |stored: &[u8]| read(name, stored, &[], usize::MAX);
+    assert_eq!(read(stored).unwrap(), "a\nb\n");
+    assert!(
+        (1..stored.len() - 4).all(|end| read(&stored[..end]).is_err_and(|it| it.contains(name)))
+    );
+    onefold_fuzz::Target::new("blocks", [stored]).cases(200).run(read);
 }
