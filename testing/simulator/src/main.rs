@@ -7,10 +7,9 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use commands::{
     check::CheckArgs,
-    raft::RaftArgs,
     seeds::{self, SeedArgs},
 };
-use onefold_simulator::{buckets, cluster, files, jobs, mounts, services};
+use onefold_simulator::{buckets, cluster, files, jobs, mounts, raft, services};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -34,7 +33,7 @@ enum World {
     ///
     ///     cargo run --release --bin onefold-sim -- raft --seeds 100000
     #[command(verbatim_doc_comment)]
-    Raft(RaftArgs),
+    Raft(SeedArgs),
     /// Every interleaving of three servers, to a stated depth.
     ///
     /// Prints how many states were looked at. The exit code is 0 if all of them hold, 1 if one
@@ -93,7 +92,7 @@ enum World {
 
 fn main() -> ExitCode {
     match Cli::parse().world {
-        World::Raft(args) => commands::raft::run(&args),
+        World::Raft(args) => seeds::run(&raft::SIMULATION, &args, u64::MAX),
         World::Check(args) => commands::check::run(&args),
         World::Cluster(args) => seeds::run(&cluster::SIMULATION, &args, 1_000_000),
         World::Scenarios(args) => seeds::run(&cluster::SCENARIOS, &args, u64::MAX),

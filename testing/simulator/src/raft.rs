@@ -16,10 +16,10 @@
 use std::fmt;
 
 pub use crate::cluster::{Branch, Election, Sabotage, Settled, Settling, Slow};
-use crate::{Failure, Simulation, Trace, Violation, cluster};
+use crate::{Report, Simulation, Summary, Trace, Violation, cluster};
 
 /// The world of a bare group.
-pub const SIMULATION: Simulation<Report, Sabotage> = Simulation {
+pub const SIMULATION: Simulation<Totals, Sabotage> = Simulation {
     name: "raft",
     bugs: &[
         Sabotage::AckBeforeSync,
@@ -117,39 +117,62 @@ impl fmt::Display for Coverage {
     }
 }
 
-/// A seed that held.
-#[derive(Clone, Debug)]
-pub struct Report {
-    /// The seed.
-    pub seed: u64,
-    /// The hash of everything that happened.
-    pub trace_hash: u64,
-    /// How many events that was.
+/// What seeds did, one or many.
+#[derive(Clone, Debug, Default)]
+pub struct Totals {
+    /// Virtual time that passed.
+    pub simulated_seconds: u64,
+    /// How many events there were.
     pub events: u64,
     /// How many entries were committed.
     pub committed: u64,
-    /// The rare branches that it took.
+    /// Rare branches taken.
     pub coverage: Coverage,
-    /// How its elections ended.
-    pub settled: Settled,
+    /// How the elections ended.
+    pub settling: Settling,
 }
 
-/// Runs a seed, with a bug put in on purpose if one is named.
-///
-/// # Errors
-/// The first invariant that did not hold. An assertion of the core that failed counts as one.
-pub fn run(seed: u64, sabotage: Option<Sabotage>, trace: Trace) -> Result<Report, Box<Failure>> {
-    SIMULATION.run(seed, sabotage, trace)
+impl Summary for Totals {
+    fn add(&mut self, other: &Self) {
+        self.simulated_seconds += other.simulated_seconds;
+        self.events += other.events;
+        self.committed += other.committed;
+        self.coverage.merge(&other.coverage);
+        self.settling.merge(&other.settling);
+    }
+
+    fn simulated_seconds(&self) -> u64 {
+        self.simulated_seconds
+    }
+
+    fn missed(&self) -> Vec<&'static str> {
+        self.coverage.missed().into_iter().map(Branch::name).collect()
+    }
 }
 
-fn run_unguarded(seed: u64, sabotage: Option<Sabotage>, trace: Trace) -> Result<Report, Violation> {
+impl fmt::Display for Totals {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{:>12}  simulated seconds", self.simulated_seconds)?;
+        writeln!(f, "{:>12}  events", self.events)?;
+        writeln!(f, "{:>12}  entries committed", self.committed)?;
+        write!(f, "\nrare branches\n{}\n{}", self.coverage, self.settling)
+    }
+}
+
+fn run_unguarded(
+    seed: u64,
+    sabotage: Option<Sabotage>,
+    trace: Trace,
+) -> Result<Report<Totals>, Violation> {
     let run = cluster::run_raft(seed, sabotage, trace)?;
-    Ok(Report {
-        seed,
-        trace_hash: run.trace_hash,
+    let mut settling = Settling::default();
+    settling.add(run.settled);
+    let totals = Totals {
+        simulated_seconds: run.simulated_seconds,
         events: run.events,
         committed: run.committed,
         coverage: Coverage(run.coverage),
-        settled: run.settled,
-    })
+        settling,
+    };
+    Ok(Report { trace_hash: run.trace_hash, totals })
 }

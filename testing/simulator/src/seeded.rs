@@ -1,4 +1,4 @@
-//! Running a seed of whatever world.
+//! Running a seed of whatever world. A world brings only its [`Simulation`].
 
 use std::{
     fmt,
@@ -10,8 +10,6 @@ use crate::{trace::Trace, violation::Violation};
 /// A seed that held.
 #[derive(Clone, Debug)]
 pub struct Report<Totals> {
-    /// The seed.
-    pub seed: u64,
     /// The hash of everything that happened.
     pub trace_hash: u64,
     /// What it did.
@@ -40,21 +38,30 @@ impl fmt::Display for Failure {
     }
 }
 
-/// A world that seeds decide. A seed that holds gives an `R`.
-pub struct Simulation<R, Bug: 'static> {
+/// A world that seeds decide.
+pub struct Simulation<Totals, Bug: 'static> {
     /// The verb of the command line.
     pub name: &'static str,
     /// The bugs that it must find when they are put in.
     pub bugs: &'static [Bug],
-    pub(crate) unguarded: fn(u64, Option<Bug>, Trace) -> Result<R, Violation>,
+    pub(crate) unguarded: Unguarded<Totals, Bug>,
 }
 
-impl<R, Bug: Copy> Simulation<R, Bug> {
+/// Plays a seed from its first event to its last check. An assertion of a core that fails is a panic.
+pub(crate) type Unguarded<Totals, Bug> =
+    fn(u64, Option<Bug>, Trace) -> Result<Report<Totals>, Violation>;
+
+impl<Totals, Bug: Copy> Simulation<Totals, Bug> {
     /// Runs a seed, with a bug put in on purpose if one is named.
     ///
     /// # Errors
     /// The first invariant that did not hold. An assertion of a core that failed counts as one.
-    pub fn run(&self, seed: u64, bug: Option<Bug>, trace: Trace) -> Result<R, Box<Failure>> {
+    pub fn run(
+        &self,
+        seed: u64,
+        bug: Option<Bug>,
+        trace: Trace,
+    ) -> Result<Report<Totals>, Box<Failure>> {
         let run = AssertUnwindSafe(|| (self.unguarded)(seed, bug, trace));
         let outcome = catch_unwind(run).unwrap_or_else(|panic| {
             let text = panic.downcast_ref::<String>().map(String::as_str);
@@ -83,21 +90,18 @@ impl<R, Bug: Copy> Simulation<R, Bug> {
             Some((seed + 1, failure.violation.invariant))
         })
     }
-}
 
-impl<Totals, Bug: Copy> Simulation<Report<Totals>, Bug> {
     /// Runs a seed twice and compares what happened.
     ///
     /// # Errors
     /// The first invariant that did not hold, or that the two runs differ.
     pub fn run_twice(&self, seed: u64) -> Result<Report<Totals>, Box<Failure>> {
-        let run = || self.run(seed, None, Trace::hashed());
-        let (first, second) = (run()?, run()?);
-        let (one, other) = (first.trace_hash, second.trace_hash);
-        if one == other {
+        let first = self.run(seed, None, Trace::hashed())?;
+        let second = self.run(seed, None, Trace::hashed())?;
+        if first.trace_hash == second.trace_hash {
             return Ok(first);
         }
-        let detail = format!("trace {one:016x}, then {other:016x}");
+        let detail = format!("trace {:016x}, then {:016x}", first.trace_hash, second.trace_hash);
         let violation = Violation { invariant: "the same seed gives the same run", detail };
         Err(Box::new(Failure { world: self.name, seed, violation }))
     }

@@ -25,7 +25,7 @@ use crate::trace::Trace;
 use crate::violation::{Checked, Violation, ensure};
 
 /// This world.
-pub const SIMULATION: Simulation<Report<Totals>, Sabotage> =
+pub const SIMULATION: Simulation<Totals, Sabotage> =
     Simulation { name: "buckets", bugs: &Sabotage::ALL, unguarded: run_unguarded };
 
 totals! {
@@ -71,7 +71,7 @@ fn run_unguarded(
         faults: world.faults.clone(),
         coverage: world.coverage.clone(),
     };
-    Ok(Report { seed, trace_hash: world.trace.hash(), totals })
+    Ok(Report { trace_hash: world.trace.hash(), totals })
 }
 
 async fn create(client: &Client, buckets: &[&str]) {

@@ -62,7 +62,7 @@ use crate::{clock, counted, network, queue};
 
 pub use coverage::{Branch, Coverage, FaultKind, Faults};
 pub(crate) use run::run_raft;
-pub use run::{SCENARIOS, SIMULATION, Totals, is_short, run, run_twice};
+pub use run::{SCENARIOS, SIMULATION, Totals, is_short};
 pub use sabotage::Sabotage;
 pub use settling::{Election, Settled, Settling};
 pub use slowness::Slow;

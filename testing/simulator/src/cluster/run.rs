@@ -1,4 +1,4 @@
-//! Runs one seed from the first event to the proof that the cluster recovered.
+//! One seed, from the first event to the proof that the cluster recovered.
 
 use std::fmt;
 
@@ -14,18 +14,18 @@ use super::{
 };
 use crate::{
     random::Random,
-    seeded::{Failure, Report, Simulation},
+    seeded::{Report, Simulation},
     totals::{Figure, totals},
     trace::Trace,
     violation::Violation,
 };
 
 /// This world.
-pub const SIMULATION: Simulation<Report<Totals>, Sabotage> =
+pub const SIMULATION: Simulation<Totals, Sabotage> =
     Simulation { name: "cluster", bugs: Sabotage::OF_CLUSTERS, unguarded: run_unguarded };
 
 /// This world under scripted faults; the seed chooses the script and all timings.
-pub const SCENARIOS: Simulation<Report<Totals>, Sabotage> =
+pub const SCENARIOS: Simulation<Totals, Sabotage> =
     Simulation { name: "scenarios", bugs: Sabotage::OF_SCENARIOS, unguarded: run_scenario };
 
 totals! {
@@ -59,20 +59,6 @@ pub fn is_short(seed: u64) -> bool {
     Plan::draw(&mut Random::new(seed)).duration <= STORM_SECONDS_MAX * SECOND
 }
 
-/// [`Simulation::run`] of this world.
-pub fn run(
-    seed: u64,
-    sabotage: Option<Sabotage>,
-    trace: Trace,
-) -> Result<Report<Totals>, Box<Failure>> {
-    SIMULATION.run(seed, sabotage, trace)
-}
-
-/// [`Simulation::run_twice`] of this world.
-pub fn run_twice(seed: u64) -> Result<Report<Totals>, Box<Failure>> {
-    SIMULATION.run_twice(seed)
-}
-
 fn run_unguarded(
     seed: u64,
     sabotage: Option<Sabotage>,
@@ -80,7 +66,7 @@ fn run_unguarded(
 ) -> Result<Report<Totals>, Violation> {
     let mut world = World::new(seed, Plan::draw, sabotage, trace)?;
     world.run_until(world.plan.duration)?;
-    recover_and_report(seed, world)
+    recover_and_report(world)
 }
 
 fn run_scenario(
@@ -88,14 +74,13 @@ fn run_scenario(
     sabotage: Option<Sabotage>,
     trace: Trace,
 ) -> Result<Report<Totals>, Violation> {
-    recover_and_report(seed, super::scenarios::play(seed, sabotage, trace)?)
+    recover_and_report(super::scenarios::play(seed, sabotage, trace)?)
 }
 
-fn recover_and_report(seed: u64, mut world: World) -> Result<Report<Totals>, Violation> {
+fn recover_and_report(mut world: World) -> Result<Report<Totals>, Violation> {
     world.recover()?;
     let committed = world.checkers.iter().map(|checker| checker.committed_index().0).sum();
     Ok(Report {
-        seed,
         trace_hash: world.trace.hash(),
         totals: Totals {
             seeds: 1,
@@ -113,6 +98,7 @@ fn recover_and_report(seed: u64, mut world: World) -> Result<Report<Totals>, Vio
 /// What a seed with one bare group did.
 pub(crate) struct BareRun {
     pub(crate) trace_hash: u64,
+    pub(crate) simulated_seconds: u64,
     pub(crate) events: u64,
     pub(crate) committed: u64,
     pub(crate) coverage: Coverage,
@@ -130,6 +116,7 @@ pub(crate) fn run_raft(
     let settled = world.recover_bare()?;
     Ok(BareRun {
         trace_hash: world.trace.hash(),
+        simulated_seconds: world.now / SECOND,
         events: world.events,
         committed: world.checkers[GROUP].committed_index().0,
         coverage: world.coverage,

@@ -51,6 +51,13 @@ impl Settling {
     pub fn add(&mut self, settled: Settled) {
         self.0.entry(settled.slow).or_default().push(settled);
     }
+
+    /// Adds what other runs needed.
+    pub fn merge(&mut self, other: &Self) {
+        for settled in other.0.values().flatten() {
+            self.add(*settled);
+        }
+    }
 }
 
 impl fmt::Display for Settling {

@@ -1,7 +1,6 @@
 //! The worlds that the command line runs.
 
 pub(crate) mod check;
-pub(crate) mod raft;
 pub(crate) mod seeds;
 
 use std::{

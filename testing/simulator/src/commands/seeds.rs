@@ -36,7 +36,7 @@ pub(crate) struct SeedArgs {
 /// Runs the seeds that are asked for. In less simulated time than `seconds_for_coverage`, a rare
 /// branch may be missed by chance.
 pub(crate) fn run<T: Summary, Bug: Copy>(
-    world: &Simulation<Report<T>, Bug>,
+    world: &Simulation<T, Bug>,
     args: &SeedArgs,
     seconds_for_coverage: u64,
 ) -> ExitCode {
@@ -49,7 +49,7 @@ pub(crate) fn run<T: Summary, Bug: Copy>(
 }
 
 fn run_seed<T: Summary, Bug: Copy>(
-    world: &Simulation<Report<T>, Bug>,
+    world: &Simulation<T, Bug>,
     seed: u64,
     args: &SeedArgs,
 ) -> Result<Report<T>, Box<Failure>> {
@@ -60,12 +60,12 @@ fn run_seed<T: Summary, Bug: Copy>(
 }
 
 fn run_one<T: Summary, Bug: Copy>(
-    world: &Simulation<Report<T>, Bug>,
+    world: &Simulation<T, Bug>,
     seed: u64,
     args: &SeedArgs,
 ) -> ExitCode {
     match run_seed(world, seed, args) {
-        Ok(Report { totals, trace_hash, .. }) => {
+        Ok(Report { totals, trace_hash }) => {
             say(format_args!("{totals}"));
             say(format_args!("seed {seed} holds, trace {trace_hash:016x}"));
             ExitCode::SUCCESS
@@ -78,7 +78,7 @@ fn run_one<T: Summary, Bug: Copy>(
 }
 
 fn run_many<T: Summary, Bug: Copy>(
-    world: &Simulation<Report<T>, Bug>,
+    world: &Simulation<T, Bug>,
     args: &SeedArgs,
     seconds_for_coverage: u64,
 ) -> ExitCode {
@@ -125,14 +125,14 @@ fn run_many<T: Summary, Bug: Copy>(
 }
 
 /// The names of a world's bugs.
-pub(crate) fn names<R, Bug: Copy + fmt::Debug>(world: &Simulation<R, Bug>) -> Vec<String> {
+pub(crate) fn names<T, Bug: Copy + fmt::Debug>(world: &Simulation<T, Bug>) -> Vec<String> {
     world.bugs.iter().map(|bug| format!("{bug:?}")).collect()
 }
 
 /// Puts in one bug after the other, or only the one with a name, and counts the seeds until it is
 /// found. Answers how many there were, and how many were missed.
-pub(crate) fn find_bugs<R, Bug: Copy + fmt::Debug>(
-    world: &Simulation<R, Bug>,
+pub(crate) fn find_bugs<T, Bug: Copy + fmt::Debug>(
+    world: &Simulation<T, Bug>,
     seeds: u64,
     only: Option<&str>,
 ) -> (usize, usize) {

@@ -52,5 +52,5 @@ mod world;
 use crate::{counted, network, tasks};
 
 pub use coverage::{Branch, Coverage, FaultKind, Faults};
-pub use run::{SIMULATION, Totals, run, run_twice};
+pub use run::{SIMULATION, Totals};
 pub use sabotage::Sabotage;

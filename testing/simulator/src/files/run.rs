@@ -1,4 +1,4 @@
-//! Runs one seed from the first event to the proof that the file system became whole again.
+//! One seed, from the first event to the proof that the file system became whole again.
 
 use super::{
     coverage::{Coverage, Faults},
@@ -7,14 +7,14 @@ use super::{
     world::{Run, SECOND, World},
 };
 use crate::{
-    seeded::{Failure, Report, Simulation},
+    seeded::{Report, Simulation},
     totals::totals,
     trace::Trace,
     violation::Violation,
 };
 
 /// This world.
-pub const SIMULATION: Simulation<Report<Totals>, Sabotage> =
+pub const SIMULATION: Simulation<Totals, Sabotage> =
     Simulation { name: "files", bugs: &Sabotage::ALL, unguarded: run_unguarded };
 
 totals! {
@@ -25,20 +25,6 @@ totals! {
     appends: u64 = "appends acknowledged",
     bytes: u64 = "bytes of them",
     reads: u64 = "reads compared",
-}
-
-/// [`Simulation::run`] of this world.
-pub fn run(
-    seed: u64,
-    sabotage: Option<Sabotage>,
-    trace: Trace,
-) -> Result<Report<Totals>, Box<Failure>> {
-    SIMULATION.run(seed, sabotage, trace)
-}
-
-/// [`Simulation::run_twice`] of this world.
-pub fn run_twice(seed: u64) -> Result<Report<Totals>, Box<Failure>> {
-    SIMULATION.run_twice(seed)
 }
 
 fn run_unguarded(
@@ -58,7 +44,6 @@ fn run_unguarded(
     }
     let world = run.shared.lock();
     Ok(Report {
-        seed,
         trace_hash: world.trace.hash(),
         totals: Totals {
             seeds: 1,

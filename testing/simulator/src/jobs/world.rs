@@ -20,7 +20,7 @@ use crate::trace::Trace;
 use crate::violation::{Violation, ensure};
 
 /// This world.
-pub const SIMULATION: Simulation<Report<Totals>, Sabotage> =
+pub const SIMULATION: Simulation<Totals, Sabotage> =
     Simulation { name: "jobs", bugs: &Sabotage::ALL, unguarded: run };
 
 const STEP_MS: u64 = 100;
@@ -99,5 +99,5 @@ fn run(seed: u64, sabotage: Option<Sabotage>, trace: Trace) -> Result<Report<Tot
         (0..world.workers.len()).for_each(|node| world.step_worker(node));
     }
     world.totals.simulated_seconds = world.now_ms / 1000;
-    Ok(Report { seed, trace_hash: world.trace.hash(), totals: world.totals })
+    Ok(Report { trace_hash: world.trace.hash(), totals: world.totals })
 }

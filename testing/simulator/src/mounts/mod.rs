@@ -26,7 +26,7 @@ use crate::trace::Trace;
 use crate::violation::Violation;
 
 /// This world.
-pub const SIMULATION: Simulation<Report<Totals>, Sabotage> =
+pub const SIMULATION: Simulation<Totals, Sabotage> =
     Simulation { name: "mounts", bugs: &Sabotage::ALL, unguarded: run_unguarded };
 
 totals! {
@@ -93,5 +93,5 @@ fn run_unguarded(
     check_invariants(&world.table);
     let totals =
         Totals { seeds: 1, simulated_seconds: world.now.as_secs(), ..world.totals.clone() };
-    Ok(Report { seed, trace_hash: world.trace.hash(), totals })
+    Ok(Report { trace_hash: world.trace.hash(), totals })
 }

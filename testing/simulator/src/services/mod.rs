@@ -42,5 +42,5 @@ mod world;
 use crate::{counted, network};
 
 pub use coverage::{Branch, Coverage, FaultKind, Faults};
-pub use run::{SIMULATION, Totals, run, run_twice};
+pub use run::{SIMULATION, Totals};
 pub use sabotage::Sabotage;

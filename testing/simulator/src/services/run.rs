@@ -1,4 +1,4 @@
-//! Runs one seed from the first event to the proof that the service became whole again.
+//! One seed, from the first event to the proof that the service became whole again.
 
 use super::{
     coverage::{Branch, Coverage, Faults},
@@ -7,14 +7,14 @@ use super::{
 };
 use crate::{
     clock::SECOND,
-    seeded::{Failure, Report, Simulation},
+    seeded::{Report, Simulation},
     totals::totals,
     trace::Trace,
     violation::Violation,
 };
 
 /// This world.
-pub const SIMULATION: Simulation<Report<Totals>, Sabotage> =
+pub const SIMULATION: Simulation<Totals, Sabotage> =
     Simulation { name: "services", bugs: &Sabotage::ALL, unguarded: run_unguarded };
 
 totals! {
@@ -25,20 +25,6 @@ totals! {
     answers: u64 = "answers checked",
     replicas: u64 = "replicas made",
     orders: u64 = "orders carried out",
-}
-
-/// [`Simulation::run`] of this world.
-pub fn run(
-    seed: u64,
-    sabotage: Option<Sabotage>,
-    trace: Trace,
-) -> Result<Report<Totals>, Box<Failure>> {
-    SIMULATION.run(seed, sabotage, trace)
-}
-
-/// [`Simulation::run_twice`] of this world.
-pub fn run_twice(seed: u64) -> Result<Report<Totals>, Box<Failure>> {
-    SIMULATION.run_twice(seed)
 }
 
 fn run_unguarded(
@@ -53,7 +39,6 @@ fn run_unguarded(
         world.coverage.hit(Branch::OrderRepeated);
     }
     Ok(Report {
-        seed,
         trace_hash: world.trace.hash(),
         totals: Totals {
             seeds: 1,

@@ -51,7 +51,8 @@ fn fixed_seeds_hold_and_look_everywhere_that_matters() {
 #[test]
 fn different_seeds_are_different_runs() {
     let hash = |seed| {
-        let report = cluster::run(seed, None, Trace::hashed()).expect("a seed that holds");
+        let report =
+            cluster::SIMULATION.run(seed, None, Trace::hashed()).expect("a seed that holds");
         report.trace_hash
     };
     let hashes: Vec<u64> = short_seeds().take(2).map(hash).collect();

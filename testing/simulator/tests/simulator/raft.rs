@@ -16,7 +16,9 @@ const SEEDS_FOR_COVERAGE: u64 = 1000;
 #[test]
 fn random_seeds_hold() {
     for seed in seeds::random("raft", "ONEFOLD_SIM_SEEDS", SEEDS) {
-        raft::run(seed, None, Trace::hashed()).unwrap_or_else(|failure| panic!("{failure}"));
+        raft::SIMULATION
+            .run(seed, None, Trace::hashed())
+            .unwrap_or_else(|failure| panic!("{failure}"));
     }
 }
 
@@ -26,14 +28,14 @@ fn fixed_seeds_hold_and_take_every_branch() {
     let all = Coverage::default().missed();
     // This one has the rarest branch.
     let seeds = [85].into_iter().chain(0..SEEDS_FOR_COVERAGE);
-    seeds::reach(&raft::SIMULATION, seeds, &all, |run, it| run.coverage.count(it));
+    seeds::reach(&raft::SIMULATION, seeds, &all, |run, branch| run.totals.coverage.count(branch));
 }
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
     let hash = |seed| {
-        let report = raft::run(seed, None, Trace::hashed()).expect("a seed that holds");
-        (report.trace_hash, report.events)
+        let report = raft::SIMULATION.run(seed, None, Trace::hashed()).expect("a seed that holds");
+        (report.trace_hash, report.totals.events)
     };
     for seed in 0..5 {
         assert_eq!(hash(seed), hash(seed), "seed {seed}");

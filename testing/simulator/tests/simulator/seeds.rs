@@ -18,7 +18,7 @@ pub(crate) fn random(world: &str, variable: &str, count: u64) -> Range<u64> {
 
 /// Runs each seed twice. All must hold, and give the same trace again.
 pub(crate) fn run_all<T: Summary, Bug: Copy>(
-    world: &Simulation<Report<T>, Bug>,
+    world: &Simulation<T, Bug>,
     seeds: impl Iterator<Item = u64>,
 ) {
     let mut totals = T::default();
@@ -30,11 +30,11 @@ pub(crate) fn run_all<T: Summary, Bug: Copy>(
 
 /// Runs seeds until each of the branches was taken, which says that the world still looks where it should.
 /// All must hold. The output names the seeds that were needed: put first, they make the test quick.
-pub(crate) fn reach<R, Bug: Copy, Branch: Copy + Debug>(
-    world: &Simulation<R, Bug>,
+pub(crate) fn reach<T, Bug: Copy, Branch: Copy + Debug>(
+    world: &Simulation<T, Bug>,
     seeds: impl Iterator<Item = u64>,
     branches: &[Branch],
-    count: impl Fn(&R, Branch) -> u64,
+    count: impl Fn(&Report<T>, Branch) -> u64,
 ) {
     let mut missed = branches.to_vec();
     for seed in seeds {
@@ -53,8 +53,8 @@ pub(crate) fn reach<R, Bug: Copy, Branch: Copy + Debug>(
 
 /// Puts in one bug after the other. Each must be found by one of the seeds.
 /// `hints` are seeds to try first: an outdated one only costs time.
-pub(crate) fn find_bugs<R, Bug: Copy + Debug + PartialEq>(
-    world: &Simulation<R, Bug>,
+pub(crate) fn find_bugs<T, Bug: Copy + Debug + PartialEq>(
+    world: &Simulation<T, Bug>,
     hints: &[(Bug, u64)],
     seeds: impl Iterator<Item = u64> + Clone,
 ) {

@@ -32,7 +32,7 @@ use crate::{
 };
 
 /// This world.
-pub const SIMULATION: Simulation<Report<Totals>, Sabotage> =
+pub const SIMULATION: Simulation<Totals, Sabotage> =
     Simulation { name: "moves", bugs: Sabotage::OF_MOVES, unguarded: run_unguarded };
 
 counted! {
@@ -104,5 +104,5 @@ fn run_unguarded(
         faults: world.faults,
         coverage: world.controller.coverage,
     };
-    Ok(Report { seed, trace_hash: world.trace.hash(), totals })
+    Ok(Report { trace_hash: world.trace.hash(), totals })
 }
