@@ -223,6 +223,9 @@ impl<H: Host> File<H> {
                 plan.insert(Data::in_memory(start.max(at), Bytes::copy_from_slice(bytes)));
             }
         }
-        plan.into_spans().collect()
+        let plan: Vec<Span<Data<H>>> = plan.into_spans().collect();
+        let planned: u64 = plan.iter().map(|span| span.length()).sum();
+        assert_eq!(planned, end.saturating_sub(start), "a plan has each byte of its range once");
+        plan
     }
 }

@@ -11,7 +11,8 @@
 //! ```
 //!
 //! It must never acknowledge a `close` or an `fsync` whose bytes are not durable, nor write for a program whose lock
-//! another mount may have by now. Its futures have to be run to their end.
+//! another mount may have by now. Its futures have to be run to their end. [`Mount::check_invariants`] states what holds
+//! between two steps.
 //!
 //! Internal to Onefold: this crate has no stable API.
 
@@ -22,6 +23,7 @@ extern crate alloc;
 mod file;
 mod host;
 mod inode;
+mod invariants;
 mod lease;
 mod listing;
 mod locks;

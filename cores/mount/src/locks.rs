@@ -76,6 +76,27 @@ impl Locks {
         self.epoch != epoch && !self.is_empty()
     }
 
+    /// The handle of each.
+    pub(crate) fn handles(&self) -> impl Iterator<Item = HandleId> {
+        self.held.iter().map(|held| held.handle)
+    }
+
+    /// `epoch` is the mount's.
+    pub(crate) fn check_invariants(&self, epoch: u64) {
+        assert!(self.epoch <= epoch, "locks are of an epoch that has begun");
+        assert!(self.held.len() <= FILE_LOCKS_MAX, "a file's locks fit into one command");
+        for (at, one) in self.held.iter().enumerate() {
+            assert!(one.lock.start <= one.lock.last, "no lock is empty");
+            for other in &self.held[..at] {
+                if one.owner == other.owner {
+                    assert!(!one.lock.overlaps(&other.lock), "an owner locks each byte once");
+                } else {
+                    assert!(!one.lock.conflicts_with(&other.lock), "no two owners' locks conflict");
+                }
+            }
+        }
+    }
+
     /// All but what an owner has of a range.
     fn without(&self, OwnedLock { lock, owner, .. }: &OwnedLock) -> Vec<OwnedLock> {
         let (cut, mut rest): (Vec<OwnedLock>, Vec<_>) =
@@ -87,6 +108,8 @@ impl Locks {
                 (it.lock.last > lock.last).then(|| Lock { start: lock.last + 1, ..it.lock });
             rest.extend(before.into_iter().chain(behind).map(|lock| OwnedLock { lock, ..it }));
         }
+        let is_left = rest.iter().any(|kept| kept.owner == *owner && kept.lock.overlaps(lock));
+        assert!(!is_left, "an owner keeps nothing of a range that it gives up");
         rest
     }
 
@@ -310,5 +333,41 @@ impl<H: Host> Mount<H> {
         if inode.with(|it| it.locks.delegated_until.is_none()) {
             self.republish(inode, turn).await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn owned(owner: u64, is_exclusive: bool, start: u64, last: u64) -> OwnedLock {
+        let lock = Lock { is_flock: false, is_exclusive, start, last };
+        OwnedLock { lock, owner, pid: 0, handle: HandleId(1) }
+    }
+
+    #[test]
+    fn any_three_locks_of_an_owner_keep_the_invariants() {
+        let mut all = Vec::new();
+        for start in 0..4 {
+            for last in (start..4).chain([u64::MAX]) {
+                all.push(owned(1, false, start, last));
+                all.push(owned(1, true, start, last));
+            }
+        }
+        let count = all.len();
+        for choice in 0..count.pow(3) {
+            let mut locks = Locks::default();
+            for turn in 0..3 {
+                locks.held = locks.with(all[choice / count.pow(turn) % count]);
+                locks.check_invariants(0);
+            }
+        }
+    }
+
+    #[test]
+    #[should_panic(expected = "no two owners' locks conflict")]
+    fn locks_that_conflict_are_noticed() {
+        let held = Vec::from([owned(1, false, 0, 5), owned(2, true, 5, 9)]);
+        Locks { held, ..Locks::default() }.check_invariants(0);
     }
 }

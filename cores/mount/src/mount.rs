@@ -45,7 +45,7 @@ pub struct Mount<H: Host> {
     pub(crate) host: H,
     pub(crate) mounted: Mounted,
     /// The kernel bounds these three: by its cache of inodes, and by its limit on open files.
-    inodes: Mutex<H, BTreeMap<Ino, Counted<H>>>,
+    pub(crate) inodes: Mutex<H, BTreeMap<Ino, Counted<H>>>,
     pub(crate) handles: Mutex<H, BTreeMap<HandleId, Arc<Handle<H>>>>,
     pub(crate) listings: Mutex<H, BTreeMap<HandleId, Arc<Listing<H>>>>,
     /// The kernel's limit on threads bounds it.

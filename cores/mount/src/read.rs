@@ -23,7 +23,7 @@ const AHEAD_BYTES_MIN: u64 = 256 << 10;
 const AHEAD_BYTES_MAX: u64 = 8 << 20;
 
 /// What is fetched ahead with one call.
-const BLOCK_BYTES: u64 = 1 << 20;
+pub(crate) const BLOCK_BYTES: u64 = 1 << 20;
 
 /// The kernel's own reads ahead overtake each other by up to so much.
 const DISORDER_BYTES: u64 = 1 << 20;
@@ -184,7 +184,8 @@ impl<H: Host> Mount<H> {
         let handle =
             Handle { inode: inode.clone(), is_writable, epoch, losses_seen, ahead: ahead.into() };
         self.retain(inode);
-        self.handles.lock().insert(id, Arc::new(handle));
+        let former = self.handles.lock().insert(id, Arc::new(handle));
+        assert!(former.is_none(), "no two handles have one number");
         Ok(id)
     }
 

@@ -98,7 +98,7 @@ impl<H: Host, T: Clone + Send + 'static> Promise<H, T> {
 /// Bytes of memory that are in use for one purpose.
 pub(crate) struct Budget {
     used: Arc<AtomicUsize>,
-    bytes_max: usize,
+    pub(crate) bytes_max: usize,
 }
 
 /// A part of a [`Budget`], until it is dropped.
@@ -112,8 +112,12 @@ impl Budget {
         Self { used: Arc::default(), bytes_max }
     }
 
+    pub(crate) fn used(&self) -> usize {
+        self.used.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn is_spent(&self) -> bool {
-        self.used.load(Ordering::Relaxed) >= self.bytes_max
+        self.used() >= self.bytes_max
     }
 
     pub(crate) fn charge(&self, bytes: usize) -> Charge {
@@ -132,6 +136,7 @@ impl Charge {
 
 impl Drop for Charge {
     fn drop(&mut self) {
-        self.used.fetch_sub(self.bytes, Ordering::Relaxed);
+        let before = self.used.fetch_sub(self.bytes, Ordering::Relaxed);
+        assert!(before >= self.bytes, "a budget gets back only what it was charged");
     }
 }

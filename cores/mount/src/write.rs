@@ -24,7 +24,7 @@ use crate::{Error, HandleId, Host, Mount, Result, Source};
 
 /// A file's gathered bytes are uploaded when they are so many; so many uploads go on while it is written further.
 const UPLOAD_BYTES: usize = 4 << 20;
-const UPLOADS_MAX: usize = 3;
+pub(crate) const UPLOADS_MAX: usize = 3;
 
 /// A file with more uploaded ranges is committed. Those in memory are at most as many, and each may cut one in two.
 const STORED_SPANS_MAX: usize = PIECES_MAX / 4;
@@ -216,6 +216,10 @@ impl<H: Host> Mount<H> {
     fn upload(self: &Arc<Self>, inode: &Inode<H>, key: String) -> Result<()> {
         inode.with_file(|file| {
             let Some(dirty) = &mut file.dirty else { return };
+            assert!(
+                dirty.appended.is_empty(),
+                "appended bytes are placed before their charge goes"
+            );
             // A file that is written in order goes in whole pieces, which are written and read at the least cost.
             let range = match file.md5.is_some() && !self.write_budget.is_spent() {
                 true => 0..dirty.size_min - dirty.size_min % PIECE_BYTES_MAX as u64,

@@ -11,6 +11,7 @@
 //! | --- | --- |
 //! | who opens a file sees all that was closed; an open file outlives renames and its name; inode numbers stay, and differ | [`sessions`] |
 //! | no update is lost under a lock while mounts freeze, die and lose answers; a lock ends with its mount | [`counter`] |
+//! | ranges, budgets, handles and locks agree with a recount after each step | [`onefold_mount_core::Mount::check_invariants`] |
 
 mod counter;
 mod sessions;
@@ -44,6 +45,8 @@ listed! {
         LockKeptByDeadMount,
         /// A write is carried out although its lease has ended.
         WriteAfterLease,
+        /// The kernel gives back all references to an inode that is open.
+        OpenInodeForgotten,
     }
 }
 

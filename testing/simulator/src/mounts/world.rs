@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -49,6 +49,8 @@ pub(super) struct World {
     timers: BTreeMap<Duration, Vec<oneshot::Sender<()>>>,
     begun: Vec<(Owner, Work)>,
     killed: Vec<Owner>,
+    /// Those whose tasks still run. The others may have ended in the middle of anything.
+    mounts: BTreeMap<Owner, Weak<onefold_mount_core::Mount<Machine>>>,
 }
 
 impl From<Error> for Violation {
@@ -145,20 +147,19 @@ pub(super) struct Shared(Arc<Mutex<World>>);
 
 impl Shared {
     pub(super) fn new(seed: u64, sabotage: Option<Sabotage>, trace: Trace) -> Self {
-        let (now, totals, table, late_per_mille, chunks, timers, begun, killed) =
-            Default::default();
         let mut world = World {
-            now,
+            now: Duration::ZERO,
             random: Random::new(seed),
             trace,
-            totals,
-            table,
-            late_per_mille,
+            totals: Totals::default(),
+            table: MemoryTable::default(),
+            late_per_mille: 0,
             sabotage,
-            chunks,
-            timers,
-            begun,
-            killed,
+            chunks: BTreeMap::new(),
+            timers: BTreeMap::new(),
+            begun: Vec::new(),
+            killed: Vec::new(),
+            mounts: BTreeMap::new(),
         };
         world.run(Command::CreateBucket { bucket: BUCKET.into() }).expect("the name is free");
         Self(Arc::new(Mutex::new(world)))
@@ -193,11 +194,17 @@ impl Shared {
                 (std::mem::take(&mut world.begun), std::mem::take(&mut world.killed))
             };
             begun.into_iter().for_each(|(owner, work)| tasks.begin(owner, work));
-            killed.into_iter().for_each(|owner| tasks.end(owner));
+            for owner in killed {
+                self.lock().mounts.remove(&owner);
+                tasks.end(owner);
+            }
             if let Ok(Some(checked)) = ended.try_recv() {
+                self.lock().mounts.clear();
                 return checked;
             }
-            if !tasks.go_on() {
+            if tasks.go_on() {
+                self.check_mounts();
+            } else {
                 let mut world = self.lock();
                 let stuck = || Violation {
                     invariant: "no call waits for ever",
@@ -213,6 +220,13 @@ impl Shared {
         }
     }
 
+    fn check_mounts(&self) {
+        let mounts: Vec<Mount> = self.lock().mounts.values().filter_map(Weak::upgrade).collect();
+        for mount in mounts {
+            mount.check_invariants();
+        }
+    }
+
     pub(super) async fn mount(&self) -> Result<Mount, Error> {
         let owner = (NodeId(self.within(1..=u32::MAX.into())), 0);
         // With little memory, nearly every write is uploaded.
@@ -225,7 +239,10 @@ impl Shared {
             frozen_until,
             token: Mutex::new(Token(0)),
         };
-        onefold_mount_core::Mount::start(machine, Config { mounted: mounted(), buffer_bytes }).await
+        let config = Config { mounted: mounted(), buffer_bytes };
+        let mount = onefold_mount_core::Mount::start(machine, config).await?;
+        self.lock().mounts.insert(owner, Arc::downgrade(&mount));
+        Ok(mount)
     }
 }
 
@@ -253,6 +270,10 @@ pub(super) struct Machine {
 
 /// A whole file through the kernel's cache.
 pub(super) async fn read(mount: &Mount, ino: Ino, handle: HandleId) -> Result<Bytes, Error> {
+    let sabotage = mount.host().shared.lock().sabotage;
+    if sabotage == Some(Sabotage::OpenInodeForgotten) {
+        mount.forget(ino, u64::MAX);
+    }
     let cached = mount.host().pages.lock().get(&ino).cloned();
     if let Some(bytes) = cached {
         return Ok(bytes);

@@ -1,6 +1,7 @@
 //! Random and fixed seeds of two mounts and an S3 client.
 
-use onefold_simulator::mounts::{self, Branch};
+use onefold_simulator::Trace;
+use onefold_simulator::mounts::{self, Branch, Sabotage};
 
 use crate::seeds;
 
@@ -20,4 +21,11 @@ fn fixed_seeds_hold_and_look_everywhere_that_matters() {
 #[test]
 fn every_bug_put_in_on_purpose_is_found() {
     seeds::find_bugs(&mounts::SIMULATION, &[], 0..50);
+}
+
+#[test]
+fn the_invariants_of_a_mount_are_checked_after_each_step() {
+    let run = mounts::SIMULATION.run(0, Some(Sabotage::OpenInodeForgotten), Trace::hashed());
+    let failure = run.expect_err("the bug is found");
+    assert_eq!(failure.violation.detail, "a handle keeps its inode in the table");
 }
