@@ -16,7 +16,7 @@ pub(crate) struct KeyPart {
 }
 
 /// The parts that options name; without `-k`, the whole key. `None` if they are malformed.
-pub(super) fn parse(options: &str) -> Option<Vec<KeyPart>> {
+pub(crate) fn parse(options: &str) -> Option<Vec<KeyPart>> {
     let (mut parts, mut whole) = (Vec::new(), KeyPart::default());
     let mut words = options.split_whitespace();
     while let Some(word) = words.next() {

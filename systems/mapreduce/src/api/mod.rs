@@ -1,10 +1,10 @@
 //! What users of MapReduce see: what a job is, what is known about it, and what can be asked.
 
 mod codec;
+pub(crate) mod command_line;
 mod configuration;
 mod description;
-mod key_options;
-mod keys;
+pub(crate) mod key_options;
 mod module;
 mod notes;
 mod owner;
@@ -20,7 +20,7 @@ pub(crate) use codec::Codec;
 pub(crate) use configuration::MARKER;
 pub use configuration::Setting;
 pub use description::JobDescription;
-pub(crate) use keys::{KeyEnd, KeyParts};
+
 pub(crate) use notes::{Note, is_bookkeeping, update_status};
 pub use onefold_mapreduce_core::api::*;
 pub(crate) use range::{COPY, FileRange};

@@ -9,9 +9,9 @@ use onefold_sandbox::Demands;
 
 use super::FileRange;
 use super::MARKER;
+use super::command_line::programs::reads_bytes;
 use super::owner::OWNER;
 use super::spec::{JobSpec, Program};
-use crate::shell;
 
 /// Whether input is read as text, or as the bytes that it has.
 const INPUT_FORMAT: &str = "mapreduce_input_format";
@@ -60,7 +60,7 @@ impl JobSpec {
     /// input is given the bytes.
     pub(super) fn set_defaults(&mut self) {
         let reads_bytes = match &self.program {
-            Program::Streaming { mapper, .. } => shell::reads_bytes(mapper),
+            Program::Streaming { mapper, .. } => reads_bytes(mapper),
             Program::WordCount | Program::Grep { .. } => false,
         };
         self.set_input_format(if reads_bytes { InputFormat::Raw } else { InputFormat::Text });

@@ -3,6 +3,7 @@
 mod encode;
 mod folders;
 mod parquet;
+mod part;
 mod rows;
 mod text;
 mod value;
@@ -10,6 +11,7 @@ mod value;
 use self::folders::Folders;
 pub(crate) use self::folders::{MANIFEST_BYTES_MAX, renames};
 use self::parquet::ParquetFile;
+pub(crate) use self::part::Part;
 use self::rows::Rows;
 use self::text::TextFile;
 use crate::attempt::{Attempt, TaskError, TaskFiles};
@@ -24,7 +26,7 @@ pub(crate) trait Writer {
 }
 
 /// Starts the output of an attempt, under its temporary name.
-pub(crate) fn create<'a>(
+fn create<'a>(
     attempt: &'a Attempt,
     files: &'a dyn TaskFiles,
     name: &str,

@@ -6,7 +6,8 @@ use std::str::FromStr;
 
 use super::streaming::{Layout, Order};
 use crate::api::Setting;
-use crate::attempt::{Attempt, Part, TaskError, quoted};
+use crate::attempt::{Attempt, TaskError, quoted};
+use crate::output::Part;
 use crate::shuffle::{Combiner, RunWriter, Sorted};
 
 /// What a distinct value takes in memory beside its bytes, about.

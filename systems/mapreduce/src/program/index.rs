@@ -3,7 +3,8 @@
 //! It counts words file by file. A key is the word, a zero byte and the file, and only the word chooses the
 //! reducer, which so gets each word's files in order and holds none of them.
 
-use crate::attempt::{Part, TaskError};
+use crate::attempt::TaskError;
+use crate::output::Part;
 use crate::shuffle::Sorted;
 
 /// What follows the word in the keys of a file.

@@ -7,6 +7,7 @@ pub(crate) mod aggregate;
 mod count_table;
 pub(crate) mod grep;
 pub(crate) mod index;
+pub(crate) mod keys;
 pub(crate) mod sort;
 pub(crate) mod streaming;
 pub(crate) mod wasm;

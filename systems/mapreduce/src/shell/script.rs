@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use memchr::memmem;
 use onefold_mapreduce_core::api::limits::SPEC_BYTES_MAX;
 
-use super::programs::{is_ambiguous, is_comparison, is_search};
-use super::syntax::{Command, Kind, List, Pipeline, parse};
+use crate::api::command_line::programs::{is_ambiguous, is_comparison, is_search};
+use crate::api::command_line::syntax::{Command, Kind, List, Pipeline, parse};
 
 /// What precedes `START,CODE` and a line feed on standard error.
 const REPORT: &str = "onefold:exit:";

@@ -5,7 +5,8 @@ use std::process::{Command, Output};
 
 use proptest::prelude::*;
 
-use super::{ExitCodes, Script, Verdict, reads_bytes};
+use super::{ExitCodes, Script, Verdict};
+use crate::api::command_line::programs::reads_bytes;
 
 /// `/bin/sh`, and what it is on other systems.
 fn shells() -> impl Iterator<Item = &'static [&'static str]> {

@@ -3,8 +3,10 @@
 //! `wc -l` has to answer 0. But most reducers print their last key at the end, also if they saw none,
 //! and some fail at that. So the reducer runs once for the whole job, and its output is looked at first.
 
-use crate::api::{KeyEnd, REDUCED_NOTHING, REDUCER_DROPPED};
-use crate::attempt::{Attempt, Part, TaskError, quoted};
+use crate::api::{REDUCED_NOTHING, REDUCER_DROPPED};
+use crate::attempt::{Attempt, TaskError, quoted};
+use crate::output::Part;
+use crate::program::keys::KeyEnd;
 use crate::program::streaming::{self, LineSink};
 
 /// Output that is held back until the reducer has ended.

@@ -1,9 +1,11 @@
 //! An attempt at a reduce task, once its input is here.
 
 use super::nothing::reduce_nothing;
-use crate::api::{Counters, KeyEnd, Program, Setting};
-use crate::attempt::{Attempt, Part, TaskError, TaskFiles, quoted};
+use crate::api::{Counters, Program, Setting};
+use crate::attempt::{Attempt, TaskError, TaskFiles, quoted};
+use crate::output::Part;
 use crate::program::aggregate::Aggregator;
+use crate::program::keys::KeyEnd;
 use crate::program::streaming::{self, Layout};
 use crate::program::{index, sort, wasm};
 use crate::shuffle::{Merge, Sorted, SortedRecord, Source, decode_count, merge_passes};

@@ -6,8 +6,9 @@ use super::command::Command;
 use super::folder::working_folder;
 use super::output::{LineSink, each_line};
 use super::records::{Layout, Records};
-use crate::api::{KeyEnd, Setting};
+use crate::api::Setting;
 use crate::attempt::{Attempt, TaskError};
+use crate::program::keys::KeyEnd;
 use crate::shuffle::{Combiner, RunWriter, Sorted};
 
 /// Bytes of lines handed to the command at once.

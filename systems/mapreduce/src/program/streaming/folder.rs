@@ -12,8 +12,8 @@ use onefold_cipher::Vault;
 use super::archive;
 use super::file_socket::own_folder;
 use crate::api::Setting;
+use crate::api::command_line::programs::first_program;
 use crate::attempt::{Attempt, TaskError, TaskFiles, download};
-use crate::shell;
 
 /// The commands' folder within that of their attempt.
 const WORK: &str = "work";
@@ -123,7 +123,7 @@ fn runnable(content: &[u8]) -> Cow<'_, [u8]> {
 /// What is wrong with the script that a command begins with, if it came with the job and the system
 /// cannot know what runs it.
 pub(super) fn script_without_interpreter(attempt: &Attempt, line: &str) -> Option<String> {
-    let name = shell::first_program(line)?;
+    let name = first_program(line)?;
     // Not from the command's folder, where anything may have that name by now.
     let content = runnable(&attempt.spec.files.iter().find(|file| file.name == name)?.content);
     let is_program = content.starts_with(b"#!") || content.starts_with(b"\x7fELF");

@@ -5,8 +5,10 @@ use std::io::Read;
 use memchr::{memchr_iter, memrchr};
 
 use super::records::{Layout, Records};
-use crate::api::{JobSpec, KeyEnd, Setting};
-use crate::attempt::{Part, TaskError};
+use crate::api::{JobSpec, Setting};
+use crate::attempt::TaskError;
+use crate::output::Part;
+use crate::program::keys::KeyEnd;
 use crate::shuffle::Collector;
 
 const READ_BYTES: usize = 128 << 10;

@@ -3,9 +3,10 @@
 //! The shuffle sorts by bytes and nothing else. So in a job that asks for another order, a record's key begins
 //! with an encoding whose bytes sort in that order, and its value with the length of this encoding.
 
-use crate::api::{JobSpec, KeyEnd, KeyParts, Setting};
+use crate::api::{JobSpec, Setting};
 use crate::attempt::Attempt;
 use crate::input::RowParser;
+use crate::program::keys::{KeyEnd, KeyParts};
 use crate::shuffle::{SortedRecord, partition_of};
 
 /// Makes the records that sort in a job's order.

@@ -3,8 +3,9 @@
 use std::ops::Range;
 
 use super::{BATCH_BYTES, Input, JobModule, Sink};
-use crate::api::KeyEnd;
-use crate::attempt::{Attempt, Part, TaskError, quoted};
+use crate::attempt::{Attempt, TaskError, quoted};
+use crate::output::Part;
+use crate::program::keys::KeyEnd;
 use crate::program::streaming::{LineSink, PartLines};
 use crate::shuffle::Sorted;
 

@@ -142,18 +142,18 @@ pub(crate) fn first_program(line: &str) -> Option<&str> {
 }
 
 /// Whether it is `grep` or one of its kind.
-pub(super) fn is_search(command: &Command<'_>) -> bool {
+pub(crate) fn is_search(command: &Command<'_>) -> bool {
     invocation(command).is_some_and(|(program, _)| is_among(program, &SEARCHES))
 }
 
 /// Whether it is `diff` or one of its kind.
-pub(super) fn is_comparison(command: &Command<'_>) -> bool {
+pub(crate) fn is_comparison(command: &Command<'_>) -> bool {
     invocation(command).is_some_and(|(program, _)| is_among(program, &COMPARISONS))
 }
 
 /// Whether it has run a search or comparison for many files, and its exit code is the same for an
 /// answer of theirs as for an error.
-pub(super) fn is_ambiguous(command: &Command<'_>, code: i32) -> bool {
+pub(crate) fn is_ambiguous(command: &Command<'_>, code: i32) -> bool {
     let Some((program, arguments)) = invocation(command) else { return false };
     let started = match (file_name(program), code) {
         ("xargs", XARGS_FAILED) => started_by_xargs(arguments),

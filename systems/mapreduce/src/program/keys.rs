@@ -2,8 +2,8 @@
 
 use memchr::memmem::Finder;
 
-use super::key_options::{self, KeyPart};
-use super::{JobSpec, Setting};
+use crate::api::key_options::{self, KeyPart};
+use crate::api::{JobSpec, Setting};
 
 /// Where the key ends in a line that a command writes.
 pub(crate) struct KeyEnd {

@@ -1,17 +1,11 @@
 //! An output file while it is written.
 
-use super::Attempt;
-use super::error::TaskError;
-use super::files::TaskFiles;
-use crate::api::{Codec, JobSpec, Setting, TaskName};
-use crate::job::AttemptId;
-use crate::output::{self, Writer};
+use super::{Writer, create};
+use crate::api::Setting;
+use crate::attempt::{Attempt, TaskError, TaskFiles, temporary_name};
 
 /// Bytes gathered before they go to the file system.
 const WRITE_BYTES: usize = 1 << 20;
-
-/// What the names begin with of the files that hold the records which map tasks have skipped.
-pub(crate) const SKIPPED_PREFIX: &str = "_skipped-";
 
 /// Writes an output file in large pieces.
 pub(crate) struct Part<'a> {
@@ -26,8 +20,7 @@ impl<'a> Part<'a> {
         attempt: &'a Attempt,
         files: &'a dyn TaskFiles,
     ) -> Result<Self, TaskError> {
-        let writer =
-            output::create(attempt, files, &temporary_name(attempt.task, attempt.attempt))?;
+        let writer = create(attempt, files, &temporary_name(attempt.task, attempt.attempt))?;
         Ok(Self { writer, buffer: Vec::with_capacity(WRITE_BYTES), attempt })
     }
 
@@ -54,21 +47,5 @@ impl<'a> Part<'a> {
             return Ok(());
         }
         self.writer.write(std::mem::replace(&mut self.buffer, Vec::with_capacity(WRITE_BYTES)))
-    }
-}
-
-/// The name that an attempt's output has until it is committed.
-pub(crate) fn temporary_name(task: TaskName, attempt: AttemptId) -> String {
-    format!("part-{task}.{attempt}")
-}
-
-/// The name of a task's output file.
-pub(crate) fn final_name(spec: &JobSpec, task: TaskName) -> String {
-    let suffix =
-        if spec.writes_parquet() { ".parquet" } else { spec.codec().map_or("", Codec::suffix) };
-    if spec.is_on(Setting::ShortPartNames) {
-        format!("part-{:05}{suffix}", task.index)
-    } else {
-        format!("part-{task}{suffix}")
     }
 }

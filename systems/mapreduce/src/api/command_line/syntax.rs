@@ -12,30 +12,30 @@ const CLOSING_WORDS: [&str; 8] = ["}", "then", "elif", "else", "fi", "do", "done
 const REDIRECTIONS: [&str; 7] = [">>", ">&", ">|", "<&", "<>", ">", "<"];
 
 /// The pipelines that run in the foreground, in order.
-pub(super) type List<'a> = Vec<Pipeline<'a>>;
+pub(crate) type List<'a> = Vec<Pipeline<'a>>;
 
 /// One command, or several joined by `|`.
 #[derive(Debug)]
-pub(super) struct Pipeline<'a> {
+pub(crate) struct Pipeline<'a> {
     /// Never empty.
-    pub(super) commands: Vec<Command<'a>>,
+    pub(crate) commands: Vec<Command<'a>>,
     /// Whether `!`, `&&` or `||` looks at its exit code.
-    pub(super) is_tested: bool,
+    pub(crate) is_tested: bool,
 }
 
 /// A command with its redirections.
 #[derive(Debug)]
-pub(super) struct Command<'a> {
+pub(crate) struct Command<'a> {
     /// Its offset in the line, which also identifies it.
-    pub(super) start: usize,
-    pub(super) text: &'a str,
-    pub(super) kind: Kind<'a>,
+    pub(crate) start: usize,
+    pub(crate) text: &'a str,
+    pub(crate) kind: Kind<'a>,
     /// Whether it redirects its standard input.
-    pub(super) has_own_input: bool,
+    pub(crate) has_own_input: bool,
 }
 
 #[derive(Debug)]
-pub(super) enum Kind<'a> {
+pub(crate) enum Kind<'a> {
     /// Assignments, the program and its arguments, with their quotes.
     Simple(Vec<&'a str>),
     /// `( … )` or `{ …; }`.
@@ -48,7 +48,7 @@ pub(super) enum Kind<'a> {
 
 impl<'a> Command<'a> {
     /// The lists within it that run at most once.
-    pub(super) fn bodies(&self) -> &[List<'a>] {
+    pub(crate) fn bodies(&self) -> &[List<'a>] {
         match &self.kind {
             Kind::Group(list) => std::slice::from_ref(list),
             Kind::Branches(lists) => lists,
@@ -58,7 +58,7 @@ impl<'a> Command<'a> {
 }
 
 /// The structure of a command line; `None` if it is malformed or beyond this parser.
-pub(super) fn parse(line: &str) -> Option<List<'_>> {
+pub(crate) fn parse(line: &str) -> Option<List<'_>> {
     let mut parser = Parser { line, at: 0, depth: 0 };
     let list = parser.list()?;
     (parser.at == line.len()).then_some(list)
