@@ -12,10 +12,11 @@ use onefold_kv::{
     LocalKv, RETENTION_DEFAULT, RoutedKv,
 };
 use onefold_log::{Log, Recovered};
-use onefold_mapreduce::{MapReduceNode, Protection};
+use onefold_mapreduce::{ClusterLevel, MapReduceNode, NodeOptions, Protection};
 use onefold_membership::Membership;
 use onefold_membership::groups::{common_group, group_spec, stored_catalog_groups};
 use onefold_membership::joining::Joined;
+use onefold_membership::level::Level;
 use onefold_monitoring::lifecycle::{Lifecycle, Phase};
 use onefold_monitoring::status::Storage;
 use onefold_repair::open_or_replace_table;
@@ -24,7 +25,7 @@ use onefold_sandbox::{Mode, Sandbox};
 use onefold_security::Security;
 use onefold_services::{ServicesNode, SystemLeader};
 use onefold_table::Table;
-use onefold_transport::Peers;
+use onefold_transport::{Peers, RemoteError};
 use onefold_types::{Feature, GroupId, LogIndex};
 use onefold_worker::blocking;
 
@@ -233,17 +234,18 @@ async fn start_mapreduce(
     let usual = if security.ports.peer.is_some() { Mode::Strict } else { Mode::Relaxed };
     let sandbox = config.security.jobs.clone().map(|jobs| Sandbox::new(jobs, usual));
     let sandbox = sandbox.map(|it| Arc::new(it.hiding_disks(move || disks.folders())));
-    let protection = Protection { vault: data_dir.vault().clone(), sandbox };
-    Ok(MapReduceNode::start_authorized(
-        protection,
-        authorizer,
-        member.id,
-        folder,
-        system,
-        files,
-        member.peers.clone(),
-    )
-    .await?)
+    let level = member.level.clone();
+    let mut options = NodeOptions::default();
+    options.protection = Protection { vault: data_dir.vault().clone(), sandbox };
+    options.authorizer = authorizer;
+    options.level = ClusterLevel::new(move |feature| has_feature(level.clone(), feature));
+    let peers = member.peers.clone();
+    Ok(MapReduceNode::start_with_options(options, member.id, folder, system, files, peers).await?)
+}
+
+/// Fails while the leader does not answer, where `confirm` alone would say no.
+async fn has_feature(level: Level, feature: Feature) -> Result<bool, RemoteError> {
+    Ok(level.confirm(feature).await || feature.is_in(level.current(false).await?))
 }
 
 /// None if the node has no engine to run their modules.

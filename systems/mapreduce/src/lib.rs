@@ -1,7 +1,8 @@
 //! MapReduce over the files of a cluster, or of one machine.
 //!
 //! ```text
-//! api          what a job is, what is known of it, what can be asked
+//! api          what a job is, and what is known of it
+//! compat       the same in the forms of releases 0.1.0 to 0.3.0
 //! service      the interface on a node and from outside; what a node runs
 //! coordinator  who decides: elected through kv, its state in kv
 //!              … by the pure scheduler of onefold-mapreduce-core
@@ -9,7 +10,7 @@
 //!   task       … one attempt at a time: split → lines → mapper → runs; runs → reducer → part file
 //!   input · program · shuffle · output
 //!   attempt    … what those four know of the attempt that they work for
-//!   shell      … parses users' command lines
+//!   shell      … judges a run of a user's command line
 //! local        the same job in one process, without a cluster
 //! ```
 //!
@@ -25,6 +26,7 @@
 
 mod api;
 mod attempt;
+mod compat;
 mod coordinator;
 mod hive;
 mod input;
@@ -41,16 +43,20 @@ mod worker;
 use onefold_mapreduce_core::job;
 
 pub use api::{
-    AttemptFailure, AttemptLog, AttemptOutcome, AttemptSpan, Counters, InputFormat, JobDescription,
-    JobId, JobPage, JobSpec, JobStatus, JobSummary, JobTimeline, LogRequest, MapReduce,
-    MapReduceError, Phase, Program, Setting, ShippedFile, TaskCounts, TaskKind, TaskName, Words,
-    limits, wait, warnings,
+    AttemptFailure, AttemptLog, AttemptOutcome, AttemptSpan, Counters, Header, InputFormat,
+    JobDefinition, JobDescription, JobId, JobPage, JobProgram, JobSettings, JobState, JobSummary,
+    JobTimeline, LogRequest, MapReduceError, NotedFiles, OutputFormat, Parts, Phase, Property,
+    ShippedFile, SideFile, TableFormat, TaskCounts, TaskKind, TaskName, Warnings, Words, limits,
 };
+pub use compat::{JobSpec, JobStatus, Program, Setting, warnings};
+pub use coordinator::ClusterLevel;
 pub use input::decompress;
 pub use input::pattern::leads_through_hidden;
-pub use local::{LocalOptions, local_etag, run_local};
+pub use local::{LocalOptions, local_etag, run_local, run_local_job};
 pub use onefold_sandbox::Demands;
 pub use program::streaming::file_socket::{TASK_SOCKET, open_in_task};
 pub use program::wasm::install_module_engine;
-pub use service::{MapReduceNode, RemoteMapReduce, methods};
+pub use service::{
+    MapReduce, MapReduceNode, NodeOptions, RemoteMapReduce, methods, wait, wait_for_job,
+};
 pub use worker::Protection;

@@ -10,7 +10,7 @@ use onefold_image::methods::{Claim as ClaimLoad, Take};
 use onefold_import::methods::{BeginImport, ImportSetting, SettingOutcome};
 use onefold_kv::methods::{ChangeAuth, Import, KeyspaceRequest};
 use onefold_kv::{AuthChange, ImportStep};
-use onefold_mapreduce::methods::{CancelMethod, SubmitMethod};
+use onefold_mapreduce::methods::{CancelMethod, SubmitJobMethod, SubmitMethod};
 use onefold_standby::api::{Follow, Forget, GiveWay, Promote, Switch};
 use onefold_transport::{EncodedAnswer, Method, MethodId, PendingCall};
 use onefold_types::GroupId;
@@ -92,6 +92,7 @@ pub(super) fn describe(control: &AccessControl, call: &PendingCall) -> Option<Au
         SetObjectOwnership(name) => name?,
         Call((request, _)) => is_about_bucket(&request).then_some(request)?,
         SubmitMethod(job) => (job.spec.name, job.spec.output),
+        SubmitJobMethod(submission) => submission.decode().map(|it| (it.job.name, it.job.output)).ok()?,
         CancelMethod(job) => job,
         DeployService(new) => new.name,
         UpgradeService(name) => name,
@@ -161,7 +162,9 @@ pub(super) fn created(method: MethodId, answer: &Answer) -> Option<String> {
         CreateS3Key::ID | CreateAccountKey::ID | CreateUserKey::ID => {
             Some(answer.response::<CreateS3Key>().ok()?.access_key)
         }
-        SubmitMethod::ID => Some(answer.response::<SubmitMethod>().ok()?.to_string()),
+        SubmitMethod::ID | SubmitJobMethod::ID => {
+            Some(answer.response::<SubmitMethod>().ok()?.to_string())
+        }
         _ => None,
     }
 }

@@ -1,29 +1,23 @@
 //! Calls about jobs. A job is refused unless its user may do all that it could; its coordinator checks that again.
 
 use onefold_authz::{Action, Resource};
-use onefold_files::{FilePath, FilesError};
+use onefold_files::FilePath;
 use onefold_mapreduce::methods::*;
-use onefold_mapreduce::{Counters, Demands, JobId, JobSpec};
+use onefold_mapreduce::{Demands, JobDefinition, JobId, JobState, JobStatus};
 use onefold_transport::{EncodedAnswer, Method, PendingCall, RemoteCode, RemoteError};
+use onefold_types::tagged::Tagged;
 
 use super::files::{Needed, below};
 use super::{Answer, UserCall};
 
 impl UserCall<'_> {
-    pub(super) async fn on_job(&self, mut call: PendingCall) -> Answer {
+    pub(super) async fn on_job(&self, call: PendingCall) -> Answer {
         let job = match call.method {
-            SubmitMethod::ID => {
-                self.require_on(Resource::Job { id: "", is_own: true })?;
-                let mut request = call.request::<SubmitMethod>()?;
-                request.spec.set_owner(&self.owner());
-                if !self.user.is_admin() {
-                    self.confine(&mut request.spec).await?;
-                }
-                call.replace::<SubmitMethod>(&request);
-                return call.run().await;
-            }
+            SubmitJobMethod::ID => return self.submit_job(call).await,
+            SubmitMethod::ID => return self.submit_released_job(call).await,
             ListMethod::ID => return self.list_jobs(call).await,
-            StatusMethod::ID => return self.job_status(call).await,
+            StateMethod::ID => return self.job_state(call).await,
+            StatusMethod::ID => return self.released_job_status(call).await,
             TimelineMethod::ID => call.request::<TimelineMethod>()?,
             DescribeMethod::ID => call.request::<DescribeMethod>()?,
             CancelMethod::ID => call.request::<CancelMethod>()?,
@@ -48,36 +42,72 @@ impl UserCall<'_> {
         Ok(self.require(action, Resource::Job { id, is_own }))
     }
 
-    async fn confine(&self, spec: &mut JobSpec) -> Result<(), RemoteError> {
+    async fn submit_job(&self, mut call: PendingCall) -> Answer {
+        self.require_on(Resource::Job { id: "", is_own: true })?;
+        let mut submission = call.request::<SubmitJobMethod>()?.decode().map_err(unreadable)?;
+        submission.job.set_owner(&self.owner());
+        if !self.user.is_admin() {
+            submission.job.settings.strict_sandbox = true;
+            self.require_rights_for(&submission.job).await?;
+        }
+        // Encoded anew, so that the handler gets no field that was not looked at here.
+        call.replace::<SubmitJobMethod>(&Tagged::new(&submission));
+        call.run().await
+    }
+
+    async fn submit_released_job(&self, mut call: PendingCall) -> Answer {
+        self.require_on(Resource::Job { id: "", is_own: true })?;
+        let mut request = call.request::<SubmitMethod>()?;
+        request.spec.set_owner(&self.owner());
+        if !self.user.is_admin() {
+            request.spec.set_demands(&Demands { strict: true, ..Demands::default() });
+            // The handler converts the same request in the same way.
+            let job = JobDefinition::try_from(request.spec.clone()).map_err(denied)?;
+            self.require_rights_for(&job).await?;
+        }
+        call.replace::<SubmitMethod>(&request);
+        call.run().await
+    }
+
+    /// Requires all that the job could do of a user who is no administrator.
+    async fn require_rights_for(&self, job: &JobDefinition) -> Result<(), RemoteError> {
         // From a node's address a command would reach what trusts that address.
-        if spec.demands().network {
+        if job.settings.network {
             self.require_admin("--network")?;
         }
-        spec.set_demands(&Demands { strict: true, ..Demands::default() });
-        let denied = |reason: String| RemoteError::new(RemoteCode::Denied, reason);
-        spec.validate().map_err(|error| denied(error.to_string()))?;
-        for (action, path) in spec.accesses() {
-            let path: FilePath =
-                path.parse().map_err(|error: FilesError| denied(error.to_string()))?;
+        job.validate().map_err(denied)?;
+        for (action, path) in job.accesses() {
+            let path = path.parse::<FilePath>().map_err(denied)?;
             self.require_files(Needed::One(action, below(&path))).await?;
         }
         Ok(())
     }
 
-    /// The reasons of failures quote what tasks wrote, which may be data. So may the names of all counters but those
-    /// that every job has: they are keys, files, or whatever the job's program chose.
-    async fn job_status(&self, call: PendingCall) -> Answer {
-        let job = call.request::<StatusMethod>()?;
-        if self.decide_on_job(Action::Read, job).await?.is_ok() {
+    async fn job_state(&self, call: PendingCall) -> Answer {
+        let job = call.request::<StateMethod>()?.decode().map_err(unreadable)?.job;
+        if self.sees_whole_state(job).await? {
             return call.run().await;
         }
-        self.decide_on_job(self.action, job).await??;
-        let mut status = call.run().await?.response::<StatusMethod>()?;
-        for reason in status.failures.iter_mut().map(|it| &mut it.reason).chain(&mut status.error) {
-            "the reason is shown to those who may read the job's logs".clone_into(reason);
+        let state = call.run().await?.response::<StateMethod>()?.decode().map_err(unreadable)?;
+        EncodedAnswer::new::<StateMethod>(&Tagged::new(&state.redacted()))
+    }
+
+    async fn released_job_status(&self, call: PendingCall) -> Answer {
+        let job = call.request::<StatusMethod>()?;
+        if self.sees_whole_state(job).await? {
+            return call.run().await;
         }
-        status.counters.0.retain(|group, _| group == Counters::TASK);
-        EncodedAnswer::new::<StatusMethod>(&status)
+        let state = JobState::from(call.run().await?.response::<StatusMethod>()?);
+        EncodedAnswer::new::<StatusMethod>(&JobStatus::from(state.redacted()))
+    }
+
+    /// False if the user may only see the job's progress, and an error if not even that.
+    async fn sees_whole_state(&self, job: JobId) -> Result<bool, RemoteError> {
+        if self.decide_on_job(Action::Read, job).await?.is_ok() {
+            return Ok(true);
+        }
+        self.decide_on_job(self.action, job).await??;
+        Ok(false)
     }
 
     async fn list_jobs(&self, call: PendingCall) -> Answer {
@@ -89,4 +119,8 @@ impl UserCall<'_> {
         }
         EncodedAnswer::new::<ListMethod>(&page)
     }
+}
+
+fn denied(reason: impl ToString) -> RemoteError {
+    RemoteError::new(RemoteCode::Denied, reason.to_string())
 }

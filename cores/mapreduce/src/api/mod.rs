@@ -6,6 +6,5 @@ mod status;
 
 pub use error::MapReduceError;
 pub use status::{
-    AttemptFailure, AttemptLog, Counters, JobId, JobStatus, JobSummary, Phase, TaskCounts,
-    TaskKind, TaskName,
+    AttemptFailure, AttemptLog, Counters, JobId, JobSummary, Phase, TaskCounts, TaskKind, TaskName,
 };

@@ -4,7 +4,6 @@ use alloc::borrow::ToOwned;
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
-use alloc::vec::Vec;
 use core::fmt;
 use core::str::FromStr;
 
@@ -251,39 +250,6 @@ pub struct JobSummary {
     pub started: Option<Timestamp>,
     /// When it ended.
     pub ended: Option<Timestamp>,
-}
-
-/// All that is known of a job; at most about two seconds old while it runs.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct JobStatus {
-    /// What listings show.
-    pub summary: JobSummary,
-    /// Where the output is or will be.
-    pub output: String,
-    /// Bytes of input of all map tasks.
-    pub input_bytes: u64,
-    /// Sums over the finished tasks.
-    pub counters: Counters,
-    /// Attempts that failed so far.
-    pub failed_attempts: u32,
-    /// The first ones of these and the latest.
-    pub failures: Vec<AttemptFailure>,
-    /// Workers that are alive.
-    pub workers: u32,
-    /// Why the job failed.
-    pub error: Option<String>,
-}
-
-impl JobStatus {
-    /// Share of the whole job that is done, in thousandths.
-    pub fn permille(&self) -> u32 {
-        let summary = &self.summary;
-        match (summary.phase, summary.reduces.total) {
-            (Phase::Succeeded, _) => 1000,
-            (_, 0) => summary.maps.permille,
-            _ => (summary.maps.permille * 2 + summary.reduces.permille) / 3,
-        }
-    }
 }
 
 /// What one attempt wrote to standard error.

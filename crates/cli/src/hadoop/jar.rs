@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use anyhow::ensure;
 use clap::Parser;
-use onefold_mapreduce::{Counters, JobStatus, Phase};
+use onefold_mapreduce::{Counters, JobState, MapReduceError, Phase};
 
 use crate::Global;
 use crate::fs::home::Home;
@@ -46,25 +46,30 @@ pub(super) async fn run(flags: &[String], global: &Global) -> anyhow::Result<Exi
             return Ok(u8::from(error.use_stderr()).into());
         }
     };
-    let job = Submission::new(job, Some(&output), Some(&Home::find(global)?))?;
+    let job = match Submission::new(job, Some(&output), Some(&Home::find(global)?)) {
+        Ok(job) => job,
+        // A setting with a value of the wrong type ends like any other job that cannot run.
+        Err(error) if error.is::<MapReduceError>() => return Ok(not_launched(&error)),
+        Err(error) => return Err(error),
+    };
     let scheme = if job.is_local { "" } else { "hdfs://" };
     let mut log = Log::default();
-    let code = match job.run(global, &mut |status| log.progress(status)).await {
+    match job.run(global, &mut |status| log.progress(status)).await {
         Ok(mr::Outcome::Detached(job)) => {
             line("INFO streaming.StreamJob", &format!("Job is running in background as {job}."));
-            return Ok(ExitCode::SUCCESS);
+            Ok(ExitCode::SUCCESS)
         }
         Ok(mr::Outcome::Ended(status)) if status.summary.phase == Phase::Succeeded => {
-            onefold_mapreduce::warnings(&status)
-                .into_iter()
-                .for_each(|it| line("WARN mapreduce.Job", &plain(it)));
+            for message in status.warning_messages() {
+                line("WARN mapreduce.Job", &plain(message));
+            }
             line(JOB, &format!("Job job_{} completed successfully", id(&status)));
             line(JOB, &counters(&status));
             line(
                 "INFO streaming.StreamJob",
                 &format!("Output directory: {scheme}{}", status.output),
             );
-            return Ok(ExitCode::SUCCESS);
+            Ok(ExitCode::SUCCESS)
         }
         Ok(mr::Outcome::Ended(status)) => {
             let (state, reason) =
@@ -74,15 +79,20 @@ pub(super) async fn run(flags: &[String], global: &Global) -> anyhow::Result<Exi
                 &format!("Job job_{} failed with state {state} due to: {reason}", id(&status)),
             );
             line(ERROR, "Job not successful!");
-            1
+            Ok(failed(1))
         }
-        Err(error) => {
-            line(ERROR, &format!("Error Launching job : {error:#}"));
-            NOT_LAUNCHED_EXIT_CODE
-        }
-    };
+        Err(error) => Ok(not_launched(&error)),
+    }
+}
+
+fn not_launched(error: &anyhow::Error) -> ExitCode {
+    line(ERROR, &format!("Error Launching job : {error:#}"));
+    failed(NOT_LAUNCHED_EXIT_CODE)
+}
+
+fn failed(code: u8) -> ExitCode {
     eprintln!("Streaming Command Failed!");
-    Ok(code.into())
+    code.into()
 }
 
 /// The flags as `mr run` takes them.
@@ -114,7 +124,7 @@ fn line(logger: &str, message: &str) {
 }
 
 /// What follows `job_` and `attempt_`.
-fn id(status: &JobStatus) -> String {
+fn id(status: &JobState) -> String {
     format!("{}_{:04}", status.summary.submitted.get(), status.summary.job.0)
 }
 
@@ -126,7 +136,7 @@ struct Log {
 }
 
 impl Log {
-    fn progress(&mut self, status: &JobStatus) {
+    fn progress(&mut self, status: &JobState) {
         let (summary, id) = (&status.summary, id(status));
         if self.percent.is_none() {
             line(JOB, &format!("Running job: job_{id}"));
@@ -150,7 +160,7 @@ impl Log {
     }
 }
 
-fn counters(status: &JobStatus) -> String {
+fn counters(status: &JobState) -> String {
     let mut all = status.counters.clone();
     all.0.retain(|group, _| group != Counters::TASK && !Counters::is_about_data(group));
     all.add("Job Counters", "Launched map tasks", status.summary.maps.total.into());

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::bail;
 use clap::{Args, ValueEnum};
+use onefold_mapreduce::TableFormat;
 
 use crate::security::jobs::DemandArgs;
 
@@ -250,10 +251,15 @@ pub(super) enum FormatName {
 }
 
 impl FormatName {
-    /// Its name as a setting, if its records are rows.
-    pub(super) fn table(self) -> Option<String> {
-        let value = self.to_possible_value().filter(|_| !matches!(self, Self::Text | Self::Raw))?;
-        Some(value.get_name().to_owned())
+    /// The format of its rows, if its records are rows.
+    pub(super) fn table(self) -> Option<TableFormat> {
+        match self {
+            Self::Text | Self::Raw => None,
+            Self::Csv => Some(TableFormat::Csv),
+            Self::Tsv => Some(TableFormat::Tsv),
+            Self::Jsonl => Some(TableFormat::Jsonl),
+            Self::Parquet => Some(TableFormat::Parquet),
+        }
     }
 }
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 use anyhow::bail;
 use clap::Subcommand;
 use onefold_mapreduce::{
-    Counters, JobId, JobStatus, JobSummary, LogRequest, MapReduce, Phase, TaskName,
+    Counters, JobId, JobState, JobSummary, LogRequest, MapReduce, Phase, TaskName,
 };
 
 pub use self::flags::{RunArgs, accept_single_dashes};
@@ -66,7 +66,7 @@ pub async fn run(command: MrCommand, global: &Global) -> anyhow::Result<ExitCode
     match command {
         MrCommand::Run(arguments) => return run_job(*arguments, global).await,
         MrCommand::Status { job } => {
-            let status = global.client().await?.mapreduce().status(job).await?;
+            let status = global.client().await?.mapreduce().state(job).await?;
             show(&status, format)?;
         }
         MrCommand::List { limit } => {
@@ -100,7 +100,7 @@ async fn print_logs(
 ) -> anyhow::Result<()> {
     let (mut printed, mut heading) = (BTreeMap::<String, String>::new(), String::new());
     loop {
-        let is_last = !follow || mapreduce.status(request.job).await?.summary.phase.is_ended();
+        let is_last = !follow || mapreduce.state(request.job).await?.summary.phase.is_ended();
         let logs = mapreduce.logs(request).await?;
         if format == Format::Json && is_last {
             return print_json(&logs);
@@ -161,7 +161,7 @@ fn row(job: &JobSummary) -> Vec<String> {
 async fn run_job(arguments: RunArgs, global: &Global) -> anyhow::Result<ExitCode> {
     let job = Submission::new(arguments, global.output_path(), None)?;
     let (is_local, mut progress) = (job.is_local, None);
-    let mut show_progress = |status: &JobStatus| {
+    let mut show_progress = |status: &JobState| {
         let progress = progress.get_or_insert_with(|| {
             if !is_local {
                 eprintln!("{} submitted", status.summary.job);
@@ -183,20 +183,23 @@ async fn run_job(arguments: RunArgs, global: &Global) -> anyhow::Result<ExitCode
     Ok(ExitCode::SUCCESS)
 }
 
-fn print_result(status: &JobStatus, format: Format) -> anyhow::Result<ExitCode> {
+fn print_result(status: &JobState, format: Format) -> anyhow::Result<ExitCode> {
     if status.summary.phase == Phase::Succeeded {
         show(status, format)?;
         return Ok(ExitCode::SUCCESS);
     }
     if format == Format::Json {
-        print_json(status)?;
+        print_json(&status.clone().with_warnings_as_counters())?;
     }
     let reason = status.error.as_deref().unwrap_or("it was cancelled");
     bail!("{} {}: {reason}", status.summary.job, status.summary.phase);
 }
 
-fn show(status: &JobStatus, format: Format) -> anyhow::Result<()> {
-    onefold_mapreduce::warnings(status).into_iter().for_each(warn);
+fn show(status: &JobState, format: Format) -> anyhow::Result<()> {
+    for message in status.warning_messages() {
+        warn(message);
+    }
+    let status = &status.clone().with_warnings_as_counters();
     if format == Format::Json {
         return print_json(status);
     }
@@ -235,7 +238,7 @@ fn indented(text: &str) -> String {
 }
 
 /// Time and bytes by phase, summed over the finished tasks.
-fn show_phases(status: &JobStatus) {
+fn show_phases(status: &JobState) {
     let count = |name: &str| status.counters.get(Counters::TASK, name);
     let size = |name| bytes(count(name));
     let phase = |name, data: String| {

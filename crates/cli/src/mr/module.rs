@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::Context;
 use onefold_machine::JobEngine;
 use onefold_machine::limits::JOB_MODULE_BYTES_MAX;
-use onefold_mapreduce::JobSpec;
+use onefold_mapreduce::{JobDefinition, JobProgram};
 
 use super::RunArgs;
 
@@ -31,7 +31,7 @@ pub(super) fn is_module(job: &str) -> bool {
 }
 
 /// A module of this machine is checked at once; one in the cluster, by its tasks.
-pub(super) fn spec(path: &str) -> anyhow::Result<JobSpec> {
+pub(super) fn spec(path: &str) -> anyhow::Result<JobDefinition> {
     if Path::new(path).exists() {
         let mut bytes = Vec::new();
         File::open(path)
@@ -40,5 +40,5 @@ pub(super) fn spec(path: &str) -> anyhow::Result<JobSpec> {
         JobEngine.check(&bytes).with_context(|| format!("{path} cannot run as a job"))?;
     }
     let name = path.rsplit_once('/').map_or(path, |(_, name)| name);
-    Ok(JobSpec::of_module(name, Vec::new(), ""))
+    Ok(JobDefinition::new(JobProgram::Module { file: name.to_owned() }, Vec::new(), ""))
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anyhow::{Context, ensure};
 use onefold_files::{FilePath, FileSystem, Removal};
 use onefold_mapreduce::limits::SHIPPED_BYTES_MAX;
-use onefold_mapreduce::{JobSpec, Setting, ShippedFile, local_etag};
+use onefold_mapreduce::{JobDefinition, ShippedFile, local_etag};
 use tempfile::NamedTempFile;
 
 use super::RunArgs;
@@ -133,7 +133,7 @@ impl SideFiles {
     }
 
     /// Packs folders, and moves small files into the description.
-    pub(super) fn prepare(&mut self, spec: &mut JobSpec) -> anyhow::Result<()> {
+    pub(super) fn prepare(&mut self, spec: &mut JobDefinition) -> anyhow::Result<()> {
         let mut left = SHIPPED_BYTES_MAX as u64 - ROOM_BYTES;
         for mut file in std::mem::take(&mut self.0) {
             match file.path.metadata() {
@@ -150,19 +150,16 @@ impl SideFiles {
             }
             self.0.push(file);
         }
-        let archives: Vec<&str> =
-            self.0.iter().filter(|it| it.is_archive).map(|it| it.name.as_str()).collect();
-        if !archives.is_empty() {
-            spec.configure(Setting::Archives, &archives.join("\n"));
-        }
+        let archives = self.0.iter().filter(|file| file.is_archive);
+        spec.settings.archives.extend(archives.map(|file| file.name.clone()));
         if self.has(PYTHON_ENVIRONMENT) {
-            spec.configure(Setting::PythonEnvironment, PYTHON_ENVIRONMENT);
+            spec.settings.python_environment = Some(PYTHON_ENVIRONMENT.to_owned());
         }
         Ok(())
     }
 
     /// Adds them to a job that runs on this machine, and that has to end before they are dropped.
-    pub(super) fn add_local(&self, spec: &mut JobSpec) -> anyhow::Result<()> {
+    pub(super) fn add_local(&self, spec: &mut JobDefinition) -> anyhow::Result<()> {
         for file in &self.0 {
             let real = file.content().canonicalize().with_context(|| file.unreadable())?;
             let etag = local_etag(&real).with_context(|| file.unreadable())?;
@@ -175,7 +172,7 @@ impl SideFiles {
     /// Adds them to a job of the cluster: those that it has already, and those of this machine.
     pub(super) async fn add(
         self,
-        spec: &mut JobSpec,
+        spec: &mut JobDefinition,
         files: &Arc<dyn FileSystem>,
     ) -> anyhow::Result<Option<Staged>> {
         let (here, stored): (Vec<_>, Vec<_>) = self.0.into_iter().partition(|it| it.path.exists());
@@ -208,7 +205,7 @@ impl SideFiles {
     }
 }
 
-async fn store(staged: &Staged, spec: &mut JobSpec, file: &SideFile) -> anyhow::Result<()> {
+async fn store(staged: &Staged, spec: &mut JobDefinition, file: &SideFile) -> anyhow::Result<()> {
     let target = staged.folder.join(&file.name)?;
     let info =
         transfer::upload(&staged.files, tokio::fs::File::open(file.content()).await?, &target)

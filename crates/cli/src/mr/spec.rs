@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use onefold_mapreduce::limits::SPLIT_BYTES_MAX;
-use onefold_mapreduce::{InputFormat, JobSpec, Program, Setting, Words};
+use onefold_mapreduce::{
+    Header, InputFormat, JobDefinition, JobProgram, JobSettings, OutputFormat, Parts, TableFormat,
+    Words,
+};
 
 use super::flags::{FormatName, RunArgs, WordsName};
 use super::properties::Properties;
@@ -19,7 +22,7 @@ pub(super) fn spec(
     properties: Properties,
     side_files: &SideFiles,
     is_hadoop: bool,
-) -> anyhow::Result<JobSpec> {
+) -> anyhow::Result<JobDefinition> {
     let mut words = std::mem::take(&mut arguments.arguments);
     let mut spec = match arguments.mapper.take() {
         Some(mapper) => streaming(mapper, &mut arguments, side_files, is_hadoop)?,
@@ -42,20 +45,20 @@ pub(super) fn spec(
     ensure!(!spec.input.is_empty(), "what shall be read? Give --input PATH");
     if is_hadoop {
         spec.reducers = Some(1);
-        spec.set_input_format(InputFormat::Text);
-        spec.configure(Setting::ShortPartNames, "true");
-        spec.configure(Setting::ReturnEndsLine, "true");
-        spec.configure(Setting::OutputSeparator, "\t");
+        spec.settings.input_format = Some(InputFormat::Text);
+        spec.settings.short_part_names = true;
+        spec.settings.return_ends_line = true;
+        spec.settings.output_separator = Some("\t".to_owned());
     }
     properties.apply(&mut spec)?.into_iter().for_each(warn);
     apply_flags(&mut spec, &arguments)?;
-    configure(&mut spec, &arguments);
+    configure(&mut spec.settings, &arguments);
     check_fields(&spec, &arguments)?;
     let says_how_to_split = is_hadoop
         || arguments.input_format.is_some()
         || spec.split_bytes < SPLIT_BYTES_MAX
-        || spec.setting(Setting::Maps).is_some();
-    if let Program::Streaming { combiner, reducer, .. } = &mut spec.program {
+        || spec.settings.maps.is_some();
+    if let JobProgram::Commands { combiner, reducer, .. } = &mut spec.program {
         if spec.reducers == Some(0) && combiner.is_some() {
             warn("--combiner has no effect in a job without reducers".to_owned());
         }
@@ -63,7 +66,7 @@ pub(super) fn spec(
             warn("-reducer has no effect in a job without reducers".to_owned());
         }
         if !says_how_to_split {
-            spec.keep_tables_whole();
+            spec.settings.whole_tables = true;
         }
     }
     Ok(spec)
@@ -74,7 +77,7 @@ fn streaming(
     arguments: &mut RunArgs,
     side_files: &SideFiles,
     is_hadoop: bool,
-) -> anyhow::Result<JobSpec> {
+) -> anyhow::Result<JobDefinition> {
     // Hadoop's word for a job without reducers.
     if arguments.reducer.take_if(|it| it == "NONE").is_some() {
         arguments.reducers = Some(0);
@@ -87,15 +90,13 @@ fn streaming(
             if is_hadoop { side_files.by_name(with_literal_quotes(&line)) } else { line }
         }))
     };
-    let program = Program::Streaming {
+    let program = JobProgram::Commands {
         mapper: command(Some(mapper))?.unwrap_or_else(|| "cat".to_owned()),
         combiner: command(arguments.combiner.take())?,
         reducer: command(arguments.reducer.take())?,
     };
-    let mut spec = JobSpec::new(program, Vec::new(), "");
-    if aggregate.is_some() {
-        spec.configure(Setting::Aggregate, "true");
-    }
+    let mut spec = JobDefinition::new(program, Vec::new(), "");
+    spec.settings.aggregate = aggregate.is_some();
     Ok(spec)
 }
 
@@ -118,34 +119,36 @@ fn with_literal_quotes(line: &str) -> String {
 }
 
 /// Flags that number a field which cannot be there.
-fn check_fields(spec: &JobSpec, arguments: &RunArgs) -> anyhow::Result<()> {
+fn check_fields(spec: &JobDefinition, arguments: &RunArgs) -> anyhow::Result<()> {
     let is_number = |it: &&str| it.parse::<usize>().is_ok();
-    if spec.setting(Setting::Table) == Some("jsonl")
+    if spec.settings.table == Some(TableFormat::Jsonl)
         && let Some(number) = arguments.columns.iter().flat_map(|it| it.split(',')).find(is_number)
     {
         warn(format!("JSON has no order of columns: {number} is the member named \"{number}\""));
     }
-    if arguments.key.is_empty() || !matches!(spec.program, Program::Streaming { .. }) {
+    if arguments.key.is_empty() || !spec.has_commands() {
         return Ok(());
     }
     ensure!(spec.reducers != Some(0), "a job without reducers sorts nothing; leave -k out");
-    let separator = |setting| spec.setting(setting).unwrap_or("\t");
+    let key_separator = spec.settings.key_separator.as_deref().unwrap_or("\t");
+    let map_separator = spec.settings.map_output_separator.as_deref().unwrap_or("\t");
     let first_field = |it: &String| it.split(|it: char| !it.is_ascii_digit()).next()?.parse().ok();
     let field: usize = arguments.key.iter().filter_map(first_field).max().unwrap_or(1);
-    let fields = spec.setting(Setting::MapKeyFields).and_then(|it| it.parse().ok()).unwrap_or(1);
+    let fields = spec.settings.map_key_fields.unwrap_or(1);
     ensure!(
-        field <= fields
-            || separator(Setting::KeySeparator) != separator(Setting::MapOutputSeparator),
-        "-k names field {field}, and the mapper's key has {fields}; give -D {}={field}",
-        Setting::MapKeyFields.property()
+        field <= fields || key_separator != map_separator,
+        "-k names field {field}, and the mapper's key has {fields}; give -D \
+         stream.num.map.output.key.fields={field}"
     );
     Ok(())
 }
 
-fn builtin(job: &str, pattern: Option<String>) -> anyhow::Result<JobSpec> {
+fn builtin(job: &str, pattern: Option<String>) -> anyhow::Result<JobDefinition> {
     let program = match job {
-        "wordcount" | "sort" | "index" => Program::WordCount,
-        "grep" => Program::Grep {
+        "wordcount" => JobProgram::WordCount,
+        "sort" => JobProgram::Sort,
+        "index" => JobProgram::Index,
+        "grep" => JobProgram::Grep {
             pattern: pattern.context("grep needs a pattern; give --pattern REGEX")?,
         },
         other => bail!(
@@ -153,14 +156,10 @@ fn builtin(job: &str, pattern: Option<String>) -> anyhow::Result<JobSpec> {
              code of your own as MODULE.wasm or with --mapper"
         ),
     };
-    let mut spec = JobSpec { name: job.to_owned(), ..JobSpec::new(program, Vec::new(), "") };
-    if matches!(job, "sort" | "index") {
-        spec.configure(Setting::Builtin, job);
-    }
-    Ok(spec)
+    Ok(JobDefinition::new(program, Vec::new(), ""))
 }
 
-fn apply_flags(spec: &mut JobSpec, arguments: &RunArgs) -> anyhow::Result<()> {
+fn apply_flags(spec: &mut JobDefinition, arguments: &RunArgs) -> anyhow::Result<()> {
     spec.overwrite = arguments.overwrite;
     spec.reducers = arguments.reducers.or(spec.reducers);
     spec.task_timeout = arguments.task_timeout.map_or(spec.task_timeout, Duration::from_secs);
@@ -168,25 +167,21 @@ fn apply_flags(spec: &mut JobSpec, arguments: &RunArgs) -> anyhow::Result<()> {
         spec.name.clone_from(name);
     }
     spec.environment.extend(environment(&arguments.env)?);
-    spec.set_demands(&arguments.sandbox.demands());
+    spec.adopt_released_variables();
+    spec.settings.set_demands(arguments.sandbox.demands());
     match arguments.input_format {
-        Some(FormatName::Raw) => spec.set_input_format(InputFormat::Raw),
-        Some(_) => spec.set_input_format(InputFormat::Text),
+        Some(FormatName::Raw) => spec.settings.input_format = Some(InputFormat::Raw),
+        Some(_) => spec.settings.input_format = Some(InputFormat::Text),
         None => {}
     }
-    if let Some(encoding) = &arguments.encoding {
-        spec.set_encoding(encoding);
-    }
     // No errors: a variable or the file of settings may give them for every job.
-    if arguments.pattern.is_some() && !matches!(spec.program, Program::Grep { .. }) {
+    if arguments.pattern.is_some() && !matches!(spec.program, JobProgram::Grep { .. }) {
         warn("--pattern has no effect, since only the job grep takes one".to_owned());
     }
-    let has_words = spec.program == Program::WordCount
-        && spec.setting(Setting::Builtin) != Some("sort")
-        && spec.setting(Setting::Module).is_none();
+    let has_words = matches!(spec.program, JobProgram::WordCount | JobProgram::Index);
     match arguments.words {
         WordsName::Unicode => {}
-        WordsName::Ascii if has_words => spec.set_words(Words::Ascii),
+        WordsName::Ascii if has_words => spec.settings.words = Some(Words::Ascii),
         WordsName::Ascii => {
             warn("--words has no effect, since only wordcount and index take it".to_owned())
         }
@@ -195,40 +190,58 @@ fn apply_flags(spec: &mut JobSpec, arguments: &RunArgs) -> anyhow::Result<()> {
 }
 
 /// The flags that stand for a setting each.
-fn configure(spec: &mut JobSpec, arguments: &RunArgs) {
-    let number = |it: Option<u64>| it.map(|it| it.to_string());
-    let given = |is_given: bool, value: &str| is_given.then(|| value.to_owned());
-    let settings = [
-        (Setting::Maps, number(arguments.maps)),
-        (Setting::LinesPerMap, number(arguments.lines_per_map)),
-        (Setting::WholeFiles, given(arguments.no_split, "true")),
-        (Setting::Table, arguments.input_format.and_then(FormatName::table)),
-        (Setting::Header, arguments.header.clone()),
-        (Setting::Delimiter, arguments.delimiter.clone()),
-        (Setting::Columns, arguments.columns.clone()),
-        (Setting::RecordBytes, number(arguments.record_bytes)),
-        (
-            Setting::SortBy,
-            given(!arguments.key.is_empty(), &format!("-k{}", arguments.key.join(" -k"))),
-        ),
-        (Setting::KeySeparator, arguments.field_separator.clone()),
-        (Setting::OutputFormat, arguments.output_format.clone().filter(|it| it != "text")),
-        (Setting::OutputColumns, arguments.output_columns.clone()),
-        (Setting::OutputFolders, arguments.partition_by.clone()),
-        (Setting::Compress, given(arguments.compress.is_some(), "true")),
-        (Setting::Codec, arguments.compress.clone()),
-        (
-            Setting::Parts,
-            given(arguments.lazy_output && spec.setting(Setting::Parts).is_none(), "nonempty"),
-        ),
-        (Setting::SkipBadRecords, number(arguments.skip_bad_records)),
-        (Setting::Resumable, given(arguments.resumable, "true")),
-    ];
-    for (setting, value) in settings {
-        if let Some(value) = value {
-            spec.configure(setting, &value);
-        }
+fn configure(settings: &mut JobSettings, arguments: &RunArgs) {
+    configure_input(settings, arguments);
+    configure_output(settings, arguments);
+    if !arguments.key.is_empty() {
+        settings.sort_by = Some(format!("-k{}", arguments.key.join(" -k")));
     }
+    set(&mut settings.key_separator, arguments.field_separator.clone());
+    set(&mut settings.skip_bad_records, number(arguments.skip_bad_records));
+    settings.resumable |= arguments.resumable;
+}
+
+fn configure_input(settings: &mut JobSettings, arguments: &RunArgs) {
+    set(&mut settings.encoding, arguments.encoding.clone());
+    set(&mut settings.maps, number(arguments.maps));
+    set(&mut settings.lines_per_map, number(arguments.lines_per_map));
+    settings.whole_files |= arguments.no_split;
+    set(&mut settings.table, arguments.input_format.and_then(FormatName::table));
+    match arguments.header.as_deref() {
+        Some("keep") => settings.header = Some(Header::Keep),
+        Some("skip") => settings.header = Some(Header::Skip),
+        Some(_) => settings.header = Some(Header::None),
+        None => {}
+    }
+    set(&mut settings.delimiter, arguments.delimiter.clone());
+    set(&mut settings.columns, arguments.columns.clone());
+    set(&mut settings.record_bytes, number(arguments.record_bytes));
+}
+
+fn configure_output(settings: &mut JobSettings, arguments: &RunArgs) {
+    if arguments.output_format.as_deref() == Some("parquet") {
+        settings.output_format = Some(OutputFormat::Parquet);
+    }
+    set(&mut settings.output_columns, arguments.output_columns.clone());
+    set(&mut settings.output_folders, arguments.partition_by.clone());
+    if let Some(codec) = &arguments.compress {
+        settings.compress = Some(true);
+        settings.codec = Some(codec.clone());
+    }
+    if arguments.lazy_output && settings.parts.is_none() {
+        settings.parts = Some(Parts::Nonempty);
+    }
+}
+
+/// A flag that is not given leaves what a property has set.
+fn set<T>(setting: &mut Option<T>, flag: Option<T>) {
+    if flag.is_some() {
+        *setting = flag;
+    }
+}
+
+fn number(flag: Option<u64>) -> Option<usize> {
+    flag.map(|number| usize::try_from(number).unwrap_or(usize::MAX))
 }
 
 fn environment(pairs: &[String]) -> anyhow::Result<BTreeMap<String, String>> {

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use anyhow::{Context, bail, ensure};
 use onefold_files::{FilePath, FileSystem};
 use onefold_local::interrupted;
-use onefold_mapreduce::{JobId, JobSpec, JobStatus, LocalOptions, MapReduce, MapReduceError};
+use onefold_mapreduce::{JobDefinition, JobId, JobState, LocalOptions, MapReduce, MapReduceError};
 use onefold_worker::spawn;
 
 use super::RunArgs;
@@ -19,11 +19,11 @@ use crate::fs::home::Home;
 use crate::fs::{ensure_bucket, uri};
 
 /// Sees each status of a job.
-type Observer<'a> = &'a mut (dyn FnMut(&JobStatus) + Send);
+type Observer<'a> = &'a mut (dyn FnMut(&JobState) + Send);
 
 /// A job that is ready to start.
 pub struct Submission {
-    spec: JobSpec,
+    spec: JobDefinition,
     side_files: SideFiles,
     pub is_local: bool,
     is_detached: bool,
@@ -34,7 +34,7 @@ pub struct Submission {
 /// How far a job was followed.
 pub enum Outcome {
     Detached(JobId),
-    Ended(Box<JobStatus>),
+    Ended(Box<JobState>),
 }
 
 impl Submission {
@@ -58,13 +58,10 @@ impl Submission {
         if let Some(home) = home {
             spec.environment.entry("HADOOP_USER_NAME".to_owned()).or_insert(home.user.clone());
         }
-        // The list of side files is not made yet.
-        for (name, value) in spec
-            .environment
-            .iter()
-            .filter(|(name, _)| is_verbose && !name.ends_with("_cache_files"))
-        {
-            eprintln!("{name}={}", value.escape_debug());
+        if is_verbose {
+            for (name, value) in spec.variables() {
+                eprintln!("{name}={}", value.escape_debug());
+            }
         }
         Ok(Self { spec, side_files, is_local, is_detached, makes_bucket: home.is_some() })
     }
@@ -90,7 +87,7 @@ impl Submission {
             ensure_bucket(&*files, output.bucket()).await?;
         }
         let staged = side_files.add(&mut spec, &files).await?;
-        let job = match mapreduce.submit(spec.clone()).await {
+        let job = match mapreduce.submit_job(spec.clone()).await {
             Ok(job) => job,
             Err(error) => {
                 if let Some(staged) = staged {
@@ -107,7 +104,11 @@ impl Submission {
 }
 
 /// Makes plain paths of URIs and of lists.
-fn resolve_paths(spec: &mut JobSpec, is_local: bool, home: Option<&Home>) -> anyhow::Result<()> {
+fn resolve_paths(
+    spec: &mut JobDefinition,
+    is_local: bool,
+    home: Option<&Home>,
+) -> anyhow::Result<()> {
     let resolve = |path: &str| {
         let is_elsewhere =
             if is_local { uri::split_scheme(path).is_some() } else { uri::local(path).is_some() };
@@ -148,8 +149,8 @@ async fn wait(
     mapreduce: &dyn MapReduce,
     job: JobId,
     observer: Observer<'_>,
-) -> anyhow::Result<JobStatus> {
-    let ended = onefold_mapreduce::wait(mapreduce, job, observer);
+) -> anyhow::Result<JobState> {
+    let ended = onefold_mapreduce::wait_for_job(mapreduce, job, observer);
     tokio::pin!(ended);
     tokio::select! {
         status = &mut ended => return status.with_context(|| format!("{job} was submitted")),
@@ -175,7 +176,7 @@ async fn cancel(mapreduce: &dyn MapReduce, job: JobId) -> anyhow::Result<()> {
 }
 
 /// Names the option that helps.
-fn explain(error: MapReduceError, spec: &JobSpec) -> anyhow::Error {
+fn explain(error: MapReduceError, spec: &JobDefinition) -> anyhow::Error {
     let is_here = |path: &String| Path::new(path).exists();
     let hint = match &error {
         MapReduceError::OutputExists { .. } => "--overwrite replaces the result of an earlier job",
@@ -191,12 +192,12 @@ fn explain(error: MapReduceError, spec: &JobSpec) -> anyhow::Error {
 }
 
 /// Runs a job on this machine's files. Ctrl-C gives it up and leaves no output.
-async fn run_local(spec: JobSpec, observer: Observer<'_>) -> anyhow::Result<JobStatus> {
+async fn run_local(spec: JobDefinition, observer: Observer<'_>) -> anyhow::Result<JobState> {
     let options = LocalOptions::default();
     let cancel = Arc::clone(&options.cancel);
     let signal = spawn(async move { cancel.store(interrupted().await.is_ok(), Ordering::Relaxed) });
     let ended = tokio::task::block_in_place(|| {
-        onefold_mapreduce::run_local(spec.clone(), &options, observer)
+        onefold_mapreduce::run_local_job(spec.clone(), &options, observer)
     });
     signal.abort();
     ended.map_err(|error| match error {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{JobSpec, Program, Setting};
+use super::{JobDefinition, JobProgram};
 
 /// Who runs what on which input. Variables and files are left out: they may hold secrets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,31 +16,31 @@ pub struct JobDescription {
     pub input: Vec<String>,
 }
 
-impl JobSpec {
+impl JobDefinition {
     pub(crate) fn description(&self) -> JobDescription {
-        let commands = match &self.program {
-            _ if self.is_module() => vec![("module", self.setting(Setting::Module))],
-            Program::WordCount => {
-                vec![("program", self.setting(Setting::Builtin).or(Some("wordcount")))]
+        let mut commands = Vec::new();
+        let mut add = |role: &str, what: &str| commands.push((role.to_owned(), what.to_owned()));
+        match &self.program {
+            JobProgram::WordCount | JobProgram::Sort | JobProgram::Index => {
+                add("program", self.program.name());
             }
-            Program::Grep { pattern } => {
-                vec![("program", Some("grep")), ("pattern", Some(pattern.as_str()))]
+            JobProgram::Grep { pattern } => {
+                add("program", "grep");
+                add("pattern", pattern);
             }
-            Program::Streaming { mapper, combiner, reducer } => vec![
-                ("mapper", Some(mapper.as_str())),
-                ("combiner", combiner.as_deref()),
-                (
-                    "reducer",
-                    reducer.as_deref().or(self.is_on(Setting::Aggregate).then_some("aggregate")),
-                ),
-            ],
-        };
-        let commands =
-            commands.into_iter().filter_map(|(role, it)| Some((role.to_owned(), it?.to_owned())));
-        JobDescription {
-            user: self.user().map(str::to_owned),
-            commands: commands.collect(),
-            input: self.input.clone(),
+            JobProgram::Module { file } => add("module", file),
+            JobProgram::Commands { mapper, combiner, reducer } => {
+                add("mapper", mapper);
+                if let Some(combiner) = combiner {
+                    add("combiner", combiner);
+                }
+                if let Some(reducer) = reducer {
+                    add("reducer", reducer);
+                } else if self.settings.aggregate {
+                    add("reducer", "aggregate");
+                }
+            }
         }
+        JobDescription { user: self.user.clone(), commands, input: self.input.clone() }
     }
 }

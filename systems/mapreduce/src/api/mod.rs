@@ -1,37 +1,42 @@
-//! What users of MapReduce see: what a job is, what is known about it, and what can be asked.
+//! What users of MapReduce see: what a job is, and what is known about it.
+//!
+//! What this module must never do: import the engine or the types of [`compat`](crate::compat).
 
 mod codec;
 pub(crate) mod command_line;
-mod configuration;
+mod definition;
 mod description;
 pub(crate) mod key_options;
-mod module;
+mod listing;
 mod notes;
 mod owner;
+mod property;
 mod range;
+mod rules;
 mod settings;
-mod spec;
-mod system;
+mod state;
 mod table;
+#[cfg(test)]
+mod tests;
 mod timeline;
+pub(crate) mod variables;
 mod warnings;
 
 pub(crate) use codec::Codec;
-pub(crate) use configuration::MARKER;
-pub use configuration::Setting;
+pub(crate) use definition::RESERVED_NAME;
+pub use definition::{JobDefinition, JobProgram, ShippedFile, SideFile};
 pub use description::JobDescription;
-
-pub(crate) use notes::{Note, is_bookkeeping, update_status};
+pub use listing::{JobPage, LogRequest};
+pub use notes::NotedFiles;
+pub(crate) use notes::{Note, is_bookkeeping};
 pub use onefold_mapreduce_core::api::*;
+pub use property::Property;
 pub(crate) use range::{COPY, FileRange};
-pub use settings::{InputFormat, Words};
-pub use spec::{JobSpec, Program, ShippedFile};
-pub(crate) use spec::{RESERVED_NAME, compile_pattern};
-pub use system::{JobPage, LogRequest, MapReduce, wait};
+pub(crate) use rules::compile_pattern;
+pub(crate) use settings::or_tab;
+pub use settings::{Header, InputFormat, JobSettings, OutputFormat, Parts, TableFormat, Words};
+pub use state::JobState;
+pub(crate) use state::permille;
 pub(crate) use table::{Column, ColumnType, OutputTable};
 pub use timeline::{AttemptOutcome, AttemptSpan, JobTimeline};
-pub use warnings::warnings;
-pub(crate) use warnings::{
-    AMBIGUOUS_CODES, BINARY_MATCHES, BYTES_NOT_UTF8, IGNORED_FAILURES, REDUCED_NOTHING,
-    REDUCER_DROPPED, REFUSED_COUNTS, RESUMED_MAPS, SKIPPED_RECORDS,
-};
+pub use warnings::Warnings;

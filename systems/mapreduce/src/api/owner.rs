@@ -1,40 +1,63 @@
 //! Who owns a job, and what rights the job needs.
 
-use onefold_authz::{Action, Denial, Principal};
+use onefold_authz::{Action, Principal};
+use onefold_files::FilePath;
 
-use super::spec::JobSpec;
+use super::JobDefinition;
 
-/// The setting with the owner, as JSON.
-pub(super) const OWNER: &str = "onefold_job_owner";
-
-impl JobSpec {
+impl JobDefinition {
     /// Records whose rights the job runs with. A node that authenticates its caller does so, and overwrites
     /// what the caller has set.
     pub fn set_owner(&mut self, owner: &Principal) {
-        self.set_user(&owner.name);
-        self.environment.insert(OWNER.to_owned(), owner.to_json());
-    }
-
-    /// None for a job that was submitted to a plain cluster or to an earlier release.
-    pub(crate) fn owner(&self) -> Result<Option<Principal>, Denial> {
-        self.environment.get(OWNER).map(|it| Principal::from_json(it.as_bytes())).transpose()
+        self.user = Some(owner.name.clone());
+        self.owner = Some(owner.clone());
     }
 
     /// Whether this user submitted the job, and not an earlier user of the same name.
     pub(crate) fn is_owned_by(&self, user: &Principal) -> bool {
-        match self.owner() {
-            Ok(Some(owner)) => {
-                owner.name == user.name && owner.number.is_none_or(|it| Some(it) == user.number)
-            }
-            Ok(None) => self.user() == Some(&user.name),
-            Err(_) => false,
-        }
+        let Some(owner) = &self.owner else { return self.user.as_ref() == Some(&user.name) };
+        owner.name == user.name && (owner.number.is_none() || owner.number == user.number)
     }
 
     /// Each action that the job may take, with what the paths begin with that it takes it on.
     pub fn accesses(&self) -> Vec<(Action, String)> {
-        let reads = self.reads().into_iter().map(|path| (Action::Read, path));
-        let change = |path: String| [(Action::Write, path.clone()), (Action::Delete, path)];
-        reads.chain(self.changes().into_iter().flat_map(change)).collect()
+        let mut accesses = Vec::new();
+        for path in self.reads() {
+            accesses.push((Action::Read, path));
+        }
+        for path in self.changes() {
+            accesses.push((Action::Write, path.clone()));
+            accesses.push((Action::Delete, path));
+        }
+        accesses
+    }
+
+    /// What the paths begin with of all that it may read.
+    pub(crate) fn reads(&self) -> Vec<String> {
+        let mut paths = Vec::new();
+        for pattern in &self.input {
+            let literal = pattern.split(['*', '?', '[', '{', '\\']).next().unwrap_or_default();
+            paths.push(literal.to_owned());
+        }
+        paths.extend(self.side_files.iter().map(|file| file.path.clone()));
+        paths.extend(self.checkpoint_folder());
+        paths
+    }
+
+    /// The paths below which the job may write or remove files.
+    pub(crate) fn changes(&self) -> Vec<String> {
+        let mut paths: Vec<String> =
+            self.staged_folders().map(|folder| folder.to_string()).collect();
+        paths.push(self.output.trim_end_matches('/').to_owned());
+        paths.extend(self.checkpoint_folder());
+        paths
+    }
+
+    /// Where side files were stored for this job alone.
+    pub(crate) fn staged_folders(&self) -> impl Iterator<Item = FilePath> {
+        self.side_files
+            .iter()
+            .filter_map(|file| file.path.strip_suffix(&file.name)?.parse().ok())
+            .filter(|folder: &FilePath| folder.key().contains("_temporary/files-"))
     }
 }

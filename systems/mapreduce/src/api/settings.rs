@@ -1,43 +1,163 @@
-//! What a job says beyond the fields of its description: settings that travel as variables of its
-//! environment, as Hadoop's configuration does, where its commands see them too.
-//!
-//! Jobs on record and calls between versions keep their form that way. A setting that is absent means
-//! what was so before it existed; [`JobSpec::new`] names those that a new job has.
+//! The settings of a job, and what follows from several of them. CONTRIBUTING.md says how to add one.
 
-use onefold_files::FilePath;
 use onefold_sandbox::Demands;
+use onefold_types::Feature;
+use serde::{Deserialize, Serialize};
 
-use super::FileRange;
-use super::MARKER;
-use super::command_line::programs::reads_bytes;
-use super::owner::OWNER;
-use super::spec::{JobSpec, Program};
+use super::limits::ATTEMPTS_FAILED_MAX;
+use super::{Codec, JobDefinition, JobProgram};
+use crate::job::Policy;
 
-/// Whether input is read as text, or as the bytes that it has.
-const INPUT_FORMAT: &str = "mapreduce_input_format";
+/// How a job reads, sorts, writes and is scheduled. Separators are a tab by default.
+///
+/// The names of the fields are a format. A stored job has the default for each setting that its release lacked, so
+/// the default of a setting means what was so before it existed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct JobSettings {
+    /// How files are read. `None` reads them line by line with no byte changed, as release 0.1.0 does.
+    pub input_format: Option<InputFormat>,
+    /// What text without a byte-order mark is in: a label of the WHATWG Encoding Standard, such as `windows-1252`.
+    pub encoding: Option<String>,
+    /// Whether each file named `*.csv` or `*.tsv` is read by one run of the mapper, which may then rely on its
+    /// header and its quotes.
+    pub whole_tables: bool,
+    /// What a word is. `None` means [`Words::Ascii`], as in release 0.1.0.
+    pub words: Option<Words>,
+    /// Most bytes that a module may emit or write between two batches of its input; 1 GiB by default.
+    pub module_output_bytes: Option<usize>,
+    /// About how many map tasks to make.
+    pub maps: Option<usize>,
+    /// Lines of input for each map task.
+    pub lines_per_map: Option<usize>,
+    /// Whether no file is split.
+    pub whole_files: bool,
+    /// What ends a record, in place of a line end.
+    pub record_delimiter: Option<String>,
+    /// What a record begins with; text between records is left out.
+    pub record_begin: Option<String>,
+    /// What a record with a `record_begin` ends with.
+    pub record_end: Option<String>,
+    /// The size of records that have no delimiter.
+    pub record_bytes: Option<usize>,
+    /// Records are the rows of a table in this format.
+    pub table: Option<TableFormat>,
+    /// What becomes of a table's first row. By default a command gets it, unless `columns` are chosen.
+    pub header: Option<Header>,
+    /// The byte between the fields of CSV files, which is otherwise recognised.
+    pub delimiter: Option<String>,
+    /// The columns of a table to read: names, or numbers from 1, with commas between.
+    pub columns: Option<String>,
+    /// What ends the key of an input line. Without it, the key is the line's offset.
+    pub input_key_end: Option<String>,
+    /// Whether a mapper reads values without their keys, as it does by default.
+    pub ignore_input_key: Option<bool>,
+    /// What a mapper reads between key and value.
+    pub map_input_separator: Option<String>,
+    /// Whether a carriage return ends a line that a command writes, as in Hadoop.
+    pub return_ends_line: bool,
+    /// How many fields of a mapper's line are its key; 1 by default.
+    pub map_key_fields: Option<usize>,
+    /// What separates the fields of a mapper's line.
+    pub map_output_separator: Option<String>,
+    /// What separates the fields that `partition_by` and `sort_by` count.
+    pub key_separator: Option<String>,
+    /// The parts of a key that choose its reducer, as in `-k1,1`; all of it by default.
+    pub partition_by: Option<String>,
+    /// The order of keys, as in `-k1,1 -k2,2nr`; that of their bytes by default, and among equals.
+    pub sort_by: Option<String>,
+    /// Whether Hadoop's aggregate functions combine and reduce, in a job with no command for either.
+    pub aggregate: bool,
+    /// What a reducer or combiner reads between key and value.
+    pub reduce_input_separator: Option<String>,
+    /// How many fields of a reducer's line are its key; 1 by default.
+    pub reduce_key_fields: Option<usize>,
+    /// What separates the fields of a reducer's line.
+    pub reduce_output_separator: Option<String>,
+    /// What stands between key and value in the output.
+    pub output_separator: Option<String>,
+    /// What output lines are stored as, if not as text.
+    pub output_format: Option<OutputFormat>,
+    /// The fields of output lines, as in `word:string,count:bigint`.
+    pub output_columns: Option<String>,
+    /// The columns that name folders, as in `dt,country`; without `output_columns`, names for the first fields.
+    pub output_folders: Option<String>,
+    /// Whether the output is compressed.
+    pub compress: Option<bool>,
+    /// What `compress` uses: `deflate` by default, `gzip`, `bzip2`, `zstd`, `snappy`, `lz4`, or Hadoop's class for one.
+    pub codec: Option<String>,
+    /// Which part files there are; all by default.
+    pub parts: Option<Parts>,
+    /// Whether they are named `part-00000`, without the kind of their task.
+    pub short_part_names: bool,
+    /// Whether an exit code other than 0 fails an attempt, as it does by default.
+    pub exit_code_fails: Option<bool>,
+    /// How many records on which the mapper fails each map task may leave out.
+    pub skip_bad_records: Option<usize>,
+    /// Whether finished map tasks are stored until the job succeeds, for another run of it.
+    pub resumable: bool,
+    /// Failures of a map task that fail the job.
+    pub map_attempts: Option<usize>,
+    /// Failures of a reduce task that fail the job.
+    pub reduce_attempts: Option<usize>,
+    /// Whether slow map tasks get backup attempts, as they do by default.
+    pub map_speculative: Option<bool>,
+    /// Whether slow reduce tasks get backup attempts, as they do by default.
+    pub reduce_speculative: Option<bool>,
+    /// The names of the side files that are unpacked into folders.
+    pub archives: Vec<String>,
+    /// The archive that is the commands' Python environment.
+    pub python_environment: Option<String>,
+    /// Whether commands may use the network of their node.
+    pub network: bool,
+    /// Whether commands run in a strict sandbox, or not at all.
+    pub strict_sandbox: bool,
+    /// Most memory of each command or module; what the node allows by default, and 1 GiB for a module.
+    pub memory_bytes: Option<u64>,
+    /// Most processes and threads of each command.
+    pub processes: Option<u64>,
+    /// Longest time of each command or module.
+    pub time_limit_seconds: Option<u64>,
+}
 
-/// The encoding of input that does not say what it is in.
-const INPUT_ENCODING: &str = "mapreduce_input_encoding";
+impl JobSettings {
+    /// The features that a cluster needs for these settings, beyond [`Feature::TaggedRecords`]. A setting from
+    /// after level 4 names its feature here while it is in use, or a node that does not know it would skip it.
+    pub(super) fn required(&self) -> Vec<Feature> {
+        Vec::new()
+    }
 
-/// Whether files that are named like tables are not split.
-const WHOLE_TABLES: &str = "onefold_input_whole_tables";
+    /// What commands ask of their sandbox.
+    pub fn demands(&self) -> Demands {
+        Demands {
+            network: self.network,
+            strict: self.strict_sandbox,
+            memory_bytes: self.memory_bytes,
+            processes: self.processes,
+            seconds: self.time_limit_seconds,
+        }
+    }
 
-/// What a word is to the built-in count.
-const WORDS: &str = "mapreduce_wordcount_words";
+    /// Replaces what commands ask of their sandbox.
+    pub fn set_demands(&mut self, demands: Demands) {
+        let Demands { network, strict, memory_bytes, processes, seconds } = demands;
+        self.network = network;
+        self.strict_sandbox = strict;
+        self.memory_bytes = memory_bytes;
+        self.processes = processes;
+        self.time_limit_seconds = seconds;
+    }
+}
 
-/// Stored files that commands find in their folder: a line `NAME<TAB>ETAG<TAB>PATH` for each.
-const SIDE_FILES: &str = "mapreduce_job_cache_files";
-
-/// Who submitted it.
-const USER: &str = "mapreduce_job_user_name";
-/// The [`Demands`] of its commands.
-const NETWORK: &str = "onefold_sandbox_network";
-const STRICT: &str = "onefold_sandbox_strict";
-const LIMITS: [&str; 3] =
-    ["onefold_sandbox_memory_bytes", "onefold_sandbox_processes", "onefold_sandbox_seconds"];
+/// The bytes of a separator.
+pub(crate) fn or_tab(separator: &Option<String>) -> &[u8] {
+    separator.as_deref().unwrap_or("\t").as_bytes()
+}
 
 /// How a job reads its files.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum InputFormat {
     /// As text, the way its writer meant it: decompressed, in UTF-8, without a byte-order mark, each
     /// line ended by a line feed.
@@ -46,8 +166,9 @@ pub enum InputFormat {
     Raw,
 }
 
-/// What a word is to [`Program::WordCount`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// What a word is to [`JobProgram::WordCount`] and [`JobProgram::Index`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Words {
     /// Letters, marks, digits and connecting punctuation of every script (`\w` of UTS #18).
     Unicode,
@@ -55,186 +176,131 @@ pub enum Words {
     Ascii,
 }
 
-impl JobSpec {
-    /// Settings of a new job. A mapper that begins by decompressing, hashing or unpacking its standard
-    /// input is given the bytes.
-    pub(super) fn set_defaults(&mut self) {
-        let reads_bytes = match &self.program {
-            Program::Streaming { mapper, .. } => reads_bytes(mapper),
-            Program::WordCount | Program::Grep { .. } => false,
-        };
-        self.set_input_format(if reads_bytes { InputFormat::Raw } else { InputFormat::Text });
-        if self.program == Program::WordCount {
-            self.set_words(Words::Unicode);
-        }
-    }
+/// The format of input whose records are rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum TableFormat {
+    /// Fields with a delimiter between them, which may be quoted.
+    Csv,
+    /// Fields with tabs between them.
+    Tsv,
+    /// A JSON value on each line.
+    Jsonl,
+    /// Apache Parquet.
+    Parquet,
+}
 
-    /// Chooses how files are read. [`JobSpec::new`] chooses [`InputFormat::Text`], unless the mapper
-    /// is a command such as `zcat`, `tar` or `md5sum`.
-    pub fn set_input_format(&mut self, format: InputFormat) {
-        let name = match format {
-            InputFormat::Text => "text",
-            InputFormat::Raw => "raw",
-        };
-        self.set(INPUT_FORMAT, name);
-    }
+/// What becomes of the first row of a CSV or TSV file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Header {
+    /// Each run of the mapper reads it first.
+    Keep,
+    /// It names the columns, and the mapper does not read it.
+    Skip,
+    /// It is a row like the others.
+    None,
+}
 
-    /// How files are read; `None` for a job from before there was a choice: line by line, with no
-    /// byte changed.
-    pub(crate) fn input_format(&self) -> Option<InputFormat> {
-        match self.environment.get(INPUT_FORMAT)?.as_str() {
-            "raw" => Some(InputFormat::Raw),
-            _ => Some(InputFormat::Text),
-        }
-    }
+/// What output is stored as, other than text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum OutputFormat {
+    /// Apache Parquet, with a row for each line.
+    Parquet,
+}
 
+/// Which part files a result has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Parts {
+    /// One for each task that writes output.
+    All,
+    /// Only those with a line.
+    Nonempty,
+    /// No part file: the output is dropped.
+    None,
+}
+
+impl JobDefinition {
     /// Whether a mapper wants each file as a whole.
     pub(crate) fn wants_whole_files(&self) -> bool {
-        self.input_format() == Some(InputFormat::Raw) && self.has_user_code()
+        self.settings.input_format == Some(InputFormat::Raw) && self.has_user_code()
     }
 
-    /// Has each file named `*.csv` or `*.tsv` read by one run of the mapper, which may then rely on its header and
-    /// its quotes. A coordinator of release 0.2.0 splits them at any line end, as it always did.
-    pub fn keep_tables_whole(&mut self) {
-        self.set(WHOLE_TABLES, "true");
-    }
-
+    /// Whether the file of this name is a table that one run of the mapper has to read.
     pub(crate) fn is_whole_table(&self, name: &str) -> bool {
         let suffix = name.rsplit_once('.').map_or("", |(_, suffix)| suffix);
-        ["csv", "tsv"].iter().any(|it| suffix.eq_ignore_ascii_case(it))
-            && self.environment.contains_key(WHOLE_TABLES)
+        let is_table = suffix.eq_ignore_ascii_case("csv") || suffix.eq_ignore_ascii_case("tsv");
+        is_table && self.settings.whole_tables
     }
 
-    /// Says what text is in that has no byte-order mark, by a label of the WHATWG Encoding Standard
-    /// such as `windows-1252`.
-    pub fn set_encoding(&mut self, label: &str) {
-        self.set(INPUT_ENCODING, label);
+    /// Whether input lines are taken apart into keys and values, or get a key in front.
+    pub(super) fn has_input_keys(&self) -> bool {
+        self.settings.input_key_end.is_some() || self.settings.ignore_input_key == Some(false)
     }
 
-    /// The label of the encoding that text is in.
-    pub(crate) fn encoding(&self) -> Option<&str> {
-        self.environment.get(INPUT_ENCODING).map(String::as_str)
+    /// Whether its mapper is a command that gets a file as one stream, in which nothing here looks for
+    /// records or characters. Such a command may well read an archive.
+    pub(crate) fn takes_containers(&self) -> bool {
+        let settings = &self.settings;
+        let reads_records = settings.table.is_some()
+            || settings.lines_per_map.is_some()
+            || settings.record_delimiter.is_some()
+            || settings.record_begin.is_some()
+            || settings.skip_bad_records.is_some()
+            || self.has_input_keys();
+        self.has_commands() && settings.encoding.is_none() && !reads_records
     }
 
-    /// Chooses what a word is. [`JobSpec::new`] chooses [`Words::Unicode`].
-    pub fn set_words(&mut self, words: Words) {
-        let name = match words {
-            Words::Unicode => "unicode",
-            Words::Ascii => "ascii",
-        };
-        self.set(WORDS, name);
+    /// Whether its reducer is a command that runs also when no mapper has written a line, as `wc -l`
+    /// has to. Hadoop drops what it writes then, and a total is no row of a table.
+    pub(crate) fn reduces_nothing(&self) -> bool {
+        let settings = &self.settings;
+        let has_reducer = matches!(self.program, JobProgram::Commands { reducer: Some(_), .. });
+        let is_like_hadoop = settings.short_part_names;
+        let writes_table = settings.output_columns.is_some() || settings.output_folders.is_some();
+        has_reducer && !is_like_hadoop && !writes_table
     }
 
-    /// What a word is.
-    pub(crate) fn words(&self) -> Words {
-        match self.environment.get(WORDS).map(String::as_str) {
-            Some("unicode") => Words::Unicode,
-            _ => Words::Ascii,
-        }
-    }
-
-    /// Has the commands find a stored file in their folder under a name of its own: `/BUCKET/KEY…`, or in
-    /// a local run a path of the machine. Each node fetches it once, so it may be large; it must stay as
-    /// its ETag says. One below a folder `_temporary` is removed when the job has ended.
-    pub fn add_side_file(&mut self, name: &str, path: &str, etag: &str) {
-        let line = format!("{name}\t{etag}\t{path}\n");
-        self.environment.entry(SIDE_FILES.to_owned()).or_default().push_str(&line);
-    }
-
-    /// The names of stored files in the commands' folder, and what they are.
-    pub(crate) fn side_files(&self) -> impl Iterator<Item = (&str, FileRange)> {
-        self.side_file_entries().filter(|(name, _)| *name != MARKER)
-    }
-
-    pub(super) fn side_file_entries(&self) -> impl Iterator<Item = (&str, FileRange)> {
-        let lines = self.environment.get(SIDE_FILES).into_iter().flat_map(|lines| lines.lines());
-        lines.filter_map(|line| {
-            let mut fields = line.splitn(3, '\t');
-            let (name, etag, file) = (fields.next()?, fields.next()?, fields.next()?);
-            let (etag, file) = (etag.to_owned(), file.to_owned());
-            Some((name, FileRange { file, etag, offset: 0, length: u64::MAX }))
-        })
-    }
-
-    /// Adds to what its commands ask of their sandbox.
-    pub fn set_demands(&mut self, demands: &Demands) {
-        let Demands { network, strict, memory_bytes, processes, seconds } = *demands;
-        let switches = [(NETWORK, network.then_some(1)), (STRICT, strict.then_some(1))];
-        let given = LIMITS.into_iter().zip([memory_bytes, processes, seconds]).chain(switches);
-        self.environment
-            .extend(given.filter_map(|(name, value)| Some((name.to_owned(), value?.to_string()))));
-    }
-
-    /// What they ask of it. What is no number counts as 0, which no limit can be.
-    pub fn demands(&self) -> Demands {
-        let number = |name| self.environment.get(name).map(|it| it.parse().unwrap_or(0));
-        let [memory_bytes, processes, seconds] = LIMITS.map(number);
-        Demands {
-            network: number(NETWORK) == Some(1),
-            strict: number(STRICT) == Some(1),
-            memory_bytes,
-            processes,
-            seconds,
-        }
-    }
-
-    /// Its variables, but for those that differ with each submission or only set limits.
-    pub(crate) fn variables_of_result(&self) -> impl Iterator<Item = (&String, &String)> {
-        let is_incidental = |name| [SIDE_FILES, OWNER].contains(&name) || LIMITS.contains(&name);
-        self.environment.iter().filter(move |(name, _)| !is_incidental(name.as_str()))
-    }
-
-    /// Notes who submits it. A node that knows its caller does so itself.
-    pub fn set_user(&mut self, name: &str) {
-        self.set(USER, name);
-    }
-
-    pub(crate) fn user(&self) -> Option<&str> {
-        self.environment.get(USER).map(String::as_str)
-    }
-
-    /// What the paths begin with of all that it may read.
-    pub fn reads(&self) -> Vec<String> {
-        let literal = |path: &String| {
-            path.split(['*', '?', '[', '{', '\\']).next().unwrap_or_default().to_owned()
-        };
-        self.input
-            .iter()
-            .map(literal)
-            .chain(self.side_files().map(|(_, it)| it.file))
-            .chain(self.checkpoint_folder())
-            .collect()
-    }
-
-    /// The paths below which the job may write or remove files.
-    pub fn changes(&self) -> Vec<String> {
-        self.staged_folders()
-            .map(|it| it.to_string())
-            .chain([self.output.trim_end_matches('/').to_owned()])
-            .chain(self.checkpoint_folder())
-            .collect()
-    }
-
-    /// Where side files were stored for this job alone.
-    pub(crate) fn staged_folders(&self) -> impl Iterator<Item = FilePath> {
-        self.side_files()
-            .filter_map(|(name, range)| range.file.strip_suffix(name)?.parse().ok())
-            .filter(|folder: &FilePath| folder.key().contains("_temporary/files-"))
-    }
-
-    fn set(&mut self, name: &str, value: &str) {
-        self.environment.insert(name.to_owned(), value.to_owned());
-    }
-
-    /// What is wrong with a setting.
-    pub(super) fn broken_setting(&self) -> Option<String> {
-        let label = self.encoding()?;
-        if encoding_rs::Encoding::for_label(label.as_bytes()).is_some() {
+    /// What its output is compressed with.
+    pub(crate) fn codec(&self) -> Option<Codec> {
+        if self.settings.compress != Some(true) {
             return None;
         }
-        Some(format!(
-            "{label:?} is no encoding that is known; examples are windows-1252, iso-8859-2, \
-             shift_jis and utf-16le"
-        ))
+        self.settings.codec.as_deref().map_or(Some(Codec::Deflate), Codec::named)
+    }
+
+    pub(crate) fn drops_empty_parts(&self) -> bool {
+        matches!(self.settings.parts, Some(Parts::Nonempty | Parts::None))
+    }
+
+    /// Whether a side file is to be unpacked.
+    pub(crate) fn is_archive(&self, name: &str) -> bool {
+        self.settings.archives.iter().any(|archive| archive == name)
+    }
+
+    /// Where a resumable job keeps its finished map tasks: beside its output; ends in `/`.
+    pub(crate) fn checkpoint_folder(&self) -> Option<String> {
+        let output = self.output.trim_end_matches('/');
+        let (parent, name) = output.split_at(output.rfind('/').map_or(0, |slash| slash + 1));
+        self.settings.resumable.then(|| format!("{parent}_{name}.checkpoint/"))
+    }
+
+    pub(crate) fn policy(&self) -> Policy {
+        let settings = &self.settings;
+        let attempts = |most: Option<usize>| most.map_or(ATTEMPTS_FAILED_MAX, |most| most as u32);
+        Policy {
+            user: self.user.clone().unwrap_or_default(),
+            attempts_max: [attempts(settings.map_attempts), attempts(settings.reduce_attempts)],
+            is_speculative: [
+                settings.map_speculative.unwrap_or(true),
+                settings.reduce_speculative.unwrap_or(true),
+            ],
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! The columns of a job whose output is a table: in Parquet, or in folders by key.
 
-use super::{Codec, JobSpec, Setting};
+use super::rules::first_broken;
+use super::{Codec, Header, JobDefinition, OutputFormat, TableFormat, or_tab};
 
 const COLUMNS_MAX: usize = 1000;
 
@@ -77,35 +78,35 @@ pub(crate) struct OutputTable<'a> {
     pub(crate) folders: Vec<usize>,
 }
 
-impl JobSpec {
+impl JobDefinition {
     pub(crate) fn reads_parquet(&self) -> bool {
-        self.setting(Setting::Table) == Some("parquet")
+        self.settings.table == Some(TableFormat::Parquet)
     }
 
     /// What stands between the fields of the rows that a mapper reads, if its input is CSV or TSV.
     pub(crate) fn row_delimiter(&self) -> Option<u8> {
-        match self.setting(Setting::Table)? {
-            "csv" => Some(b','),
-            "tsv" => Some(b'\t'),
-            _ => None,
+        match self.settings.table? {
+            TableFormat::Csv => Some(b','),
+            TableFormat::Tsv => Some(b'\t'),
+            TableFormat::Jsonl | TableFormat::Parquet => None,
         }
     }
 
     /// The delimiter in the files, if the user has named it. For `sort` that is also what `-t` says.
     pub(crate) fn stored_delimiter(&self) -> Option<&str> {
-        let of_keys = self.setting(Setting::KeySeparator).filter(|_| self.sorts_rows());
-        self.setting(Setting::Delimiter).or(of_keys)
+        let of_keys = self.settings.key_separator.as_deref().filter(|_| self.sorts_rows());
+        self.settings.delimiter.as_deref().or(of_keys)
     }
 
-    /// `keep`, `skip` or `none`.
-    pub(crate) fn header(&self) -> &str {
-        let usual =
-            if self.has_commands() && !self.has(Setting::Columns) { "keep" } else { "skip" };
-        self.setting(Setting::Header).unwrap_or(usual)
+    /// What becomes of a table's first row.
+    pub(crate) fn header(&self) -> Header {
+        let reads_rows_as_stored = self.has_commands() && self.settings.columns.is_none();
+        let usual = if reads_rows_as_stored { Header::Keep } else { Header::Skip };
+        self.settings.header.unwrap_or(usual)
     }
 
     fn reads_whole_rows(&self) -> bool {
-        self.row_delimiter().is_some() && !self.has(Setting::Columns)
+        self.row_delimiter().is_some() && self.settings.columns.is_none()
     }
 
     pub(crate) fn sorts_rows(&self) -> bool {
@@ -115,21 +116,21 @@ impl JobSpec {
     /// Whether it gets whole rows of CSV or TSV without their header.
     pub(crate) fn reads_rows_by_position(&self) -> bool {
         self.reads_whole_rows()
-            && self.header() == "skip"
+            && self.header() == Header::Skip
             && (self.has_user_code() || self.is_sort())
     }
 
     pub(crate) fn writes_parquet(&self) -> bool {
-        self.setting(Setting::OutputFormat) == Some("parquet")
+        self.settings.output_format == Some(OutputFormat::Parquet)
     }
 
     /// `None` if the output is plain lines; an error if the settings do not fit together.
     pub(crate) fn output_table(&self) -> Result<Option<OutputTable<'_>>, String> {
         if let Some(reason) = self.output_contradiction() {
-            return Err(reason.to_owned());
+            return Err(reason);
         }
-        let (named, folders) =
-            (self.setting(Setting::OutputColumns), self.setting(Setting::OutputFolders));
+        let named = self.settings.output_columns.as_deref();
+        let folders = self.settings.output_folders.as_deref();
         let Some(list) = named.or(folders) else { return Ok(None) };
         let mut is_in_type = false;
         let ends_column = |character| {
@@ -168,16 +169,16 @@ impl JobSpec {
         Ok(Some(table))
     }
 
-    fn output_contradiction(&self) -> Option<&'static str> {
-        use Setting::{OutputColumns, OutputFolders, OutputSeparator, RecordBytes, Resumable};
-        let is_table = self.writes_parquet() || self.has(OutputFolders);
-        let rules = [
+    fn output_contradiction(&self) -> Option<String> {
+        let settings = &self.settings;
+        let is_table = self.writes_parquet() || settings.output_folders.is_some();
+        first_broken(&[
             (
-                self.writes_parquet() && !self.has(OutputColumns),
+                self.writes_parquet() && settings.output_columns.is_none(),
                 "Parquet needs --output-columns, as in word:string,count:bigint",
             ),
             (
-                self.has(OutputColumns) && !is_table,
+                settings.output_columns.is_some() && !is_table,
                 "--output-columns needs --output-format parquet or --partition-by",
             ),
             (
@@ -186,18 +187,17 @@ impl JobSpec {
                 "Parquet is compressed with snappy, zstd, gzip or lz4",
             ),
             (
-                is_table && self.separator(OutputSeparator) != b"\t",
+                is_table && or_tab(&settings.output_separator) != b"\t",
                 "the columns of its output need tabs between them",
             ),
             (
-                is_table && self.is_sort() && self.has(RecordBytes),
+                is_table && self.is_sort() && settings.record_bytes.is_some(),
                 "sorted records of a fixed size have no columns",
             ),
             (
-                self.has(OutputFolders) && self.is_on(Resumable) && self.reducers == Some(0),
+                settings.output_folders.is_some() && settings.resumable && self.reducers == Some(0),
                 "with --partition-by, --resumable needs reducers",
             ),
-        ];
-        rules.into_iter().find_map(|(is_broken, reason)| is_broken.then_some(reason))
+        ])
     }
 }

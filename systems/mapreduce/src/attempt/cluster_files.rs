@@ -19,7 +19,7 @@ use tokio::time::{Duration, Instant, sleep};
 
 use super::{InputFile, OutputFile, Pieces, TaskError, TaskFiles};
 use crate::api::limits::FILES_RETRY_TIMEOUT;
-use crate::api::{FileRange, JobId, JobSpec};
+use crate::api::{FileRange, JobDefinition, JobId};
 
 /// Pieces read ahead of a mapper, besides what the file system reads ahead itself.
 const PIECES_AHEAD: usize = 2;
@@ -45,7 +45,7 @@ pub(crate) struct ClusterFiles {
 pub(crate) struct Rights {
     pub(crate) authorizer: Arc<dyn Authorizer>,
     pub(crate) job: JobId,
-    pub(crate) spec: Arc<JobSpec>,
+    pub(crate) spec: Arc<JobDefinition>,
 }
 
 /// Ranges that will be read in this order. Their files are opened in batches, since the leader of the
@@ -126,11 +126,11 @@ impl TaskFiles for ClusterFiles {
 
     fn authorize_read(&self, path: &str) -> Result<(), TaskError> {
         let Some(Rights { authorizer, job, spec }) = &self.rights else { return Ok(()) };
-        let principal = &match (spec.owner(), spec.user()) {
+        let principal = match (&spec.owner, &spec.user) {
             // A plain cluster knows neither users nor rights.
-            (Ok(None), None) => return Ok(()),
+            (None, None) => return Ok(()),
             // A node of release 0.2.0 records the user, and leaves the owner as its caller wrote it.
-            (Ok(Some(owner)), Some(user)) if owner.name == user => owner,
+            (Some(owner), Some(user)) if owner.name == *user => owner,
             _ => {
                 return Err(TaskError::user("the job has no owner; submit it to an upgraded node"));
             }

@@ -34,7 +34,7 @@ use crate::api::limits::{
     COUNT_BYTES_DEFAULT, COUNTER_NAME_BYTES_MAX, FETCH_BYTES_DEFAULT, MERGE_WAYS_MAX,
     RECORD_BYTES_MAX, SORT_BYTES_DEFAULT, USER_COUNTERS_MAX,
 };
-use crate::api::{Counters, JobId, JobSpec, TaskName};
+use crate::api::{Counters, JobDefinition, JobId, TaskName, Warnings};
 use crate::job::{AttemptId, AttemptName, Report};
 
 /// Memory that one task may use for its data, and how many runs it reads at once.
@@ -69,7 +69,7 @@ pub(crate) struct Attempt {
     /// The job.
     pub(crate) job: JobId,
     /// Its description.
-    pub(crate) spec: Arc<JobSpec>,
+    pub(crate) spec: Arc<JobDefinition>,
     /// The task.
     pub(crate) task: TaskName,
     /// The attempt.
@@ -94,20 +94,22 @@ pub(crate) struct Attempt {
     pub(crate) log: Mutex<Log>,
     /// Its counters.
     pub(crate) counters: Mutex<Counters>,
+    /// What its user should know.
+    pub(crate) warnings: Mutex<Warnings>,
 }
 
 impl Attempt {
     /// An attempt that has done nothing yet.
     pub(crate) fn new(
         name: AttemptName,
-        spec: Arc<JobSpec>,
+        spec: Arc<JobDefinition>,
         maps: u32,
         reduces: u32,
         scratch: PathBuf,
         limits: TaskLimits,
     ) -> Self {
         let AttemptName { job, task, attempt } = name;
-        let (stop, progress, log, counters) = Default::default();
+
         Self {
             job,
             spec,
@@ -119,10 +121,11 @@ impl Attempt {
             limits,
             sandbox: None,
             is_local: false,
-            stop,
-            progress,
-            log,
-            counters,
+            stop: Stop::default(),
+            progress: AtomicU64::new(0),
+            log: Mutex::default(),
+            counters: Mutex::default(),
+            warnings: Mutex::default(),
         }
     }
 
@@ -172,6 +175,17 @@ impl Attempt {
 
     pub(crate) fn lock_counters(&self) -> MutexGuard<'_, Counters> {
         self.counters.lock()
+    }
+
+    pub(crate) fn lock_warnings(&self) -> MutexGuard<'_, Warnings> {
+        self.warnings.lock()
+    }
+
+    /// Its counters and its warnings, in the one form that reports and checkpoints have for both.
+    pub(crate) fn tally(&self) -> Counters {
+        let mut counters = self.lock_counters().clone();
+        self.lock_warnings().clone().add_to(&mut counters);
+        counters
     }
 }
 

@@ -18,6 +18,8 @@
 //! answer carries the coordinator's epoch, and workers follow only the highest that they have seen.
 
 mod election;
+mod handed;
+mod level;
 mod observer;
 mod output;
 mod plan;
@@ -27,6 +29,7 @@ mod store;
 mod term;
 
 pub(crate) use election::{Context, Coordinator};
+pub use level::ClusterLevel;
 pub(crate) use observer::{Leadership, Observed};
 pub(crate) use output::OutputFolder;
 pub(crate) use select::find_files;

@@ -20,7 +20,7 @@ use onefold_files::{
     FinishOptions, ListRequest, Removal,
 };
 
-use crate::api::{COPY, JobId, JobSpec, MapReduceError, Setting, TaskName};
+use crate::api::{COPY, JobDefinition, JobId, MapReduceError, TaskName};
 use crate::attempt::{SKIPPED_PREFIX, final_name, temporary_name};
 use crate::input::ResultNames;
 use crate::job::AttemptId;
@@ -36,7 +36,7 @@ const RENAMES: usize = 16;
 const PAGE_NAMES: usize = 1000;
 
 /// Removes files that were stored for a job alone, to go along with it.
-pub(super) async fn remove_side_files(files: &dyn FileSystem, spec: &JobSpec) {
+pub(super) async fn remove_side_files(files: &dyn FileSystem, spec: &JobDefinition) {
     let folders: BTreeSet<FilePath> = spec.staged_folders().collect();
     for folder in folders {
         let removed = files.remove_tree(folder.bucket(), folder.key(), Removal::Final).await;
@@ -241,13 +241,13 @@ impl OutputFolder {
     /// done before.
     pub(super) async fn commit(
         &self,
-        spec: &JobSpec,
+        spec: &JobDefinition,
         task: TaskName,
         attempt: AttemptId,
     ) -> Committed {
         let (temporary, name) = (temporary_name(task, attempt), final_name(spec, task));
         loop {
-            let committed = if spec.has(Setting::OutputFolders) {
+            let committed = if spec.settings.output_folders.is_some() {
                 self.try_commit_folders(&temporary, &name).await
             } else {
                 self.try_commit(&temporary, &name).await
@@ -331,7 +331,7 @@ impl OutputFolder {
     }
 
     /// Marks the output as complete, and takes the time that this needs.
-    pub(super) async fn succeed(&self, spec: &JobSpec) {
+    pub(super) async fn succeed(&self, spec: &JobDefinition) {
         while let Err(error) = self.try_succeed(spec).await {
             tracing::warn!(job = %self.job, %error, "the output is not marked as complete");
             tokio::time::sleep(RETRY_PAUSE).await;
@@ -339,8 +339,8 @@ impl OutputFolder {
     }
 
     /// Adds skipped records to the result, and removes what the job does not leave behind.
-    async fn tidy(&self, spec: &JobSpec) -> Result<(), FilesError> {
-        if spec.has(Setting::SkipBadRecords) {
+    async fn tidy(&self, spec: &JobDefinition) -> Result<(), FilesError> {
+        if spec.settings.skip_bad_records.is_some() {
             for (key, _) in self.list(self.temporary() + SKIPPED_PREFIX).await? {
                 let name = &key[self.temporary().len()..];
                 self.try_commit(name, name).await?;
@@ -374,7 +374,7 @@ impl OutputFolder {
         }
     }
 
-    async fn try_succeed(&self, spec: &JobSpec) -> Result<(), FilesError> {
+    async fn try_succeed(&self, spec: &JobDefinition) -> Result<(), FilesError> {
         self.tidy(spec).await?;
         let temporary = format!("{}_temporary/", self.folder);
         let Some(gathering) = &self.gathering else {
@@ -382,7 +382,7 @@ impl OutputFolder {
             return self.remove_for_good(&temporary).await;
         };
         // A successor needs the manifests until the result is in place; they go with what it replaces.
-        if !spec.has(Setting::OutputFolders) {
+        if spec.settings.output_folders.is_none() {
             self.remove_for_good(&temporary).await?;
         }
         let from = FilePath::new(&self.bucket, gathering)?;

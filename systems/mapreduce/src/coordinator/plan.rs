@@ -7,7 +7,7 @@ use onefold_files::{CopyOptions, FileSystem, FilesError, Split, SplitRequest, ha
 
 use super::output::OutputFolder;
 use super::select::{find_files, notes};
-use crate::api::{Counters, FileRange, JobSpec, MapReduceError};
+use crate::api::{FileRange, JobDefinition, MapReduceError, Warnings};
 use crate::input::{MapInput, SplitPlanner, is_read_whole};
 
 /// Files that are split in one request.
@@ -19,11 +19,11 @@ const COPIES: usize = 16;
 /// The input of a job that has no folder of its own yet.
 pub(super) struct Input<'a> {
     planner: SplitPlanner,
-    spec: &'a JobSpec,
+    spec: &'a JobDefinition,
     /// The files that may be appended to while the job runs, by their paths.
     growing: BTreeMap<String, Growing>,
     /// What its user is to know about it.
-    pub(super) notes: Counters,
+    pub(super) notes: Warnings,
 }
 
 struct Growing {
@@ -36,7 +36,7 @@ impl<'a> Input<'a> {
     /// Finds all that a job reads, which has so many slots to itself.
     pub(super) async fn find(
         files: &dyn FileSystem,
-        spec: &'a JobSpec,
+        spec: &'a JobDefinition,
         output: &OutputFolder,
         slots: usize,
     ) -> Result<Self, MapReduceError> {
@@ -44,7 +44,7 @@ impl<'a> Input<'a> {
             planner: SplitPlanner::new(spec.split_bytes, slots),
             spec,
             growing: BTreeMap::new(),
-            notes: Counters::default(),
+            notes: Warnings::default(),
         };
         let mut growing = BTreeMap::new();
         let mut selections = Vec::new();

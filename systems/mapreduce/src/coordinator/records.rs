@@ -13,16 +13,20 @@
 //! mapreduce/garbage/JOB             the job's plan, splits and results are to be deleted
 //! ```
 //!
-//! A value is a byte for the version of its format and the record as postcard.
+//! A value is a byte for the version of its format and the record as postcard. From level 4 on, a job and its
+//! state are tagged values instead: `docs/formats/job.md`.
 
 use bytes::Bytes;
-use onefold_types::{NodeId, Timestamp, serialize_after};
+use onefold_types::tagged::{self, Record};
+use onefold_types::{Feature, NodeId, Timestamp, serialize_after};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::api::{JobId, JobSpec, MapReduceError, TaskKind, TaskName};
+use super::level::Form;
+use crate::api::{JobDefinition, JobId, JobState, MapReduceError, TaskKind, TaskName};
+use crate::compat::{JobStatus, SpecRecord};
 
-/// Version of all records' format.
+/// Version of all records that are not tagged.
 const VERSION: u8 = 1;
 
 /// What the version of a plan has more than that if its job replaces a result, and if it is configured.
@@ -38,11 +42,62 @@ pub(super) struct CoordinatorRecord {
 
 /// A job as it was submitted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct SpecRecord {
-    pub(crate) spec: JobSpec,
+pub(super) struct JobRecord {
+    pub(super) job: JobDefinition,
     /// Tells a submission from another one of the same content.
     pub(super) token: u64,
     pub(super) submitted: Timestamp,
+}
+
+impl Record for JobRecord {
+    const NAME: &'static str = "the job";
+
+    fn required(&self) -> Vec<Feature> {
+        self.job.required()
+    }
+}
+
+impl JobRecord {
+    /// The record as a value. Fails if the form cannot carry the job.
+    pub(super) fn encode(&self, form: Form) -> Result<Bytes, MapReduceError> {
+        Ok(match form {
+            Form::Released => encode(&SpecRecord::new(&self.job, self.token, self.submitted)?),
+            Form::Tagged => tagged::encode(self),
+        })
+    }
+
+    /// A value in either form as the record that it is.
+    pub(super) fn decode(key: &[u8], value: &[u8]) -> Result<Self, MapReduceError> {
+        if tagged::is_tagged(value) {
+            return tagged::decode(value).map_err(|error| unreadable(key, &error));
+        }
+        let record: SpecRecord = decode(key, value)?;
+        let token = record.token;
+        let submitted = record.submitted;
+        let job = record.into_job().map_err(|error| unreadable(key, &error))?;
+        Ok(Self { job, token, submitted })
+    }
+}
+
+/// The state of a job as a value.
+pub(super) fn encode_state(state: &JobState, form: Form) -> Bytes {
+    match form {
+        Form::Released => encode(&JobStatus::from(state.clone())),
+        Form::Tagged => tagged::encode(state),
+    }
+}
+
+/// A value in either form as the state that it is.
+pub(super) fn decode_state(key: &[u8], value: &[u8]) -> Result<JobState, MapReduceError> {
+    if tagged::is_tagged(value) {
+        return tagged::decode(value).map_err(|error| unreadable(key, &error));
+    }
+    decode::<JobStatus>(key, value).map(JobState::from)
+}
+
+fn unreadable(key: &[u8], error: &dyn std::fmt::Display) -> MapReduceError {
+    let key = String::from_utf8_lossy(key);
+    MapReduceError::internal(format!("the record {key} cannot be read: {error}"))
 }
 
 /// A job that has not ended.
@@ -177,6 +232,56 @@ pub(super) fn job_of(key: &[u8], prefix: &str) -> Option<JobId> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::api::JobProgram;
+
+    /// A sort as release 0.3.0 stores it.
+    const RELEASED_SORT: &[u8] = b"\
+        \x01\x04sort\x00\x02\x05/b/in\x40this\x20job\x20needs\x20release\x200.3.0\x20on\x20all\x20no\
+        des;\x20see\x20docs/operating.md\x06/b/out\x00\x00\x80\x80\x80\x20\x04\x16mapreduce_input_fo\
+        rmat\x04text\x19mapreduce_job_cache_files\x83\x01this\x20job\x20needs\x20release\x200.3.0\
+        \x20on\x20all\x20nodes;\x20see\x20docs/operating.md\x09\x09this\x20job\x20needs\x20release\
+        \x200.3.0\x20on\x20all\x20nodes;\x20see\x20docs/operating.md\x0a\x19mapreduce_wordcount_word\
+        s\x07unicode\x0fonefold_builtin\x04sort\x00\xd8\x04\x00\x09\x04";
+
+    const TAGGED_SORT: &[u8] = b"\
+        \xd9\xd9\xf7\x80\xa3cjob\xacdnamedsortgprogramdsorteinput\x81e/b/infoutputf/b/outhreducers\
+        \xf6ioverwrite\xf4ksplit_bytes\x1a\x04\x00\x00\x00ltask_timeout\xa2dsecs\x19\x02Xenanos\x00h\
+        settings\xa2linput_formatdtextewordsgunicodekenvironment\xa0efiles\x80jside_files\x80etoken\
+        \x09isubmitted\x04";
+
+    fn sort() -> JobRecord {
+        let job = JobDefinition::new(JobProgram::Sort, vec!["/b/in".to_owned()], "/b/out");
+        JobRecord { job, token: 9, submitted: Timestamp(4) }
+    }
+
+    #[test]
+    fn a_job_is_read_in_both_forms_and_written_as_its_release_does() {
+        assert_eq!(JobRecord::decode(b"key", RELEASED_SORT), Ok(sort()));
+        assert_eq!(JobRecord::decode(b"key", TAGGED_SORT), Ok(sort()));
+        assert_eq!(sort().encode(Form::Released).unwrap(), RELEASED_SORT);
+        assert_eq!(JobRecord::decode(b"key", &sort().encode(Form::Tagged).unwrap()), Ok(sort()));
+    }
+
+    #[test]
+    fn a_job_that_is_cut_short_is_an_error() {
+        for whole in [RELEASED_SORT, TAGGED_SORT] {
+            for length in 0..whole.len() {
+                let read = JobRecord::decode(b"key", &whole[..length]);
+                assert!(matches!(read, Err(MapReduceError::Internal { .. })), "{read:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_state_keeps_its_warnings_in_both_forms() {
+        let mut state = JobState::new(JobId(1), "sort", "/b/out", Timestamp(4));
+        state.warnings.hidden.add("/b/_a");
+        for form in [Form::Released, Form::Tagged] {
+            let value = encode_state(&state, form);
+            assert_eq!(decode::<JobStatus>(b"key", &value).is_ok(), form == Form::Released);
+            assert_eq!(decode_state(b"key", &value), Ok(state.clone()));
+        }
+    }
 
     #[test]
     fn keys_sort_like_jobs_and_tasks() {

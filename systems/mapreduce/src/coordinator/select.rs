@@ -3,7 +3,7 @@
 use onefold_files::{ErrorKind, FilePath, FileSystem, ListEntry, ListRequest};
 
 use super::output::OutputFolder;
-use crate::api::{Counters, JobSpec, MapReduceError, Note, is_bookkeeping};
+use crate::api::{JobDefinition, MapReduceError, Note, Warnings, is_bookkeeping};
 use crate::input::pattern::{Pattern, is_hidden, leads_through_hidden};
 
 /// Names in one look at a folder.
@@ -121,11 +121,11 @@ pub(crate) async fn find_files(
 pub(super) async fn notes(
     files: &dyn FileSystem,
     selections: &[Selection],
-    spec: &JobSpec,
+    spec: &JobDefinition,
     output: &OutputFolder,
-) -> Result<Counters, MapReduceError> {
+) -> Result<Warnings, MapReduceError> {
     let staged: Vec<FilePath> = spec.staged_folders().collect();
-    let mut notes = Counters::default();
+    let mut notes = Warnings::default();
     for (at, selection) in selections.iter().enumerate() {
         let bucket = selection.bucket.as_str();
         let any_means = |selections: &[Selection], key: &str| {

@@ -12,13 +12,14 @@ use onefold_types::{Revision, Timestamp};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::level::{ClusterLevel, Form};
 use super::records::{
-    ACTIVE, ActiveRecord, COORDINATOR, GARBAGE, NEXT, PlanRecord, STATE, SpecRecord, active_key,
-    decode, done_key, done_prefix, encode, garbage_key, job_of, plan_key, spec_key, split_key,
-    splits_prefix, state_key, token_key,
+    ACTIVE, ActiveRecord, COORDINATOR, GARBAGE, JobRecord, NEXT, PlanRecord, STATE, active_key,
+    decode, decode_state, done_key, done_prefix, encode, encode_state, garbage_key, job_of,
+    plan_key, spec_key, split_key, splits_prefix, state_key, token_key,
 };
 use crate::api::limits::{JOBS_ACTIVE_MAX, JOBS_KEPT_MAX};
-use crate::api::{JobId, JobPage, JobSpec, JobStatus, JobSummary, MARKER, MapReduceError};
+use crate::api::{JobDefinition, JobId, JobPage, JobState, MapReduceError};
 use crate::input::MapInput;
 use crate::job::TaskRecord;
 
@@ -55,6 +56,7 @@ pub(super) enum FencedError {
 #[derive(Clone)]
 pub(crate) struct Store {
     kv: Arc<dyn Kv>,
+    level: ClusterLevel,
 }
 
 pub(super) fn failed(error: KvError) -> MapReduceError {
@@ -76,8 +78,12 @@ fn delete(key: String) -> Operation {
 }
 
 impl Store {
-    pub(crate) fn new(kv: Arc<dyn Kv>) -> Self {
-        Self { kv }
+    pub(crate) fn new(kv: Arc<dyn Kv>, level: ClusterLevel) -> Self {
+        Self { kv, level }
+    }
+
+    pub(super) fn level(&self) -> &ClusterLevel {
+        &self.level
     }
 
     pub(super) fn kv(&self) -> &Arc<dyn Kv> {
@@ -87,7 +93,7 @@ impl Store {
     /// Accepts a job. `token` is drawn by the caller, so that trying again does not submit twice.
     pub(crate) async fn submit(
         &self,
-        spec: &JobSpec,
+        spec: &JobDefinition,
         token: u64,
         now: Timestamp,
     ) -> Result<JobId, MapReduceError> {
@@ -112,13 +118,15 @@ impl Store {
     /// `None` when another submission came in between.
     async fn try_submit(
         &self,
-        spec: &JobSpec,
+        spec: &JobDefinition,
         token: u64,
         now: Timestamp,
     ) -> Result<Option<JobId>, MapReduceError> {
         if let Some(job) = self.submitted(token).await? {
             return Ok(Some(job));
         }
+        let form = self.level.form_for(spec).await?;
+        let record = JobRecord { job: spec.clone(), token, submitted: now }.encode(form)?;
         let active = RangeRequest { count_only: true, ..RangeRequest::prefix(ACTIVE) };
         let active = self.kv.range(active).await.map_err(failed)?.count;
         let active = usize::try_from(active).unwrap_or(usize::MAX);
@@ -129,9 +137,6 @@ impl Store {
         let next = next.kvs.first();
         let job = next.map_or(Ok(JobId(1)), |kv| decode(&kv.key, &kv.value))?;
         let revision = next.map_or(Revision::ZERO, |kv| kv.mod_revision);
-        let mut record = SpecRecord { spec: spec.clone(), token, submitted: now };
-        // An older coordinator stumbles over this input, instead of planning without the settings.
-        record.spec.input.extend(spec.is_configured().then(|| MARKER.to_owned()));
         let request = TxnRequest {
             compare: vec![
                 Compare::new(
@@ -144,8 +149,8 @@ impl Store {
             success: vec![
                 put(NEXT.to_owned(), &JobId(job.0 + 1)),
                 put(token_key(token), &job),
-                put(spec_key(job), &record),
-                put(state_key(job), &first_status(job, &record)),
+                Operation::Put(PutRequest::new(spec_key(job), record)),
+                put_status(&JobState::new(job, &spec.name, &spec.output, now), form),
                 put(active_key(job), &ActiveRecord { cancel: false }),
             ],
             failure: Vec::new(),
@@ -155,9 +160,9 @@ impl Store {
     }
 
     /// The last known status of a job.
-    pub(crate) async fn status(&self, job: JobId) -> Result<JobStatus, MapReduceError> {
-        let status = self.read(&state_key(job)).await?;
-        status.ok_or(MapReduceError::NoSuchJob { job })
+    pub(crate) async fn status(&self, job: JobId) -> Result<JobState, MapReduceError> {
+        let found = self.find(state_key(job)).await?.ok_or(MapReduceError::NoSuchJob { job })?;
+        decode_state(&found.key, &found.value)
     }
 
     /// The jobs before `before`, the latest first.
@@ -169,10 +174,10 @@ impl Store {
         request.limit = LIST_JOBS_MAX;
         request.sort_order = SortOrder::Descend;
         let response = self.kv.range(request).await.map_err(failed)?;
-        let statuses = response.kvs.iter().map(|kv| decode::<JobStatus>(&kv.key, &kv.value));
-        let jobs: Result<Vec<JobSummary>, _> =
-            statuses.map(|status| status.map(|status| status.summary)).collect();
-        let jobs = jobs?;
+        let mut jobs = Vec::with_capacity(response.kvs.len());
+        for kv in &response.kvs {
+            jobs.push(decode_state(&kv.key, &kv.value)?.summary);
+        }
         let next = if response.more { jobs.last().map(|summary| summary.job) } else { None };
         Ok(JobPage { jobs, next })
     }
@@ -208,11 +213,23 @@ impl Store {
     }
 
     /// What was submitted.
-    pub(crate) async fn spec(&self, job: JobId) -> Result<SpecRecord, MapReduceError> {
-        let mut record: SpecRecord =
-            self.read(&spec_key(job)).await?.ok_or(MapReduceError::NoSuchJob { job })?;
-        record.spec.input.retain(|path| path != MARKER);
-        Ok(record)
+    pub(crate) async fn job(&self, job: JobId) -> Result<JobDefinition, MapReduceError> {
+        let found = self.find(spec_key(job)).await?.ok_or(MapReduceError::NoSuchJob { job })?;
+        Ok(JobRecord::decode(&found.key, &found.value)?.job)
+    }
+
+    /// The state of a job that is to be ended. If its record is damaged, one that holds only its number: the job
+    /// could never end otherwise.
+    pub(super) async fn status_to_end(
+        &self,
+        job: JobId,
+        now: Timestamp,
+    ) -> Result<JobState, MapReduceError> {
+        let found = self.find(state_key(job)).await?.ok_or(MapReduceError::NoSuchJob { job })?;
+        Ok(decode_state(&found.key, &found.value).unwrap_or_else(|error| {
+            tracing::error!(%job, %error, "the state of a job is replaced by its failure");
+            JobState::new(job, "", "", now)
+        }))
     }
 
     /// The plan of a job, once it has one.
@@ -231,10 +248,14 @@ impl Store {
         self.read_all(&done_prefix(job), PAGE_RECORDS).await
     }
 
+    async fn find(&self, key: String) -> Result<Option<KeyValue>, MapReduceError> {
+        let response = self.kv.range(RangeRequest::key(key)).await.map_err(failed)?;
+        Ok(response.kvs.into_iter().next())
+    }
+
     async fn read<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>, MapReduceError> {
-        let request = RangeRequest::key(key.to_owned());
-        let response = self.kv.range(request).await.map_err(failed)?;
-        response.kvs.first().map(|kv| decode(&kv.key, &kv.value)).transpose()
+        let found = self.find(key.to_owned()).await?;
+        found.map(|kv| decode(&kv.key, &kv.value)).transpose()
     }
 
     async fn read_all<T: DeserializeOwned>(
@@ -301,8 +322,14 @@ impl Store {
             return Ok(());
         }
         let mut operations = vec![delete(state_key(job)), delete(spec_key(job))];
-        if let Some(record) = self.read::<SpecRecord>(&spec_key(job)).await.map_err(unavailable)? {
-            operations.push(delete(token_key(record.token)));
+        if let Some(found) = self.find(spec_key(job)).await.map_err(unavailable)? {
+            match JobRecord::decode(&found.key, &found.value) {
+                Ok(record) => operations.push(delete(token_key(record.token))),
+                // Jobs are forgotten in their order, so this one would keep all later ones for ever.
+                Err(error) => {
+                    tracing::warn!(%job, %error, "an old job is forgotten, but not its token")
+                }
+            }
         }
         self.fenced(epoch, operations).await.map(|_| ())
     }
@@ -350,16 +377,12 @@ pub(super) fn put_done(job: JobId, record: &TaskRecord) -> Operation {
     put(done_key(job, record.task), record)
 }
 
-pub(super) fn put_status(status: &JobStatus) -> Operation {
-    put(state_key(status.summary.job), status)
+pub(super) fn put_status(status: &JobState, form: Form) -> Operation {
+    Operation::Put(PutRequest::new(state_key(status.summary.job), encode_state(status, form)))
 }
 
 /// The end of a job, in one step.
-pub(super) fn put_end(status: &JobStatus) -> Vec<Operation> {
+pub(super) fn put_end(status: &JobState, form: Form) -> Vec<Operation> {
     let job = status.summary.job;
-    vec![put_status(status), put(garbage_key(job), &()), delete(active_key(job))]
-}
-
-fn first_status(job: JobId, record: &SpecRecord) -> JobStatus {
-    record.spec.first_status(job, record.submitted)
+    vec![put_status(status, form), put(garbage_key(job), &()), delete(active_key(job))]
 }

@@ -1,7 +1,7 @@
 //! Where a job takes whole rows, all its files need the same columns. Those of the first are stored for the tasks.
 
 use super::{MapInput, RecordSource, parquet, table};
-use crate::api::{JobSpec, Setting};
+use crate::api::JobDefinition;
 use crate::attempt::{TaskError, TaskFiles};
 
 /// The file with the name and the columns of that input file, among those of the job's attempts.
@@ -10,7 +10,7 @@ const EXPECTED_BYTES_MAX: u64 = 16 << 20;
 
 /// Checks a job's first table, and stores its columns.
 pub(crate) fn expect_columns(
-    spec: &JobSpec,
+    spec: &JobDefinition,
     splits: &[MapInput],
     files: &dyn TaskFiles,
 ) -> Result<(), TaskError> {
@@ -23,7 +23,7 @@ pub(crate) fn expect_columns(
         let source = RecordSource { files, spec, range, record_bytes_max: table::ROW_BYTES_MAX };
         let names =
             if spec.reads_parquet() { parquet::names(source)? } else { table::names(source)? };
-        if spec.has(Setting::Columns) {
+        if spec.settings.columns.is_some() {
             break;
         }
         if !names.is_empty() {

@@ -7,17 +7,17 @@ use proptest::prelude::*;
 
 use super::lines::LineBlocks;
 use super::text::Reading;
-use crate::api::{FileRange, InputFormat, JobSpec, Program};
+use crate::api::{FileRange, InputFormat, JobDefinition, JobProgram};
 use crate::attempt::TaskError;
 use crate::attempt::testing::TextFile;
 
 /// How a built-in job reads, or a command.
 fn reading(is_command: bool) -> Reading {
     let program = match is_command {
-        true => Program::Streaming { mapper: "cat".to_owned(), combiner: None, reducer: None },
-        false => Program::WordCount,
+        true => JobProgram::Commands { mapper: "cat".to_owned(), combiner: None, reducer: None },
+        false => JobProgram::WordCount,
     };
-    Reading::of(&JobSpec::new(program, Vec::new(), "out"), 1 << 20)
+    Reading::of(&JobDefinition::new(program, Vec::new(), "out"), 1 << 20)
 }
 
 /// What the owner of a range reads, and how many lines that is.
@@ -82,9 +82,9 @@ proptest! {
         cuts in prop::collection::vec(0_u64..60, 0..6),
         piece_bytes in 1_usize..20,
     ) {
-        let program = Program::Streaming { mapper: "cat".to_owned(), combiner: None, reducer: None };
-        let mut spec = JobSpec::new(program, Vec::new(), "out");
-        spec.set_input_format(InputFormat::Raw);
+        let program = JobProgram::Commands { mapper: "cat".to_owned(), combiner: None, reducer: None };
+        let mut spec = JobDefinition::new(program, Vec::new(), "out");
+        spec.settings.input_format = Some(InputFormat::Raw);
         let (found, _) = read_cut(&text, piece_bytes, &cuts, &Reading::of(&spec, 1 << 20));
         prop_assert_eq!(found, text);
     }
@@ -194,8 +194,8 @@ fn text_of_other_encodings_is_read_in_utf8() {
     let error = error.expect_err("half a character is missing").to_string();
     assert!(error.contains("/b/text is read as UTF-16LE"), "{error}");
 
-    let mut spec = JobSpec::new(Program::WordCount, Vec::new(), "out");
-    spec.set_encoding("latin1");
+    let mut spec = JobDefinition::new(JobProgram::WordCount, Vec::new(), "out");
+    spec.settings.encoding = Some("latin1".to_owned());
     let found = read_cut(b"Gr\xf6\xdfe\n", 4, &[3], &Reading::of(&spec, 1000));
     assert_eq!(found.0, "Größe\n".as_bytes());
 }

@@ -11,7 +11,7 @@ use super::lines::{LineBlock, LineBlocks};
 use super::parquet;
 use super::table::{ROW_BYTES_MAX, Table};
 use super::text::Reading;
-use crate::api::{FileRange, JobSpec, Setting};
+use crate::api::{FileRange, JobDefinition, TableFormat, or_tab};
 use crate::attempt::{TaskError, TaskFiles};
 
 /// Bytes of records that are gathered into a block.
@@ -69,7 +69,7 @@ impl Keys<'_> {
 #[derive(Clone, Copy)]
 pub(crate) struct RecordSource<'a> {
     pub(crate) files: &'a dyn TaskFiles,
-    pub(crate) spec: &'a JobSpec,
+    pub(crate) spec: &'a JobDefinition,
     pub(crate) range: &'a FileRange,
     pub(crate) record_bytes_max: usize,
 }
@@ -103,14 +103,14 @@ impl<'a> RecordSource<'a> {
 
     fn open(self, by_record: bool) -> Result<RecordReader<'a>, TaskError> {
         let Self { spec, range, record_bytes_max: mut bytes_max, .. } = self;
-        let bytes = |setting| spec.setting(setting).map(str::as_bytes);
+        let settings = &spec.settings;
         let mut span = range.span();
-        let framing = if spec.setting(Setting::Table) == Some("jsonl") {
-            Framing::Json(JsonLines::new(range.shown_name(), spec.setting(Setting::Columns)))
+        let framing = if settings.table == Some(TableFormat::Jsonl) {
+            Framing::Json(JsonLines::new(range.shown_name(), settings.columns.as_deref()))
         } else if spec.row_delimiter().is_some() {
             bytes_max = bytes_max.min(ROW_BYTES_MAX);
             Framing::Rows(Box::new(Table::open(self, &mut span)?))
-        } else if let Some(size) = spec.number(Setting::RecordBytes) {
+        } else if let Some(size) = settings.record_bytes {
             if !is_splittable(&range.file) {
                 return Err(TaskError::input(format!(
                     "{} is named like a compressed file, and records of a fixed size are read as stored",
@@ -120,17 +120,18 @@ impl<'a> RecordSource<'a> {
             span = span.start.next_multiple_of(size as u64)..span.end.next_multiple_of(size as u64);
             // No word or match of a built-in job spans two records.
             Framing::Fixed(size, if spec.has_user_code() || spec.is_sort() { b"" } else { b"\n" })
-        } else if let Some((begin, end)) =
-            bytes(Setting::RecordBegin).zip(bytes(Setting::RecordEnd))
+        } else if let Some(begin) = &settings.record_begin
+            && let Some(end) = &settings.record_end
         {
-            Framing::Between(begin, end)
+            Framing::Between(begin.as_bytes(), end.as_bytes())
+        } else if let Some(delimiter) = &settings.record_delimiter {
+            Framing::Delimited(delimiter.as_bytes())
         } else {
-            bytes(Setting::RecordDelimiter).map_or(Framing::Lines, Framing::Delimited)
+            Framing::Lines
         };
-        let separator = spec
-            .is_off(Setting::IgnoreInputKey)
-            .then(|| spec.separator(Setting::MapInputSeparator));
-        let keys = Keys { end: bytes(Setting::InputKeyEnd), separator };
+        let reads_keys = settings.ignore_input_key == Some(false);
+        let separator = reads_keys.then(|| or_tab(&settings.map_input_separator));
+        let keys = Keys { end: settings.input_key_end.as_deref().map(str::as_bytes), separator };
         let is_framed =
             by_record || !matches!(framing, Framing::Lines) || keys.end.or(separator).is_some();
         let lines =

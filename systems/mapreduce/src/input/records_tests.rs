@@ -5,9 +5,10 @@ use parquet::data_type::Int32Type;
 use parquet::file::writer::SerializedFileWriter;
 
 use super::RecordSource;
-use crate::api::Setting::{self, *};
-use crate::api::{FileRange, JobSpec, Program};
+use crate::api::{FileRange, JobDefinition};
 use crate::attempt::testing::TextFile;
+use crate::compat::Setting::{self, *};
+use crate::compat::{JobSpec, Program};
 
 /// What the mappers of a file's splits read, one after the other.
 fn read(
@@ -19,6 +20,7 @@ fn read(
     let program = Program::Streaming { mapper: "cat".to_owned(), combiner: None, reducer: None };
     let mut spec = JobSpec::new(program, Vec::new(), "out");
     settings.iter().for_each(|(setting, value)| spec.configure(*setting, value));
+    let spec = JobDefinition::try_from(spec).expect("values of the right types");
     let files = TextFile { text: Bytes::copy_from_slice(text), piece_bytes: 3 };
     let mut all = Vec::new();
     for offset in (0..text.len()).step_by(split_bytes) {

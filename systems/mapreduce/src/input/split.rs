@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::decode::is_splittable;
 use crate::api::limits::{MAP_TASKS_MAX, SPLIT_BYTES_MAX, SPLIT_FILES_MAX};
-use crate::api::{FileRange, JobSpec, MapReduceError, Setting};
+use crate::api::{FileRange, JobDefinition, JobProgram, MapReduceError};
 
 /// Most bytes that the description of one split takes where jobs are stored.
 const INPUT_BYTES_MAX: usize = 256 << 10;
@@ -50,11 +50,14 @@ impl MapInput {
 
 /// Whether a job's file of this name makes one range. A delimiter such as an empty line can overlap itself, so
 /// that its records are certain only from the beginning of the file.
-pub(crate) fn is_read_whole(spec: &JobSpec, name: &str) -> bool {
-    let from_beginning = [Setting::LinesPerMap, Setting::RecordDelimiter, Setting::RecordBegin];
+pub(crate) fn is_read_whole(spec: &JobDefinition, name: &str) -> bool {
+    let settings = &spec.settings;
+    let is_read_from_beginning = settings.lines_per_map.is_some()
+        || settings.record_delimiter.is_some()
+        || settings.record_begin.is_some();
     spec.wants_whole_files()
-        || spec.is_on(Setting::WholeFiles)
-        || from_beginning.into_iter().any(|setting| spec.has(setting))
+        || settings.whole_files
+        || is_read_from_beginning
         || spec.is_whole_table(name)
         || !is_splittable(name)
 }
@@ -130,9 +133,12 @@ impl SplitPlanner {
     }
 
     /// All the splits, and about as many as the job asks for.
-    pub(crate) fn finish_for(mut self, spec: &JobSpec) -> Result<Vec<MapInput>, MapReduceError> {
-        let Some(maps) = spec.number(Setting::Maps) else {
-            if spec.is_word_count() && self.target_bytes == SPLIT_BYTES_MAX {
+    pub(crate) fn finish_for(
+        mut self,
+        spec: &JobDefinition,
+    ) -> Result<Vec<MapInput>, MapReduceError> {
+        let Some(maps) = spec.settings.maps else {
+            if spec.program == JobProgram::WordCount && self.target_bytes == SPLIT_BYTES_MAX {
                 self.target_bytes = COUNTED_SPLIT_BYTES_MAX;
                 // Few long tasks have to fill their last wave.
                 self.slots =
@@ -282,7 +288,6 @@ pub(crate) fn check_splits(splits: usize) -> Result<(), MapReduceError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::Program;
 
     fn range(file: &str, length: u64) -> FileRange {
         FileRange { file: file.to_owned(), etag: String::new(), offset: 0, length }
@@ -293,13 +298,14 @@ mod tests {
         let splits = |program, ranges| {
             let mut planner = SplitPlanner::new(SPLIT_BYTES_MAX, 2);
             (0..ranges).for_each(|_| planner.add(range("f", SPLIT_BYTES_MAX), &[]));
-            let splits =
-                planner.finish_for(&JobSpec::new(program, Vec::new(), "out")).expect("few splits");
+            let splits = planner
+                .finish_for(&JobDefinition::new(program, Vec::new(), "out"))
+                .expect("few splits");
             Vec::from_iter(splits.iter().map(|it| it.ranges.len()))
         };
-        assert_eq!(splits(Program::WordCount, 2), [1, 1]);
-        assert_eq!(splits(Program::WordCount, 20), [5; 4]);
-        assert_eq!(splits(Program::Grep { pattern: "a".to_owned() }, 20), [1; 20]);
+        assert_eq!(splits(JobProgram::WordCount, 2), [1, 1]);
+        assert_eq!(splits(JobProgram::WordCount, 20), [5; 4]);
+        assert_eq!(splits(JobProgram::Grep { pattern: "a".to_owned() }, 20), [1; 20]);
     }
 
     fn plan(target: u64, ranges: &[(&str, u64, &[u64])]) -> Vec<(Vec<String>, Vec<u64>)> {

@@ -9,7 +9,7 @@ use std::ops::Range;
 use super::lines::LineBlocks;
 use super::records::{Frame, RecordSource};
 use super::row::{Chosen, RowParser};
-use crate::api::Setting;
+use crate::api::{Header, TableFormat};
 use crate::attempt::{TaskError, quoted};
 
 /// Most bytes of a row.
@@ -89,7 +89,7 @@ impl Table {
 
     fn of_head(source: RecordSource<'_>, head: &Window, line_end: u8) -> Result<Self, String> {
         let spec = source.spec;
-        let is_csv = spec.setting(Setting::Table) == Some("csv");
+        let is_csv = spec.settings.table == Some(TableFormat::Csv);
         let (delimiters, mut text) = match &head.text[..] {
             // Excel's way to name the delimiter.
             [b's', b'e', b'p', b'=', _, b'\r' | b'\n', rest @ ..] => (&head.text[4..5], rest),
@@ -103,13 +103,13 @@ impl Table {
         let first_bytes = parser
             .parse(text, head.is_last)?
             .ok_or("is over 1 MiB long, or has a quote that never closes")?;
-        let chosen = spec.setting(Setting::Columns).filter(|_| !text.is_empty());
+        let chosen = spec.settings.columns.as_deref().filter(|_| !text.is_empty());
         let header = spec.header();
         let name = |column| String::from_utf8_lossy(&parser.value(text, column)).into_owned();
         let names = if text.is_empty() { Vec::new() } else { (0..width).map(name).collect() };
         let column = |name: &str| {
             let named = (0..width)
-                .find(|&it| header != "none" && *parser.value(text, it) == *name.as_bytes());
+                .find(|&it| header != Header::None && *parser.value(text, it) == *name.as_bytes());
             let numbered = || name.parse::<usize>().ok()?.checked_sub(1).filter(|it| *it < width);
             Chosen::find(named.or_else(numbered), source.range.shown_name(), name).ok_or_else(
                 || format!("has no column {name:?}: it is {}", quoted(&text[..first_bytes])),
@@ -117,7 +117,7 @@ impl Table {
         };
         let columns = chosen.map(|names| names.split(',').map(column).collect()).transpose()?;
         let before_body =
-            head.text.len() - text.len() + if header == "none" { 0 } else { first_bytes };
+            head.text.len() - text.len() + if header == Header::None { 0 } else { first_bytes };
         let (body, delimiter) =
             (head.offset + before_body as u64, if is_csv { b',' } else { b'\t' });
         let table = Self {
@@ -131,7 +131,7 @@ impl Table {
             names,
         };
         let mut kept = Vec::new();
-        if header == "keep" {
+        if header == Header::Keep {
             table.append(text, &mut kept);
         }
         Ok(Self { header: kept, ..table })

@@ -5,7 +5,7 @@ use memchr::{memchr, memchr_iter, memchr2};
 
 use super::decode::{Compression, Transcoded, is_splittable};
 use super::lines::Peeked;
-use crate::api::{InputFormat, JobSpec, Setting};
+use crate::api::{InputFormat, JobDefinition};
 use crate::attempt::{Pieces, TaskError};
 
 /// Bytes at the beginning of a file that decide how all of it is read.
@@ -34,11 +34,12 @@ pub(crate) struct Reading {
 
 impl Reading {
     /// What the description of a job says.
-    pub(crate) fn of(spec: &JobSpec, line_bytes_max: usize) -> Self {
-        let encoding = spec.encoding().and_then(|label| Encoding::for_label(label.as_bytes()));
-        let is_aligned = spec.has(Setting::RecordBytes);
+    pub(crate) fn of(spec: &JobDefinition, line_bytes_max: usize) -> Self {
+        let label = spec.settings.encoding.as_ref();
+        let encoding = label.and_then(|label| Encoding::for_label(label.as_bytes()));
+        let is_aligned = spec.settings.record_bytes.is_some();
         Self {
-            is_text: spec.input_format() == Some(InputFormat::Text) && !is_aligned,
+            is_text: spec.settings.input_format == Some(InputFormat::Text) && !is_aligned,
             encoding: encoding.unwrap_or(UTF_8),
             whole_lines: !spec.has_commands(),
             line_bytes_max,
@@ -289,7 +290,8 @@ mod tests {
     use super::*;
 
     fn form(head: &[u8]) -> Form {
-        let reading = Reading::of(&JobSpec::new(crate::Program::WordCount, Vec::new(), "out"), 100);
+        let reading =
+            Reading::of(&JobDefinition::new(crate::JobProgram::WordCount, Vec::new(), "out"), 100);
         Form::of(head, "/b/x", &reading).expect("readable")
     }
 
@@ -299,7 +301,8 @@ mod tests {
 
     #[test]
     fn what_holds_no_lines_is_named() {
-        let reading = Reading::of(&JobSpec::new(crate::Program::WordCount, Vec::new(), "out"), 100);
+        let reading =
+            Reading::of(&JobDefinition::new(crate::JobProgram::WordCount, Vec::new(), "out"), 100);
         let mut tar = [0; 512];
         tar[..3].copy_from_slice(b"a\nb");
         tar[257..262].copy_from_slice(b"ustar");

@@ -5,19 +5,19 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::files::size_and_etag;
-use crate::api::{Counters, FileRange, JobSpec, MapReduceError, Note, is_bookkeeping};
+use crate::api::{FileRange, JobDefinition, MapReduceError, Note, Warnings, is_bookkeeping};
 use crate::input::pattern::{Part, Pattern, is_hidden};
 use crate::input::{MapInput, SplitPlanner, is_read_whole};
 
 /// The splits of all inputs of a job that writes to the folder `output`, for so many threads; and what
 /// its user is to know about them.
 pub(super) fn splits(
-    spec: &JobSpec,
+    spec: &JobDefinition,
     output: &Path,
     threads: usize,
-) -> Result<(Vec<MapInput>, Counters), MapReduceError> {
+) -> Result<(Vec<MapInput>, Warnings), MapReduceError> {
     let mut planner = SplitPlanner::new(spec.split_bytes, threads);
-    let mut notes = Counters::default();
+    let mut notes = Warnings::default();
     let (mut reached, mut left_out) = (BTreeSet::new(), BTreeSet::new());
     for input in &spec.input {
         let walk = Walk::through(input, output)?;
@@ -39,7 +39,11 @@ pub(super) fn splits(
     Ok((planner.finish_for(spec)?, notes))
 }
 
-fn add_file(planner: &mut SplitPlanner, path: &Path, spec: &JobSpec) -> Result<(), MapReduceError> {
+fn add_file(
+    planner: &mut SplitPlanner,
+    path: &Path,
+    spec: &JobDefinition,
+) -> Result<(), MapReduceError> {
     let Some(name) = path.to_str() else {
         return Err(MapReduceError::invalid(format!("the name {path:?} is not UTF-8")));
     };

@@ -11,7 +11,7 @@ use regex::Regex;
 
 use super::files::local_etag;
 use super::tests::{Place, streaming};
-use crate::api::{JobSpec, MapReduceError, Program, ShippedFile};
+use crate::{JobSpec, MapReduceError, Program, ShippedFile};
 
 #[test]
 fn a_result_is_replaced_by_a_whole_one_or_not_at_all() {

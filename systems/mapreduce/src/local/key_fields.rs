@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use super::tests::{Place, streaming};
-use crate::api::{JobSpec, Program, Setting};
+use crate::{JobSpec, Program, Setting};
 
 pub(super) fn with(mut spec: JobSpec, settings: &[(Setting, &str)]) -> JobSpec {
     for (setting, value) in settings {

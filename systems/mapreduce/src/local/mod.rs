@@ -1,6 +1,7 @@
 //! A job in one process, without a cluster: the same scheduler, tasks and shuffle over the files of
 //! the machine.
 
+mod compat;
 mod files;
 mod find;
 mod output;
@@ -17,5 +18,6 @@ mod tests;
 #[cfg(test)]
 mod wrong_results;
 
+pub use compat::run_local;
 pub use files::local_etag;
-pub use run::{LocalOptions, run_local};
+pub use run::{LocalOptions, run_local_job};

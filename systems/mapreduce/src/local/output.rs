@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
-use crate::api::{JobSpec, MapReduceError, Setting};
+use crate::api::{JobDefinition, MapReduceError};
 use crate::attempt::SKIPPED_PREFIX;
 use crate::input::ResultNames;
 use crate::output::renames;
@@ -25,7 +25,7 @@ pub(super) struct Place {
 
 impl Place {
     /// Finds out whether a job may write there, and touches nothing.
-    pub(super) fn check(spec: &JobSpec) -> Result<Self, MapReduceError> {
+    pub(super) fn check(spec: &JobDefinition) -> Result<Self, MapReduceError> {
         let asked = Path::new(&spec.output);
         let unusable = |error: io::Error| {
             let shown = &spec.output;
@@ -84,7 +84,7 @@ pub(super) struct Output {
 
 impl Output {
     /// Makes a hidden folder beside the place.
-    pub(super) fn create(place: Place, spec: &JobSpec) -> Result<Self, MapReduceError> {
+    pub(super) fn create(place: Place, spec: &JobDefinition) -> Result<Self, MapReduceError> {
         let name = place.folder.file_name().unwrap_or_default().to_string_lossy();
         let making = format!(".{name}.{:016x}", rand::random::<u64>());
         let making = place.folder.with_file_name(making);
@@ -102,8 +102,13 @@ impl Output {
     }
 
     /// Gives an attempt's files their final names.
-    pub(super) fn commit(&self, spec: &JobSpec, temporary: &str, name: &str) -> io::Result<()> {
-        if !spec.has(Setting::OutputFolders) {
+    pub(super) fn commit(
+        &self,
+        spec: &JobDefinition,
+        temporary: &str,
+        name: &str,
+    ) -> io::Result<()> {
+        if spec.settings.output_folders.is_none() {
             return self.rename(temporary, name);
         }
         for (from, to) in renames(&fs::read(self.temporary().join(temporary))?, temporary, name) {
@@ -118,7 +123,7 @@ impl Output {
     }
 
     /// Marks the output as complete and puts it into its place. What it replaces is removed.
-    pub(super) fn succeed(&self, spec: &JobSpec) -> io::Result<()> {
+    pub(super) fn succeed(&self, spec: &JobDefinition) -> io::Result<()> {
         for entry in fs::read_dir(self.temporary())? {
             if let Some(name) =
                 entry?.file_name().to_str().filter(|it| it.starts_with(SKIPPED_PREFIX))

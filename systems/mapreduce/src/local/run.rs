@@ -13,9 +13,7 @@ use onefold_types::NodeId;
 use super::files::DiskFiles;
 use super::find::splits;
 use super::output::{Output, Place};
-use crate::api::{
-    JobId, JobSpec, JobStatus, MapReduceError, Phase, TaskKind, TaskName, update_status,
-};
+use crate::api::{JobDefinition, JobId, JobState, MapReduceError, Phase, TaskKind, TaskName};
 use crate::attempt::{Attempt, Running, TaskError, TaskLimits, final_name, temporary_name};
 use crate::input::MapInput;
 use crate::job::{
@@ -58,22 +56,22 @@ impl Default for LocalOptions {
 /// until the job has ended.
 ///
 /// # Errors
-/// As [`MapReduce::submit`](crate::MapReduce::submit). A job that ran and failed is no error: its
+/// As [`MapReduce::submit_job`](crate::MapReduce::submit_job). A job that ran and failed is no error: its
 /// status says so.
-pub fn run_local(
-    spec: JobSpec,
+pub fn run_local_job(
+    spec: JobDefinition,
     options: &LocalOptions,
-    progress: impl FnMut(&JobStatus),
-) -> Result<JobStatus, MapReduceError> {
+    progress: impl FnMut(&JobState),
+) -> Result<JobState, MapReduceError> {
     run_with_limits(spec, options, TaskLimits::default(), progress)
 }
 
 pub(super) fn run_with_limits(
-    spec: JobSpec,
+    spec: JobDefinition,
     options: &LocalOptions,
     limits: TaskLimits,
-    progress: impl FnMut(&JobStatus),
-) -> Result<JobStatus, MapReduceError> {
+    progress: impl FnMut(&JobState),
+) -> Result<JobState, MapReduceError> {
     spec.validate()?;
     let place = Place::check(&spec)?;
     let (inputs, notes) = splits(&spec, &place.folder, options.threads)?;
@@ -88,11 +86,11 @@ pub(super) fn run_with_limits(
     let reduces = spec.reducers.unwrap_or_else(|| default_reduces(options.threads));
     let files = DiskFiles { temporary: output.temporary() };
     let inputs = set_up(&spec, inputs, reduces, &files)?;
-    let mut status = spec.first_status(JOB, wall_clock());
+    let mut status = JobState::new(JOB, &spec.name, &spec.output, wall_clock());
     status.summary.started = Some(status.summary.submitted);
     status.input_bytes = inputs.iter().map(MapInput::bytes).sum();
     status.workers = 1;
-    status.counters = notes;
+    status.warnings = notes;
     let run = LocalRun {
         files,
         spec: Arc::new(spec),
@@ -112,7 +110,7 @@ fn default_reduces(threads: usize) -> u32 {
 }
 
 struct LocalRun {
-    spec: Arc<JobSpec>,
+    spec: Arc<JobDefinition>,
     inputs: Vec<MapInput>,
     reduces: u32,
     limits: TaskLimits,
@@ -124,7 +122,7 @@ struct LocalRun {
 }
 
 impl LocalRun {
-    fn run(&self, mut status: JobStatus, mut progress: impl FnMut(&JobStatus)) -> JobStatus {
+    fn run(&self, mut status: JobState, mut progress: impl FnMut(&JobState)) -> JobState {
         let mut scheduler = Scheduler::new(0, 0, u64::MAX / 2);
         let hosts = vec![Vec::new(); self.inputs.len()];
         let mut job = Job::new(1, 0, hosts, self.reduces, Vec::new());
@@ -157,7 +155,7 @@ impl LocalRun {
                 if let Some(outcome) = self.act(&mut scheduler) {
                     break outcome;
                 }
-                update_status(&mut status, scheduler.job(JOB).expect("the job"));
+                status.update(scheduler.job(JOB).expect("the job"));
                 progress(&status);
                 collect(&inbox, &mut finished);
             };
@@ -166,7 +164,7 @@ impl LocalRun {
             }
             outcome
         });
-        update_status(&mut status, scheduler.job(JOB).expect("the job"));
+        status.update(scheduler.job(JOB).expect("the job"));
         self.end(&mut status, outcome);
         progress(&status);
         status
@@ -274,7 +272,7 @@ impl LocalRun {
         None
     }
 
-    fn end(&self, status: &mut JobStatus, outcome: Outcome) {
+    fn end(&self, status: &mut JobState, outcome: Outcome) {
         let marked = match outcome {
             Outcome::Succeeded => self
                 .output

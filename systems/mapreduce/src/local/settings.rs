@@ -5,8 +5,8 @@ use std::fs;
 
 use super::key_fields::with;
 use super::tests::{Place, streaming};
-use crate::api::Setting::{self, *};
-use crate::api::{JobSpec, Program, warnings};
+use crate::Setting::{self, *};
+use crate::{JobSpec, Program, warnings};
 
 fn job(place: &Place, program: Program, reducers: u32, settings: &[(Setting, &str)]) -> JobSpec {
     with(JobSpec { reducers: Some(reducers), overwrite: true, ..place.spec(program) }, settings)

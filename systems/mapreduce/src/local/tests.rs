@@ -13,8 +13,8 @@ use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 
 use super::run::{LocalOptions, run_with_limits};
-use crate::api::{JobSpec, JobStatus, MapReduceError, Phase, Program, ShippedFile};
 use crate::attempt::TaskLimits;
+use crate::{JobSpec, JobStatus, MapReduceError, Phase, Program, ShippedFile};
 
 /// A folder with input below `in`.
 pub(super) struct Place {
@@ -56,11 +56,11 @@ impl Place {
             scratch: Some(self.folder.path().to_owned()),
             cancel: Arc::default(),
         };
-        let result = run_with_limits(spec, &options, limits, |_| {});
+        let result = spec.try_into().and_then(|job| run_with_limits(job, &options, limits, |_| {}));
         let left = fs::read_dir(self.folder.path()).expect("a folder");
         let left: Vec<_> = left.map(|entry| entry.expect("an entry").file_name()).collect();
         assert!(left.iter().all(|name| name == "in" || name == "out"), "left behind: {left:?}");
-        result
+        result.map(JobStatus::from)
     }
 
     pub(super) fn succeed(&self, spec: JobSpec) -> JobStatus {
@@ -324,7 +324,7 @@ fn a_cancelled_job_ends_its_commands_and_leaves_no_output() {
     let cancel = Arc::new(AtomicBool::new(false));
     let options = LocalOptions { cancel: cancel.clone(), ..LocalOptions::default() };
     let spec = place.spec(streaming(&mapper, None, None));
-    let status = run_with_limits(spec, &options, TaskLimits::default(), |_| {
+    let status = crate::run_local(spec, &options, |_| {
         if Path::new(&marker).exists() {
             cancel.store(true, Ordering::Relaxed);
         }

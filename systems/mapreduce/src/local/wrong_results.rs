@@ -7,7 +7,7 @@ use std::os::unix::fs::symlink;
 use bytes::Bytes;
 
 use super::tests::{Place, streaming};
-use crate::api::{JobSpec, Program, Setting, ShippedFile, warnings};
+use crate::{JobSpec, Program, Setting, ShippedFile, warnings};
 
 fn gzip(text: &[u8]) -> Vec<u8> {
     let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());

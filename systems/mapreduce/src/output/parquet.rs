@@ -12,7 +12,7 @@ use parquet::schema::types::Type;
 
 use super::rows::{self, RowWriter, Unescape};
 use super::value::{self, INT64_DIGITS_MAX, Value};
-use crate::api::{Codec, Column, ColumnType, JobSpec};
+use crate::api::{Codec, Column, ColumnType, JobDefinition};
 use crate::attempt::{OutputFile, TaskError};
 
 /// Memory for the values of a row group.
@@ -34,7 +34,7 @@ pub(super) struct ParquetFile<'a> {
 
 impl<'a> ParquetFile<'a> {
     pub(super) fn new(
-        spec: &JobSpec,
+        spec: &JobDefinition,
         columns: Vec<Column<'a>>,
         file: Box<dyn OutputFile + 'a>,
     ) -> Result<Self, TaskError> {

@@ -1,7 +1,7 @@
 //! An output file while it is written.
 
 use super::{Writer, create};
-use crate::api::Setting;
+use crate::api::Parts;
 use crate::attempt::{Attempt, TaskError, TaskFiles, temporary_name};
 
 /// Bytes gathered before they go to the file system.
@@ -42,7 +42,7 @@ impl<'a> Part<'a> {
 
     fn flush(&mut self) -> Result<(), TaskError> {
         self.attempt.stop.proceed()?;
-        if self.buffer.is_empty() || self.attempt.spec.setting(Setting::Parts) == Some("none") {
+        if self.buffer.is_empty() || self.attempt.spec.settings.parts == Some(Parts::None) {
             self.buffer.clear();
             return Ok(());
         }

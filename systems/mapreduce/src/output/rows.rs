@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use memchr::memchr_iter;
 
 use super::Writer;
-use crate::api::{ColumnType, JobSpec, Setting};
+use crate::api::{ColumnType, JobDefinition};
 use crate::attempt::{Attempt, TaskError, quoted};
 use crate::hive;
 
@@ -72,8 +72,8 @@ pub(super) fn fields(line: &[u8], count: usize, is_open: bool) -> Result<Vec<&[u
 pub(super) type Unescape = fn(ColumnType, &[u8]) -> Option<Cow<'_, [u8]>>;
 
 /// Text that a built-in job has found has no escapes. JSON has only its own, unless it may come from `--columns`.
-pub(super) fn unescape(spec: &JobSpec) -> Unescape {
-    if spec.has(Setting::Columns) && (spec.has_user_code() || spec.is_sort()) {
+pub(super) fn unescape(spec: &JobDefinition) -> Unescape {
+    if spec.settings.columns.is_some() && (spec.has_user_code() || spec.is_sort()) {
         |_, field| hive::field_value(field)
     } else if spec.has_user_code() {
         |kind, field| match kind {

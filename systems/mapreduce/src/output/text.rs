@@ -2,7 +2,7 @@
 
 use super::Writer;
 use super::encode::Encoder;
-use crate::api::JobSpec;
+use crate::api::JobDefinition;
 use crate::attempt::{OutputFile, TaskError};
 
 pub(super) struct TextFile<'a> {
@@ -14,7 +14,10 @@ pub(super) struct TextFile<'a> {
 }
 
 impl<'a> TextFile<'a> {
-    pub(super) fn new(spec: &JobSpec, file: Box<dyn OutputFile + 'a>) -> Result<Self, TaskError> {
+    pub(super) fn new(
+        spec: &JobDefinition,
+        file: Box<dyn OutputFile + 'a>,
+    ) -> Result<Self, TaskError> {
         let encoder = Encoder::new(spec.codec()).map_err(not_compressed)?;
         Ok(Self { file, encoder, is_dropped: spec.drops_empty_parts(), bytes: 0 })
     }

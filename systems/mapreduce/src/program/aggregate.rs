@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use super::streaming::{Layout, Order};
-use crate::api::Setting;
 use crate::attempt::{Attempt, TaskError, quoted};
 use crate::output::Part;
 use crate::shuffle::{Combiner, RunWriter, Sorted};
@@ -148,7 +147,7 @@ impl Aggregator<'_> {
     }
 
     fn layout(&self) -> Layout<'_> {
-        Layout::new(&self.0.spec, Setting::OutputSeparator)
+        Layout::of_output(&self.0.spec)
     }
 
     fn each_group(

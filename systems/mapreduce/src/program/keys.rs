@@ -3,7 +3,7 @@
 use memchr::memmem::Finder;
 
 use crate::api::key_options::{self, KeyPart};
-use crate::api::{JobSpec, Setting};
+use crate::api::{JobDefinition, or_tab};
 
 /// Where the key ends in a line that a command writes.
 pub(crate) struct KeyEnd {
@@ -13,28 +13,29 @@ pub(crate) struct KeyEnd {
 }
 
 impl KeyEnd {
-    pub(crate) fn of_mapper(spec: &JobSpec) -> Self {
-        Self::new(spec, Setting::MapKeyFields, Setting::MapOutputSeparator)
+    pub(crate) fn of_mapper(spec: &JobDefinition) -> Self {
+        Self::new(spec.settings.map_key_fields, &spec.settings.map_output_separator)
     }
 
-    pub(crate) fn of_reducer(spec: &JobSpec) -> Self {
-        Self::new(spec, Setting::ReduceKeyFields, Setting::ReduceOutputSeparator)
+    pub(crate) fn of_reducer(spec: &JobDefinition) -> Self {
+        Self::new(spec.settings.reduce_key_fields, &spec.settings.reduce_output_separator)
     }
 
     /// A combiner changes no key. Where it reads lines as the mapper wrote them, it writes them so too.
-    pub(crate) fn of_combiner(spec: &JobSpec) -> Self {
-        let reads_as_written = spec.separator(Setting::MapOutputSeparator)
-            == spec.separator(Setting::ReduceInputSeparator);
-        if reads_as_written && !spec.has(Setting::ReduceOutputSeparator) {
+    pub(crate) fn of_combiner(spec: &JobDefinition) -> Self {
+        let settings = &spec.settings;
+        let reads_as_written =
+            or_tab(&settings.map_output_separator) == or_tab(&settings.reduce_input_separator);
+        if reads_as_written && settings.reduce_output_separator.is_none() {
             Self::of_mapper(spec)
         } else {
             Self::of_reducer(spec)
         }
     }
 
-    fn new(spec: &JobSpec, fields: Setting, separator: Setting) -> Self {
-        let separator = Finder::new(spec.separator(separator)).into_owned();
-        Self { fields: spec.number(fields).unwrap_or(1), separator }
+    fn new(fields: Option<usize>, separator: &Option<String>) -> Self {
+        let separator = Finder::new(or_tab(separator)).into_owned();
+        Self { fields: fields.unwrap_or(1), separator }
     }
 
     pub(crate) fn is_tab(&self) -> bool {
@@ -51,17 +52,17 @@ impl KeyEnd {
     }
 }
 
-/// The parts of keys that [`Setting::PartitionBy`] or [`Setting::SortBy`] names.
+/// The parts of keys that a job's `partition_by` or `sort_by` names.
 pub(crate) struct KeyParts {
     separator: Finder<'static>,
     parts: Vec<KeyPart>,
 }
 
 impl KeyParts {
-    pub(crate) fn of(spec: &JobSpec, setting: Setting) -> Option<Self> {
-        let parts = key_options::parse(spec.setting(setting)?)?;
+    pub(crate) fn of(spec: &JobDefinition, options: &Option<String>) -> Option<Self> {
+        let parts = key_options::parse(options.as_ref()?)?;
         let separator =
-            if spec.sorts_rows() { b"\t" } else { spec.separator(Setting::KeySeparator) };
+            if spec.sorts_rows() { b"\t" } else { or_tab(&spec.settings.key_separator) };
         Some(Self { parts, separator: Finder::new(separator).into_owned() })
     }
 
@@ -88,7 +89,8 @@ mod tests {
 
     #[test]
     fn the_first_tab_ends_the_key() {
-        let end = KeyEnd::of_mapper(&JobSpec::new(crate::Program::WordCount, Vec::new(), "out"));
+        let end =
+            KeyEnd::of_mapper(&JobDefinition::new(crate::JobProgram::WordCount, Vec::new(), "out"));
         for (line, key, value) in [("a\tb\tc", "a", "b\tc"), ("abc", "abc", ""), ("\tv", "", "v")] {
             assert_eq!(end.split(line.as_bytes()), (key.as_bytes(), value.as_bytes()));
         }

@@ -4,7 +4,7 @@
 //! right result; good ones give parts of one size.
 
 use super::streaming::Order;
-use crate::api::{FileRange, JobSpec, Setting};
+use crate::api::{FileRange, JobDefinition};
 use crate::attempt::{Attempt, TaskError, TaskFiles};
 use crate::input::{MapInput, RecordSource, is_read_whole};
 use crate::shuffle::Collector;
@@ -25,7 +25,7 @@ const KEY_BYTES_MAX: usize = 256;
 
 /// Samples the input, and stores the boundaries for the map tasks.
 pub(crate) fn choose_boundaries(
-    spec: &JobSpec,
+    spec: &JobDefinition,
     splits: &[MapInput],
     reduces: u32,
     files: &dyn TaskFiles,
@@ -41,7 +41,7 @@ pub(crate) fn choose_boundaries(
 }
 
 fn sample(
-    spec: &JobSpec,
+    spec: &JobDefinition,
     splits: &[MapInput],
     reduces: u32,
     files: &dyn TaskFiles,
@@ -80,8 +80,8 @@ fn sample(
 }
 
 /// What follows each record, in the input and the output.
-pub(crate) fn terminator(spec: &JobSpec) -> &'static [u8] {
-    if spec.has(Setting::RecordBytes) { b"" } else { b"\n" }
+pub(crate) fn terminator(spec: &JobDefinition) -> &'static [u8] {
+    if spec.settings.record_bytes.is_some() { b"" } else { b"\n" }
 }
 
 /// The mapper: each record is all key.
@@ -103,7 +103,7 @@ impl Sorter {
         Ok(Self { boundaries, ..Self::unpartitioned(&attempt.spec) })
     }
 
-    fn unpartitioned(spec: &JobSpec) -> Self {
+    fn unpartitioned(spec: &JobDefinition) -> Self {
         Self {
             order: Order::of(spec),
             terminator_bytes: terminator(spec).len(),

@@ -10,12 +10,14 @@ use onefold_files::FileSystem;
 use onefold_transport::Peers;
 use onefold_types::NodeId;
 
+use super::MapReduce;
 use super::methods::{NodeAttemptsMethod, NodeLogsMethod};
 use crate::api::limits::LOGS_ANSWER_BYTES_MAX;
 use crate::api::{
-    AttemptLog, AttemptSpan, JobId, JobPage, JobSpec, JobStatus, JobTimeline, LogRequest,
-    MapReduce, MapReduceError,
+    AttemptLog, AttemptSpan, JobDefinition, JobId, JobPage, JobState, JobTimeline, LogRequest,
+    MapReduceError,
 };
+use crate::compat::{JobSpec, JobStatus};
 use crate::coordinator::{OutputFolder, Store, find_files};
 use crate::timing::wall_clock;
 use crate::worker::Worker;
@@ -43,7 +45,7 @@ impl LocalMapReduce {
     /// Accepts a job under a token that its caller has drawn.
     pub(super) async fn submit_as(
         &self,
-        spec: JobSpec,
+        spec: JobDefinition,
         token: u64,
     ) -> Result<JobId, MapReduceError> {
         spec.validate()?;
@@ -114,12 +116,20 @@ fn merge(all: &mut Vec<AttemptSpan>, node: NodeId, told: Vec<AttemptSpan>) {
 
 #[async_trait]
 impl MapReduce for LocalMapReduce {
+    async fn submit_job(&self, job: JobDefinition) -> Result<JobId, MapReduceError> {
+        self.submit_as(job, rand::random()).await
+    }
+
+    async fn state(&self, job: JobId) -> Result<JobState, MapReduceError> {
+        self.store.status(job).await
+    }
+
     async fn submit(&self, spec: JobSpec) -> Result<JobId, MapReduceError> {
-        self.submit_as(spec, rand::random()).await
+        self.submit_job(spec.try_into()?).await
     }
 
     async fn status(&self, job: JobId) -> Result<JobStatus, MapReduceError> {
-        self.store.status(job).await
+        self.state(job).await.map(JobStatus::from)
     }
 
     async fn list(&self, before: Option<JobId>) -> Result<JobPage, MapReduceError> {

@@ -1,12 +1,15 @@
 //! The calls between nodes (258 and 259) and of clients (264 to 319).
 
 use onefold_transport::{RemoteCode, RemoteError, methods};
+use onefold_types::Feature;
+use onefold_types::tagged::{Record, Tagged, TaggedError};
 use serde::{Deserialize, Serialize};
 
 use crate::api::{
-    AttemptLog, AttemptSpan, JobDescription, JobId, JobPage, JobSpec, JobStatus, JobTimeline,
+    AttemptLog, AttemptSpan, JobDefinition, JobDescription, JobId, JobPage, JobState, JobTimeline,
     LogRequest, MapReduceError,
 };
+use crate::compat::{JobSpec, JobStatus};
 
 methods! {
     /// From any node to each worker.
@@ -27,9 +30,47 @@ methods! {
     269 pub TimelineMethod "mapreduce.timeline" JobId => JobTimeline, Monitor on Job;
     /// From a client to any node. Since 0.3.0.
     270 pub DescribeMethod "mapreduce.describe" JobId => JobDescription, Read on Job;
+    /// From a client to any node. It succeeds [`SubmitMethod`], and keeps its name, by which audit logs are searched.
+    271 pub SubmitJobMethod "mapreduce.submit" Tagged<Submission> => JobId, Write on Job;
+    /// From a client to any node. It succeeds [`StatusMethod`], and keeps its name for the same reason.
+    272 pub StateMethod "mapreduce.status" Tagged<StateRequest> => Tagged<JobState>, Monitor on Job;
 }
 
 /// A job, and what tells its submission from another one of the same job.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Submission {
+    /// The job.
+    pub job: JobDefinition,
+    pub(crate) token: u64,
+}
+
+impl Record for Submission {
+    const NAME: &'static str = "the job";
+
+    fn required(&self) -> Vec<Feature> {
+        self.job.required()
+    }
+}
+
+/// Which job to tell about.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StateRequest {
+    /// The job.
+    pub job: JobId,
+}
+
+impl Record for StateRequest {
+    const NAME: &'static str = "the question about a job";
+}
+
+/// The refusal of a tagged request that cannot be read.
+pub fn unreadable(error: TaggedError) -> RemoteError {
+    to_remote(MapReduceError::invalid(error.to_string()))
+}
+
+/// A [`Submission`] in the form of releases 0.1.0 to 0.3.0.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SubmitRequest {
     /// The job.
@@ -60,4 +101,27 @@ pub(super) fn from_remote(error: &RemoteError) -> MapReduceError {
         RemoteCode::Denied => MapReduceError::invalid(error.message.clone()),
         _ => MapReduceError::internal(error),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use onefold_types::tagged;
+
+    use super::*;
+    use crate::api::JobProgram;
+
+    const SUBMISSION: &[u8] = b"\
+        \xd9\xd9\xf7\x80\xa2cjob\xacdnamedsortgprogramdsorteinput\x81e/b/infoutputf/b/outhreducers\
+        \xf6ioverwrite\xf4ksplit_bytes\x1a\x04\x00\x00\x00ltask_timeout\xa2dsecs\x19\x02Xenanos\x00h\
+        settings\xa2linput_formatdtextewordsgunicodekenvironment\xa0efiles\x80jside_files\x80etoken\
+        \x09";
+
+    #[test]
+    fn requests_keep_the_names_of_their_fields() {
+        let submission: Submission = tagged::decode(SUBMISSION).unwrap();
+        assert_eq!(submission.job.program, JobProgram::Sort);
+        assert_eq!(submission.token, 9);
+        let request = tagged::encode(&StateRequest { job: JobId(3) });
+        assert_eq!(request, &b"\xd9\xd9\xf7\x80\xa1\x63job\x03"[..]);
+    }
 }

@@ -4,8 +4,10 @@ mod local;
 pub mod methods;
 mod node;
 mod remote;
+mod system;
 #[cfg(test)]
 mod tests;
 
-pub use node::MapReduceNode;
+pub use node::{MapReduceNode, NodeOptions};
 pub use remote::RemoteMapReduce;
+pub use system::{MapReduce, wait, wait_for_job};

@@ -9,17 +9,20 @@ use onefold_files::FileSystem;
 use onefold_kv::Kv;
 use onefold_transport::{Peers, RemoteCode, RemoteError, Router};
 use onefold_types::NodeId;
+use onefold_types::tagged::Tagged;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::MapReduce;
 use super::local::LocalMapReduce;
 use super::methods::{
     CancelMethod, DescribeMethod, ListMethod, LogsMethod, NodeAttemptsMethod, NodeLogsMethod,
-    StatusMethod, SubmitMethod, TimelineMethod, to_remote,
+    StateMethod, StatusMethod, SubmitJobMethod, SubmitMethod, TimelineMethod, to_remote,
+    unreadable,
 };
-use crate::api::{JobId, MapReduce, MapReduceError};
+use crate::api::{JobDefinition, JobId, MapReduceError};
 use crate::attempt::{TaskLimits, Timeline};
-use crate::coordinator::{Context, Coordinator, HeartbeatReply, Store};
+use crate::coordinator::{ClusterLevel, Context, Coordinator, HeartbeatReply, Store};
 use crate::job::Heartbeat;
 use crate::timing::Timing;
 use crate::worker::{
@@ -34,13 +37,24 @@ pub struct MapReduceNode {
     stop: CancellationToken,
 }
 
+/// What the other parts of a node give to this one.
+#[derive(Clone, Default)]
+#[non_exhaustive]
+pub struct NodeOptions {
+    /// How the node is kept from its jobs.
+    pub protection: Protection,
+    /// Each job runs only while this allows what its owner asked for.
+    pub authorizer: Option<Arc<dyn Authorizer>>,
+    /// Decides in which form jobs are stored and handed to workers.
+    pub level: ClusterLevel,
+}
+
 /// What a node's part is made of; tests make it smaller and faster.
 pub(crate) struct Settings {
     pub(crate) slots: u32,
     pub(crate) limits: TaskLimits,
     pub(crate) timing: Timing,
-    pub(crate) protection: Protection,
-    pub(crate) authorizer: Option<Arc<dyn Authorizer>>,
+    pub(crate) options: NodeOptions,
 }
 
 impl Default for Settings {
@@ -50,8 +64,7 @@ impl Default for Settings {
             slots: u32::try_from(cores).unwrap_or(u32::MAX),
             limits: TaskLimits::default(),
             timing: Timing::default(),
-            protection: Protection::default(),
-            authorizer: None,
+            options: NodeOptions::default(),
         }
     }
 }
@@ -101,7 +114,23 @@ impl MapReduceNode {
         files: Arc<dyn FileSystem>,
         peers: Peers,
     ) -> Result<Self, MapReduceError> {
-        let settings = Settings { protection, authorizer, ..Settings::default() };
+        let options = NodeOptions { protection, authorizer, ..NodeOptions::default() };
+        Self::start_with_options(options, node, folder, kv, files, peers).await
+    }
+
+    /// Starts with options, which the other ways to start leave at their defaults.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start).
+    pub async fn start_with_options(
+        options: NodeOptions,
+        node: NodeId,
+        folder: PathBuf,
+        kv: Arc<dyn Kv>,
+        files: Arc<dyn FileSystem>,
+        peers: Peers,
+    ) -> Result<Self, MapReduceError> {
+        let settings = Settings { options, ..Settings::default() };
         Self::start_with(node, folder, kv, files, peers, settings).await
     }
 
@@ -110,7 +139,7 @@ impl MapReduceNode {
     /// # Errors
     /// When there is no such job, or its record cannot be read now.
     pub async fn user_of(&self, job: JobId) -> Result<Option<String>, MapReduceError> {
-        Ok(self.local.store.spec(job).await?.spec.user().map(str::to_owned))
+        Ok(self.local.store.job(job).await?.user)
     }
 
     /// Whether a job is this user's, and not that of an earlier user of the same name.
@@ -118,7 +147,7 @@ impl MapReduceNode {
     /// # Errors
     /// As [`user_of`](Self::user_of).
     pub async fn is_owner(&self, job: JobId, user: &Principal) -> Result<bool, MapReduceError> {
-        Ok(self.local.store.spec(job).await?.spec.is_owned_by(user))
+        Ok(self.local.store.job(job).await?.is_owned_by(user))
     }
 
     pub(crate) async fn start_with(
@@ -129,9 +158,10 @@ impl MapReduceNode {
         peers: Peers,
         settings: Settings,
     ) -> Result<Self, MapReduceError> {
-        let Settings { slots, limits, timing, protection, authorizer } = settings;
+        let Settings { slots, limits, timing, options } = settings;
+        let NodeOptions { protection, authorizer, level } = options;
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
-        let store = Store::new(kv);
+        let store = Store::new(kv, level);
         let timeline = Timeline::default();
         let context = Context {
             node,
@@ -181,7 +211,15 @@ impl MapReduceNode {
     pub fn register(&self, router: &mut Router) {
         self.register_required(router);
         router.answer(DescribeMethod, &self.local, |local, job| async move {
-            Ok(local.store.spec(job).await.map_err(to_remote)?.spec.description())
+            Ok(local.store.job(job).await.map_err(to_remote)?.description())
+        });
+        router.answer(SubmitJobMethod, &self.local, |local, request| async move {
+            let submission = request.decode().map_err(unreadable)?;
+            local.submit_as(submission.job, submission.token).await.map_err(to_remote)
+        });
+        router.answer(StateMethod, &self.local, |local, request| async move {
+            let job = request.decode().map_err(unreadable)?.job;
+            Ok(Tagged::new(&local.state(job).await.map_err(to_remote)?))
         });
         router.answer_node(PollMethod, &self.coordinator, |coordinator, _, heartbeat| {
             answer_heartbeat(coordinator, heartbeat, true)
@@ -215,7 +253,8 @@ impl MapReduceNode {
             Ok(local.timeline(job).await)
         });
         router.answer(SubmitMethod, &self.local, |local, request| async move {
-            local.submit_as(request.spec, request.token).await.map_err(to_remote)
+            let job = JobDefinition::try_from(request.spec).map_err(to_remote)?;
+            local.submit_as(job, request.token).await.map_err(to_remote)
         });
         router.answer(StatusMethod, &self.local, |local, job| async move {
             local.status(job).await.map_err(to_remote)

@@ -4,14 +4,18 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use onefold_transport::{AnyNode, Attempts, CallError, Class, Method, Peers, Persistence};
+use onefold_transport::{
+    AnyNode, Attempts, CallError, Class, Method, Peers, Persistence, RemoteCode,
+};
+use onefold_types::tagged::Tagged;
 
+use super::MapReduce;
 use super::methods::{
-    CancelMethod, ListMethod, LogsMethod, StatusMethod, SubmitMethod, SubmitRequest, from_remote,
+    CancelMethod, ListMethod, LogsMethod, StateMethod, StateRequest, StatusMethod, Submission,
+    SubmitJobMethod, SubmitMethod, SubmitRequest, from_remote,
 };
-use crate::api::{
-    AttemptLog, JobId, JobPage, JobSpec, JobStatus, LogRequest, MapReduce, MapReduceError,
-};
+use crate::api::{AttemptLog, JobDefinition, JobId, JobPage, JobState, LogRequest, MapReduceError};
+use crate::compat::{JobSpec, JobStatus};
 
 /// How the nodes are tried, one after the other.
 const ATTEMPTS: Attempts = Attempts {
@@ -34,16 +38,49 @@ impl RemoteMapReduce {
     }
 
     async fn call<M: Method>(&self, request: &M::Request) -> Result<M::Response, MapReduceError> {
+        let reply = self.nodes.call::<M>(request, Bytes::new(), ATTEMPTS).await;
+        reply.map(|reply| reply.response).map_err(from_call)
+    }
+
+    /// `None` if the node that answers runs a release without the call.
+    async fn call_if_known<M: Method>(
+        &self,
+        request: &M::Request,
+    ) -> Result<Option<M::Response>, MapReduceError> {
         match self.nodes.call::<M>(request, Bytes::new(), ATTEMPTS).await {
-            Ok(reply) => Ok(reply.response),
-            Err(CallError::Remote(error)) => Err(from_remote(&error)),
-            Err(error) => Err(MapReduceError::unavailable(error)),
+            Ok(reply) => Ok(Some(reply.response)),
+            Err(error) if error.remote_code() == Some(RemoteCode::Unsupported) => Ok(None),
+            Err(error) => Err(from_call(error)),
         }
+    }
+}
+
+fn from_call(error: CallError) -> MapReduceError {
+    match error {
+        CallError::Remote(error) => from_remote(&error),
+        error => MapReduceError::unavailable(error),
     }
 }
 
 #[async_trait]
 impl MapReduce for RemoteMapReduce {
+    async fn submit_job(&self, job: JobDefinition) -> Result<JobId, MapReduceError> {
+        let submission = Submission { job, token: rand::random() };
+        if let Some(job) = self.call_if_known::<SubmitJobMethod>(&Tagged::new(&submission)).await? {
+            return Ok(job);
+        }
+        // With the same token, since an upgraded node may have accepted the job before it fell silent.
+        let spec = JobSpec::try_from(&submission.job)?;
+        self.call::<SubmitMethod>(&SubmitRequest { spec, token: submission.token }).await
+    }
+
+    async fn state(&self, job: JobId) -> Result<JobState, MapReduceError> {
+        match self.call_if_known::<StateMethod>(&Tagged::new(&StateRequest { job })).await? {
+            Some(state) => state.decode().map_err(MapReduceError::internal),
+            None => self.status(job).await.map(JobState::from),
+        }
+    }
+
     async fn submit(&self, spec: JobSpec) -> Result<JobId, MapReduceError> {
         let token = rand::random();
         self.call::<SubmitMethod>(&SubmitRequest { spec, token }).await

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use onefold_cipher::{Vault, VaultFile};
 
-use crate::api::{FileRange, SKIPPED_RECORDS};
+use crate::api::FileRange;
 use crate::attempt::{Attempt, OutputFile, SKIPPED_PREFIX, TaskError, quoted};
 use crate::input::{RecordReader, RecordSource};
 use crate::program::streaming::{self, Command, LineSink};
@@ -130,8 +130,9 @@ impl<'a> Trials<'a> {
             .create_file(&path)
             .map_err(|source| TaskError::disk("create", &path, source))?;
         let (mut reader, ..) = self.skip(records.start)?;
-        let (counters, mut log) =
-            (attempt.lock_counters().clone(), std::mem::take(&mut *attempt.lock_log()));
+        let counters = attempt.lock_counters().clone();
+        let warnings = attempt.lock_warnings().clone();
+        let mut log = std::mem::take(&mut *attempt.lock_log());
         let is_single = records.end - records.start == 1;
         let folder = streaming::fresh_working_folder(attempt)?;
         let ran = Command::mapper(attempt, self.command, &folder, self.source.range).run(
@@ -159,6 +160,7 @@ impl<'a> Trials<'a> {
         match ran {
             Err(TaskError::User { reason }) => {
                 *attempt.lock_counters() = counters;
+                *attempt.lock_warnings() = warnings;
                 Ok(Some(reason))
             }
             other => other.map(|()| None),
@@ -187,7 +189,7 @@ impl<'a> Skipped<'a> {
         record: Vec<u8>,
     ) -> Result<(), TaskError> {
         let RecordSource { files, range, .. } = source;
-        attempt.count(SKIPPED_RECORDS, 1);
+        attempt.lock_warnings().skipped_records += 1;
         attempt
             .lock_log()
             .append(format!("[skipped {place} of {}]\n", range.shown_name()).as_bytes());

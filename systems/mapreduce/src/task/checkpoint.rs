@@ -6,12 +6,14 @@
 use std::path::Path;
 
 use onefold_cipher::Vault;
+use onefold_types::tagged;
 
 use crate::api::limits::COUNTER_NAME_BYTES_MAX;
-use crate::api::{Counters, Program, RESUMED_MAPS, SKIPPED_RECORDS, Setting};
+use crate::api::{Counters, JobDefinition, JobProgram, JobSettings};
 use crate::attempt::{
     Attempt, InputFile, OutputFile, TaskError, TaskFiles, download, temporary_name, upload,
 };
+use crate::compat::checkpoint_identity;
 use crate::input::MapInput;
 use crate::shuffle::Run;
 
@@ -34,23 +36,20 @@ impl<'a> Checkpoint<'a> {
         input: &MapInput,
         files: &'a dyn TaskFiles,
     ) -> Option<Self> {
-        let spec = &attempt.spec;
-        let folder = spec.checkpoint_folder()?;
-        let mut program = spec.program.clone();
-        if let Program::Streaming { reducer, .. } = &mut program {
-            *reducer = None;
-        }
+        let folder = attempt.spec.checkpoint_folder()?;
         let ranges: Vec<_> = input
             .ranges
             .iter()
             .map(|it| (it.shown_name(), &it.etag, it.offset, it.length))
             .collect();
-        let skipping = Setting::SkipBadRecords.property().replace('.', "_");
-        let variables: Vec<_> =
-            spec.variables_of_result().filter(|(name, _)| **name != skipping).collect();
-        let identity =
-            postcard::to_allocvec(&(VERSION, ranges, attempt.reduces, program, variables));
-        let hash = xxhash_rust::xxh3::xxh3_128(&identity.expect("plain data serializes"));
+        let identity = postcard::to_allocvec(&(VERSION, ranges, attempt.reduces));
+        let mut identity = identity.expect("plain data serializes");
+        let mapping = mapping_of(&attempt.spec);
+        // Where it can be, the name is the one under which release 0.3.0 has stored the same result.
+        identity.extend(
+            checkpoint_identity(&mapping).unwrap_or_else(|| tagged::encode(&mapping).into()),
+        );
+        let hash = xxhash_rust::xxh3::xxh3_128(&identity);
         Some(Self { attempt, files, path: format!("{folder}{hash:032x}") })
     }
 
@@ -86,17 +85,17 @@ impl<'a> Checkpoint<'a> {
                 attempt.lock_counters().add(group, name, amount);
             }
         }
-        attempt.count(RESUMED_MAPS, 1);
+        attempt.lock_warnings().resumed_maps = 1;
         Ok(true)
     }
 
     /// Stores the attempt's result, unless it lacks records: another run has to keep or to map those.
     pub(super) fn store(&self, output: &Path) -> Result<(), TaskError> {
         let Self { attempt, files, path } = self;
-        let counters = attempt.lock_counters().clone();
-        if counters.get(Counters::TASK, SKIPPED_RECORDS) > 0 {
+        if attempt.lock_warnings().skipped_records > 0 {
             return Ok(());
         }
+        let counters = attempt.tally();
         let mut target = files.create(path)?;
         target.write(postcard::to_allocvec(&counters).expect("plain data serializes").into())?;
         if attempt.reduces > 0 {
@@ -121,5 +120,27 @@ impl<'a> Checkpoint<'a> {
             target.write(piece)?;
         }
         target.finish()
+    }
+}
+
+/// A job without all that cannot change what a map task makes of its input. A new setting counts unless it is
+/// left out here.
+fn mapping_of(job: &JobDefinition) -> JobDefinition {
+    let mut program = job.program.clone();
+    if let JobProgram::Commands { reducer, .. } = &mut program {
+        *reducer = None;
+    }
+    let settings = JobSettings {
+        skip_bad_records: None,
+        memory_bytes: None,
+        processes: None,
+        time_limit_seconds: None,
+        ..job.settings.clone()
+    };
+    JobDefinition {
+        settings,
+        environment: job.environment.clone(),
+        user: job.user.clone(),
+        ..JobDefinition::new(program, Vec::new(), "")
     }
 }

@@ -9,7 +9,7 @@ use super::bad_records::{Skipped, Trials};
 use super::checkpoint::Checkpoint;
 use super::module::map_by_module;
 use crate::api::limits::ATTEMPTS_FAILED_MAX;
-use crate::api::{BYTES_NOT_UTF8, FileRange, Note, Program, Setting};
+use crate::api::{FileRange, JobProgram, Words};
 use crate::attempt::{Attempt, TaskError, TaskFiles};
 use crate::hive;
 use crate::input::{MapInput, RecordReader, RecordSource, check_columns};
@@ -58,33 +58,37 @@ fn map_for_reducers(
     output: &Path,
 ) -> Result<(), TaskError> {
     let combiner: Option<Box<dyn Combiner + '_>> = match &attempt.spec.program {
-        _ if attempt.spec.is_sort() || attempt.spec.is_module() => None,
-        _ if attempt.spec.is_on(Setting::Aggregate) => Some(Box::new(Aggregator(attempt))),
-        Program::WordCount | Program::Grep { .. } => Some(Box::new(SumCombiner)),
-        Program::Streaming { combiner: Some(command), .. } => {
+        JobProgram::Sort | JobProgram::Module { .. } => None,
+        JobProgram::WordCount | JobProgram::Index | JobProgram::Grep { .. } => {
+            Some(Box::new(SumCombiner))
+        }
+        JobProgram::Commands { .. } if attempt.spec.settings.aggregate => {
+            Some(Box::new(Aggregator(attempt)))
+        }
+        JobProgram::Commands { combiner: Some(command), .. } => {
             Some(Box::new(CommandCombiner::new(attempt, command)?))
         }
-        Program::Streaming { combiner: None, .. } => None,
+        JobProgram::Commands { combiner: None, .. } => None,
     };
     let limits = CollectorLimits::of(&attempt.limits);
     let stop = attempt.stop.clone();
     let mut collector = Collector::new(attempt.reduces, combiner, &attempt.scratch, limits, stop);
     match &attempt.spec.program {
-        _ if attempt.spec.is_module() => {
+        JobProgram::Module { .. } => {
             map_by_module(attempt, input, files, Sink::Pairs(&mut collector))?
         }
-        _ if attempt.spec.is_sort() => map_for_sort(attempt, input, files, &mut collector)?,
-        Program::WordCount => {
-            let words = attempt.spec.words();
+        JobProgram::Sort => map_for_sort(attempt, input, files, &mut collector)?,
+        JobProgram::WordCount | JobProgram::Index => {
+            let words = attempt.spec.settings.words.unwrap_or(Words::Ascii);
             let mut mapper = WordCounter::new(words, attempt.limits.count_bytes);
             map_natively(attempt, input, files, &mut mapper, &mut collector)?;
-            attempt.count(BYTES_NOT_UTF8, mapper.not_utf8());
+            attempt.lock_warnings().bytes_not_utf8 += mapper.not_utf8();
         }
-        Program::Grep { pattern } => {
+        JobProgram::Grep { pattern } => {
             let mut mapper = MatchCounter::new(pattern, attempt.limits.count_bytes)?;
             map_natively(attempt, input, files, &mut mapper, &mut collector)?;
         }
-        Program::Streaming { mapper, .. } => {
+        JobProgram::Commands { mapper, .. } => {
             let records = Records::new(attempt, KeyEnd::of_mapper(&attempt.spec));
             let mut sink = MapLines::new(records, &mut collector);
             map_by_command(attempt, input, files, mapper, &mut sink)?;
@@ -108,7 +112,7 @@ fn run_map_only(
     let mut sink =
         streaming::PartLines::new(&mut part, &attempt.spec, KeyEnd::of_mapper(&attempt.spec));
     match &attempt.spec.program {
-        Program::Streaming { mapper, .. } => {
+        JobProgram::Commands { mapper, .. } => {
             map_by_command(attempt, input, files, mapper, &mut sink)?
         }
         // Built-in jobs have reducers.
@@ -130,13 +134,13 @@ fn map_natively(
     let mut progress = Progress::new(attempt, input);
     for range in &input.ranges {
         let mut reader = open(attempt, source(attempt, files, range), RecordSource::blocks)?;
-        if attempt.spec.is_index() {
+        if attempt.spec.program == JobProgram::Index {
             mapper.finish(out)?;
             out.key_suffix = index::key_suffix(range.shown_name());
         }
         while let Some((records, mut block)) = reader.next_block()? {
             progress.note(range, &reader, records, block.bytes.len())?;
-            if attempt.spec.has(Setting::Columns) && block.bytes.contains(&b'\\') {
+            if attempt.spec.settings.columns.is_some() && block.bytes.contains(&b'\\') {
                 block.bytes = hive::plain_text(&block.bytes).into();
             }
             mapper.map(&block, out)?;
@@ -184,7 +188,7 @@ fn map_by_command(
     let mut progress = Progress::new(attempt, input);
     let mut session = None;
     let mut skipped =
-        attempt.spec.number(Setting::SkipBadRecords).map(|left| Skipped { left, file: None });
+        attempt.spec.settings.skip_bad_records.map(|left| Skipped { left, file: None });
     for range in &input.ranges {
         let trials = Trials { attempt, command, source: source(attempt, files, range) };
         let mut reader = open(attempt, trials.source, RecordSource::blocks)?;
@@ -233,7 +237,8 @@ fn run_mapper(
         sink,
     );
     // The job is about to fail. One that bounds its attempts may not want its mapper run again.
-    let is_last = attempt.attempt.number >= ATTEMPTS_FAILED_MAX && !spec.has(Setting::MapAttempts);
+    let is_last =
+        attempt.attempt.number >= ATTEMPTS_FAILED_MAX && spec.settings.map_attempts.is_none();
     if let Err(TaskError::User { reason }) = &ran
         && is_last
         && !spec.wants_whole_files()
@@ -269,13 +274,13 @@ pub(super) fn open<'a>(
     }
     let is_text = source.reading().is_text;
     if is_text && !reader.lines.is_text() && range.offset == 0 {
-        Note::NotText.add(&mut attempt.lock_counters(), range.shown_name());
+        attempt.lock_warnings().not_text.add(range.shown_name());
     }
-    if !is_text && spec.encoding().is_some() && range.offset == 0 {
-        Note::NotDecoded.add(&mut attempt.lock_counters(), range.shown_name());
+    if !is_text && spec.settings.encoding.is_some() && range.offset == 0 {
+        attempt.lock_warnings().not_decoded.add(range.shown_name());
     }
     if is_text && spec.is_whole_table(&range.file) && range.length > spec.split_bytes {
-        Note::WholeTable.add(&mut attempt.lock_counters(), range.shown_name());
+        attempt.lock_warnings().whole_tables.add(range.shown_name());
     }
     Ok(reader)
 }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use super::bad_records::{Skipped, place};
 use super::map::{Progress, open, source};
-use crate::api::{FileRange, Setting};
+use crate::api::FileRange;
 use crate::attempt::{Attempt, TaskError, TaskFiles};
 use crate::input::{MapInput, RecordReader, RecordSource};
 use crate::program::wasm::{BATCH_BYTES, Failure, Input, JobModule, Sink};
@@ -25,7 +25,7 @@ pub(super) fn map_by_module(
     let module = JobModule::load(attempt)?;
     let mut batches = Batches::new(attempt, input, files);
     batches.progress = Some(Progress::new(attempt, input));
-    if let Some(allowed @ 1..) = attempt.spec.number(Setting::SkipBadRecords) {
+    if let Some(allowed @ 1..) = attempt.spec.settings.skip_bad_records {
         batches.bad = find_bad_records(&module, Batches::new(attempt, input, files), allowed)?;
     }
     module.run("map", &mut batches, sink).map_err(|failure| batches.error(&module, failure, ""))
@@ -112,7 +112,7 @@ impl<'a> Batches<'a> {
             progress: None,
             bad: VecDeque::new(),
             is_raw,
-            end: if is_raw || attempt.spec.has(Setting::RecordBytes) { b"" } else { b"\n" },
+            end: if is_raw || attempt.spec.settings.record_bytes.is_some() { b"" } else { b"\n" },
             range: 0,
             reader: None,
             read: 0,
@@ -133,7 +133,7 @@ impl<'a> Batches<'a> {
             none => none.insert(how(source)?),
         };
         let (batch, first, mut bytes) = (&mut self.batch, self.read, 0);
-        let size = source.spec.number(Setting::RecordBytes);
+        let size = source.spec.settings.record_bytes;
         while batch.len() < BATCH_BYTES {
             let start = batch.len();
             batch.extend_from_slice(&[0; HEADER_BYTES]);

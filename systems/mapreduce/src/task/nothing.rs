@@ -3,7 +3,6 @@
 //! `wc -l` has to answer 0. But most reducers print their last key at the end, also if they saw none,
 //! and some fail at that. So the reducer runs once for the whole job, and its output is looked at first.
 
-use crate::api::{REDUCED_NOTHING, REDUCER_DROPPED};
 use crate::attempt::{Attempt, TaskError, quoted};
 use crate::output::Part;
 use crate::program::keys::KeyEnd;
@@ -48,14 +47,14 @@ pub(super) fn reduce_nothing(
         streaming::PartLines::new(part, &attempt.spec, KeyEnd::of_reducer(&attempt.spec));
     LineSink::lines(&mut sink, &held.0)?;
     attempt.count("output_records", sink.lines());
-    attempt.count(REDUCED_NOTHING, 1);
+    attempt.lock_warnings().reduced_nothing = 1;
     Ok(())
 }
 
 fn drop_output(attempt: &Attempt, reason: &str) {
     let note = format!("[the output without input is left out: {reason}]\n");
     attempt.lock_log().append(note.as_bytes());
-    attempt.count(REDUCER_DROPPED, 1);
+    attempt.lock_warnings().reducer_dropped = 1;
 }
 
 /// Whether a line begins with an empty or unset key.

@@ -1,7 +1,7 @@
 //! An attempt at a reduce task, once its input is here.
 
 use super::nothing::reduce_nothing;
-use crate::api::{Counters, Program, Setting};
+use crate::api::JobProgram;
 use crate::attempt::{Attempt, TaskError, TaskFiles, quoted};
 use crate::output::Part;
 use crate::program::aggregate::Aggregator;
@@ -41,7 +41,7 @@ pub(crate) fn run_reduce(
     let sources =
         merge_passes(segments, attempt.limits.merge_ways, &attempt.scratch, &attempt.stop)?;
     let merge = Merge::open(sources, attempt.task.index, attempt.stop.clone())?;
-    let layout = Layout::new(&attempt.spec, Setting::ReduceInputSeparator);
+    let layout = Layout::of_reducer(&attempt.spec);
     let mut input = Input {
         attempt,
         merge,
@@ -54,27 +54,25 @@ pub(crate) fn run_reduce(
     };
     let mut part = Part::create(attempt, files)?;
     match &attempt.spec.program {
-        _ if attempt.spec.is_module() => wasm::reduce(attempt, &mut input, &mut part)?,
-        _ if attempt.spec.is_sort() => copy_keys(&mut input, &mut part)?,
-        _ if attempt.spec.is_index() => {
-            attempt.count("output_records", index::reduce(&mut input, &mut part)?)
-        }
-        _ if attempt.spec.is_on(Setting::Aggregate) => {
+        JobProgram::Module { .. } => wasm::reduce(attempt, &mut input, &mut part)?,
+        JobProgram::Sort => copy_keys(&mut input, &mut part)?,
+        JobProgram::Index => attempt.count("output_records", index::reduce(&mut input, &mut part)?),
+        JobProgram::Commands { .. } if attempt.spec.settings.aggregate => {
             Aggregator(attempt).reduce(&mut input, &mut part)?
         }
-        Program::WordCount | Program::Grep { .. } => reduce_by_sum(&mut input, &mut part)?,
-        Program::Streaming { reducer: Some(command), .. } if reduces_nothing => {
+        JobProgram::WordCount | JobProgram::Grep { .. } => reduce_by_sum(&mut input, &mut part)?,
+        JobProgram::Commands { reducer: Some(command), .. } if reduces_nothing => {
             reduce_nothing(attempt, command, &mut part)?;
         }
-        Program::Streaming { reducer: Some(command), .. } => {
+        JobProgram::Commands { reducer: Some(command), .. } => {
             reduce_by_command(&mut input, command, &mut part)
                 .map_err(|error| input.name_key(error))?;
         }
-        Program::Streaming { reducer: None, .. } => copy_records(&mut input, &mut part)?,
+        JobProgram::Commands { reducer: None, .. } => copy_records(&mut input, &mut part)?,
     }
     attempt.count("reduce_input_records", input.read);
     if let Some((key, records)) = input.large_key.filter(|(_, records)| *records > input.read / 2) {
-        attempt.lock_counters().add(Counters::LARGE_KEYS, &key, records);
+        attempt.lock_warnings().large_keys.insert(key, records);
     }
     let bytes = part.finish()?;
     attempt.count("output_bytes", bytes);
@@ -193,7 +191,7 @@ fn append_decimal(out: &mut Vec<u8>, digits: &mut Vec<u8>, mut number: u64) {
 }
 
 fn copy_records(input: &mut Input<'_>, part: &mut Part<'_>) -> Result<(), TaskError> {
-    let layout = Layout::new(&input.attempt.spec, Setting::OutputSeparator);
+    let layout = Layout::of_output(&input.attempt.spec);
     while let Some((key, value)) = input.merge.peek() {
         layout.append_line(part.buffer(), key, value);
         part.flush_if_full()?;

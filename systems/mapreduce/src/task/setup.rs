@@ -1,7 +1,7 @@
 //! The part of planning a job that has to read its input.
 
 use crate::api::limits::RECORD_BYTES_MAX;
-use crate::api::{FileRange, JobSpec, MapReduceError, Setting};
+use crate::api::{FileRange, JobDefinition, MapReduceError};
 use crate::attempt::{TaskError, TaskFiles};
 use crate::input::{MapInput, RecordSource, check_splits, expect_columns};
 use crate::program::sort;
@@ -11,12 +11,12 @@ const COUNTED_BYTES_MAX: u64 = 1 << 30;
 
 /// The splits that a job's map tasks get, after all else that they need is stored. Blocks.
 pub(crate) fn set_up(
-    spec: &JobSpec,
+    spec: &JobDefinition,
     mut splits: Vec<MapInput>,
     reduces: u32,
     files: &dyn TaskFiles,
 ) -> Result<Vec<MapInput>, MapReduceError> {
-    if let Some(lines) = spec.number(Setting::LinesPerMap) {
+    if let Some(lines) = spec.settings.lines_per_map {
         splits = split_by_lines(spec, &splits, lines, files)?;
     }
     expect_columns(spec, &splits, files).map_err(refusal)?;
@@ -28,7 +28,7 @@ pub(crate) fn set_up(
 
 /// Cuts whole files after every so many lines. Their work lies in the mapper, so they prefer no node.
 fn split_by_lines(
-    spec: &JobSpec,
+    spec: &JobDefinition,
     whole: &[MapInput],
     lines: usize,
     files: &dyn TaskFiles,

@@ -27,7 +27,7 @@ use super::folder::Folder;
 use super::serve::{FetchRequest, FetchResponse, read_pieces};
 use super::{HeartbeatMethod, PollMethod};
 use crate::api::limits::{LOG_BYTES_MAX, LOGS_ANSWER_BYTES_MAX};
-use crate::api::{AttemptLog, AttemptSpan, JobId, JobSpec, LogRequest, MapReduceError};
+use crate::api::{AttemptLog, AttemptSpan, JobDefinition, JobId, LogRequest, MapReduceError};
 use crate::attempt::{Attempt, Running, TaskLimits, Timeline};
 use crate::coordinator::{Coordinator, HeartbeatReply, Leadership, Observed, WorkOrder};
 use crate::job::{AttemptName, AttemptReport, Heartbeat, Report, WorkerId};
@@ -161,7 +161,8 @@ impl Worker {
 
 /// A job of which this worker has, or had, attempts.
 struct KnownJob {
-    spec: Arc<JobSpec>,
+    /// The job, or why this node cannot read it.
+    spec: Result<Arc<JobDefinition>, String>,
     /// All attempts so far: an answer that comes late may name one again.
     started: BTreeSet<AttemptName>,
 }
@@ -336,9 +337,9 @@ impl Loop {
     }
 
     fn start(&mut self, order: WorkOrder) {
-        let WorkOrder { name, spec, maps, reduces, input } = order;
-        if let Some(spec) = spec {
-            let known = KnownJob { spec, started: BTreeSet::new() };
+        let WorkOrder { name, job, maps, reduces, input } = order;
+        if let Some(spec) = job.open() {
+            let known = KnownJob { spec: spec.map(Arc::new), started: BTreeSet::new() };
             self.jobs.entry(name.job).or_insert(known);
         }
         // Without a description it was meant for a worker that knew the job.
@@ -346,7 +347,16 @@ impl Loop {
         if !job.started.insert(name) {
             return;
         }
-        let (spec, scratch) = (job.spec.clone(), self.executor.folder.scratch(name));
+        let spec = match job.spec.clone() {
+            Ok(spec) => spec,
+            Err(reason) => {
+                // Silence would make the coordinator repeat its order for ever.
+                self.over.insert(name, Report::Failed { reason, by_user: false });
+                self.has_news = true;
+                return;
+            }
+        };
+        let scratch = self.executor.folder.scratch(name);
         let attempt = Arc::new(Attempt {
             sandbox: self.sandbox.clone(),
             ..Attempt::new(name, spec, maps, reduces, scratch, self.limits)

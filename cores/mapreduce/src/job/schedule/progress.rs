@@ -1,22 +1,11 @@
 //! How far the job is, for people.
 
 use super::{Job, Task};
-use crate::api::{AttemptFailure, Counters, JobStatus, Phase, TaskCounts, TaskKind};
+use crate::api::{AttemptFailure, Counters, Phase, TaskCounts, TaskKind};
 
 impl Job {
-    /// Enters into a status how far the job is.
-    pub fn describe(&self, status: &mut JobStatus) {
-        status.summary.phase = self.phase();
-        status.summary.maps = self.counts(TaskKind::Map);
-        status.summary.reduces = self.counts(TaskKind::Reduce);
-        status.counters = self.counters().clone();
-        let (failed_attempts, failures) = self.failures();
-        status.failed_attempts = failed_attempts;
-        status.failures = failures.cloned().collect();
-    }
-
     /// Where the job is, as long as it has not ended.
-    pub(crate) fn phase(&self) -> Phase {
+    pub fn phase(&self) -> Phase {
         match self.kind_to_run() {
             TaskKind::Map => Phase::Mapping,
             TaskKind::Reduce => Phase::Reducing,
@@ -24,7 +13,7 @@ impl Job {
     }
 
     /// How far the tasks of a kind are.
-    pub(crate) fn counts(&self, kind: TaskKind) -> TaskCounts {
+    pub fn counts(&self, kind: TaskKind) -> TaskCounts {
         let tasks = match kind {
             TaskKind::Map => &self.maps,
             TaskKind::Reduce => &self.reduces,
@@ -49,7 +38,7 @@ impl Job {
     }
 
     /// Attempts that failed, and the first and the latest of them.
-    pub(crate) fn failures(&self) -> (u32, impl Iterator<Item = &AttemptFailure>) {
+    pub fn failures(&self) -> (u32, impl Iterator<Item = &AttemptFailure>) {
         (self.failed_attempts, self.failures.iter())
     }
 }

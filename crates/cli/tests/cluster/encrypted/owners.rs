@@ -1,7 +1,7 @@
 //! Services, jobs and scheduled backups have the present rights of their owners, and no removed right comes back.
 
 use onefold_client::kv::{Account, Accounts, AuthChange, Password, Permission, PermissionKind};
-use onefold_client::mapreduce::{JobSpec, Program};
+use onefold_client::mapreduce::{JobDefinition, JobSpec, Program};
 use onefold_client::{Client, Login};
 
 use super::Site;
@@ -222,6 +222,36 @@ fn what_was_revoked_at_the_second_site_stays_so_after_the_way_home() {
     first.must("onefold s3 key list >keys; absent old-key keys");
     first.must("onefold --login late kv put a 1; onefold --login link kv put a 2");
     copies(&first, "home");
+}
+
+#[test]
+fn no_form_of_a_job_can_name_another_owner() {
+    let site = one_node("--tls");
+    add_user(&site, "ann", "member");
+    add_user(&site, "bob", "member");
+    site.must(
+        "onefold fs mkdir /data; echo a | onefold fs put - /data/in
+         onefold user grant ann read:bucket/data write:bucket/data
+         onefold user grant bob read:bucket/data write:bucket/data",
+    );
+    with_client(&site, "bob", async |client| {
+        let ann = r#"{"name":"ann","role":"member","number":null,"address":"127.0.0.1"}"#;
+        let mut spec = JobSpec::new(Program::WordCount, vec!["/data/in".into()], "/data/released");
+        spec.set_user("ann");
+        spec.environment.insert("onefold_job_owner".to_owned(), ann.to_owned());
+        let mut job = JobDefinition::try_from(spec.clone()).unwrap();
+        assert!(job.owner.is_some());
+        job.output = "/data/tagged".to_owned();
+        client.mapreduce().submit(spec).await.unwrap();
+        client.mapreduce().submit_job(job).await.unwrap();
+    });
+    for job in ["job-000001", "job-000002"] {
+        site.must(&format!("onefold --login bob mr logs {job}"));
+        site.refuses(&format!("onefold --login ann mr logs {job}"), "has no job");
+    }
+    site.until(
+        r#"grep '"mapreduce.submit"' n1/audit/changes.jsonl | grep /data/tagged | grep job-000002"#,
+    );
 }
 
 #[test]

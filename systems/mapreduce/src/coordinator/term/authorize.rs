@@ -8,7 +8,7 @@ use onefold_files::FilePath;
 use onefold_worker::boxed;
 
 use super::{Done, RETRY_PAUSE, Term};
-use crate::api::{JobId, JobSpec};
+use crate::api::{JobDefinition, JobId};
 use crate::coordinator::election::Context;
 use crate::job::Outcome;
 
@@ -17,7 +17,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Context {
     /// Says why a job may not go on. Waits for as long as that cannot be decided.
-    pub(super) async fn denial(&self, job: JobId, spec: &JobSpec) -> Option<String> {
+    pub(super) async fn denial(&self, job: JobId, spec: &JobDefinition) -> Option<String> {
         loop {
             match self.authorize(job, spec).await {
                 Ok(()) => return None,
@@ -30,9 +30,10 @@ impl Context {
         }
     }
 
-    async fn authorize(&self, job: JobId, spec: &JobSpec) -> Result<(), Denial> {
+    async fn authorize(&self, job: JobId, spec: &JobDefinition) -> Result<(), Denial> {
         let Some(authorizer) = &self.authorizer else { return Ok(()) };
-        let (Some(principal), job) = (&spec.owner()?, job.to_string()) else { return Ok(()) };
+        let Some(principal) = &spec.owner else { return Ok(()) };
+        let job = job.to_string();
         for (action, path) in spec.accesses() {
             let path = path.parse::<FilePath>();
             // A pattern that names no single bucket may match anything.

@@ -5,9 +5,9 @@ use std::time::Duration;
 use onefold_worker::boxed;
 
 use super::{Done, RETRY_PAUSE, Term};
-use crate::api::{JobId, JobStatus, Phase, update_status};
+use crate::api::{JobId, JobState, Phase};
 use crate::coordinator::output::remove_side_files;
-use crate::coordinator::store::FencedError;
+use crate::coordinator::store::{FencedError, put_end};
 use crate::job::Outcome;
 use crate::timing::wall_clock;
 
@@ -44,11 +44,11 @@ impl Term {
     }
 
     /// The status of a job as it is now.
-    pub(super) fn present_status(&self, id: JobId) -> Option<JobStatus> {
+    pub(super) fn present_status(&self, id: JobId) -> Option<JobState> {
         let active = self.jobs.get(&id)?;
         let job = self.scheduler.job(id)?;
         let mut status = active.status.clone();
-        update_status(&mut status, job);
+        status.update(job);
         status.summary.started = Some(active.plan.started);
         status.input_bytes = active.plan.input_bytes;
         status.workers = u32::try_from(self.scheduler.workers_alive()).unwrap_or(u32::MAX);
@@ -57,8 +57,8 @@ impl Term {
 
     pub(super) fn write_end(&mut self, id: JobId) {
         let Some(mut status) = self.present_status(id) else { return };
-        let outcome = self.jobs.get(&id).and_then(|job| job.outcome.clone());
-        status.summary.phase = match outcome {
+        let Some(job) = self.jobs.get(&id) else { return };
+        status.summary.phase = match job.outcome.clone() {
             Some(Outcome::Succeeded) => Phase::Succeeded,
             Some(Outcome::Cancelled) => Phase::Cancelled,
             Some(Outcome::Failed { reason }) => {
@@ -69,7 +69,7 @@ impl Term {
         };
         status.summary.ended = Some(wall_clock());
         tracing::info!(job = %id, phase = %status.summary.phase, "a job has ended");
-        self.writes.end(&status);
+        self.writes.end(&status, job.form);
     }
 
     /// A job cannot even start.
@@ -80,18 +80,22 @@ impl Term {
         let files = self.context.files.clone();
         self.ended.insert(id);
         self.background.spawn(boxed(async move {
-            if let Ok(record) = store.spec(id).await {
-                remove_side_files(files.as_ref(), &record.spec).await;
+            if let Ok(spec) = store.job(id).await {
+                remove_side_files(files.as_ref(), &spec).await;
             }
             loop {
-                let Ok(mut status) = store.status(id).await else {
+                let Ok(form) = store.level().form().await else {
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                    continue;
+                };
+                let Ok(mut status) = store.status_to_end(id, wall_clock()).await else {
                     tokio::time::sleep(RETRY_PAUSE).await;
                     continue;
                 };
                 status.summary.phase = if cancelled { Phase::Cancelled } else { Phase::Failed };
                 status.summary.ended = Some(wall_clock());
                 status.error = (!cancelled).then(|| reason.clone());
-                let operations = crate::coordinator::store::put_end(&status);
+                let operations = put_end(&status, form);
                 match store.fenced(epoch, operations).await {
                     Ok(_) => return Done::Nothing,
                     Err(FencedError::Deposed | FencedError::Refused(_)) => return Done::Deposed,

@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use super::{ActiveJob, HeartbeatReply, Term, WorkOrder, WorkOrderInput};
 use crate::api::{JobId, TaskKind};
+use crate::coordinator::handed::HandedJob;
 use crate::job::{Heartbeat, Instructions, Work};
 use crate::timing::wall_clock;
 
@@ -102,11 +103,11 @@ impl ActiveJob {
                 WorkOrderInput::Reduce(work.sources)
             }
         };
-        let spec = told.insert(work.name.job).then(|| self.spec.clone());
-        if let Some(spec) = &spec {
-            *bytes += spec.files.iter().map(|file| file.content.len()).sum::<usize>();
+        let mut job = HandedJob::Known;
+        if told.insert(work.name.job) {
+            job = self.handed.clone();
+            *bytes += self.spec.files.iter().map(|file| file.content.len()).sum::<usize>();
         }
-        let (maps, reduces) = (self.plan.maps, self.plan.reduces);
-        WorkOrder { name: work.name, spec, maps, reduces, input }
+        WorkOrder { name: work.name, job, maps: self.plan.maps, reduces: self.plan.reduces, input }
     }
 }

@@ -22,9 +22,11 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::election::Context;
+use super::handed::HandedJob;
+use super::level::Form;
 use super::output::{Committed, OutputFolder};
 use super::records::{ACTIVE, PlanRecord};
-use crate::api::{JobId, JobSpec, JobStatus, TaskName};
+use crate::api::{JobDefinition, JobId, JobState, TaskName};
 use crate::input::MapInput;
 use crate::job::{Action, AttemptId, AttemptName, Job, MapSource, Outcome, Scheduler, WorkerId};
 pub(super) use heartbeats::Call;
@@ -64,8 +66,8 @@ pub(crate) struct HeartbeatReply {
 pub(crate) struct WorkOrder {
     /// The attempt.
     pub(crate) name: AttemptName,
-    /// The job's description, unless the worker has it.
-    pub(crate) spec: Option<Arc<JobSpec>>,
+    /// The job, unless the worker has it.
+    pub(crate) job: HandedJob,
     /// Map tasks of the job.
     pub(crate) maps: u32,
     /// Reduce tasks of the job.
@@ -85,12 +87,16 @@ pub(crate) enum WorkOrderInput {
 
 /// A job whose tasks run.
 struct ActiveJob {
-    spec: Arc<JobSpec>,
+    spec: Arc<JobDefinition>,
+    /// The form in which its state is written.
+    form: Form,
+    /// The job as workers get it.
+    handed: HandedJob,
     inputs: Arc<Vec<MapInput>>,
     plan: PlanRecord,
     output: OutputFolder,
     /// As it was last written.
-    status: JobStatus,
+    status: JobState,
     /// Output files that are being renamed.
     committing: usize,
     /// How it ended; it is over when that is on record.
@@ -307,7 +313,8 @@ impl Term {
                 return;
             }
         };
-        let Prepared { spec, plan, inputs, records, output, status, denial } = prepared;
+        let Prepared { spec, form, handed, plan, inputs, records, output, status, denial } =
+            prepared;
         let hosts = inputs.iter().map(|input| input.hosts.clone()).collect();
         let workers: BTreeSet<WorkerId> = records.iter().map(|record| record.worker).collect();
         let mut job = Job::new(self.epoch, self.now(), hosts, plan.reduces, records);
@@ -318,6 +325,8 @@ impl Term {
         self.scheduler.add_job(id, job, workers);
         let active = ActiveJob {
             spec: Arc::new(spec),
+            form,
+            handed,
             inputs: Arc::new(inputs),
             plan,
             output,

@@ -5,9 +5,12 @@ use onefold_kv::Operation;
 
 use super::{Done, RETRY_PAUSE};
 use crate::api::limits::REDUCE_TASKS_MAX;
-use crate::api::{JobId, JobSpec, JobStatus, MapReduceError};
+use crate::api::{JobDefinition, JobId, JobState, MapReduceError};
 use crate::attempt::ClusterFiles;
+use crate::compat::is_configured;
 use crate::coordinator::election::Context;
+use crate::coordinator::handed::HandedJob;
+use crate::coordinator::level::Form;
 use crate::coordinator::output::OutputFolder;
 use crate::coordinator::plan::{Input, is_final};
 use crate::coordinator::records::PlanRecord;
@@ -25,12 +28,14 @@ const BATCH_SPLITS: usize = 100;
 
 /// A job that can run.
 pub(super) struct Prepared {
-    pub(super) spec: JobSpec,
+    pub(super) spec: JobDefinition,
+    pub(super) form: Form,
+    pub(super) handed: HandedJob,
     pub(super) plan: PlanRecord,
     pub(super) inputs: Vec<MapInput>,
     pub(super) records: Vec<TaskRecord>,
     pub(super) output: OutputFolder,
-    pub(super) status: JobStatus,
+    pub(super) status: JobState,
     /// Why a job that has begun may not go on.
     pub(super) denial: Option<String>,
 }
@@ -104,8 +109,8 @@ impl Prepare {
         if !active.contains(&(self.job, true)) {
             return false;
         }
-        let Ok(spec) = store.spec(self.job).await else { return false };
-        let output = OutputFolder::new(self.context.files.clone(), &spec.spec.output, self.job);
+        let Ok(spec) = store.job(self.job).await else { return false };
+        let output = OutputFolder::new(self.context.files.clone(), &spec.output, self.job);
         match output {
             Ok(output) => output.give_back().await.is_ok(),
             Err(_) => true,
@@ -114,7 +119,10 @@ impl Prepare {
 
     async fn prepare_or_load(&self) -> Result<Prepared, Failure> {
         let store = &self.context.store;
-        let spec = store.spec(self.job).await?.spec;
+        let spec = store.job(self.job).await?;
+        // The form of its record says nothing: a backup may have brought that from a cluster of another level.
+        let form = store.level().form_for(&spec).await?;
+        let handed = HandedJob::new(&spec, form)?;
         let mut status = store.status(self.job).await?;
         let denial = self.context.denial(self.job, &spec).await;
         let mut output = OutputFolder::new(self.context.files.clone(), &spec.output, self.job)?;
@@ -132,7 +140,17 @@ impl Prepare {
                 ))
                 .into());
             }
-            return Ok(Prepared { spec, plan, inputs, records, output, status, denial });
+            return Ok(Prepared {
+                spec,
+                form,
+                handed,
+                plan,
+                inputs,
+                records,
+                output,
+                status,
+                denial,
+            });
         }
         if !self.may_plan {
             return Err(Failure::Unplanned);
@@ -142,7 +160,7 @@ impl Prepare {
         }
         let files = self.context.files.as_ref();
         let mut input = Input::find(files, &spec, &output, self.slots).await?;
-        status.counters = std::mem::take(&mut input.notes);
+        status.warnings = std::mem::take(&mut input.notes);
         let replaces = self.must_replace(&spec, &output).await?;
         if replaces {
             output = output.replacing();
@@ -156,14 +174,24 @@ impl Prepare {
             }
             splits => splits?,
         };
-        let plan = self.write_plan(&spec, &inputs, &status, replaces).await?;
-        Ok(Prepared { spec, plan, inputs, records: Vec::new(), output, status, denial: None })
+        let plan = self.write_plan(&spec, &inputs, &status, form, replaces).await?;
+        Ok(Prepared {
+            spec,
+            form,
+            handed,
+            plan,
+            inputs,
+            records: Vec::new(),
+            output,
+            status,
+            denial: None,
+        })
     }
 
     async fn splits(
         &self,
         input: Input<'_>,
-        spec: &JobSpec,
+        spec: &JobDefinition,
         output: &OutputFolder,
     ) -> Result<Vec<MapInput>, MapReduceError> {
         let splits = input.splits(self.context.files.as_ref(), output).await?;
@@ -173,12 +201,16 @@ impl Prepare {
         work.await.map_err(MapReduceError::internal)?
     }
 
-    fn reduces(&self, spec: &JobSpec) -> u32 {
+    fn reduces(&self, spec: &JobDefinition) -> u32 {
         spec.reducers.unwrap_or(default_reduces(self.nodes))
     }
 
     /// Whether there is an earlier result, which may be replaced.
-    async fn must_replace(&self, spec: &JobSpec, output: &OutputFolder) -> Result<bool, Failure> {
+    async fn must_replace(
+        &self,
+        spec: &JobDefinition,
+        output: &OutputFolder,
+    ) -> Result<bool, Failure> {
         if self.others.iter().any(|other| other.overlaps(output)) {
             let reason = format!("another job is writing to {}", spec.output);
             return Err(MapReduceError::Invalid { reason }.into());
@@ -195,9 +227,10 @@ impl Prepare {
 
     async fn write_plan(
         &self,
-        spec: &JobSpec,
+        spec: &JobDefinition,
         inputs: &[MapInput],
-        status: &JobStatus,
+        status: &JobState,
+        form: Form,
         replaces: bool,
     ) -> Result<PlanRecord, Failure> {
         let mut batch: Vec<Operation> = Vec::new();
@@ -219,9 +252,9 @@ impl Prepare {
             input_bytes: inputs.iter().map(MapInput::bytes).sum(),
             started: wall_clock(),
             replaces,
-            is_configured: spec.is_configured(),
+            is_configured: is_configured(spec),
         };
-        batch.extend([put_plan(self.job, &plan), put_status(status)]);
+        batch.extend([put_plan(self.job, &plan), put_status(status, form)]);
         self.context.store.fenced(self.epoch, batch).await?;
         Ok(plan)
     }

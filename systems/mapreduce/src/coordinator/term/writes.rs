@@ -8,7 +8,8 @@ use onefold_worker::boxed;
 use tokio::time::Instant;
 
 use super::{Done, RETRY_PAUSE, Term};
-use crate::api::{JobId, JobStatus, TaskName};
+use crate::api::{JobId, JobState, TaskName};
+use crate::coordinator::level::Form;
 use crate::coordinator::store::{FencedError, put_done, put_end, put_status};
 use crate::job::{AttemptId, TaskRecord};
 
@@ -61,15 +62,15 @@ impl Writes {
         self.waiting.push_back((vec![put_done(job, record)], note));
     }
 
-    pub(super) fn status(&mut self, status: &JobStatus) {
-        self.waiting.push_back((vec![put_status(status)], Note::None));
+    pub(super) fn status(&mut self, status: &JobState, form: Form) {
+        self.waiting.push_back((vec![put_status(status, form)], Note::None));
     }
 
-    pub(super) fn end(&mut self, status: &JobStatus) {
+    pub(super) fn end(&mut self, status: &JobState, form: Form) {
         // Written after the end, they would never be deleted.
         self.deferred.retain(|(job, _)| *job != status.summary.job);
         let note = Note::Ended(status.summary.job);
-        self.waiting.push_back((put_end(status), note));
+        self.waiting.push_back((put_end(status, form), note));
     }
 
     /// Whether all that was handed over is written or being written.
@@ -164,17 +165,17 @@ impl Term {
         self.writes.queue_deferred();
         let jobs: Vec<JobId> = self.jobs.keys().copied().collect();
         for id in jobs {
-            if let Some(status) = self.status(id) {
-                self.writes.status(&status);
-                if let Some(job) = self.jobs.get_mut(&id) {
-                    job.status = status;
-                }
+            if let Some(status) = self.status(id)
+                && let Some(job) = self.jobs.get_mut(&id)
+            {
+                self.writes.status(&status, job.form);
+                job.status = status;
             }
         }
     }
 
     /// A job's status, if it has changed and is not the final one.
-    fn status(&self, id: JobId) -> Option<JobStatus> {
+    fn status(&self, id: JobId) -> Option<JobState> {
         let active = self.jobs.get(&id)?;
         if active.outcome.is_some() {
             return None;
@@ -189,7 +190,7 @@ mod tests {
     use onefold_types::{NodeId, Timestamp};
 
     use super::*;
-    use crate::api::{Counters, JobSpec, Program};
+    use crate::api::Counters;
     use crate::job::WorkerId;
 
     fn record(task: TaskName) -> TaskRecord {
@@ -213,10 +214,9 @@ mod tests {
         assert_eq!(transactions(&mut writes), [100, 100, 51]);
 
         writes.record(job, record(TaskName::map(250)), false);
-        let spec = JobSpec::new(Program::WordCount, vec!["/b/in".to_owned()], "/b/out");
-        let status = spec.first_status(job, Timestamp(0));
-        writes.end(&status);
+        let status = JobState::new(job, "wordcount", "/b/out", Timestamp(0));
+        writes.end(&status, Form::Tagged);
         writes.queue_deferred();
-        assert_eq!(transactions(&mut writes), [put_end(&status).len()]);
+        assert_eq!(transactions(&mut writes), [put_end(&status, Form::Tagged).len()]);
     }
 }

@@ -28,7 +28,6 @@ use super::lines::LineBlocks;
 use super::records::{BLOCK_BYTES, RecordSource};
 use super::row::Chosen;
 use super::text::Reading;
-use crate::api::Setting;
 use crate::attempt::{Pieces, TaskError};
 use crate::hive::FolderColumn;
 
@@ -138,7 +137,7 @@ impl<'a> Rows<'a> {
         naming(name, || {
             let (file, metadata) = ParquetFile::open(stored.into())?;
             let fields = field::of_schema(metadata.file_metadata().schema())?;
-            let layout = Layout::new(fields, name, spec.setting(Setting::Columns))?;
+            let layout = Layout::new(fields, name, spec.settings.columns.as_deref())?;
             let mut groups = Vec::new();
             for group in metadata.row_groups().iter().filter(|it| it.num_rows() != 0) {
                 groups.extend(range.span().contains(&file.middle(group)?).then(|| group.clone()));

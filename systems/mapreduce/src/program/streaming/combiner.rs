@@ -6,7 +6,6 @@ use super::command::Command;
 use super::folder::working_folder;
 use super::output::{LineSink, each_line};
 use super::records::{Layout, Records};
-use crate::api::Setting;
 use crate::attempt::{Attempt, TaskError};
 use crate::program::keys::KeyEnd;
 use crate::shuffle::{Combiner, RunWriter, Sorted};
@@ -32,7 +31,7 @@ impl Combiner for CommandCombiner<'_> {
     fn combine(&mut self, input: &mut dyn Sorted, out: &mut RunWriter) -> Result<(), TaskError> {
         let Some((_, key, value)) = input.next()? else { return Ok(()) };
         let records = Records::new(self.attempt, KeyEnd::of_combiner(&self.attempt.spec));
-        let layout = Layout::new(&self.attempt.spec, Setting::ReduceInputSeparator);
+        let layout = Layout::of_reducer(&self.attempt.spec);
         let mut lines = Vec::with_capacity(FEED_BYTES + 1024);
         layout.append_line(&mut lines, key, value);
         let mut sink = InOrder { records, last: None, out };

@@ -12,7 +12,7 @@ use super::folder::{script_without_interpreter, shared_folder};
 use super::output::{self, AnyLineEnd, LineSink};
 use super::process::{Exit, Process};
 use super::reporter;
-use crate::api::{AMBIGUOUS_CODES, FileRange, IGNORED_FAILURES, Setting};
+use crate::api::FileRange;
 use crate::attempt::{Attempt, TaskError};
 use crate::shell::{Script, Verdict};
 
@@ -84,14 +84,14 @@ impl<'a> Command<'a> {
     ) -> Result<(), TaskError> {
         let attempt = self.attempt;
         let sink: &mut dyn LineSink =
-            if attempt.spec.is_on(Setting::ReturnEndsLine) { &mut AnyLineEnd(sink) } else { sink };
+            if attempt.spec.settings.return_ends_line { &mut AnyLineEnd(sink) } else { sink };
         let script = Script::new(self.line);
         let job = Job {
             line: &script.instrumented(),
             environment: &self.environment,
             folder: self.folder,
             shared: &shared_folder(attempt),
-            demands: attempt.spec.demands(),
+            demands: attempt.spec.settings.demands(),
         };
         let (process, (stdin, stdout, stderr)) = Process::start(attempt, &job, session.take())
             .map_err(|reason| self.explain(TaskError::user(reason)))?;
@@ -139,7 +139,7 @@ impl<'a> Command<'a> {
         }
         match verdict {
             Verdict::Succeeded => Ok(()),
-            _ if attempt.spec.is_off(Setting::ExitCodeFails) => {
+            _ if attempt.spec.settings.exit_code_fails == Some(false) => {
                 attempt.count("ignored_exit_codes", 1);
                 Ok(())
             }
@@ -147,7 +147,7 @@ impl<'a> Command<'a> {
                 let note =
                     format!("[`{}` {}; the shell went on]\n", abbreviate(command), exited(code));
                 attempt.lock_log().append(note.as_bytes());
-                attempt.count(IGNORED_FAILURES, 1);
+                attempt.lock_warnings().ignored_failures += 1;
                 Ok(())
             }
             Verdict::Ambiguous { command, code } => {
@@ -156,7 +156,7 @@ impl<'a> Command<'a> {
                     abbreviate(command)
                 );
                 attempt.lock_log().append(note.as_bytes());
-                attempt.count(AMBIGUOUS_CODES, 1);
+                attempt.lock_warnings().ambiguous_codes += 1;
                 Ok(())
             }
             Verdict::CommandFailed { command, code } => {

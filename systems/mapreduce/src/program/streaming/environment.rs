@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::file_socket::{TASK_SOCKET, own_folder, socket_path};
 use super::folder::shared_folder;
-use crate::api::{FileRange, Setting, TaskKind};
+use crate::api::{FileRange, TaskKind};
 use crate::attempt::Attempt;
 
 /// Variables of the node that commands see too. The rest of its environment is not theirs.
@@ -67,9 +67,8 @@ pub(super) fn environment(
         set("mapreduce_map_input_start", range.offset.to_string());
         set("mapreduce_map_input_length", range.length.to_string());
     }
-    let own = attempt.spec.environment.iter();
-    variables.extend(own.map(|(name, value)| (name.clone(), value.clone())));
-    if let Some(name) = attempt.spec.setting(Setting::PythonEnvironment) {
+    variables.extend(attempt.spec.variables());
+    if let Some(name) = attempt.spec.settings.python_environment.as_deref() {
         activate_python(&shared_folder(attempt).join(name), &mut variables);
     }
     variables

@@ -11,7 +11,7 @@ use onefold_cipher::Vault;
 
 use super::archive;
 use super::file_socket::own_folder;
-use crate::api::Setting;
+use crate::api::SideFile;
 use crate::api::command_line::programs::first_program;
 use crate::attempt::{Attempt, TaskError, TaskFiles, download};
 
@@ -29,7 +29,7 @@ pub(crate) fn working_folder(attempt: &Attempt) -> Result<PathBuf, TaskError> {
     }
     fs::create_dir_all(&folder).map_err(|source| TaskError::disk("create", &folder, source))?;
     let shared = shared_folder(attempt);
-    for (name, _) in attempt.spec.side_files() {
+    for SideFile { name, .. } in &attempt.spec.side_files {
         let path = folder.join(name);
         symlink(shared.join(name), &path)
             .map_err(|source| TaskError::disk("write", &path, source))?;
@@ -68,7 +68,8 @@ pub(super) fn create_readable(folder: &Path) -> std::io::Result<()> {
 /// Fetches and unpacks the side files, unless another attempt of the job does so on this node.
 pub(crate) fn fetch_side_files(attempt: &Attempt, files: &dyn TaskFiles) -> Result<(), TaskError> {
     let shared = shared_folder(attempt);
-    for (name, range) in attempt.spec.side_files() {
+    for file in &attempt.spec.side_files {
+        let name = file.name.as_str();
         let target = shared.join(name);
         let disk = |source| TaskError::disk("write", &target, source);
         let lock = fs::File::create(shared.with_extension("lock")).map_err(disk)?;
@@ -81,14 +82,14 @@ pub(crate) fn fetch_side_files(attempt: &Attempt, files: &dyn TaskFiles) -> Resu
             continue;
         }
         let mut making = attempt.scratch.join("side-file");
-        let stored = files.open(&range)?;
+        let stored = files.open(&file.range())?;
         download(&mut *stored.read(0..stored.size()), &Vault::default(), &making, &attempt.stop)?;
         if attempt.spec.is_archive(name) {
             let packed = std::mem::replace(&mut making, attempt.scratch.join("unpacked"));
             archive::unpack(&packed, name, &making, &attempt.stop)?;
             fs::remove_file(packed).map_err(disk)?;
             attempt.count("archives_unpacked", 1);
-            if attempt.spec.setting(Setting::PythonEnvironment) == Some(name) {
+            if attempt.spec.settings.python_environment.as_deref() == Some(name) {
                 // Last on the PATH, for a venv whose own `python` leads nowhere. A local run has no such folder.
                 let _ = symlink("/usr/bin/python3", own_folder(attempt).join("python"));
             }

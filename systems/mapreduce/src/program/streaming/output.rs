@@ -5,7 +5,7 @@ use std::io::Read;
 use memchr::{memchr_iter, memrchr};
 
 use super::records::{Layout, Records};
-use crate::api::{JobSpec, Setting};
+use crate::api::JobDefinition;
 use crate::attempt::TaskError;
 use crate::output::Part;
 use crate::program::keys::KeyEnd;
@@ -124,9 +124,9 @@ pub(crate) struct PartLines<'a, 'p> {
 
 impl<'a, 'p> PartLines<'a, 'p> {
     /// A sink into an output file.
-    pub(crate) fn new(part: &'a mut Part<'p>, spec: &'a JobSpec, key_end: KeyEnd) -> Self {
-        let changes = !key_end.is_tab() || spec.has(Setting::OutputSeparator);
-        let rejoin = changes.then(|| (key_end, Layout::new(spec, Setting::OutputSeparator)));
+    pub(crate) fn new(part: &'a mut Part<'p>, spec: &'a JobDefinition, key_end: KeyEnd) -> Self {
+        let changes = !key_end.is_tab() || spec.settings.output_separator.is_some();
+        let rejoin = changes.then(|| (key_end, Layout::of_output(spec)));
         Self { part, rejoin, lines: 0 }
     }
 

@@ -3,7 +3,7 @@
 //! The shuffle sorts by bytes and nothing else. So in a job that asks for another order, a record's key begins
 //! with an encoding whose bytes sort in that order, and its value with the length of this encoding.
 
-use crate::api::{JobSpec, Setting};
+use crate::api::{JobDefinition, or_tab};
 use crate::attempt::Attempt;
 use crate::input::RowParser;
 use crate::program::keys::{KeyEnd, KeyParts};
@@ -19,11 +19,11 @@ pub(crate) struct Order {
 }
 
 impl Order {
-    pub(crate) fn of(spec: &JobSpec) -> Self {
+    pub(crate) fn of(spec: &JobDefinition) -> Self {
         let delimiter = spec.row_delimiter().filter(|_| spec.sorts_rows());
         let rows = delimiter.map(|it| (RowParser::new(it), Vec::new()));
         Self {
-            parts: KeyParts::of(spec, Setting::SortBy),
+            parts: KeyParts::of(spec, &spec.settings.sort_by),
             rows,
             key: Vec::new(),
             value: Vec::new(),
@@ -58,7 +58,7 @@ pub(crate) struct Records {
 
 impl Records {
     pub(crate) fn new(attempt: &Attempt, key_end: KeyEnd) -> Self {
-        let partition_by = KeyParts::of(&attempt.spec, Setting::PartitionBy);
+        let partition_by = KeyParts::of(&attempt.spec, &attempt.spec.settings.partition_by);
         Self {
             partitions: attempt.reduces,
             key_end,
@@ -91,9 +91,18 @@ pub(crate) struct Layout<'a> {
 }
 
 impl<'a> Layout<'a> {
-    /// For lines that have this setting between key and value.
-    pub(crate) fn new(spec: &'a JobSpec, separator: Setting) -> Self {
-        Self { is_encoded: spec.has(Setting::SortBy), separator: spec.separator(separator) }
+    /// For the lines that a reducer or a combiner reads.
+    pub(crate) fn of_reducer(spec: &'a JobDefinition) -> Self {
+        Self::new(spec, &spec.settings.reduce_input_separator)
+    }
+
+    /// For the lines of the output.
+    pub(crate) fn of_output(spec: &'a JobDefinition) -> Self {
+        Self::new(spec, &spec.settings.output_separator)
+    }
+
+    fn new(spec: &JobDefinition, separator: &'a Option<String>) -> Self {
+        Self { is_encoded: spec.settings.sort_by.is_some(), separator: or_tab(separator) }
     }
 
     /// The key and the value that a record was made of.

@@ -6,7 +6,6 @@ use std::io::Read;
 
 use memchr::memchr;
 
-use crate::api::{BINARY_MATCHES, REFUSED_COUNTS};
 use crate::attempt::Attempt;
 use crate::shell::ExitCodes;
 
@@ -54,7 +53,7 @@ fn take_line(attempt: &Attempt, line: &[u8]) {
         return;
     }
     if text.ends_with(b": binary file matches") {
-        attempt.count(BINARY_MATCHES, 1);
+        attempt.lock_warnings().binary_matches += 1;
     }
     if let Some(counter) = text.strip_prefix(b"reporter:counter:") {
         if let Some((group, name, amount)) = parse_counter(counter)
@@ -62,7 +61,7 @@ fn take_line(attempt: &Attempt, line: &[u8]) {
         {
             return;
         }
-        attempt.count(REFUSED_COUNTS, 1);
+        attempt.lock_warnings().refused_counts += 1;
         attempt.lock_log().append(b"[this counter was not accepted:] ");
     }
     attempt.lock_log().append(line);

@@ -3,7 +3,6 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use crate::api::Setting;
 use crate::attempt::{Attempt, TaskError};
 
 /// Memory of a module whose job does not say otherwise.
@@ -27,13 +26,13 @@ pub(super) struct Bounds {
 impl Bounds {
     /// Fails if the job asks for more than the node gives.
     pub(super) fn of(attempt: &Attempt) -> Result<Self, String> {
-        let asked = attempt.spec.demands();
+        let asked = attempt.spec.settings.demands();
         let (node_memory_bytes, seconds) = match attempt.sandbox.as_ref().map(|it| it.limits()) {
             Some(most) => (most.memory_bytes, most.grant(asked)?.seconds),
             None => (u64::MAX, asked.seconds.unwrap_or(u64::MAX)),
         };
         let usual_bytes = MODULE_MEMORY_BYTES_DEFAULT.min(node_memory_bytes);
-        let output_bytes = attempt.spec.number(Setting::ModuleOutputBytes);
+        let output_bytes = attempt.spec.settings.module_output_bytes;
         Ok(Self {
             memory_bytes: asked.memory_bytes.unwrap_or(usual_bytes),
             node_memory_bytes,
@@ -55,9 +54,9 @@ impl Bounds {
             return Ok(());
         }
         Err(TaskError::user(format!(
-            "put out more than {} bytes without reading on; unless it loops, raise -D {}",
-            self.output_bytes,
-            Setting::ModuleOutputBytes.property()
+            "put out more than {} bytes without reading on; unless it loops, raise -D \
+             onefold.module.output.bytes",
+            self.output_bytes
         )))
     }
 }

@@ -1,5 +1,7 @@
 //! Answers the calls of a running module.
 
+use std::collections::BTreeMap;
+
 use onefold_mapreduce_core::module::{Abort, Host};
 
 use super::bounds::{Bounds, Reservation};
@@ -34,6 +36,7 @@ pub(super) struct TaskHost<'a, 's, 'c> {
     bounds: &'a Bounds,
     input: &'a mut dyn Input,
     sink: Sink<'s, 'c>,
+    parameters: BTreeMap<String, String>,
     /// Whether the module has taken the input's current batch.
     is_consumed: bool,
     /// Output since it did.
@@ -58,6 +61,7 @@ impl<'a, 's, 'c> TaskHost<'a, 's, 'c> {
             bounds,
             input,
             sink,
+            parameters: attempt.spec.parameters(),
             is_consumed: true,
             output_bytes,
             position,
@@ -82,10 +86,9 @@ impl<'a, 's, 'c> TaskHost<'a, 's, 'c> {
     }
 
     fn parameter(&self, name: &str) -> Option<String> {
-        let find = |name: &str| self.attempt.spec.variables_of_result().find(|it| it.0 == name);
         // As `-D` has stored it.
         let variable = name.replace(|it: char| !it.is_ascii_alphanumeric(), "_");
-        find(name).or_else(|| find(&variable)).map(|(_, value)| value.clone())
+        self.parameters.get(name).or_else(|| self.parameters.get(&variable)).cloned()
     }
 
     fn property(&self, name: &str) -> Option<String> {

@@ -17,7 +17,7 @@ pub(crate) use self::groups::reduce;
 pub(crate) use self::host::Sink;
 use self::host::TaskHost;
 use self::side_file::SideFile;
-use crate::api::Setting;
+use crate::api::JobProgram;
 use crate::attempt::{Attempt, TaskError};
 
 /// The size from which a batch of input takes no further record.
@@ -66,7 +66,9 @@ pub(crate) struct JobModule<'a> {
 impl<'a> JobModule<'a> {
     /// Compiles it, unless this process has done so before. The side files have been fetched.
     pub(crate) fn load(attempt: &'a Attempt) -> Result<Self, TaskError> {
-        let name = attempt.spec.setting(Setting::Module).expect("the job has a module");
+        let JobProgram::Module { file: name } = &attempt.spec.program else {
+            unreachable!("only the tasks of a module load one")
+        };
         let refused =
             |reason: &str| TaskError::user(format!("{name} cannot run as a job: {reason}"));
         let engine = ENGINE.get().ok_or_else(|| {

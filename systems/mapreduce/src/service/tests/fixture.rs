@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use onefold_files::{CreateOptions, FileSystem, FinishOptions, ListRequest};
 use onefold_kv::testing::Replica;
 use onefold_kv::{Kv, LocalKv, RangeRequest};
 use onefold_transport::{Identity, IdentityCell, Limits, Peers, Router, Server, TransportStatus};
-use onefold_types::{ClusterId, NodeId};
+use onefold_types::{ClusterId, LEVEL, NodeId};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio_util::sync::CancellationToken;
@@ -21,7 +21,10 @@ use tokio_util::sync::CancellationToken;
 use crate::attempt::TaskLimits;
 use crate::service::node::Settings;
 use crate::timing::Timing;
-use crate::{JobId, JobSpec, JobStatus, MapReduce, MapReduceNode, Phase, Program, RemoteMapReduce};
+use crate::{
+    ClusterLevel, JobId, JobSpec, JobStatus, MapReduce, MapReduceNode, NodeOptions, Phase, Program,
+    RemoteMapReduce,
+};
 
 const CLUSTER: ClusterId = ClusterId(0xc1);
 
@@ -35,6 +38,7 @@ pub(super) struct Cluster {
     pub(super) worker_timeout: Duration,
     /// Whether nodes that start from now on answer only the calls of release 0.2.0.
     pub(super) has_old_methods: bool,
+    level: Arc<AtomicU32>,
     nodes: BTreeMap<u64, TestNode>,
     addresses: BTreeMap<u64, String>,
     /// Of the system keyspace, which lives on when nodes die.
@@ -70,6 +74,7 @@ impl Cluster {
             kv: replica.kv.clone(),
             worker_timeout,
             has_old_methods: false,
+            level: Arc::new(AtomicU32::new(LEVEL)),
             nodes: BTreeMap::new(),
             addresses: BTreeMap::new(),
             replica,
@@ -94,7 +99,7 @@ impl Cluster {
         let (kv, files) = (Arc::new(self.kv.clone()), Arc::new(self.files.clone()));
         let folder = self.folder.path().join(format!("node-{id}"));
         let addresses = self.addresses.clone();
-        let settings = settings(self.worker_timeout);
+        let settings = settings(self.worker_timeout, self.level());
         let has_old_methods = self.has_old_methods;
         let (ready, is_ready) = tokio::sync::oneshot::channel();
         runtime.spawn(async move {
@@ -124,6 +129,18 @@ impl Cluster {
         });
         let sent = is_ready.await.expect("the node starts");
         self.nodes.insert(id, TestNode { runtime: Some(runtime), sent });
+    }
+
+    /// Changes the format level, which all nodes know at once.
+    pub(super) fn set_level(&self, level: u32) {
+        self.level.store(level, Ordering::Relaxed);
+    }
+
+    pub(super) fn level(&self) -> ClusterLevel {
+        let level = self.level.clone();
+        ClusterLevel::new(move |feature| {
+            std::future::ready(Ok(feature.is_in(level.load(Ordering::Relaxed))))
+        })
     }
 
     /// Calls that the running nodes have made to each other.
@@ -246,11 +263,10 @@ fn own_host() -> Ipv4Addr {
 }
 
 /// Small and fast.
-fn settings(worker_timeout: Duration) -> Settings {
+fn settings(worker_timeout: Duration, level: ClusterLevel) -> Settings {
     Settings {
-        authorizer: None,
         slots: 2,
-        protection: Default::default(),
+        options: NodeOptions { level, ..NodeOptions::default() },
         limits: TaskLimits {
             sort_bytes: 2000,
             count_bytes: 60_000,

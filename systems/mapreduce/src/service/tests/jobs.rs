@@ -75,9 +75,10 @@ async fn wordcount_equals_a_plain_count() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_submission_that_is_repeated_is_one_job() {
     let cluster = Cluster::start(0).await;
-    let store = Store::new(Arc::new(cluster.kv.clone()));
+    let store = Store::new(Arc::new(cluster.kv.clone()), cluster.level());
+    let job = crate::JobDefinition::try_from(spec(Program::WordCount)).expect("a plain job");
     let submit = async |token| {
-        let job = store.submit(&spec(Program::WordCount), token, Timestamp(1)).await;
+        let job = store.submit(&job, token, Timestamp(1)).await;
         job.expect("accepted")
     };
     assert_eq!(submit(5).await, JobId(1));
@@ -90,7 +91,7 @@ async fn a_submission_that_is_repeated_is_one_job() {
     for token in 100..196 {
         submit(token).await;
     }
-    let error = store.submit(&spec(Program::WordCount), 999, Timestamp(1)).await;
+    let error = store.submit(&job, 999, Timestamp(1)).await;
     assert_eq!(error, Err(MapReduceError::Overloaded { active: 100 }));
     cluster.stop().await;
 }

@@ -2,6 +2,7 @@
 
 mod failures;
 mod fixture;
+mod forms;
 mod inputs;
 mod jobs;
 mod results;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use onefold_mapreduce::limits::{MAP_TASKS_MAX, SPLIT_BYTES_MAX};
-use onefold_mapreduce::{JobSpec, Program, Setting};
+use onefold_mapreduce::{JobDefinition, JobProgram, Parts, Property};
 use serde::Deserialize;
 
 use super::RunArgs;
@@ -209,14 +209,14 @@ const FIXED: &[Fixed] = &[
 ];
 
 /// Settings that only say how often a task is run.
-const SCHEDULING: [Setting; 4] = [
-    Setting::MapAttempts,
-    Setting::ReduceAttempts,
-    Setting::MapSpeculative,
-    Setting::ReduceSpeculative,
+const SCHEDULING: [&str; 4] = [
+    "mapreduce.map.maxattempts",
+    "mapreduce.reduce.maxattempts",
+    "mapreduce.map.speculative",
+    "mapreduce.reduce.speculative",
 ];
 
-/// The names of the properties that are heeded here and are no [`Setting`], the present one first.
+/// The names of the properties that are heeded here and are no [`Property`], the present one first.
 type Names = &'static [&'static str];
 const ARCHIVES: Names = &["mapreduce.job.cache.archives", "mapred.cache.archives", "tmparchives"];
 const COMPARATOR: Names =
@@ -245,7 +245,7 @@ const TIMEOUT: Names = &["mapreduce.task.timeout", "mapred.task.timeout"];
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 #[derive(Deserialize)]
-struct Property {
+struct Assignment {
     name: String,
     #[serde(default)]
     value: String,
@@ -254,7 +254,7 @@ struct Property {
 /// The properties that nothing has heeded yet. Of two with one meaning the later counts.
 #[derive(Default)]
 pub(super) struct Properties {
-    left: Vec<Property>,
+    left: Vec<Assignment>,
     /// The variables for those that were heeded, under each of their names.
     variables: BTreeMap<String, String>,
 }
@@ -277,7 +277,7 @@ impl Properties {
             ("yarn.resourcemanager.address", &arguments.jt),
             ("stream.map.input", &arguments.io),
         ] {
-            all.left.extend(value.clone().map(|value| Property { name: name.to_owned(), value }));
+            all.left.extend(value.clone().map(|value| Assignment { name: name.to_owned(), value }));
         }
         if let Some(reader) = &arguments.inputreader {
             let (class, options) = reader
@@ -293,7 +293,7 @@ impl Properties {
         let (name, value) = property
             .split_once('=')
             .with_context(|| format!("-D {property} sets nothing; write -D NAME=VALUE"))?;
-        self.left.push(Property { name: name.trim().to_owned(), value: value.to_owned() });
+        self.left.push(Assignment { name: name.trim().to_owned(), value: value.to_owned() });
         Ok(())
     }
 
@@ -334,7 +334,7 @@ impl Properties {
     }
 
     /// Heeds all others. Answers a warning for each that has no effect.
-    pub(super) fn apply(mut self, spec: &mut JobSpec) -> anyhow::Result<Vec<String>> {
+    pub(super) fn apply(mut self, spec: &mut JobDefinition) -> anyhow::Result<Vec<String>> {
         self.apply_formats(spec)?;
         self.apply_numbers(spec)?;
         if let Some(name) = self.take(NAME) {
@@ -350,24 +350,31 @@ impl Properties {
                     format!("-D {} has no effect without -inputformat {class}", names[0])
                 }));
         }
-        for Property { name, value } in self.left {
-            match Setting::named(&name) {
+        // A value of the wrong type does no harm if a later one replaces it.
+        let mut errors = BTreeMap::new();
+        for Assignment { name, value } in self.left {
+            match Property::named(&name) {
                 Some(setting) if is_idle(spec, setting, &value) => {
                     warnings.push(format!("-D {name}={value} has no effect on this job"));
                 }
-                Some(setting) => spec.configure(setting, &value),
+                Some(setting) => {
+                    errors.insert(setting.name(), setting.set(spec, &value).err());
+                }
                 None => warnings.extend(set_variable(spec, &name, &value)?),
             }
         }
+        if let Some(error) = errors.into_values().flatten().next() {
+            return Err(error.into());
+        }
         ensure!(
-            partitioner != Some("HashPartitioner") || spec.setting(Setting::PartitionBy).is_none(),
+            partitioner != Some("HashPartitioner") || spec.settings.partition_by.is_none(),
             "HashPartitioner has no options; take KeyFieldBasedPartitioner"
         );
         spec.environment.extend(self.variables);
         Ok(warnings)
     }
 
-    fn apply_formats(&mut self, spec: &mut JobSpec) -> anyhow::Result<()> {
+    fn apply_formats(&mut self, spec: &mut JobDefinition) -> anyhow::Result<()> {
         let known = &[
             "TextInputFormat",
             "KeyValueTextInputFormat",
@@ -377,31 +384,32 @@ impl Properties {
         let format = self.class(INPUT_FORMAT, known)?;
         match format {
             Some("NLineInputFormat") => {
-                spec.configure(Setting::LinesPerMap, &self.number(LINES)?.unwrap_or(1).to_string())
+                let lines = self.number(LINES)?.unwrap_or(1);
+                spec.settings.lines_per_map = Some(lines.try_into().unwrap_or(usize::MAX));
             }
             Some("KeyValueTextInputFormat") => {
-                spec.configure(Setting::InputKeyEnd, self.take(KEY_END).as_deref().unwrap_or("\t"))
+                spec.settings.input_key_end = self.take(KEY_END).or(Some("\t".to_owned()));
             }
             _ => {}
         }
         // Streaming gives a mapper the keys of every format but this one.
         if format.is_some_and(|it| it != "TextInputFormat") {
-            spec.configure(Setting::IgnoreInputKey, "false");
+            spec.settings.ignore_input_key = Some(false);
         }
         if self.class(OUTPUT_FORMAT, &["TextOutputFormat", "NullOutputFormat"])?
             == Some("NullOutputFormat")
         {
-            spec.configure(Setting::Parts, "none");
+            spec.settings.parts = Some(Parts::None);
         }
         Ok(())
     }
 
-    fn apply_numbers(&mut self, spec: &mut JobSpec) -> anyhow::Result<()> {
+    fn apply_numbers(&mut self, spec: &mut JobDefinition) -> anyhow::Result<()> {
         if let Some(fields) = self.number(&["num.key.fields.for.partition"])? {
-            spec.configure(Setting::PartitionBy, &format!("-k1,{fields}"));
+            spec.settings.partition_by = Some(format!("-k1,{fields}"));
         }
         if let Some(maps) = self.number(MAPS)? {
-            spec.configure(Setting::Maps, &maps.clamp(1, MAP_TASKS_MAX as u64).to_string());
+            spec.settings.maps = Some(maps.clamp(1, MAP_TASKS_MAX as u64) as usize);
         }
         if let Some(reducers) = self.number(REDUCES)? {
             spec.reducers = Some(reducers.try_into().unwrap_or(u32::MAX));
@@ -417,17 +425,17 @@ impl Properties {
             self.number(SPLIT_MAX)?.unwrap_or(spec.split_bytes).max(least).min(SPLIT_BYTES_MAX);
         // People raise it to keep their files whole.
         if least > SPLIT_BYTES_MAX {
-            spec.configure(Setting::WholeFiles, "true");
+            spec.settings.whole_files = true;
         }
         Ok(())
     }
 }
 
-fn read_file(path: &Path) -> anyhow::Result<Vec<Property>> {
+fn read_file(path: &Path) -> anyhow::Result<Vec<Assignment>> {
     #[derive(Deserialize)]
     struct Configuration {
         #[serde(default)]
-        property: Vec<Property>,
+        property: Vec<Assignment>,
     }
     let text =
         std::io::read_to_string(std::io::Read::take(std::fs::File::open(path)?, FILE_BYTES_MAX))?;
@@ -439,23 +447,23 @@ fn read_file(path: &Path) -> anyhow::Result<Vec<Property>> {
 }
 
 /// Whether a job with this setting would be refused, although its result is the same without it.
-fn is_idle(spec: &JobSpec, setting: Setting, value: &str) -> bool {
-    if SCHEDULING.contains(&setting) {
-        let mut trial = JobSpec::new(Program::WordCount, vec!["/any/in".to_owned()], "/any/out");
-        trial.configure(setting, value);
-        return trial.validate().is_err();
-    }
-    let has_commands = matches!(spec.program, Program::Streaming { .. });
-    let is_sort = spec.setting(Setting::Builtin) == Some("sort");
-    match setting {
-        Setting::OutputSeparator => !has_commands && value == "\t",
-        Setting::KeySeparator => !has_commands && !is_sort,
+fn is_idle(spec: &JobDefinition, setting: &Property, value: &str) -> bool {
+    match setting.name() {
+        name if SCHEDULING.contains(&name) => !setting.allows(value),
+        "mapreduce.output.textoutputformat.separator" => !spec.has_commands() && value == "\t",
+        "mapreduce.map.output.key.field.separator" => {
+            !spec.has_commands() && spec.program != JobProgram::Sort
+        }
         _ => false,
     }
 }
 
 /// Makes a variable of a property that no field of the job stands for, unless the result depends on it.
-fn set_variable(spec: &mut JobSpec, name: &str, value: &str) -> anyhow::Result<Option<String>> {
+fn set_variable(
+    spec: &mut JobDefinition,
+    name: &str,
+    value: &str,
+) -> anyhow::Result<Option<String>> {
     let is_among = |beginnings: &[&str]| beginnings.iter().any(|it| name.starts_with(it));
     // As Hadoop Streaming does it: a shell drops variables with other characters.
     let variable = name.replace(|character: char| !character.is_ascii_alphanumeric(), "_");
@@ -484,114 +492,4 @@ fn set_variable(spec: &mut JobSpec, name: &str, value: &str) -> anyhow::Result<O
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn spec() -> JobSpec {
-        JobSpec::new(Program::WordCount, Vec::new(), "/b/out")
-    }
-
-    fn set(spec: &mut JobSpec, property: &str) -> anyhow::Result<Option<String>> {
-        let mut properties = Properties::default();
-        properties.add(property)?;
-        Ok(properties.apply(spec)?.pop())
-    }
-
-    #[test]
-    fn properties_are_flags_or_variables() {
-        let mut spec = spec();
-        for property in [
-            "mapred.reduce.tasks=3",
-            "mapreduce.job.name=nightly",
-            "mapred.max.split.size=4096",
-            "mapreduce.task.timeout=0",
-            "mapred.output.compress=FALSE",
-            "my.first-day=2024=1",
-        ] {
-            assert_eq!(set(&mut spec, property).expect(property), None);
-        }
-        assert_eq!((spec.reducers, spec.name.as_str()), (Some(3), "nightly"));
-        assert_eq!(spec.split_bytes, 4096);
-        assert!(spec.task_timeout > Duration::from_secs(365 * 86_400));
-        assert_eq!(spec.environment["my_first_day"], "2024=1");
-    }
-
-    #[test]
-    fn old_and_new_names_set_the_same_key_fields() {
-        let with = |properties: [&str; 3]| {
-            let mut spec = spec();
-            for property in properties {
-                assert_eq!(set(&mut spec, property).expect(property), None);
-            }
-            [Setting::PartitionBy, Setting::SortBy].map(|it| spec.setting(it).map(str::to_owned))
-        };
-        let old = with([
-            "num.key.fields.for.partition=2",
-            "mapred.text.key.comparator.options=-nr",
-            "mapred.output.key.comparator.class=org.apache.hadoop.mapred.lib.KeyFieldBasedComparator",
-        ]);
-        let new = with([
-            "mapreduce.partition.keypartitioner.options=-k1,2",
-            "mapreduce.partition.keycomparator.options=-nr",
-            "mapreduce.job.partitioner.class=KeyFieldBasedPartitioner",
-        ]);
-        assert_eq!(old, new);
-        assert_eq!(old[0].as_deref(), Some("-k1,2"));
-        set(&mut spec(), "mapred.partitioner.class=com.example.KeyFieldBasedPartitioner")
-            .expect_err("the user's own");
-    }
-
-    #[test]
-    fn tuning_is_accepted_with_a_warning() {
-        for name in ["mapreduce.map.memory.mb", "mapred.job.queue.name", "dfs.replication"] {
-            let warning = set(&mut spec(), &format!("{name}=2")).expect(name);
-            assert!(warning.is_some_and(|warning| warning.contains(name)), "{name}");
-        }
-    }
-
-    #[test]
-    fn what_leaves_the_result_alone_is_accepted_with_a_warning() {
-        for property in [
-            "mapreduce.job.acl-view-job=*",
-            "mapred.max.map.failures.percent=0",
-            "mapreduce.map.skip.maxrecords=1",
-            "aggregator.window=5",
-            "mapreduce.map.env=A=1",
-            "mapreduce.of.a.later.version=1",
-            "mapreduce.input.fileinputformat.input.dir.recursive=false",
-            "mapreduce.fileoutputcommitter.marksuccessfuljobs=false",
-            "mapred.output.committer.class=DirectCommitter",
-            "mapreduce.map.maxattempts=1000",
-            "mapreduce.output.textoutputformat.separator=\t",
-        ] {
-            let name = property.split('=').next().expect("a first part");
-            let mut spec = JobSpec { input: vec!["/b/in".to_owned()], ..spec() };
-            let warning = set(&mut spec, property).expect(property);
-            assert!(warning.is_some_and(|warning| warning.contains(name)), "{property}");
-            assert_eq!(spec.validate(), Ok(()), "{property}");
-        }
-        let mut spec = spec();
-        assert_eq!(set(&mut spec, "mapreduce.map.maxattempts=2").expect("valid"), None);
-        assert_eq!(spec.setting(Setting::MapAttempts), Some("2"));
-        set(&mut spec, "aggregator.window=5").expect("the user's own");
-        assert_eq!(spec.environment["aggregator_window"], "5");
-    }
-
-    #[test]
-    fn what_would_change_the_result_is_refused_by_name() {
-        for property in [
-            "nothing",
-            "mapreduce.job.reduces=many",
-            "stream.map.input=typedbytes",
-            "mapreduce.input.fileinputformat.input.dir.nonrecursive.ignore.subdirs=true",
-            "stream.recordreader.slowmatch=true",
-            "mapreduce.input.pathFilter.class=OnlyLogs",
-            "mapreduce.job.output.group.comparator.class=ByUser",
-            "mapreduce.input.linerecordreader.line.maxlength=100",
-        ] {
-            let name = property.split('=').next().expect("a first part");
-            let error = set(&mut spec(), property).expect_err(property).to_string();
-            assert!(error.contains(name), "{error}");
-        }
-    }
-}
+mod tests;

@@ -3,28 +3,12 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use serde::{Deserialize, Serialize};
+use futures::future::BoxFuture;
 
-use super::spec::JobSpec;
-use super::{AttemptLog, JobId, JobStatus, JobSummary, MapReduceError, TaskName};
-
-/// Which logs to show.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LogRequest {
-    /// The job.
-    pub job: JobId,
-    /// Only this task's.
-    pub task: Option<TaskName>,
-}
-
-/// One page of jobs.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct JobPage {
-    /// The latest jobs first.
-    pub jobs: Vec<JobSummary>,
-    /// The job before which the next page starts; `None` when this is the last.
-    pub next: Option<JobId>,
-}
+use crate::api::{
+    AttemptLog, JobDefinition, JobId, JobPage, JobState, LogRequest, MapReduceError, Phase,
+};
+use crate::compat::{JobSpec, JobStatus};
 
 /// MapReduce, wherever it runs. Any node answers.
 #[async_trait]
@@ -32,13 +16,30 @@ pub trait MapReduce: Send + Sync {
     /// Accepts a job durably. It runs whether or not the caller stays.
     ///
     /// # Errors
-    /// `Invalid`, `NoInput`, `OutputExists`, `Overloaded`, `Unavailable`, `Files`.
-    async fn submit(&self, spec: JobSpec) -> Result<JobId, MapReduceError>;
+    /// `Invalid`, also if the cluster's level lacks one of its settings; `NoInput`, `OutputExists`, `Overloaded`,
+    /// `Unavailable`, `Files`.
+    async fn submit_job(&self, job: JobDefinition) -> Result<JobId, MapReduceError> {
+        self.submit(JobSpec::try_from(&job)?).await
+    }
 
     /// How a job stands.
     ///
     /// # Errors
     /// `NoSuchJob`, `Unavailable`.
+    async fn state(&self, job: JobId) -> Result<JobState, MapReduceError> {
+        self.status(job).await.map(JobState::from)
+    }
+
+    /// Accepts a job with the settings of release 0.3.0.
+    ///
+    /// # Errors
+    /// As [`submit_job`](Self::submit_job).
+    async fn submit(&self, spec: JobSpec) -> Result<JobId, MapReduceError>;
+
+    /// How a job stands, as far as release 0.3.0 tells.
+    ///
+    /// # Errors
+    /// As [`state`](Self::state).
     async fn status(&self, job: JobId) -> Result<JobStatus, MapReduceError>;
 
     /// Jobs, the latest first, those before `before` only; at most 100 in a page.
@@ -61,25 +62,45 @@ pub trait MapReduce: Send + Sync {
     async fn logs(&self, request: LogRequest) -> Result<Vec<AttemptLog>, MapReduceError>;
 }
 
-/// Waits until a job has ended, and shows `progress` each status on the way. Failures to ask are
+/// Waits until a job has ended, and shows `progress` each state on the way. Failures to ask are
 /// tolerated for half a minute at a stretch.
 ///
 /// # Errors
 /// `NoSuchJob`; `Unavailable` when nobody answered for that long.
+pub async fn wait_for_job(
+    system: &dyn MapReduce,
+    job: JobId,
+    progress: impl FnMut(&JobState) + Send,
+) -> Result<JobState, MapReduceError> {
+    until_ended(|| system.state(job), |state| state.summary.phase, progress).await
+}
+
+/// Waits as [`wait_for_job`] does, for a [`JobStatus`].
+///
+/// # Errors
+/// As that function.
 pub async fn wait(
     system: &dyn MapReduce,
     job: JobId,
-    mut progress: impl FnMut(&JobStatus) + Send,
+    progress: impl FnMut(&JobStatus) + Send,
 ) -> Result<JobStatus, MapReduceError> {
+    until_ended(|| system.status(job), |status| status.summary.phase, progress).await
+}
+
+async fn until_ended<'a, T>(
+    ask: impl Fn() -> BoxFuture<'a, Result<T, MapReduceError>>,
+    phase: fn(&T) -> Phase,
+    mut progress: impl FnMut(&T),
+) -> Result<T, MapReduceError> {
     const INTERVAL: Duration = Duration::from_millis(250);
     const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
     let mut answered = tokio::time::Instant::now();
     loop {
-        match system.status(job).await {
-            Ok(status) => {
-                progress(&status);
-                if status.summary.phase.is_ended() {
-                    return Ok(status);
+        match ask().await {
+            Ok(answer) => {
+                progress(&answer);
+                if phase(&answer).is_ended() {
+                    return Ok(answer);
                 }
                 answered = tokio::time::Instant::now();
             }
