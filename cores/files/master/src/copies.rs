@@ -26,6 +26,7 @@ use onefold_table_core::SpaceView;
 use onefold_types::{ChunkId, NodeId};
 
 use super::Master;
+use super::coding::plan::need_of;
 use super::load;
 use super::meter::Meter;
 use super::plan::{self, Nodes, Repair};
@@ -101,7 +102,7 @@ impl<H: Host> Master<H> {
             if record.is_gone(time) && !is_leaving {
                 continue;
             }
-            if let Some(need) = plan::need_of(&layout, &nodes) {
+            if let Some(need) = need_of(&layout, &nodes) {
                 self.state(term).scheduler.need(self.now(), chunk, need);
             } else if layout.coding.is_none()
                 && let Some(node) = plan::surplus(chunk, record, &nodes)

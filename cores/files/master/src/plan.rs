@@ -10,7 +10,6 @@ use onefold_files_layout::{ChunkRecord, ChunkState, Layout};
 use onefold_types::limits::CHUNK_REPLICAS;
 use onefold_types::{ChunkId, ChunkVersion, Locations, NodeId};
 
-use super::coding;
 use super::queue::Need;
 
 /// How long a seal waits for a second replica, if the first cannot be copied instead.
@@ -171,14 +170,6 @@ pub(super) fn need(chunk: ChunkId, record: &ChunkRecord, nodes: &Nodes) -> Optio
     let awaited = record.replicas.iter().filter(|node| nodes.is_awaited(**node)).count();
     let counted = if need.is_urgent() { good } else { good + awaited };
     (counted < nodes.wanted()).then_some(need)
-}
-
-/// The same for a chunk that may be coded.
-pub(super) fn need_of(layout: &Layout, nodes: &Nodes) -> Option<Need> {
-    match layout.coded() {
-        Some(coded) => coding::plan::missing(coded, nodes).map(|(need, _)| need),
-        None => need(layout.chunk, &layout.record, nodes),
-    }
 }
 
 /// One copy to be made.

@@ -14,6 +14,7 @@ use onefold_files_namespace::{Command, Query};
 use onefold_table_core::SpaceView;
 use onefold_types::{ChunkId, NodeId};
 
+use super::coding::plan::need_of;
 use super::plan::{self, Action};
 use super::{Master, coding};
 
@@ -128,7 +129,7 @@ impl<H: Host> Master<H> {
             Action::StandIn => self.state(term).seals.note_stand_in(chunk, node),
             Action::Restore => {
                 let layout = Query(&self.host.view()).layout(chunk_of(chunk))?;
-                if let Some(need) = layout.and_then(|it| plan::need_of(&it, &self.nodes(term))) {
+                if let Some(need) = layout.and_then(|it| need_of(&it, &self.nodes(term))) {
                     self.state(term).scheduler.need(self.now(), chunk_of(chunk), need);
                 }
             }

@@ -16,10 +16,11 @@ use onefold_types::{ChunkId, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::balance::bytes_to_move;
+use super::coding::plan::need_of;
 use super::coding::recode::is_evacuating;
 use super::plan::Nodes;
 use super::waiting::{Cause, Causes};
-use super::{Master, State, coding, plan};
+use super::{Master, State, coding};
 
 /// Most chunks of each kind that are counted for one answer.
 const COUNTED_MAX: usize = 100_000;
@@ -162,7 +163,7 @@ impl<H: Host> Master<H> {
             unavailable.extend((good < layout.files_needed() && !is_empty).then_some(chunk));
             weakest.extend(tolerance(&layout, &nodes).map(|it| (it, chunk)));
             // Only what there is a node for can be copied, and what waits for its node is not.
-            let need = plan::need_of(&layout, &nodes);
+            let need = need_of(&layout, &nodes);
             let is_awaited =
                 need.is_some_and(|need| self.state(term).scheduler.may_wait(chunk, need));
             if is_under_replicated && good >= layout.files_needed() {

@@ -10,8 +10,9 @@ use onefold_files_api::storage::{Code, Storage};
 use onefold_files_layout::{ChunkState, Class, Layout};
 use onefold_types::NodeId;
 
+use super::coding::plan::need_of;
 use super::coding::recode::takes_more_space;
-use super::plan::{self, Nodes};
+use super::plan::Nodes;
 
 /// Why a chunk is not whole yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,7 +56,7 @@ impl Causes<'_> {
             let own = files.iter().filter(|(file, at)| at == node && nodes.is_good(*file, *at));
             own.count() < code.map_or(1, |code| nodes.fragments_max(*node, code)) as usize
         };
-        if plan::need_of(layout, nodes).is_some() && self.candidates.iter().any(may_take) {
+        if need_of(layout, nodes).is_some() && self.candidates.iter().any(may_take) {
             return Cause::Copying;
         }
         let target = self.targets.get(&class).copied().unwrap_or(code);

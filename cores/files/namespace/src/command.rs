@@ -19,8 +19,9 @@ use onefold_files_layout::ChunkRecord;
 use onefold_types::{ChunkId, ChunkVersion, NodeId, Term, serialize_after};
 use serde::{Deserialize, Serialize};
 
-use super::groups::{Arrived, Declined, GroupCommand, Pin, SessionSummary};
+use super::groups::{Arrived, Declined, GroupCommand, SessionSummary};
 use super::guards::GuardSwap;
+use super::pin::Pin;
 use super::storage::StorageCommand;
 
 /// The format of commands and answers that this version writes.

@@ -12,10 +12,11 @@ use onefold_types::ChunkId;
 use onefold_types::limits::CHUNK_REPLICAS;
 use serde::de::DeserializeOwned;
 
-use super::groups::{INTERNAL, IntentKind, Pin};
+use super::groups::{INTERNAL, IntentKind};
 use super::keys;
 use super::layers::Entries;
 use super::pages::{expand, extent_count, pages};
+use super::pin::Pin;
 use super::query::Query;
 use super::records::{
     BucketRecord, Counters, Directory, Entry, FileRecord, PartRecord, RemovedEntry, RemovedRecord,

@@ -36,7 +36,7 @@
 //! | `l` | bucket; bucket, 0, inode | how many locks it has; the locks on a file, by mount |
 //! | `m` | bucket, mount | its lease |
 //! | `n` | class | how many these are, and their bytes |
-//! | `p` | chunk, group | [`Pin`](super::groups::Pin) |
+//! | `p` | chunk, group | [`Pin`](super::pin::Pin) |
 //! | `r` | bucket name | in the root: its [`Route`](super::groups::Route) |
 //! | `s` | group; group, 0 | in the root: the newest route that its [summary](super::groups::SessionSummary) holds for; that summary |
 //! | `t` | bucket name | in the root: by group, the newest of the bucket's routes that the group's summary was carried over to |

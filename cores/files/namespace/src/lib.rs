@@ -52,6 +52,7 @@ mod layers;
 mod load;
 mod lookup;
 mod pages;
+mod pin;
 mod posix;
 mod query;
 mod records;
@@ -78,13 +79,14 @@ pub use command::{COMMAND_CHUNKS_MAX, Command, Reply, decode_answer};
 pub use former::not_yet;
 pub use groups::{
     Arrival, Arrived, BucketSummary, Cursor, Declined, Enrolled, Export, FORMER_MS, GroupCommand,
-    GroupState, Intent, IntentKind, Item, Located, Page, Pin, Prepare, ROOT, Route, Scope,
-    Selection, SessionSummary, TransferId, finished, unfinished,
+    GroupState, Intent, IntentKind, Item, Located, Page, Prepare, ROOT, Route, Scope, Selection,
+    SessionSummary, TransferId, finished, unfinished,
 };
 pub use guards::GuardSwap;
 pub use invariants::check_invariants;
 pub use join::{Joined, RUN_EXTENTS_MIN, scattered};
 pub use lookup::{Directory, Found, Lookup};
+pub use pin::Pin;
 pub use posix::OtherName;
 pub use query::Query;
 pub use records::{Counters, FileRecord};

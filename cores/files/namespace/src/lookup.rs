@@ -22,7 +22,8 @@ use onefold_files_layout::{ChunkRecord, Layout, Wanted};
 use onefold_types::{ChunkId, GroupId, SessionTag, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::groups::{Access, pins_of};
+use super::groups::Access;
+use super::pin::pins_of;
 use super::posix::question_access;
 use super::state::Stop;
 use super::target::WriteTargetExt;

@@ -10,7 +10,7 @@ use onefold_files_chunkserver::ReplicaReport;
 use onefold_files_layout::{ChunkState, Coded, Layout};
 use onefold_types::NodeId;
 
-use crate::plan::{Action, Nodes, Repair};
+use crate::plan::{self, Action, Nodes, Repair};
 use crate::queue::Need;
 
 fn is_good(coded: Coded<'_>, index: usize, nodes: &Nodes) -> bool {
@@ -68,6 +68,14 @@ pub(crate) fn missing(coded: Coded<'_>, nodes: &Nodes) -> Option<(Need, Vec<usiz
     missing.retain(|index| need.is_urgent() || !nodes.may_return(coded.holder(*index)));
     missing.sort_by_key(|index| (is_readable(index), nodes.may_return(coded.holder(*index))));
     (!missing.is_empty()).then_some((need, missing))
+}
+
+/// How urgently a chunk needs another file, whether it is coded or has copies.
+pub(crate) fn need_of(layout: &Layout, nodes: &Nodes) -> Option<Need> {
+    match layout.coded() {
+        Some(coded) => missing(coded, nodes).map(|(need, _)| need),
+        None => plan::need(layout.chunk, &layout.record, nodes),
+    }
 }
 
 /// The fragment that a chunk needs next, if one can be made; not on its old node if it is to be `elsewhere`.

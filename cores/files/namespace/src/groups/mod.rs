@@ -39,14 +39,13 @@ pub(super) use self::access::Access;
 pub use self::access::Scope;
 pub use self::cut::{finished, unfinished};
 pub use self::export::{Cursor, Export, Item, Page, Selection};
-pub use self::pins::Pin;
-pub(super) use self::pins::pins_of;
 pub use self::routes::{BucketSummary, Enrolled, FORMER_MS, Located, Route};
 pub use self::summaries::SessionSummary;
 pub use self::transfers::{Arrival, Arrived, Intent, IntentKind, Prepare, TransferId};
 pub(super) use self::transfers::{INTERNAL, is_internal};
 use super::command::{Command, Reply};
 use super::keys;
+use super::pin::Pin;
 use super::records::decode;
 use super::state::{Applied, Change};
 

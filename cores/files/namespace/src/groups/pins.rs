@@ -19,47 +19,20 @@ use onefold_files_api::content::Extent;
 use onefold_files_api::image::LoadStep;
 use onefold_files_api::import::ImportStep;
 use onefold_files_layout::{ChunkRecord, ChunkState};
-use onefold_table_core::{KeyRange, Order, TableError, View};
+use onefold_table_core::{KeyRange, TableError, View};
 use onefold_types::limits::CHUNK_BYTES_MAX;
 use onefold_types::{ChunkId, ChunkVersion, GroupId, NodeId, Timestamp};
-use serde::{Deserialize, Serialize};
 
 use super::super::chunks::{check_holds, get_chunk};
 use super::super::command::{COMMAND_CHUNKS_MAX, Command};
 use super::super::files::invalid;
 use super::super::keys;
+use super::super::pin::{Pin, get_pin, pins_in, pins_of};
 use super::super::query::Query;
-use super::super::records::{corrupt, decode, encode};
+use super::super::records::{corrupt, encode};
 use super::super::state::{Applied, Change};
 use super::routes::enrolled;
 use super::{Declined, GroupCommand, Item, ROOT};
-
-/// A group's right to refer to a chunk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Pin {
-    /// The chunk.
-    pub chunk: ChunkId,
-    /// The group.
-    pub group: GroupId,
-    /// Greater than that of every earlier pin.
-    pub number: u64,
-    /// Files may refer to the bytes before this.
-    pub end: u64,
-    /// They may refer to more, until the pin is closed.
-    pub is_open: bool,
-}
-
-fn get_pin(view: &dyn View, chunk: ChunkId, group: GroupId) -> Result<Option<Pin>, TableError> {
-    view.get(&keys::pin(chunk, group))?.map(|row| decode("pin", &row)).transpose()
-}
-
-fn pins_in(view: &dyn View, range: KeyRange, limit: usize) -> Result<Vec<Pin>, TableError> {
-    view.scan(range, Order::Ascending).take(limit).map(|pair| decode("pin", &pair?.1)).collect()
-}
-
-pub(crate) fn pins_of(view: &dyn View, chunk: ChunkId) -> Result<Vec<Pin>, TableError> {
-    pins_in(view, KeyRange::prefix(&keys::pins_of(chunk)), usize::MAX)
-}
 
 /// The open pins of groups that still exist.
 fn open_pins(view: &dyn View, chunk: ChunkId) -> Result<Vec<Pin>, TableError> {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::Holders;
 use crate::chunks::get_chunk;
 use crate::files::invalid;
-use crate::groups::pins_of;
+use crate::pin::pins_of;
 use crate::records::{decode, encode};
 use crate::state::{Applied, Change};
 use crate::{Query, ROOT, Reply, keys};
