@@ -12,6 +12,7 @@
 //! master.rs                the way to the root's leader, which places, seals, repairs and collects
 //! host.rs                  the core's exits: clock, calls, commands
 //! chunk/                   replicas on each node's disks, appends, fences
+//! compat/                  what only earlier releases need
 //! ```
 //!
 //! These are drivers: what they decide is in the crates of `cores/files`.
@@ -34,12 +35,9 @@ mod api;
 mod chunk;
 #[cfg(feature = "node")]
 mod commands;
-mod content;
 #[cfg(feature = "node")]
-// Not under test, where the harness itself would be warned of the module's tests.
-#[cfg_attr(not(test), deprecated(since = "0.3.0", note = "use the crates in `cores/files`"))]
-#[allow(deprecated)]
-pub mod core;
+mod compat;
+mod content;
 #[cfg(feature = "node")]
 mod durations;
 pub mod encryption;
@@ -81,6 +79,9 @@ pub use api::{
 };
 #[cfg(feature = "node")]
 pub use chunk::{ChunkError, DiskLatency, Disks, StoreError, StoredChunks};
+#[cfg(feature = "node")]
+#[allow(deprecated)]
+pub use compat::core;
 pub use content::{Content, Extent};
 #[cfg(feature = "node")]
 pub use durations::FilesDurations;

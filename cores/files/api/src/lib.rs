@@ -10,6 +10,7 @@
 
 extern crate alloc;
 
+mod compat;
 pub mod content;
 mod disks;
 mod error;

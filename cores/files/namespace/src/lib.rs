@@ -38,8 +38,8 @@ mod append;
 mod chores;
 mod chunks;
 mod command;
+mod compat;
 mod files;
-mod former;
 mod groups;
 mod growth;
 mod guards;
@@ -76,7 +76,7 @@ mod work;
 
 pub use chores::Chore;
 pub use command::{COMMAND_CHUNKS_MAX, Command, Reply, decode_answer};
-pub use former::not_yet;
+pub use compat::not_yet;
 pub use groups::{
     Arrival, Arrived, BucketSummary, Cursor, Declined, Enrolled, Export, FORMER_MS, GroupCommand,
     GroupState, Intent, IntentKind, Item, Located, Page, Prepare, ROOT, Route, Scope, Selection,

@@ -22,5 +22,5 @@ pub mod chunk {
 /// What the namespace's leader decides.
 pub mod master {
     pub use onefold_files_host::Grant;
-    pub use onefold_files_master::deprecated::*;
+    pub use onefold_files_master::compat::*;
 }

@@ -4,7 +4,7 @@ use alloc::format;
 
 use onefold_files_api::{FilesError, Setting};
 
-use super::Command;
+use crate::Command;
 
 /// The refusal of what needs a higher format level than the cluster has.
 pub fn not_yet(what: &str) -> FilesError {

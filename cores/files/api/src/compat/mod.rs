@@ -1,0 +1,3 @@
+//! What exists only because a release has promised it, or because its nodes may still run.
+
+mod requests;
