@@ -22,6 +22,8 @@ mod leadership;
 pub mod limits;
 mod location;
 mod locations;
+#[doc(hidden)]
+pub mod packed;
 #[cfg(feature = "std")]
 mod seldom;
 mod serialized;

@@ -10,6 +10,7 @@
 //! commands.rs              to the namespace, which knows what files there are and where they lie
 //! groups/                  its Raft groups, here or at nodes that have a replica
 //! master.rs                the way to the root's leader, which places, seals, repairs and collects
+//! heartbeat.rs             what each chunkserver tells that leader every second
 //! host.rs                  the core's exits: clock, calls, commands
 //! chunk/                   replicas on each node's disks, appends, fences
 //! compat/                  what only earlier releases need
@@ -44,6 +45,8 @@ pub mod encryption;
 #[cfg(feature = "node")]
 mod groups;
 mod hasher;
+#[cfg(feature = "node")]
+mod heartbeat;
 #[cfg(feature = "node")]
 mod host;
 #[cfg(feature = "node")]

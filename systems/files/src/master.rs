@@ -1,4 +1,4 @@
-//! The master as any node reaches it, and the calls that it answers: numbers 144 to 159, 612 and 619.
+//! The master as any node reaches it, and the calls that it answers: numbers 145 to 159, 612 and 619.
 //! What it does is in [`onefold_files_master`].
 
 use std::collections::BTreeMap;
@@ -6,21 +6,20 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use onefold_files_chunkserver::{Filling, HeartbeatRequest, Reporter, Slowness};
+use onefold_files_chunkserver::{Filling, Heartbeat, HeartbeatAnswer, Reporter};
 use onefold_files_client::router::Groups;
 use onefold_files_client::write::Allocator;
 use onefold_files_host::{Grant, Host};
 use onefold_files_layout::Layout;
 use onefold_files_master::{CodingRoom, Master, Stock, Voters};
-use onefold_transport::{
-    Class, LeaderSearch, Method, Peers, RemoteCode, RemoteError, Router, methods,
-};
+use onefold_transport::{LeaderSearch, Method, Peers, RemoteCode, RemoteError, Router, methods};
 use onefold_types::{ChunkId, Feature, NodeId, Timestamp};
 use tokio::sync::oneshot;
 
 use crate::api::{FilesError, FilesMetrics, NamespaceGroupInfo, Usage};
 use crate::chunk::Scrubber;
 use crate::chunk::methods::ScrubNow;
+use crate::heartbeat;
 use crate::host::NodeHost;
 use crate::storage::{Redundancy, Storage, StorageInfo};
 
@@ -35,10 +34,6 @@ const SUCCESSION_WAIT: Duration = Duration::from_secs(2);
 const SCRUB_TIMEOUT: Duration = Duration::from_secs(3);
 
 methods! {
-    /// Chunkserver to leader, about every second. The answer is the leader's term.
-    /// The body is the number of its disks that take new chunks, 32 bits little-endian; 0.2.0 sends none, and
-    /// ignores it. From 0.4.0 on the node's `Slowness` follows, and the answer's body has that of all slow nodes.
-    144 pub(crate) Heartbeat "files.heartbeat" HeartbeatRequest => u64, Peer on Cluster;
     /// Writer's node to leader: a new chunk, please.
     145 pub(crate) Allocate "files.allocate" NodeId => Result<Grant, FilesError>, Peer on Cluster;
     /// Writer's node to leader: these chunks get no more appends.
@@ -62,9 +57,6 @@ methods! {
     /// A group's leader to the root's: how much compaction may write as copies that have to be coded.
     619 GetCodingRoom "files.coding_room" Storage => Result<Option<CodingRoom>, FilesError>, Peer on Cluster;
 }
-
-/// The nodes that are slow, and at what.
-type Slow = BTreeMap<NodeId, Slowness>;
 
 /// The leader as any node reaches it.
 #[derive(Clone)]
@@ -284,24 +276,13 @@ impl Leader {
                 _ = ticks.tick() => {}
                 Ok(()) = leadership.changed() => reporter = Reporter::default(),
             }
-            let (nodes, writing) = (self.host.hosts().len(), writing());
-            let mut slowness = *self.host.0.slow.own.read();
-            let (mut request, disks) = {
-                let replicas = chunks.store().replicas();
-                slowness.writes |= replicas.writes_slowly();
-                slowness.reads |= replicas.reads_slowly();
-                (
-                    reporter.report(&replicas, nodes, replicas.free_bytes(), writing),
-                    replicas.writable_disks(),
-                )
-            };
-            (request.served, request.scrub) = (chunks.served(), self.scrubber.progress());
+            let heartbeat = self.next_heartbeat(&mut reporter, writing());
             let sent = Instant::now();
-            match self.heartbeat(request, disks, slowness).await {
-                Ok((term, slow)) => {
-                    self.host.0.slow.hear(slow, &self.peers);
-                    chunks.renew_lease(sent, term);
-                    if reporter.heard(term) {
+            match self.send_heartbeat(heartbeat).await {
+                Ok(answer) => {
+                    self.host.0.slow.hear(answer.slow_nodes, &self.peers);
+                    chunks.renew_lease(sent, answer.term);
+                    if reporter.heard(answer.term) {
                         ticks.reset_immediately();
                     }
                 }
@@ -310,36 +291,33 @@ impl Leader {
         }
     }
 
-    /// Sends a heartbeat once, and gives the leader's term and the slow nodes; the next one comes soon.
-    async fn heartbeat(
-        &self,
-        request: HeartbeatRequest,
-        disks: u32,
-        slowness: Slowness,
-    ) -> Result<(u64, Slow), FilesError> {
+    fn next_heartbeat(&self, reporter: &mut Reporter, writing: Vec<ChunkId>) -> Heartbeat {
+        let chunks = &self.host.0.chunks;
+        let nodes = self.host.hosts().len();
+        let mut slowness = *self.host.0.slow.own.read();
+        let replicas = chunks.store().replicas();
+        slowness.writes |= replicas.writes_slowly();
+        slowness.reads |= replicas.reads_slowly();
+        let mut heartbeat = reporter.report(&replicas, nodes, replicas.free_bytes(), writing);
+        drop(replicas);
+        heartbeat.slowness = slowness;
+        heartbeat.served = chunks.served();
+        heartbeat.scrub = self.scrubber.progress();
+        heartbeat
+    }
+
+    /// Tries once, since the next heartbeat comes soon.
+    async fn send_heartbeat(&self, heartbeat: Heartbeat) -> Result<HeartbeatAnswer, FilesError> {
         if self.master.term().is_ok() {
-            return take_heartbeat(&self.master, request, disks, slowness);
+            return self.master.heartbeat(heartbeat);
         }
-        let leader = self.known_leader()?;
-        let body = encode(&(disks.to_le_bytes(), slowness));
-        let heard = self
-            .peers
-            .call::<Heartbeat>(leader, Class::Call, &request, body, Reporter::TIMEOUT)
-            .await;
-        let (term, body) =
-            heard.map_err(|error| FilesError::Unavailable { reason: error.to_string() })?;
-        Ok((term, postcard::from_bytes(&body).unwrap_or_default()))
+        heartbeat::send(&self.peers, self.known_leader()?, heartbeat).await
     }
 
     /// Enters the leader's methods into the node's router.
     pub(crate) fn register(&self, router: &mut Router) {
         let master = self.master.clone();
-        router.node_call::<Heartbeat, _, _>(move |_, request, body| {
-            let disks = body.first_chunk().copied().map_or(1, u32::from_le_bytes);
-            let slowness = body.get(4..).and_then(|rest| postcard::from_bytes(rest).ok());
-            let answer = take_heartbeat(&master, request, disks, slowness.unwrap_or_default());
-            async move { leader_only(answer).map(|(term, slow)| (term, encode(&slow))) }
-        });
+        heartbeat::register(router, move |heartbeat| leader_only(master.heartbeat(heartbeat)));
         self.route::<Allocate, _>(router, async |own, _, writer| {
             own.allocate(Filling::Data, writer, Storage::Copies).await
         });
@@ -450,22 +428,6 @@ impl Allocator for ChunkAllocator {
         }
         self.leader.call::<SealChunks>(&vec![chunk]).await
     }
-}
-
-fn take_heartbeat(
-    master: &Master<NodeHost>,
-    request: HeartbeatRequest,
-    disks: u32,
-    slowness: Slowness,
-) -> Result<(u64, Slow), FilesError> {
-    master.set_disks(request.node, disks);
-    master.set_slowness(request.node, slowness);
-    let term = master.heartbeat(request)?;
-    Ok((term, master.slow_nodes(term)))
-}
-
-fn encode(value: &impl serde::Serialize) -> Bytes {
-    postcard::to_stdvec(value).expect("numbers can be encoded").into()
 }
 
 fn leader_only<T>(result: Result<T, FilesError>) -> Result<T, RemoteError> {

@@ -8,7 +8,6 @@
 //!
 //! All three are tagged records, so each can gain a field. `CONTRIBUTING.md` says how.
 
-mod packed;
 #[cfg(test)]
 mod tests;
 
@@ -154,7 +153,7 @@ pub struct ClusterReport {
     pub standby_lags: Vec<StandbyLag>,
 
     /// The services. Part `services`.
-    #[serde(with = "packed")]
+    #[serde(with = "onefold_types::packed")]
     pub services: Vec<ServiceInfo>,
     /// What holds the cluster up. Part `delays`.
     pub delays: Option<Delays>,
@@ -220,7 +219,7 @@ pub struct MemberReport {
     pub answered_ms: u64,
 
     /// Its ports and replicas. Part `status`.
-    #[serde(with = "packed")]
+    #[serde(with = "onefold_types::packed")]
     pub status: Option<NodeStatus>,
     /// Its background workers, by name. Part `details`.
     pub workers: Option<Vec<WorkerStatus>>,

@@ -1,9 +1,11 @@
 //! What a chunkserver tells the leader, and when (GFS section 3.1: HeartBeat messages).
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use onefold_files_api::Scrub;
+use onefold_types::tagged::Record;
 use onefold_types::{ChunkId, NodeId};
 use serde::{Deserialize, Serialize};
 
@@ -30,8 +32,11 @@ const QUIET_HEARTBEATS: usize = 10;
 const DAMAGED_MAX: usize = 100;
 
 /// A chunkserver tells that it lives, and a part of what it has.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HeartbeatRequest {
+///
+/// Its fields are tagged: an older leader skips a new one, and an older node leaves it at its default.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Heartbeat {
     /// Who tells it.
     pub node: NodeId,
     /// When the node looked at its replicas, no leader before this term could change them any more.
@@ -42,6 +47,10 @@ pub struct HeartbeatRequest {
     pub used_bytes: u64,
     /// How many these are.
     pub chunks: u64,
+    /// How many of its disks take new chunks.
+    pub writable_disks: u32,
+    /// What it is slow at.
+    pub slowness: Slowness,
     /// What other nodes read there since the last heartbeat.
     pub served: Served,
     /// How far they are verified.
@@ -51,11 +60,31 @@ pub struct HeartbeatRequest {
     /// Replicas that were found damaged and not replaced yet.
     pub damaged: Vec<ReplicaReport>,
     /// The next page of everything that the node has, from time to time.
+    #[serde(with = "onefold_types::packed")]
     pub page: Option<ReportPage>,
+}
+
+impl Record for Heartbeat {
+    const NAME: &'static str = "a chunkserver's heartbeat";
+}
+
+/// What the leader answers to a [`Heartbeat`]. Its fields are tagged, too.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HeartbeatAnswer {
+    /// The term that it leads in.
+    pub term: u64,
+    /// The nodes that answer, and are slow at something.
+    pub slow_nodes: BTreeMap<NodeId, Slowness>,
+}
+
+impl Record for HeartbeatAnswer {
+    const NAME: &'static str = "the answer to a heartbeat";
 }
 
 /// What a node is much slower at than the others, as it tells the leader, and the leader all nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Slowness {
     /// Storing chunks, on whichever of its disks.
     pub writes: bool,
@@ -65,7 +94,7 @@ pub struct Slowness {
     pub consensus: bool,
 }
 
-/// All replicas of a node in a range of chunks.
+/// All replicas of a node in a range of chunks. It travels as postcard, and so gains no field.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportPage {
     /// The range starts after this chunk, or with the first.
@@ -102,14 +131,15 @@ impl Reporter {
     /// How long a heartbeat may take.
     pub const TIMEOUT: Duration = Duration::from_secs(3);
 
-    /// The next heartbeat in a cluster of so many `nodes`; the driver adds what was served and verified.
+    /// The next heartbeat in a cluster of so many `nodes`; the driver adds what was served and verified, and what is
+    /// slow.
     pub fn report<W>(
         &mut self,
         replicas: &Replicas<W>,
         nodes: usize,
         free_bytes: u64,
         writing: Vec<ChunkId>,
-    ) -> HeartbeatRequest {
+    ) -> Heartbeat {
         let (chunks, used_bytes) = replicas.used();
         if core::mem::replace(&mut self.disk_changes, replicas.disk_changes)
             != replicas.disk_changes
@@ -130,12 +160,14 @@ impl Reporter {
             ReportPage { after: self.after, through: self.through, replicas }
         });
         self.obeyed = replicas.term();
-        HeartbeatRequest {
+        Heartbeat {
             node: replicas.node,
             term: self.obeyed,
             free_bytes,
             used_bytes,
             chunks,
+            writable_disks: replicas.writable_disks(),
+            slowness: Slowness::default(),
             served: Served::default(),
             scrub: Scrub::default(),
             writing,
@@ -169,8 +201,54 @@ impl Reporter {
 
 #[cfg(test)]
 mod tests {
+    use onefold_types::{ChunkVersion, tagged};
+
     use super::*;
     use crate::Summary;
+
+    #[test]
+    fn a_heartbeat_keeps_its_format_and_skips_later_fields() {
+        let replica = ReplicaReport {
+            chunk: ChunkId(9),
+            version: ChunkVersion(2),
+            length: 5,
+            sealed: true,
+            damaged: false,
+        };
+        let heartbeat = Heartbeat {
+            node: NodeId(3),
+            term: 4,
+            free_bytes: 5,
+            used_bytes: 6,
+            chunks: 7,
+            writable_disks: 12,
+            slowness: Slowness { writes: true, reads: true, consensus: true },
+            served: Served { bytes: 1, chunks: vec![(ChunkId(9), 1)] },
+            scrub: Scrub { runs: true, ..Scrub::default() },
+            writing: vec![ChunkId(8)],
+            damaged: vec![replica],
+            page: Some(ReportPage { after: None, through: None, replicas: vec![replica] }),
+        };
+        let stored = b"\xd9\xd9\xf7\x80\xad\x64node\x03\x64term\x04\x6afree_bytes\x05\x6aused_bytes\x06\
+            \x66chunks\x07\x6ewritable_disks\x0c\x65later\x01\
+            \x68slowness\xa3\x66writes\xf5\x65reads\xf5\x69consensus\xf5\
+            \x66served\xa2\x65bytes\x01\x66chunks\x81\x82\x09\x01\
+            \x65scrub\xa5\x65began\x00\x64runs\xf5\x65bytes\x00\x6everified_bytes\x00\x67damaged\x00\
+            \x67writing\x81\x08\
+            \x67damaged\x81\xa5\x65chunk\x09\x67version\x02\x66length\x05\x66sealed\xf5\x67damaged\xf4\
+            \x64page\x49\x01\x00\x00\x01\x09\x02\x05\x01\x00";
+        assert_eq!(tagged::decode::<Heartbeat>(stored).as_ref(), Ok(&heartbeat));
+        assert_eq!(tagged::decode(&tagged::encode(&heartbeat)), Ok(heartbeat));
+    }
+
+    #[test]
+    fn the_answer_keeps_its_format() {
+        let slowness = Slowness { reads: true, ..Slowness::default() };
+        let answer = HeartbeatAnswer { term: 4, slow_nodes: [(NodeId(2), slowness)].into() };
+        let stored = b"\xd9\xd9\xf7\x80\xa2\x64term\x04\x6aslow_nodes\xa1\x02\xa1\x65reads\xf5";
+        assert_eq!(tagged::decode::<HeartbeatAnswer>(stored).as_ref(), Ok(&answer));
+        assert_eq!(tagged::decode(&tagged::encode(&answer)), Ok(answer));
+    }
 
     #[test]
     fn pages_go_on_when_they_were_heard_and_begin_anew_for_another_leader() {

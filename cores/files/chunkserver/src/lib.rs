@@ -50,7 +50,7 @@ pub use fetch::{around_damage, fetch};
 pub use format::{CHUNK_FORMAT, Crc32c, DATA_AT, SLOT_AT};
 pub use fragments::Fragments;
 pub use free_space::{COMPACTION_LEFT_BYTES, Filling};
-pub use heartbeat::{HeartbeatRequest, ReportPage, Reporter, Slowness};
+pub use heartbeat::{Heartbeat, HeartbeatAnswer, ReportPage, Reporter, Slowness};
 pub use image::{Change, Image};
 pub use medium::{Identity, Medium};
 pub use primary::LEASE_MS;

@@ -48,7 +48,7 @@ use core::time::Duration;
 
 use lock_api::MutexGuard;
 use onefold_files_api::{ErrorKind, FilesError};
-use onefold_files_chunkserver::{HeartbeatRequest, Order, Slowness};
+use onefold_files_chunkserver::{Heartbeat, HeartbeatAnswer, Order};
 use onefold_files_host::{Host, Shared};
 use onefold_files_namespace::{Command, Reply};
 use onefold_table_core::SpaceView;
@@ -333,39 +333,35 @@ impl<H: Host> Master<H> {
         }
     }
 
-    /// Takes up how many disks of a node take new chunks. Comes before each of its heartbeats.
-    pub fn set_disks(&self, node: NodeId, count: u32) {
-        if let Some(term) = self.host.term() {
-            self.state(term).servers.set_disks(node, count);
-        }
-    }
-
-    /// Takes up what a node is slow at. Comes before each of its heartbeats.
-    pub fn set_slowness(&self, node: NodeId, slowness: Slowness) {
-        if let Some(term) = self.host.term() {
-            self.state(term).servers.set_slowness(node, self.now(), slowness);
-        }
-    }
-
-    /// The nodes that answer, and are slow at something.
-    pub fn slow_nodes(&self, term: u64) -> BTreeMap<NodeId, Slowness> {
-        self.state(term).servers.slow(self.now())
-    }
-
-    /// Takes up a chunkserver's heartbeat; answers the term.
+    /// Takes up a chunkserver's heartbeat.
     ///
     /// # Errors
     /// When this node does not lead.
-    pub fn heartbeat(&self, request: HeartbeatRequest) -> Result<u64, FilesError> {
-        let (term, now) = (self.term()?, self.now());
+    pub fn heartbeat(&self, heartbeat: Heartbeat) -> Result<HeartbeatAnswer, FilesError> {
+        let term = self.term()?;
+        let now = self.now();
         let mut state = self.state(term);
-        let HeartbeatRequest { node, free_bytes, used_bytes, chunks, scrub, .. } = request;
-        let HeartbeatRequest { served, writing, damaged, page, .. } = request;
+        let Heartbeat {
+            node,
+            term: obeyed_term,
+            free_bytes,
+            used_bytes,
+            chunks,
+            writable_disks,
+            slowness,
+            served,
+            scrub,
+            writing,
+            damaged,
+            page,
+        } = heartbeat;
         if !state.servers.is_alive(node, now) {
             state.nodes = None;
             state.scheduler.retries.reset_backoff();
             state.seals.reset_backoff();
         }
+        state.servers.set_disks(node, writable_disks);
+        state.servers.set_slowness(node, now, slowness);
         state.servers.served(node, now, served);
         state.servers.heard(node, now, (free_bytes, used_bytes, chunks));
         state.servers.verified(node, scrub);
@@ -374,7 +370,8 @@ impl<H: Host> Master<H> {
         }
         // What a node reports counts once it obeys this leader: an older one that does not know of
         // its end may still have replicas removed.
-        let is_free = request.term == term && state.repair.begin_examination(node);
+        let is_free = obeyed_term == term && state.repair.begin_examination(node);
+        let slow_nodes = state.servers.slow(now);
         drop(state);
         if is_free {
             let master = self.clone();
@@ -387,6 +384,6 @@ impl<H: Host> Master<H> {
                 master.state(term).repair.end_examination(node);
             });
         }
-        Ok(term)
+        Ok(HeartbeatAnswer { term, slow_nodes })
     }
 }

@@ -4,3 +4,4 @@
 #[cfg_attr(not(test), deprecated(since = "0.3.0", note = "use the crates in `cores/files`"))]
 #[allow(deprecated)]
 pub mod core;
+pub(crate) mod heartbeat;

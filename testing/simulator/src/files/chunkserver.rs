@@ -454,7 +454,6 @@ pub(super) async fn heartbeats(process: Process) {
         let free_bytes = process.world().node(process.id).disk.free_bytes();
         let disks = process.world().node(process.id).disk.in_service.clone();
         disks.into_iter().for_each(|it| process.step(Input::Disk(it, DiskEvent::Free(free_bytes))));
-        let disks = process.with(|running| running.replicas.writable_disks());
         let nodes = process.world().nodes.len();
         let mut beat = process.with(|running| {
             if greeted.replace(running.leader) != Some(running.leader) {
@@ -466,9 +465,9 @@ pub(super) async fn heartbeats(process: Process) {
         let (sent, obeyed) = (process.world().now, beat.term);
         let sent_ms = process.world().clock_ms(process.id);
         let hear = move |leader: Process| async move {
-            leader.master()?.set_disks(beat.node, disks);
+            let master = leader.master()?;
             leader.world().observe_heartbeat(&leader, beat.node);
-            leader.master()?.heartbeat(beat).ok()
+            master.heartbeat(beat).ok().map(|answer| answer.term)
         };
         let heard = process.call_leader(micros(Reporter::TIMEOUT), "beats", hear).await.flatten();
         let is_renewed = heard.is_some_and(|term| term >= obeyed);

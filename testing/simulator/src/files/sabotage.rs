@@ -3,7 +3,7 @@
 //! Each is a mistake that systems of this kind have made. They are made by the simulated drivers,
 //! which change what goes into the real cores and comes out of them; the cores stay as they are.
 
-use onefold_files_chunkserver::HeartbeatRequest;
+use onefold_files_chunkserver::Heartbeat;
 use onefold_files_namespace::Command;
 
 use super::world::{Process, World};
@@ -91,7 +91,7 @@ impl World {
     }
 
     /// Has the node look empty, or every replica in its report look whole, if that is the bug.
-    pub(super) fn spoil_report(&self, beat: &mut HeartbeatRequest) {
+    pub(super) fn spoil_report(&self, beat: &mut Heartbeat) {
         if self.sabotage == Some(Sabotage::UsageUnreported) {
             beat.used_bytes = 0;
         }

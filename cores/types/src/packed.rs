@@ -1,15 +1,17 @@
-//! A field of a report that travels as postcard in a byte string. In JSON it is as any other.
+//! A field of a [tagged](crate::tagged) value that travels as postcard in a byte string: `#[serde(with = "packed")]`.
+//! In JSON it is as any other.
 //!
-//! Every node has a port for each keyspace and each service. With the names of their fields, those of 500 nodes
-//! would not fit into a frame. This is only for released types, which cannot gain a field anyway.
+//! This is for long lists, which the names of their fields would make several times as large. Such a field's type
+//! cannot gain a field.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
-pub(super) fn serialize<T: Serialize, S: Serializer>(
-    value: &T,
-    serializer: S,
-) -> Result<S::Ok, S::Error> {
+/// Writes the field.
+///
+/// # Errors
+/// Those of the serializer.
+pub fn serialize<T: Serialize, S: Serializer>(value: &T, serializer: S) -> Result<S::Ok, S::Error> {
     if serializer.is_human_readable() {
         return value.serialize(serializer);
     }
@@ -17,7 +19,11 @@ pub(super) fn serialize<T: Serialize, S: Serializer>(
     serializer.serialize_bytes(&bytes)
 }
 
-pub(super) fn deserialize<'de, T: DeserializeOwned, D: Deserializer<'de>>(
+/// Reads the field.
+///
+/// # Errors
+/// When the bytes are not those of a `T`.
+pub fn deserialize<'de, T: DeserializeOwned, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<T, D::Error> {
     if deserializer.is_human_readable() {
