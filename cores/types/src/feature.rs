@@ -69,6 +69,8 @@ pub enum Feature {
     CopyOntoItself,
     /// Records and messages have [tagged fields](crate::tagged).
     TaggedRecords,
+    /// Commands name settings of buckets that the releases up to 0.3.0 have no variant for.
+    FurtherSettings,
 }
 
 impl Feature {
@@ -98,6 +100,7 @@ impl Feature {
             | Self::SeparateNames
             | Self::SessionSummaries
             | Self::CopyOntoItself
+            | Self::FurtherSettings
             | Self::TaggedRecords => 4,
         }
     }

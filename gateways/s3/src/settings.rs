@@ -1,7 +1,7 @@
 //! Settings of buckets as documents of ours: JSON in the namespace, whatever the XML was.
 
 use bytes::Bytes;
-use onefold_files::{Setting, VersionedFiles};
+use onefold_files::{BucketSetting, VersionedFiles};
 use s3s::{S3Result, s3_error};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -15,9 +15,10 @@ use crate::errors::from_files;
 pub(crate) async fn load<T: DeserializeOwned>(
     files: &dyn VersionedFiles,
     bucket: &str,
-    setting: Setting,
+    setting: impl Into<BucketSetting>,
 ) -> S3Result<Option<T>> {
-    let kept = files.setting(bucket, setting).await.map_err(|error| from_files(&error))?;
+    let setting: BucketSetting = setting.into();
+    let kept = files.bucket_setting(bucket, setting).await.map_err(|error| from_files(&error))?;
     parse(kept, bucket, setting)
 }
 
@@ -28,8 +29,9 @@ pub(crate) async fn load<T: DeserializeOwned>(
 pub(crate) fn parse<T: DeserializeOwned>(
     kept: Option<Bytes>,
     bucket: &str,
-    setting: Setting,
+    setting: impl Into<BucketSetting>,
 ) -> S3Result<Option<T>> {
+    let setting: BucketSetting = setting.into();
     let parsed = kept.map(|bytes| serde_json::from_slice(&bytes)).transpose();
     parsed.map_err(|error| {
         tracing::warn!(bucket, ?setting, %error, "a setting of a bucket is damaged");
@@ -44,10 +46,11 @@ pub(crate) fn parse<T: DeserializeOwned>(
 pub(crate) async fn store<T: Serialize>(
     files: &dyn VersionedFiles,
     bucket: &str,
-    setting: Setting,
+    setting: impl Into<BucketSetting>,
     value: Option<&T>,
 ) -> S3Result<()> {
+    let setting: BucketSetting = setting.into();
     let bytes = value.map(serde_json::to_vec).transpose();
     let bytes = bytes.map_err(|error| s3_error!(InternalError, "{error}"))?.map(Bytes::from);
-    files.set_setting(bucket, setting, bytes).await.map_err(|error| from_files(&error))
+    files.set_bucket_setting(bucket, setting, bytes).await.map_err(|error| from_files(&error))
 }

@@ -103,8 +103,10 @@ pub use onefold_files_namespace::{
 };
 pub use remote::{RemoteFiles, methods, vouchers};
 
-// The protocol between mounts and nodes is internal, although the client re-exports this crate.
+// The protocol between mounts and nodes, and the full list of settings, are internal, although the client re-exports this crate.
 #[doc(hidden)]
 pub use onefold_files_api::mount;
+#[doc(hidden)]
+pub use onefold_files_api::settings::BucketSetting;
 #[doc(hidden)]
 pub use remote::{MountClient, MountError, StoredBytes};

@@ -9,6 +9,7 @@ use onefold_files_namespace::{Command, FileRecord, Found, Lookup, Reply};
 use onefold_replica::Consistency;
 use onefold_types::ClusterTime;
 
+use crate::api::settings::BucketSetting;
 use crate::api::{
     BucketInfo, CopyOptions, CreateOptions, FileInfo, FilePath, FileReader, FileSystem, FileWriter,
     FilesError, HeaderChanges, RemoveTarget, Removed, Response, Setting, Version, VersionPage,
@@ -132,7 +133,18 @@ impl<F: Hosted> VersionedFiles for F {
     }
 
     async fn setting(&self, bucket: &str, setting: Setting) -> Result<Option<Bytes>, FilesError> {
-        Ok(self.settings(bucket, &[setting], None).await?.pop().flatten())
+        self.bucket_setting(bucket, setting.into()).await
+    }
+
+    async fn bucket_setting(
+        &self,
+        bucket: &str,
+        setting: BucketSetting,
+    ) -> Result<Option<Bytes>, FilesError> {
+        let lookup = Lookup::Settings(bucket.to_owned(), vec![setting]);
+        let found = self.look_up(lookup, Consistency::Linearizable).await?;
+        let mut values: Vec<Option<Bytes>> = found.try_into()?;
+        Ok(values.pop().flatten())
     }
 
     async fn settings(
@@ -142,7 +154,7 @@ impl<F: Hosted> VersionedFiles for F {
         lag_max: Option<Duration>,
     ) -> Result<Vec<Option<Bytes>>, FilesError> {
         let consistency = lag_max.map_or(Consistency::Linearizable, Consistency::BoundedStale);
-        self.look_up(Lookup::Settings(bucket.to_owned(), settings.to_vec()), consistency)
+        self.look_up(Lookup::Settings(bucket.to_owned(), from_released(settings)), consistency)
             .await?
             .try_into()
     }
@@ -153,7 +165,8 @@ impl<F: Hosted> VersionedFiles for F {
         settings: &[Setting],
         key: &str,
     ) -> Result<(Vec<Option<Bytes>>, Option<FileReader>), FilesError> {
-        let lookup = Lookup::SettingsAndFile(bucket.to_owned(), settings.to_vec(), key.to_owned());
+        let lookup =
+            Lookup::SettingsAndFile(bucket.to_owned(), from_released(settings), key.to_owned());
         let (settings, file): (_, Option<FileRecord>) =
             self.look_up(lookup, Consistency::Linearizable).await?.try_into()?;
         Ok((settings, file.map(|file| self.reader_of(file)).transpose()?))
@@ -177,7 +190,8 @@ impl<F: Hosted> VersionedFiles for F {
         &self,
         setting: Setting,
     ) -> Result<Vec<(BucketInfo, Option<Bytes>)>, FilesError> {
-        self.look_up(Lookup::Buckets(Some(setting)), Consistency::Linearizable).await?.try_into()
+        let lookup = Lookup::Buckets(Some(setting.into()));
+        self.look_up(lookup, Consistency::Linearizable).await?.try_into()
     }
 
     async fn create_bucket_with(
@@ -188,8 +202,10 @@ impl<F: Hosted> VersionedFiles for F {
         if settings.is_empty() {
             return self.create_bucket(bucket).await;
         }
-        let command =
-            Command::CreateBucketWith { bucket: bucket.to_owned(), settings: settings.clone() };
+        let convert =
+            |(setting, value): &(Setting, Bytes)| (BucketSetting::from(*setting), value.clone());
+        let converted = settings.iter().map(convert).collect();
+        let command = Command::CreateBucketWith { bucket: bucket.to_owned(), settings: converted };
         match (self.change(command).await, &settings[..]) {
             // The commands of the former release take two steps, which harms no tags.
             (Err(FilesError::Invalid { .. }), [(Setting::Tagging, tags)]) => {
@@ -206,6 +222,19 @@ impl<F: Hosted> VersionedFiles for F {
         setting: Setting,
         value: Option<Bytes>,
     ) -> Result<(), FilesError> {
+        self.set_bucket_setting(bucket, setting.into(), value).await
+    }
+
+    async fn set_bucket_setting(
+        &self,
+        bucket: &str,
+        setting: BucketSetting,
+        value: Option<Bytes>,
+    ) -> Result<(), FilesError> {
         self.change(Command::SetSetting { bucket: bucket.to_owned(), setting, value }).await
     }
+}
+
+fn from_released(settings: &[Setting]) -> Vec<BucketSetting> {
+    settings.iter().copied().map(BucketSetting::from).collect()
 }

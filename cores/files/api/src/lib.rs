@@ -29,9 +29,12 @@ pub mod mount;
 mod path;
 pub mod repairs;
 pub mod request;
+#[doc(hidden)]
+pub mod settings;
 pub mod storage;
 mod versions;
 
+pub use compat::Setting;
 pub use disks::{DiskInfo, DiskState};
 pub use error::{ErrorKind, FilesError};
 pub use groups::{NamespaceGroupInfo, PlacedBucket};
@@ -44,6 +47,6 @@ pub use info::{
 pub use metrics::FilesMetrics;
 pub use path::{FilePath, validate_bucket_name, validate_key};
 pub use versions::{
-    HeaderChanges, RemoveCondition, RemoveTarget, Removed, Setting, VERSION_HEADER, Version,
-    VersionEntry, VersionPage, Versioning, VersionsRequest,
+    HeaderChanges, RemoveCondition, RemoveTarget, Removed, VERSION_HEADER, Version, VersionEntry,
+    VersionPage, Versioning, VersionsRequest,
 };

@@ -7,7 +7,6 @@ use core::cmp::{Ordering, Reverse};
 use core::fmt;
 use core::str::FromStr;
 
-use bytes::Bytes;
 use onefold_types::limits::CHUNK_REPLICAS;
 use serde::{Deserialize, Serialize};
 
@@ -90,22 +89,13 @@ pub enum Storage {
 }
 
 impl Storage {
-    /// Its number among the settings of a bucket. No [`Setting`](super::Setting) has it: that type is released, and
-    /// gets no further variant.
+    /// Reads the value of a bucket's setting. It is stored as text, since images carry it to other clusters.
+    ///
+    /// # Errors
+    /// `Invalid` if it names no storage.
     #[doc(hidden)]
-    pub const SETTING: u8 = 128;
-
-    /// Reads the value of that setting; none if it names no storage. It is stored as text, since images carry it to
-    /// other clusters.
-    #[doc(hidden)]
-    pub fn from_setting(value: &[u8]) -> Option<Self> {
-        str::from_utf8(value).ok()?.parse().ok()
-    }
-
-    /// That of a bucket whose image has these settings.
-    pub fn among(settings: &[(u8, Bytes)]) -> Self {
-        let own = settings.iter().find(|(number, _)| *number == Self::SETTING);
-        own.and_then(|(_, value)| Self::from_setting(value)).unwrap_or_default()
+    pub fn from_setting(value: &[u8]) -> Result<Self, FilesError> {
+        String::from_utf8_lossy(value).parse()
     }
 }
 

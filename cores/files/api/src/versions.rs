@@ -1,4 +1,4 @@
-//! Versions of files and the settings of buckets: what only the S3 gateway asks for.
+//! Versions of files: what only the S3 gateway asks for.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -158,30 +158,3 @@ pub struct Removed {
 /// Headers among a file's attributes, changed or expected: `None` removes one, or means that there is
 /// none.
 pub type HeaderChanges = Vec<(String, Option<String>)>;
-
-/// What a bucket can be told besides versioning. The namespace keeps each as the bytes that it was
-/// given.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Setting {
-    /// Tags of the bucket.
-    Tagging,
-    /// Which web pages may use it.
-    Cors,
-    /// What expires when.
-    Lifecycle,
-    /// That versions can be locked, and for how long new ones are. A bucket that has it keeps its
-    /// versioning enabled.
-    ObjectLock,
-    /// Who may do what with it.
-    Policy,
-    /// Whether it can be open to anybody.
-    PublicAccess,
-    /// Whether it owns its objects.
-    Ownership,
-    /// Whose it is, if not the first account's.
-    Owner,
-    /// Whom its access control list lets in.
-    Grants,
-    /// That new files are encrypted unasked.
-    Encryption,
-}

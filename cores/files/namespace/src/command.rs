@@ -11,9 +11,10 @@ use onefold_files_api::content::{Content, Extent};
 use onefold_files_api::image::Load;
 use onefold_files_api::import::Import;
 use onefold_files_api::mount::{MountCommand, Outcome, Target};
+use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::{
     Appended, Condition, CopyOptions, CreateOptions, FileInfo, FilePath, FilesError, FinishOptions,
-    HeaderChanges, Quota, Removal, RemoveTarget, Removed, Setting, Totals, Version, Versioning,
+    HeaderChanges, Quota, Removal, RemoveTarget, Removed, Totals, Version, Versioning,
 };
 use onefold_files_layout::ChunkRecord;
 use onefold_types::{ChunkId, ChunkVersion, NodeId, Term, serialize_after};
@@ -148,7 +149,7 @@ pub enum Command {
     },
     SetSetting {
         bucket: String,
-        setting: Setting,
+        setting: BucketSetting,
         value: Option<Bytes>,
     },
     RemoveVersions {
@@ -249,7 +250,7 @@ pub enum Command {
     Exchange(FilePath),
     CreateBucketWith {
         bucket: String,
-        settings: Vec<(Setting, Bytes)>,
+        settings: Vec<(BucketSetting, Bytes)>,
     },
     Load(Load),
     Group(GroupCommand),

@@ -7,9 +7,10 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use onefold_files_api::content::Content;
+use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::{
     Attributes, Condition, CopyOptions, CreateOptions, FileInfo, FilePath, FilesError, Quota,
-    Removal, Setting, Totals, Version, Versioning, limits, validate_bucket_name, validate_key,
+    Removal, Totals, Version, Versioning, limits, validate_bucket_name, validate_key,
 };
 use onefold_table_core::{KeyRange, Order, TableError, View};
 
@@ -143,7 +144,7 @@ impl Change<'_> {
     pub(super) fn create_bucket_with(
         &mut self,
         bucket: &str,
-        settings: Vec<(Setting, Bytes)>,
+        settings: Vec<(BucketSetting, Bytes)>,
     ) -> Applied<Reply> {
         self.create_bucket(bucket)?;
         for (setting, value) in settings {

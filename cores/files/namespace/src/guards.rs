@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use onefold_files_api::FilesError;
+use onefold_files_api::settings::BucketSetting;
 use onefold_table_core::{TableError, View};
 use serde::{Deserialize, Serialize};
 
@@ -37,7 +38,8 @@ pub struct GuardSwap {
 
 /// The owners and values of a bucket's guards, the most recently changed one last.
 fn guards(view: &dyn View, bucket: BucketId) -> Result<Vec<(u64, Bytes)>, TableError> {
-    view.get(&keys::guards(bucket))?.map_or(Ok(Vec::new()), |row| decode("guards", &row))
+    let row = view.get(&keys::setting(bucket, BucketSetting::Guards))?;
+    row.map_or(Ok(Vec::new()), |row| decode("guards", &row))
 }
 
 impl Query<'_> {
@@ -66,7 +68,7 @@ impl Change<'_> {
             guards.remove(0);
         }
         guards.push((owner, next));
-        self.table.put(keys::guards(id), encode(&guards));
+        self.table.put(keys::setting(id, BucketSetting::Guards), encode(&guards));
         self.dispatch(command)
     }
 }

@@ -17,7 +17,7 @@
 //! | `O` | chunk | chunks that are not sealed yet |
 //! | `P` | upload, part number | [`PartRecord`](super::records::PartRecord) |
 //! | `R` | node, chunk or fragment | replicas and fragments by node |
-//! | `S` | bucket, setting | a setting of the bucket, as it was given |
+//! | `S` | bucket, setting | the value of a [`BucketSetting`] |
 //! | `T` | time, number | [`RemovedRecord`](super::records::RemovedRecord): removed, since when |
 //! | `U` | bucket, key (escaped), upload | [`UploadRecord`](super::records::UploadRecord) |
 //! | `V` | bucket, key (escaped), sequence (inverted) | [`VersionRecord`](super::versions::VersionRecord) |
@@ -45,9 +45,8 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use onefold_files_api::Setting;
 use onefold_files_api::mount::{Ino, MountId};
-use onefold_files_api::storage::Storage;
+use onefold_files_api::settings::BucketSetting;
 use onefold_files_layout::Class;
 use onefold_types::{ChunkId, GroupId, NodeId, Timestamp};
 
@@ -344,22 +343,8 @@ pub(super) fn null_version(bucket: BucketId, name: &str) -> Vec<u8> {
     whole_name(b'L', bucket, name)
 }
 
-pub(super) fn setting(bucket: BucketId, setting: Setting) -> Vec<u8> {
-    key(b'S', &[bucket.0], &[setting as u8])
-}
-
-pub(super) fn storage_setting(bucket: BucketId) -> Vec<u8> {
-    key(b'S', &[bucket.0], &[Storage::SETTING])
-}
-
-/// A setting with a number that no [`Setting`] has: the attributes of the bucket's top directory.
-pub(super) fn root_marker(bucket: BucketId) -> Vec<u8> {
-    key(b'S', &[bucket.0], &[129])
-}
-
-/// Another such setting: the bucket's [guards](super::guards).
-pub(super) fn guards(bucket: BucketId) -> Vec<u8> {
-    key(b'S', &[bucket.0], &[130])
+pub(super) fn setting(bucket: BucketId, setting: BucketSetting) -> Vec<u8> {
+    key(b'S', &[bucket.0], &[setting.number()])
 }
 
 /// What the keys of leases start with.

@@ -153,8 +153,7 @@ impl Change<'_> {
         if let Some(marker) = info.as_ref().filter(|it| slot.key.is_empty() && it.size == 0)
             && self.is_at_level_3()?
         {
-            self.table.put(keys::root_marker(self.bucket(bucket)?.id), encode(marker));
-            return Ok(());
+            return self.put_top_marker(bucket, marker);
         }
         let is_sound = !slot.key.is_empty()
             && info.as_ref().map_or(0, |info| info.size) == content.size()

@@ -13,9 +13,10 @@ use onefold_files_api::content::Content;
 use onefold_files_api::image::BucketPlace;
 use onefold_files_api::mount::{MountInfo, Outcome, Question, Target};
 use onefold_files_api::request::{Request, Response, WriteTarget};
+use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::storage::{FilesPage, Storage};
 use onefold_files_api::{
-    BucketInfo, FilePath, FilesError, Setting, SplitRequest, Version, VersionPage, Versioning,
+    BucketInfo, FilePath, FilesError, SplitRequest, Version, VersionPage, Versioning,
     VersionsRequest,
 };
 use onefold_files_layout::{ChunkRecord, Layout, Wanted};
@@ -46,9 +47,9 @@ pub enum Lookup {
     /// Whether a bucket has versions.
     Versioning(String),
     /// Settings of a bucket.
-    Settings(String, Vec<Setting>),
+    Settings(String, Vec<BucketSetting>),
     /// The buckets of one group, each with a setting.
-    Buckets(Option<Setting>),
+    Buckets(Option<BucketSetting>),
     /// Whether a write would be taken, and then what `WriteSettings` finds.
     Target(WriteTarget),
     /// Whether a bucket encrypts by default; false if there is none.
@@ -78,7 +79,7 @@ pub enum Lookup {
     /// The groups beside the root.
     Groups,
     /// Those, all routes, and the root's own buckets with a setting.
-    Directory(Option<Setting>),
+    Directory(Option<BucketSetting>),
     /// The buckets of one group, for the balancer.
     Summaries,
     /// The totals of one group.
@@ -92,7 +93,7 @@ pub enum Lookup {
     /// A bucket, although it may be frozen.
     Frozen(String),
     /// Settings of a bucket, and a file of it if there is one.
-    SettingsAndFile(String, Vec<Setting>, String),
+    SettingsAndFile(String, Vec<BucketSetting>, String),
     /// Whether a bucket encrypts by default, and its storage setting.
     WriteSettings(String),
     /// Those of a group's claims that the root does not have.
@@ -341,7 +342,7 @@ impl Lookup {
 
 fn buckets_with(
     query: &Query<'_>,
-    setting: Option<Setting>,
+    setting: Option<BucketSetting>,
 ) -> Result<Vec<(BucketInfo, Option<Bytes>)>, FilesError> {
     let with = |bucket: BucketInfo| {
         let value = setting.map(|setting| query.setting(&bucket.name, setting)).transpose()?;

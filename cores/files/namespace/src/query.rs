@@ -10,10 +10,11 @@ use core::str;
 use bytes::Bytes;
 use onefold_files_api::content::Content;
 use onefold_files_api::image::HIDDEN;
+use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::{
     BucketInfo, Condition, FilePath, FilesError, ListEntry, ListPage, ListRequest, PartInfo,
-    PartPage, RecordPage, RemovedInfo, Setting, Totals, UploadInfo, UploadPage, Version,
-    VersionPage, Versioning, VersionsRequest, limits,
+    PartPage, RecordPage, RemovedInfo, Totals, UploadInfo, UploadPage, Version, VersionPage,
+    Versioning, VersionsRequest, limits,
 };
 use onefold_files_layout::{ChunkRecord, ChunkState};
 use onefold_table_core::{KeyRange, Order, View};
@@ -139,14 +140,14 @@ impl Query<'_> {
     }
 
     /// A setting of a bucket.
-    pub fn setting(&self, bucket: &str, setting: Setting) -> Answer<Option<Bytes>> {
+    pub fn setting(&self, bucket: &str, setting: BucketSetting) -> Answer<Option<Bytes>> {
         Ok(self.0.get(&keys::setting(self.bucket_id(bucket)?, setting))?)
     }
 
     /// Several settings, in the order of `settings`.
-    pub fn settings(&self, bucket: &str, settings: &[Setting]) -> Answer<Vec<Option<Bytes>>> {
+    pub fn settings(&self, bucket: &str, settings: &[BucketSetting]) -> Answer<Vec<Option<Bytes>>> {
         let bucket = self.bucket_id(bucket)?;
-        let get = |setting: &Setting| Ok(self.0.get(&keys::setting(bucket, *setting))?);
+        let get = |setting: &BucketSetting| Ok(self.0.get(&keys::setting(bucket, *setting))?);
         settings.iter().map(get).collect()
     }
 

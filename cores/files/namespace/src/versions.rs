@@ -11,8 +11,9 @@ use alloc::format;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 
+use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::{
-    Attributes, FileInfo, FilesError, HeaderChanges, Removal, RemoveTarget, Removed, Setting,
+    Attributes, FileInfo, FilesError, HeaderChanges, Removal, RemoveTarget, Removed,
     VERSION_HEADER, Version, Versioning, limits, lock,
 };
 use onefold_table_core::{KeyRange, Order, TableError, View};
@@ -160,7 +161,7 @@ impl Change<'_> {
             let reason = "versioning can be suspended, but not undone".to_owned();
             return Err(FilesError::Invalid { reason }.into());
         }
-        let lock = keys::setting(record.id, Setting::ObjectLock);
+        let lock = keys::setting(record.id, BucketSetting::ObjectLock);
         if versioning == Versioning::Suspended && self.table.get(&lock)?.is_some() {
             let reason = "versions can be locked here, so versioning stays enabled".to_owned();
             return Err(FilesError::Invalid { reason }.into());
@@ -174,9 +175,13 @@ impl Change<'_> {
     pub(super) fn set_setting(
         &mut self,
         bucket: &str,
-        setting: Setting,
+        setting: BucketSetting,
         value: Option<bytes::Bytes>,
     ) -> Applied<Reply> {
+        if !setting.is_document() {
+            let reason = format!("the setting {setting:?} has a command of its own");
+            return Err(FilesError::Invalid { reason }.into());
+        }
         let key = keys::setting(self.bucket(bucket)?.id, setting);
         match value {
             None => self.table.delete(key),
@@ -199,7 +204,7 @@ impl Change<'_> {
         if record.versioning != Versioning::Enabled {
             return Ok(());
         }
-        let setting = self.table.get(&keys::setting(record.id, Setting::ObjectLock))?;
+        let setting = self.table.get(&keys::setting(record.id, BucketSetting::ObjectLock))?;
         Ok(setting
             .map_or(Ok(()), |setting| lock::apply_default(attributes, &setting, self.time))?)
     }

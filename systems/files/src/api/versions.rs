@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use onefold_types::{ClusterTime, Timestamp};
 
+use super::settings::BucketSetting;
 use super::{
     BucketInfo, CopyOptions, CreateOptions, FileInfo, FilePath, FileReader, FileSystem, FileWriter,
     FilesError, HeaderChanges, RemoveTarget, Removed, Setting, Version, VersionPage, Versioning,
@@ -211,4 +212,27 @@ pub trait VersionedFiles: FileSystem {
         setting: Setting,
         value: Option<Bytes>,
     ) -> Result<(), FilesError>;
+
+    /// As [`setting`](Self::setting), also for those that [`Setting`] lacks.
+    #[doc(hidden)]
+    async fn bucket_setting(
+        &self,
+        bucket: &str,
+        setting: BucketSetting,
+    ) -> Result<Option<Bytes>, FilesError> {
+        let released = Setting::try_from(setting)?;
+        self.setting(bucket, released).await
+    }
+
+    /// As [`set_setting`](Self::set_setting), also for those that [`Setting`] lacks.
+    #[doc(hidden)]
+    async fn set_bucket_setting(
+        &self,
+        bucket: &str,
+        setting: BucketSetting,
+        value: Option<Bytes>,
+    ) -> Result<(), FilesError> {
+        let released = Setting::try_from(setting)?;
+        self.set_setting(bucket, released, value).await
+    }
 }

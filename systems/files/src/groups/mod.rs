@@ -272,6 +272,9 @@ impl NamespaceGroups {
         if !self.has(Feature::Mounts) && command.is_of_mounts() {
             self.require(Feature::Mounts, "keeping the files of mounts").await?;
         }
+        if let Some(feature) = command.feature_of_settings() {
+            self.require(feature, "this setting of a bucket").await?;
+        }
         match self.level().await? {
             1 => Ok(command.clone().into_former()?.encode()),
             _ => Ok(command.encode()),

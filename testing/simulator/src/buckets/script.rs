@@ -3,9 +3,10 @@
 
 use onefold_files_api::{
     Attributes, Condition, CopyOptions, CreateOptions, FilePath, FilesError, FinishOptions, Quota,
-    Removal, RemoveTarget, Setting, VersionEntry, VersionPage, Versioning, VersionsRequest,
+    Removal, RemoveTarget, VersionEntry, VersionPage, Versioning, VersionsRequest,
     content::{Content, Extent},
     request::{Request, Response},
+    settings::BucketSetting,
 };
 use onefold_files_namespace::{Command, Found, Lookup, Reply};
 
@@ -173,9 +174,11 @@ impl Script {
                 bucket,
                 quota: Quota { files: Some(self.random.within(20..=400)), bytes: None },
             },
-            62 => {
-                Command::SetSetting { bucket, setting: Setting::Tagging, value: Some(key.into()) }
-            }
+            62 => Command::SetSetting {
+                bucket,
+                setting: BucketSetting::Tagging,
+                value: Some(key.into()),
+            },
             _ => {
                 self.run(Command::CreateBucket { bucket: "script-4".to_owned() }).await;
                 Command::DeleteBucket { bucket: "script-4".to_owned() }
@@ -239,7 +242,7 @@ impl Script {
                 lines.push(format!("{:?} {:?} {:?}", info.used, info.quota, info.versioning));
             }
             let tags =
-                self.client.read(|| Lookup::Settings(bucket(), vec![Setting::Tagging])).await;
+                self.client.read(|| Lookup::Settings(bucket(), vec![BucketSetting::Tagging])).await;
             lines.push(format!("{tags:?}"));
             for VersionEntry { key, file: info, is_latest, .. } in self.versions(name).await {
                 let file = FilePath::new(name, &key).expect("a valid path");

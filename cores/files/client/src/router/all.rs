@@ -13,7 +13,8 @@ use futures_util::stream::FuturesUnordered;
 use onefold_files_api::image::{Load, LoadStep};
 use onefold_files_api::mount::{MountInfo, Mounts};
 use onefold_files_api::request::{Request, Response};
-use onefold_files_api::{BucketInfo, FilesError, Setting, SplitPage, SplitRequest, Usage};
+use onefold_files_api::settings::BucketSetting;
+use onefold_files_api::{BucketInfo, FilesError, SplitPage, SplitRequest, Usage};
 use onefold_files_namespace::{
     Command, Counters, Directory, Enrolled, Lookup, ROOT, Reply, SplitFiles,
 };
@@ -41,7 +42,7 @@ impl Router<'_> {
     ///
     /// # Errors
     /// When a group that has buckets does not answer.
-    pub async fn buckets(self, setting: Option<Setting>) -> Result<Vec<Listed>, FilesError> {
+    pub async fn buckets(self, setting: Option<BucketSetting>) -> Result<Vec<Listed>, FilesError> {
         let Directory { groups, routes, buckets } =
             self.read(ROOT, Lookup::Directory(setting)).await?;
         let list = |group| async move {
@@ -66,7 +67,11 @@ impl Router<'_> {
         Ok(all.into_values().collect())
     }
 
-    async fn bucket(self, bucket: String, setting: Option<Setting>) -> Result<Listed, FilesError> {
+    async fn bucket(
+        self,
+        bucket: String,
+        setting: Option<BucketSetting>,
+    ) -> Result<Listed, FilesError> {
         let settings = Lookup::Settings(bucket.clone(), Vec::from_iter(setting));
         let mut values: Vec<Option<Bytes>> =
             self.look_up(settings, Consistency::Linearizable).await?.try_into()?;

@@ -1,10 +1,12 @@
-//! Commands as release 0.1.0 knows them, for as long as one of its nodes may have to read them.
+//! Commands as earlier releases know them, for as long as one of their nodes may have to read them.
 
 use alloc::format;
 
-use onefold_files_api::{FilesError, Setting};
+use onefold_files_api::FilesError;
+use onefold_files_api::settings::BucketSetting;
+use onefold_types::Feature;
 
-use crate::Command;
+use crate::{Command, GroupCommand};
 
 /// The refusal of what needs a higher format level than the cluster has.
 pub fn not_yet(what: &str) -> FilesError {
@@ -16,7 +18,20 @@ pub fn not_yet(what: &str) -> FilesError {
 }
 
 impl Command {
-    /// What the former release would have done in its place.
+    /// What the cluster's level must have for the settings that it names. A replica stops at one that it does not know.
+    pub fn feature_of_settings(&self) -> Option<Feature> {
+        match self {
+            Self::SetSetting { setting, .. } => setting.feature(),
+            Self::CreateBucketWith { settings, .. }
+            | Self::Group(GroupCommand::Create { settings, .. }) => {
+                let features = settings.iter().filter_map(|(setting, _)| setting.feature());
+                features.max_by_key(|feature| feature.level())
+            }
+            _ => None,
+        }
+    }
+
+    /// What release 0.1.0 would have done in its place.
     ///
     /// # Errors
     /// `Invalid` for what it could not do.
@@ -30,10 +45,10 @@ impl Command {
             Self::CreateBucketWith { .. } => {
                 return Err(not_yet("creating a bucket with ACLs or another owner"));
             }
-            Self::SetSetting { setting: Setting::Owner | Setting::Grants, .. } => {
+            Self::SetSetting { setting: BucketSetting::Owner | BucketSetting::Grants, .. } => {
                 return Err(not_yet("a bucket's ACL"));
             }
-            Self::SetSetting { setting: Setting::Encryption, .. } => {
+            Self::SetSetting { setting: BucketSetting::Encryption, .. } => {
                 return Err(not_yet("a bucket's default encryption"));
             }
             Self::Rename { condition, .. } | Self::CompleteUpload { condition, .. } => {
@@ -66,6 +81,17 @@ mod tests {
     use onefold_types::Term;
 
     use super::*;
+
+    #[test]
+    fn a_setting_that_no_release_names_waits_for_its_level() {
+        let create = |setting| Command::CreateBucketWith {
+            bucket: "bucket".to_owned(),
+            settings: vec![(BucketSetting::Cors, "".into()), (setting, "".into())],
+        };
+        assert_eq!(create(BucketSetting::Encryption).feature_of_settings(), None);
+        let needed = create(BucketSetting::Storage).feature_of_settings();
+        assert_eq!(needed, Some(Feature::FurtherSettings));
+    }
 
     #[test]
     fn new_commands_become_old_ones_or_are_refused() {

@@ -30,7 +30,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use onefold_files_api::{FilesError, Setting, Totals};
+use onefold_files_api::settings::BucketSetting;
+use onefold_files_api::{FilesError, Totals};
 use onefold_table_core::{TableError, View};
 use onefold_types::{ChunkId, GroupId};
 use serde::{Deserialize, Serialize};
@@ -88,7 +89,7 @@ pub enum GroupCommand {
     /// Source: holds something of a bucket for a transfer.
     Prepare { id: TransferId, bucket: String, what: Prepare },
     /// Root: creates a bucket that is frozen for its move.
-    Create { id: TransferId, bucket: String, settings: Vec<(Setting, Bytes)> },
+    Create { id: TransferId, bucket: String, settings: Vec<(BucketSetting, Bytes)> },
     /// Source: what is held is neither changed nor read until `Finish`.
     Freeze(TransferId),
     /// Target: takes in items, and answers how many. The source is frozen if it `is_urgent`.

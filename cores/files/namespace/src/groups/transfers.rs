@@ -15,9 +15,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use onefold_files_api::{
-    CopyOptions, FilePath, FilesError, Removal, Setting, Totals, Version, Versioning,
-};
+use onefold_files_api::settings::BucketSetting;
+use onefold_files_api::{CopyOptions, FilePath, FilesError, Removal, Totals, Version, Versioning};
 use onefold_table_core::{KeyRange, Order, View};
 use onefold_types::GroupId;
 use serde::{Deserialize, Serialize};
@@ -253,7 +252,7 @@ impl Change<'_> {
         &mut self,
         id: TransferId,
         bucket: String,
-        settings: Vec<(Setting, Bytes)>,
+        settings: Vec<(BucketSetting, Bytes)>,
     ) -> Applied<()> {
         self.create_bucket_with(&bucket, settings)?;
         let kind = self.begin_journal(false);

@@ -13,7 +13,8 @@ use alloc::vec::Vec;
 use md5::{Digest, Md5};
 use onefold_files_api::content::Content;
 use onefold_files_api::mount::{Ino, Nanos, Posix, Refusal, Rules, Stamp, Stat, Target, mode};
-use onefold_files_api::{Attributes, FileInfo, Setting, Versioning, etag};
+use onefold_files_api::settings::BucketSetting;
+use onefold_files_api::{Attributes, FileInfo, Versioning, etag};
 use onefold_table_core::{TableError, View};
 use onefold_types::Timestamp;
 
@@ -98,7 +99,7 @@ pub(super) struct Tree<'a> {
 impl Tree<'_> {
     /// No key is empty, so the marker of the top is kept among the bucket's settings.
     fn root(&self) -> Applied<Node> {
-        let row = self.view.get(&keys::root_marker(self.bucket.id))?;
+        let row = self.view.get(&keys::setting(self.bucket.id, BucketSetting::TopDirectory))?;
         let info: Option<FileInfo> = row.and_then(|row| decode("marker", &row).ok());
         let header = self.directory_header(info.as_ref(), 0)?;
         let (key, directory) = (String::new(), Some(self.bucket.tree.clone()));
@@ -222,7 +223,8 @@ impl Tree<'_> {
 
     pub(super) fn rules(&self, node: &Node) -> Applied<Rules> {
         let is_encrypted = node.info.as_ref().is_some_and(|it| it.attributes.is_encrypted());
-        let by_default = self.view.get(&keys::setting(self.bucket.id, Setting::Encryption))?;
+        let by_default =
+            self.view.get(&keys::setting(self.bucket.id, BucketSetting::Encryption))?;
         Ok(Rules {
             has_versions: self.bucket.versioning != Versioning::Never,
             encrypts: is_encrypted || by_default.is_some(),
@@ -262,8 +264,7 @@ impl Change<'_> {
         amend(&mut info.attributes);
         if node.key.is_empty() {
             self.claim(Access::settings(bucket))?;
-            self.table.put(keys::root_marker(self.bucket(bucket)?.id), encode(info));
-            return Ok(());
+            return self.put_top_marker(bucket, info);
         }
         self.claim(Access::key(bucket, &node.key))?;
         if has_record {
@@ -274,6 +275,13 @@ impl Change<'_> {
         }
         *info =
             self.place_same(bucket, &node.key, FileRecord::new(info.clone(), Content::default()))?;
+        Ok(())
+    }
+
+    /// Gives the top directory of a bucket the attributes of this marker.
+    pub(crate) fn put_top_marker(&mut self, bucket: &str, marker: &FileInfo) -> Applied<()> {
+        let key = keys::setting(self.bucket(bucket)?.id, BucketSetting::TopDirectory);
+        self.table.put(key, encode(marker));
         Ok(())
     }
 

@@ -11,8 +11,7 @@ use super::nodes::{file_header, nanos};
 use crate::command::Reply;
 use crate::files::check_attributes;
 use crate::groups::Access;
-use crate::keys;
-use crate::records::{FileRecord, encode};
+use crate::records::FileRecord;
 use crate::state::{Applied, Change};
 use crate::tree::find_file;
 
@@ -39,7 +38,7 @@ impl Change<'_> {
             // A folder has become a bucket, in which no key is empty.
             let Some(marker) = self.take_file(bucket, key)? else { return Ok(()) };
             self.claim(Access::settings(bucket))?;
-            self.table.put(keys::root_marker(self.bucket(bucket)?.id), encode(&marker.info));
+            self.put_top_marker(bucket, &marker.info)?;
             return self.give_up_file(&marker);
         }
         let mut node = self.tree(bucket)?.existing(key)?;

@@ -13,8 +13,9 @@ mod chunks;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
+use onefold_files_api::FilesError;
+use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::storage::Storage;
-use onefold_files_api::{FilesError, Setting};
 use onefold_files_layout::{Coding, Wanted};
 use onefold_table_core::{TableError, View};
 use onefold_types::{ChunkId, ChunkVersion, GroupId, NodeId};
@@ -74,15 +75,15 @@ impl From<StorageCommand> for Command {
 
 /// What cannot be read is taken for no setting.
 fn setting_of(view: &dyn View, bucket: BucketId) -> Result<Option<Storage>, TableError> {
-    let value = view.get(&keys::storage_setting(bucket))?;
-    Ok(value.and_then(|value| Storage::from_setting(&value)))
+    let value = view.get(&keys::setting(bucket, BucketSetting::Storage))?;
+    Ok(value.and_then(|value| Storage::from_setting(&value).ok()))
 }
 
 impl Query<'_> {
     /// Whether a bucket encrypts by default, and its storage setting.
     pub fn write_settings(&self, bucket: &str) -> Result<(bool, Storage), FilesError> {
         let bucket = self.bucket_id(bucket)?;
-        let encrypts = self.0.get(&keys::setting(bucket, Setting::Encryption))?.is_some();
+        let encrypts = self.0.get(&keys::setting(bucket, BucketSetting::Encryption))?.is_some();
         Ok((encrypts, setting_of(self.0, bucket)?.unwrap_or_default()))
     }
 
@@ -131,7 +132,7 @@ impl Change<'_> {
     }
 
     fn set_storage(&mut self, bucket: &str, storage: Storage) -> Applied<()> {
-        let key = keys::storage_setting(self.bucket(bucket)?.id);
+        let key = keys::setting(self.bucket(bucket)?.id, BucketSetting::Storage);
         self.table.put(key, storage.to_string().into_bytes());
         Ok(())
     }
