@@ -261,7 +261,6 @@ impl Lookup {
                 checked => checked?,
             }
         }
-        let settings = |bucket: &str| query.write_settings(bucket).unwrap_or_default();
         Ok(match self {
             Self::Request(request) => {
                 let Work::Question(ask) = request.clone().into() else {
@@ -280,9 +279,10 @@ impl Lookup {
             Self::Buckets(setting) => Found::Buckets(buckets_with(&query, *setting)?),
             Self::Target(target) => {
                 target.check(&query)?;
-                Found::WriteSettings(self.bucket().map(settings).unwrap_or_default())
+                let bucket = self.bucket().expect("a target is in a bucket");
+                Found::WriteSettings(query.write_settings(bucket)?)
             }
-            Self::Encrypts(bucket) => Found::Encrypts(settings(bucket).0),
+            Self::Encrypts(bucket) => Found::Encrypts(query.encrypts(bucket)?),
             Self::WriteSettings(bucket) => Found::WriteSettings(query.write_settings(bucket)?),
             Self::NewClaims(group, claims) => Found::Claims(query.new_claims(*group, claims)?),
             Self::FilesIn(bucket, chunks, from) => {

@@ -33,6 +33,8 @@ struct Taken {
     applied: LogIndex,
     changes: u64,
     rest_until: Instant,
+    /// Why it has left out the chunks of a bucket.
+    incomplete: Option<FilesError>,
 }
 
 /// Never ends.
@@ -46,7 +48,12 @@ pub(super) async fn run(groups: &NamespaceGroups, worker: &Worker) {
         {
             let group = access.id();
             match take_if_due(groups, (group, &replica), before.remove(&group), worker).await {
-                Ok(census) => drop(taken.insert(group, census)),
+                Ok(census) => {
+                    if let Some(error) = &census.incomplete {
+                        outcome = Err(error.clone());
+                    }
+                    taken.insert(group, census);
+                }
                 Err(error) => outcome = Err(error),
             }
         }
@@ -69,8 +76,10 @@ async fn take_if_due(
         return Ok(last);
     }
     let _busy = worker.busy();
+    let incomplete = Query(&view).check_storage_settings().err();
     let took = take(groups, group, view).await?;
-    Ok(Taken { applied, changes, rest_until: Instant::now() + REST_MIN.max(REST_FACTOR * took) })
+    let rest_until = Instant::now() + REST_MIN.max(REST_FACTOR * took);
+    Ok(Taken { applied, changes, rest_until, incomplete })
 }
 
 /// Answers for how long it has read.

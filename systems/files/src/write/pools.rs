@@ -81,7 +81,7 @@ impl Pools {
         }
         let lookup = Lookup::WriteSettings(bucket.to_owned());
         let found = self.commands().look_up::<(bool, Storage)>(lookup, Consistency::Local).await;
-        // The command that commits the write says what is wrong.
+        // The command that commits the write says whether the bucket is there. The census corrects the copies.
         let Ok((_, storage)) = found else { return Storage::Copies };
         self.settings.insert(bucket.to_owned(), (Instant::now(), storage));
         storage

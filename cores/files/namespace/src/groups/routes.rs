@@ -116,8 +116,8 @@ impl Query<'_> {
     pub fn summaries_and_parity(&self) -> Result<(Vec<BucketSummary>, usize), FilesError> {
         let records = named_records(self.0)?;
         let mut parity: usize = 0;
-        for (_, record) in &records {
-            parity = parity.max(self.chosen_parity(record.id)?);
+        for (name, record) in &records {
+            parity = parity.max(self.chosen_parity(name, record.id)?);
         }
         Ok((summaries_of(records), parity))
     }

@@ -14,7 +14,7 @@ use onefold_files_layout::Wanted;
 use onefold_table_core::{KeyRange, Order, TableError, View};
 use onefold_types::ChunkId;
 
-use super::setting_of;
+use super::Stored;
 use crate::records::{
     BucketId, BucketRecord, Directory, Entry, PartRecord, RemovedEntry, RemovedRecord, SharedId,
     corrupt, decode,
@@ -28,7 +28,8 @@ const NAMES_MAX: usize = 1000;
 
 impl Query<'_> {
     /// For those of the chunks that this group's buckets refer to, their settings. Reads every file
-    /// of the group, unless all its buckets have one setting.
+    /// of the group, unless all its buckets have one setting. Leaves out the chunks of a bucket whose setting is
+    /// damaged, which so keep the code that they have.
     pub fn census(&self, chunks: &[ChunkId]) -> Result<Vec<(ChunkId, Wanted)>, FilesError> {
         let mut census = Census { view: self.0, wanted: BTreeMap::new(), shared: BTreeSet::new() };
         for &chunk in chunks {
@@ -40,15 +41,29 @@ impl Query<'_> {
             return Ok(Vec::new());
         }
         let (mut buckets, mut settings) = (BTreeMap::new(), BTreeSet::new());
+        let mut damaged = BTreeMap::new();
         for pair in rows(self.0, &keys::buckets()) {
             let (key, value) = pair?;
             let record: BucketRecord = decode("bucket", &value)?;
             // A hidden bucket without a setting holds files on their way into another one.
             let is_visible =
                 str::from_utf8(&key[1..]).is_ok_and(|it| validate_bucket_name(it).is_ok());
-            let storage = setting_of(self.0, record.id)?.or(is_visible.then_some(Storage::Copies));
+            let storage = match Stored::read(self.0, record.id)? {
+                Stored::Absent => is_visible.then_some(Storage::Copies),
+                Stored::Sound(storage) => Some(storage),
+                Stored::Damaged => {
+                    // Any setting marks its chunks.
+                    damaged.insert(record.id, (record.tree, Storage::Copies));
+                    continue;
+                }
+            };
             settings.insert(storage);
             buckets.extend(storage.map(|storage| (record.id, (record.tree, storage))));
+        }
+        if !damaged.is_empty() {
+            census.take(&damaged)?;
+            census.wanted.retain(|_, wanted| wanted.is_none());
+            census.shared.clear();
         }
         match settings.pop_first() {
             Some(only) if settings.is_empty() => {

@@ -10,6 +10,7 @@
 mod census;
 mod chunks;
 
+use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
@@ -17,7 +18,7 @@ use onefold_files_api::FilesError;
 use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::storage::Storage;
 use onefold_files_layout::{Coding, Wanted};
-use onefold_table_core::{TableError, View};
+use onefold_table_core::{KeyRange, Order, TableError, View};
 use onefold_types::{ChunkId, ChunkVersion, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
@@ -25,8 +26,9 @@ pub(super) use self::chunks::{indexed_class, layout_of};
 use super::command::{Command, Reply};
 use super::keys;
 use super::query::Query;
-use super::records::{BucketId, decode, encode};
+use super::records::{BucketId, BucketRecord, decode, encode};
 use super::state::{Applied, Change};
+use super::tree::get_bucket;
 
 /// A command of format level 3. The order of variants and fields is the format of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,24 +75,69 @@ impl From<StorageCommand> for Command {
     }
 }
 
-/// What cannot be read is taken for no setting.
-fn setting_of(view: &dyn View, bucket: BucketId) -> Result<Option<Storage>, TableError> {
-    let value = view.get(&keys::setting(bucket, BucketSetting::Storage))?;
-    Ok(value.and_then(|value| Storage::from_setting(&value).ok()))
+/// What the row of a bucket's setting holds.
+enum Stored {
+    /// The bucket is older than level 3, and has copies.
+    Absent,
+    Sound(Storage),
+    /// It must not pass for absent: the bucket's data would lose its code, and its group replicas.
+    Damaged,
+}
+
+impl Stored {
+    fn read(view: &dyn View, bucket: BucketId) -> Result<Self, TableError> {
+        let Some(value) = view.get(&keys::setting(bucket, BucketSetting::Storage))? else {
+            return Ok(Self::Absent);
+        };
+        Ok(Storage::from_setting(&value).map_or(Self::Damaged, Self::Sound))
+    }
 }
 
 impl Query<'_> {
+    /// Whether a bucket encrypts by default; false if there is none.
+    pub fn encrypts(&self, bucket: &str) -> Result<bool, FilesError> {
+        let Some(record) = get_bucket(self.0, bucket)? else { return Ok(false) };
+        self.encrypts_by_default(record.id)
+    }
+
+    fn encrypts_by_default(&self, bucket: BucketId) -> Result<bool, FilesError> {
+        Ok(self.0.get(&keys::setting(bucket, BucketSetting::Encryption))?.is_some())
+    }
+
     /// Whether a bucket encrypts by default, and its storage setting.
     pub fn write_settings(&self, bucket: &str) -> Result<(bool, Storage), FilesError> {
-        let bucket = self.bucket_id(bucket)?;
-        let encrypts = self.0.get(&keys::setting(bucket, BucketSetting::Encryption))?.is_some();
-        Ok((encrypts, setting_of(self.0, bucket)?.unwrap_or_default()))
+        let id = self.bucket_id(bucket)?;
+        Ok((self.encrypts_by_default(id)?, self.storage_of(bucket, id)?))
+    }
+
+    fn storage_of(&self, bucket: &str, id: BucketId) -> Result<Storage, FilesError> {
+        match Stored::read(self.0, id)? {
+            Stored::Absent => Ok(Storage::Copies),
+            Stored::Sound(storage) => Ok(storage),
+            Stored::Damaged => {
+                let reason = format!(
+                    "the storage setting of the bucket {bucket:?} is damaged; set it anew with \
+                     `onefold fs storage`"
+                );
+                Err(FilesError::Internal { reason })
+            }
+        }
+    }
+
+    /// Names the first bucket of this group whose storage setting is damaged, if there is one.
+    pub fn check_storage_settings(&self) -> Result<(), FilesError> {
+        for pair in self.0.scan(KeyRange::prefix(&keys::buckets()), Order::Ascending) {
+            let (key, row) = pair?;
+            let record: BucketRecord = decode("bucket", &row)?;
+            self.storage_of(&String::from_utf8_lossy(&key[1..]), record.id)?;
+        }
+        Ok(())
     }
 
     /// The parity fragments of the code that a bucket was given; 0 for `auto` and for copies.
-    pub(super) fn chosen_parity(&self, bucket: BucketId) -> Result<usize, FilesError> {
-        match setting_of(self.0, bucket)? {
-            Some(Storage::Code(code)) => Ok(code.parity()),
+    pub(super) fn chosen_parity(&self, bucket: &str, id: BucketId) -> Result<usize, FilesError> {
+        match self.storage_of(bucket, id)? {
+            Storage::Code(code) => Ok(code.parity()),
             _ => Ok(0),
         }
     }

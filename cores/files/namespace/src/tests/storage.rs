@@ -1,3 +1,5 @@
+use onefold_files_api::image::LoadStep;
+use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::storage::Storage;
 use onefold_files_layout::Wanted;
 use onefold_types::GroupId;
@@ -81,4 +83,43 @@ fn a_chunk_has_the_safest_claim_of_the_groups_that_refer_to_it() {
     assert_eq!(text(store.query().layout(chunk).unwrap().unwrap().wanted), "2+1");
     assert_eq!(store.claim(ROOT, chunk, "copies"), "copies");
     assert!([b'c', b'k', b'n'].iter().all(|tag| store.keys_of(*tag).is_empty()));
+}
+
+#[test]
+fn a_damaged_storage_setting_is_an_error_and_changes_no_code() {
+    let mut store = Store::default();
+    store.bucket_with(BUCKET, "2+1");
+    store.bucket_with("damaged", "4+3");
+    let [own, shared] = ["own", "shared"].map(|key| store.sealed_file(key));
+    let to = FilePath::new("damaged", "copy").unwrap();
+    store.run(Command::Copy { from: path("shared"), to, options: CopyOptions::default() }).unwrap();
+    let settings = vec![
+        (BucketSetting::Encryption.number(), Bytes::from("on")),
+        (BucketSetting::Storage.number(), Bytes::from("4+")),
+    ];
+    store.load(1, LoadStep::Close("a restore".to_owned())).unwrap();
+    store.load(1, LoadStep::Settings("damaged".to_owned(), settings)).unwrap();
+    store.load(1, LoadStep::Open).unwrap();
+
+    let error = store.query().write_settings("damaged").unwrap_err();
+    assert!(error.to_string().contains("the bucket \"damaged\" is damaged"), "{error}");
+    assert_eq!(store.query().check_storage_settings(), Err(error));
+    assert!(store.query().summaries_and_parity().is_err());
+    assert_eq!(store.query().encrypts("damaged"), Ok(true));
+    let wanted = Wanted::from("2+1".parse::<Storage>().unwrap());
+    assert_eq!(store.query().census(&[own, shared]).unwrap(), [(own, wanted)]);
+
+    let set = StorageCommand::Set { bucket: "damaged".to_owned(), storage: Storage::Auto };
+    store.run(set.into()).unwrap();
+    assert_eq!(store.query().check_storage_settings(), Ok(()));
+}
+
+#[test]
+fn a_setting_with_a_command_of_its_own_takes_no_bytes() {
+    let mut store = with_bucket();
+    for setting in [BucketSetting::Storage, BucketSetting::TopDirectory, BucketSetting::Guards] {
+        let value = Some(Bytes::from("anything"));
+        let set = Command::SetSetting { bucket: BUCKET.to_owned(), setting, value };
+        assert!(store.run(set).is_err(), "{setting:?}");
+    }
 }
