@@ -134,7 +134,7 @@ impl Change<'_> {
             let is_joined = whole.push(extent);
             self.reference_extent(&extent, is_joined)?;
         }
-        self.note_edit(bucket, &mut info)?;
+        self.note_edit(bucket, key, &mut info)?;
         info.size = whole.size();
         info.modified = self.time;
         info.attributes.forget_checksums();
@@ -247,7 +247,7 @@ impl Change<'_> {
         let content = self.replace_range(content, range, extents)?;
         let before = core::mem::replace(&mut info.size, content.size());
         self.fit_records(&mut records, before, info.size)?;
-        self.note_edit(bucket, &mut info)?;
+        self.note_edit(bucket, key, &mut info)?;
         info.modified = self.time;
         info.attributes.forget_checksums();
         info.etag = self.changed_etag(1);

@@ -1,4 +1,7 @@
 //! POSIX attributes as headers of a file. They are text, as images and `onefold fs stat` show them.
+//!
+//! A further attribute is a further header, written from its format level on. Whatever rewrites or carries a record
+//! keeps the headers that it does not know.
 
 use alloc::borrow::ToOwned;
 use alloc::format;
@@ -6,9 +9,9 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use onefold_files_api::Attributes;
 use onefold_files_api::etag::hexadecimal;
 use onefold_files_api::mount::{Ino, Nanos, Posix, SECOND};
+use onefold_files_api::{Attributes, FilesError};
 
 /// `SALT MODE UID GID RDEV ATIME MTIME CTIME HISTORY`, and for some directories `PLACE GENERATION`.
 const POSIX_HEADER: &str = "x-onefold-posix";
@@ -32,6 +35,33 @@ pub(super) enum History {
 const HISTORIES: [(History, &str); 3] =
     [(History::Created, "created"), (History::Renamed, "renamed"), (History::Linked, "linked")];
 
+impl History {
+    pub(super) fn named(word: &str) -> Option<Self> {
+        let (history, _) = HISTORIES.into_iter().find(|(_, name)| *name == word)?;
+        Some(history)
+    }
+}
+
+/// The value of a header that no release writes so.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Damaged<'a>(pub(super) &'a str);
+
+/// The error for the file or directory of this key, if its [`Header`] is damaged. A mount makes `EIO` of it.
+pub(super) fn damaged_attributes(key: &str) -> FilesError {
+    // The answers to mounts must stay small.
+    let reason = format!(
+        "the POSIX attributes of /{key:.1024} in its bucket are damaged; set them with `chmod` in a \
+         mount, or replace or remove it"
+    );
+    FilesError::Internal { reason }
+}
+
+/// The same for one of its other headers.
+pub(super) fn damaged_header(key: &str, what: &str) -> FilesError {
+    let reason = format!("{what} of /{key} in its bucket is damaged; replace or remove the file");
+    FilesError::Internal { reason }
+}
+
 /// What a record says of its inode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Header {
@@ -45,23 +75,32 @@ pub(super) struct Header {
 }
 
 impl Header {
-    /// One that cannot be read counts as none.
-    pub(super) fn of(attributes: &Attributes) -> Option<Self> {
-        let mut words = attributes.headers.get(POSIX_HEADER)?.split(' ');
-        let number = |word: Option<&str>| u64::from_str_radix(word?, 16).ok();
-        let salt = number(words.next())?;
+    /// Nothing for a record that no mount has written.
+    pub(super) fn of(attributes: &Attributes) -> Result<Option<Self>, Damaged<'_>> {
+        let Some(text) = attributes.headers.get(POSIX_HEADER) else { return Ok(None) };
+        Self::parse(text).map(Some).ok_or(Damaged(text))
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let number = |word: &str| u64::from_str_radix(word, 16).ok();
+        let id = |word: &str| if word == "-" { Some(None) } else { word.parse().ok().map(Some) };
+        let mut words = text.split(' ');
+        let salt = number(words.next()?)?;
         let posix = Posix {
             mode: u32::from_str_radix(words.next()?, 8).ok()?,
-            uid: words.next()?.parse().ok(),
-            gid: words.next()?.parse().ok(),
+            uid: id(words.next()?)?,
+            gid: id(words.next()?)?,
             rdev: words.next()?.parse().ok()?,
             atime: words.next()?.parse().ok()?,
             mtime: words.next()?.parse().ok()?,
             ctime: words.next()?.parse().ok()?,
         };
-        let word = words.next()?;
-        let (history, _) = HISTORIES.into_iter().find(|(_, name)| *name == word)?;
-        Some(Self { salt, posix, history, vacated: number(words.next()).zip(number(words.next())) })
+        let history = History::named(words.next()?)?;
+        let vacated = match words.next() {
+            Some(place) => Some((number(place)?, number(words.next()?)?)),
+            None => None,
+        };
+        words.next().is_none().then_some(Self { salt, posix, history, vacated })
     }
 
     pub(super) fn store(&self, attributes: &mut Attributes) {
@@ -75,7 +114,7 @@ impl Header {
     }
 }
 
-/// The time that a file had before it was stored.
+/// The time that a file had before it was stored. Users write this metadata, so other text is no damage.
 pub(super) fn metadata_time(attributes: &Attributes) -> Option<Nanos> {
     let text = attributes.metadata.get(MTIME)?;
     let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
@@ -90,8 +129,10 @@ pub(super) fn set_metadata_time(attributes: &mut Attributes, time: Nanos) {
     attributes.metadata.insert(MTIME.to_owned(), text);
 }
 
-pub(super) fn former_number(attributes: &Attributes) -> Option<Ino> {
-    u64::from_str_radix(attributes.headers.get(FORMER_NUMBER_HEADER)?, 16).ok().map(Ino)
+pub(super) fn former_number(attributes: &Attributes) -> Result<Option<Ino>, Damaged<'_>> {
+    let Some(text) = attributes.headers.get(FORMER_NUMBER_HEADER) else { return Ok(None) };
+    let number = u64::from_str_radix(text, 16).map_err(|_| Damaged(text))?;
+    Ok(Some(Ino(number)))
 }
 
 pub(super) fn set_former_number(attributes: &mut Attributes, ino: Ino) {
@@ -114,15 +155,21 @@ pub(super) fn has_xattrs(attributes: &Attributes) -> bool {
     attributes.headers.keys().any(|name| name.starts_with(XATTR_HEADERS))
 }
 
-pub(super) fn xattrs(attributes: &Attributes) -> Vec<(Bytes, Bytes)> {
-    let bytes = |text: &str| -> Option<Bytes> {
-        let byte = |at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
-        (0..text.len()).step_by(2).map(byte).collect()
-    };
-    let headers = attributes.headers.iter();
-    headers
-        .filter_map(|(name, value)| bytes(name.strip_prefix(XATTR_HEADERS)?).zip(bytes(value)))
-        .collect()
+/// The names and values of the extended attributes.
+pub(super) fn xattrs(attributes: &Attributes) -> Result<Vec<(Bytes, Bytes)>, Damaged<'_>> {
+    let mut xattrs = Vec::new();
+    for (header, value) in &attributes.headers {
+        if let Some(name) = header.strip_prefix(XATTR_HEADERS) {
+            xattrs.push((from_hexadecimal(name)?, from_hexadecimal(value)?));
+        }
+    }
+    Ok(xattrs)
+}
+
+fn from_hexadecimal(text: &str) -> Result<Bytes, Damaged<'_>> {
+    let byte = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
+    let bytes: Option<Bytes> = (0..text.len()).step_by(2).map(byte).collect();
+    bytes.ok_or(Damaged(text))
 }
 
 #[cfg(test)]
@@ -144,7 +191,26 @@ mod tests {
         let mut attributes = Attributes::default();
         header.store(&mut attributes);
         assert_eq!(attributes.headers[POSIX_HEADER], "ff 40755 7 - 0 -1 2 3 renamed 10 1");
-        assert_eq!(Header::of(&attributes), Some(header));
+        assert_eq!(Header::of(&attributes), Ok(Some(header)));
+    }
+
+    #[test]
+    fn any_other_text_is_damaged() {
+        let mut attributes = Attributes::default();
+        assert_eq!(Header::of(&attributes), Ok(None));
+        for text in [
+            "",
+            "ff 100600 7",
+            "ff 100600 x 7 0 1 2 3 created",
+            "ff 100600 7 7 0 1 2 3 made",
+            "ff 40700 7 7 0 1 2 3 renamed 10",
+            "ff 40700 7 7 0 1 2 3 renamed 10 1 more",
+        ] {
+            attributes.headers.insert(POSIX_HEADER.to_owned(), text.to_owned());
+            assert_eq!(Header::of(&attributes), Err(Damaged(text)));
+        }
+        attributes.headers.insert(xattr_header(b"user.a"), "6".to_owned());
+        assert_eq!(xattrs(&attributes), Err(Damaged("6")));
     }
 
     #[test]

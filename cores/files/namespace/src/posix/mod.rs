@@ -10,11 +10,13 @@
 //! leases    mounts and their locks
 //! reads     the answers to questions
 //! others    what the commands of S3 and `onefold fs` do to inode numbers
+//! compat    damaged attributes below level 4
 //! ```
 //!
 //! Every name has a whole, ordinary record. So whatever lists, copies, moves or backs up files carries all of this
 //! without knowing of it.
 
+mod compat;
 mod header;
 mod hints;
 mod leases;
@@ -31,10 +33,9 @@ use alloc::vec::Vec;
 pub use separate::OtherName;
 
 use onefold_files_api::FilesError;
-use onefold_files_api::image::LoadStep;
 use onefold_files_api::mount::{MountCommand, Operation, Question, Refusal};
 
-use super::command::{Command, Reply};
+use super::command::Reply;
 use super::groups::Access;
 use super::state::{Applied, Change, Stop};
 
@@ -46,17 +47,6 @@ impl From<Refusal> for Stop {
 
 fn require(holds: bool, refusal: Refusal) -> Applied<()> {
     if holds { Ok(()) } else { Err(refusal.into()) }
-}
-
-impl Command {
-    /// Whether it comes from a mount, or loads files that did. Replicas of the last release would keep no hints.
-    pub fn is_of_mounts(&self) -> bool {
-        let has_header = |step: &LoadStep| matches!(step, LoadStep::Put(_, it) if it.info.as_ref().is_some_and(|it| header::Header::of(&it.attributes).is_some()));
-        match self {
-            Self::Load(load) => load.steps.iter().any(has_header),
-            other => matches!(other, Self::Mount(_)),
-        }
-    }
 }
 
 /// What a mount's question reads.

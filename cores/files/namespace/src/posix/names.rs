@@ -146,6 +146,7 @@ impl Change<'_> {
         let mut directory = self.vacant(bucket, to)?;
         let tree = self.tree(bucket)?;
         let mut node = tree.target(file)?;
+        node.check_sound()?;
         require(node.directory.is_none() && !to.name.ends_with('/'), Refusal::NotPermitted)?;
         require(1 + tree.other_names(&node)?.len() < LINKS_MAX, Refusal::TooManyLinks)?;
         (node.header.history, node.header.posix.ctime) = (History::Linked, now);
@@ -221,6 +222,7 @@ impl Change<'_> {
         let key = check_new_name(to)?;
         let (mut source, mut target) = (self.slot(bucket, from)?, self.slot(bucket, to)?);
         let mut node = source.same.ok_or(Refusal::NotFound)?;
+        node.check_sound()?;
         require(!node.is_marker(), Refusal::NotPermitted)?;
         require(node.directory.is_some() == to.name.ends_with('/'), Refusal::Invalid)?;
         require(may_replace || target.same.is_none() && !target.has_other, Refusal::Exists)?;

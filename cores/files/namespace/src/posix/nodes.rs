@@ -18,7 +18,8 @@ use onefold_files_api::{Attributes, FileInfo, Versioning, etag};
 use onefold_table_core::{TableError, View};
 use onefold_types::Timestamp;
 
-use super::header::{Header, History, has_xattrs, metadata_time};
+use super::compat;
+use super::header::{Header, History, damaged_attributes, has_xattrs, metadata_time};
 use super::require;
 use crate::groups::Access;
 use crate::keys;
@@ -36,8 +37,8 @@ pub(super) fn nanos(time: Timestamp) -> Nanos {
 }
 
 /// The header of a file, or what stands for it.
-pub(super) fn file_header(info: &FileInfo) -> Header {
-    let stored = Header::of(&info.attributes).filter(|it| !it.posix.is(mode::DIRECTORY));
+pub(super) fn file_header(info: &FileInfo, stored: Option<Header>) -> Header {
+    let stored = stored.filter(|header| !header.posix.is(mode::DIRECTORY));
     stored.unwrap_or_else(|| {
         let ctime = nanos(info.modified);
         let mtime = metadata_time(&info.attributes).unwrap_or(ctime);
@@ -45,6 +46,31 @@ pub(super) fn file_header(info: &FileInfo) -> Header {
             Posix { mode: mode::FILE | 0o644, atime: mtime, mtime, ctime, ..Posix::default() };
         Header { salt: hash(info.modified.0, &info.etag), posix, ..Header::default() }
     })
+}
+
+/// What is shown in the place of damaged attributes. The kernel has to look a name up before it can remove it, so
+/// that must not fail. Whatever the mode was, this one lets in only whoever mounts, who then gets the error.
+fn closed(posix: Posix) -> Posix {
+    let mode = if posix.is(mode::DIRECTORY) { mode::DIRECTORY | 0o700 } else { mode::FILE | 0o600 };
+    Posix { mode, uid: None, gid: None, rdev: 0, ..posix }
+}
+
+/// What a record has of a header.
+#[derive(Clone, Copy, Default)]
+struct Stored {
+    /// If it is damaged, what [remains](compat::remains) of it.
+    header: Option<Header>,
+    is_damaged: bool,
+}
+
+impl Stored {
+    fn of(info: Option<&FileInfo>) -> Self {
+        let Some(info) = info else { return Self::default() };
+        match Header::of(&info.attributes) {
+            Ok(header) => Self { header, is_damaged: false },
+            Err(damaged) => Self { header: compat::remains(damaged), is_damaged: true },
+        }
+    }
 }
 
 /// A file or directory under one of its names.
@@ -56,6 +82,8 @@ pub(super) struct Node {
     pub(super) parent: Ino,
     pub(super) ino: Ino,
     pub(super) header: Header,
+    /// The stored header cannot be read, and `header` only stands in for it.
+    pub(super) is_damaged: bool,
     /// Of a directory, that of its marker.
     pub(super) info: Option<FileInfo>,
     pub(super) directory: Option<Directory>,
@@ -68,7 +96,15 @@ impl Node {
 
     /// Whether its header is written down.
     pub(super) fn is_stored(&self) -> bool {
-        self.info.as_ref().and_then(|it| Header::of(&it.attributes)) == Some(self.header)
+        Stored::of(self.info.as_ref()).header == Some(self.header)
+    }
+
+    /// Refuses to use a file or directory whose attributes are damaged.
+    pub(super) fn check_sound(&self) -> Applied<()> {
+        if self.is_damaged {
+            return Err(damaged_attributes(&self.key).into());
+        }
+        Ok(())
     }
 
     /// Whether it stands for the bytes that somebody has put under the key of a directory.
@@ -94,20 +130,51 @@ impl Node {
 pub(super) struct Tree<'a> {
     pub(super) view: &'a dyn View,
     pub(super) bucket: BucketRecord,
+    /// False only for [commands below level 4](compat).
+    sees_damage: bool,
+}
+
+impl<'a> Tree<'a> {
+    pub(super) fn for_reading(view: &'a dyn View, bucket: BucketRecord) -> Self {
+        Self { view, bucket, sees_damage: true }
+    }
 }
 
 impl Tree<'_> {
     /// No key is empty, so the marker of the top is kept among the bucket's settings.
     fn root(&self) -> Applied<Node> {
         let row = self.view.get(&keys::setting(self.bucket.id, BucketSetting::TopDirectory))?;
-        let info: Option<FileInfo> = row.and_then(|row| decode("marker", &row).ok());
-        let header = self.directory_header(info.as_ref(), 0)?;
-        let (key, directory) = (String::new(), Some(self.bucket.tree.clone()));
-        Ok(Node { key, name_at: 0, parent: Ino::ROOT, ino: Ino::ROOT, header, info, directory })
+        let marker = row.map(|row| decode::<FileInfo>("marker", &row));
+        let is_unreadable = matches!(marker, Some(Err(_)));
+        let info = marker.and_then(Result::ok);
+        let stored = Stored::of(info.as_ref());
+        let node = Node {
+            key: String::new(),
+            name_at: 0,
+            parent: Ino::ROOT,
+            ino: Ino::ROOT,
+            header: self.directory_header(info.as_ref(), stored.header, 0)?,
+            is_damaged: is_unreadable || stored.is_damaged,
+            info,
+            directory: Some(self.bucket.tree.clone()),
+        };
+        Ok(self.with_damage_shown(node))
     }
 
-    fn directory_header(&self, marker: Option<&FileInfo>, place: u64) -> Applied<Header> {
-        let stored = marker.and_then(|it| Header::of(&it.attributes));
+    fn with_damage_shown(&self, mut node: Node) -> Node {
+        node.is_damaged &= self.sees_damage;
+        if node.is_damaged {
+            node.header.posix = closed(node.header.posix);
+        }
+        node
+    }
+
+    fn directory_header(
+        &self,
+        marker: Option<&FileInfo>,
+        stored: Option<Header>,
+        place: u64,
+    ) -> Applied<Header> {
         if let Some(header) = stored.filter(|it| it.posix.is(mode::DIRECTORY)) {
             return Ok(header);
         }
@@ -142,29 +209,36 @@ impl Tree<'_> {
     /// What a row of a directory stands for.
     pub(super) fn node(&self, parent: &Node, name: &str, row: &[u8]) -> Applied<Option<Node>> {
         let place = hash(parent.ino.0, name);
-        let (header, info, directory) = match EntryHead::decode(row)? {
+        let (info, directory) = match EntryHead::decode(row)? {
             EntryHead::Gone => return Ok(None),
             EntryHead::File(info, _) if name.is_empty() && info.size == 0 => return Ok(None),
-            EntryHead::File(info, _) => (file_header(&info), Some(info), None),
-            EntryHead::Directory(directory) => {
-                let row = self.row(&directory, "")?;
-                let marker = match row.as_deref().map(EntryHead::decode).transpose()? {
-                    Some(EntryHead::File(info, _)) => Some(info),
-                    _ => None,
-                };
-                (self.directory_header(marker.as_ref(), place)?, marker, Some(directory))
-            }
+            EntryHead::File(info, _) => (Some(info), None),
+            EntryHead::Directory(directory) => (self.marker(&directory)?, Some(directory)),
         };
-        let (key, name_at) = (format!("{}{name}", parent.key), parent.key.len());
-        Ok(Some(Node {
-            key,
-            name_at,
+        let stored = Stored::of(info.as_ref());
+        let header = match (&info, &directory) {
+            (Some(file), None) => file_header(file, stored.header),
+            _ => self.directory_header(info.as_ref(), stored.header, place)?,
+        };
+        let node = Node {
+            key: format!("{}{name}", parent.key),
+            name_at: parent.key.len(),
             parent: parent.ino,
             ino: Ino(place ^ header.salt),
             header,
+            is_damaged: stored.is_damaged,
             info,
             directory,
-        }))
+        };
+        Ok(Some(self.with_damage_shown(node)))
+    }
+
+    fn marker(&self, directory: &Directory) -> Applied<Option<FileInfo>> {
+        let Some(row) = self.row(directory, "")? else { return Ok(None) };
+        match EntryHead::decode(&row)? {
+            EntryHead::File(info, _) => Ok(Some(info)),
+            _ => Ok(None),
+        }
     }
 
     /// All from the top of the bucket to a key; empty if nothing is there.
@@ -204,6 +278,7 @@ impl Tree<'_> {
     pub(super) fn directory(&self, target: &Target) -> Applied<Node> {
         let node = self.target(target)?;
         require(node.directory.is_some(), Refusal::NotDirectory)?;
+        node.check_sound()?;
         Ok(node)
     }
 
@@ -234,7 +309,8 @@ impl Tree<'_> {
 
 impl Change<'_> {
     pub(super) fn tree(&self, bucket: &str) -> Applied<Tree<'_>> {
-        Ok(Tree { view: &self.table, bucket: self.bucket(bucket)? })
+        let sees_damage = self.sees_damage();
+        Ok(Tree { view: &self.table, bucket: self.bucket(bucket)?, sees_damage })
     }
 
     /// The time is in it because a restored bucket has salts from another cluster's counter.
@@ -250,7 +326,7 @@ impl Change<'_> {
     }
 
     /// Writes down the header that a node has now, and whatever `amend` does to its other attributes. A directory
-    /// gets a marker for that. No version is made.
+    /// gets a marker for that. No version is made. A damaged header stays, or what stands in for it would pass for true.
     pub(super) fn save_with(
         &mut self,
         bucket: &str,
@@ -258,6 +334,9 @@ impl Change<'_> {
         amend: impl FnOnce(&mut Attributes),
     ) -> Applied<()> {
         require(!node.is_marker(), Refusal::NotPermitted)?;
+        if node.is_damaged {
+            return Ok(());
+        }
         let has_record = node.info.is_some();
         let info = node.info.get_or_insert_with(|| self.small_file(bytes::Bytes::new()).info);
         node.header.store(&mut info.attributes);

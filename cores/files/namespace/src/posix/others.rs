@@ -6,7 +6,10 @@
 
 use onefold_files_api::{Attributes, CopyOptions, FileInfo, FilePath, Version, Versioning};
 
-use super::header::{Header, History, copy_xattrs, metadata_time, set_metadata_time};
+use super::compat::header_or_remains;
+use super::header::{
+    Header, History, copy_xattrs, damaged_attributes, metadata_time, set_metadata_time,
+};
 use super::nodes::{file_header, nanos};
 use crate::command::Reply;
 use crate::files::check_attributes;
@@ -16,9 +19,15 @@ use crate::state::{Applied, Change};
 use crate::tree::find_file;
 
 impl Change<'_> {
-    /// Makes a record that of a new inode with the same attributes.
+    fn is_damaged(&self, attributes: &Attributes) -> bool {
+        self.sees_damage() && Header::of(attributes).is_err()
+    }
+
+    /// Makes a record that of a new inode with the same attributes. Damaged ones stay as they are.
     pub(crate) fn renumber(&mut self, attributes: &mut Attributes) {
-        if let Some(Header { posix, .. }) = Header::of(attributes) {
+        if let Some(Header { posix, .. }) = header_or_remains(attributes)
+            && !self.is_damaged(attributes)
+        {
             Header { salt: self.new_salt(), posix, ..Header::default() }.store(attributes);
         }
     }
@@ -49,7 +58,7 @@ impl Change<'_> {
 
     fn header_at(&self, bucket: &str, key: &str) -> Applied<Option<Header>> {
         let file = find_file(&self.table, &self.bucket(bucket)?.tree, key)?;
-        Ok(file.and_then(|it| Header::of(&it.info.attributes)))
+        Ok(file.and_then(|file| header_or_remains(&file.info.attributes)))
     }
 
     /// Carries out a command that moves a file or a folder, so that mounts can follow it.
@@ -66,6 +75,9 @@ impl Change<'_> {
         let is_followed = from != to
             && (self.is_mounted(bucket)? || self.header_at(bucket, from.key())?.is_some());
         let before = if is_followed { self.tree(bucket)?.at(from.key())? } else { None };
+        if let Some(node) = &before {
+            node.check_sound()?;
+        }
         let reply = command(self)?;
         let has_versions = self.bucket(bucket)?.versioning != Versioning::Never;
         // No quota refuses a rename for the marker that its folder may get.
@@ -94,9 +106,12 @@ impl Change<'_> {
         let source = latest.filter(|info| version.is_none_or(|it| it == info.attributes.version()));
         let Some(source) = source else { return self.copy(path, version, path, options) };
         let mut header = match Header::of(&source.attributes) {
-            Some(header) => header,
-            None if !path.is_directory() && self.is_mounted(bucket)? => file_header(&source),
-            None => return self.copy(path, version, path, options),
+            Ok(Some(header)) => header,
+            Ok(None) if !path.is_directory() && self.is_mounted(bucket)? => {
+                file_header(&source, None)
+            }
+            // No mount can open a file with damaged attributes, so a put may replace it.
+            Ok(None) | Err(_) => return self.copy(path, version, path, options),
         };
 
         let mut file = self.copied(path, version, path, options)?;
@@ -114,11 +129,21 @@ impl Change<'_> {
     }
 
     /// Is called before a file's bytes change in place. The file keeps its number, unless other names have that.
-    pub(crate) fn note_edit(&mut self, bucket: &str, info: &mut FileInfo) -> Applied<()> {
-        if Header::of(&info.attributes).is_none() && !self.is_mounted(bucket)? {
+    pub(crate) fn note_edit(
+        &mut self,
+        bucket: &str,
+        key: &str,
+        info: &mut FileInfo,
+    ) -> Applied<()> {
+        let stored = header_or_remains(&info.attributes);
+        if stored.is_none() && !self.is_mounted(bucket)? {
             return Ok(());
         }
-        let (mut header, now) = (file_header(info), nanos(self.time));
+        if self.is_damaged(&info.attributes) {
+            return Err(damaged_attributes(key).into());
+        }
+        let mut header = file_header(info, stored);
+        let now = nanos(self.time);
         (header.posix.mtime, header.posix.ctime) = (now, now);
         header.store(&mut info.attributes);
         set_metadata_time(&mut info.attributes, now);
@@ -135,7 +160,7 @@ impl Change<'_> {
         key: &str,
         file: FileRecord,
     ) -> Applied<()> {
-        let history = Header::of(&file.info.attributes).unwrap_or_default().history;
+        let history = header_or_remains(&file.info.attributes).unwrap_or_default().history;
         self.enter_file(bucket, key, file)?;
         if history == History::Created { Ok(()) } else { self.add_hints(bucket, key) }
     }

@@ -10,7 +10,7 @@ use onefold_files_api::FilesError;
 use onefold_files_api::limits::PAGE_ENTRIES_MAX;
 use onefold_files_api::mount::{CHECKS_MAX, Ino, Named, Outcome, Question, Refusal, Target};
 
-use super::header::{former_number, xattrs};
+use super::header::{damaged_header, former_number, xattrs};
 use super::names::KEY_BYTES_MAX;
 use super::nodes::{Node, Tree};
 use super::require;
@@ -24,7 +24,7 @@ impl Query<'_> {
     /// Answers a mount of a bucket.
     pub fn answer_mount(&self, bucket: &str, question: &Question) -> Result<Outcome, FilesError> {
         let bucket = get_bucket(self.0, bucket)?.ok_or_else(|| no_such_bucket(bucket))?;
-        match (Tree { view: self.0, bucket }).answer(question) {
+        match Tree::for_reading(self.0, bucket).answer(question) {
             Err(Stop::Posix(refusal)) => Ok(Outcome::Refused(refusal)),
             answer => Ok(answer?),
         }
@@ -55,6 +55,7 @@ impl Tree<'_> {
             }
             Question::Open { file, .. } => {
                 let node = self.target(file)?;
+                node.check_sound()?;
                 let record = find_file(self.view, &self.bucket.tree, &node.key)?;
                 let FileRecord { info, content, .. } = record.ok_or(Refusal::IsDirectory)?;
                 Outcome::Opened {
@@ -64,9 +65,11 @@ impl Tree<'_> {
                     content,
                 }
             }
-            Question::Xattrs(file) => Outcome::Xattrs(
-                self.target(file)?.info.map(|it| xattrs(&it.attributes)).unwrap_or_default(),
-            ),
+            Question::Xattrs(file) => {
+                let attributes = self.target(file)?.info.map(|info| info.attributes);
+                let damaged = || damaged_header(&file.key, "an extended attribute");
+                Outcome::Xattrs(xattrs(&attributes.unwrap_or_default()).map_err(|_| damaged())?)
+            }
             Question::Locate { folder, path, salt } => self.locate(folder, path, *salt)?,
             Question::Space(_) => Outcome::Space(self.bucket.used(), self.bucket.quota),
         })
@@ -77,7 +80,8 @@ impl Tree<'_> {
     }
 
     fn list(&self, target: &Target, after: Option<&str>) -> Applied<Outcome> {
-        let (parent, mut entries) = (self.target(target)?, Vec::new());
+        let parent = self.directory(target)?;
+        let mut entries = Vec::new();
         let directory = parent.directory.as_ref().ok_or(Refusal::NotDirectory)?;
         let from = after.unwrap_or_default().as_bytes();
         for row in Entries::starting_at(self.view, directory, from, after.is_some()) {
@@ -111,7 +115,9 @@ impl Tree<'_> {
         // Whoever used the file under a name that was separated must not go on under one with other rights.
         for key in &keys {
             let Some(node) = self.at(key)? else { continue };
-            let former = node.info.and_then(|info| former_number(&info.attributes));
+            let Some(info) = &node.info else { continue };
+            let former = former_number(&info.attributes)
+                .map_err(|_| damaged_header(key, "the former inode number"))?;
             require(node.ino == wanted || former != Some(wanted), Refusal::Stale)?;
         }
         let mut refusal = Refusal::NotFound;

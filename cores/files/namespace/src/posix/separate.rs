@@ -39,7 +39,7 @@ impl Query<'_> {
         file: &Target,
     ) -> Result<Option<Vec<OtherName>>, FilesError> {
         let Some(bucket) = get_bucket(self.0, bucket)? else { return Ok(None) };
-        let tree = Tree { view: self.0, bucket };
+        let tree = Tree::for_reading(self.0, bucket);
         let Some(node) = tree.matching(&file.key, file.ino)? else { return Ok(None) };
         let describe = |other: Node| {
             let has_same_access = access_headers(&other) == access_headers(&node);

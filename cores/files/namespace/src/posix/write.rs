@@ -9,6 +9,7 @@ use onefold_files_api::mount::{
 };
 use onefold_files_api::{Attributes, Removal, Versioning, etag, lock};
 
+use super::compat::header_or_remains;
 use super::header::{Header, set_metadata_time, xattr_header};
 use super::nodes::Node;
 use super::require;
@@ -69,6 +70,7 @@ impl Change<'_> {
         now: Nanos,
     ) -> Applied<Outcome> {
         let (mut node, header) = (self.tree(bucket)?.target(file)?, xattr_header(name));
+        node.check_sound()?;
         let is_there =
             node.info.as_ref().is_some_and(|it| it.attributes.headers.contains_key(&header));
         require(
@@ -105,6 +107,11 @@ impl Change<'_> {
         edit: Option<Edit>,
     ) -> Applied<Outcome> {
         let mut node = self.tree(bucket)?.target(file)?;
+        // `chmod` replaces damaged attributes.
+        if update.permissions.is_some() && edit.is_none() {
+            node.is_damaged = false;
+        }
+        node.check_sound()?;
         let posix = update.applied_to(node.header.posix);
         node.header.posix = posix;
         let Some(edit) = edit else {
@@ -190,7 +197,7 @@ impl Change<'_> {
         if edited.edit.is_first
             && is_empty
             && !is_locked
-            && Header::of(&file.info.attributes).is_some()
+            && header_or_remains(&file.info.attributes).is_some()
         {
             self.drop_file(bucket, &node.key, Removal::Final)?;
         }

@@ -8,7 +8,7 @@ use onefold_types::ClusterTime;
 use super::*;
 
 impl Store {
-    fn operate(&mut self, operation: Operation) -> Outcome {
+    pub(super) fn operate(&mut self, operation: Operation) -> Outcome {
         let command = MountCommand { bucket: BUCKET.into(), token: Token(1), now: 0, operation };
         let reply = self.run(Command::Mount(command.into()));
         self.check();
@@ -16,21 +16,21 @@ impl Store {
         *outcome
     }
 
-    fn mount(&mut self) {
+    pub(super) fn mount(&mut self) {
         self.operate(Operation::Begin { mounted: Mounted::default(), before: None });
     }
 
-    fn stat(&self, key: &str) -> Stat {
+    pub(super) fn stat(&self, key: &str) -> Stat {
         let found = self.query().answer_mount(BUCKET, &Question::Folder(key.into()));
         let Ok(Outcome::Stats(stats)) = found else { panic!("{found:?}") };
         stats[0].unwrap()
     }
 
-    fn target(&self, key: &str) -> Target {
+    pub(super) fn target(&self, key: &str) -> Target {
         Target { key: key.into(), ino: self.stat(key).ino }
     }
 
-    fn at(&self, directory: &str, name: &str) -> Place {
+    pub(super) fn at(&self, directory: &str, name: &str) -> Place {
         Place { directory: self.target(directory), name: name.into() }
     }
 
@@ -59,7 +59,7 @@ impl Store {
     }
 }
 
-fn mounted() -> Store {
+pub(super) fn mounted() -> Store {
     let mut store = with_bucket();
     store.put("d/f", Content::inline("old".into())).unwrap();
     store.mount();

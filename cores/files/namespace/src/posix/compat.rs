@@ -1,0 +1,59 @@
+//! Damaged attributes as release 0.3.0 takes them: it uses what it can read, and defaults for the rest.
+//!
+//! Below level 4, commands must do the same. Replicas compare a hash of their changes, also with those of 0.3.0, and
+//! replay logs that it has written. At every level this decides the inode number of such a file, so that reads and
+//! commands agree on it.
+
+use onefold_files_api::Attributes;
+use onefold_files_api::image::LoadStep;
+use onefold_files_api::mount::Posix;
+
+use super::header::{Damaged, Header, History};
+use crate::command::Command;
+use crate::state::Change;
+
+/// What 0.3.0 makes of the header of a record, whether that is damaged or not.
+pub(super) fn header_or_remains(attributes: &Attributes) -> Option<Header> {
+    Header::of(attributes).unwrap_or_else(remains)
+}
+
+/// What 0.3.0 makes of a damaged header.
+pub(super) fn remains(Damaged(text): Damaged<'_>) -> Option<Header> {
+    let mut words = text.split(' ');
+    let number = |word: Option<&str>| u64::from_str_radix(word?, 16).ok();
+    let salt = number(words.next())?;
+    let posix = Posix {
+        mode: u32::from_str_radix(words.next()?, 8).ok()?,
+        uid: words.next()?.parse().ok(),
+        gid: words.next()?.parse().ok(),
+        rdev: words.next()?.parse().ok()?,
+        atime: words.next()?.parse().ok()?,
+        mtime: words.next()?.parse().ok()?,
+        ctime: words.next()?.parse().ok()?,
+    };
+    let history = History::named(words.next()?)?;
+    let vacated = number(words.next()).zip(number(words.next()));
+    Some(Header { salt, posix, history, vacated })
+}
+
+impl Change<'_> {
+    /// Whether this command may tell damaged attributes from others. Its time says whether it is of level 4.
+    pub(super) fn sees_damage(&self) -> bool {
+        self.cluster_time.is_reversible
+    }
+}
+
+impl Command {
+    /// Whether it comes from a mount, or loads files that did. Replicas of 0.2.0 would keep no hints.
+    pub fn is_of_mounts(&self) -> bool {
+        match self {
+            Self::Load(load) => load.steps.iter().any(has_header),
+            other => matches!(other, Self::Mount(_)),
+        }
+    }
+}
+
+fn has_header(step: &LoadStep) -> bool {
+    let LoadStep::Put(_, version) = step else { return false };
+    version.info.as_ref().is_some_and(|info| header_or_remains(&info.attributes).is_some())
+}
