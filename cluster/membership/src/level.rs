@@ -16,6 +16,7 @@ use onefold_types::{Feature, NodeId};
 use onefold_worker::Worker;
 use tokio::sync::watch;
 
+use crate::damaged::{DamagedRecord, number};
 use crate::records::{LEVEL_KEY, WatchedRecords};
 
 /// How long another node may take to report its status or its level.
@@ -81,14 +82,14 @@ impl Level {
     /// The level that the cluster uses.
     ///
     /// # Errors
-    /// When the system keyspace does not answer.
+    /// When the system keyspace does not answer; `Corrupt` when the record of the level is damaged.
     pub async fn current(&self, serializable: bool) -> Result<u32, RemoteError> {
         if self.seen.load(Ordering::Relaxed) < LEVEL {
             let request = RangeRequest { serializable, ..RangeRequest::key(LEVEL_KEY) };
             let found = self.system.range(request).await.map_err(unavailable)?;
-            let stored =
-                found.kvs.first().and_then(|it| str::from_utf8(&it.value).ok()?.parse().ok());
-            self.seen.fetch_max(stored.unwrap_or(FIRST_LEVEL), Ordering::Relaxed);
+            if let Some(record) = found.kvs.first() {
+                self.seen.fetch_max(parse_level(&record.value)?, Ordering::Relaxed);
+            }
         }
         Ok(self.seen.load(Ordering::Relaxed))
     }
@@ -149,7 +150,13 @@ impl Level {
     }
 
     async fn status(&self) -> Result<Upgrade, RemoteError> {
-        let (level, registry) = (self.current(false).await?, self.registry.get());
+        let level = self.current(false).await?;
+        Ok(self.with_nodes(level).await)
+    }
+
+    /// A level of the cluster, beside those of its nodes' builds.
+    async fn with_nodes(&self, level: u32) -> Upgrade {
+        let registry = self.registry.get();
         let ask = |id| async move {
             if id == self.node {
                 return (id, Some(LEVEL));
@@ -157,11 +164,16 @@ impl Level {
             (id, level_of_build(self.peers.ask::<GetLevel>(id, &(), STATUS_TIMEOUT).await).ok())
         };
         let nodes = join_all(registry.members().map(|it| ask(it.id))).await;
-        Ok(Upgrade { level, nodes: nodes.into_iter().collect() })
+        Upgrade { level, nodes: nodes.into_iter().collect() }
     }
 
     async fn raise(&self) -> Result<Upgrade, RemoteError> {
-        let status = self.status().await?;
+        let level = match self.current(false).await {
+            // This is how a damaged record is written anew.
+            Err(error) if error.code == RemoteCode::Corrupt => FIRST_LEVEL,
+            level => level?,
+        };
+        let status = self.with_nodes(level).await;
         if status.level >= LEVEL {
             return Ok(status);
         }
@@ -183,6 +195,15 @@ impl Level {
     }
 }
 
+/// Were a damaged record taken for the first level, older builds could join, and stop at what they cannot read.
+fn parse_level(value: &[u8]) -> Result<u32, RemoteError> {
+    number(value).ok_or_else(|| {
+        let remedy = "run `onefold upgrade finish` with this node as the endpoint";
+        let damaged = DamagedRecord::new(LEVEL_KEY.as_bytes(), remedy);
+        RemoteError::new(RemoteCode::Corrupt, damaged.to_string())
+    })
+}
+
 /// The level of a build, by its answer to [`GetLevel`].
 pub(crate) fn level_of_build(answer: Result<u32, CallError>) -> Result<u32, CallError> {
     match answer {
@@ -193,4 +214,17 @@ pub(crate) fn level_of_build(answer: Result<u32, CallError>) -> Result<u32, Call
 
 pub(crate) fn unavailable(error: KvError) -> RemoteError {
     RemoteError::new(RemoteCode::Unavailable, error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_damaged_level_is_not_the_first() {
+        assert_eq!(parse_level(b"3").unwrap(), 3);
+        let error = parse_level(b"three").unwrap_err();
+        assert_eq!(error.code, RemoteCode::Corrupt);
+        assert!(error.message.contains(LEVEL_KEY), "{}", error.message);
+    }
 }

@@ -18,6 +18,7 @@
 //! Internal to Onefold: this crate has no stable API.
 
 pub mod addresses;
+mod damaged;
 pub mod error;
 pub mod fan_out;
 pub mod groups;

@@ -11,7 +11,9 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use onefold_admin::{GetPlacement, PlacementStatus};
-use onefold_node_core::placement::{Contents, Controller, Observation, Plan, World};
+use onefold_node_core::placement::{
+    ChosenReplicas, Contents, Controller, Observation, Plan, World,
+};
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use onefold_types::{GroupId, NodeId};
 use onefold_worker::Worker;
@@ -39,6 +41,8 @@ struct Term {
     events: EventLog,
     began: Instant,
     rounds: u64,
+    /// The numbers of replicas in the last round.
+    replicas: Option<ChosenReplicas>,
 }
 
 /// What a node was started with for its time as the controller.
@@ -72,7 +76,10 @@ pub async fn run(placement: &Placement, config: ControllerConfig, worker: &Worke
         let (_, term) = current.get_or_insert_with(|| {
             let (controller, events) =
                 (Controller::new(config.replace_dead_after), EventLog::default());
-            (now.term, Term { controller, events, began: Instant::now(), rounds: 0 })
+            (
+                now.term,
+                Term { controller, events, began: Instant::now(), rounds: 0, replicas: None },
+            )
         });
         let outcomes = round(placement, term, config, worker).await;
         if outcomes.iter().all(Result::is_ok) {
@@ -93,22 +100,31 @@ async fn round(
 ) -> Vec<Outcome> {
     let member = &placement.member;
     let (mut world, _) = placement.observe().await;
-    let maintenance = match maintenance::read(member).await {
+    // A damaged record is reported, and holds up no step.
+    let mut damaged = Vec::new();
+    let maintenance = match maintenance::read(member, &mut damaged).await {
         Ok(maintenance) => maintenance,
         Err(error) => return vec![Err(error.into())],
     };
-    let replicas = match counts::read(member, config.namespace_replicas).await {
+    let before = term.replicas.as_ref();
+    let read = counts::read(member, config.namespace_replicas, &world, before, &mut damaged).await;
+    let replicas = match read {
         Ok(replicas) => replicas,
         Err(error) => return vec![Err(error.into())],
     };
-    world.is_rebalancing_paused = match rebalancing::is_paused(member).await {
+    // Before that it is not known where the groups are, and no replica is given up.
+    if world.may_move {
+        term.replicas.clone_from(&replicas);
+    }
+    world.is_rebalancing_paused = match rebalancing::read(member, &mut damaged).await {
         Ok(is_paused) => is_paused,
         Err(error) => return vec![Err(error.into())],
     };
     let is_sizing = term.rounds.is_multiple_of(SIZE_ROUNDS);
     let contents = if is_sizing { contents(placement, &world).await } else { Contents::default() };
+    let is_parity_damaged = damaged.iter().any(|record| record.key == counts::PARITY_KEY);
     if let Some(parity) = contents.parity
-        && replicas.as_ref().is_some_and(|chosen| chosen.parity != parity)
+        && (is_parity_damaged || replicas.as_ref().is_some_and(|chosen| chosen.parity != parity))
         && let Err(error) = counts::write_parity(member, parity).await
     {
         return vec![Err(error.into())];
@@ -138,6 +154,9 @@ async fn round(
     outcomes.push(
         namespace::grow(member, &world, config.namespace_groups, observed.replicas.as_ref()).await,
     );
+    for record in damaged {
+        outcomes.push(Err(record.into()));
+    }
     outcomes
 }
 

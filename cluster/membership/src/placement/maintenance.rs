@@ -9,12 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_admin::{Maintenance, NodeState, SetMaintenance};
-use onefold_kv::{KeyValue, Kv, KvError, PutRequest, RangeRequest};
+use onefold_kv::{Kv, KvError, PutRequest, RangeRequest};
 use onefold_node_core::registry::ChangeRefused;
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::{GroupId, NodeId, Timestamp};
 
 use super::wall_time;
+use crate::damaged::{DamagedRecord, number};
 use crate::error::MembershipError;
 use crate::member::Membership;
 
@@ -28,7 +29,8 @@ pub async fn watch(member: &Membership, on_read: &(dyn Fn(BTreeMap<NodeId, Times
     loop {
         let leads = member.group(GroupId::NAMESPACE).leadership().borrow().is_self;
         if leads {
-            match read(member).await {
+            // The controller reports what is damaged.
+            match read(member, &mut Vec::new()).await {
                 Ok(until) => on_read(until),
                 Err(error) => tracing::debug!("reading which nodes are under maintenance: {error}"),
             }
@@ -38,16 +40,27 @@ pub async fn watch(member: &Membership, on_read: &(dyn Fn(BTreeMap<NodeId, Times
 }
 
 /// When the last maintenance of each node ends or has ended, by this node's replica.
-pub(super) async fn read(member: &Membership) -> Result<BTreeMap<NodeId, Timestamp>, KvError> {
-    let found = member
-        .system
-        .range(RangeRequest { serializable: true, ..RangeRequest::prefix(PREFIX) })
-        .await?;
-    let number = |bytes: &[u8]| str::from_utf8(bytes).ok()?.parse().ok();
-    let decode = |it: &KeyValue| {
-        Some((NodeId(number(&it.key[PREFIX.len()..])?), Timestamp(number(&it.value)?)))
-    };
-    Ok(found.kvs.iter().filter_map(decode).collect())
+///
+/// A member's record that cannot be read is added to `damaged`, and keeps nobody waiting: a maintenance without an
+/// end would leave a dead node's data short of replicas.
+pub(super) async fn read(
+    member: &Membership,
+    damaged: &mut Vec<DamagedRecord>,
+) -> Result<BTreeMap<NodeId, Timestamp>, KvError> {
+    let request = RangeRequest { serializable: true, ..RangeRequest::prefix(PREFIX) };
+    let found = member.system.range(request).await?;
+    let registry = member.registry.get();
+    let mut ends = BTreeMap::new();
+    for record in &found.kvs {
+        let Some(node) = number(&record.key[PREFIX.len()..]).map(NodeId) else { continue };
+        if let Some(until) = number(&record.value) {
+            ends.insert(node, Timestamp(until));
+        } else if registry.state(node).is_some_and(NodeState::is_member) {
+            let remedy = "announce or end it anew with `onefold node maintenance`";
+            damaged.push(DamagedRecord::new(&record.key, remedy));
+        }
+    }
+    Ok(ends)
 }
 
 pub(super) fn register(member: &Arc<Membership>, router: &mut Router) {

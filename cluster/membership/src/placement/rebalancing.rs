@@ -12,6 +12,7 @@ use onefold_kv::{Kv, KvError, PutRequest, RangeRequest};
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::{Feature, GroupId};
 
+use crate::damaged::DamagedRecord;
 use crate::member::Membership;
 
 const KEY: &str = "rebalancing/paused";
@@ -36,9 +37,23 @@ pub async fn watch(member: &Membership, on_read: &(dyn Fn(bool) + Sync)) {
 /// # Errors
 /// When no replica of the system group answers.
 pub async fn is_paused(member: &Membership) -> Result<bool, KvError> {
+    // The controller reports what is damaged.
+    read(member, &mut Vec::new()).await
+}
+
+/// A record that cannot be read is added to `damaged`, and pauses: that makes no data less safe.
+pub(super) async fn read(
+    member: &Membership,
+    damaged: &mut Vec<DamagedRecord>,
+) -> Result<bool, KvError> {
     let request = RangeRequest { serializable: true, ..RangeRequest::key(KEY) };
     let found = member.system.range(request).await?;
-    Ok(found.kvs.first().is_some_and(|record| record.value == "1"))
+    let Some(record) = found.kvs.first() else { return Ok(false) };
+    if record.value != "0" && record.value != "1" {
+        let remedy = "run `onefold rebalance resume` or `onefold rebalance pause`";
+        damaged.push(DamagedRecord::new(&record.key, remedy));
+    }
+    Ok(record.value != "0")
 }
 
 pub(super) fn register(member: &Arc<Membership>, router: &mut Router) {
