@@ -1,18 +1,19 @@
 //! What this node knows of users and groups. It follows its own replica: users have to get in when there
 //! is no majority, too.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use onefold_authz::{Permissions, Principal, Role, Subject};
 use onefold_image::admins::REMOVED;
-use onefold_kv::{Kv, KvError, RangeRequest, RoutedKv, WatchRequest};
+use onefold_kv::{KeyValue, Kv, KvError, RangeRequest, RoutedKv, WatchRequest};
 use onefold_tls::Revocation;
 use onefold_types::Revision;
 use onefold_worker::Worker;
 use parking_lot::{Mutex, RwLock};
+use serde::Deserialize;
 
 use crate::record::{GROUPS, GroupRecord, USERS, UserRecord};
 
@@ -32,7 +33,14 @@ pub(crate) struct Entry {
     permissions: OnceLock<Option<Arc<Permissions>>>,
 }
 
-/// All users and groups at one revision. A record that this version cannot read gives no rights.
+/// What may still be read of a group whose rights cannot.
+#[derive(Deserialize)]
+struct Members {
+    members: BTreeSet<u64>,
+}
+
+/// All users and groups at one revision. A record that this version cannot read gives no rights. It may also have
+/// taken some away, so its user and the members of its group have none at all, except those who have to repair it.
 #[derive(Debug, Default)]
 pub(crate) struct Directory {
     revision: Revision,
@@ -40,11 +48,60 @@ pub(crate) struct Directory {
     pub(crate) groups: BTreeMap<String, GroupRecord>,
     /// The names of administrators who were removed or demoted, and when.
     pub(crate) removed_admins: BTreeMap<String, Revision>,
+    /// The keys of the records that cannot be read.
+    damaged: BTreeSet<String>,
+    /// The members of the groups among those.
+    in_damaged_groups: BTreeSet<u64>,
     /// Of [`root`], who makes most calls and usually has no record.
     root: OnceLock<Option<Arc<Permissions>>>,
 }
 
 impl Directory {
+    fn of(revision: Revision, records: &[KeyValue]) -> Self {
+        let mut directory = Self { revision, ..Self::default() };
+        for stored in records {
+            let key = String::from_utf8_lossy(&stored.key);
+            if directory.enter(&key, stored).is_err() {
+                directory.damaged.insert(key.into_owned());
+            }
+        }
+        directory
+    }
+
+    fn enter(&mut self, key: &str, stored: &KeyValue) -> serde_json::Result<()> {
+        if let Some(name) = key.strip_prefix(USERS) {
+            let record = serde_json::from_slice(&stored.value)?;
+            self.users.insert(name.to_owned(), Entry { record, permissions: OnceLock::new() });
+        } else if let Some(name) = key.strip_prefix(GROUPS) {
+            let group = serde_json::from_slice::<GroupRecord>(&stored.value);
+            if group.is_err() {
+                let Members { members } = serde_json::from_slice(&stored.value)?;
+                self.in_damaged_groups.extend(members);
+            }
+            self.groups.insert(name.to_owned(), group?);
+        } else if let Some(name) = key.strip_prefix(REMOVED) {
+            self.removed_admins.insert(name.to_owned(), stored.mod_revision);
+        }
+        Ok(())
+    }
+
+    /// Names a record that cannot be read, if there is one.
+    fn check(&self) -> Result<(), String> {
+        let Some(key) = self.damaged.first() else { return Ok(()) };
+        Err(format!(
+            "the cluster's record {key:?} is damaged; remove that user or group, and add it again"
+        ))
+    }
+
+    /// Whether a certificate is that of a user whose revocations and rights cannot be read. Root is let in by its
+    /// role even so, or nobody might be left to remove the record.
+    fn is_locked_out(&self, subject: &Subject) -> bool {
+        if self.damaged.is_empty() || subject.name == "root" || subject.role == Some(Role::Node) {
+            return false;
+        }
+        self.damaged.contains(&format!("{USERS}{}", subject.name))
+    }
+
     /// False until the node has read its replica, and while that is as empty as a joining node's: a
     /// store without any write is at revision 1.
     pub(crate) fn is_known(&self) -> bool {
@@ -61,6 +118,9 @@ impl Directory {
 
     pub(crate) fn permissions(&self, entry: &Entry) -> Option<Arc<Permissions>> {
         let UserRecord { user, number, rights, .. } = &entry.record;
+        if user.role != Role::Admin && self.in_damaged_groups.contains(number) {
+            return None;
+        }
         let compute = || {
             let groups =
                 self.groups_of(*number).map(|(name, it)| (Some(name.as_str()), &it.rights));
@@ -79,6 +139,7 @@ impl Directory {
         match self.entry_of(subject).map(|it| &it.record) {
             Some(record) if record.has_revoked(subject) => None,
             Some(record) => Some(Subject { role: Some(record.user.role), ..subject.clone() }),
+            None if self.is_locked_out(subject) => None,
             None => subject.user.is_none().then(|| subject.clone()),
         }
     }
@@ -98,7 +159,7 @@ impl Directory {
             || Permissions::new(&subject.name, subject.role?, None, &[]).ok().map(Arc::new);
         match self.entry_of(subject) {
             Some(entry) => self.permissions(entry),
-            None if subject.user.is_some() => None,
+            None if subject.user.is_some() || self.is_locked_out(subject) => None,
             None if subject.name == "root" && subject.role == Some(Role::Admin) => {
                 self.root.get_or_init(by_role).clone()
             }
@@ -190,24 +251,7 @@ impl Latest {
     ) -> Result<Arc<Directory>, KvError> {
         let found =
             system.range(RangeRequest { serializable, ..RangeRequest::prefix(ALL) }).await?;
-        let mut directory = Directory { revision: found.header.revision, ..Directory::default() };
-        for stored in &found.kvs {
-            let key = String::from_utf8_lossy(&stored.key);
-            if let Some(name) = key.strip_prefix(USERS)
-                && let Ok(record) = serde_json::from_slice(&stored.value)
-            {
-                directory
-                    .users
-                    .insert(name.to_owned(), Entry { record, permissions: OnceLock::new() });
-            } else if let Some(name) = key.strip_prefix(GROUPS)
-                && let Ok(record) = serde_json::from_slice(&stored.value)
-            {
-                directory.groups.insert(name.to_owned(), record);
-            } else if let Some(name) = key.strip_prefix(REMOVED) {
-                directory.removed_admins.insert(name.to_owned(), stored.mod_revision);
-            }
-        }
-        let latest = self.advance(directory);
+        let latest = self.advance(Directory::of(found.header.revision, &found.kvs));
         self.is_unread.store(false, Ordering::Release);
         Ok(latest)
     }
@@ -225,10 +269,11 @@ impl Latest {
 
     async fn load_until_changed(&self, system: &RoutedKv, worker: &Worker) -> Result<(), KvError> {
         let RangeRequest { key, range_end, .. } = RangeRequest::prefix(ALL);
-        let from_revision = self.load(system, true).await?.revision.next();
+        let directory = self.load(system, true).await?;
+        let from_revision = directory.revision.next();
         let request = WatchRequest { key, range_end, from_revision, ..WatchRequest::default() };
         let mut watcher = system.watch(request).await?;
-        worker.recover();
+        worker.record(&directory.check());
         watcher.next().await.map(drop)
     }
 }
@@ -267,6 +312,35 @@ mod tests {
             address: [127, 0, 0, 1].into(),
         };
         assert_eq!(after.permissions_of_owner(&owner).unwrap().role, Role::Reader);
+    }
+
+    #[test]
+    fn a_damaged_record_lets_nobody_do_what_it_may_have_forbidden() {
+        let member = |name: &str, number: u64| {
+            format!(r#"{{"user":{{"name":"{name}","role":"reader"}},"number":{number}}}"#)
+        };
+        let stored = [
+            (format!("{GROUPS}denied"), r#"{"members":[8],"rights":7}"#.to_owned()),
+            (format!("{USERS}ann"), "{".to_owned()),
+            (format!("{USERS}bob"), member("bob", 8)),
+            (format!("{USERS}eve"), member("eve", 9)),
+            (format!("{USERS}root"), "{".to_owned()),
+        ];
+        let records = stored.map(|(key, value)| KeyValue {
+            key: key.into(),
+            value: value.into(),
+            ..KeyValue::default()
+        });
+        let directory = Directory::of(Revision(2), &records);
+        assert!(directory.check().unwrap_err().contains("security/user-groups/denied"));
+
+        // Certificates of another CA name no number.
+        let ann = Subject::new("ann", Role::Admin);
+        assert!(directory.authenticate(&ann).is_none());
+        assert!(directory.permissions_of(&ann).is_none());
+        assert!(directory.permissions_of(&Subject::new("bob", Role::Reader)).is_none());
+        assert!(directory.permissions_of(&Subject::new("eve", Role::Reader)).is_some());
+        assert!(directory.permissions_of(&root()).is_some());
     }
 
     #[test]

@@ -137,12 +137,27 @@ async fn revoke(control: &AccessControl, name: &str, logins: Logins) -> Result<(
     update_with(control, format!("{USERS}{name}"), change).await.map(drop)
 }
 
-/// Oldest first.
-async fn issued_to(control: &AccessControl, user: u64) -> Result<Vec<Issued>, RemoteError> {
+/// The listed logins of a user.
+#[derive(Default)]
+struct Listed {
+    /// Oldest first.
+    issued: Vec<Issued>,
+    /// The keys of those that cannot be read.
+    damaged: Vec<String>,
+}
+
+async fn issued_to(control: &AccessControl, user: u64) -> Result<Listed, RemoteError> {
     let mut found =
         control.system.range(RangeRequest::prefix(prefix(user))).await.map_err(unavailable)?;
     found.kvs.sort_unstable_by_key(|it| it.mod_revision);
-    Ok(found.kvs.iter().filter_map(|it| serde_json::from_slice(&it.value).ok()).collect())
+    let mut listed = Listed::default();
+    for record in &found.kvs {
+        match serde_json::from_slice(&record.value) {
+            Ok(issued) => listed.issued.push(issued),
+            Err(_) => listed.damaged.push(String::from_utf8_lossy(&record.key).into_owned()),
+        }
+    }
+    Ok(listed)
 }
 
 async fn list(control: &AccessControl, name: &str) -> Result<Vec<LoginInfo>, RemoteError> {
@@ -152,23 +167,35 @@ async fn list(control: &AccessControl, name: &str) -> Result<Vec<LoginInfo>, Rem
         let subject = Subject { login: Some(id), generation, ..record.subject() };
         LoginInfo::new(id, issued_s, expires_s, record.has_revoked(&subject))
     };
-    Ok(issued_to(control, record.number).await?.into_iter().map(describe).collect())
+    let listed = issued_to(control, record.number).await?;
+    // A login that is left out in silence would be one that nobody revokes.
+    if let Some(key) = listed.damaged.first() {
+        let reason = format!(
+            "the cluster's record {key:?} is damaged. Its key ends in the login, which can be \
+             revoked; the next login of {name} removes the record"
+        );
+        return Err(RemoteError::new(RemoteCode::Corrupt, reason));
+    }
+    Ok(listed.issued.into_iter().map(describe).collect())
 }
 
-/// Lists a login before its certificate is handed out, and drops those of the user that have expired.
+/// Lists a login before its certificate is handed out, and drops those of the user that have expired or are damaged.
 pub(crate) async fn note_issued(
     control: &AccessControl,
     user: &UserRecord,
     id: LoginId,
 ) -> Result<(), RemoteError> {
     let (now_s, key) = (now().as_secs(), |id: LoginId| format!("{}{id}", prefix(user.number)));
-    let mut others = issued_to(control, user.number).await?;
+    let Listed { issued: mut others, damaged } = issued_to(control, user.number).await?;
     others.retain(|it| it.id != id);
     let expired = others.iter().take_while(|it| it.expires_s < now_s).count();
     // A few at a time keep the transaction small, and are more than the one that is added.
     let dropped = expired.max((others.len() + 1).saturating_sub(LOGINS_MAX)).min(8);
     let delete = |it: &Issued| Operation::DeleteRange(DeleteRangeRequest::key(key(it.id)));
     let mut success: Vec<_> = others[..dropped].iter().map(delete).collect();
+    if let Some(damaged) = damaged.into_iter().find(|damaged| *damaged != key(id)) {
+        success.push(Operation::DeleteRange(DeleteRangeRequest::key(damaged)));
+    }
     let expires_s = now_s + LOGIN_LIFETIME.as_secs();
     let issued = Issued { id, generation: user.generation(), issued_s: now_s, expires_s };
     success.push(Operation::Put(PutRequest::new(key(id), json(&issued))));

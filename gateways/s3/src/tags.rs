@@ -53,12 +53,14 @@ impl Tags {
     }
 
     /// Those that an object has.
-    pub(crate) fn of_object(attributes: &Attributes) -> Self {
-        attributes
-            .headers
-            .get(HEADER)
-            .and_then(|text| Self::from_header(text).ok())
-            .unwrap_or_default()
+    ///
+    /// # Errors
+    /// `InternalError` if they are damaged.
+    pub(crate) fn of_object(attributes: &Attributes) -> S3Result<Self> {
+        let Some(text) = attributes.headers.get(HEADER) else { return Ok(Self::default()) };
+        Self::from_header(text).map_err(|_| {
+            s3_error!(InternalError, "the object's tags are damaged; replace or delete the object")
+        })
     }
 
     /// What [`Tags::from_header`] reads.

@@ -8,17 +8,20 @@ use onefold_authz::Revocations;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-fn revocations(record: &Value) -> Revocations {
-    Revocations::deserialize(&record["amended"]["revocations"]).unwrap_or_default()
+fn revocations(record: &Value) -> serde_json::Result<Revocations> {
+    let stored = Option::<Revocations>::deserialize(&record["amended"]["revocations"])?;
+    Ok(stored.unwrap_or_default())
 }
 
 /// What the target stores of a user whose name both sites have: the source's record, or with `keeps_own` its own,
-/// with the revocations of both.
+/// with the revocations of both. A damaged record is not merged, or it would become a sound one that revokes less;
+/// the site that has it reports it.
 pub(crate) fn merged(source: &Bytes, target: &Bytes, keeps_own: bool) -> Bytes {
     let unchanged = if keeps_own { target } else { source }.clone();
     let read = |bytes: &Bytes| serde_json::from_slice::<Value>(bytes).ok().filter(Value::is_object);
     let (Some(source), Some(target)) = (read(source), read(target)) else { return unchanged };
-    let (theirs, ours) = (revocations(&source), revocations(&target));
+    let Ok(theirs) = revocations(&source) else { return unchanged };
+    let Ok(ours) = revocations(&target) else { return unchanged };
     // Another user of the same name takes the place of the target's, whose generations end with it.
     let is_one_person = keeps_own || source["number"] == target["number"];
     let (mut record, before) = if keeps_own { (target, &ours) } else { (source, &theirs) };
@@ -54,6 +57,15 @@ mod tests {
         let revocations = json!({ "logins": logins, "generation": generation, "role_changes": 0 });
         let amended = json!({ "rights": rights, "revocations": revocations });
         json!({ "number": number, "rights": null, "amended": amended })
+    }
+
+    #[test]
+    fn damaged_revocations_are_not_replaced_by_fewer() {
+        let mut source = user(1, 0, &["a"]);
+        source["amended"]["revocations"]["generation"] = json!("first");
+        let source = Bytes::from(source.to_string());
+        let target = Bytes::from(user(1, 0, &["b"]).to_string());
+        assert_eq!(merged(&source, &target, false), source);
     }
 
     #[test]

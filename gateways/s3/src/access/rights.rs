@@ -272,19 +272,20 @@ impl Rights {
         needed: &Needed,
     ) -> S3Result<Option<FileReader>> {
         let (action, resource, ownership) = (needed.action, needed.resource(), &self.0.ownership);
-        let level =
-            if self.0.attributes.tags.is_some() && action.sees_existing_tags() && !needed.is_new {
-                Some(Level::Object)
-            } else {
-                action
-                    .permission_for(needed.is_new)
-                    .filter(|_| ownership.has_lists())
-                    .map(|(level, _)| level)
-            };
+        let sees_tags =
+            self.0.attributes.tags.is_some() && action.sees_existing_tags() && !needed.is_new;
+        let level = if sees_tags {
+            Some(Level::Object)
+        } else {
+            action
+                .permission_for(needed.is_new)
+                .filter(|_| ownership.has_lists())
+                .map(|(level, _)| level)
+        };
         let (Some(key), Some(level)) = (resource.key, level) else {
             return self.require(action, &resource).map(|()| None);
         };
-        let decide_on = |found: &FileReader| {
+        let decide_on = |found: &FileReader| -> S3Result<()> {
             let attributes = &found.info().attributes;
             let (owner, acl) = (&ownership.owner_of(attributes), &ownership.grants_of(attributes));
             let object = if ownership.has_lists() {
@@ -292,7 +293,13 @@ impl Rights {
             } else {
                 Object::Unknown
             };
-            let rights = self.with_tags(|tags| tags.existing = Tags::of_object(attributes).0);
+            let existing = match Tags::of_object(attributes) {
+                Ok(existing) => existing,
+                // A policy may deny by one of them.
+                Err(damaged) if sees_tags => return Err(damaged),
+                Err(_) => Tags::default(),
+            };
+            let rights = self.with_tags(|tags| tags.existing = existing.0);
             rights.decide(action, &resource, object, needed.is_new)
         };
         if level == Level::Bucket {
