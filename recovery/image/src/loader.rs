@@ -27,6 +27,14 @@ pub(crate) const STEP_ITEMS: usize = 512;
 /// its own must never pass for a state of now.
 const EPOCHS_SKIPPED: u64 = 1000;
 
+/// The epoch in which a service with this view goes on; nothing if the view is damaged. Epoch 0 says that it has not
+/// begun, and has it begin without a state.
+fn next_epoch(view: &[u8]) -> Option<u64> {
+    let view: Value = serde_json::from_slice(view).ok()?;
+    let epoch = view["epoch"].as_u64()?;
+    Some(if epoch == 0 { 0 } else { epoch.saturating_add(EPOCHS_SKIPPED) })
+}
+
 /// One change of a cluster that is being loaded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Step {
@@ -215,14 +223,10 @@ impl Loader {
                 self.records(RangeRequest::prefix(HELD)).await?
             {
                 let key = from.slice(HELD.len()..);
-                if is_among(&key, &[VIEWS]) {
-                    let before =
-                        serde_json::from_slice::<Value>(&value).unwrap_or_default()["epoch"]
-                            .as_u64();
-                    // Epoch 0 says that it has not begun.
-                    let epoch = before
-                        .filter(|it| *it > 0)
-                        .map_or(0, |it| it.saturating_add(EPOCHS_SKIPPED));
+                // A damaged view stays as it is, and the nodes report it.
+                if is_among(&key, &[VIEWS])
+                    && let Some(epoch) = next_epoch(&value)
+                {
                     let none =
                         || ImageError::Cluster("no node is active yet; try again".to_owned());
                     let primary = primaries.next().ok_or_else(none)?;

@@ -81,7 +81,7 @@ impl ServicesNode {
         });
         self.route::<MoveService, _>(router, async |node, name, _| node.hand_over(&name).await);
         self.route::<RemoveService, _>(router, async |node, name, _| {
-            node.remove(&node.known(&name)?).await
+            node.remove_named(&name).await
         });
         let node = self.clone();
         router.node_call::<Report, _, _>(move |_, (), _| {
@@ -278,7 +278,12 @@ impl ServicesNode {
     }
 
     pub(crate) fn known(&self, name: &str) -> Outcome<Known> {
-        self.supervisor.catalog.get().get(name).cloned().ok_or_else(|| no_such(name))
+        let catalog = &self.supervisor.catalog;
+        let known = catalog.get().get(name).cloned();
+        known.ok_or_else(|| match catalog.damage().remove(name) {
+            Some(damaged) => refuse(RemoteCode::Corrupt, damaged),
+            None => no_such(name),
+        })
     }
 
     /// Calls the primary of a service.
@@ -365,6 +370,17 @@ impl ServicesNode {
         self.ask_primary::<HandOver>(service, &service.to_owned(), REPORT_TIMEOUT * 5).await?;
         self.until(service, |known| known.view.primary != view.primary).await?;
         self.until_running(service).await
+    }
+
+    /// Of a service that is unknown because it is damaged, only the records go.
+    async fn remove_named(&self, name: &str) -> Outcome<()> {
+        match self.known(name) {
+            Ok(known) => self.remove(&known).await,
+            Err(error) if error.code == RemoteCode::Corrupt => {
+                self.supervisor.context.store.remove(name).await.map(drop).map_err(unanswered)
+            }
+            Err(error) => Err(error),
+        }
     }
 
     async fn remove(&self, known: &Known) -> Outcome<()> {

@@ -2,6 +2,8 @@
 //!
 //! It may lag, and never goes back: each watch begins with a linearizable read. No decision relies on it alone,
 //! since views change by test-and-set.
+//!
+//! A service with a damaged record stays as this node knew it last. A node that never knew it does not start it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,6 +12,7 @@ use std::time::Duration;
 use onefold_kv::{EventKind, KvError};
 use onefold_pair::View;
 use onefold_worker::Worker;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::store::{Deployment, ENTRIES, FAIL_OVERS, LOG_SHARDS, Store, VIEWS, decode};
@@ -33,12 +36,19 @@ pub(crate) struct Known {
 /// All services by name.
 pub(crate) type Services = BTreeMap<String, Known>;
 
+/// By service, the error for one of its records that cannot be read.
+pub(crate) type Damage = BTreeMap<String, KvError>;
+
+/// The records of one kind, by service.
+type Records<T> = BTreeMap<String, Result<T, KvError>>;
+
 /// The services as this node knows them now. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Catalog {
     current: Arc<watch::Sender<Arc<Services>>>,
     /// Whether the services were read since this process started.
     is_read: Arc<watch::Sender<bool>>,
+    damage: Arc<Mutex<Damage>>,
 }
 
 impl Default for Catalog {
@@ -46,58 +56,117 @@ impl Default for Catalog {
         Self {
             current: Arc::new(watch::Sender::new(Arc::default())),
             is_read: Arc::new(watch::Sender::new(false)),
+            damage: Arc::default(),
         }
     }
 }
 
 #[derive(Default)]
 struct Learned {
-    entries: BTreeMap<String, Deployment>,
-    views: BTreeMap<String, View>,
-    fail_overs: BTreeMap<String, u64>,
-    log_shards: BTreeMap<String, u16>,
+    entries: Records<Deployment>,
+    views: Records<View>,
+    fail_overs: Records<u64>,
+    log_shards: Records<u16>,
 }
 
 impl Learned {
     fn learn(&mut self, key: &[u8], value: Option<&[u8]>) {
         let Ok(key) = std::str::from_utf8(key) else { return };
         if let Some(name) = key.strip_prefix(ENTRIES) {
-            set(&mut self.entries, name, value);
+            set(&mut self.entries, name, key, value);
         } else if let Some(name) = key.strip_prefix(VIEWS) {
-            set(&mut self.views, name, value);
+            set(&mut self.views, name, key, value);
         } else if let Some(name) = key.strip_prefix(FAIL_OVERS) {
-            set(&mut self.fail_overs, name, value);
+            set(&mut self.fail_overs, name, key, value);
         } else if let Some(name) = key.strip_prefix(LOG_SHARDS) {
-            set(&mut self.log_shards, name, value);
+            set(&mut self.log_shards, name, key, value);
         }
     }
 
-    fn services(&self) -> Services {
-        let both = self.entries.iter().filter_map(|(name, deployment)| {
-            let view = *self.views.get(name)?;
-            let fail_overs = self.fail_overs.get(name).copied().unwrap_or_default();
-            let log_shard = self.log_shards.get(name).copied().unwrap_or_default();
-            let deployment = deployment.clone();
-            Some((name.clone(), Known { deployment, view, fail_overs, log_shard }))
-        });
-        both.collect()
+    /// What was known `before` stands in for damaged records.
+    fn services(&self, before: &Services) -> Services {
+        let mut services = Services::new();
+        for name in self.entries.keys() {
+            if let Some(known) = self.service(name, before.get(name)) {
+                services.insert(name.clone(), known);
+            }
+        }
+        services
+    }
+
+    fn service(&self, name: &str, before: Option<&Known>) -> Option<Known> {
+        let deployment = match self.entries.get(name)? {
+            Ok(deployment) => deployment,
+            Err(_) => &before?.deployment,
+        };
+        let before = before.filter(|known| known.deployment.token == deployment.token);
+        let view = match self.views.get(name)? {
+            Ok(view) => *view,
+            Err(_) => before?.view,
+        };
+        let log_shard = match self.log_shards.get(name) {
+            None => 0,
+            Some(Ok(shard)) => *shard,
+            Some(Err(_)) => before?.log_shard,
+        };
+        // It is only shown, and the next fail-over writes it anew.
+        let fail_overs = match self.fail_overs.get(name) {
+            Some(Ok(count)) => *count,
+            Some(Err(_)) | None => 0,
+        };
+        Some(Known { deployment: deployment.clone(), view, fail_overs, log_shard })
+    }
+
+    fn damage(&self) -> Damage {
+        let mut damage = Damage::new();
+        add_damage(&mut damage, &self.entries);
+        add_damage(&mut damage, &self.views);
+        add_damage(&mut damage, &self.log_shards);
+        damage
     }
 }
 
 fn set<T: for<'a> serde::Deserialize<'a>>(
-    records: &mut BTreeMap<String, T>,
+    records: &mut Records<T>,
     name: &str,
+    key: &str,
     value: Option<&[u8]>,
 ) {
-    match value.and_then(decode) {
-        Some(record) => drop(records.insert(name.to_owned(), record)),
-        None => drop(records.remove(name)),
+    if let Some(value) = value {
+        records.insert(name.to_owned(), decode(key.as_bytes(), value));
+    } else {
+        records.remove(name);
+    }
+}
+
+fn add_damage<T>(damage: &mut Damage, records: &Records<T>) {
+    for (name, record) in records {
+        if let Err(error) = record {
+            damage.insert(name.clone(), error.clone());
+        }
     }
 }
 
 impl Catalog {
     pub(crate) fn get(&self) -> Arc<Services> {
         Arc::clone(&self.current.borrow())
+    }
+
+    /// The services with a damaged record, whether this node knows them or not.
+    pub(crate) fn damage(&self) -> Damage {
+        self.damage.lock().clone()
+    }
+
+    /// Comes before the services are replaced, so that nobody takes a damaged one for gone.
+    fn note_damage(&self, learned: &Learned) {
+        *self.damage.lock() = learned.damage();
+    }
+
+    fn report_damage(&self, worker: &Worker) {
+        match self.damage().into_values().next() {
+            Some(error) => worker.fail(&error),
+            None => worker.recover(),
+        }
     }
 
     /// Waits until the services are known. False if that takes too long.
@@ -137,11 +206,13 @@ impl Catalog {
         let (pairs, revision) = store.all().await?;
         let mut learned = Learned::default();
         pairs.iter().for_each(|(key, value)| learned.learn(key, Some(value)));
-        self.current.send_replace(Arc::new(learned.services()));
+        self.note_damage(&learned);
+        let services = learned.services(&self.get());
+        self.current.send_replace(Arc::new(services));
         self.is_read.send_replace(true);
         let mut watcher = store.watch(revision.next()).await?;
-        worker.recover();
         loop {
+            self.report_damage(worker);
             let batch = watcher.next().await?;
             if batch.compacted.is_some() {
                 return Ok(());
@@ -150,11 +221,64 @@ impl Catalog {
                 let is_put = event.kind == EventKind::Put;
                 learned.learn(&event.kv.key, is_put.then_some(&event.kv.value[..]));
             }
+            self.note_damage(&learned);
             // A view that is written unchanged is no news.
-            let services = learned.services();
+            let services = learned.services(&self.get());
             if services != *self.get() {
                 self.current.send_replace(Arc::new(services));
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use onefold_pair::Epoch;
+    use onefold_types::{NodeId, Timestamp};
+
+    use super::*;
+
+    fn deploy(learned: &mut Learned, name: &str) {
+        let deployment = Deployment {
+            name: name.to_owned(),
+            token: 7,
+            port: 9000,
+            mode: Default::default(),
+            protocol: Default::default(),
+            module: Default::default(),
+            memory_bytes_max: None,
+            deployed: Timestamp(1),
+            problem: None,
+        };
+        let view = View { epoch: Epoch(3), primary: NodeId(1), backup: None };
+        for (prefix, value) in [
+            (ENTRIES, serde_json::to_vec(&deployment).unwrap()),
+            (VIEWS, serde_json::to_vec(&view).unwrap()),
+            (LOG_SHARDS, b"2".to_vec()),
+        ] {
+            learned.learn(format!("{prefix}{name}").as_bytes(), Some(value.as_slice()));
+        }
+    }
+
+    #[test]
+    fn a_damaged_record_neither_ends_a_service_nor_starts_it_wrongly() {
+        for prefix in [ENTRIES, VIEWS, LOG_SHARDS] {
+            let mut learned = Learned::default();
+            deploy(&mut learned, "bank");
+            deploy(&mut learned, "other");
+            let before = learned.services(&Services::new());
+            assert_eq!(before.len(), 2);
+
+            let key = format!("{prefix}bank");
+            learned.learn(key.as_bytes(), Some(b"{".as_slice()));
+            assert_eq!(learned.services(&before), before);
+            let after_restart: Vec<String> =
+                learned.services(&Services::new()).into_keys().collect();
+            assert_eq!(after_restart, ["other"]);
+            assert!(learned.damage()["bank"].to_string().contains(&key));
+
+            learned.learn(key.as_bytes(), None);
+            assert!(learned.damage().is_empty());
         }
     }
 }

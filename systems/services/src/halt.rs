@@ -33,13 +33,22 @@ impl ServicesNode {
     /// answered; with `false`, has them go on. No view may change meanwhile.
     ///
     /// # Errors
-    /// When one is not served, or cannot write its snapshot.
+    /// When one is not served, cannot write its snapshot, or has a damaged record.
     pub async fn halt(&self, halts: bool) -> Result<(), String> {
         let (records, _) =
             self.supervisor.context.store.all().await.map_err(|error| error.to_string())?;
         let entries = records.iter().filter(|(key, _)| key.starts_with(ENTRIES.as_bytes()));
-        let deployed = entries.filter_map(|(_, value)| decode::<Deployment>(value));
+        let mut deployed = Vec::new();
+        for (key, value) in entries {
+            match decode::<Deployment>(key, value) {
+                Ok(deployment) => deployed.push(deployment),
+                Err(damaged) if halts => return Err(damaged.to_string()),
+                // The others have to go on.
+                Err(_) => {}
+            }
+        }
         let halting: Vec<_> = deployed
+            .into_iter()
             .filter(|it| it.mode == Mode::Pair)
             .map(|it| self.halt_one(it.name, halts))
             .collect();

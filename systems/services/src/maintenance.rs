@@ -133,6 +133,10 @@ async fn remove_stale_states(supervisor: &Supervisor, services: &Services) {
         // Nor does a node know any before it has heard from the others.
         return;
     }
+    if !supervisor.catalog.damage().is_empty() {
+        // Which states such a service needs is not known.
+        return;
+    }
     let names = |known: &Known| {
         let epochs = [known.view.epoch, known.view.epoch.before()];
         epochs.map(|epoch| supervisor.states.name(&known.deployment, epoch))

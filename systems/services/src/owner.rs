@@ -13,7 +13,7 @@ use onefold_kv::{Operation, OperationResponse, RangeRequest, TxnRequest};
 use onefold_pair::ModuleId;
 
 use crate::context::Context;
-use crate::store::{Deployment, deployer_key, entry_key, module_key};
+use crate::store::{Deployment, decode, deployer_key, entry_key, module_key};
 
 /// Allows an action if the owner of each of these modules may do it. A service that an earlier release deployed,
 /// or that was deployed while the cluster was plain, has no owner and may do everything.
@@ -52,7 +52,9 @@ async fn read(
     });
     let [of_module, deployer, entry] = [(); 3].map(|()| values.next().flatten());
     // A replica runs on for a moment after its records were removed, which must not pass for having no owner.
-    let entry = entry.and_then(|value| crate::store::decode::<Deployment>(&value));
+    let key = entry_key(&deployment.name);
+    let entry = entry.map(|value| decode::<Deployment>(key.as_bytes(), &value)).transpose();
+    let entry = entry.map_err(|damaged| Denial::Unavailable(damaged.to_string()))?;
     if entry.is_none_or(|entry| entry.token != deployment.token) {
         return Err(Denial::Unavailable("the service is not deployed here any more".to_owned()));
     }

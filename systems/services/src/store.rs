@@ -16,8 +16,8 @@ use futures::stream::FuturesUnordered;
 use onefold_admin::Protocol;
 use onefold_authz::Principal;
 use onefold_kv::{
-    Compare, CompareResult, CompareTarget, DeleteRangeRequest, Keyspaces, Kv, KvError, Operation,
-    OperationResponse, PutRequest, RangeRequest, TxnRequest, WatchRequest, Watcher,
+    Compare, CompareResult, CompareTarget, DeleteRangeRequest, KeyValue, Keyspaces, Kv, KvError,
+    Operation, OperationResponse, PutRequest, RangeRequest, TxnRequest, WatchRequest, Watcher,
 };
 use onefold_pair::{Mode, ModuleId, View};
 use onefold_transport::{Class, Peers, RemoteCode};
@@ -154,19 +154,19 @@ impl Store {
         if answer.succeeded {
             return Ok(Some(to));
         }
-        Ok(answer.responses.into_iter().find_map(|response| match response {
-            OperationResponse::Range(range) => decode(&range.kvs.first()?.value),
-            _ => None,
-        }))
+        match answer.responses.first() {
+            Some(OperationResponse::Range(range)) => view_in(&range.kvs),
+            _ => Ok(None),
+        }
     }
 
     /// The present view; `None` when the service is gone.
     ///
     /// # Errors
-    /// When the store does not answer.
+    /// When the store does not answer, or the record is damaged.
     pub(crate) async fn view(&self, service: &str) -> Result<Option<View>, KvError> {
         let found = self.system.get(view_key(service)).await?;
-        Ok(found.kvs.first().and_then(|found| decode(&found.value)))
+        view_in(&found.kvs)
     }
 
     /// Enters a service; false if there is one of that name.
@@ -255,9 +255,20 @@ fn encode<T: Serialize>(record: &T) -> Bytes {
     serde_json::to_vec(record).expect("plain data always serializes").into()
 }
 
-pub(crate) fn decode<T: for<'a> Deserialize<'a>>(value: &[u8]) -> Option<T> {
-    let read = serde_json::from_slice(value);
-    read.map_err(|error| tracing::error!("a service's record cannot be read: {error}")).ok()
+/// # Errors
+/// `Internal`, with the key, for a damaged record. It must not pass for the end of its service.
+pub(crate) fn decode<T: for<'a> Deserialize<'a>>(key: &[u8], value: &[u8]) -> Result<T, KvError> {
+    serde_json::from_slice(value).map_err(|error| {
+        let key = String::from_utf8_lossy(key);
+        let reason = format!(
+            "the cluster's record {key:?} is damaged ({error}); remove the service, and deploy it again"
+        );
+        KvError::Internal { reason }
+    })
+}
+
+fn view_in(found: &[KeyValue]) -> Result<Option<View>, KvError> {
+    found.first().map(|record| decode(&record.key, &record.value)).transpose()
 }
 
 /// What the keys of owners begin with.
