@@ -31,6 +31,13 @@ pub fn retention(attributes: &Attributes, now: Timestamp) -> Option<(&str, u64)>
     (now.0 / 1000 < until_s).then_some((mode.as_str(), until_s))
 }
 
+/// Whether a version has a retention whose end cannot be read.
+#[doc(hidden)]
+pub fn is_damaged(attributes: &Attributes) -> bool {
+    let Some(until) = attributes.headers.get(UNTIL_HEADER) else { return false };
+    attributes.headers.contains_key(MODE_HEADER) && until.parse::<u64>().is_err()
+}
+
 /// Why a version cannot be removed now, if it cannot.
 pub fn reason(attributes: &Attributes, now: Timestamp, bypass: bool) -> Option<String> {
     if attributes.headers.get(HOLD_HEADER).is_some_and(|hold| hold == ON) {

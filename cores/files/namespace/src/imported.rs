@@ -130,8 +130,7 @@ impl Change<'_> {
 
     fn check_unlocked(&self, path: Path<'_>, record: &VersionRecord) -> Applied<()> {
         let attributes = record.file.as_ref().map(|file| &file.info.attributes);
-        let reason =
-            attributes.and_then(|it| lock::reason(it, self.cluster_time.earliest(), false));
+        let reason = attributes.and_then(|attributes| self.why_locked(attributes, false));
         reason.map_or(Ok(()), |reason| Err(protected(path, &reason)))
     }
 

@@ -8,7 +8,7 @@
 
 use alloc::borrow::ToOwned;
 use alloc::format;
-use alloc::string::ToString;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use onefold_files_api::settings::BucketSetting;
@@ -196,6 +196,14 @@ impl Change<'_> {
             Some(value) => self.table.put(key, value.to_vec()),
         }
         Ok(Reply::Done)
+    }
+
+    /// Why a version cannot be removed now, if it cannot.
+    pub(super) fn why_locked(&self, attributes: &Attributes, bypass: bool) -> Option<String> {
+        if self.sees_damage() && lock::is_damaged(attributes) {
+            return Some("the end of its retention is damaged; set the retention anew".to_owned());
+        }
+        lock::reason(attributes, self.cluster_time.earliest(), bypass)
     }
 
     /// Gives a new version the retention that its bucket asks for. Only versions can be locked.
@@ -443,9 +451,10 @@ impl Change<'_> {
                 None => None,
             },
         };
-        let locked = found.as_ref().filter(|_| target.version.is_some()).and_then(|info| {
-            lock::reason(&info.attributes, self.cluster_time.earliest(), target.bypass_governance)
-        });
+        let locked = found
+            .as_ref()
+            .filter(|_| target.version.is_some())
+            .and_then(|info| self.why_locked(&info.attributes, target.bypass_governance));
         if let Some(reason) = locked {
             let (bucket, key) = (bucket.to_owned(), target.key.clone());
             return Ok(Some(FilesError::Protected { bucket, key, reason }));

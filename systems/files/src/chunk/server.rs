@@ -89,7 +89,12 @@ impl ChunkServer {
     /// Reads for another node.
     async fn serve(&self, request: ReadRequest, body: Bytes) -> Result<Bytes, ChunkError> {
         let chunk = request.at.chunk;
-        let bytes = self.read(request, postcard::from_bytes(&body).ok()).await?;
+        let recorded = (!body.is_empty()).then(|| postcard::from_bytes(&body)).transpose();
+        let recorded = recorded.map_err(|error| {
+            let reason = format!("the checksum that the read names is damaged: {error}");
+            ChunkError::Io { chunk, node: self.0.store.node(), reason }
+        })?;
+        let bytes = self.read(request, recorded).await?;
         self.0.demand.lock().add(chunk, bytes.len() as u64);
         Ok(bytes)
     }

@@ -3,3 +3,13 @@
 mod commands;
 
 pub use commands::not_yet;
+
+use super::state::Change;
+
+impl Change<'_> {
+    /// Whether this command may tell a damaged header from an absent one, which replicas of 0.3.0 do not. Its time
+    /// says whether it is of level 4.
+    pub(crate) fn sees_damage(&self) -> bool {
+        self.cluster_time.is_reversible
+    }
+}

@@ -10,7 +10,6 @@ use onefold_files_api::mount::Posix;
 
 use super::header::{Damaged, Header, History};
 use crate::command::Command;
-use crate::state::Change;
 
 /// What 0.3.0 makes of the header of a record, whether that is damaged or not.
 pub(super) fn header_or_remains(attributes: &Attributes) -> Option<Header> {
@@ -34,13 +33,6 @@ pub(super) fn remains(Damaged(text): Damaged<'_>) -> Option<Header> {
     let history = History::named(words.next()?)?;
     let vacated = number(words.next()).zip(number(words.next()));
     Some(Header { salt, posix, history, vacated })
-}
-
-impl Change<'_> {
-    /// Whether this command may tell damaged attributes from others. Its time says whether it is of level 4.
-    pub(super) fn sees_damage(&self) -> bool {
-        self.cluster_time.is_reversible
-    }
 }
 
 impl Command {

@@ -192,8 +192,7 @@ impl Change<'_> {
         }
         let mut file = self.record_of(bucket, node)?;
         self.share_file(&file)?;
-        let is_locked =
-            lock::reason(&file.info.attributes, self.cluster_time.earliest(), false).is_some();
+        let is_locked = self.why_locked(&file.info.attributes, false).is_some();
         if edited.edit.is_first
             && is_empty
             && !is_locked

@@ -1,6 +1,7 @@
-//! Files and directories whose POSIX attributes cannot be read.
+//! Files and directories whose POSIX attributes or locks cannot be read.
 
 use onefold_files_api::image::LoadStep;
+use onefold_files_api::lock::{COMPLIANCE, MODE_HEADER, UNTIL_HEADER};
 use onefold_files_api::mount::*;
 use onefold_files_api::settings::BucketSetting;
 use onefold_types::ClusterTime;
@@ -15,12 +16,16 @@ const DAMAGED: [&str; 2] = ["ff 100600 7", "ff 100640 seven 7 0 1 2 3 created"];
 
 impl Store {
     fn damage(&mut self, key: &str, text: &str) {
+        self.set_header(key, HEADER, text);
+    }
+
+    fn set_header(&mut self, key: &str, name: &str, text: &str) {
         let change = Command::ChangeHeaders {
             bucket: BUCKET.into(),
             key: key.into(),
             version: None,
             expected: Vec::new(),
-            changes: vec![(HEADER.into(), Some(text.into()))],
+            changes: vec![(name.into(), Some(text.into()))],
         };
         self.run(change).unwrap();
     }
@@ -177,4 +182,24 @@ fn below_level_4_commands_take_damaged_attributes_as_release_0_3_does() {
         let remove = Operation::Remove(store.at("", "g"));
         assert!(matches!(store.operate(remove), Outcome::Entered { .. }));
     }
+}
+
+#[test]
+fn a_retention_whose_end_is_damaged_protects_from_level_4_on() {
+    let mut store = with_bucket();
+    store.put("f", Content::default()).unwrap();
+    store.set_header("f", MODE_HEADER, COMPLIANCE);
+    store.set_header("f", UNTIL_HEADER, "soon");
+    let target = RemoveTarget {
+        key: "f".into(),
+        version: Some(Version::Null),
+        condition: RemoveCondition::default(),
+        bypass_governance: false,
+    };
+    let remove = Command::RemoveVersions { bucket: BUCKET.into(), targets: vec![target] };
+    let reply = store.run_at_level_4(remove.clone()).unwrap();
+    let Reply::RemovedVersions(outcomes) = reply else { panic!("{reply:?}") };
+    assert!(matches!(outcomes[..], [Err(FilesError::Protected { .. })]), "{outcomes:?}");
+    store.run(remove).unwrap();
+    assert!(store.query().file(BUCKET, "f").is_err());
 }
