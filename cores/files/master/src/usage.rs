@@ -40,7 +40,7 @@ pub struct Stock {
     pub redundancy: Redundancy,
     /// The chunks that cannot be read.
     pub unavailable: BTreeSet<ChunkId>,
-    /// What the other under-replicated chunks wait for. Nodes of 0.3.0 read this type, so it has a call of its own.
+    /// What the other under-replicated chunks wait for. Nodes of 0.3.0 read this type, so it travels only in the status.
     #[serde(skip)]
     pub waiting: Vec<WaitingChunks>,
 }
