@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anyhow::{Context, ensure};
 use onefold_files::{FilePath, FileSystem, Removal};
 use onefold_mapreduce::limits::SHIPPED_BYTES_MAX;
-use onefold_mapreduce::{JobDefinition, ShippedFile, local_etag};
+use onefold_mapreduce::{JobDefinition, JobSettings, ShippedFile, local_etag};
 use tempfile::NamedTempFile;
 
 use super::RunArgs;
@@ -150,11 +150,16 @@ impl SideFiles {
             }
             self.0.push(file);
         }
+        let mut flags = JobSettings::default();
         let archives = self.0.iter().filter(|file| file.is_archive);
-        spec.settings.archives.extend(archives.map(|file| file.name.clone()));
+        flags.archives = archives.map(|file| file.name.clone()).collect();
+        spec.settings.archives.extend_from_slice(&flags.archives);
         if self.has(PYTHON_ENVIRONMENT) {
-            spec.settings.python_environment = Some(PYTHON_ENVIRONMENT.to_owned());
+            flags.python_environment = Some(PYTHON_ENVIRONMENT.to_owned());
+            spec.settings.python_environment.clone_from(&flags.python_environment);
         }
+        // An archive may be the job's first setting, with which the variables of the others begin to count.
+        spec.adopt_setting_variables(&flags)?;
         Ok(())
     }
 

@@ -15,7 +15,7 @@ use super::properties::Properties;
 use super::side_files::SideFiles;
 use super::{classes, module, warn};
 
-/// Defaults come first, then properties, then flags.
+/// Defaults come first, then properties, then the variables that a release takes for settings, then flags.
 pub(super) fn spec(
     mut arguments: RunArgs,
     output: Option<&str>,
@@ -53,6 +53,9 @@ pub(super) fn spec(
     properties.apply(&mut spec)?.into_iter().for_each(warn);
     apply_flags(&mut spec, &arguments)?;
     configure(&mut spec.settings, &arguments);
+    let mut flags = JobSettings::default();
+    configure(&mut flags, &arguments);
+    spec.adopt_setting_variables(&flags)?;
     check_fields(&spec, &arguments)?;
     let says_how_to_split = is_hadoop
         || arguments.input_format.is_some()
@@ -168,7 +171,6 @@ fn apply_flags(spec: &mut JobDefinition, arguments: &RunArgs) -> anyhow::Result<
     }
     spec.environment.extend(environment(&arguments.env)?);
     spec.adopt_released_variables();
-    spec.settings.set_demands(arguments.sandbox.demands());
     match arguments.input_format {
         Some(FormatName::Raw) => spec.settings.input_format = Some(InputFormat::Raw),
         Some(_) => spec.settings.input_format = Some(InputFormat::Text),
@@ -193,6 +195,7 @@ fn apply_flags(spec: &mut JobDefinition, arguments: &RunArgs) -> anyhow::Result<
 fn configure(settings: &mut JobSettings, arguments: &RunArgs) {
     configure_input(settings, arguments);
     configure_output(settings, arguments);
+    configure_sandbox(settings, arguments);
     if !arguments.key.is_empty() {
         settings.sort_by = Some(format!("-k{}", arguments.key.join(" -k")));
     }
@@ -233,6 +236,15 @@ fn configure_output(settings: &mut JobSettings, arguments: &RunArgs) {
     }
 }
 
+fn configure_sandbox(settings: &mut JobSettings, arguments: &RunArgs) {
+    let demands = arguments.sandbox.demands();
+    settings.network |= demands.network;
+    settings.strict_sandbox |= demands.strict;
+    set(&mut settings.memory_bytes, demands.memory_bytes);
+    set(&mut settings.processes, demands.processes);
+    set(&mut settings.time_limit_seconds, demands.seconds);
+}
+
 /// A flag that is not given leaves what a property has set.
 fn set<T>(setting: &mut Option<T>, flag: Option<T>) {
     if flag.is_some() {
@@ -256,6 +268,62 @@ fn environment(pairs: &[String]) -> anyhow::Result<BTreeMap<String, String>> {
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
+    use onefold_mapreduce::JobSpec;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        job: RunArgs,
+    }
+
+    /// The job of these flags, which a cluster below level 4 has to accept.
+    fn job(flags: &str) -> JobDefinition {
+        let words = "run --mapper cat --input /b/in".split(' ').chain(flags.split(' '));
+        let arguments = Line::try_parse_from(words).unwrap().job;
+        let properties = Properties::of(&arguments).unwrap();
+        let mut side_files = SideFiles::of(&arguments).unwrap();
+        let mut job = spec(arguments, Some("/b/out"), properties, &side_files, false).unwrap();
+        side_files.prepare(&mut job).unwrap();
+        JobSpec::try_from(&job).unwrap();
+        job
+    }
+
+    #[test]
+    fn the_variable_of_a_setting_counts_as_in_release_0_3() {
+        let alone = job("--env onefold_maps=3");
+        assert_eq!(alone.settings.maps, None);
+        assert_eq!(alone.variables()["onefold_maps"], "3");
+
+        assert_eq!(job("--no-split --env onefold_maps=3").settings.maps, Some(3));
+        assert_eq!(job("--no-split -D onefold_maps=3").settings.maps, Some(3));
+        assert_eq!(job("--archives /b/a.zip --env onefold_maps=3").settings.maps, Some(3));
+        assert_eq!(job("-D onefold.maps=2 --env onefold_maps=3").settings.maps, Some(3));
+
+        let flagged = job("--maps 4 --env onefold_maps=3");
+        assert_eq!(flagged.settings.maps, Some(4));
+        assert_eq!(flagged.variables()["onefold_maps"], "4");
+    }
+
+    #[test]
+    fn the_variables_of_the_sandbox_count_unless_a_flag_does() {
+        let flags = "--env onefold_sandbox_seconds=5 -D onefold.sandbox.processes=6 --processes 7";
+        let settings = job(flags).settings;
+        assert_eq!(settings.time_limit_seconds, Some(5));
+        assert_eq!(settings.processes, Some(7));
+    }
+
+    #[test]
+    fn commands_see_a_property_as_it_was_written_unless_a_flag_replaces_it() {
+        let written = job("-D mapred.output.compress=False");
+        assert_eq!(written.settings.compress, Some(false));
+        assert_eq!(written.variables()["mapred_output_compress"], "False");
+        let replaced = job("-D mapred.output.compress=False --compress gzip");
+        assert_eq!(replaced.variables()["mapred_output_compress"], "true");
+    }
+
     #[test]
     fn quoted_arguments_reach_a_command_of_hadoop_as_they_are() {
         let line = super::with_literal_quotes(r#"printf %s, "{print $2}" '"$x' "\\`'" \" "a\"$b""#);

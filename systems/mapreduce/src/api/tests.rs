@@ -160,6 +160,7 @@ fn commands_see_settings_and_the_true_user_but_no_owner() {
         ("mapreduce_job_user_name", "ann"),
         ("mapreduce_map_maxattempts", "2"),
         ("onefold_maps", "4"),
+        ("onefold_sandbox_strict", "1"),
     ];
     let expected = expected.map(|(name, value)| (name.to_owned(), value.to_owned()));
     assert_eq!(job.variables(), BTreeMap::from(expected));

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use onefold_sandbox::Demands;
+
 use super::JobDefinition;
 use super::property::{AsText, PROPERTIES};
 
@@ -14,11 +16,36 @@ pub(crate) const USER: &str = "mapreduce_job_user_name";
 /// A line `NAME<TAB>ETAG<TAB>PATH` for each side file.
 pub(crate) const SIDE_FILES: &str = "mapreduce_job_cache_files";
 
+pub(crate) const NETWORK: &str = "onefold_sandbox_network";
+pub(crate) const STRICT: &str = "onefold_sandbox_strict";
+pub(crate) const MEMORY_BYTES: &str = "onefold_sandbox_memory_bytes";
+pub(crate) const PROCESSES: &str = "onefold_sandbox_processes";
+pub(crate) const SECONDS: &str = "onefold_sandbox_seconds";
+pub(crate) const DEMANDS: [&str; 5] = [NETWORK, STRICT, MEMORY_BYTES, PROCESSES, SECONDS];
+
+/// A variable for each thing that commands ask of their sandbox.
+pub(crate) fn demand_variables(demands: &Demands) -> BTreeMap<String, String> {
+    let mut variables = BTreeMap::new();
+    for (name, number) in [
+        (NETWORK, demands.network.then_some(1)),
+        (STRICT, demands.strict.then_some(1)),
+        (MEMORY_BYTES, demands.memory_bytes),
+        (PROCESSES, demands.processes),
+        (SECONDS, demands.seconds),
+    ] {
+        if let Some(number) = number {
+            variables.insert(name.to_owned(), number.to_string());
+        }
+    }
+    variables
+}
+
 impl JobDefinition {
     /// The variables that the job gives its commands: the user's own, and those that show its settings, its user
     /// and its side files, as Hadoop shows a job's configuration.
     pub fn variables(&self) -> BTreeMap<String, String> {
-        let mut variables = self.parameters();
+        let mut variables = demand_variables(&self.settings.demands());
+        variables.extend(self.parameters());
         let mut lines = String::new();
         for file in &self.side_files {
             lines += &format!("{}\t{}\t{}\n", file.name, file.etag, file.path);
@@ -29,7 +56,8 @@ impl JobDefinition {
         variables
     }
 
-    /// What a module can ask for: the same without the side files, whose paths differ with each submission.
+    /// What a module can ask for: the same without the sandbox, and without the side files, whose paths differ with
+    /// each submission.
     pub(crate) fn parameters(&self) -> BTreeMap<String, String> {
         let mut parameters = BTreeMap::new();
         for property in PROPERTIES {

@@ -3,10 +3,10 @@
 use onefold_authz::Principal;
 use onefold_types::Feature;
 
-use super::spec::{DEMANDS, MARKER, OWNER};
+use super::adopt::take_setting;
+use super::spec::OWNER;
 use super::{JobSpec, Program, Setting, is_configured};
-use crate::api::variables::{INPUT_ENCODING, INPUT_FORMAT, SIDE_FILES, USER, WHOLE_TABLES, WORDS};
-use crate::api::{InputFormat, JobDefinition, JobProgram, JobSettings, MapReduceError, Words};
+use crate::api::{JobDefinition, JobProgram, JobSettings, MapReduceError};
 
 impl From<Program> for JobProgram {
     fn from(program: Program) -> Self {
@@ -97,17 +97,7 @@ impl JobSpec {
         let mut job = JobDefinition::new(self.program.clone().into(), Vec::new(), "");
         job.environment = self.environment.clone();
         job.settings = JobSettings::default();
-        job.settings.set_demands(self.demands());
-        for name in DEMANDS {
-            job.environment.remove(name);
-        }
         job.adopt_released_variables();
-        for [name, etag, path] in self.side_file_entries() {
-            job.environment.remove(SIDE_FILES);
-            if name != MARKER {
-                job.add_side_file(name, path, etag);
-            }
-        }
         let mut errors = Vec::new();
         // Without the marker they are variables of the user's, as in release 0.2.0.
         if self.is_marked() {
@@ -126,43 +116,6 @@ impl JobSpec {
         job.task_timeout = self.task_timeout;
         Interpreted { job, error: errors.into_iter().next() }
     }
-}
-
-impl JobDefinition {
-    /// Makes settings of the variables that say how to read and who the user is. The command line of a release
-    /// heeds them when `--env` or `-D` gives them.
-    #[doc(hidden)]
-    pub fn adopt_released_variables(&mut self) {
-        if let Some(format) = self.environment.remove(INPUT_FORMAT) {
-            let format = if format == "raw" { InputFormat::Raw } else { InputFormat::Text };
-            self.settings.input_format = Some(format);
-        }
-        if let Some(words) = self.environment.remove(WORDS) {
-            let words = if words == "unicode" { Words::Unicode } else { Words::Ascii };
-            self.settings.words = Some(words);
-        }
-        if let Some(label) = self.environment.remove(INPUT_ENCODING) {
-            self.settings.encoding = Some(label);
-        }
-        if self.environment.remove(WHOLE_TABLES).is_some() {
-            self.settings.whole_tables = true;
-        }
-        if let Some(user) = self.environment.remove(USER) {
-            self.user = Some(user);
-        }
-    }
-}
-
-fn take_setting(job: &mut JobDefinition, setting: Setting) -> Result<(), MapReduceError> {
-    let Some(text) = job.environment.get(&setting.variable()).cloned() else { return Ok(()) };
-    let property = setting.as_property();
-    for name in property.variables() {
-        // Another value under an earlier name is the user's.
-        if job.environment.get(&name) == Some(&text) {
-            job.environment.remove(&name);
-        }
-    }
-    property.set(job, &text)
 }
 
 fn take_owner(job: &mut JobDefinition) -> Result<(), MapReduceError> {

@@ -6,6 +6,7 @@
 //! What this module must never do: grow. A release ignores what it does not know, so a job that these forms cannot
 //! carry is refused, and is never sent with a part left out.
 
+mod adopt;
 mod checkpoint;
 mod convert;
 mod record;

@@ -8,7 +8,10 @@ use onefold_sandbox::Demands;
 use serde::{Deserialize, Serialize};
 
 use super::Setting;
-use crate::api::variables::{INPUT_ENCODING, INPUT_FORMAT, SIDE_FILES, USER, WHOLE_TABLES, WORDS};
+use crate::api::variables::{
+    INPUT_ENCODING, INPUT_FORMAT, MEMORY_BYTES, NETWORK, PROCESSES, SECONDS, SIDE_FILES, STRICT,
+    USER, WHOLE_TABLES, WORDS, demand_variables,
+};
 use crate::api::{InputFormat, JobDefinition, JobProgram, MapReduceError, ShippedFile, Words};
 
 /// The name and the path of the side file that marks a job with a [`Setting`]. It is valid as neither, so
@@ -17,14 +20,6 @@ pub(super) const MARKER: &str = "this job needs release 0.3.0 on all nodes; see 
 
 /// The variable with the owner, as JSON.
 pub(super) const OWNER: &str = "onefold_job_owner";
-
-/// The variables with the [`Demands`] of commands.
-const NETWORK: &str = "onefold_sandbox_network";
-const STRICT: &str = "onefold_sandbox_strict";
-const MEMORY_BYTES: &str = "onefold_sandbox_memory_bytes";
-const PROCESSES: &str = "onefold_sandbox_processes";
-const SECONDS: &str = "onefold_sandbox_seconds";
-pub(super) const DEMANDS: [&str; 5] = [NETWORK, STRICT, MEMORY_BYTES, PROCESSES, SECONDS];
 
 /// The user's code.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -139,29 +134,12 @@ impl JobSpec {
 
     /// Adds to what its commands ask of their sandbox.
     pub fn set_demands(&mut self, demands: &Demands) {
-        for (name, number) in [
-            (NETWORK, demands.network.then_some(1)),
-            (STRICT, demands.strict.then_some(1)),
-            (MEMORY_BYTES, demands.memory_bytes),
-            (PROCESSES, demands.processes),
-            (SECONDS, demands.seconds),
-        ] {
-            if let Some(number) = number {
-                self.set(name, &number.to_string());
-            }
-        }
+        self.environment.extend(demand_variables(demands));
     }
 
     /// What they ask of it. What is no number counts as 0, which no limit can be.
     pub fn demands(&self) -> Demands {
-        let number = |name| self.environment.get(name).map(|text| text.parse().unwrap_or(0));
-        Demands {
-            network: number(NETWORK) == Some(1),
-            strict: number(STRICT) == Some(1),
-            memory_bytes: number(MEMORY_BYTES),
-            processes: number(PROCESSES),
-            seconds: number(SECONDS),
-        }
+        parse_demands(&self.environment)
     }
 
     /// Notes who submits it. A node that knows its caller does so itself.
@@ -219,16 +197,32 @@ impl JobSpec {
 
     /// The name, ETag and path of each side file, and of the marker.
     pub(super) fn side_file_entries(&self) -> impl Iterator<Item = [&str; 3]> {
-        let lines = self.environment.get(SIDE_FILES).map_or("", String::as_str).lines();
-        lines.filter_map(|line| {
-            let mut fields = line.splitn(3, '\t');
-            Some([fields.next()?, fields.next()?, fields.next()?])
-        })
+        parse_side_files(self.environment.get(SIDE_FILES).map_or("", String::as_str))
     }
 
     pub(super) fn set(&mut self, name: &str, value: &str) {
         self.environment.insert(name.to_owned(), value.to_owned());
     }
+}
+
+/// What the variables of a job ask of the sandbox.
+pub(super) fn parse_demands(environment: &BTreeMap<String, String>) -> Demands {
+    let number = |name: &str| environment.get(name).map(|text| text.parse::<u64>().unwrap_or(0));
+    Demands {
+        network: number(NETWORK) == Some(1),
+        strict: number(STRICT) == Some(1),
+        memory_bytes: number(MEMORY_BYTES),
+        processes: number(PROCESSES),
+        seconds: number(SECONDS),
+    }
+}
+
+/// The name, ETag and path in each line that has all three.
+pub(super) fn parse_side_files(lines: &str) -> impl Iterator<Item = [&str; 3]> {
+    lines.lines().filter_map(|line| {
+        let mut fields = line.splitn(3, '\t');
+        Some([fields.next()?, fields.next()?, fields.next()?])
+    })
 }
 
 #[cfg(test)]

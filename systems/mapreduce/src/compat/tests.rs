@@ -66,6 +66,18 @@ fn owner_sandbox_and_side_files_leave_the_environment_and_come_back() {
 }
 
 #[test]
+fn commands_see_a_setting_as_it_was_written() {
+    let mut spec = cat();
+    spec.configure(Setting::Compress, "TRUE");
+    spec.configure(Setting::Resumable, "false");
+    let job = typed(spec.clone());
+    assert_eq!(job.settings.compress, Some(true));
+    assert_eq!(job.variables()["mapred_output_compress"], "TRUE");
+    assert_eq!(job.variables()["onefold_resumable"], "false");
+    assert_eq!(JobSpec::try_from(&job), Ok(spec));
+}
+
+#[test]
 fn a_variable_names_the_program() {
     let module = typed(JobSpec::of_module("m.wasm", Vec::new(), "/b/out"));
     assert_eq!(module.program, JobProgram::Module { file: "m.wasm".to_owned() });

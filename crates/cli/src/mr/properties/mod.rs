@@ -359,6 +359,7 @@ impl Properties {
                 }
                 Some(setting) => {
                     errors.insert(setting.name(), setting.set(spec, &value).err());
+                    spec.set_setting_variables(&name, &value);
                 }
                 None => warnings.extend(set_variable(spec, &name, &value)?),
             }
