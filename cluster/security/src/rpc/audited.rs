@@ -92,7 +92,7 @@ pub(super) fn describe(control: &AccessControl, call: &PendingCall) -> Option<Au
         SetObjectOwnership(name) => name?,
         Call((request, _)) => is_about_bucket(&request).then_some(request)?,
         SubmitMethod(job) => (job.spec.name, job.spec.output),
-        SubmitJobMethod(submission) => submission.decode().map(|it| (it.job.name, it.job.output)).ok()?,
+        SubmitJobMethod(submission) => submission.decode().map(|sent| (sent.job.name, sent.job.output)).ok()?,
         CancelMethod(job) => job,
         DeployService(new) => new.name,
         UpgradeService(name) => name,

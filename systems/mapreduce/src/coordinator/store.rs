@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use onefold_authz::Principal;
 use onefold_kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, KeyValue, Kv, KvError, Operation,
     OperationResponse, PutRequest, RangeRequest, SortOrder, TxnRequest,
@@ -19,7 +20,7 @@ use super::records::{
     plan_key, spec_key, split_key, splits_prefix, state_key, token_key,
 };
 use crate::api::limits::{JOBS_ACTIVE_MAX, JOBS_KEPT_MAX};
-use crate::api::{JobDefinition, JobId, JobPage, JobState, MapReduceError};
+use crate::api::{JobDefinition, JobId, JobPage, JobState, JobSummary, MapReduceError, Phase};
 use crate::input::MapInput;
 use crate::job::TaskRecord;
 
@@ -75,6 +76,18 @@ fn put<T: Serialize>(key: String, record: &T) -> Operation {
 
 fn delete(key: String) -> Operation {
     Operation::DeleteRange(DeleteRangeRequest::key(key))
+}
+
+/// What a listing shows of a state. A damaged one is shown as such: as an error it would hide all other jobs.
+fn summary_of(record: &KeyValue) -> Result<JobSummary, MapReduceError> {
+    let error = match decode_state(&record.key, &record.value) {
+        Ok(state) => return Ok(state.summary),
+        Err(error) => error,
+    };
+    let job = job_of(&record.key, STATE).ok_or(error)?;
+    let mut summary = JobState::new(job, "(damaged record)", "", Timestamp(0)).summary;
+    summary.phase = Phase::Failed;
+    Ok(summary)
 }
 
 impl Store {
@@ -176,7 +189,7 @@ impl Store {
         let response = self.kv.range(request).await.map_err(failed)?;
         let mut jobs = Vec::with_capacity(response.kvs.len());
         for kv in &response.kvs {
-            jobs.push(decode_state(&kv.key, &kv.value)?.summary);
+            jobs.push(summary_of(kv)?);
         }
         let next = if response.more { jobs.last().map(|summary| summary.job) } else { None };
         Ok(JobPage { jobs, next })
@@ -216,6 +229,18 @@ impl Store {
     pub(crate) async fn job(&self, job: JobId) -> Result<JobDefinition, MapReduceError> {
         let found = self.find(spec_key(job)).await?.ok_or(MapReduceError::NoSuchJob { job })?;
         Ok(JobRecord::decode(&found.key, &found.value)?.job)
+    }
+
+    /// Whether a job is this user's. One whose record cannot be read is nobody's. As an error it would fail the
+    /// listing of every user, and a client of release 0.2.0 could store one.
+    pub(crate) async fn is_owner(
+        &self,
+        job: JobId,
+        user: &Principal,
+    ) -> Result<bool, MapReduceError> {
+        let found = self.find(spec_key(job)).await?.ok_or(MapReduceError::NoSuchJob { job })?;
+        let record = JobRecord::decode(&found.key, &found.value);
+        Ok(record.is_ok_and(|record| record.job.is_owned_by(user)))
     }
 
     /// The state of a job that is to be ended. If its record is damaged, one that holds only its number: the job

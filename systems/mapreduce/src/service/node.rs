@@ -142,12 +142,13 @@ impl MapReduceNode {
         Ok(self.local.store.job(job).await?.user)
     }
 
-    /// Whether a job is this user's, and not that of an earlier user of the same name.
+    /// Whether a job is this user's, and not that of an earlier user of the same name. A job whose record is
+    /// damaged is nobody's.
     ///
     /// # Errors
-    /// As [`user_of`](Self::user_of).
+    /// When there is no such job, or the system keyspace does not answer.
     pub async fn is_owner(&self, job: JobId, user: &Principal) -> Result<bool, MapReduceError> {
-        Ok(self.local.store.job(job).await?.is_owned_by(user))
+        self.local.store.is_owner(job, user).await
     }
 
     pub(crate) async fn start_with(

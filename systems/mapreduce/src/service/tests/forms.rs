@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use onefold_authz::{Principal, Role};
 use onefold_kv::{Kv, PutRequest, RangeRequest};
 use onefold_types::tagged::is_tagged;
 use onefold_types::{LEVEL, Timestamp};
@@ -149,6 +150,36 @@ async fn a_job_with_a_damaged_record_fails_and_says_so() {
         assert!(state.error.is_some_and(|error| error.contains("damaged")));
         cluster.stop().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_job_is_nobodys_and_hides_no_other() {
+    let mut cluster = Cluster::start(1).await;
+    cluster.kill(1);
+    cluster.set_level(LEVEL_OF_0_3);
+    let store = store(&cluster);
+    let address = [10, 0, 0, 1].into();
+    let ann = Principal { name: "ann".to_owned(), role: Role::Member, number: None, address };
+    let mut owned = job("cat");
+    owned.set_owner(&ann);
+    let whole = store.submit(&owned, 1, Timestamp(1)).await.expect("stored");
+    let damaged = store.submit(&owned, 2, Timestamp(2)).await.expect("stored");
+
+    // The user's name stays, and the owner is no JSON.
+    let mut spec = record(&cluster, "spec", damaged).await.to_vec();
+    let owner = spec.windows(7).position(|bytes| bytes == b"{\"name\"").expect("an owner");
+    spec[owner] = b'!';
+    cluster.kv.put(PutRequest::new(key("spec", damaged), spec)).await.expect("kv answers");
+    assert_eq!(store.is_owner(whole, &ann).await, Ok(true));
+    assert_eq!(store.is_owner(damaged, &ann).await, Ok(false));
+
+    cluster.kv.put(PutRequest::new(key("state", damaged), "?")).await.expect("kv answers");
+    let listed = store.list(None).await.expect("a list").jobs;
+    let names = Vec::from_iter(listed.iter().map(|summary| summary.name.as_str()));
+    assert_eq!(names, ["(damaged record)", "streaming"]);
+    assert_eq!(listed[0].job, damaged);
+    store.status(damaged).await.expect_err("it is damaged");
+    cluster.stop().await;
 }
 
 fn store(cluster: &Cluster) -> Store {
