@@ -3,6 +3,9 @@
 use clap::Subcommand;
 use onefold_admin::LEVEL_2;
 use onefold_client::{Client, ClientError, RemoteCode};
+use onefold_image::Cluster;
+use onefold_standby::standbys_not_upgraded;
+use onefold_types::Feature;
 
 use crate::output::{Format, print_outcome};
 
@@ -32,11 +35,46 @@ pub async fn check_no_older_node(client: &Client, what: &str) -> anyhow::Result<
     Ok(())
 }
 
+/// Refuses to raise the level above that of a standby. It would stop following, and its `--lag-max` would then stop
+/// this cluster's writes.
+async fn check_standbys(client: &Client) -> anyhow::Result<()> {
+    let upgrade = match client.upgrade().await {
+        Ok(upgrade) => upgrade,
+        // The node refuses `finish` as well, and says why.
+        Err(ClientError::Call(error))
+            if matches!(
+                error.remote_code(),
+                Some(RemoteCode::Denied | RemoteCode::Unsupported)
+            ) =>
+        {
+            return Ok(());
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let needed = Feature::TaggedRecords.level();
+    let all_know_it = upgrade.nodes.values().all(|level| *level >= Some(needed));
+    if upgrade.level >= needed || !all_know_it {
+        return Ok(());
+    }
+    let cluster = Cluster::new(client.any_node().clone());
+    let standbys = standbys_not_upgraded(&cluster).await?;
+    if let Some(standby) = standbys.first() {
+        anyhow::bail!(
+            "standby {standby} has not finished its upgrade, and would stop following; finish it there and wait for \
+             its next round, or run `onefold standby forget {standby}` if it is gone"
+        );
+    }
+    Ok(())
+}
+
 /// Runs the verb.
 pub async fn run(command: UpgradeCommand, client: &Client, format: Format) -> anyhow::Result<()> {
     let answer = match command {
         UpgradeCommand::Status => client.upgrade().await,
-        UpgradeCommand::Finish => client.finish_upgrade().await,
+        UpgradeCommand::Finish => {
+            check_standbys(client).await?;
+            client.finish_upgrade().await
+        }
     };
     if answer.as_ref().is_err_and(is_older) {
         anyhow::bail!(

@@ -46,7 +46,7 @@ impl StoppedImage {
         let mut heads = BTreeMap::new();
         for (group, view) in &nodes.views {
             let mut head = server::head(*group, view, (0, 0)).map_err(RecoveryError::data)?;
-            if let Head::System(_, catalog) = &mut head {
+            if let Head::System(_, catalog) | Head::LaterSystem(_, catalog, _) = &mut head {
                 catalog.retain(|record| {
                     let record = serde_json::from_slice::<KeyspaceRecord>(record);
                     record.is_ok_and(|record| nodes.views.contains_key(&record.group))

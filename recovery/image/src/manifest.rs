@@ -9,13 +9,25 @@ use onefold_admin::KeyspaceLimits;
 use onefold_files::Extent;
 use onefold_files::image::BucketImage;
 use onefold_kv::StoreHead;
-use onefold_types::{ChunkId, ClusterId, Revision, Timestamp};
+use onefold_types::{ChunkId, ClusterId, Feature, Revision, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::ImageError;
 
-/// The format of manifests and pages that this version writes and reads.
-pub const FORMAT: u32 = 1;
+/// The latest format of images: that of a cluster from level 4 on, whose records may be tagged.
+pub const FORMAT: u32 = 2;
+
+/// The format of a cluster below level 4, and the only one that releases up to 0.3.0 load.
+pub(crate) const FIRST_FORMAT: u32 = 1;
+
+/// The format of a cluster's images, by its record of its level. A damaged record may be of any level.
+pub(crate) fn format_at(stored_level: Option<&[u8]>) -> u32 {
+    let Some(stored) = stored_level else { return FIRST_FORMAT };
+    match String::from_utf8_lossy(stored).parse::<u32>() {
+        Ok(level) if !Feature::TaggedRecords.is_in(level) => FIRST_FORMAT,
+        _ => FORMAT,
+    }
+}
 
 /// An image, wherever it is.
 #[async_trait]
@@ -50,7 +62,7 @@ pub trait Source: Send + Sync {
 /// What an image has.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
-    /// See [`FORMAT`].
+    /// At most [`FORMAT`]. The level of its cluster decides.
     pub format: u32,
     /// Whose it is.
     pub cluster: ClusterId,
@@ -88,13 +100,28 @@ impl Manifest {
     /// # Errors
     /// When it has another format.
     pub fn check(&self) -> Result<(), ImageError> {
-        if self.format == FORMAT {
+        if (FIRST_FORMAT..=FORMAT).contains(&self.format) {
             return Ok(());
         }
         Err(ImageError::Refused(format!(
-            "the image has format {}, and this release reads {FORMAT}; use the release that made it",
+            "the image has format {}, and this release reads up to {FORMAT}; use the release that made it",
             self.format
         )))
+    }
+
+    /// Refuses to load all of it into the cluster whose own image is `target`, unless every release that the nodes of
+    /// that cluster may go back to reads its records.
+    ///
+    /// # Errors
+    /// When it has a later format than `target`, or as [`check`](Self::check).
+    pub fn check_target(&self, target: &Self) -> Result<(), ImageError> {
+        self.check()?;
+        if self.format <= target.format {
+            return Ok(());
+        }
+        let reason = "the data is of a cluster at a later format level; upgrade the nodes of this one, and run \
+                      `onefold upgrade finish` here";
+        Err(ImageError::Refused(reason.to_owned()))
     }
 }
 
@@ -155,5 +182,34 @@ impl Blob {
     /// Where it lies.
     pub fn extent(self) -> Extent {
         Extent { chunk: ChunkId(self.chunk), offset: self.offset, length: self.length }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of_level(level: &str) -> Manifest {
+        Manifest {
+            format: format_at(Some(level.as_bytes())),
+            cluster: ClusterId(7),
+            taken: Timestamp(0),
+            keyspaces: Vec::new(),
+            buckets: Vec::new(),
+            last_number: 0,
+        }
+    }
+
+    #[test]
+    fn an_image_from_level_4_on_goes_into_no_cluster_below() {
+        assert_eq!(format_at(None), 1);
+        assert_eq!(of_level("3").format, 1, "release 0.3.0 loads no other");
+        for [source, target] in [["3", "2"], ["3", "4"], ["4", "4"]] {
+            assert_eq!(of_level(source).check_target(&of_level(target)), Ok(()));
+        }
+        for source in ["4", "damaged"] {
+            let error = of_level(source).check_target(&of_level("3")).unwrap_err();
+            assert!(error.to_string().contains("upgrade finish"), "{error}");
+        }
     }
 }

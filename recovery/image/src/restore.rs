@@ -175,6 +175,11 @@ impl Restore<'_> {
             wanted.iter_mut().try_for_each(|it| it.bump(by))?;
         }
         let mut loader = Loader::claim(self.target).await?;
+        // Before the cluster is closed, and after the claim: only then is a new cluster sure to have its level.
+        let claimed = Image::look(self.target).await?;
+        let fits = self.source.manifest().check_target(claimed.manifest());
+        claimed.release().await;
+        fits?;
         loader.close(REASON).await?;
         let closed = Image::look(self.target).await?;
         if let Err(error) = check(&closed) {

@@ -195,12 +195,13 @@ impl Follower {
                 "waiting for the other site to be the primary".to_owned(),
             ));
         }
+        source.manifest().check_target(own.manifest())?;
         let mark = Mark::read(&self.primary, own.manifest().cluster).await?;
         if let Some(loss) = self.accepted_loss(&mark, &source, &own).await? {
             own.forget_histories(&loss.keyspaces);
         }
         let revision = mark.read;
-        let marked = mark.renew(&self.primary).await?;
+        let marked = mark.renew(&self.primary, own.manifest().format).await?;
         if self.before.is_none_or(|before| before.records != condition.records) {
             self.choose_own_records(&source, &own).await?;
         }

@@ -30,6 +30,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 
+pub use mark::standbys_not_upgraded;
 pub use server::StandbyServer;
 pub use site::{current_status, status};
 

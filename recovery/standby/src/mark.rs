@@ -1,13 +1,13 @@
 //! A key in the primary that the standby writes in each round, after it has taken its image.
 //!
 //! A primary that was set back to old disks soon has as many revisions as before. Only the standby writes this key,
-//! so the key stays behind whatever else is written.
+//! so the key stays behind whatever else is written. Its value is the latest format of images that the standby loads.
 
-use onefold_image::{Cluster, ImageError};
+use onefold_image::{Cluster, FORMAT, ImageError};
 use onefold_kv::{Compare, CompareResult, CompareTarget, RangeRequest, TxnRequest};
 use onefold_types::{ClusterId, Revision};
 
-use crate::site::put;
+use crate::site::{Site, put};
 
 /// One standby's key, as the primary has it.
 pub(crate) struct Mark {
@@ -20,18 +20,22 @@ pub(crate) struct Mark {
 
 impl Mark {
     pub(crate) async fn read(primary: &Cluster, standby: ClusterId) -> Result<Self, ImageError> {
-        let key = format!("standby/mark/{standby}");
+        let key = key_of(standby);
         let found = primary.system().range(RangeRequest::key(key.clone())).await?;
         let written = found.kvs.first().map_or(Revision::ZERO, |record| record.mod_revision);
         Ok(Self { key, written, read: found.header.revision })
     }
 
     /// Writes it anew and says at which revision, unless the primary was set back since it was read.
-    pub(crate) async fn renew(self, primary: &Cluster) -> Result<Revision, ImageError> {
+    pub(crate) async fn renew(
+        self,
+        primary: &Cluster,
+        format: u32,
+    ) -> Result<Revision, ImageError> {
         let as_read = CompareTarget::ModRevision(self.written.get().cast_signed());
         let request = TxnRequest {
             compare: vec![Compare::new(self.key.clone(), CompareResult::Equal, as_read)],
-            success: vec![put(self.key, &true)],
+            success: vec![put(self.key, &format)],
             failure: Vec::new(),
         };
         let response = primary.system().txn(request).await?;
@@ -41,4 +45,27 @@ impl Mark {
         }
         Ok(response.header.revision)
     }
+}
+
+fn key_of(standby: ClusterId) -> String {
+    format!("standby/mark/{standby}")
+}
+
+/// The standbys that would stop following if the upgrade of their primary were finished, as of their last rounds.
+///
+/// # Errors
+/// When the primary does not answer, or refuses.
+pub async fn standbys_not_upgraded(primary: &Cluster) -> Result<Vec<ClusterId>, ImageError> {
+    let site = Site::read(primary.system()).await?;
+    let mut not_upgraded = Vec::new();
+    for standby in site.standbys {
+        let found = primary.system().range(RangeRequest::key(key_of(standby.cluster))).await?;
+        // A standby of release 0.3.0 writes no mark.
+        let mark = found.kvs.first();
+        let format = mark.and_then(|record| serde_json::from_slice::<u32>(&record.value).ok());
+        if format < Some(FORMAT) {
+            not_upgraded.push(standby.cluster);
+        }
+    }
+    Ok(not_upgraded)
 }

@@ -28,7 +28,7 @@ use tokio::sync::watch;
 use self::copy::{Journal, apply_events, apply_put};
 
 /// Where the system keyspace has the cluster's level.
-pub(crate) const LEVEL_KEY: &str = "cluster/level";
+pub const LEVEL_KEY: &str = "cluster/level";
 
 /// How long a read waits for the watch to bring the latest change, before it fetches the whole set.
 const WATCH_LAG_MAX: Duration = Duration::from_millis(250);

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use onefold_client::kv::PutRequest;
+use onefold_standby::standbys_not_upgraded;
 
 use crate::encrypted::site::Site;
 use crate::images::{client, content, fill, reach, refuses, s3};
@@ -257,4 +258,40 @@ fn encrypted_sites_keep_their_own_administrators_and_share_the_other_users() {
     first.must(
         "grep standby.promote n1/audit/changes.jsonl; absent -r 'PRIVATE KEY' n1/audit n1.log",
     );
+}
+
+/// Images go by this record. The nodes themselves keep the level that they have seen.
+async fn record_level(cluster: &LocalCluster, level: &'static str) {
+    let request = PutRequest::new("cluster/level", level);
+    reach(cluster).system().put(request).await.expect("the system keyspace answers");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_below_level_4_takes_no_records_of_that_level() {
+    let folders = [(); 2].map(|()| tempfile::tempdir().expect("a temporary folder"));
+    let here = folders[0].path();
+    let mut first = LocalCluster::start(here, 1);
+    let mut second = LocalCluster::start(folders[1].path(), 1);
+    for cluster in [&mut first, &mut second] {
+        until(cluster, here, "onefold upgrade status | grep -E 'uses level ([4-9]|[0-9]{2})'");
+    }
+    record_level(&second, "3").await;
+    must(&first, here, "onefold kv put colour red; onefold backup create saved");
+    refuses(&second, here, "onefold backup restore saved", "upgrade finish");
+    must(&second, here, "onefold kv put open yes");
+    must(&second, here, "onefold backup restore saved --keyspace default --to part");
+
+    record_level(&first, "3").await;
+    must(&second, here, &follow(&first, "--overwrite"));
+    // The primary hears of a round after its end.
+    caught_up(&mut second, here);
+    caught_up(&mut second, here);
+    let primary = reach(&first);
+    assert_eq!(standbys_not_upgraded(&primary).await.expect("it answers").len(), 1);
+
+    record_level(&first, "4").await;
+    until(&mut second, here, "{ onefold standby status || true; } | grep 'upgrade finish'");
+    record_level(&second, "4").await;
+    caught_up(&mut second, here);
+    assert!(standbys_not_upgraded(&primary).await.expect("it answers").is_empty());
 }

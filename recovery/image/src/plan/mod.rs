@@ -62,7 +62,7 @@ impl Plan<'_> {
     ) -> BoxFuture<'a, Result<(), ImageError>> {
         Box::pin(async move {
             let (source, target) = (self.source.manifest(), self.target.manifest());
-            source.check()?;
+            source.check_target(target)?;
             for gone in target.keyspaces.iter().filter(|it| source.keyspace(&it.name).is_none()) {
                 sink.push(Step::DeleteKeyspace(gone.name.clone())).await?;
             }

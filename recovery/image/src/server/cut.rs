@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::manifest::FIRST_FORMAT;
 use crate::methods::{Condition, Holder, Take, Taken};
-use crate::{BucketImage, DEFAULT_KEYSPACE, FORMAT, KeyspaceImage, Manifest};
+use crate::{BucketImage, DEFAULT_KEYSPACE, KeyspaceImage, Manifest};
 use futures::StreamExt;
 use futures::future::try_join_all;
 use futures::stream::FuturesUnordered;
@@ -62,6 +63,8 @@ pub enum Head {
     Keyspace(StoreHead),
     /// The head of a group of the namespace that has transfers under way, and those.
     Transferring(Box<Head>, GroupState),
+    /// The system group from level 4 on: as [`System`](Self::System), with the format of the image.
+    LaterSystem(Condition, Vec<bytes::Bytes>, u32),
 }
 
 impl Head {
@@ -70,7 +73,7 @@ impl Head {
         match self {
             Self::Files { buckets, .. } => buckets.retain(|bucket| is_kept(&bucket.name)),
             Self::Transferring(head, _) => head.retain_buckets(is_kept),
-            Self::System(..) | Self::Keyspace(_) => {}
+            Self::System(..) | Self::LaterSystem(..) | Self::Keyspace(_) => {}
         }
     }
 }
@@ -240,8 +243,13 @@ pub fn contents(
     mut heads: BTreeMap<GroupId, Head>,
 ) -> Result<Contents, RemoteError> {
     take_transfers(&mut heads);
-    let Some(Head::System(mut condition, catalog)) = heads.remove(&GroupId::SYSTEM) else {
-        return Err(RemoteError::new(RemoteCode::Internal, "a node answered for another group"));
+    let (mut condition, catalog, format) = match heads.remove(&GroupId::SYSTEM) {
+        Some(Head::System(condition, catalog)) => (condition, catalog, FIRST_FORMAT),
+        Some(Head::LaterSystem(condition, catalog, format)) => (condition, catalog, format),
+        _ => {
+            let reason = "a node answered for another group";
+            return Err(RemoteError::new(RemoteCode::Internal, reason));
+        }
     };
     let mut namespaces = vec![GroupId::NAMESPACE];
     let mut named = vec![(
@@ -284,7 +292,7 @@ pub fn contents(
     let (places, buckets) =
         all.into_iter().map(|(name, (group, bucket))| ((name, group), bucket)).unzip();
     Ok(Contents {
-        manifest: Manifest { format: FORMAT, cluster, taken, keyspaces, buckets, last_number },
+        manifest: Manifest { format, cluster, taken, keyspaces, buckets, last_number },
         keyspaces: groups,
         buckets: places,
         condition,

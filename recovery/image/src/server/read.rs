@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::Part;
+use crate::manifest::{FIRST_FORMAT, format_at};
 use crate::methods::{Condition, Cursor, GetStamps, Holder, Pages, Read, ReadRequest, Stamps};
 use crate::pages::Pager;
 use crate::records::{CARRIED, HELD, ORDER, UNFINISHED, WORK, is_among};
@@ -12,6 +13,7 @@ use futures::future::try_join_all;
 use onefold_files::image::BucketEntry;
 use onefold_files::{FilesError, Query};
 use onefold_kv::{KeySpan, KeyValue, KvError, StoreImage};
+use onefold_membership::records::LEVEL_KEY;
 use onefold_node_core::catalog::KeyspaceRecord;
 use onefold_node_core::records::Record;
 use onefold_table::SpaceView;
@@ -109,7 +111,14 @@ fn system(store: &StoreImage<'_>) -> Result<Head, KvError> {
     }
     let catalog =
         store.currents(&span(KeyspaceRecord::PREFIX, &Bytes::new())).map(|it| Ok(it?.value));
-    Ok(Head::System(condition, catalog.collect::<Result<_, KvError>>()?))
+    let catalog = catalog.collect::<Result<Vec<Bytes>, KvError>>()?;
+    // From the same view as the records, so that none of them is of a later level.
+    let level = value(LEVEL_KEY)?.map(|record| record.value);
+    let format = format_at(level.as_deref());
+    if format == FIRST_FORMAT {
+        return Ok(Head::System(condition, catalog));
+    }
+    Ok(Head::LaterSystem(condition, catalog, format))
 }
 
 /// The keys with a prefix, from one on.

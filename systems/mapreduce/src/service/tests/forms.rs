@@ -108,7 +108,7 @@ async fn a_client_falls_back_to_the_calls_of_a_release() {
     cluster.stop().await;
 }
 
-/// As after an upgrade, and after a restore into a cluster whose upgrade is not finished.
+/// The level chooses what is written, and never what is read.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_job_that_was_stored_at_another_level_runs() {
     for (stored_at, runs_at) in [(LEVEL_OF_0_3, LEVEL), (LEVEL, LEVEL_OF_0_3)] {
