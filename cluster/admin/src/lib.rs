@@ -57,8 +57,8 @@ pub use logins::{Explain, Explanation, ListLogins, LoginInfo, Logins, RevokeLogi
 pub use onefold_authz::LoginId;
 pub use onefold_authz::grants::{Access, Grant, Kind, Rights};
 pub use onefold_node_core::api::*;
-pub use onefold_pair::{Epoch, Mode, ModuleId, Position};
-pub use onefold_worker::{WorkerError, WorkerState, WorkerStatus};
+pub use onefold_types::service::{Epoch, Mode, ModuleId, Position};
+pub use onefold_types::worker::{WorkerError, WorkerState, WorkerStatus};
 pub use owners::{ListServiceOwners, ServiceOwner, TakeOverService};
 pub use placement::{
     GetEvents, GetPlacement, GiveUpNamespaceGroup, PlanRevival, REPLICA_COUNTS, Revive,

@@ -1,7 +1,7 @@
 //! Services: programs that survive their machine.
 
-use onefold_pair::{Epoch, Mode, ModuleId, Position};
 use onefold_transport::methods;
+use onefold_types::service::{Epoch, Mode, ModuleId, Position};
 use onefold_types::{NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
 

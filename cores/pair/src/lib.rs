@@ -83,12 +83,13 @@ mod tests;
 
 pub use backup::{Backup, BackupOutput};
 pub use guard::{Guard, Tried};
-pub use log::{Log, Mark, Position};
+pub use log::{Log, Mark};
 pub use message::{Held, Installed, Message, Records, ReplicaId};
+pub use onefold_types::service::{Epoch, Mode, Position};
 pub use primary::{Primary, PrimaryOutput};
 pub use service::{
     Base, Cause, ChannelId, ChannelKind, Chunk, Delivery, Digest, DivergenceError, Entry,
     EntryError, Environment, Event, Fault, Finding, Host, Image, Inbound, KEYS_EXHAUSTED, ModuleId,
     Modules, Number, Order, Ordered, Orders, Program, Question, Reply, Service, ServiceState, Step,
 };
-pub use view::{Epoch, Mode, View};
+pub use view::View;

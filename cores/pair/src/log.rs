@@ -1,35 +1,11 @@
 //! The entries that a member of a pair still needs: for the other one, and for undoing a fault.
 
 use alloc::collections::VecDeque;
-use core::fmt;
 
 use bytes::Bytes;
+use onefold_types::service::Position;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
-
-/// The place of an entry in a service's log; the first has position 1.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-)]
-#[serde(transparent)]
-pub struct Position(pub u64);
-
-impl Position {
-    /// Before the first entry.
-    pub const ZERO: Self = Self(0);
-
-    /// The next one.
-    #[must_use]
-    pub const fn next(self) -> Self {
-        Self(self.0 + 1)
-    }
-}
-
-impl fmt::Display for Position {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
 
 /// What a log holds up to a position, in one number: two logs with the same mark at one position have the
 /// same entries up to it.

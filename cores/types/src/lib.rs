@@ -27,10 +27,12 @@ pub mod packed;
 #[cfg(feature = "std")]
 mod seldom;
 mod serialized;
+pub mod service;
 mod session;
 pub mod share;
 #[doc(hidden)]
 pub mod tagged;
+pub mod worker;
 
 pub use adaptive_timeout::AdaptiveTimeout;
 pub use cluster_time::ClusterTime;

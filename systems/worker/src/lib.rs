@@ -14,87 +14,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use onefold_types::Timestamp;
+pub use onefold_types::worker::{WorkerError, WorkerState, WorkerStatus};
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 
 pub use self::blocking::{blocking, try_blocking};
 pub use self::task::{boxed, spawn};
 
 /// Characters of an error message that are kept.
 const MESSAGE_CHARS_MAX: usize = 400;
-
-/// What a worker is doing. Ordered by how much it needs an operator's attention.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-#[non_exhaustive]
-pub enum WorkerState {
-    /// It waits for work.
-    Idle,
-    /// It has work in progress.
-    Busy,
-    /// Its last attempt failed, and it will try again.
-    Failing,
-}
-
-impl WorkerState {
-    /// The name in tables and in JSON.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Idle => "idle",
-            Self::Busy => "busy",
-            Self::Failing => "failing",
-        }
-    }
-}
-
-/// A failed attempt.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct WorkerError {
-    /// When it failed.
-    pub at: Timestamp,
-    /// Why.
-    pub message: String,
-}
-
-/// A worker at one moment.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct WorkerStatus {
-    /// Lower-case words with hyphens, such as `chunk-repair`.
-    pub name: String,
-    /// What it is doing.
-    pub state: WorkerState,
-    /// When it entered that state, by its node's clock.
-    pub since: Timestamp,
-    /// Seconds in that state, by a monotonic clock.
-    pub elapsed_s: u64,
-    /// Failed attempts since the process started.
-    pub errors_total: u64,
-    /// The last of them, even if later attempts succeeded.
-    pub last_error: Option<WorkerError>,
-}
-
-impl WorkerStatus {
-    /// Combines two instances of one worker, such as those of two keyspaces. The result has the more urgent
-    /// state, and the errors of both.
-    #[must_use]
-    pub fn merge(self, other: Self) -> Self {
-        let urgency = |it: &Self| {
-            // All instances have been idle only since the last one became so.
-            let age = if it.state == WorkerState::Idle { !it.elapsed_s } else { it.elapsed_s };
-            (it.state, age)
-        };
-        let (mut shown, rest) =
-            if urgency(&self) >= urgency(&other) { (self, other) } else { (other, self) };
-        shown.errors_total += rest.errors_total;
-        let failed_at = |it: &Self| it.last_error.as_ref().map(|error| error.at);
-        if shown.state != WorkerState::Failing && failed_at(&rest) > failed_at(&shown) {
-            shown.last_error = rest.last_error;
-        }
-        shown
-    }
-}
 
 /// The handle of one worker. Cheap to clone; clones share the state.
 #[derive(Clone, Debug)]
@@ -141,7 +68,7 @@ impl Worker {
     /// Records a failed attempt.
     pub fn fail(&self, error: &dyn Display) {
         let message = error.to_string().chars().take(MESSAGE_CHARS_MAX).collect();
-        let mut error = Some(WorkerError { at: time_before(Duration::ZERO), message });
+        let mut error = Some(WorkerError::new(time_before(Duration::ZERO), message));
         self.update(&mut |record| {
             record.is_failing = true;
             record.errors_total += 1;
@@ -166,14 +93,12 @@ impl Worker {
     pub fn status(&self) -> WorkerStatus {
         let record = self.record.lock();
         let elapsed = record.since.elapsed();
-        WorkerStatus {
-            name: self.name.to_owned(),
-            state: record.state(),
-            since: time_before(elapsed),
-            elapsed_s: elapsed.as_secs(),
-            errors_total: record.errors_total,
-            last_error: record.last_error.clone(),
-        }
+        let mut status =
+            WorkerStatus::new(self.name.to_owned(), record.state(), time_before(elapsed));
+        status.elapsed_s = elapsed.as_secs();
+        status.errors_total = record.errors_total;
+        status.last_error = record.last_error.clone();
+        status
     }
 
     fn update(&self, change: &mut dyn FnMut(&mut Record)) {
@@ -228,27 +153,5 @@ mod tests {
         let status = worker.status();
         assert_eq!((status.state, status.errors_total), (Idle, 2));
         assert_eq!(status.last_error.map(|it| it.message.len()), Some(MESSAGE_CHARS_MAX));
-    }
-
-    #[test]
-    fn merged_instances_show_the_most_urgent_one_with_its_own_error() {
-        let status = |state, elapsed_s, failed_at| WorkerStatus {
-            state,
-            elapsed_s,
-            errors_total: 1,
-            last_error: Some(WorkerError { at: Timestamp(failed_at), message: String::new() }),
-            ..Worker::new("compaction").status()
-        };
-        for (one, other, expected) in [
-            (status(Failing, 90, 1), status(Busy, 99, 2), (Failing, 90, 1)),
-            (status(Failing, 90, 1), status(Failing, 5, 2), (Failing, 90, 1)),
-            (status(Idle, 90, 2), status(Idle, 5, 1), (Idle, 5, 2)),
-        ] {
-            for merged in [one.clone().merge(other.clone()), other.merge(one)] {
-                let failed_at = merged.last_error.expect("both had one").at.get();
-                assert_eq!((merged.state, merged.elapsed_s, failed_at), expected);
-                assert_eq!(merged.errors_total, 2);
-            }
-        }
     }
 }

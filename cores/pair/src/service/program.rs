@@ -5,8 +5,8 @@ use alloc::string::String;
 use core::fmt;
 
 use bytes::Bytes;
-use serde::de::Error as _;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+pub use onefold_types::service::ModuleId;
+use serde::{Deserialize, Serialize};
 
 use super::image::Image;
 
@@ -174,45 +174,6 @@ pub trait Program {
     /// # Errors
     /// When the machine under it lacks what that takes.
     fn restore(&mut self, image: &Image) -> Result<(), Fault>;
-}
-
-/// The SHA-256 of a program's module. People and JSON see it in hexadecimal digits.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ModuleId(pub [u8; 32]);
-
-impl fmt::Display for ModuleId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
-    }
-}
-
-impl Serialize for ModuleId {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match serializer.is_human_readable() {
-            true => serializer.collect_str(self),
-            false => self.0.serialize(serializer),
-        }
-    }
-}
-
-impl<'a> Deserialize<'a> for ModuleId {
-    fn deserialize<D: Deserializer<'a>>(deserializer: D) -> Result<Self, D::Error> {
-        if !deserializer.is_human_readable() {
-            return <[u8; 32]>::deserialize(deserializer).map(Self);
-        }
-        let text = String::deserialize(deserializer)?;
-        let mut id = [0; 32];
-        let digits = text.as_bytes().chunks(2);
-        let read = id.iter_mut().zip(digits).try_for_each(|(byte, digits)| {
-            let digits = core::str::from_utf8(digits).ok()?;
-            *byte = u8::from_str_radix(digits, 16).ok()?;
-            Some(())
-        });
-        match read.filter(|()| text.len() == 64) {
-            Some(()) => Ok(Self(id)),
-            None => Err(D::Error::custom("a module's hash has 64 hexadecimal digits")),
-        }
-    }
 }
 
 /// Makes programs that have not begun.
