@@ -43,17 +43,17 @@ mod worker;
 use onefold_mapreduce_core::job;
 
 pub use api::{
-    AttemptFailure, AttemptLog, AttemptOutcome, AttemptSpan, Counters, Header, InputFormat,
-    JobDefinition, JobDescription, JobId, JobPage, JobProgram, JobSettings, JobState, JobSummary,
-    JobTimeline, LogRequest, MapReduceError, NotedFiles, OutputFormat, Parts, Phase, Property,
-    ShippedFile, SideFile, TableFormat, TaskCounts, TaskKind, TaskName, Warnings, Words, limits,
+    AttemptFailure, AttemptLog, AttemptOutcome, AttemptSpan, Counters, Demands, Header,
+    InputFormat, JobDefinition, JobDescription, JobId, JobPage, JobProgram, JobSettings, JobState,
+    JobSummary, JobTimeline, LogRequest, MapReduceError, NotedFiles, OutputFormat, Parts, Phase,
+    Property, ShippedFile, SideFile, TableFormat, TaskCounts, TaskKind, TaskName, Warnings, Words,
+    limits,
 };
 pub use compat::{JobSpec, JobStatus, Program, Setting, warnings};
 pub use coordinator::ClusterLevel;
 pub use input::decompress;
 pub use input::pattern::leads_through_hidden;
 pub use local::{LocalOptions, local_etag, run_local, run_local_job};
-pub use onefold_sandbox::Demands;
 pub use program::streaming::file_socket::{TASK_SOCKET, open_in_task};
 pub use program::wasm::install_module_engine;
 pub use service::{

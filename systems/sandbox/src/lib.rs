@@ -25,10 +25,11 @@ use std::sync::OnceLock;
 
 #[cfg(target_os = "linux")]
 use linux as system;
+pub use onefold_mapreduce_core::api::Demands;
 #[cfg(not(target_os = "linux"))]
 use other as system;
 use plan::Plan;
-pub use plan::{Demands, Limits, Mode};
+pub use plan::{Limits, Mode};
 pub use session::{Ended, Session};
 pub use system::{Cgroup, machine_memory_bytes, serve_as_helper};
 
@@ -83,7 +84,9 @@ impl Job<'_> {
     /// # Errors
     /// If it asks to be contained; `why` says why it is not.
     pub fn uncontained(&self, why: &str) -> Result<(Command, Cgroup), String> {
-        if self.demands.needs_sandbox() {
+        // A command without a sandbox has the network anyway.
+        let restrictions = Demands { network: false, ..self.demands };
+        if restrictions != Demands::default() {
             return Err(format!("it needs a sandbox, and {why}"));
         }
         let mut command = shell(self.line, self.environment.iter().cloned());

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use onefold_mapreduce_core::api::Demands;
 use serde::{Deserialize, Serialize};
 
 use crate::{Config, Job};
@@ -50,27 +51,6 @@ impl Limits {
             processes: within(asked.processes, self.processes, "processes", "--job-processes")?,
             seconds: within(asked.seconds, self.seconds, "seconds", "--job-time-limit")?,
         })
-    }
-}
-
-/// What a job asks for.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Demands {
-    /// The machine's network.
-    pub network: bool,
-    /// [`Mode::Strict`], or not to run.
-    pub strict: bool,
-    /// See [`Limits`].
-    pub memory_bytes: Option<u64>,
-    /// See [`Limits`].
-    pub processes: Option<u64>,
-    /// See [`Limits`].
-    pub seconds: Option<u64>,
-}
-
-impl Demands {
-    pub(crate) fn needs_sandbox(self) -> bool {
-        Self { network: false, ..self } != Self::default()
     }
 }
 

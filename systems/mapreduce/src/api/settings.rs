@@ -1,11 +1,10 @@
 //! The settings of a job, and what follows from several of them. CONTRIBUTING.md says how to add one.
 
-use onefold_sandbox::Demands;
 use onefold_types::Feature;
 use serde::{Deserialize, Serialize};
 
 use super::limits::ATTEMPTS_FAILED_MAX;
-use super::{Codec, JobDefinition, JobProgram};
+use super::{Codec, Demands, JobDefinition, JobProgram};
 use crate::job::Policy;
 
 /// How a job reads, sorts, writes and is scheduled. Separators are a tab by default.
