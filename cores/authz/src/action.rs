@@ -5,7 +5,7 @@ use alloc::string::String;
 use core::fmt;
 use core::str::FromStr;
 
-use crate::iam;
+use crate::s3_action;
 
 /// What is done to a resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub enum Action {
     /// What only nodes ask of each other.
     Peer,
     /// An action as IAM policies name it.
-    S3(iam::Action),
+    S3(s3_action::Action),
 }
 
 const NAMES: [(Action, &str); 10] = [
@@ -68,7 +68,7 @@ impl FromStr for Action {
 
     fn from_str(name: &str) -> Result<Self, UnknownAction> {
         let found = match name.strip_prefix("s3:") {
-            Some(name) => iam::Action::named(name).map(Self::S3),
+            Some(name) => s3_action::Action::named(name).map(Self::S3),
             None => NAMES.iter().find(|it| it.1 == name).map(|it| it.0),
         };
         found.ok_or_else(|| UnknownAction(name.to_owned()))

@@ -96,14 +96,17 @@ pub struct InvalidLoginId;
 
 impl LoginId {
     /// The identifier of the certificates for a public key, which is given as DER.
+    #[cfg(feature = "node")]
     pub fn of_public_key(der: &[u8]) -> Self {
         use sha2::Digest;
-        Self(
-            sha2::Sha256::digest(der)
-                .iter()
-                .take(8)
-                .fold(0, |all, byte| all << 8 | u64::from(*byte)),
-        )
+        Self::of_key_digest(sha2::Sha256::digest(der).into())
+    }
+
+    /// The same from the SHA-256 of that key.
+    #[doc(hidden)]
+    pub fn of_key_digest(sha256: [u8; 32]) -> Self {
+        let first = sha256.first_chunk().expect("a digest has more than 8 bytes");
+        Self(u64::from_be_bytes(*first))
     }
 }
 

@@ -6,41 +6,10 @@ use alloc::{format, vec};
 use core::fmt;
 
 use super::account::Account;
+pub use crate::s3_action::Permission;
 
 /// Most grants of one list (S3's bound).
 pub const GRANTS_MAX: usize = 100;
-
-/// What can be granted ("Access control list (ACL) overview", S3 user guide).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names are S3's")]
-pub enum Permission {
-    Read,
-    Write,
-    ReadList,
-    WriteList,
-    FullControl,
-}
-
-impl Permission {
-    const ALL: [(Self, &str); 5] = [
-        (Self::Read, "READ"),
-        (Self::Write, "WRITE"),
-        (Self::ReadList, "READ_ACP"),
-        (Self::WriteList, "WRITE_ACP"),
-        (Self::FullControl, "FULL_CONTROL"),
-    ];
-
-    /// The permission that S3 calls so.
-    pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.iter().find(|(_, known)| *known == name).map(|(permission, _)| *permission)
-    }
-
-    /// Its name in S3.
-    pub fn name(self) -> &'static str {
-        let mut all = Self::ALL.iter();
-        all.find(|(permission, _)| *permission == self).map_or("", |(_, name)| name)
-    }
-}
 
 /// Everybody who has something in common.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

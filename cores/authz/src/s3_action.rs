@@ -1,7 +1,5 @@
 //! The actions that policies name ("Actions, resources, and condition keys for Amazon
-//! S3", service authorization reference).
-
-use super::acl::Permission;
+//! S3", service authorization reference), and the permissions of ACLs that allow them.
 
 /// Actions on buckets, without `s3:`.
 const BUCKET_ACTIONS: [&str; 50] = [
@@ -122,14 +120,14 @@ impl Action {
     }
 
     /// Whether there is an action on a bucket, and one on an object, of which something holds.
-    pub(super) fn kinds(holds: impl Fn(&str) -> bool) -> (bool, bool) {
+    pub(crate) fn kinds(holds: impl Fn(&str) -> bool) -> (bool, bool) {
         (
             BUCKET_ACTIONS.iter().any(|name| holds(name)),
             OBJECT_ACTIONS.iter().any(|name| holds(name)),
         )
     }
 
-    pub(super) fn on_objects() -> impl Iterator<Item = Self> {
+    pub(crate) fn on_objects() -> impl Iterator<Item = Self> {
         OBJECT_ACTIONS.into_iter().map(Self)
     }
 
@@ -181,4 +179,36 @@ pub enum Level {
     Bucket,
     /// The object's.
     Object,
+}
+
+/// What can be granted ("Access control list (ACL) overview", S3 user guide).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names are S3's")]
+pub enum Permission {
+    Read,
+    Write,
+    ReadList,
+    WriteList,
+    FullControl,
+}
+
+impl Permission {
+    const ALL: [(Self, &str); 5] = [
+        (Self::Read, "READ"),
+        (Self::Write, "WRITE"),
+        (Self::ReadList, "READ_ACP"),
+        (Self::WriteList, "WRITE_ACP"),
+        (Self::FullControl, "FULL_CONTROL"),
+    ];
+
+    /// The permission that S3 calls so.
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.iter().find(|(_, known)| *known == name).map(|(permission, _)| *permission)
+    }
+
+    /// Its name in S3.
+    pub fn name(self) -> &'static str {
+        let mut all = Self::ALL.iter();
+        all.find(|(permission, _)| *permission == self).map_or("", |(_, name)| name)
+    }
 }
