@@ -5,14 +5,12 @@ use std::fs::File;
 use std::io::{self, IoSliceMut, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
 
-use aes::Aes256Enc;
-use ctr::Ctr128BE;
-use ctr::cipher::{KeyIvInit, StreamCipher, StreamCipherSeek};
 use rustix::buffer::spare_capacity;
 use rustix::io::{ReadWriteFlags, pread, preadv2, retry_on_intr};
 
 use crate::Vault;
 use crate::key::SALT_BYTES;
+use crate::keystream::apply_keystream;
 
 /// The salt has a page to itself, so that what is aligned for its owner is aligned on the disk.
 const HEAD_BYTES: u64 = 4096;
@@ -126,13 +124,6 @@ impl VaultFile {
             apply_keystream(key, offset, bytes);
         }
     }
-}
-
-/// Encrypts or decrypts bytes that lie at `offset`.
-pub(crate) fn apply_keystream(key: &[u8; 32], offset: u64, bytes: &mut [u8]) {
-    let mut stream = Ctr128BE::<Aes256Enc>::new(key.into(), &Default::default());
-    stream.seek(offset);
-    stream.apply_keystream(bytes);
 }
 
 impl FileExt for VaultFile {

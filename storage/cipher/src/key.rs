@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, MAX_TAG_LEN, Nonce, UnboundKey};
 use ring::hmac;
+use ring::rand::{SecureRandom, SystemRandom};
 
 pub(crate) const SALT_BYTES: usize = 16;
 
@@ -24,7 +25,7 @@ impl Key {
 
     /// One that nobody else has.
     pub fn random() -> Self {
-        Self::new(rand::random())
+        Self::new(system_random())
     }
 
     /// A key as files hold it: 32 bytes as they are, in hexadecimal or in base 64.
@@ -58,8 +59,13 @@ impl Key {
     }
 
     /// Encrypts a record, which grows by 32 bytes and opens only with the same `context`.
+    #[cfg(feature = "node")]
     pub fn seal(&self, context: &[u8], plain: &[u8]) -> Vec<u8> {
-        let salt: [u8; SALT_BYTES] = rand::random();
+        // Each entry of a log is a record, so the salt must cost no system call.
+        self.seal_with_salt(rand::random(), context, plain)
+    }
+
+    fn seal_with_salt(&self, salt: [u8; SALT_BYTES], context: &[u8], plain: &[u8]) -> Vec<u8> {
         let (key, nonce) = self.of_record(&salt);
         let mut sealed = Vec::with_capacity(plain.len() + MAX_TAG_LEN + SALT_BYTES);
         sealed.extend_from_slice(plain);
@@ -80,7 +86,7 @@ impl Key {
 
     /// Another key, sealed with this one, as text.
     pub fn wrap(&self, other: &Self) -> String {
-        STANDARD.encode(self.seal(b"key", &other.bytes))
+        STANDARD.encode(self.seal_with_salt(system_random(), b"key", &other.bytes))
     }
 
     /// The key that this one [wrapped](Self::wrap).
@@ -94,6 +100,12 @@ impl Key {
             UnboundKey::new(&AES_256_GCM, &self.derive("record", salt)).expect("it has 32 bytes");
         (LessSafeKey::new(key), Nonce::assume_unique_for_key([0; 12]))
     }
+}
+
+fn system_random<const BYTES: usize>() -> [u8; BYTES] {
+    let mut bytes = [0; BYTES];
+    SystemRandom::new().fill(&mut bytes).expect("every supported system has random numbers");
+    bytes
 }
 
 impl fmt::Debug for Key {

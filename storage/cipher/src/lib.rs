@@ -8,17 +8,25 @@
 //!
 //! Only the first tells forgery. The others lie under checksums, which tell damage.
 //!
+//! Without the feature `node` only what clients need for encrypted objects is here: [`Key`] and [`Sectors`].
+//!
 //! Internal to Onefold: this crate has no stable API.
 
+#[cfg(feature = "node")]
 mod direct;
+#[cfg(feature = "node")]
 mod file;
 mod key;
+mod keystream;
 mod sectors;
+#[cfg(feature = "node")]
 mod vault;
 
+#[cfg(feature = "node")]
 pub use file::VaultFile;
 pub use key::Key;
 pub use sectors::{SECTOR_BYTES, Sectors};
+#[cfg(feature = "node")]
 pub use vault::Vault;
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use aes::cipher::KeyInit;
 use xts_mode::{Xts128, get_tweak_default};
 
 use crate::Key;
-use crate::file::apply_keystream;
+use crate::keystream::apply_keystream;
 
 /// Bytes that are encrypted together. The last sector of a part may be shorter.
 pub const SECTOR_BYTES: usize = 4096;

@@ -31,6 +31,15 @@ fn a_record_opens_only_whole_and_in_its_place() {
 }
 
 #[test]
+fn new_keys_and_their_wrappings_differ_each_time() {
+    let new = Key::random();
+    assert_ne!(new.reveal(), Key::random().reveal());
+    let wrapped = key().wrap(&new);
+    assert_ne!(wrapped, key().wrap(&new));
+    assert_eq!(key().unwrap_key(&wrapped).unwrap().reveal(), new.reveal());
+}
+
+#[test]
 fn a_file_is_written_and_read_anywhere() {
     let raw = tempfile::tempfile().unwrap();
     raw.write_all_at(&[1; 16], 0).unwrap();
