@@ -1,11 +1,10 @@
 //! The server's half of a handshake.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
 use std::{fmt, io};
 
-use parking_lot::RwLock;
 use rustls::ServerConfig;
 use rustls::server::NoServerSessionStorage;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -86,7 +85,8 @@ impl Acceptor {
     /// # Errors
     /// As [`new`](Self::new); the former keys stay then.
     pub fn replace(&self, keys: &Keys) -> Result<(), TlsError> {
-        *self.config.write() = config(self.protocol, keys, &self.authenticator)?;
+        let new = config(self.protocol, keys, &self.authenticator)?;
+        *self.config.write().unwrap_or_else(PoisonError::into_inner) = new;
         Ok(())
     }
 
@@ -100,7 +100,8 @@ impl Acceptor {
             close_gracefully(socket, hint).await;
             return None;
         }
-        let acceptor = TlsAcceptor::from(self.config.read().clone());
+        let current = self.config.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let acceptor = TlsAcceptor::from(current);
         match acceptor.accept(buffered(socket)).into_fallible().await {
             Ok(tls) => Stream::encrypted(tls.into())
                 .authenticated(|it| self.authenticator.authenticate(it)),

@@ -3,17 +3,17 @@
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use base64::prelude::{BASE64_STANDARD, Engine};
 use rcgen::{
-    BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, PublicKeyData, SignatureAlgorithm,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyPair, KeyUsagePurpose, PublicKeyData, SignatureAlgorithm,
 };
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use sha2::{Digest, Sha256};
 
-use crate::keys::{certificates, certified, private_key};
-use crate::subject::{distinguished_name, subject_of};
-use crate::{Subject, TlsError, file};
+use crate::certificate::GENERATION;
+use crate::digest::sha256;
+use crate::keys::{certificates, certified, pem, private_key};
+use crate::subject::{PREFIX, subject_of};
+use crate::{Subject, TlsError, Token, file};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 const AUTHORITY_LIFETIME: Duration = DAY.saturating_mul(30 * 365);
@@ -48,7 +48,7 @@ impl CertificateAuthority {
             let key = KeyPair::try_from(&as_pkcs8(private_key(text)?)).ok();
             let key = key.filter(|key| key.algorithm() == &rcgen::PKCS_RSA_SHA256);
             let key = key.ok_or(TlsError::Missing("RSA key of 2,048 to 4,096 bits"))?;
-            let digest = Sha256::digest(key.public_key_raw());
+            let digest = sha256(key.public_key_raw());
             let number = digest.iter().take(8).fold(0, |all, byte| all << 8 | u64::from(*byte));
             let mut params = authority_params(format!("Onefold authority {number:016x}"));
             params.not_before = rcgen::date_time_ymd(2020, 1, 1);
@@ -93,8 +93,8 @@ impl CertificateAuthority {
         self.public_pem() + &pem("PRIVATE KEY", self.issuer.key().serialized_der())
     }
 
-    pub(crate) fn fingerprint(&self) -> [u8; 32] {
-        Sha256::digest(&self.certificate).into()
+    fn fingerprint(&self) -> [u8; 32] {
+        sha256(&self.certificate)
     }
 
     /// A certificate for the public half of a [`NewKey`], followed by the authority's. With `hosts` it is
@@ -134,6 +134,18 @@ impl CertificateAuthority {
     ) -> Result<String, TlsError> {
         let key = NewKey::generate()?;
         Ok(self.sign(key.public(), subject, hosts, lifetime)? + &key.secret_pem())
+    }
+}
+
+impl Token {
+    /// One with a new secret.
+    pub fn generate(authority: &CertificateAuthority, addresses: Vec<String>) -> Self {
+        Self { authority: authority.fingerprint(), secret: rand::random(), addresses }
+    }
+
+    /// Whether it is of this authority's cluster.
+    pub fn is_of(&self, authority: &CertificateAuthority) -> bool {
+        self.authority == authority.fingerprint()
     }
 }
 
@@ -180,6 +192,25 @@ fn params(subject: &Subject, lifetime: Duration) -> CertificateParams {
     params
 }
 
+/// Writes what [`subject_of`] reads.
+fn distinguished_name(subject: &Subject) -> DistinguishedName {
+    let mut name = DistinguishedName::new();
+    if let Some(role) = subject.role {
+        name.push(DnType::OrganizationName, format!("{PREFIX}{}", role.name()));
+    }
+    if let Some(user) = subject.user {
+        name.push(DnType::OrganizationalUnitName, format!("{PREFIX}{user}"));
+    }
+    if subject.generation > 0 {
+        name.push(
+            DnType::CustomDnType(GENERATION.into()),
+            format!("{PREFIX}{}", subject.generation),
+        );
+    }
+    name.push(DnType::CommonName, subject.name.as_str());
+    name
+}
+
 fn authority_params(name: String) -> CertificateParams {
     let mut params = params(&Subject { name, ..Subject::default() }, AUTHORITY_LIFETIME);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -202,9 +233,4 @@ fn as_pkcs8(key: PrivateKeyDer<'static>) -> PrivateKeyDer<'static> {
         });
     });
     PrivateKeyDer::Pkcs8(wrapped.into())
-}
-
-pub(crate) fn pem(label: &str, der: &[u8]) -> String {
-    let lines: Vec<_> = der.chunks(48).map(|line| BASE64_STANDARD.encode(line)).collect();
-    format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", lines.join("\n"))
 }

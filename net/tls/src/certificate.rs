@@ -1,12 +1,12 @@
 //! The fields of a certificate that rustls does not hand out (RFC 5280, section 4.1). Nothing is
 //! verified here.
 
-use std::time::SystemTime;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use rustls::pki_types::alg_id::RSA_ENCRYPTION;
-use yasna::models::{GeneralizedTime, ObjectIdentifier, TaggedDerValue};
-use yasna::tags::{TAG_TELETEXSTRING, TAG_UTCTIME};
-use yasna::{ASN1Result, BERReader, Tag};
+use yasna::models::{ObjectIdentifier, TaggedDerValue};
+use yasna::tags::{TAG_GENERALIZEDTIME, TAG_TELETEXSTRING, TAG_UTCTIME};
+use yasna::{ASN1Error, ASN1ErrorKind, ASN1Result, BERReader, Tag};
 
 pub(crate) const COMMON_NAME: [u64; 4] = [2, 5, 4, 3];
 pub(crate) const ORGANIZATION: [u64; 4] = [2, 5, 4, 10];
@@ -14,8 +14,8 @@ pub(crate) const UNIT: [u64; 4] = [2, 5, 4, 11];
 pub(crate) const GENERATION: [u64; 4] = [2, 5, 4, 44];
 
 pub(crate) struct Certificate {
-    pub(crate) from: GeneralizedTime,
-    pub(crate) until: GeneralizedTime,
+    pub(crate) from: SystemTime,
+    pub(crate) until: SystemTime,
     subject: Vec<(ObjectIdentifier, TaggedDerValue)>,
     /// The `SubjectPublicKeyInfo`, as DER.
     pub(crate) public_key: Vec<u8>,
@@ -64,7 +64,7 @@ impl Certificate {
     }
 
     pub(crate) fn is_valid_now(&self) -> bool {
-        (*self.from.datetime()..=*self.until.datetime()).contains(&SystemTime::now())
+        (self.from..=self.until).contains(&SystemTime::now())
     }
 }
 
@@ -77,9 +77,56 @@ fn attribute(reader: BERReader<'_, '_>) -> ASN1Result<(ObjectIdentifier, TaggedD
     reader.read_sequence(|it| Ok((it.next().read_oid()?, it.next().read_tagged_der()?)))
 }
 
-fn time(reader: BERReader<'_, '_>) -> ASN1Result<GeneralizedTime> {
-    if reader.lookahead_tag()? == TAG_UTCTIME {
-        return Ok(GeneralizedTime::from_datetime(*reader.read_utctime()?.datetime()));
+fn time(reader: BERReader<'_, '_>) -> ASN1Result<SystemTime> {
+    let field = reader.read_tagged_der()?;
+    parse_time(field.tag(), field.value()).ok_or(ASN1Error::new(ASN1ErrorKind::Invalid))
+}
+
+/// Reads `YYMMDDhhmmssZ` or `YYYYMMDDhhmmssZ` (section 4.1.2.5). A time before 1970 counts as the start of 1970.
+fn parse_time(tag: Tag, bytes: &[u8]) -> Option<SystemTime> {
+    let text = str::from_utf8(bytes).ok()?;
+    let century = match tag {
+        TAG_GENERALIZEDTIME => "",
+        TAG_UTCTIME if text < "50" => "20",
+        TAG_UTCTIME => "19",
+        _ => return None,
+    };
+    let text = format!("{century}{text}");
+    let year: u16 = text.get(..4)?.parse().ok()?;
+    if year < 1970 {
+        return Some(UNIX_EPOCH);
     }
-    reader.read_generalized_time()
+    let date = format!("{year}-{}-{}", text.get(4..6)?, text.get(6..8)?);
+    let time = format!("{}:{}:{}", text.get(8..10)?, text.get(10..12)?, text.get(12..)?);
+    humantime::parse_rfc3339(&format!("{date}T{time}")).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn seconds(tag: Tag, text: &str) -> Option<u64> {
+        let time = parse_time(tag, text.as_bytes())?;
+        Some(time.duration_since(UNIX_EPOCH).unwrap().as_secs())
+    }
+
+    #[test]
+    fn both_forms_of_a_time_are_read() {
+        assert_eq!(seconds(TAG_UTCTIME, "491231235959Z"), Some(2_524_607_999));
+        assert_eq!(seconds(TAG_UTCTIME, "990101000000Z"), Some(915_148_800));
+        assert_eq!(seconds(TAG_GENERALIZEDTIME, "20500101000000Z"), Some(2_524_608_000));
+        assert_eq!(seconds(TAG_GENERALIZEDTIME, "20500101000000.5Z"), Some(2_524_608_000));
+        // The end of a certificate that never expires.
+        assert_eq!(seconds(TAG_GENERALIZEDTIME, "99991231235959Z"), Some(253_402_300_799));
+        assert_eq!(seconds(TAG_UTCTIME, "500101000000Z"), Some(0));
+        assert_eq!(seconds(TAG_GENERALIZEDTIME, "00010101000000Z"), Some(0));
+    }
+
+    #[test]
+    fn what_is_no_time_is_refused() {
+        for text in ["", "260230000000Z", "2601010000Z", "260101000000", "26010é00000Z"] {
+            assert_eq!(seconds(TAG_UTCTIME, text), None, "{text}");
+        }
+        assert_eq!(seconds(TAG_TELETEXSTRING, "260101000000Z"), None);
+    }
 }

@@ -1,9 +1,8 @@
 //! The client's half of a handshake.
 
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 use std::{fmt, io};
 
-use parking_lot::RwLock;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ConfigBuilder, WantsVerifier};
 use tokio::net::TcpStream;
@@ -61,16 +60,21 @@ impl Connector {
     /// # Errors
     /// As [`new`](Self::new); the former keys stay then.
     pub fn replace(&self, keys: &Keys) -> Result<(), TlsError> {
-        *self.current.write() = Current::new(self.protocol, keys)?;
+        let new = Current::new(self.protocol, keys)?;
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = new;
         Ok(())
     }
 
+    fn current(&self) -> Current {
+        self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     async fn renewed_config(&self) -> Arc<ClientConfig> {
-        let Current { config, renewable } = self.current.read().clone();
+        let Current { config, renewable } = self.current();
         let Some(former) = renewable else { return config };
         let read = move || former.read_again().filter(|now| *now != former);
         match tokio::task::spawn_blocking(read).await {
-            Ok(Some(keys)) if self.replace(&keys).is_ok() => self.current.read().config.clone(),
+            Ok(Some(keys)) if self.replace(&keys).is_ok() => self.current().config,
             _ => config,
         }
     }

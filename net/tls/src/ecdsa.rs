@@ -2,7 +2,7 @@
 
 use p256::ecdsa::signature::hazmat::PrehashVerifier;
 use rustls::SignatureScheme;
-use rustls::crypto::WebPkiSupportedAlgorithms;
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::alg_id::{
     ECDSA_P256, ECDSA_P384, ECDSA_P521, ECDSA_SHA256, ECDSA_SHA384, ECDSA_SHA512,
 };
@@ -16,7 +16,8 @@ static P521_SHA256: Ecdsa = Ecdsa(P521, SHA256);
 static P521_SHA384: Ecdsa = Ecdsa(P521, SHA384);
 
 /// Adds them to ring's algorithms. Call it once: the lists are never freed.
-pub(crate) fn extend(ring: &mut WebPkiSupportedAlgorithms) {
+pub(crate) fn extend(mut provider: CryptoProvider) -> CryptoProvider {
+    let ring = &mut provider.signature_verification_algorithms;
     ring.all = [ring.all, &WITH_SHA512, &[&P521_SHA256, &P521_SHA384]].concat().leak();
     let mut mapping = ring.mapping.to_vec();
     for (scheme, algorithms) in &mut mapping {
@@ -29,6 +30,7 @@ pub(crate) fn extend(ring: &mut WebPkiSupportedAlgorithms) {
     }
     mapping.push((SignatureScheme::ECDSA_NISTP521_SHA512, &WITH_SHA512));
     ring.mapping = mapping.leak();
+    provider
 }
 
 #[derive(Debug)]

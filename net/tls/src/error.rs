@@ -7,6 +7,8 @@ use rustls::{AlertDescription as Alert, CertificateError as Certificate, Error};
 
 /// Why keys cannot be had or used.
 #[derive(Debug, thiserror::Error)]
+// Another crate of the same program may switch on the feature, and with it a variant.
+#[cfg_attr(not(feature = "node"), non_exhaustive)]
 pub enum TlsError {
     /// Something is wrong with a file.
     #[error("{}: {source}", path.display())]
@@ -47,6 +49,7 @@ pub enum TlsError {
     #[error("TLS cannot use it ({0}); use a key of ECDSA P-256 or P-384, Ed25519 or RSA")]
     Unusable(#[from] Error),
     /// The library does not make it.
+    #[cfg(feature = "node")]
     #[error("no certificate can be made: {0}")]
     Issue(#[from] rcgen::Error),
 }

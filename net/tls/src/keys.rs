@@ -2,7 +2,10 @@
 
 use std::path::PathBuf;
 use std::sync::{Arc, LazyLock};
+use std::time::UNIX_EPOCH;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
+use humantime::format_rfc3339_seconds;
 use rustls::client::verify_server_name;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
@@ -11,7 +14,6 @@ use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{RootCertStore, SupportedProtocolVersion};
 
-use crate::authority::pem;
 use crate::certificate::Certificate;
 use crate::connector::server_name;
 use crate::leaf::Leaf;
@@ -23,8 +25,9 @@ use crate::{Login, Subject, TlsError, file};
     reason = "ring has no post-quantum key exchange; aws-lc takes minutes more to build"
 )]
 pub(crate) static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| {
-    let mut provider = rustls::crypto::ring::default_provider();
-    crate::ecdsa::extend(&mut provider.signature_verification_algorithms);
+    let provider = rustls::crypto::ring::default_provider();
+    #[cfg(feature = "node")]
+    let provider = crate::ecdsa::extend(provider);
     Arc::new(provider)
 });
 
@@ -113,7 +116,9 @@ impl Keys {
 
     /// When the own certificate ends, in seconds since 1970.
     pub fn expiry(&self) -> Option<i64> {
-        Some(Certificate::parse(self.chain()?.first()?)?.until.datetime().unix_timestamp())
+        let certificate = Certificate::parse(self.chain()?.first()?)?;
+        let since_1970 = certificate.until.duration_since(UNIX_EPOCH).ok()?;
+        since_1970.as_secs().try_into().ok()
     }
 
     /// The authorities that are trusted.
@@ -187,8 +192,8 @@ pub(crate) fn certified(
 ) -> Result<Arc<CertifiedKey>, TlsError> {
     let first = Certificate::parse(&chain[0]).ok_or(TlsError::Missing("certificate"))?;
     if !first.is_valid_now() {
-        let [from, until] = [first.from, first.until]
-            .map(|time| format!("{} {} UTC", time.datetime().date(), time.datetime().time()));
+        let from = format_rfc3339_seconds(first.from).to_string();
+        let until = format_rfc3339_seconds(first.until).to_string();
         return Err(TlsError::NotNow { from, until });
     }
     let leaf = Leaf::parse(&chain[0]).map_err(rustls::Error::from)?;
@@ -196,4 +201,9 @@ pub(crate) fn certified(
         Err(rustls::Error::InconsistentKeys(_)) => Err(TlsError::Mismatch),
         certified => Ok(Arc::new(CertifiedKey::new(chain, certified?.key))),
     }
+}
+
+pub(crate) fn pem(label: &str, der: &[u8]) -> String {
+    let lines: Vec<_> = der.chunks(48).map(|line| BASE64_STANDARD.encode(line)).collect();
+    format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", lines.join("\n"))
 }

@@ -36,8 +36,9 @@ impl Login {
     ///
     /// # Errors
     /// When it cannot be written.
+    #[cfg(feature = "node")]
     pub fn write(path: &Path, addresses: &[String], keys: &str) -> Result<(), TlsError> {
-        file::write_secret(path, &Self::text(addresses, keys))
+        crate::write_secret(path, &Self::text(addresses, keys))
     }
 
     /// The content of the file that [`write`](Self::write) makes.

@@ -2,13 +2,13 @@
 //! `generationQualifier=onefold:GENERATION` once all of the user's logins have been revoked.
 
 use onefold_authz::{LoginId, Role, Subject};
-use rcgen::{DistinguishedName, DnType};
 
 use crate::TlsError;
 use crate::certificate::{COMMON_NAME, Certificate, GENERATION, ORGANIZATION, UNIT};
+use crate::digest::sha256;
 use crate::keys::certificates;
 
-const PREFIX: &str = "onefold:";
+pub(crate) const PREFIX: &str = "onefold:";
 
 /// Whom the first certificate in a PEM text names. Nothing is verified.
 ///
@@ -25,25 +25,22 @@ pub(crate) fn subject_of(certificate: &[u8]) -> Option<Subject> {
         name: certificate.names(COMMON_NAME).last().unwrap_or_default().to_owned(),
         role: ours(ORGANIZATION).find_map(Role::named),
         user: ours(UNIT).find_map(|number| number.parse().ok()),
-        login: Some(LoginId::of_public_key(&certificate.public_key)),
+        login: Some(LoginId::of_key_digest(sha256(&certificate.public_key))),
         generation: ours(GENERATION).find_map(|number| number.parse().ok()).unwrap_or_default(),
     })
 }
 
-pub(crate) fn distinguished_name(subject: &Subject) -> DistinguishedName {
-    let mut name = DistinguishedName::new();
-    if let Some(role) = subject.role {
-        name.push(DnType::OrganizationName, format!("{PREFIX}{}", role.name()));
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::CertificateAuthority;
+
+    #[test]
+    fn a_certificate_has_the_login_that_its_key_is_revoked_by() {
+        let text = CertificateAuthority::generate().unwrap().public_pem();
+        let key = Certificate::parse(&certificates(&text).unwrap()[0]).unwrap().public_key;
+        assert_eq!(subject_of_pem(&text).unwrap().login, Some(LoginId::of_public_key(&key)));
+        // printf '' | sha256sum
+        assert_eq!(LoginId::of_key_digest(sha256(b"")).to_string(), "e3b0c44298fc1c14");
     }
-    if let Some(user) = subject.user {
-        name.push(DnType::OrganizationalUnitName, format!("{PREFIX}{user}"));
-    }
-    if subject.generation > 0 {
-        name.push(
-            DnType::CustomDnType(GENERATION.into()),
-            format!("{PREFIX}{}", subject.generation),
-        );
-    }
-    name.push(DnType::CommonName, subject.name.as_str());
-    name
 }

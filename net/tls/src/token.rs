@@ -4,9 +4,9 @@ use std::fmt;
 use std::str::FromStr;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
-use sha2::{Digest, Sha256};
 
-use crate::{CertificateAuthority, TlsError};
+use crate::TlsError;
+use crate::digest::sha256;
 
 const PREFIX: &str = "onefold1_";
 
@@ -21,19 +21,9 @@ pub struct Token {
 }
 
 impl Token {
-    /// One with a new secret.
-    pub fn generate(authority: &CertificateAuthority, addresses: Vec<String>) -> Self {
-        Self { authority: authority.fingerprint(), secret: rand::random(), addresses }
-    }
-
     /// What a cluster keeps of a secret: it does not lead back to it.
     pub fn digest(secret: &[u8; 16]) -> String {
-        BASE64.encode(Sha256::digest(secret))
-    }
-
-    /// Whether it is of this authority's cluster.
-    pub fn is_of(&self, authority: &CertificateAuthority) -> bool {
-        self.authority == authority.fingerprint()
+        BASE64.encode(sha256(secret))
     }
 
     /// The text that people copy, secret included.
@@ -59,7 +49,7 @@ impl Token {
 
 /// Tells a slip in copying from a token of another cluster.
 fn checksum(bytes: &[u8]) -> [u8; 4] {
-    *Sha256::digest(bytes).first_chunk().expect("a digest has 32 bytes")
+    *sha256(bytes).first_chunk().expect("a digest has 32 bytes")
 }
 
 impl FromStr for Token {

@@ -12,10 +12,10 @@ use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error, OtherError,
     RootCertStore, SignatureScheme,
 };
-use sha2::{Digest, Sha256};
 use webpki::KeyUsage;
 
 use crate::certificate::Certificate;
+use crate::digest::sha256;
 use crate::keys::PROVIDER;
 use crate::leaf::Leaf;
 use crate::subject::subject_of;
@@ -60,7 +60,7 @@ impl ServerCertVerifier for Pinned {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let pinned = chain.iter().filter(|it| Sha256::digest(it)[..] == self.0);
+        let pinned = chain.iter().filter(|certificate| sha256(certificate) == self.0);
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(pinned.cloned());
         WebPkiServerVerifier::builder_with_provider(roots.into(), PROVIDER.clone())
