@@ -7,6 +7,7 @@ use onefold_tls::{Acceptor, Connector};
 use onefold_types::{ClusterId, NodeId};
 use tokio::sync::watch;
 
+use crate::random_id;
 use crate::sync::lock;
 
 /// What a process is known as. A command-line client has neither part; a node that is being formed
@@ -57,7 +58,8 @@ impl IdentityCell {
     /// one that claims the same node.
     pub fn new(identity: Identity) -> Self {
         let known = Known { identity, ..Known::default() };
-        let (current, process) = (watch::Sender::new(known), rand::random());
+        let current = watch::Sender::new(known);
+        let process = random_id();
         Self { current, process, mistaken_for: Mutex::default(), connector: None, acceptor: None }
     }
 

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures_util::future::BoxFuture;
 use onefold_authz::{Action, RequestContext, ResourceKind, Role};
 use onefold_tls::Stream;
 

@@ -42,11 +42,16 @@
 //!
 //! Callers that outlive a node do so with [`AnyNode`], [`LeaderSearch`] and [`Sessions`].
 //!
+//! Without the feature `node` there is no [`Server`].
+//!
 //! What this crate must never do: retry a call unasked (only the caller knows whether that is
 //! safe; see [`CallError::is_unsent`]), hold an unbounded queue, or let a malformed frame do more
 //! than end the connection that it came on.
 //!
 //! Internal to Onefold: this crate has no stable API.
+
+// Clients need only a part of what nodes share with them.
+#![cfg_attr(not(feature = "node"), allow(dead_code, unused_imports))]
 
 mod call;
 mod connection;
@@ -61,10 +66,14 @@ mod link;
 mod log_throttle;
 mod method;
 mod peers;
+mod random;
 mod reach;
+#[cfg(feature = "node")]
 mod registry;
 mod router;
+#[cfg(feature = "node")]
 mod server;
+#[cfg(feature = "node")]
 mod session;
 mod status;
 mod sync;
@@ -81,11 +90,13 @@ pub use log_throttle::LogThrottle;
 pub use method::{Class, Method, MethodId};
 pub use onefold_authz::{Action, RequestContext, ResourceKind};
 pub use peers::{Peers, Routes};
+pub use random::random_id;
 pub use reach::{
     AnyNode, Attempts, BATCH_BYTES_MAX, Batch, Batcher, LeaderSearch, Persistence, Replies, Reply,
     Sessions, Turn,
 };
 pub use router::{Caller, Router};
+#[cfg(feature = "node")]
 pub use server::Server;
 pub use status::{Counter, KindCounter, TransportStatus};
 pub use traffic::{NodeTraffic, Traffic};

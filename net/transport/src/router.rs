@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use futures::FutureExt;
+use futures_util::FutureExt;
 use onefold_authz::{Action, ResourceKind};
 use onefold_types::NodeId;
 

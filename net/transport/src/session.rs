@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::FutureExt;
-use futures::future::{AbortHandle, Abortable};
+use futures_util::FutureExt;
+use futures_util::future::{AbortHandle, Abortable};
 use onefold_authz::RequestContext;
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -346,7 +346,7 @@ impl Running {
         lock(&self.requests).handlers.contains_key(&id)
     }
 
-    fn enter(&self, id: u64) -> (Entry, futures::future::AbortRegistration) {
+    fn enter(&self, id: u64) -> (Entry, futures_util::future::AbortRegistration) {
         let (handle, registration) = AbortHandle::new_pair();
         let serial = {
             let mut requests = lock(&self.requests);

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use onefold_types::{SessionId, SessionTag};
 
+use crate::random_id;
 use crate::sync::lock;
 
 /// The sessions of one client. Another one is drawn only when all are full, so whoever bounds the
@@ -45,7 +46,7 @@ impl Sessions {
     pub fn turn(&self) -> Turn {
         let Pool { commands_max, sessions, open } = &mut *lock(&self.0);
         let place = open.pop().unwrap_or_else(|| {
-            let id = SessionId(rand::random());
+            let id = SessionId(random_id());
             sessions.push(Session { id, last: 0, under_way: BTreeSet::new() });
             sessions.len() - 1
         });

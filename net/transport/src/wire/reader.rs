@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
+#[cfg(feature = "node")]
 use onefold_disk::{DirectBuffer, INCOMING_BUFFERS};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
@@ -66,6 +67,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     /// The head and the body that follow a header.
     pub(crate) async fn payload(&mut self, header: &Header) -> Result<(Bytes, Bytes), End> {
+        #[cfg(feature = "node")]
         if header.kind == Kind::Request
             && header.payload_length() - header.head_length() == PIECE_BYTES
             && let Some(buffer) = INCOMING_BUFFERS.take()
@@ -91,6 +93,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     }
 
     /// A piece in a request is on its way to a disk, so it is read into memory that the disk can take it from.
+    #[cfg(feature = "node")]
     async fn take_piece(&mut self, mut piece: DirectBuffer) -> Result<Bytes, End> {
         let mut filled = self.buffer.len().min(PIECE_BYTES);
         self.buffer.copy_to_slice(&mut piece[..filled]);
