@@ -20,6 +20,10 @@
 //! Beside this crate a program needs tokio. What the methods take and answer is in [`kv`], [`files`],
 //! [`mapreduce`] and [`admin`]; `examples/first_steps.rs` uses each once.
 //!
+//! The default feature `engines` adds what runs jobs in this process, such as `mapreduce::run_local`. A program that
+//! only talks to a cluster builds half as many crates with `default-features = false`; `docs/client.md` lists what
+//! differs.
+//!
 //! Retries are safe: what a client repeats travels with a session and a sequence number and is
 //! executed once.
 

@@ -31,6 +31,10 @@
 // Clients need only a part of what nodes share with them.
 #![cfg_attr(not(feature = "node"), allow(dead_code))]
 
+// It has the streams under the same paths, without the channels, sinks, executor and macros.
+#[cfg(not(feature = "node"))]
+extern crate futures_util as futures;
+
 mod api;
 #[cfg(feature = "node")]
 mod chunk;

@@ -14,6 +14,8 @@
 //! local        the same job in one process, without a cluster
 //! ```
 //!
+//! Without the feature `engines` only what clients need is here: `api`, `compat`, and the calls of `service`.
+//!
 //! The model is that of the MapReduce paper (Dean and Ghemawat, OSDI 2004), with Hadoop's names and
 //! Hadoop Streaming's conventions. A user's guide is `docs/mapreduce.md`; map output on disk and on
 //! the wire is described in `docs/formats/shuffle.md`.
@@ -24,20 +26,39 @@
 //!
 //! Internal to Onefold: this crate has no stable API.
 
+// Clients need only a part of what nodes share with them.
+#![cfg_attr(not(feature = "engines"), allow(dead_code, unused_imports))]
+
+// `compat` names `Demands` by the sandbox, which only exports it again.
+#[cfg(not(feature = "engines"))]
+extern crate self as onefold_sandbox;
+
 mod api;
+#[cfg(feature = "engines")]
 mod attempt;
 mod compat;
+#[cfg(feature = "engines")]
 mod coordinator;
+#[cfg(feature = "engines")]
 mod hive;
+#[cfg(feature = "engines")]
 mod input;
+#[cfg(feature = "engines")]
 mod local;
+#[cfg(feature = "engines")]
 mod output;
+#[cfg(feature = "engines")]
 mod program;
 mod service;
+#[cfg(feature = "engines")]
 mod shell;
+#[cfg(feature = "engines")]
 mod shuffle;
+#[cfg(feature = "engines")]
 mod task;
+#[cfg(feature = "engines")]
 mod timing;
+#[cfg(feature = "engines")]
 mod worker;
 
 use onefold_mapreduce_core::job;
@@ -50,13 +71,20 @@ pub use api::{
     limits,
 };
 pub use compat::{JobSpec, JobStatus, Program, Setting, warnings};
+#[cfg(feature = "engines")]
 pub use coordinator::ClusterLevel;
+#[cfg(feature = "engines")]
 pub use input::decompress;
+#[cfg(feature = "engines")]
 pub use input::pattern::leads_through_hidden;
+#[cfg(feature = "engines")]
 pub use local::{LocalOptions, local_etag, run_local, run_local_job};
+#[cfg(feature = "engines")]
 pub use program::streaming::file_socket::{TASK_SOCKET, open_in_task};
+#[cfg(feature = "engines")]
 pub use program::wasm::install_module_engine;
-pub use service::{
-    MapReduce, MapReduceNode, NodeOptions, RemoteMapReduce, methods, wait, wait_for_job,
-};
+pub use service::{MapReduce, RemoteMapReduce, methods, wait, wait_for_job};
+#[cfg(feature = "engines")]
+pub use service::{MapReduceNode, NodeOptions};
+#[cfg(feature = "engines")]
 pub use worker::Protection;

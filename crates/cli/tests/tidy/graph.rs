@@ -57,6 +57,45 @@ fn the_tests_reuse_all_that_the_demo_has_built() {
     );
 }
 
+/// The crates of a program that depends on the client alone, each with its version and features.
+fn crates_of_client(flags: &[&str]) -> BTreeSet<String> {
+    let tree = ["tree", "--package", "onefold-client", "--edges", "normal,build"];
+    let format = ["--prefix", "none", "--format", "{p} [{f}]"];
+    let tree = cargo(&[&tree[..], &format[..], flags].concat());
+    tree.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+}
+
+#[test]
+fn the_client_without_the_engines_stays_small() {
+    const CRATES_MAX: usize = 89;
+
+    let crates = crates_of_client(&["--no-default-features"]);
+    let has_tls = crates.iter().any(|line| line.starts_with("rustls "));
+    assert!(has_tls, "the crates are not where they are looked for: {crates:#?}");
+    assert!(
+        crates.len() <= CRATES_MAX,
+        "the client builds {} crates: {crates:#?}\n\
+         `cargo tree -p onefold-client --no-default-features --invert CRATE` shows who asks for one",
+        crates.len()
+    );
+}
+
+/// `testing/released` depends on these crates itself, so it would not notice if the client left a part of them out.
+#[test]
+fn the_client_has_all_released_parts_by_default() {
+    let crates = crates_of_client(&[]);
+    for (name, features) in [
+        ("onefold-authz ", "[default,node]"),
+        ("onefold-cipher ", "[default,node]"),
+        ("onefold-mapreduce ", "[default,engines]"),
+        ("onefold-tls ", "[default,node]"),
+        ("onefold-transport ", "[default,node]"),
+    ] {
+        let is_whole = crates.iter().any(|line| line.starts_with(name) && line.ends_with(features));
+        assert!(is_whole, "{name}lacks {features}: {crates:#?}");
+    }
+}
+
 /// How high a crate's folder stands in the picture of ARCHITECTURE.md.
 fn floor(folder: &str) -> usize {
     let (layer, _) = folder.split_once('/').expect("every crate is in a layer");

@@ -10,6 +10,8 @@ pub(crate) mod key_options;
 mod listing;
 mod notes;
 mod owner;
+#[cfg(feature = "engines")]
+mod parsers;
 mod property;
 mod range;
 mod rules;
@@ -30,9 +32,10 @@ pub use listing::{JobPage, LogRequest};
 pub use notes::NotedFiles;
 pub(crate) use notes::{Note, is_bookkeeping};
 pub use onefold_mapreduce_core::api::*;
+#[cfg(feature = "engines")]
+pub(crate) use parsers::compile_pattern;
 pub use property::Property;
 pub(crate) use range::{COPY, FileRange};
-pub(crate) use rules::compile_pattern;
 pub(crate) use settings::or_tab;
 pub use settings::{Header, InputFormat, JobSettings, OutputFormat, Parts, TableFormat, Words};
 pub use state::JobState;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use regex::bytes::{Regex, RegexBuilder};
-
 use super::limits::{
     INPUT_PATHS_MAX, REDUCE_TASKS_MAX, SHIPPED_BYTES_MAX, SPEC_BYTES_MAX, SPLIT_BYTES_MAX,
 };
+#[cfg(feature = "engines")]
+use super::parsers::{broken_encoding, broken_pattern};
 use super::property::PROPERTIES;
 use super::{Header, JobDefinition, JobProgram, MapReduceError, RESERVED_NAME};
 
@@ -14,7 +14,8 @@ use super::{Header, JobDefinition, JobProgram, MapReduceError, RESERVED_NAME};
 const MODULE_MEMORY_BYTES_MAX: u64 = 4 << 30;
 
 impl JobDefinition {
-    /// Checks all that can be known without looking at any file.
+    /// Checks all that can be known without looking at any file. Without the feature `engines`, a pattern and the name
+    /// of an encoding are checked only when the job is submitted.
     ///
     /// # Errors
     /// [`MapReduceError::Invalid`] with the first thing that is wrong.
@@ -46,7 +47,7 @@ impl JobDefinition {
             return Some("the task timeout must be at least one second".to_owned());
         }
         self.broken_environment()
-            .or_else(|| self.broken_encoding())
+            .or_else(|| broken_encoding(self.settings.encoding.as_deref()?))
             .or_else(|| self.broken_module())
             .or_else(|| PROPERTIES.iter().find_map(|property| property.broken_in(self)))
             .or_else(|| self.broken_codec())
@@ -65,9 +66,7 @@ impl JobDefinition {
             | JobProgram::Sort
             | JobProgram::Index
             | JobProgram::Module { .. } => None,
-            JobProgram::Grep { pattern } => {
-                compile_pattern(pattern).err().map(|error| error.to_string())
-            }
+            JobProgram::Grep { pattern } => broken_pattern(pattern),
             JobProgram::Commands { mapper, combiner, reducer } => {
                 let commands = [
                     ("mapper", Some(mapper)),
@@ -117,17 +116,6 @@ impl JobDefinition {
             ["", ".", "..", RESERVED_NAME].contains(name) || name.contains(['/', '\0'])
         };
         names.iter().find(|name| bad(name)).map(|name| format!("{name:?} is not a file's name"))
-    }
-
-    fn broken_encoding(&self) -> Option<String> {
-        let label = self.settings.encoding.as_ref()?;
-        if encoding_rs::Encoding::for_label(label.as_bytes()).is_some() {
-            return None;
-        }
-        Some(format!(
-            "{label:?} is no encoding that is known; examples are windows-1252, iso-8859-2, \
-             shift_jis and utf-16le"
-        ))
     }
 
     fn broken_codec(&self) -> Option<String> {
@@ -264,13 +252,14 @@ pub(super) fn first_broken(rules: &[(bool, &str)]) -> Option<String> {
     Some((*reason).to_owned())
 }
 
-/// Bytes that a compiled pattern, and the states that it builds up while it searches, may take.
-const PATTERN_BYTES_MAX: usize = 8 << 20;
+/// Without the engines, the node that gets the job finds this fault.
+#[cfg(not(feature = "engines"))]
+fn broken_encoding(_label: &str) -> Option<String> {
+    None
+}
 
-/// Compiles the pattern of [`JobProgram::Grep`].
-pub(crate) fn compile_pattern(pattern: &str) -> Result<Regex, regex::Error> {
-    RegexBuilder::new(pattern)
-        .size_limit(PATTERN_BYTES_MAX)
-        .dfa_size_limit(PATTERN_BYTES_MAX)
-        .build()
+/// Without the engines, the node that gets the job finds this fault.
+#[cfg(not(feature = "engines"))]
+fn broken_pattern(_pattern: &str) -> Option<String> {
+    None
 }

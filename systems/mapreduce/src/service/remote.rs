@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use onefold_transport::{
-    AnyNode, Attempts, CallError, Class, Method, Peers, Persistence, RemoteCode,
+    AnyNode, Attempts, CallError, Class, Method, Peers, Persistence, RemoteCode, random_id,
 };
 use onefold_types::tagged::Tagged;
 
@@ -65,7 +65,7 @@ fn from_call(error: CallError) -> MapReduceError {
 #[async_trait]
 impl MapReduce for RemoteMapReduce {
     async fn submit_job(&self, job: JobDefinition) -> Result<JobId, MapReduceError> {
-        let submission = Submission { job, token: rand::random() };
+        let submission = Submission { job, token: random_id() };
         if let Some(job) = self.call_if_known::<SubmitJobMethod>(&Tagged::new(&submission)).await? {
             return Ok(job);
         }
@@ -82,7 +82,7 @@ impl MapReduce for RemoteMapReduce {
     }
 
     async fn submit(&self, spec: JobSpec) -> Result<JobId, MapReduceError> {
-        let token = rand::random();
+        let token = random_id();
         self.call::<SubmitMethod>(&SubmitRequest { spec, token }).await
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures::future::BoxFuture;
+use futures_util::future::BoxFuture;
 
 use crate::api::{
     AttemptLog, JobDefinition, JobId, JobPage, JobState, LogRequest, MapReduceError, Phase,
