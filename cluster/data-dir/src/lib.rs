@@ -41,7 +41,6 @@ pub use self::key::UnlockError;
 pub use self::read_only::ReadOnlyDataDir;
 pub use self::shared::SharedDataDir;
 pub use self::storage::decrypted;
-pub use onefold_worker::blocking;
 
 /// The newest layout of data directories that this program reads. A directory has it once its cluster has reached
 /// level 4.

@@ -10,11 +10,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use onefold_admin::{FullNodes, Shortage};
-use onefold_data_dir::blocking;
 use onefold_disk::{Reserve, Room};
 use onefold_transport::{MethodId, Router};
 use onefold_types::NodeId;
-use onefold_worker::Worker;
+use onefold_worker::{Worker, blocking};
 use parking_lot::Mutex;
 
 use crate::status::LocalStatus;

@@ -80,6 +80,11 @@ impl TaskError {
         Self::Disk { action, path: path.to_owned(), source }
     }
 
+    /// Of blocking work that did not end: the runtime is shutting down, or the work panicked.
+    pub(crate) fn unfinished(_: tokio::task::JoinError) -> Self {
+        Self::Stopped
+    }
+
     pub(crate) fn too_long(what: impl Into<String>, bytes_max: usize) -> Self {
         Self::RecordTooLong { what: what.into(), bytes_max }
     }

@@ -6,9 +6,10 @@ use std::time::Instant;
 
 use onefold_authz::Authorizer;
 use onefold_transport::Peers;
+use onefold_worker::try_blocking;
 use parking_lot::Mutex;
 
-use super::fetch::{Fetch, blocking};
+use super::fetch::Fetch;
 use super::folder::{Folder, remove_tree};
 use crate::attempt::space::check_room;
 use crate::attempt::{Attempt, ClusterFiles, Rights, TaskError};
@@ -42,7 +43,8 @@ impl Executor {
     ) -> Report {
         self.live.lock().insert(name, attempt.clone());
         let (executor, prepared) = (self.clone(), attempt.clone());
-        let report = match blocking(move || executor.prepare(&prepared)).await {
+        let preparing = try_blocking(TaskError::unfinished, move || executor.prepare(&prepared));
+        let report = match preparing.await {
             Ok(files) => self.execute(attempt.clone(), input, files).await,
             Err(error) => report_of(error, &[]),
         };

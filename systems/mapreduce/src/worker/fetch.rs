@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use onefold_cipher::{Vault, VaultFile};
 use onefold_transport::{CallError, Class, Peers, RemoteCode};
+use onefold_worker::try_blocking;
 use tokio::time::{Instant, sleep};
 
 use super::folder::Folder;
@@ -59,7 +60,7 @@ impl Fetch {
         retry_timeout: Duration,
     ) -> Result<Self, TaskError> {
         let path = attempt.scratch.join("fetched");
-        let file = blocking(move || {
+        let file = try_blocking(TaskError::unfinished, move || {
             let file = Vault::scratch().create_file(&path);
             file.map_err(|source| TaskError::disk("create", &path, source))
         });
@@ -102,7 +103,8 @@ impl Fetch {
     async fn is_empty(&self, map: u32, source: MapSource) -> Result<bool, TaskError> {
         if source.worker == self.me {
             let path = self.folder.map_output(self.attempt.job, map, source.attempt);
-            let is_empty = blocking(move || Ok(Run::open(&path)?.is_empty())).await;
+            let is_empty =
+                try_blocking(TaskError::unfinished, move || Ok(Run::open(&path)?.is_empty())).await;
             self.attempt.stop.note_activity();
             return is_empty.map_err(|error| lost(map, &error));
         }
@@ -187,7 +189,7 @@ impl Fetch {
     async fn local_segment(&self, map: u32, source: MapSource) -> Result<Fetched, TaskError> {
         let path = self.folder.map_output(self.attempt.job, map, source.attempt);
         let partition = self.attempt.task.index;
-        let found = blocking(move || {
+        let found = try_blocking(TaskError::unfinished, move || {
             let segment = Run::open(&path)?.segment(partition)?;
             Ok((path, segment))
         });
@@ -229,7 +231,7 @@ impl Fetch {
             } else {
                 let (file, at) = (self.spool.file.clone(), spooled + offset);
                 let scratch = self.attempt.scratch.clone();
-                blocking(move || {
+                try_blocking(TaskError::unfinished, move || {
                     let written = file.write_all_at(&piece, at);
                     written.map_err(|error| TaskError::disk("write in", &scratch, error))
                 })
@@ -294,15 +296,4 @@ fn is_permanent(error: &CallError) -> bool {
 
 fn lost(map: u32, error: &TaskError) -> TaskError {
     TaskError::Fetch { map, reason: error.to_string() }
-}
-
-/// Runs what blocks on a thread for that.
-pub(super) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, TaskError> + Send + 'static,
-) -> Result<T, TaskError> {
-    match tokio::task::spawn_blocking(work).await {
-        Ok(result) => result,
-        // The runtime is shutting down, or the work panicked.
-        Err(_) => Err(TaskError::Stopped),
-    }
 }
