@@ -1,47 +1,25 @@
 //! Elects the coordinator: the node that creates a key with a lease.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use onefold_authz::Authorizer;
-use onefold_files::FileSystem;
 use onefold_kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, Kv, KvError, LeaseGrantRequest,
     LeaseId, Operation, PutRequest, TxnRequest,
 };
-use onefold_transport::Peers;
-use onefold_types::NodeId;
 use onefold_worker::{Worker, boxed};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::context::Context;
 use super::observer::{Leadership, Observed, Observer};
 use super::records::{COORDINATOR, CoordinatorRecord, encode};
-use super::store::Store;
 use super::term::{Call, HeartbeatReply, Term};
-use crate::attempt::Timeline;
 use crate::job::Heartbeat;
-use crate::timing::Timing;
 
 /// Heartbeats that wait for the coordinator.
 const CALLS_MAX: usize = 1024;
-
-/// What a coordinator works with.
-#[derive(Clone)]
-pub(crate) struct Context {
-    pub(crate) node: NodeId,
-    pub(crate) store: Store,
-    pub(crate) files: Arc<dyn FileSystem>,
-    pub(crate) peers: Peers,
-    /// Attempts that this node's worker can make at once.
-    pub(crate) slots: u32,
-    pub(crate) timing: Timing,
-    /// None on a plain cluster.
-    pub(crate) authorizer: Option<Arc<dyn Authorizer>>,
-    pub(crate) timeline: Timeline,
-}
 
 /// This node's candidate, and the way to it while it is the elected one.
 #[derive(Clone)]

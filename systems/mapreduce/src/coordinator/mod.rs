@@ -17,6 +17,7 @@
 //! What this module must never do: tell a worker anything that a deposed coordinator believes. Each
 //! answer carries the coordinator's epoch, and workers follow only the highest that they have seen.
 
+mod context;
 mod election;
 mod handed;
 mod level;
@@ -28,7 +29,8 @@ mod select;
 mod store;
 mod term;
 
-pub(crate) use election::{Context, Coordinator};
+pub(crate) use context::Context;
+pub(crate) use election::Coordinator;
 pub use level::ClusterLevel;
 pub(crate) use observer::{Leadership, Observed};
 pub(crate) use output::OutputFolder;

@@ -9,7 +9,7 @@ use onefold_worker::boxed;
 
 use super::{Done, RETRY_PAUSE, Term};
 use crate::api::{JobDefinition, JobId};
-use crate::coordinator::election::Context;
+use crate::coordinator::context::Context;
 use crate::job::Outcome;
 
 /// How long a job may run on after its owner has lost a right.

@@ -21,7 +21,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
 
-use super::election::Context;
+use super::context::Context;
 use super::handed::HandedJob;
 use super::level::Form;
 use super::output::{Committed, OutputFolder};

@@ -8,7 +8,7 @@ use crate::api::limits::REDUCE_TASKS_MAX;
 use crate::api::{JobDefinition, JobId, JobState, MapReduceError};
 use crate::attempt::ClusterFiles;
 use crate::compat::is_configured;
-use crate::coordinator::election::Context;
+use crate::coordinator::context::Context;
 use crate::coordinator::handed::HandedJob;
 use crate::coordinator::level::Form;
 use crate::coordinator::output::OutputFolder;
