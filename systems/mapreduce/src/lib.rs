@@ -29,10 +29,6 @@
 // Clients need only a part of what nodes share with them.
 #![cfg_attr(not(feature = "engines"), allow(dead_code, unused_imports))]
 
-// `compat` names `Demands` by the sandbox, which only exports it again.
-#[cfg(not(feature = "engines"))]
-extern crate self as onefold_sandbox;
-
 mod api;
 #[cfg(feature = "engines")]
 mod attempt;

@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 use core::fmt::Write;
 
-use md5::{Digest, Md5};
+use fast_md5::Md5;
 
 use crate::FilesError;
 
@@ -38,13 +38,12 @@ pub fn multipart<'a>(parts: impl Iterator<Item = &'a str>) -> String {
     for part in parts {
         count += 1;
         match bytes_of(part) {
-            Some(bytes) => digest.update(bytes),
+            Some(bytes) => digest.update(&bytes),
             // An ETag that the writer chose itself.
             None => digest.update(part.as_bytes()),
         }
     }
-    let digest: [u8; 16] = digest.finalize().into();
-    format!("{}-{count}", plain(digest))
+    format!("{}-{count}", plain(digest.finalize()))
 }
 
 /// Whether an ETag is that of a file which was changed in place, as by appending, and may be again:
@@ -86,6 +85,6 @@ mod tests {
         let empty = "d41d8cd98f00b204e9800998ecf8427e";
         let of_one = multipart([empty].into_iter());
         assert_eq!(of_one, "59adb24ef3cdbe0297f05b395827453f-1");
-        assert_eq!(plain(Md5::digest(b"").into()), empty);
+        assert_eq!(plain(fast_md5::digest(b"")), empty);
     }
 }

@@ -4,7 +4,6 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use md5::{Digest, Md5};
 use onefold_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -83,7 +82,8 @@ pub enum ImportStep {
 }
 
 fn seal(key: &str, modified: Timestamp, etag: &str) -> String {
-    hexadecimal(&Md5::digest(format!("{} {etag} {key}", modified.0))[..6])
+    let sealed = format!("{} {etag} {key}", modified.0);
+    hexadecimal(&fast_md5::digest(sealed.as_bytes())[..6])
 }
 
 /// The header that marks a file as imported. `origin` is the importer's name for it.

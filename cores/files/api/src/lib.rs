@@ -22,7 +22,7 @@ mod info;
 pub mod limits;
 pub mod lock;
 // `wide` does not compile for x86-64 without SSE2.
-#[cfg(not(target_os = "none"))]
+#[cfg(all(feature = "node", not(target_os = "none")))]
 pub mod md5;
 mod metrics;
 pub mod mount;

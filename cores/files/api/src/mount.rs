@@ -6,7 +6,6 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use md5::{Digest, Md5};
 use onefold_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -72,7 +71,7 @@ pub struct MountId(pub u64);
 impl Token {
     /// A hash of it, so that a list of mounts gives no token away.
     pub fn id(self) -> MountId {
-        MountId(u128::from_be_bytes(Md5::digest(self.0.to_be_bytes()).into()) as u64)
+        MountId(u128::from_be_bytes(fast_md5::digest(&self.0.to_be_bytes())) as u64)
     }
 }
 

@@ -67,7 +67,7 @@ fn crates_of_client(flags: &[&str]) -> BTreeSet<String> {
 
 #[test]
 fn the_client_without_the_engines_stays_small() {
-    const CRATES_MAX: usize = 89;
+    const CRATES_MAX: usize = 80;
 
     let crates = crates_of_client(&["--no-default-features"]);
     let has_tls = crates.iter().any(|line| line.starts_with("rustls "));

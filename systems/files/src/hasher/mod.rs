@@ -1,67 +1,18 @@
-//! The MD5 of a stream, computed beside its transport.
+//! The MD5 of a stream.
 
+#[cfg(not(feature = "node"))]
+mod inline;
+#[cfg(feature = "node")]
 mod pool;
+#[cfg(feature = "node")]
+mod pooled;
 
-use bytes::Bytes;
 use onefold_files_api::FilesError;
-use onefold_files_api::md5::Md5;
 
-use self::pool::{POOL, Stream};
-
-/// First pieces up to this size are hashed at once: handing them over would cost more.
-const INLINE_BYTES: usize = 32 << 10;
-
-/// A running MD5.
-pub(crate) struct Hasher(Place);
-
-enum Place {
-    Inline(Md5),
-    Pooled(Stream),
-}
-
-impl Hasher {
-    pub(crate) fn new() -> Self {
-        Self(Place::Inline(Md5::new()))
-    }
-
-    /// Goes on from a [`state`](Self::state); nothing if the bytes are none.
-    pub(crate) fn from_state(state: &[u8]) -> Option<Self> {
-        Md5::decode(state).map(Place::Inline).map(Self)
-    }
-
-    /// What another process needs to go on behind the bytes taken in so far.
-    pub(crate) async fn state(&mut self) -> Bytes {
-        self.settle().await.encode()
-    }
-
-    /// Takes in bytes; waits only while too many before them are not hashed.
-    pub(crate) async fn update(&mut self, bytes: Bytes) {
-        if let Place::Inline(md5) = &self.0
-            && bytes.len() > INLINE_BYTES
-            && let Some(stream) = POOL.open(md5.clone())
-        {
-            self.0 = Place::Pooled(stream);
-        }
-        match &mut self.0 {
-            Place::Inline(md5) => md5.update(&bytes),
-            Place::Pooled(stream) => stream.push(bytes).await,
-        }
-    }
-
-    /// The digest of everything taken in.
-    pub(crate) async fn finish(&mut self) -> [u8; 16] {
-        self.settle().await.finish()
-    }
-
-    async fn settle(&mut self) -> Md5 {
-        let md5 = match &mut self.0 {
-            Place::Inline(md5) => return md5.clone(),
-            Place::Pooled(stream) => stream.settle().await,
-        };
-        self.0 = Place::Inline(md5.clone());
-        md5
-    }
-}
+#[cfg(not(feature = "node"))]
+pub(crate) use self::inline::Hasher;
+#[cfg(feature = "node")]
+pub(crate) use self::pooled::Hasher;
 
 /// The error of a writer that is asked for the MD5 which it was told to skip.
 pub(crate) fn skipped() -> FilesError {

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use onefold_authz::{Action, Principal};
-use onefold_sandbox::Demands;
 use serde::{Deserialize, Serialize};
 
 use super::Setting;
@@ -12,7 +11,9 @@ use crate::api::variables::{
     INPUT_ENCODING, INPUT_FORMAT, MEMORY_BYTES, NETWORK, PROCESSES, SECONDS, SIDE_FILES, STRICT,
     USER, WHOLE_TABLES, WORDS, demand_variables,
 };
-use crate::api::{InputFormat, JobDefinition, JobProgram, MapReduceError, ShippedFile, Words};
+use crate::api::{
+    Demands, InputFormat, JobDefinition, JobProgram, MapReduceError, ShippedFile, Words,
+};
 
 /// The name and the path of the side file that marks a job with a [`Setting`]. It is valid as neither, so
 /// a node of release 0.2.0 refuses the job and fails its tasks, and quotes this as the reason.
