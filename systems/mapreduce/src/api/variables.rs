@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use onefold_sandbox::Demands;
-
+use super::Demands;
 use super::JobDefinition;
 use super::property::{AsText, PROPERTIES};
 
