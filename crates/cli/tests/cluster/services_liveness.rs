@@ -385,6 +385,45 @@ fn services_of_a_large_cluster_leave_nodes_that_hang_or_let_nothing_in() {
     assert!(!nodes.logs().contains("begun anew"), "{}", nodes.logs());
 }
 
+/// Such a node keeps its leases, so jobs stand still if it cannot use the files.
+#[test]
+#[ignore = "slow: waits until seven nodes have further groups of the namespace"]
+fn a_node_that_lets_nothing_in_reaches_a_group_through_its_other_holders() {
+    let nodes = Nodes::start(7, &[]);
+    let system = nodes.system_holders();
+    for bucket in ["/first", "/second", "/third", "/fourth"] {
+        nodes.until("a bucket is made", || {
+            nodes.run(&["fs", "mkdir", bucket]).status.success().then_some(())
+        });
+    }
+    let (closed, bucket) = nodes.until("a node without the system group holds a bucket", || {
+        let groups = nodes.json(&["fs", "groups"]);
+        groups.as_array()?.iter().find_map(|group| {
+            let holders: BTreeSet<u64> = serde_json::from_value(group["nodes"].clone()).ok()?;
+            let closed = *holders.difference(&system).next()?;
+            Some((closed, group["buckets"][0]["name"].as_str()?.to_owned()))
+        })
+    });
+    let file = nodes.folder.path().join("text");
+    let path = format!("/{bucket}/text");
+    fs::write(&file, "some text").expect("the folder is writable");
+    // At the node's own port, behind the firewall.
+    let endpoint = nodes.address(nodes.places[&closed], 0);
+    let fs_there = || {
+        let mut command = onefold();
+        command.args(["--endpoint", &endpoint, "fs"]);
+        command
+    };
+    let stores_and_reads = || {
+        let stored = fs_there().arg("put").arg(&file).arg(&path).output().ok()?;
+        let read = fs_there().args(["cat", &path]).output().ok()?;
+        (stored.status.success() && read.stdout == b"some text").then_some(())
+    };
+    nodes.until("the node serves the bucket", stores_and_reads);
+    nodes.close_firewall(closed);
+    nodes.until("the node serves the bucket behind its firewall", stores_and_reads);
+}
+
 #[test]
 #[ignore = "slow: five nodes, two of which are drained and removed"]
 fn a_pair_outlives_the_removal_of_both_its_nodes_at_once() {
