@@ -17,7 +17,8 @@ use postcard::serialize_with_flavor;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep};
 
-use super::holders::{Holders, LookUp, LookUpMany, Proposal, Propose, wait_of};
+use super::detour::Detour;
+use super::holders::{Answer, Holders, LookUp, LookUpMany, Proposal, Propose, wait_of};
 use crate::api::{FilesError, Response};
 use crate::commands::DEADLINE;
 use crate::namespace::{Found, Lookup, Query};
@@ -31,6 +32,7 @@ const LOOK_PAUSE: Duration = Duration::from_millis(5);
 pub(crate) struct GroupAccess {
     id: GroupId,
     holders: Arc<Holders>,
+    pub(super) detour: Detour,
     /// Of the root, which finds its own holders and leader.
     routed: Option<RoutedGroup>,
     route: watch::Receiver<Route>,
@@ -45,7 +47,8 @@ impl GroupAccess {
     pub(super) fn new(id: GroupId, peers: Peers, route: watch::Receiver<Route>) -> Self {
         Self {
             id,
-            holders: Arc::new(Holders::new(id, peers, route.clone())),
+            holders: Arc::new(Holders::new(id, peers.clone(), route.clone())),
+            detour: Detour::new(id, peers),
             routed: None,
             route,
             replica: OnceLock::new(),
@@ -94,16 +97,20 @@ impl GroupAccess {
         }
         let (until, mut doubt) = (Instant::now() + DEADLINE, None);
         let outcome = loop {
-            if let Some(replica) = self.local() {
-                let left = until.saturating_duration_since(Instant::now());
-                break replica
-                    .propose_sized(command, Some(tag), size, left)
-                    .await
-                    .map_err(propose_failed);
-            }
+            let holders = match self.local() {
+                Some(replica) if self.detour.is_cut_off(replica) => &self.detour.holders,
+                Some(replica) => {
+                    let left = until.saturating_duration_since(Instant::now());
+                    break replica
+                        .propose_sized(command, Some(tag), size, left)
+                        .await
+                        .map_err(propose_failed);
+                }
+                None => &self.holders,
+            };
             let proposal =
                 Proposal { command: command.clone(), tag, is_small: size == AnswerSize::Small };
-            let forwarded = self.holders.propose(proposal, until).await;
+            let forwarded = holders.propose(proposal, until).await;
             doubt = forwarded.doubt.or(doubt);
             if let Some(outcome) = forwarded.outcome {
                 break outcome;
@@ -146,7 +153,7 @@ impl GroupAccess {
             {
                 break answer;
             }
-            if let Some(answer) = self.answer_here(lookup, consistency, seen).await {
+            if let Some(answer) = self.answer_as_holder(lookup, consistency, seen, until).await {
                 break answer;
             }
             if let Some(answer) = self.holders.look_up(lookup, consistency, seen, until).await? {
@@ -194,6 +201,26 @@ impl GroupAccess {
         Ok((answers.collect(), replica.applied()))
     }
 
+    /// The answer of this node's replica, or of another one if this one hears no leader. Nothing if the group is not
+    /// served here.
+    async fn answer_as_holder(
+        &self,
+        lookup: &Arc<Lookup>,
+        consistency: Consistency,
+        seen: LogIndex,
+        until: Instant,
+    ) -> Option<Answer> {
+        let replica = self.local()?;
+        // The root is where the system group is, so a node that is cut off from it loses its leases.
+        let has_detour = self.routed.is_none();
+        let detour = self.detour.look_up(replica, lookup, consistency, seen, until);
+        tokio::select! {
+            biased;
+            answer = self.answer_here(lookup, consistency, seen) => answer,
+            answer = detour, if has_detour => Some(answer),
+        }
+    }
+
     /// The answer of this node's replica and how far that was, or zero if it gave no state. Nothing if it is not, or
     /// no longer, the one to read.
     async fn answer_here(
@@ -201,7 +228,7 @@ impl GroupAccess {
         lookup: &Lookup,
         consistency: Consistency,
         seen: LogIndex,
-    ) -> Option<(Result<Found, FilesError>, LogIndex)> {
+    ) -> Option<Answer> {
         let replica = self.local()?;
         let answering = async {
             let found = view(replica, consistency, seen)

@@ -39,7 +39,7 @@ const PROPOSAL_CALLS_MAX: usize = 2;
 type Outcome<T> = Result<T, FilesError>;
 
 /// What a lookup found, and how far the replica then was.
-type Answer = (Outcome<Found>, LogIndex);
+pub(super) type Answer = (Outcome<Found>, LogIndex);
 
 methods! {
     /// Reads a state that has at least this entry applied.

@@ -2,6 +2,7 @@
 //! [`Router`](onefold_files_core::router::Router).
 //!
 //! ```text
+//! detour  other holders, when this node's replica hears no leader
 //! full    what a group does when its nodes have no room
 //! group   commands and reads of one group, here or at a holder
 //! holders the calls to those
@@ -11,6 +12,7 @@
 //! ```
 
 mod census;
+mod detour;
 mod full;
 mod group;
 mod holders;
@@ -115,6 +117,7 @@ impl NamespaceGroups {
     pub fn place(&self, places: Vec<GroupPlace>, next_number: u64) {
         for place in &places {
             let access = self.access(place.group);
+            access.detour.set_holders(self.in_turn(&place.holders));
             if let Some(replica) = &place.replica {
                 access.replica.get_or_init(|| replica.clone());
             }
