@@ -81,7 +81,8 @@ struct Tree<'a> {
 
 impl Tree<'_> {
     fn charge(&mut self, bytes: u64) -> io::Result<()> {
-        self.bytes += bytes;
+        // An entry of Zip64 may claim any size.
+        self.bytes = self.bytes.saturating_add(bytes);
         if self.bytes > self.bytes_max {
             return Err(io::Error::other(format!(
                 "it holds more than {} MiB, the bound for an archive of its size",
