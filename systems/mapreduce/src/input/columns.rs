@@ -1,39 +1,19 @@
 //! Where a job takes whole rows, all its files need the same columns. Those of the first are stored for the tasks.
 
-use super::{MapInput, RecordSource, parquet, table};
-use crate::api::JobDefinition;
-use crate::attempt::{TaskError, TaskFiles};
+use super::source::RecordSource;
+use crate::attempt::TaskError;
 
 /// The file with the name and the columns of that input file, among those of the job's attempts.
 const EXPECTED: &str = "_columns";
 const EXPECTED_BYTES_MAX: u64 = 16 << 20;
 
-/// Checks a job's first table, and stores its columns.
-pub(crate) fn expect_columns(
-    spec: &JobDefinition,
-    splits: &[MapInput],
-    files: &dyn TaskFiles,
-) -> Result<(), TaskError> {
-    if !spec.reads_parquet() && !spec.reads_rows_by_position() {
-        return Ok(());
-    }
-    let mut ranges = Vec::from_iter(splits.iter().flat_map(|split| &split.ranges));
-    ranges.sort_by_key(|it| it.shown_name());
-    for range in ranges {
-        let source = RecordSource { files, spec, range, record_bytes_max: table::ROW_BYTES_MAX };
-        let names =
-            if spec.reads_parquet() { parquet::names(source)? } else { table::names(source)? };
-        if spec.settings.columns.is_some() {
-            break;
-        }
-        if !names.is_empty() {
-            let mut file = files.create(&files.temporary(EXPECTED))?;
-            let expected = postcard::to_allocvec(&(range.shown_name(), names));
-            file.write(expected.expect("plain data serializes").into())?;
-            return file.finish();
-        }
-    }
-    Ok(())
+/// Stores the columns of one file as those that all must have.
+pub(super) fn store_columns(source: RecordSource<'_>, names: &[String]) -> Result<(), TaskError> {
+    let expected = (source.range.shown_name(), names);
+    let expected = postcard::to_allocvec(&expected).expect("plain data serializes");
+    let mut file = source.files.create(&source.files.temporary(EXPECTED))?;
+    file.write(expected.into())?;
+    file.finish()
 }
 
 /// Fails unless a file's columns are the stored ones, or it names none.

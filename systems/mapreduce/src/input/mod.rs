@@ -7,6 +7,7 @@ mod balance_tests;
 mod blocks;
 mod columns;
 mod decode;
+mod first_table;
 mod json;
 mod lines;
 #[cfg(test)]
@@ -18,15 +19,18 @@ mod records;
 mod records_tests;
 mod result;
 mod row;
+mod source;
 mod split;
 mod table;
 mod text;
 
-pub(crate) use columns::{check_columns, expect_columns};
+pub(crate) use columns::check_columns;
 pub use decode::decompress;
+pub(crate) use first_table::expect_columns;
 pub(crate) use lines::LineBlock;
 pub(crate) use parquet::EPOCH;
-pub(crate) use records::{RecordReader, RecordSource};
+pub(crate) use records::RecordReader;
 pub(crate) use result::ResultNames;
 pub(crate) use row::RowParser;
+pub(crate) use source::RecordSource;
 pub(crate) use split::{MapInput, SplitPlanner, check_splits, is_read_whole};

@@ -9,13 +9,11 @@ use super::decode::is_splittable;
 use super::json::JsonLines;
 use super::lines::{LineBlock, LineBlocks};
 use super::parquet;
+use super::source::{BLOCK_BYTES, Frame, RecordSource};
 use super::table::{ROW_BYTES_MAX, Table};
 use super::text::Reading;
-use crate::api::{FileRange, JobDefinition, TableFormat, or_tab};
-use crate::attempt::{TaskError, TaskFiles};
-
-/// Bytes of records that are gathered into a block.
-pub(super) const BLOCK_BYTES: usize = 64 << 10;
+use crate::api::{TableFormat, or_tab};
+use crate::attempt::TaskError;
 
 /// How records are found.
 enum Framing<'a> {
@@ -27,16 +25,6 @@ enum Framing<'a> {
     Fixed(usize, &'static [u8]),
     Json(JsonLines<'a>),
     Rows(Box<Table>),
-}
-
-/// What some bytes begin with.
-pub(super) enum Frame {
-    /// A record of so many stored bytes, which was appended to the output.
-    Record(usize),
-    /// So many bytes of no record; at least 1.
-    Gap(usize),
-    /// More bytes are needed to tell.
-    Incomplete,
 }
 
 /// What a mapper reads of a line's key, which in Hadoop is its offset or its first field.
@@ -65,15 +53,6 @@ impl Keys<'_> {
     }
 }
 
-/// A range of a job's input, which can be read any number of times.
-#[derive(Clone, Copy)]
-pub(crate) struct RecordSource<'a> {
-    pub(crate) files: &'a dyn TaskFiles,
-    pub(crate) spec: &'a JobDefinition,
-    pub(crate) range: &'a FileRange,
-    pub(crate) record_bytes_max: usize,
-}
-
 impl<'a> RecordSource<'a> {
     /// Opens it for [`RecordReader::next_block`].
     pub(crate) fn blocks(self) -> Result<RecordReader<'a>, TaskError> {
@@ -85,20 +64,11 @@ impl<'a> RecordSource<'a> {
         self.open(true)
     }
 
-    /// The lines that start within some bytes of the file, with their ends as they are.
-    pub(super) fn unframed(self, span: Range<u64>) -> Result<LineBlocks<'a>, TaskError> {
-        self.lines(span, &self.reading().unframed())
-    }
-
     fn lines(self, span: Range<u64>, reading: &Reading) -> Result<LineBlocks<'a>, TaskError> {
         if self.spec.reads_parquet() {
             return parquet::lines(self, reading);
         }
         LineBlocks::open(self.files, self.range, span, reading)
-    }
-
-    pub(crate) fn reading(self) -> Reading {
-        Reading::of(self.spec, self.record_bytes_max)
     }
 
     fn open(self, by_record: bool) -> Result<RecordReader<'a>, TaskError> {
@@ -134,8 +104,8 @@ impl<'a> RecordSource<'a> {
         let keys = Keys { end: settings.input_key_end.as_deref().map(str::as_bytes), separator };
         let is_framed =
             by_record || !matches!(framing, Framing::Lines) || keys.end.or(separator).is_some();
-        let lines =
-            if is_framed { self.unframed(span)? } else { self.lines(span, &self.reading())? };
+        let reading = if is_framed { self.reading().unframed() } else { self.reading() };
+        let lines = self.lines(span, &reading)?;
         let (name, buffer) = (range.shown_name(), Vec::new());
         Ok(RecordReader {
             lines,

@@ -7,8 +7,8 @@
 use std::ops::Range;
 
 use super::lines::LineBlocks;
-use super::records::{Frame, RecordSource};
 use super::row::{Chosen, RowParser};
+use super::source::{Frame, RecordSource};
 use crate::api::{Header, TableFormat};
 use crate::attempt::{TaskError, quoted};
 

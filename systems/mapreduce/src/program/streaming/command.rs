@@ -8,10 +8,11 @@ use std::process::ExitStatus;
 use onefold_sandbox::{Job, Session};
 
 use super::environment::environment;
-use super::folder::{script_without_interpreter, shared_folder};
+use super::folder::script_without_interpreter;
 use super::output::{self, AnyLineEnd, LineSink};
 use super::process::{Exit, Process};
 use super::reporter;
+use super::shared::shared_folder;
 use crate::api::FileRange;
 use crate::attempt::{Attempt, TaskError};
 use crate::shell::{Script, Verdict};

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use super::file_socket::{TASK_SOCKET, own_folder, socket_path};
-use super::folder::shared_folder;
+use super::shared::shared_folder;
 use crate::api::{FileRange, TaskKind};
 use crate::attempt::Attempt;
 

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
-use super::folder::{create_readable, shared_folder};
+use super::shared::{create_readable, shared_folder};
 use crate::api::RESERVED_NAME;
 use crate::attempt::{Attempt, TaskFiles};
 

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use memchr::{memchr, memmem};
@@ -11,6 +11,7 @@ use onefold_cipher::Vault;
 
 use super::archive;
 use super::file_socket::own_folder;
+use super::shared::{create_readable, shared_folder};
 use crate::api::SideFile;
 use crate::api::command_line::programs::first_program;
 use crate::attempt::{Attempt, TaskError, TaskFiles, download};
@@ -52,17 +53,6 @@ pub(crate) fn fresh_working_folder(attempt: &Attempt) -> Result<PathBuf, TaskErr
         fs::rename(&folder, aside).map_err(|source| TaskError::disk("rename", &folder, source))?;
     }
     working_folder(attempt)
-}
-
-/// Where the attempts of a job on this node share its side files.
-pub(crate) fn shared_folder(attempt: &Attempt) -> PathBuf {
-    attempt.scratch.with_file_name("files")
-}
-
-/// Makes a folder that the user of a sandbox can read, whatever the node's umask.
-pub(super) fn create_readable(folder: &Path) -> std::io::Result<()> {
-    fs::create_dir_all(folder)?;
-    fs::set_permissions(folder, fs::Permissions::from_mode(0o755))
 }
 
 /// Fetches and unpacks the side files, unless another attempt of the job does so on this node.

@@ -14,9 +14,11 @@ mod output;
 mod process;
 mod records;
 mod reporter;
+mod shared;
 
 pub(crate) use combiner::CommandCombiner;
 pub(crate) use command::Command;
-pub(crate) use folder::{fetch_side_files, fresh_working_folder, shared_folder, working_folder};
+pub(crate) use folder::{fetch_side_files, fresh_working_folder, working_folder};
 pub(crate) use output::{LineSink, MapLines, PartLines, follow};
 pub(crate) use records::{Layout, Order, Records};
+pub(crate) use shared::shared_folder;

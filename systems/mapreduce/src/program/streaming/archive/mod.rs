@@ -16,7 +16,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use tar::EntryType;
 
-use super::folder::create_readable;
+use super::shared::create_readable;
 use crate::attempt::{Stop, TaskError};
 use crate::input::decompress;
 
