@@ -16,6 +16,7 @@ mod delays;
 mod details;
 mod disks;
 pub mod doctor;
+mod health;
 mod keys;
 mod logins;
 mod owners;

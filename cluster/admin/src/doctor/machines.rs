@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::Severity::{Failure, Note, Warning};
 use super::{Certificate, Check, Finding, Machine};
+use crate::health::SLOW_SYNC;
 use crate::words::{bytes, duration};
 use crate::{ClusterReport, MemberReport};
 
@@ -13,8 +14,6 @@ pub const OPEN_FILES_WANTED: usize = 48 << 10;
 pub const OPEN_FILES_SCARCE: usize = 4 << 10;
 const OPEN_FILES_PERCENT_MAX: u64 = 80;
 
-/// A sync that takes longer is about as long as followers wait for a leader.
-pub const SLOW_SYNC: Duration = Duration::from_millis(256);
 /// Fewer syncs say little.
 const SYNCS_MIN: u64 = 20;
 /// One slow sync in so many is too many, unless it is the only one.

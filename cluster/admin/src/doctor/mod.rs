@@ -12,7 +12,6 @@ mod cluster;
 mod compat;
 mod delays;
 mod disks;
-mod health;
 mod machines;
 mod mounts;
 mod redundancy;
@@ -33,6 +32,10 @@ use serde::Serialize;
 
 use crate::ClusterReport;
 
+pub use crate::health::{
+    Certificate, ClosedPort, Disk, GetSupportBundle, Health, Machine, OpenFiles, SLOW_SYNC,
+    SupportBundle, Syncs, Visitor,
+};
 #[allow(deprecated)]
 pub use compat::Dossier;
 pub use compat::{
@@ -40,17 +43,13 @@ pub use compat::{
     judge_status, judge_workers, namespace_tolerance,
 };
 pub use delays::judge_delays;
-pub use health::{
-    Certificate, ClosedPort, Disk, GetSupportBundle, Health, Machine, OpenFiles, SupportBundle,
-    Syncs, Visitor,
-};
-pub use machines::{OPEN_FILES_SCARCE, OPEN_FILES_WANTED, SLOW_SYNC, judge_machine};
+pub use machines::{OPEN_FILES_SCARCE, OPEN_FILES_WANTED, judge_machine};
 pub use mounts::judge_mounts;
 pub use workers::failing_workers;
 
 /// The former name of [`GetSupportBundle`].
 #[deprecated(since = "0.3.0", note = "use `GetSupportBundle`")]
-pub use health::GetSupportBundle as GetDossier;
+pub use crate::health::GetSupportBundle as GetDossier;
 
 /// All that is wrong, the worst first. The report needs [these parts](crate::ReportParts::for_doctor); what no node
 /// has told is not judged.

@@ -23,7 +23,7 @@ use onefold_types::tagged::{Record, Tagged};
 use onefold_types::{ClusterId, ClusterTime, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::doctor::{Health, Visitor};
+use crate::health::{Health, Visitor};
 use crate::status::leaders;
 use crate::{
     BackupSchedule, BucketLoad, ClusterEvent, Delays, ForcedCluster, FullNodes, NodeInfo,

@@ -9,8 +9,8 @@ use onefold_replica_core::{Apply, StateMachine};
 use onefold_table_core::{Overlay, SpaceView, TableError, View};
 use onefold_types::{ClusterTime, LogIndex, Term};
 
+use super::auth::AuthState;
 use super::auth::change::AuthCommand;
-use super::auth::{AuthState, permit};
 use super::command::{Answer, Command, Outcome, encode_outcome};
 use super::counts::Blocks;
 use super::error::{StoreError, split};
@@ -18,6 +18,7 @@ use super::import::Import;
 use super::invariants::{Before, assert_revision};
 use super::load::Fence;
 use super::observer::{LeaseChange, Observer, Position, RevisionEvents, Round};
+use super::permit;
 use super::state::State;
 use super::stored::{self, StoredLease};
 use super::txn::{self, Plan};

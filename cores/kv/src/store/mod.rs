@@ -21,6 +21,7 @@ pub(crate) mod lease;
 mod load;
 mod machine;
 mod observer;
+mod permit;
 pub mod question;
 mod range;
 mod retention;

@@ -7,13 +7,13 @@ use core::time::Duration;
 use onefold_table_core::{Overlay, View};
 use onefold_types::{Revision, Term};
 
-use super::auth::{AuthState, Rights, permit};
+use super::auth::{AuthState, Rights};
 use super::error::StoreError;
 use super::range::RemainingKeysCache;
 use super::state::State;
 use super::txn::{self, Plan};
 use super::writer::Writer;
-use super::{check, hash, history, lease, range};
+use super::{check, hash, history, lease, permit, range};
 use crate::{
     AuthAnswer, AuthQuery, Caller, HashResponse, HashScope, Header, KvError, LeaseId,
     LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, LeasesResponse, RangePage, RangePart,

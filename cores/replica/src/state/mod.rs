@@ -23,6 +23,7 @@ mod export;
 mod generations;
 mod group;
 mod hash;
+pub(crate) mod machine;
 pub(crate) mod pairs;
 pub mod presence;
 pub(crate) mod records;

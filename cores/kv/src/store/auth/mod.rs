@@ -5,7 +5,6 @@
 //! change      what a command does to them
 //! query       what is asked about them
 //! spans       sets of keys, and whether some of them together cover a span
-//! permit      what a request needs
 //! ```
 //!
 //! A change is part of the log like every other, and whether one who asks may is decided on the
@@ -13,7 +12,6 @@
 //! reads. So nothing is done with a permission that was taken before.
 
 pub(crate) mod change;
-pub(crate) mod permit;
 mod query;
 mod records;
 mod spans;

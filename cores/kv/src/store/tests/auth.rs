@@ -3,8 +3,9 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::store::auth::AuthState;
 use crate::store::auth::change::AuthCommand;
-use crate::store::auth::{AuthState, permit};
+use crate::store::permit;
 use crate::{
     AuthError, Compare, LeaseGrantRequest, LeaseId, Operation, Permission, PermissionKind, Proof,
     ROOT, TxnRequest,

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use onefold_table_core::{Overlay, SpaceView, TableError};
 use onefold_types::{ClusterTime, LogIndex, Term};
 
-use crate::state::SessionTable;
+use super::sessions::SessionTable;
 
 /// A deterministic state machine of one group.
 ///

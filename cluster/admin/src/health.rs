@@ -7,8 +7,10 @@ use onefold_transport::methods;
 use onefold_types::{DurationCounts, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
-use super::SLOW_SYNC;
 use crate::KeyspaceUsage;
+
+/// A sync that takes longer is about as long as followers wait for a leader.
+pub const SLOW_SYNC: Duration = Duration::from_millis(256);
 
 methods! {
     /// Has any node fetch what this one puts into a support bundle.

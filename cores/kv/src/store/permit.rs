@@ -1,11 +1,11 @@
-//! What a request needs.
+//! Which rights a request needs.
 
 use onefold_table_core::View;
 
-use super::super::command::Command;
-use super::super::error::StoreError;
-use super::super::lease;
-use super::Rights;
+use super::auth::Rights;
+use super::command::Command;
+use super::error::StoreError;
+use super::lease;
 use crate::{AuthError, DeleteRangeRequest, KeySpan, LeaseId, Operation, PutRequest, TxnRequest};
 
 /// Refuses a command of a client that may not have it.
