@@ -13,8 +13,7 @@ use onefold_replica_core::{
 use onefold_types::{GroupId, LogIndex, NodeId, Revision, Term};
 
 use super::{
-    history::OpId,
-    store::{convert::Answered, leader::Own, watch::WatchMessage},
+    history::OpId, store::convert::Answered, store_leader::Own, store_watch::WatchMessage,
     world::place_of,
 };
 

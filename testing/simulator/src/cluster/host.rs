@@ -26,7 +26,7 @@ use super::{
     plan::TICK,
     raft_clients::EmptyMachine,
     sabotage::Sabotage,
-    store::leader::StoreDriver,
+    store_leader::StoreDriver,
     world::{World, group_id},
 };
 use crate::violation::{Checked, Violation, ensure};

@@ -23,7 +23,7 @@ use super::{
     history::OpId,
     plan::TICK,
     sabotage::Sabotage,
-    store::leader::{Own, PAUSE_UNNOTICED_MAX, StoreDriver},
+    store_leader::{Own, PAUSE_UNNOTICED_MAX, StoreDriver},
     table::CrashTable,
     world::{World, group_id},
 };

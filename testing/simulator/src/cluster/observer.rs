@@ -5,7 +5,7 @@ use onefold_raft::{
 };
 use onefold_types::{NodeId, Term};
 
-use super::{coverage::Branch, moves, world::World};
+use super::{coverage::Branch, move_coverage, world::World};
 use crate::violation::{Checked, Violation};
 
 /// What changes of a core are counted by.
@@ -156,7 +156,7 @@ impl World {
     ) -> Checked {
         let is_vote = |(_, it): &(_, Message)| matches!(it.body, Body::VoteResponse { .. });
         if self.node(id).is_retired(group) && output.messages.iter().any(is_vote) {
-            self.controller.coverage.hit(moves::Branch::RetiredAskedForVote);
+            self.controller.coverage.hit(move_coverage::Branch::RetiredAskedForVote);
         }
         let durable = self.nodes[id.0 as usize - 1].durable(group);
         let (checker, coverage) = (&mut self.checkers[group], &mut self.coverage);

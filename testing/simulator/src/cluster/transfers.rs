@@ -16,7 +16,7 @@ use super::{
     clock::{MILLISECOND, Micros, SECOND},
     coverage::{Branch, FaultKind},
     event::{Event, Packet},
-    moves,
+    move_coverage,
     node::Sending,
     sabotage::Sabotage,
     world::{World, group_id},
@@ -340,7 +340,7 @@ impl World {
         self.coverage.hit(Branch::SnapshotInstalled);
         let was_discarded = std::mem::take(&mut self.node_mut(id).is_discarded[group]);
         if std::mem::take(&mut self.node_mut(id).has_retired[group]) {
-            self.controller.coverage.hit(moves::Branch::CameBack);
+            self.controller.coverage.hit(move_coverage::Branch::CameBack);
             self.plan_ambush(id);
         } else if was_discarded {
             self.coverage.hit(Branch::DivergenceRebuilt);

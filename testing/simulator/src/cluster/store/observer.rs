@@ -26,16 +26,16 @@ pub(in super::super) type WatchCursor = watch::WatchCursor<StoreObserver>;
 pub(in super::super) struct StoreObserver {
     heard: Arc<Mutex<Observed>>,
     /// What the node's clock shows, in microseconds.
-    pub(super) shown: Arc<AtomicU64>,
+    pub(in super::super) shown: Arc<AtomicU64>,
 }
 
 #[derive(Default)]
-pub(super) struct Observed {
-    pub(super) hub: Hub,
-    pub(super) lease_table: LeaseTable,
-    pub(super) position: Position,
+pub(in super::super) struct Observed {
+    pub(in super::super) hub: Hub,
+    pub(in super::super) lease_table: LeaseTable,
+    pub(in super::super) position: Position,
     /// What the checkers have not taken yet.
-    pub(super) committed: Vec<Change>,
+    pub(in super::super) committed: Vec<Change>,
 }
 
 impl StoreObserver {
@@ -44,13 +44,16 @@ impl StoreObserver {
         KvStore::new(self.clone())
     }
 
-    pub(super) fn heard(&self) -> MutexGuard<'_, Observed> {
+    pub(in super::super) fn heard(&self) -> MutexGuard<'_, Observed> {
         // Watches are dropped after a panic, too.
         self.heard.lock()
     }
 
     /// Looks at the lease table, at the time that is shown.
-    pub(super) fn lease_table<T>(&self, look: impl FnOnce(&mut LeaseTable, Duration) -> T) -> T {
+    pub(in super::super) fn lease_table<T>(
+        &self,
+        look: impl FnOnce(&mut LeaseTable, Duration) -> T,
+    ) -> T {
         look(
             &mut self.heard().lease_table,
             Duration::from_micros(self.shown.load(Ordering::Relaxed)),

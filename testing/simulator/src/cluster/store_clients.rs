@@ -5,14 +5,12 @@ use onefold_replica_core::SessionTag;
 use onefold_types::{NodeId, Revision};
 
 use super::{
-    super::{
-        coverage::Branch,
-        event::{Ask, Freshness, Outcome, Query},
-        history::OpId,
-        sabotage::Sabotage,
-        world::World,
-    },
-    convert::{self, Asking},
+    coverage::Branch,
+    event::{Ask, Freshness, Outcome, Query},
+    history::OpId,
+    sabotage::Sabotage,
+    store::convert::{self, Asking},
+    world::World,
 };
 use crate::violation::{Checked, Violation};
 
@@ -28,7 +26,7 @@ fn key(number: u64) -> String {
 
 impl World {
     /// What a client of a store asks for next, and how fresh the answer must be.
-    pub(in super::super) fn ask_of_store(&mut self, group: usize, op: OpId) -> (Ask, Freshness) {
+    pub(super) fn ask_of_store(&mut self, group: usize, op: OpId) -> (Ask, Freshness) {
         let mut values = 0;
         let action = match self.is_healed {
             // What is asked in the end must not keep a lease alive.
@@ -39,7 +37,7 @@ impl World {
     }
 
     /// The request for an action, which begins now in the history.
-    pub(in super::super) fn ask_for_action(
+    pub(super) fn ask_for_action(
         &mut self,
         group: usize,
         op: OpId,
@@ -242,7 +240,7 @@ impl World {
     }
 
     /// An answer of a store reaches the client that waits for it.
-    pub(in super::super) fn store_answered(
+    pub(super) fn store_answered(
         &mut self,
         group: usize,
         op: OpId,

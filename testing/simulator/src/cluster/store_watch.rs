@@ -8,16 +8,13 @@ use onefold_kv_core::{WatchRequest, watch::WatchCursor};
 use onefold_types::{NodeId, Revision};
 
 use super::{
-    super::{
-        clock::{MILLISECOND, Micros, SECOND},
-        coverage::{Branch, FaultKind},
-        event::Event,
-        plan::Plan,
-        sabotage::Sabotage,
-        world::World,
-    },
-    convert,
-    record::nanos,
+    clock::{MILLISECOND, Micros, SECOND},
+    coverage::{Branch, FaultKind},
+    event::Event,
+    plan::Plan,
+    sabotage::Sabotage,
+    store::{convert, record::nanos},
+    world::World,
 };
 use crate::{
     random::Random,
@@ -32,8 +29,8 @@ const QUESTION_INTERVAL: Micros = 900 * MILLISECOND;
 
 /// A watcher, over all its streams.
 #[derive(Debug)]
-pub(in super::super) struct Watcher {
-    pub(in super::super) group: usize,
+pub(super) struct Watcher {
+    pub(super) group: usize,
     span: Span,
     previous: bool,
     /// The first revision that was not told in full.
@@ -61,10 +58,10 @@ struct OpenStream {
 }
 
 /// What a replica says on a stream; nothing when the stream is over.
-pub(in super::super) type WatchMessage = Option<(Revision, WatchUpdate)>;
+pub(super) type WatchMessage = Option<(Revision, WatchUpdate)>;
 
 impl Watcher {
-    pub(in super::super) fn new(group: usize, span: Span, previous: bool) -> Self {
+    pub(super) fn new(group: usize, span: Span, previous: bool) -> Self {
         Self {
             group,
             span,
@@ -78,12 +75,12 @@ impl Watcher {
     }
 
     /// Whether everything up to a revision was told.
-    pub(in super::super) fn has_heard(&self, end: Revision) -> bool {
+    pub(super) fn has_heard(&self, end: Revision) -> bool {
         self.next.is_some_and(|next| next > end)
     }
 
     /// Those of a seed: of everything, of some keys, of one.
-    pub(in super::super) fn of_plan(plan: &Plan, random: &mut Random) -> Vec<Self> {
+    pub(super) fn of_plan(plan: &Plan, random: &mut Random) -> Vec<Self> {
         let mut watchers = Vec::new();
         for group in (0..plan.groups).filter(|group| plan.is_store(*group)) {
             for _ in 0..plan.store.watchers {
@@ -99,7 +96,7 @@ impl Watcher {
     }
 
     /// What it heard.
-    pub(in super::super) fn into_watch(mut self, client: u64) -> Watch {
+    pub(super) fn into_watch(mut self, client: u64) -> Watch {
         self.streams.extend(self.current.take().map(|current| current.stream));
         Watch {
             client,
@@ -126,7 +123,7 @@ impl Watcher {
 
 impl World {
     /// All watchers begin.
-    pub(in super::super) fn wake_watchers(&mut self) {
+    pub(super) fn wake_watchers(&mut self) {
         for watcher in 0..self.watchers.len() {
             let delay = self.random.within(0..=5 * SECOND);
             self.plan_watcher(watcher, delay);
@@ -140,7 +137,7 @@ impl World {
     }
 
     /// A watcher opens a stream, asks how far it is, or leaves it.
-    pub(in super::super) fn watcher_turn(&mut self, watcher: usize, turn: u64) {
+    pub(super) fn watcher_turn(&mut self, watcher: usize, turn: u64) {
         if self.watchers[watcher].turn != turn {
             return;
         }
@@ -209,7 +206,7 @@ impl World {
     }
 
     /// A replica is to tell what happens.
-    pub(in super::super) fn watch_asked(
+    pub(super) fn watch_asked(
         &mut self,
         id: NodeId,
         watcher: usize,
@@ -252,7 +249,7 @@ impl World {
     }
 
     /// A watcher wants to know how far it is.
-    pub(in super::super) fn asked_for_progress(&mut self, id: NodeId, watcher: usize, stream: u64) {
+    pub(super) fn asked_for_progress(&mut self, id: NodeId, watcher: usize, stream: u64) {
         let group = self.watchers[watcher].group;
         let is_hasty = self.sabotage == Some(Sabotage::BookmarkAhead);
         if !is_hasty {
@@ -270,7 +267,7 @@ impl World {
     }
 
     /// A replica has applied something: whoever watches it hears of it, now or soon.
-    pub(in super::super) fn send_update(&mut self, id: NodeId, group: usize) {
+    pub(super) fn send_update(&mut self, id: NodeId, group: usize) {
         let delay_max = self.plan.store.watch_delay_max;
         let life = self.node(id).life;
         let Some(hosted) = self.hosted(id, group) else { return };
@@ -286,7 +283,7 @@ impl World {
         self.send_update_now(id, group);
     }
 
-    pub(in super::super) fn send_update_now(&mut self, id: NodeId, group: usize) {
+    pub(super) fn send_update_now(&mut self, id: NodeId, group: usize) {
         let Some(hosted) = self.hosted(id, group) else { return };
         hosted.is_telling = false;
         let watches: Vec<(usize, u64)> = hosted.watches.keys().copied().collect();
@@ -341,7 +338,7 @@ impl World {
     }
 
     /// A replica serves no watches any more.
-    pub(in super::super) fn close_streams(&mut self, id: NodeId, group: usize) {
+    pub(super) fn close_streams(&mut self, id: NodeId, group: usize) {
         let watches = std::mem::take(&mut self.process(id).groups[group].watches);
         for (watcher, stream) in watches.into_keys() {
             self.send_to_watcher(watcher, stream, None);
@@ -377,7 +374,7 @@ impl World {
     }
 
     /// A process ended: the streams that it served break, and some lose what was under way.
-    pub(in super::super) fn break_streams(&mut self, id: NodeId) {
+    pub(super) fn break_streams(&mut self, id: NodeId) {
         for watcher in 0..self.watchers.len() {
             let now = self.now;
             let is_cut = self.random.chance(500);
@@ -395,12 +392,7 @@ impl World {
     }
 
     /// Something arrives at a watcher.
-    pub(in super::super) fn delivered(
-        &mut self,
-        watcher: usize,
-        stream: u64,
-        delivered: WatchMessage,
-    ) {
+    pub(super) fn delivered(&mut self, watcher: usize, stream: u64, delivered: WatchMessage) {
         let now = self.now;
         let state = &mut self.watchers[watcher];
         if state.opened != stream {

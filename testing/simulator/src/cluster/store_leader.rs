@@ -14,16 +14,13 @@ use onefold_kv_core::{
 use onefold_types::{NodeId, Term};
 
 use super::{
-    super::{
-        clock::{MILLISECOND, Micros, SECOND},
-        coverage::Branch,
-        event::{Event, Outcome},
-        history::OpId,
-        sabotage::Sabotage,
-        world::World,
-    },
-    convert::Answered,
-    observer::StoreObserver,
+    clock::{MILLISECOND, Micros, SECOND},
+    coverage::Branch,
+    event::{Event, Outcome},
+    history::OpId,
+    sabotage::Sabotage,
+    store::{convert::Answered, observer::StoreObserver},
+    world::World,
 };
 use crate::violation::{Checked, Violation, ensure};
 
@@ -38,11 +35,11 @@ const EXPIRIES_MAX: usize = 5;
 const NOTES_MAX: usize = 3;
 
 /// A pause of a process up to this long may count as time in which it ran.
-pub(in super::super) const PAUSE_UNNOTICED_MAX: Micros = 1_300 * MILLISECOND;
+pub(super) const PAUSE_UNNOTICED_MAX: Micros = 1_300 * MILLISECOND;
 
 /// What one node knows of one store beside its state.
-pub(in super::super) struct StoreDriver {
-    pub(in super::super) observer: StoreObserver,
+pub(super) struct StoreDriver {
+    pub(super) observer: StoreObserver,
     /// The term in which this node leads, if it does.
     leads: Option<Term>,
     is_announced: bool,
@@ -59,7 +56,7 @@ pub(in super::super) struct StoreDriver {
 
 /// What a leader proposes by itself.
 #[derive(Clone, Copy, Debug)]
-pub(in super::super) enum Own {
+pub(super) enum Own {
     /// That it counts the time of leases.
     Lead(Term),
     /// That a lease ends.
@@ -75,7 +72,7 @@ pub(in super::super) enum Own {
 }
 
 impl StoreDriver {
-    pub(in super::super) fn new(ring_revisions_max: usize) -> Self {
+    pub(super) fn new(ring_revisions_max: usize) -> Self {
         let observer = StoreObserver::default();
         observer.heard().hub.keep_at_most(ring_revisions_max);
         Self {
@@ -93,14 +90,14 @@ impl StoreDriver {
     }
 
     /// The time is this.
-    pub(in super::super) fn show(&self, time: Micros) {
+    pub(super) fn show(&self, time: Micros) {
         self.observer.shown.store(time, Ordering::Relaxed);
     }
 }
 
 impl World {
     /// Tells a node's store driver what time it is.
-    pub(in super::super) fn show_time(&mut self, id: NodeId, group: usize) {
+    pub(super) fn show_time(&mut self, id: NodeId, group: usize) {
         let time = self.node(id).clock.monotonic(self.now);
         if let Some(driver) = self.hosted(id, group).and_then(|hosted| hosted.driver.as_ref()) {
             driver.show(time);
@@ -113,7 +110,7 @@ impl World {
     }
 
     /// What a replica's store has committed becomes known.
-    pub(in super::super) fn note_committed(&mut self, id: NodeId, group: usize) -> Checked {
+    pub(super) fn note_committed(&mut self, id: NodeId, group: usize) -> Checked {
         let (now, options) = (self.now, self.plan.store.options);
         let Some(hosted) = self.hosted(id, group) else { return Ok(()) };
         let Some(driver) = hosted.driver.as_ref() else { return Ok(()) };
@@ -129,7 +126,7 @@ impl World {
     }
 
     /// Whether a node leads may have changed.
-    pub(in super::super) fn note_leadership(&mut self, id: NodeId, group: usize) {
+    pub(super) fn note_leadership(&mut self, id: NodeId, group: usize) {
         self.show_time(id, group);
         let note_interval = self.plan.store.options.lease_checkpoint_interval;
         let life = self.node(id).life;
@@ -168,12 +165,7 @@ impl World {
     }
 
     /// The leader looks after its store.
-    pub(in super::super) fn leader_tick(
-        &mut self,
-        id: NodeId,
-        group: usize,
-        term: Term,
-    ) -> Checked {
+    pub(super) fn leader_tick(&mut self, id: NodeId, group: usize, term: Term) -> Checked {
         let Some(hosted) = self.hosted(id, group) else { return Ok(()) };
         if hosted.driver.as_ref().is_none_or(|driver| driver.leads != Some(term)) {
             return Ok(());
@@ -316,13 +308,7 @@ impl World {
     }
 
     /// What became of something that a node proposed by itself.
-    pub(in super::super) fn own_done(
-        &mut self,
-        id: NodeId,
-        group: usize,
-        own: Own,
-        outcome: &Outcome,
-    ) {
+    pub(super) fn own_done(&mut self, id: NodeId, group: usize, own: Own, outcome: &Outcome) {
         let is_done = matches!(outcome, Outcome::Written(_));
         let forgets = self.sabotage == Some(Sabotage::OldLeasesForgotten);
         let is_trusting = self.sabotage == Some(Sabotage::NoteClearedElsewhere);
@@ -366,7 +352,7 @@ impl World {
     }
 
     /// The leader renews a lease; that it led a moment ago is known.
-    pub(in super::super) fn keep_alive(
+    pub(super) fn keep_alive(
         &mut self,
         id: NodeId,
         group: usize,

@@ -1,9 +1,9 @@
-//! [Scenarios](super::super::scenarios) in which it matters what a retired replica keeps, and what it still does.
+//! [Scenarios](super::scenarios) in which it matters what a retired replica keeps, and what it still does.
 
 use onefold_raft::{MembershipChange, Raft};
 use onefold_types::{LogIndex, NodeId, Term};
 
-use super::super::{
+use super::{
     clock::{Micros, SECOND},
     scenarios::{GROUP, NODES, other_than},
     world::World,
@@ -18,7 +18,7 @@ const INSTANT: Micros = 1;
 
 impl World {
     /// A replica votes, retires and restarts. Another candidate of the same term asks it.
-    pub(in super::super) fn ask_retired_for_second_vote(&mut self) -> Checked {
+    pub(super) fn ask_retired_for_second_vote(&mut self) -> Checked {
         let [voter, first, second] = self.await_roles()?;
         let log_end = self.position(voter, GROUP);
         self.isolate(second, &NODES);
@@ -36,7 +36,7 @@ impl World {
     }
 
     /// A voter misses a whole move. It asks the replica that has retired, with which it would be a majority.
-    pub(in super::super) fn ask_retired_with_old_log(&mut self) -> Checked {
+    pub(super) fn ask_retired_with_old_log(&mut self) -> Checked {
         let [leader, source, lagging] = self.await_roles()?;
         let target = self.new_node()?;
         let all = self.serving();
@@ -50,7 +50,7 @@ impl World {
     }
 
     /// A retired replica is a voter again before its snapshot has come. When the leader dies, it has the longer log.
-    pub(in super::super) fn lose_leader_beside_retired_voter(&mut self) -> Checked {
+    pub(super) fn lose_leader_beside_retired_voter(&mut self) -> Checked {
         let [leader, retired, lagging] = self.await_roles()?;
         self.remove(retired)?;
         self.retire_and_restart(retired, self.position(leader, GROUP))?;
@@ -64,7 +64,7 @@ impl World {
     }
 
     /// An order to retire comes after its node was added again, and has the only copy of a write that is left.
-    pub(in super::super) fn order_voter_to_retire(&mut self) -> Checked {
+    pub(super) fn order_voter_to_retire(&mut self) -> Checked {
         let [leader, voter, lagging] = self.await_roles()?;
         self.remove(voter)?;
         let left_by = self.position(leader, GROUP);
@@ -75,7 +75,7 @@ impl World {
     }
 
     /// A node with a retired replica is added again while it is down. When it is back, the group is quiet.
-    pub(in super::super) fn add_retired_to_quiet_group(&mut self) -> Checked {
+    pub(super) fn add_retired_to_quiet_group(&mut self) -> Checked {
         let [leader, node, _] = self.await_roles()?;
         self.remove(node)?;
         self.retire_and_restart(node, self.position(leader, GROUP))?;

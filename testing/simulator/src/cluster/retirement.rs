@@ -4,13 +4,11 @@ use onefold_raft::Raft;
 use onefold_types::{LogIndex, NodeId, Term};
 
 use super::{
-    super::{
-        clock::{Micros, SECOND},
-        event::Event,
-        sabotage::Sabotage,
-        world::{World, group_id},
-    },
-    Branch,
+    clock::{Micros, SECOND},
+    event::Event,
+    move_coverage::Branch,
+    sabotage::Sabotage,
+    world::{World, group_id},
 };
 use crate::violation::Checked;
 
@@ -45,7 +43,7 @@ impl World {
     }
 
     /// Whether all replicas that have moved away are retired.
-    pub(in super::super) fn are_leavers_retired(&self) -> bool {
+    pub(super) fn are_leavers_retired(&self) -> bool {
         (0..self.controller.placements.len()).all(|group| self.surplus_replicas(group).is_empty())
     }
 
@@ -56,7 +54,7 @@ impl World {
     }
 
     /// An order arrives. A real node also refuses one that its records contradict; here those are out of date.
-    pub(in super::super) fn retire_replica(
+    pub(super) fn retire_replica(
         &mut self,
         id: NodeId,
         group: usize,
@@ -100,13 +98,7 @@ impl World {
     }
 
     /// A node starts with a replica.
-    pub(in super::super) fn count_start(
-        &mut self,
-        id: NodeId,
-        group: usize,
-        core: &Raft,
-        is_retired: bool,
-    ) {
+    pub(super) fn count_start(&mut self, id: NodeId, group: usize, core: &Raft, is_retired: bool) {
         let had_retired = std::mem::replace(&mut self.node_mut(id).has_retired[group], is_retired);
         let branch = if is_retired {
             Branch::StartedRetired
@@ -121,7 +113,7 @@ impl World {
     }
 
     /// A client's request arrives at a node that runs.
-    pub(in super::super) fn count_stale_route(&mut self, id: NodeId, group: usize) {
+    pub(super) fn count_stale_route(&mut self, id: NodeId, group: usize) {
         if self.node(id).is_retired(group) {
             self.controller.coverage.hit(Branch::AskedRetired);
         } else if self.is_removed(id, group) {
@@ -130,7 +122,7 @@ impl World {
     }
 
     /// Whether a replica has its data, and knows that it is no member.
-    pub(in super::super) fn is_removed(&self, id: NodeId, group: usize) -> bool {
+    pub(super) fn is_removed(&self, id: NodeId, group: usize) -> bool {
         let is_out = |core: &Raft| !core.membership().contains(id);
         self.node(id).raft(group).is_some_and(is_out) && self.has_state(id, group)
     }

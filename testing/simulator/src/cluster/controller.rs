@@ -7,13 +7,11 @@ use onefold_raft::{Membership, MembershipChange};
 use onefold_types::{LogIndex, NodeId};
 
 use super::{
-    super::{
-        clock::{MILLISECOND, Micros, SECOND},
-        event::Event,
-        node::Standing,
-        world::World,
-    },
-    Branch, Coverage,
+    clock::{MILLISECOND, Micros, SECOND},
+    event::Event,
+    move_coverage::{Branch, Coverage},
+    node::Standing,
+    world::World,
 };
 use crate::violation::Checked;
 
@@ -35,10 +33,10 @@ const DISK_LOSSES: u64 = 15;
 
 /// What the controller knows.
 #[derive(Debug, Default)]
-pub(in super::super) struct Controller {
+pub(super) struct Controller {
     /// Of each group; empty in worlds without moves.
     pub(super) placements: Vec<Placement>,
-    pub(in super::super) coverage: Coverage,
+    pub(super) coverage: Coverage,
 }
 
 /// Where one group shall be.
@@ -60,7 +58,7 @@ struct Move {
 
 impl World {
     /// Puts up the nodes that hold nothing yet. All groups begin on the founders.
-    pub(in super::super) fn begin_moves(&mut self, spares: u64) -> Checked {
+    pub(super) fn begin_moves(&mut self, spares: u64) -> Checked {
         let founders: BTreeSet<NodeId> = self.serving().into_iter().collect();
         let placement = |_| Placement { holders: founders.clone(), current: None, changed_at: 0 };
         self.controller.placements = (0..self.plan.groups).map(placement).collect();
@@ -69,7 +67,7 @@ impl World {
     }
 
     /// One round.
-    pub(in super::super) fn control(&mut self) -> Checked {
+    pub(super) fn control(&mut self) -> Checked {
         let delay = self.random.within(1..=ROUND_MAX);
         self.schedule(delay, Event::Controller);
         if !self.is_healed && self.random.chance(DISK_LOSSES) {
@@ -200,7 +198,7 @@ impl World {
     }
 
     /// Whether no move is under way, and each group is on its holders, with its data.
-    pub(in super::super) fn are_groups_placed(&self) -> bool {
+    pub(super) fn are_groups_placed(&self) -> bool {
         self.controller.placements.iter().enumerate().all(|(group, placement)| {
             placement.current.is_none()
                 && self.checkers[group].members().members() == placement.holders
@@ -209,7 +207,7 @@ impl World {
     }
 
     /// A write that its client sent several times since `began` is answered.
-    pub(in super::super) fn count_retried_write(&mut self, group: usize, began: Micros) {
+    pub(super) fn count_retried_write(&mut self, group: usize, began: Micros) {
         if self.controller.placements.get(group).is_some_and(|it| it.changed_at > began) {
             self.controller.coverage.hit(Branch::RetriedAcrossMove);
         }
