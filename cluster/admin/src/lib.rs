@@ -58,7 +58,10 @@ pub use logins::{Explain, Explanation, ListLogins, LoginInfo, Logins, RevokeLogi
 pub use onefold_authz::LoginId;
 pub use onefold_authz::grants::{Access, Grant, Kind, Rights};
 pub use onefold_node_core::api::*;
-pub use onefold_types::service::{Epoch, Mode, ModuleId, Position};
+pub use onefold_types::service::{
+    Compilation, Epoch, Mode, ModuleId, NewService, Position, Protocol, ServiceEndpoint,
+    ServiceInfo, ServiceLine, ServiceReport, ServiceState,
+};
 pub use onefold_types::worker::{WorkerError, WorkerState, WorkerStatus};
 pub use owners::{ListServiceOwners, ServiceOwner, TakeOverService};
 pub use placement::{
@@ -70,9 +73,8 @@ pub use report::{
     StandbyProgress,
 };
 pub use services::{
-    Compilation, DeployService, GetCompilation, GetServiceLog, ListServices, MoveService,
-    NewService, Protocol, RemoveService, ServiceEndpoint, ServiceInfo, ServiceLine, ServiceReport,
-    ServiceState, UpgradeService,
+    DeployService, GetCompilation, GetServiceLog, ListServices, MoveService, RemoveService,
+    UpgradeService,
 };
 pub use space::{FullNodes, Shortage};
 pub use status::{GetScopedStatus, StatusScope};

@@ -6,6 +6,7 @@
 //! | `run` | the life of the process: join, open, serve, stop |
 //! | `open` | opening storage, groups and systems, the lowest first |
 //! | `parts` | giving each further part what it needs, and the peer port its router |
+//! | `service_calls` | the part of that router which operators' calls on services take |
 //! | `start` | the list of all ports and background workers |
 //! | `tasks`, `stop` | running those, and graceful shutdown |
 //! | `security`, `repair`, `settings` | what these need of the configuration |
@@ -21,6 +22,7 @@ mod parts;
 mod repair;
 mod run;
 mod security;
+mod service_calls;
 mod settings;
 mod start;
 mod stop;

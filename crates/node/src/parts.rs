@@ -28,7 +28,7 @@ use onefold_transport::{Router, TransportStatus};
 use crate::config::NodeConfig;
 use crate::open::{Opened, Systems};
 use crate::open_files::OpenFiles;
-use crate::{security, settings};
+use crate::{security, service_calls, settings};
 
 /// The parts of a serving node, for starting and stopping them.
 pub(crate) struct Parts {
@@ -138,6 +138,7 @@ impl Parts {
         systems.mapreduce.register(&mut router);
         if let Some(services) = &systems.services {
             services.register(&mut router);
+            service_calls::register(services, &mut router);
         }
 
         joined.responder.register(&mut router);

@@ -1,4 +1,4 @@
-//! Administrative calls on services, which any node answers.
+//! What operators ask about services, which any node answers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,15 +6,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::future::join_all;
-use onefold_admin::{
-    DeployService, GetCompilation, GetServiceLog, ListServices, MoveService, NewService,
-    RemoveService, ServiceInfo, ServiceLine, UpgradeService,
-};
 use onefold_authz::Principal;
 use onefold_kv::{KvError, PutRequest, RangeRequest};
 use onefold_pair::{Epoch, Mode, ModuleId, View};
-use onefold_transport::{Class, Method, RemoteCode, RemoteError, Router};
+use onefold_transport::{Class, Method, RemoteCode, RemoteError};
 use onefold_types::Timestamp;
+use onefold_types::service::{Compilation, NewService, ServiceInfo, ServiceLine};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
@@ -22,7 +19,7 @@ use crate::bucket;
 use crate::catalog::Known;
 use crate::context::Context;
 use crate::host::forget_orders;
-use crate::methods::{HandOver, Lines, ModuleFile, NOTHING, REPORT_TIMEOUT, Replace, Report};
+use crate::methods::{HandOver, Lines, ModuleFile, NOTHING, REPORT_TIMEOUT, Replace};
 use crate::node::ServicesNode;
 use crate::placement::log_shard;
 use crate::store::{Deployment, OWNERS, deployer_key, module_key};
@@ -65,54 +62,22 @@ fn unanswered(error: impl std::fmt::Display) -> RemoteError {
 }
 
 impl ServicesNode {
-    /// Answers what clients ask.
-    pub(crate) fn register_admin(&self, router: &mut Router) {
-        self.route::<DeployService, _>(router, async |node, new, module| {
-            node.deploy(new, module, None).await
-        });
-        self.route::<ListServices, _>(router, async |node, (), _| Ok(node.list().await));
-        self.route::<GetCompilation, _>(router, async |node, name, _| {
-            let all = node.supervisor.context.modules.compilations().await;
-            Ok(all.into_iter().find(|compilation| compilation.service == name))
-        });
-        self.route::<GetServiceLog, _>(router, async |node, name, _| node.log(&name).await);
-        self.route::<UpgradeService, _>(router, async |node, name, module| {
-            node.upgrade(&name, module, None).await
-        });
-        self.route::<MoveService, _>(router, async |node, name, _| node.hand_over(&name).await);
-        self.route::<RemoveService, _>(router, async |node, name, _| {
-            node.remove_named(&name).await
-        });
-        let node = self.clone();
-        router.node_call::<Report, _, _>(move |_, (), _| {
-            let reports = node.reports();
-            async move { Ok((reports, NOTHING)) }
-        });
-    }
-
-    /// A node that has just started waits until it knows which services there are.
-    pub(crate) async fn await_catalog(&self) -> Outcome<()> {
-        match self.supervisor.catalog.is_read_within(INFORMED_TIMEOUT).await {
-            true => Ok(()),
-            false => Err(unanswered("this node does not know them yet; try again")),
+    /// A node that has just started waits until it knows which services there are. This precedes every answer to an
+    /// operator.
+    ///
+    /// # Errors
+    /// When it has not learned them in time.
+    pub async fn await_catalog(&self) -> Outcome<()> {
+        if !self.supervisor.catalog.is_read_within(INFORMED_TIMEOUT).await {
+            return Err(unanswered("this node does not know them yet; try again"));
         }
+        Ok(())
     }
 
-    fn route<M: Method, F>(
-        &self,
-        router: &mut Router,
-        answer: impl Fn(Self, M::Request, Bytes) -> F + Send + Sync + 'static,
-    ) where
-        F: Future<Output = Outcome<M::Response>> + Send + 'static,
-    {
-        let node = self.clone();
-        router.call::<M, _, _>(move |_, request, body| {
-            let (node, answer) = (node.clone(), answer(node.clone(), request, body));
-            async move {
-                node.await_catalog().await?;
-                Ok((answer.await?, NOTHING))
-            }
-        });
+    /// Who compiles a module for a service of this name, which need not exist yet.
+    pub async fn compilation(&self, service: &str) -> Option<Compilation> {
+        let all = self.supervisor.context.modules.compilations().await;
+        all.into_iter().find(|compilation| compilation.service == service)
     }
 
     /// Checks and compiles the module of a deployment.
@@ -127,7 +92,11 @@ impl ServicesNode {
         kept.map_err(|error| unanswered(format_args!("its module is not stored: {error}")))
     }
 
-    pub(crate) fn deploy<'a>(
+    /// Deploys a service, and answers once it runs. It has no owner on a plain cluster.
+    ///
+    /// # Errors
+    /// When it is invalid, its name or port is taken, or the cluster does not answer.
+    pub fn deploy<'a>(
         &'a self,
         new: NewService,
         module: Bytes,
@@ -310,7 +279,10 @@ impl ServicesNode {
     }
 
     /// The lines that the members have, in their order: each those of its own time as the primary.
-    async fn log(&self, service: &str) -> Outcome<Vec<ServiceLine>> {
+    ///
+    /// # Errors
+    /// When there is no such service, or its primary does not answer.
+    pub async fn log(&self, service: &str) -> Outcome<Vec<ServiceLine>> {
         let backup = self.known(service)?.view.backup;
         let (name, timeout) = (service.to_owned(), REPORT_TIMEOUT * 5);
         let mut lines = self.ask_primary::<Lines>(service, &name, timeout).await?;
@@ -323,7 +295,11 @@ impl ServicesNode {
         Ok(lines)
     }
 
-    pub(crate) async fn upgrade(
+    /// Has another module take over a service's state.
+    ///
+    /// # Errors
+    /// When there is no such service, the module is invalid or refuses the state, or the cluster does not answer.
+    pub async fn upgrade(
         &self,
         service: &str,
         module: Bytes,
@@ -358,7 +334,11 @@ impl ServicesNode {
         self.info(service).await
     }
 
-    async fn hand_over(&self, service: &str) -> Outcome<ServiceInfo> {
+    /// Lets a service's backup lead, without losing a request.
+    ///
+    /// # Errors
+    /// When there is no such service, it has no backup, or its primary does not answer.
+    pub async fn hand_over(&self, service: &str) -> Outcome<ServiceInfo> {
         let Known { view, .. } = self.known(service)?;
         if view.backup.is_none() {
             let reason = format!(
@@ -372,8 +352,11 @@ impl ServicesNode {
         self.until_running(service).await
     }
 
-    /// Of a service that is unknown because it is damaged, only the records go.
-    async fn remove_named(&self, name: &str) -> Outcome<()> {
+    /// Removes a service with its state. Of one that is unknown because it is damaged, only the records go.
+    ///
+    /// # Errors
+    /// When there is no such service, or the cluster does not answer.
+    pub async fn remove_named(&self, name: &str) -> Outcome<()> {
         match self.known(name) {
             Ok(known) => self.remove(&known).await,
             Err(error) if error.code == RemoteCode::Corrupt => {
@@ -470,7 +453,7 @@ impl ServicesNode {
     /// Deploys a service.
     ///
     /// # Errors
-    /// As [`DeployService`](onefold_admin::DeployService).
+    /// As [`deploy`](Self::deploy).
     pub async fn deploy_as(
         &self,
         owner: &Principal,
@@ -484,7 +467,7 @@ impl ServicesNode {
     /// Gives a service another module.
     ///
     /// # Errors
-    /// As [`UpgradeService`](onefold_admin::UpgradeService).
+    /// As [`upgrade`](Self::upgrade).
     pub async fn upgrade_as(
         &self,
         owner: &Principal,

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use onefold_admin::{Compilation, ServiceEndpoint, ServiceLine, ServiceReport};
 use onefold_pair::{ChannelId, ChannelKind, Installed, ModuleId, Reply, View};
 use onefold_transport::methods;
+use onefold_types::service::{Compilation, ServiceEndpoint, ServiceLine, ServiceReport};
 use serde::{Deserialize, Serialize};
 
 use crate::bucket;

@@ -24,7 +24,7 @@ use crate::host::{Envelope, MESSAGES};
 use crate::maintenance;
 use crate::methods::{
     CallBack, CloseChannel, Exchange, ExchangeRequest, GetFront, HandOver, Holds, Install, Lines,
-    NOTHING, Piece, Replace,
+    NOTHING, Piece, Replace, Report,
 };
 use crate::modules::{Cache, Engine, ModuleStore};
 use crate::placement::Topology;
@@ -204,7 +204,11 @@ impl ServicesNode {
             }
         });
         self.register_questions(router);
-        self.register_admin(router);
+        let node = self.clone();
+        router.node_call::<Report, _, _>(move |_, (), _| {
+            let reports = node.reports();
+            async move { Ok((reports, NOTHING)) }
+        });
         self.supervisor.context.modules.register(router);
         crate::halt::register(&self.supervisor, router);
     }

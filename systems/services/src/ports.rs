@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use onefold_admin::ServiceEndpoint;
 use onefold_tls::{Acceptor, Listener};
+use onefold_types::service::ServiceEndpoint;
 use onefold_types::{DurationCounts, DurationHistogram, NodeId};
 use onefold_worker::spawn;
 use parking_lot::Mutex;

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
-use onefold_admin::{Compilation, ServiceInfo, ServiceReport, ServiceState};
 use onefold_authz::grants::service_log_name;
 use onefold_pair::Mode;
 use onefold_pair::limits::ABANDONED_MS;
 use onefold_types::NodeId;
+use onefold_types::service::{Compilation, ServiceInfo, ServiceReport, ServiceState};
 use tokio::time::timeout;
 
 use crate::catalog::{Known, Services};

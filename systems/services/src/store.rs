@@ -13,7 +13,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use onefold_admin::Protocol;
 use onefold_authz::Principal;
 use onefold_kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, KeyValue, Keyspaces, Kv, KvError,
@@ -21,6 +20,7 @@ use onefold_kv::{
 };
 use onefold_pair::{Mode, ModuleId, View};
 use onefold_transport::{Class, Peers, RemoteCode};
+use onefold_types::service::Protocol;
 use onefold_types::{GroupId, NodeId, Revision, Timestamp};
 use serde::{Deserialize, Serialize};
 

@@ -4,12 +4,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use onefold_admin::Protocol;
 use onefold_pair::limits::CHUNK_BYTES;
 use onefold_pair::{
     Base, Chunk, Event, Fault, Host, Image, Mode, ModuleId, Modules, Program, Service,
 };
 use onefold_types::Timestamp;
+use onefold_types::service::Protocol;
 
 use crate::store::Deployment;
 

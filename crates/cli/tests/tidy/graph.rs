@@ -98,6 +98,9 @@ fn the_client_has_all_released_parts_by_default() {
 
 /// How high a crate's folder stands in the picture of ARCHITECTURE.md.
 fn floor(folder: &str) -> usize {
+    /// The crates of `cluster/` that report on all else or guard it, recovery included.
+    const ABOVE_RECOVERY: [&str; 3] = ["cluster/console", "cluster/monitoring", "cluster/security"];
+
     let (layer, _) = folder.split_once('/').expect("every crate is in a layer");
     match layer {
         "cores" => 0,
@@ -105,17 +108,16 @@ fn floor(folder: &str) -> usize {
         "net" => 2,
         "systems" => 3,
         "gateways" => 4,
-        "cluster" | "recovery" => 5,
-        "crates" | "testing" => 6,
+        "cluster" if ABOVE_RECOVERY.contains(&folder) => 7,
+        "cluster" => 5,
+        "recovery" => 6,
+        "crates" | "testing" => 8,
         _ => panic!("{folder} is in no layer"),
     }
 }
 
 #[test]
 fn no_crate_depends_on_a_layer_above_its_own() {
-    /// The types of operators' calls include those of services.
-    const EXCEPTION: (&str, &str) = ("systems/services", "cluster/admin");
-
     let metadata = cargo(&["metadata", "--no-deps", "--format-version", "1"]);
     let metadata: Value = serde_json::from_str(&metadata).expect("it is JSON");
     let workspace = metadata["workspace_root"].as_str().expect("it is a path");
@@ -135,7 +137,7 @@ fn no_crate_depends_on_a_layer_above_its_own() {
             }
             let to = relative(Path::new(path));
             arrows += 1;
-            if floor(&to) > floor(&from) && (from.as_str(), to.as_str()) != EXCEPTION {
+            if floor(&to) > floor(&from) {
                 upwards.push(format!("{from} depends on {to}"));
             }
         }

@@ -35,7 +35,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 pub use limits::Limits;
-pub use onefold_admin::Protocol;
+pub use onefold_types::service::Protocol;
 
 use crate::{Upstream, UpstreamError};
 use stream::{Ended, Stream};

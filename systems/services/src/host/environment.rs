@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use onefold_admin::ServiceLine;
 use onefold_authz::{Action, Resource};
 use onefold_files::{FilePath, FileSystem, FilesError};
 use onefold_kv::RangeRequest;
 use onefold_pair::{Cause, Environment, Finding, ModuleId, Question};
 use onefold_types::Timestamp;
+use onefold_types::service::ServiceLine;
 use parking_lot::Mutex;
 
 use crate::context::Context;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use onefold_admin::{ServiceLine, ServiceReport};
 use onefold_pair::{
     Backup, BackupOutput, Base, Cause, ChannelId, Epoch, Inbound, Installed, Log, Mark, Message,
     ModuleId, Orders, Position, Primary, ReplicaId, Service, View,
 };
+use onefold_types::service::{ServiceLine, ServiceReport};
 use onefold_types::{NodeId, Timestamp};
 use onefold_worker::boxed;
 use parking_lot::Mutex;

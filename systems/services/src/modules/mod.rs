@@ -17,11 +17,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use onefold_admin::Compilation;
 use onefold_files::{FileSystem, FilesError};
 use onefold_pair::{Fault, ModuleId, Modules, Program};
 use onefold_transport::Peers;
 use onefold_types::NodeId;
+use onefold_types::service::Compilation;
 use onefold_worker::{spawn, try_blocking};
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};

@@ -12,10 +12,10 @@ use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
-use onefold_admin::Compilation;
 use onefold_pair::ModuleId;
 use onefold_transport::{Class, RemoteCode, RemoteError, Router};
 use onefold_types::NodeId;
+use onefold_types::service::Compilation;
 use tokio::sync::watch;
 
 use super::{ModuleStore, Phase};
