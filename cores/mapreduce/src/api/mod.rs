@@ -4,9 +4,11 @@ mod demands;
 mod error;
 pub mod limits;
 mod status;
+mod warnings;
 
 pub use demands::Demands;
 pub use error::MapReduceError;
 pub use status::{
     AttemptFailure, AttemptLog, Counters, JobId, JobSummary, Phase, TaskCounts, TaskKind, TaskName,
 };
+pub use warnings::{NotedFiles, Warnings};

@@ -16,6 +16,7 @@ mod pending;
 mod policy;
 mod schedule;
 mod scheduler;
+mod tally;
 mod task;
 mod workers;
 
@@ -26,4 +27,5 @@ pub use names::{AttemptId, WorkerId};
 pub use policy::Policy;
 pub use schedule::{Action, Job, MapSource, Outcome, Report};
 pub use scheduler::{AttemptName, AttemptReport, Heartbeat, Instructions, Scheduler, Work};
+pub use tally::Tally;
 pub use task::TaskRecord;

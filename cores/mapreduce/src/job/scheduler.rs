@@ -31,7 +31,7 @@ pub struct AttemptName {
 }
 
 /// What a worker says about one of its attempts.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AttemptReport {
     /// The attempt.
     pub name: AttemptName,
@@ -40,7 +40,7 @@ pub struct AttemptReport {
 }
 
 /// All that a worker has to say.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Heartbeat {
     /// Who.
     pub worker: WorkerId,

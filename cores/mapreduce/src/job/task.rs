@@ -1,14 +1,17 @@
 //! One task: its attempts and its result.
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use onefold_types::NodeId;
+use onefold_types::tagged::Record;
 use serde::{Deserialize, Serialize};
 
 use super::names::{AttemptId, WorkerId};
-use crate::api::{Counters, TaskName};
+use super::tally::Tally;
+use crate::api::TaskName;
 
-/// The durable fact that an attempt is a task's result.
+/// The durable fact that an attempt is a task's result. The names of its fields are a format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskRecord {
     /// The task.
@@ -17,8 +20,12 @@ pub struct TaskRecord {
     pub attempt: AttemptId,
     /// Where it ran; map output is there.
     pub worker: WorkerId,
-    /// What it counted.
-    pub counters: Counters,
+    /// Its counters and warnings.
+    pub tally: Box<Tally>,
+}
+
+impl Record for TaskRecord {
+    const NAME: &'static str = "the result of the task";
 }
 
 /// An attempt under way.
@@ -34,7 +41,7 @@ pub(super) struct Running {
 pub(super) struct Done {
     pub(super) attempt: AttemptId,
     pub(super) worker: WorkerId,
-    pub(super) counters: Counters,
+    pub(super) tally: Box<Tally>,
     /// Whether it is on record.
     pub(super) recorded: bool,
     /// Whether its output file has its final name.
@@ -44,8 +51,8 @@ pub(super) struct Done {
 #[derive(Debug, Default)]
 pub(super) struct Task {
     pub(super) done: Option<Done>,
-    /// The counters of its last result that was lost.
-    pub(super) lost_counters: Counters,
+    /// The tally of its last result that was lost.
+    pub(super) lost_tally: Option<Box<Tally>>,
     pub(super) running: BTreeMap<AttemptId, Running>,
     /// Attempts that are over, so that a report that comes twice counts once.
     pub(super) ended: BTreeSet<AttemptId>,

@@ -3,7 +3,7 @@
 use onefold_types::NodeId;
 
 use super::*;
-use crate::api::{Counters, JobId, TaskKind, TaskName};
+use crate::api::{JobId, TaskKind, TaskName};
 
 const TIMEOUT_MS: u64 = 3000;
 
@@ -50,7 +50,7 @@ fn started(instructions: &Instructions) -> Vec<TaskName> {
 }
 
 fn success() -> Report {
-    Report::Succeeded { counters: Counters::default() }
+    Report::Succeeded { tally: Box::default() }
 }
 
 fn failure() -> Report {
@@ -223,12 +223,8 @@ fn a_successor_runs_nothing_again_that_is_on_record_and_adopts_what_runs() {
 #[test]
 fn map_output_of_a_worker_that_does_not_come_back_is_made_again_by_a_successor() {
     let attempt = AttemptId { epoch: 1, number: 1 };
-    let record = TaskRecord {
-        task: TaskName::map(0),
-        attempt,
-        worker: worker(1),
-        counters: Counters::default(),
-    };
+    let record =
+        TaskRecord { task: TaskName::map(0), attempt, worker: worker(1), tally: Box::default() };
     let mut scheduler = Scheduler::new(0, 0, TIMEOUT_MS);
     let job = resumed(2, &[&[]], 1, vec![record.clone()]);
     scheduler.add_job(JobId(1), job, [record.worker]);
@@ -236,6 +232,32 @@ fn map_output_of_a_worker_that_does_not_come_back_is_made_again_by_a_successor()
     scheduler.tick(TIMEOUT_MS);
     let told = beat(&mut scheduler, worker(3), 1, &[]);
     assert_eq!(started(&told), [TaskName::map(0)]);
+}
+
+#[test]
+fn warnings_are_summed_put_on_record_and_taken_back_with_a_lost_map() {
+    let mut scheduler = scheduler(vec![(1, job(&[&[1], &[1]], 1))]);
+    let mut tally = Tally::default();
+    tally.warnings.skipped_records = 3;
+    tally.warnings.not_text.add("/b/a");
+    let report = Report::Succeeded { tally: Box::new(tally) };
+    let told = beat(&mut scheduler, worker(1), 2, &[]);
+    let reports = Vec::from_iter(told.start.iter().map(|work| (work.name, report.clone())));
+    // A report that comes twice counts once.
+    beat(&mut scheduler, worker(1), 2, &reports);
+    beat(&mut scheduler, worker(1), 2, &reports);
+    let warnings = scheduler.job(JobId(1)).unwrap().warnings().clone();
+    assert_eq!(warnings.skipped_records, 6);
+    assert_eq!(warnings.not_text.paths["/b/a"], 2);
+
+    let (records, _) = act(&mut scheduler);
+    assert_eq!(resumed(2, &[&[1], &[1]], 1, records).warnings(), &warnings);
+
+    scheduler.tick(TIMEOUT_MS);
+    let left = scheduler.job(JobId(1)).unwrap().warnings();
+    assert_eq!(left.skipped_records, 0);
+    assert_eq!(left.not_text.count, 0);
+    assert_eq!(left.not_text.paths["/b/a"], 0);
 }
 
 #[test]

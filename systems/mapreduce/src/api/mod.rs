@@ -29,7 +29,6 @@ pub(crate) use definition::RESERVED_NAME;
 pub use definition::{JobDefinition, JobProgram, ShippedFile, SideFile};
 pub use description::JobDescription;
 pub use listing::{JobPage, LogRequest};
-pub use notes::NotedFiles;
 pub(crate) use notes::{Note, is_bookkeeping};
 pub use onefold_mapreduce_core::api::*;
 #[cfg(feature = "engines")]
@@ -42,4 +41,3 @@ pub use state::JobState;
 pub(crate) use state::permille;
 pub(crate) use table::{Column, ColumnType, OutputTable};
 pub use timeline::{AttemptOutcome, AttemptSpan, JobTimeline};
-pub use warnings::Warnings;

@@ -77,7 +77,7 @@ impl JobState {
         self.failed_attempts = failed_attempts;
         self.failures = failures.cloned().collect();
         self.counters = job.counters().clone();
-        let mut warnings = Warnings::take_from(&mut self.counters);
+        let mut warnings = job.warnings().clone();
         for note in Note::ALL {
             *note.files(&mut warnings) = std::mem::take(note.files(&mut self.warnings));
         }
@@ -89,37 +89,30 @@ impl JobState {
         permille(&self.summary)
     }
 
-    /// The same state with each warning as its counter, which is how the command line shows it.
-    #[must_use]
-    pub fn with_warnings_as_counters(mut self) -> Self {
-        std::mem::take(&mut self.warnings).add_to(&mut self.counters);
-        self
-    }
-
     /// What somebody may see who may not read the job's data.
     ///
     /// The reasons of failures quote what tasks wrote, which may be data. So may the names of all counters but those
     /// that every job has: they are keys, files, or whatever the job's program chose.
     #[must_use]
     pub fn redacted(self) -> Self {
-        let state = self.with_warnings_as_counters();
-        let mut counters = state.counters;
+        let mut counters = self.counters;
         counters.0.retain(|group, _| group == Counters::TASK);
-        let warnings = Warnings::take_from(&mut counters);
-        let mut failures = state.failures;
+        let mut warnings = self.warnings;
+        warnings.retain_names(|_| false);
+        let mut failures = self.failures;
         for failure in &mut failures {
             REDACTED.clone_into(&mut failure.reason);
         }
         // Every field is named, so that a new one does not compile until somebody has decided who may see it.
         Self {
-            summary: state.summary,
-            output: state.output,
-            input_bytes: state.input_bytes,
+            summary: self.summary,
+            output: self.output,
+            input_bytes: self.input_bytes,
             counters,
-            failed_attempts: state.failed_attempts,
+            failed_attempts: self.failed_attempts,
             failures,
-            workers: state.workers,
-            error: state.error.map(|_| REDACTED.to_owned()),
+            workers: self.workers,
+            error: self.error.map(|_| REDACTED.to_owned()),
             warnings,
         }
     }

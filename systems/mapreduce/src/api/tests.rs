@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::*;
+use crate::compat::JobStatus;
 
 /// With a setting `later`, which this release does not know.
 const JOB: &[u8] = b"\
@@ -125,14 +126,15 @@ fn a_stored_state_is_read() {
 #[test]
 fn each_warning_is_a_counter_of_its_own() {
     let state: JobState = tagged::decode(STATE).unwrap();
-    let mut shown = state.clone().with_warnings_as_counters();
+    let shown = state.clone().with_warnings_as_counters();
     assert_eq!(shown.counters.get("task", "skipped_records"), 3);
     assert_eq!(shown.counters.get("task", "input_hidden"), 2);
     assert_eq!(shown.counters.get("task.files.input_hidden", "/b/_a"), 1);
     assert_eq!(shown.counters.get("task.large_keys", "k"), 9);
     assert_eq!(serde_json::to_value(&shown).unwrap().get("warnings"), None);
-    assert_eq!(Warnings::take_from(&mut shown.counters), state.warnings);
-    assert_eq!(shown.counters, state.counters);
+    let released = JobStatus::from(state.clone());
+    assert_eq!(serde_json::to_value(&shown).unwrap(), serde_json::to_value(&released).unwrap());
+    assert_eq!(JobState::from(released), state);
     assert!(state.warning_messages()[0].ends_with(": /b/_a and 1 more"));
 }
 

@@ -35,7 +35,8 @@ use crate::api::limits::{
     RECORD_BYTES_MAX, SORT_BYTES_DEFAULT, USER_COUNTERS_MAX,
 };
 use crate::api::{Counters, JobDefinition, JobId, TaskName, Warnings};
-use crate::job::{AttemptId, AttemptName, Report};
+use crate::compat::Form;
+use crate::job::{AttemptId, AttemptName, Report, Tally};
 
 /// Memory that one task may use for its data, and how many runs it reads at once.
 #[derive(Clone, Copy, Debug)]
@@ -86,6 +87,8 @@ pub(crate) struct Attempt {
     pub(crate) sandbox: Option<Arc<Sandbox>>,
     /// Whether it runs in its user's own process, whose environment its commands then inherit.
     pub(crate) is_local: bool,
+    /// The form in which it stores a checkpoint.
+    pub(crate) form: Form,
     /// How to stop it, and its signs of life.
     pub(crate) stop: Stop,
     /// Share of the input that was read, in thousandths.
@@ -121,6 +124,7 @@ impl Attempt {
             limits,
             sandbox: None,
             is_local: false,
+            form: Form::Tagged,
             stop: Stop::default(),
             progress: AtomicU64::new(0),
             log: Mutex::default(),
@@ -181,11 +185,11 @@ impl Attempt {
         self.warnings.lock()
     }
 
-    /// Its counters and its warnings, in the one form that reports and checkpoints have for both.
-    pub(crate) fn tally(&self) -> Counters {
-        let mut counters = self.lock_counters().clone();
-        self.lock_warnings().clone().add_to(&mut counters);
-        counters
+    /// Its counters and its warnings so far.
+    pub(crate) fn tally(&self) -> Tally {
+        let counters = self.lock_counters().clone();
+        let warnings = self.lock_warnings().clone();
+        Tally { counters, warnings }
     }
 }
 

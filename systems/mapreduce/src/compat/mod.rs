@@ -9,6 +9,8 @@
 mod adopt;
 mod checkpoint;
 mod convert;
+mod counted;
+mod form;
 mod record;
 mod setting;
 mod spec;
@@ -17,7 +19,9 @@ mod status;
 mod tests;
 
 pub(crate) use checkpoint::checkpoint_identity;
-pub(crate) use record::SpecRecord;
+pub(crate) use counted::{counters_of, tally_of};
+pub(crate) use form::Form;
+pub(crate) use record::{DoneRecord, SpecRecord};
 pub use setting::Setting;
 pub(crate) use setting::is_configured;
 pub use spec::{JobSpec, Program};

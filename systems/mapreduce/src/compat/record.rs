@@ -1,11 +1,13 @@
-//! A job as releases keep it in the system keyspace.
+//! A job and the results of its tasks as releases keep them in the system keyspace.
 
 use onefold_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::JobSpec;
+use super::counted::{counters_of, tally_of};
 use super::spec::MARKER;
-use crate::api::{JobDefinition, MapReduceError};
+use crate::api::{Counters, JobDefinition, MapReduceError, TaskName};
+use crate::job::{AttemptId, TaskRecord, WorkerId};
 
 /// A job as it was submitted.
 #[derive(Debug, Serialize, Deserialize)]
@@ -33,5 +35,28 @@ impl SpecRecord {
     pub(crate) fn into_job(mut self) -> Result<JobDefinition, MapReduceError> {
         self.spec.input.retain(|path| path != MARKER);
         self.spec.try_into()
+    }
+}
+
+/// A [`TaskRecord`] with its warnings among its counters.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct DoneRecord {
+    task: TaskName,
+    attempt: AttemptId,
+    worker: WorkerId,
+    counters: Counters,
+}
+
+impl From<TaskRecord> for DoneRecord {
+    fn from(record: TaskRecord) -> Self {
+        let TaskRecord { task, attempt, worker, tally } = record;
+        Self { task, attempt, worker, counters: counters_of(*tally) }
+    }
+}
+
+impl From<DoneRecord> for TaskRecord {
+    fn from(record: DoneRecord) -> Self {
+        let DoneRecord { task, attempt, worker, counters } = record;
+        Self { task, attempt, worker, tally: Box::new(tally_of(counters)) }
     }
 }

@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::api::{AttemptFailure, Counters, JobState, JobSummary, Warnings, permille};
+use super::counted::take_warnings;
+use crate::api::{AttemptFailure, Counters, JobState, JobSummary, permille};
 
 /// All that is known of a job; at most about two seconds old while it runs. [`JobState`] is the form that can grow.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,7 +46,7 @@ impl From<JobStatus> for JobState {
         state.summary = status.summary;
         state.input_bytes = status.input_bytes;
         state.counters = status.counters;
-        state.warnings = Warnings::take_from(&mut state.counters);
+        state.warnings = take_warnings(&mut state.counters);
         state.failed_attempts = status.failed_attempts;
         state.failures = status.failures;
         state.workers = status.workers;

@@ -15,8 +15,8 @@ use tokio_util::task::TaskTracker;
 use super::context::Context;
 use super::observer::{Leadership, Observed, Observer};
 use super::records::{COORDINATOR, CoordinatorRecord, encode};
+use super::sent::SentHeartbeat;
 use super::term::{Call, HeartbeatReply, Term};
-use crate::job::Heartbeat;
 
 /// Heartbeats that wait for the coordinator.
 const CALLS_MAX: usize = 1024;
@@ -53,10 +53,11 @@ impl Coordinator {
     /// say. `None` when it is not here.
     pub(crate) async fn heartbeat(
         &self,
-        heartbeat: Heartbeat,
+        heartbeat: SentHeartbeat,
         may_wait: bool,
     ) -> Option<HeartbeatReply> {
         let calls = self.calls.borrow().clone()?;
+        let heartbeat = heartbeat.open();
         let (reply, answer) = oneshot::channel();
         calls.send(Call { heartbeat, may_wait, reply }).await.ok()?;
         answer.await.ok()

@@ -5,9 +5,8 @@ use std::sync::Arc;
 use onefold_types::tagged::Tagged;
 use serde::{Deserialize, Serialize};
 
-use super::level::Form;
 use crate::api::{JobDefinition, MapReduceError};
-use crate::compat::JobSpec;
+use crate::compat::{Form, JobSpec};
 
 /// What an order says about its job. Cheap to clone.
 ///
@@ -27,6 +26,14 @@ impl HandedJob {
             Form::Released => Self::Released(Arc::new(job.try_into()?)),
             Form::Tagged => Self::Tagged(Tagged::new(job)),
         })
+    }
+
+    /// The form in which the worker answers. Nodes of any level read the released one.
+    pub(crate) fn form(&self) -> Form {
+        match self {
+            Self::Known | Self::Released(_) => Form::Released,
+            Self::Tagged(_) => Form::Tagged,
+        }
     }
 
     /// The job, or why it cannot be read; `None` if the worker has it already.
@@ -59,6 +66,7 @@ mod tests {
     fn releases_read_and_write_the_first_two_variants() {
         let spec = JobSpec::try_from(&sort()).unwrap();
         let released = HandedJob::new(&sort(), Form::Released).unwrap();
+        assert_eq!(released.form(), Form::Released);
         assert_eq!(resent::<Option<JobSpec>>(&released), Ok(Some(spec.clone())));
         assert_eq!(resent::<Option<JobSpec>>(&HandedJob::Known), Ok(None));
         assert_eq!(resent::<HandedJob>(&Some(spec)).unwrap().open(), Some(Ok(sort())));
@@ -69,6 +77,7 @@ mod tests {
     fn a_tagged_job_arrives_or_is_an_error() {
         let tagged = HandedJob::new(&sort(), Form::Tagged).unwrap();
         assert_eq!(resent::<HandedJob>(&tagged).unwrap().open(), Some(Ok(sort())));
+        assert_eq!(tagged.form(), Form::Tagged);
         let damaged = HandedJob::Tagged(Tagged::from_bytes(bytes::Bytes::new()));
         assert!(damaged.open().unwrap().unwrap_err().contains("damaged"));
     }

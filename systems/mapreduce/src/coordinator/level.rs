@@ -8,14 +8,7 @@ use onefold_types::Feature;
 use onefold_types::tagged::Record;
 
 use crate::api::{JobDefinition, MapReduceError};
-
-/// How a job and its state are stored and handed to workers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Form {
-    /// As releases 0.1.0 to 0.3.0 have them, to which the nodes may still go back.
-    Released,
-    Tagged,
-}
+use crate::compat::Form;
 
 type Question = dyn Fn(Feature) -> BoxFuture<'static, Result<bool, RemoteError>> + Send + Sync;
 

@@ -26,6 +26,7 @@ mod output;
 mod plan;
 mod records;
 mod select;
+mod sent;
 mod store;
 mod term;
 
@@ -35,5 +36,6 @@ pub use level::ClusterLevel;
 pub(crate) use observer::{Leadership, Observed};
 pub(crate) use output::OutputFolder;
 pub(crate) use select::find_files;
+pub(crate) use sent::{SentHeartbeat, SentReport};
 pub(crate) use store::Store;
 pub(crate) use term::{HeartbeatReply, WorkOrder, WorkOrderInput};

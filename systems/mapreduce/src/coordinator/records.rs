@@ -13,8 +13,8 @@
 //! mapreduce/garbage/JOB             the job's plan, splits and results are to be deleted
 //! ```
 //!
-//! A value is a byte for the version of its format and the record as postcard. From level 4 on, a job and its
-//! state are tagged values instead: `docs/formats/job.md`.
+//! A value is a byte for the version of its format and the record as postcard. From level 4 on, a job, its
+//! state and the results of its tasks are tagged values instead: `docs/formats/job.md`.
 
 use bytes::Bytes;
 use onefold_types::tagged::{self, Record};
@@ -22,9 +22,9 @@ use onefold_types::{Feature, NodeId, Timestamp, serialize_after};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::level::Form;
 use crate::api::{JobDefinition, JobId, JobState, MapReduceError, TaskKind, TaskName};
-use crate::compat::{JobStatus, SpecRecord};
+use crate::compat::{DoneRecord, Form, JobStatus, SpecRecord};
+use crate::job::TaskRecord;
 
 /// Version of all records that are not tagged.
 const VERSION: u8 = 1;
@@ -93,6 +93,22 @@ pub(super) fn decode_state(key: &[u8], value: &[u8]) -> Result<JobState, MapRedu
         return tagged::decode(value).map_err(|error| unreadable(key, &error));
     }
     decode::<JobStatus>(key, value).map(JobState::from)
+}
+
+/// The result of a task as a value.
+pub(super) fn encode_done(record: &TaskRecord, form: Form) -> Bytes {
+    match form {
+        Form::Released => encode(&DoneRecord::from(record.clone())),
+        Form::Tagged => tagged::encode(record),
+    }
+}
+
+/// A value in either form as the result that it is.
+pub(super) fn decode_done(key: &[u8], value: &[u8]) -> Result<TaskRecord, MapReduceError> {
+    if tagged::is_tagged(value) {
+        return tagged::decode(value).map_err(|error| unreadable(key, &error));
+    }
+    decode::<DoneRecord>(key, value).map(TaskRecord::from)
 }
 
 fn unreadable(key: &[u8], error: &dyn std::fmt::Display) -> MapReduceError {
@@ -233,6 +249,7 @@ pub(super) fn job_of(key: &[u8], prefix: &str) -> Option<JobId> {
 mod tests {
     use super::*;
     use crate::api::JobProgram;
+    use crate::job::{AttemptId, Tally, WorkerId};
 
     /// A sort as release 0.3.0 stores it.
     const RELEASED_SORT: &[u8] = b"\
@@ -248,6 +265,15 @@ mod tests {
         \xf6ioverwrite\xf4ksplit_bytes\x1a\x04\x00\x00\x00ltask_timeout\xa2dsecs\x19\x02Xenanos\x00h\
         settings\xa2linput_formatdtextewordsgunicodekenvironment\xa0efiles\x80jside_files\x80etoken\
         \x09isubmitted\x04";
+
+    /// The result of a task as release 0.3.0 stores it.
+    const RELEASED_DONE: &[u8] = b"\
+        \x01\x00\x03\x05\x01\x02\x09\x01\x04task\x02\x0coutput_bytes\x08\x0fskipped_records\x03";
+
+    const TAGGED_DONE: &[u8] = b"\
+        \xd9\xd9\xf7\x80\xa4dtask\xa2dkindcMapeindex\x03gattempt\xa2eepoch\x05fnumber\x01fworker\
+        \xa2dnode\x02kincarnation\x09etally\xa2hcounters\xa1dtask\xa1loutput_bytes\x08hwarnings\
+        \xa1oskipped_records\x03";
 
     fn sort() -> JobRecord {
         let job = JobDefinition::new(JobProgram::Sort, vec!["/b/in".to_owned()], "/b/out");
@@ -280,6 +306,26 @@ mod tests {
             let value = encode_state(&state, form);
             assert_eq!(decode::<JobStatus>(b"key", &value).is_ok(), form == Form::Released);
             assert_eq!(decode_state(b"key", &value), Ok(state.clone()));
+        }
+    }
+
+    #[test]
+    fn a_result_keeps_its_warnings_in_both_forms() {
+        let mut tally = Tally::default();
+        tally.counters.add("task", "output_bytes", 8);
+        tally.warnings.skipped_records = 3;
+        let record = TaskRecord {
+            task: TaskName::map(3),
+            attempt: AttemptId { epoch: 5, number: 1 },
+            worker: WorkerId { node: NodeId(2), incarnation: 9 },
+            tally: Box::new(tally),
+        };
+        assert_eq!(encode_done(&record, Form::Released), RELEASED_DONE);
+        let written = encode_done(&record, Form::Tagged);
+        assert!(tagged::is_tagged(&written));
+        for value in [RELEASED_DONE, TAGGED_DONE, &written[..]] {
+            assert_eq!(decode_done(b"key", value), Ok(record.clone()));
+            assert!(decode_done(b"key", &value[..value.len() - 1]).is_err());
         }
     }
 

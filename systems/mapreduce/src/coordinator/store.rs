@@ -13,14 +13,15 @@ use onefold_types::{Revision, Timestamp};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::level::{ClusterLevel, Form};
+use super::level::ClusterLevel;
 use super::records::{
     ACTIVE, ActiveRecord, COORDINATOR, GARBAGE, JobRecord, NEXT, PlanRecord, STATE, active_key,
-    decode, decode_state, done_key, done_prefix, encode, encode_state, garbage_key, job_of,
-    plan_key, spec_key, split_key, splits_prefix, state_key, token_key,
+    decode, decode_done, decode_state, done_key, done_prefix, encode, encode_done, encode_state,
+    garbage_key, job_of, plan_key, spec_key, split_key, splits_prefix, state_key, token_key,
 };
 use crate::api::limits::{JOBS_ACTIVE_MAX, JOBS_KEPT_MAX};
 use crate::api::{JobDefinition, JobId, JobPage, JobState, JobSummary, MapReduceError, Phase};
+use crate::compat::Form;
 use crate::input::MapInput;
 use crate::job::TaskRecord;
 
@@ -265,12 +266,12 @@ impl Store {
 
     /// All splits of a job.
     pub(super) async fn splits(&self, job: JobId) -> Result<Vec<MapInput>, MapReduceError> {
-        self.read_all(&splits_prefix(job), PAGE_SPLITS).await
+        self.read_all(&splits_prefix(job), PAGE_SPLITS, decode::<MapInput>).await
     }
 
     /// All results of a job.
     pub(super) async fn done(&self, job: JobId) -> Result<Vec<TaskRecord>, MapReduceError> {
-        self.read_all(&done_prefix(job), PAGE_RECORDS).await
+        self.read_all(&done_prefix(job), PAGE_RECORDS, decode_done).await
     }
 
     async fn find(&self, key: String) -> Result<Option<KeyValue>, MapReduceError> {
@@ -283,10 +284,11 @@ impl Store {
         found.map(|kv| decode(&kv.key, &kv.value)).transpose()
     }
 
-    async fn read_all<T: DeserializeOwned>(
+    async fn read_all<T>(
         &self,
         prefix: &str,
         page: u64,
+        decoder: fn(&[u8], &[u8]) -> Result<T, MapReduceError>,
     ) -> Result<Vec<T>, MapReduceError> {
         let mut request = RangeRequest::prefix(prefix.to_owned());
         request.limit = page;
@@ -294,7 +296,7 @@ impl Store {
         loop {
             let response = self.kv.range(request.clone()).await.map_err(failed)?;
             for KeyValue { key, value, .. } in &response.kvs {
-                records.push(decode(key, value)?);
+                records.push(decoder(key, value)?);
             }
             match response.kvs.last() {
                 Some(last) if response.more => request.key = behind(&last.key),
@@ -398,8 +400,8 @@ pub(super) fn put_plan(job: JobId, plan: &PlanRecord) -> Operation {
     Operation::Put(PutRequest::new(plan_key(job), plan.encode()))
 }
 
-pub(super) fn put_done(job: JobId, record: &TaskRecord) -> Operation {
-    put(done_key(job, record.task), record)
+pub(super) fn put_done(job: JobId, record: &TaskRecord, form: Form) -> Operation {
+    Operation::Put(PutRequest::new(done_key(job, record.task), encode_done(record, form)))
 }
 
 pub(super) fn put_status(status: &JobState, form: Form) -> Operation {

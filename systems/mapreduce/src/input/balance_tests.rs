@@ -7,7 +7,7 @@ use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
 use super::{MapInput, SplitPlanner};
-use crate::api::{Counters, FileRange, JobId, TaskKind};
+use crate::api::{FileRange, JobId, TaskKind};
 use crate::job::{
     Action, AttemptName, AttemptReport, Heartbeat, Job, Report, Scheduler, Work, WorkerId,
 };
@@ -78,7 +78,7 @@ fn heartbeat(node: NodeId, slots: u32, ends: &BTreeMap<AttemptName, u64>, step: 
         let report = if end > step {
             Report::Running { permille: 0 }
         } else {
-            Report::Succeeded { counters: Counters::default() }
+            Report::Succeeded { tally: Box::default() }
         };
         AttemptReport { name, report }
     };

@@ -22,8 +22,9 @@ use super::methods::{
 };
 use crate::api::{JobDefinition, JobId, MapReduceError};
 use crate::attempt::{TaskLimits, Timeline};
-use crate::coordinator::{ClusterLevel, Context, Coordinator, HeartbeatReply, Store};
-use crate::job::Heartbeat;
+use crate::coordinator::{
+    ClusterLevel, Context, Coordinator, HeartbeatReply, SentHeartbeat, Store,
+};
 use crate::timing::Timing;
 use crate::worker::{
     FetchManyMethod, FetchMethod, HeartbeatMethod, PollMethod, Protection, Worker, WorkerConfig,
@@ -281,7 +282,7 @@ impl MapReduceNode {
 
 async fn answer_heartbeat(
     coordinator: Coordinator,
-    heartbeat: Heartbeat,
+    heartbeat: SentHeartbeat,
     may_wait: bool,
 ) -> Result<HeartbeatReply, RemoteError> {
     let reason = "the coordinator is not here, or not ready";

@@ -6,21 +6,26 @@
 use std::path::Path;
 
 use onefold_cipher::Vault;
-use onefold_types::tagged;
+use onefold_types::tagged::{self, Tagged};
 
 use crate::api::limits::COUNTER_NAME_BYTES_MAX;
 use crate::api::{Counters, JobDefinition, JobProgram, JobSettings};
 use crate::attempt::{
     Attempt, InputFile, OutputFile, TaskError, TaskFiles, download, temporary_name, upload,
 };
-use crate::compat::checkpoint_identity;
+use crate::compat::{Form, checkpoint_identity, counters_of, tally_of};
 use crate::input::MapInput;
+use crate::job::Tally;
 use crate::shuffle::Run;
 
 const VERSION: u8 = 1;
 
-/// Most bytes of a checkpoint's counters.
-const COUNTERS_BYTES_MAX: u64 = 128 << 10;
+/// Most bytes of a checkpoint's tally.
+const HEAD_BYTES_MAX: u64 = 128 << 10;
+
+/// What stands before a tagged tally. Release 0.3.0 takes it for more groups of counters than a head can hold, and
+/// so maps the input again.
+const TAGGED_MARK: [u8; 4] = [0xff, 0xff, 0xff, 0x7f];
 
 /// The place of one task's result.
 pub(super) struct Checkpoint<'a> {
@@ -57,10 +62,8 @@ impl<'a> Checkpoint<'a> {
     pub(super) fn restore(&self, output: &Path) -> Result<bool, TaskError> {
         let Self { attempt, files, path } = self;
         let Some(stored) = files.open_path(path)? else { return Ok(false) };
-        let head = stored.read_all(0..COUNTERS_BYTES_MAX)?;
-        let Ok((counters, rest)) = postcard::take_from_bytes::<Counters>(&head) else {
-            return Ok(false);
-        };
+        let head = stored.read_all(0..HEAD_BYTES_MAX)?;
+        let Some((tally, rest)) = take_head(&head) else { return Ok(false) };
         let start = (head.len() - rest.len()) as u64;
         if attempt.reduces == 0 {
             self.copy(&*stored, start, files.create(&self.part())?)?;
@@ -77,7 +80,8 @@ impl<'a> Checkpoint<'a> {
                 return Ok(false);
             }
         }
-        // The job's user can write this file, and counters end up in the system keyspace.
+        let Tally { counters, mut warnings } = tally;
+        // The job's user can write this file, and its tally ends up in the system keyspace.
         for (group, names) in &counters.0 {
             for (name, &amount) in
                 names.iter().filter(|it| it.0.len().max(group.len()) <= COUNTER_NAME_BYTES_MAX)
@@ -85,6 +89,8 @@ impl<'a> Checkpoint<'a> {
                 attempt.lock_counters().add(group, name, amount);
             }
         }
+        warnings.retain_names(|name| name.len() <= COUNTER_NAME_BYTES_MAX);
+        attempt.lock_warnings().merge(&warnings);
         attempt.lock_warnings().resumed_maps = 1;
         Ok(true)
     }
@@ -95,9 +101,9 @@ impl<'a> Checkpoint<'a> {
         if attempt.lock_warnings().skipped_records > 0 {
             return Ok(());
         }
-        let counters = attempt.tally();
+        let head = encode_head(attempt.tally(), attempt.form);
         let mut target = files.create(path)?;
-        target.write(postcard::to_allocvec(&counters).expect("plain data serializes").into())?;
+        target.write(head.into())?;
         if attempt.reduces > 0 {
             return upload(output, target, &attempt.stop);
         }
@@ -123,6 +129,25 @@ impl<'a> Checkpoint<'a> {
     }
 }
 
+/// What a checkpoint begins with.
+fn encode_head(tally: Tally, form: Form) -> Vec<u8> {
+    let head = match form {
+        Form::Released => postcard::to_allocvec(&counters_of(tally)),
+        Form::Tagged => postcard::to_allocvec(&(TAGGED_MARK, Tagged::new(&tally))),
+    };
+    head.expect("plain data serializes")
+}
+
+/// The tally in either form, and the bytes behind it. `None` if it cannot be read: the task is then made anew.
+fn take_head(bytes: &[u8]) -> Option<(Tally, &[u8])> {
+    if let Some(marked) = bytes.strip_prefix(&TAGGED_MARK) {
+        let (tally, rest) = postcard::take_from_bytes::<Tagged<Tally>>(marked).ok()?;
+        return Some((tally.decode().ok()?, rest));
+    }
+    let (counters, rest) = postcard::take_from_bytes::<Counters>(bytes).ok()?;
+    Some((tally_of(counters), rest))
+}
+
 /// A job without all that cannot change what a map task makes of its input. A new setting counts unless it is
 /// left out here.
 fn mapping_of(job: &JobDefinition) -> JobDefinition {
@@ -142,5 +167,32 @@ fn mapping_of(job: &JobDefinition) -> JobDefinition {
         environment: job.environment.clone(),
         user: job.user.clone(),
         ..JobDefinition::new(program, Vec::new(), "")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const RELEASED: &[u8] = b"\
+        \x01\x04task\x02\x0coutput_bytes\x08\x0fskipped_records\x03";
+
+    const TAGGED: &[u8] = b"\
+        \xff\xff\xff\x7f>\xd9\xd9\xf7\x80\xa2hcounters\xa1dtask\xa1loutput_bytes\x08hwarnings\
+        \xa1oskipped_records\x03";
+
+    #[test]
+    fn a_head_is_read_in_both_forms_and_no_release_misreads_the_tagged_one() {
+        let mut tally = Tally::default();
+        tally.counters.add("task", "output_bytes", 8);
+        tally.warnings.skipped_records = 3;
+        assert_eq!(encode_head(tally.clone(), Form::Released), RELEASED);
+        let written = encode_head(tally.clone(), Form::Tagged);
+        for head in [RELEASED, TAGGED, written.as_slice()] {
+            let checkpoint = [head, b"run".as_slice()].concat();
+            assert_eq!(take_head(&checkpoint), Some((tally.clone(), b"run".as_slice())));
+            assert_eq!(take_head(&head[..head.len() - 1]), None);
+        }
+        assert!(postcard::take_from_bytes::<Counters>(&written).is_err());
     }
 }

@@ -45,7 +45,7 @@ pub(crate) fn execute(
     let result = serve_during(attempt, files, || catch_unwind(work));
     attempt.count_time(timer, began);
     match result {
-        Ok(Ok(())) => Report::Succeeded { counters: attempt.tally() },
+        Ok(Ok(())) => Report::Succeeded { tally: Box::new(attempt.tally()) },
         Ok(Err(error)) => report_of(error, sources),
         // The panic itself is in the node's log.
         Err(_) => Report::Failed { reason: "the task panicked".to_owned(), by_user: false },

@@ -29,8 +29,11 @@ use super::{HeartbeatMethod, PollMethod};
 use crate::api::limits::{LOG_BYTES_MAX, LOGS_ANSWER_BYTES_MAX};
 use crate::api::{AttemptLog, AttemptSpan, JobDefinition, JobId, LogRequest, MapReduceError};
 use crate::attempt::{Attempt, Running, TaskLimits, Timeline};
-use crate::coordinator::{Coordinator, HeartbeatReply, Leadership, Observed, WorkOrder};
-use crate::job::{AttemptName, AttemptReport, Heartbeat, Report, WorkerId};
+use crate::compat::Form;
+use crate::coordinator::{
+    Coordinator, HeartbeatReply, Leadership, Observed, SentHeartbeat, SentReport, WorkOrder,
+};
+use crate::job::{AttemptName, Report, WorkerId};
 use crate::timing::{Timing, wall_clock};
 
 /// How long a heartbeat may take, a long poll included.
@@ -163,6 +166,8 @@ impl Worker {
 struct KnownJob {
     /// The job, or why this node cannot read it.
     spec: Result<Arc<JobDefinition>, String>,
+    /// The form in which it came, and in which its attempts report.
+    form: Form,
     /// All attempts so far: an answer that comes late may name one again.
     started: BTreeSet<AttemptName>,
 }
@@ -181,7 +186,7 @@ impl Link {
     async fn send(
         &mut self,
         to: Leadership,
-        heartbeat: Heartbeat,
+        heartbeat: SentHeartbeat,
         may_wait: bool,
     ) -> Option<HeartbeatReply> {
         if to.node == self.me {
@@ -286,17 +291,25 @@ impl Loop {
         }
     }
 
-    fn heartbeat(&self) -> Heartbeat {
-        let running = self.running.iter();
-        let running = running.map(|(&name, it)| AttemptReport { name, report: it.report() });
-        let over = self.over.iter();
-        let over = over.map(|(&name, report)| AttemptReport { name, report: report.clone() });
-        Heartbeat {
+    fn heartbeat(&self) -> SentHeartbeat {
+        let mut attempts = Vec::new();
+        for (&name, running) in &self.running {
+            attempts.push((name, self.to_send(name, running.report())));
+        }
+        for (&name, report) in &self.over {
+            attempts.push((name, self.to_send(name, report.clone())));
+        }
+        SentHeartbeat {
             worker: self.executor.me,
             slots: self.slots,
-            attempts: running.chain(over).collect(),
+            attempts,
             jobs: self.jobs.keys().copied().collect(),
         }
+    }
+
+    fn to_send(&self, name: AttemptName, report: Report) -> SentReport {
+        let form = self.jobs.get(&name.job).map_or(Form::Released, |job| job.form);
+        SentReport::new(report, form)
     }
 
     fn follow(&mut self, reply: HeartbeatReply) {
@@ -338,8 +351,10 @@ impl Loop {
 
     fn start(&mut self, order: WorkOrder) {
         let WorkOrder { name, job, maps, reduces, input } = order;
+        let handed_as = job.form();
         if let Some(spec) = job.open() {
-            let known = KnownJob { spec: spec.map(Arc::new), started: BTreeSet::new() };
+            let known =
+                KnownJob { spec: spec.map(Arc::new), form: handed_as, started: BTreeSet::new() };
             self.jobs.entry(name.job).or_insert(known);
         }
         // Without a description it was meant for a worker that knew the job.
@@ -359,6 +374,7 @@ impl Loop {
         let scratch = self.executor.folder.scratch(name);
         let attempt = Arc::new(Attempt {
             sandbox: self.sandbox.clone(),
+            form: job.form,
             ..Attempt::new(name, spec, maps, reduces, scratch, self.limits)
         });
         tracing::debug!(attempt = attempt.name(), "starting an attempt");

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use onefold_mapreduce_core::api::{Counters, JobId, TaskKind, TaskName};
+use onefold_mapreduce_core::api::{JobId, TaskKind, TaskName};
 use onefold_mapreduce_core::job::{
-    AttemptName, AttemptReport, Heartbeat, Instructions, MapSource, Report, Work, WorkerId,
+    AttemptName, AttemptReport, Heartbeat, Instructions, MapSource, Report, Tally, Work, WorkerId,
 };
 use onefold_types::NodeId;
 
@@ -180,8 +180,8 @@ impl World {
         } else {
             self.workers[node].map_outputs.insert(name, content);
         }
-        let mut counters = Counters::default();
-        counters.add(COUNTER, COUNTER, 1);
-        Report::Succeeded { counters }
+        let mut tally = Tally::default();
+        tally.counters.add(COUNTER, COUNTER, 1);
+        Report::Succeeded { tally: Box::new(tally) }
     }
 }

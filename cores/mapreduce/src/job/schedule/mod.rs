@@ -6,6 +6,7 @@ mod invariants;
 mod progress;
 mod straggler;
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -17,6 +18,7 @@ use crate::api::{AttemptFailure, Counters, TaskKind, TaskName};
 use crate::job::names::{AttemptId, WorkerId};
 use crate::job::pending::Pending;
 use crate::job::policy::Policy;
+use crate::job::tally::Tally;
 use crate::job::task::{Done, Running, Task, TaskRecord};
 pub(crate) use choice::Availability;
 
@@ -24,7 +26,7 @@ pub(crate) use choice::Availability;
 const DURATIONS_MAX: usize = 1000;
 
 /// What a worker tells about one of its attempts.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Report {
     /// It is under way.
     Running {
@@ -33,8 +35,8 @@ pub enum Report {
     },
     /// Its result is complete.
     Succeeded {
-        /// What it counted.
-        counters: Counters,
+        /// Its counters and warnings.
+        tally: Box<Tally>,
     },
     /// It failed.
     Failed {
@@ -128,7 +130,8 @@ pub struct Job {
     /// All attempts under way with the times of their starts, the oldest first.
     by_age: BTreeSet<(u64, TaskName, AttemptId)>,
     durations: [VecDeque<u64>; 2],
-    counters: Counters,
+    /// The sum over the tasks that are done.
+    tally: Tally,
     failed_attempts: u32,
     failures: VecDeque<AttemptFailure>,
     ended: bool,
@@ -162,7 +165,7 @@ impl Job {
             workers: BTreeMap::new(),
             by_age: BTreeSet::new(),
             durations: Default::default(),
-            counters: Counters::default(),
+            tally: Tally::default(),
             failed_attempts: 0,
             failures: VecDeque::new(),
             ended: false,
@@ -256,7 +259,7 @@ impl Job {
                     running.permille = permille.min(1000);
                 }
             }
-            Report::Succeeded { counters } => self.succeed(task, attempt, worker, counters),
+            Report::Succeeded { tally } => self.succeed(task, attempt, worker, tally),
             Report::Failed { reason, by_user } => {
                 self.fail(task, attempt, worker, reason, by_user);
             }
@@ -450,7 +453,7 @@ impl Job {
         task: TaskName,
         attempt: AttemptId,
         worker: WorkerId,
-        mut counters: Counters,
+        mut tally: Box<Tally>,
     ) {
         let running = self.finish_attempt(task, attempt);
         if self.task_mut(task).done.is_some() {
@@ -458,7 +461,7 @@ impl Job {
             return;
         }
         if task.kind == TaskKind::Map && self.hosts[task.index as usize].contains(&worker.node) {
-            counters.add(Counters::TASK, "data_local_maps", 1);
+            tally.counters.add(Counters::TASK, "data_local_maps", 1);
         }
         if let Some(running) = running {
             let durations = &mut self.durations[task.kind as usize];
@@ -467,18 +470,19 @@ impl Job {
                 durations.pop_front();
             }
         }
-        self.set_done(TaskRecord { task, attempt, worker, counters: counters.clone() }, false);
-        self.actions.push(Action::Record(TaskRecord { task, attempt, worker, counters }));
+        let record = TaskRecord { task, attempt, worker, tally };
+        self.set_done(record.clone(), false);
+        self.actions.push(Action::Record(record));
         self.give_up_attempts(task);
     }
 
     fn set_done(&mut self, record: TaskRecord, recorded: bool) {
-        let TaskRecord { task, attempt, worker, counters } = record;
+        let TaskRecord { task, attempt, worker, tally } = record;
         self.unqueue(task);
-        self.counters.merge(&counters);
+        self.tally.merge(&tally);
         self.maps_done += u32::from(task.kind == TaskKind::Map);
         self.reduces_done += u32::from(task.kind == TaskKind::Reduce);
-        let done = Done { attempt, worker, counters, recorded, committed: false };
+        let done = Done { attempt, worker, tally, recorded, committed: false };
         let before = self.task_mut(task).done.replace(done);
         assert!(before.is_none(), "{task} was done twice");
         assert!(self.maps_done as usize <= self.maps.len(), "more maps are done than there are");
@@ -508,8 +512,8 @@ impl Job {
         let state = self.task_mut(task);
         let Some(done) = state.done.take() else { return };
         state.ended.insert(done.attempt);
-        self.counters.subtract(&done.counters);
-        self.task_mut(task).lost_counters = done.counters;
+        self.tally.subtract(&done.tally);
+        self.task_mut(task).lost_tally = Some(done.tally);
         self.maps_done -= u32::from(task.kind == TaskKind::Map);
         self.reduces_done -= u32::from(task.kind == TaskKind::Reduce);
         self.make_pending_if_idle(task);
@@ -535,7 +539,9 @@ impl Job {
         if self.is_complete() {
             // Map output that was lost after all reducers had fetched it is in the result.
             for map in self.maps.iter().filter(|map| map.done.is_none()) {
-                self.counters.merge(&map.lost_counters);
+                if let Some(lost) = &map.lost_tally {
+                    self.tally.merge(lost);
+                }
             }
             self.end(Outcome::Succeeded);
         }

@@ -1,7 +1,7 @@
 //! How far the job is, for people.
 
 use super::{Job, Task};
-use crate::api::{AttemptFailure, Counters, Phase, TaskCounts, TaskKind};
+use crate::api::{AttemptFailure, Counters, Phase, TaskCounts, TaskKind, Warnings};
 
 impl Job {
     /// Where the job is, as long as it has not ended.
@@ -34,7 +34,12 @@ impl Job {
 
     /// Sums over the tasks that are done.
     pub fn counters(&self) -> &Counters {
-        &self.counters
+        &self.tally.counters
+    }
+
+    /// The warnings of the tasks that are done.
+    pub fn warnings(&self) -> &Warnings {
+        &self.tally.warnings
     }
 
     /// Attempts that failed, and the first and the latest of them.

@@ -23,10 +23,10 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::context::Context;
 use super::handed::HandedJob;
-use super::level::Form;
 use super::output::{Committed, OutputFolder};
 use super::records::{ACTIVE, PlanRecord};
 use crate::api::{JobDefinition, JobId, JobState, TaskName};
+use crate::compat::Form;
 use crate::input::MapInput;
 use crate::job::{Action, AttemptId, AttemptName, Job, MapSource, Outcome, Scheduler, WorkerId};
 pub(super) use heartbeats::Call;
@@ -88,7 +88,7 @@ pub(crate) enum WorkOrderInput {
 /// A job whose tasks run.
 struct ActiveJob {
     spec: Arc<JobDefinition>,
-    /// The form in which its state is written.
+    /// The form in which its state and the results of its tasks are written.
     form: Form,
     /// The job as workers get it.
     handed: HandedJob,
@@ -354,7 +354,8 @@ impl Term {
                 Action::Record(record) => {
                     let job = self.scheduler.job(id);
                     let has_output = job.is_some_and(|job| job.has_output(record.task));
-                    self.writes.record(id, record, has_output);
+                    let form = self.jobs.get(&id).map_or(Form::Released, |active| active.form);
+                    self.writes.record(id, &record, form, has_output);
                 }
                 Action::Commit { task, attempt } => self.commit(id, task, attempt),
                 Action::End(outcome) => {

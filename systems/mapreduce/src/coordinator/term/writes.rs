@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::{Done, RETRY_PAUSE, Term};
 use crate::api::{JobId, JobState, TaskName};
-use crate::coordinator::level::Form;
+use crate::compat::Form;
 use crate::coordinator::store::{FencedError, put_done, put_end, put_status};
 use crate::job::{AttemptId, TaskRecord};
 
@@ -29,37 +29,37 @@ pub(super) enum Note {
     Ended(JobId),
 }
 
+/// Operations that belong into one transaction, and what follows from them.
+type Write = (Vec<Operation>, Note);
+
 /// Records that are to be written, in order. There is at most one of each task and a few of each
 /// job, so it is as bounded as these are.
 #[derive(Default)]
 pub(super) struct Writes {
-    waiting: std::collections::VecDeque<(Vec<Operation>, Note)>,
+    waiting: std::collections::VecDeque<Write>,
     /// Records that wait for the next report of progress.
-    deferred: Vec<(JobId, TaskRecord)>,
+    deferred: Vec<(JobId, Write)>,
     is_writing: bool,
 }
 
 impl Writes {
     /// Takes a task's result. One that `has_output` is committed only when it is on record.
-    pub(super) fn record(&mut self, job: JobId, record: TaskRecord, has_output: bool) {
+    pub(super) fn record(&mut self, job: JobId, record: &TaskRecord, form: Form, has_output: bool) {
+        let note = Note::Recorded { job, task: record.task, attempt: record.attempt };
+        let write = (vec![put_done(job, record, form)], note);
         if has_output {
             // A successor that finds all output on record must find the counters of the maps too.
             self.queue_deferred();
-            self.queue(job, &record);
+            self.waiting.push_back(write);
         } else {
-            self.deferred.push((job, record));
+            self.deferred.push((job, write));
         }
     }
 
     fn queue_deferred(&mut self) {
-        for (job, record) in std::mem::take(&mut self.deferred) {
-            self.queue(job, &record);
+        for (_, write) in std::mem::take(&mut self.deferred) {
+            self.waiting.push_back(write);
         }
-    }
-
-    fn queue(&mut self, job: JobId, record: &TaskRecord) {
-        let note = Note::Recorded { job, task: record.task, attempt: record.attempt };
-        self.waiting.push_back((vec![put_done(job, record)], note));
     }
 
     pub(super) fn status(&mut self, status: &JobState, form: Form) {
@@ -190,13 +190,12 @@ mod tests {
     use onefold_types::{NodeId, Timestamp};
 
     use super::*;
-    use crate::api::Counters;
     use crate::job::WorkerId;
 
     fn record(task: TaskName) -> TaskRecord {
         let attempt = AttemptId { epoch: 1, number: 1 };
         let worker = WorkerId { node: NodeId(1), incarnation: 1 };
-        TaskRecord { task, attempt, worker, counters: Counters::default() }
+        TaskRecord { task, attempt, worker, tally: Box::default() }
     }
 
     /// The operations of each transaction that is due.
@@ -208,12 +207,14 @@ mod tests {
     #[test]
     fn map_records_are_written_together_and_never_after_the_end() {
         let (mut writes, job) = (Writes::default(), JobId(1));
-        (0..250).for_each(|index| writes.record(job, record(TaskName::map(index)), false));
+        for index in 0..250 {
+            writes.record(job, &record(TaskName::map(index)), Form::Tagged, false);
+        }
         assert!(writes.is_idle());
-        writes.record(job, record(TaskName::reduce(0)), true);
+        writes.record(job, &record(TaskName::reduce(0)), Form::Tagged, true);
         assert_eq!(transactions(&mut writes), [100, 100, 51]);
 
-        writes.record(job, record(TaskName::map(250)), false);
+        writes.record(job, &record(TaskName::map(250)), Form::Tagged, false);
         let status = JobState::new(job, "wordcount", "/b/out", Timestamp(0));
         writes.end(&status, Form::Tagged);
         writes.queue_deferred();

@@ -56,12 +56,14 @@ async fn the_level_chooses_the_form_whichever_call_is_made() {
     let cluster = Cluster::start(2).await;
     cluster.put("in/a", "1\n2\n3\n4\n5\n").await;
     cluster.put("in/_hidden", "6\n").await;
-    let mapper = r#"echo "[$mapreduce_job_cache_files]$onefold_input_lines_per_map""#;
+    let mapper = r#"echo reporter:counter:malformed >&2; echo "[$mapreduce_job_cache_files]$onefold_input_lines_per_map""#;
     for level in [LEVEL_OF_0_3, LEVEL] {
         cluster.set_level(level);
         let typed = succeed(&cluster, job(mapper)).await;
         assert_eq!(cluster.output().await, ["[]1"; 5]);
         assert_eq!(typed.warnings.hidden.count, 1);
+        assert_eq!(typed.warnings.refused_counts, 5);
+        assert_eq!(typed.counters.get("task", "refused_counter_lines"), 0);
 
         let mut released = spec(streaming(mapper, None));
         released.reducers = Some(0);
@@ -70,6 +72,7 @@ async fn the_level_chooses_the_form_whichever_call_is_made() {
         let released = cluster.succeed(released).await;
         assert_eq!(cluster.output().await, ["[]1"; 5]);
         assert_eq!(released.counters.get("task", "input_hidden"), 1);
+        assert_eq!(released.counters.get("task", "refused_counter_lines"), 5);
 
         for job in [typed.summary.job, released.summary.job] {
             assert_eq!(is_tagged(&record(&cluster, "spec", job).await), level == LEVEL);
