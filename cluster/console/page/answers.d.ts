@@ -192,7 +192,7 @@ interface Job {
   started: number | null;
   ended: number | null;
 }
-interface JobStatus {
+interface JobState {
   summary: Job;
   output: string;
   input_bytes: number;
@@ -333,7 +333,7 @@ interface Calls {
   "call/keyspace.create": [{ name: string; limits: {} }, Keyspace];
   "call/keyspace.delete": [string, null];
   "call/mapreduce.list": [number | null, { jobs: Job[]; next: number | null }];
-  "call/mapreduce.status": [number, JobStatus];
+  "call/mapreduce.status": [number, JobState];
   "call/mapreduce.timeline": [number, Timeline];
   "call/mapreduce.describe": [number, { user: string | null; commands: [string, string][]; input: string[] }];
   "call/mapreduce.logs": [

@@ -7,11 +7,12 @@ use hyper::StatusCode;
 use onefold_admin::*;
 use onefold_files::{FilePath, FileSystem, NativeFiles, RemoteFiles};
 use onefold_mapreduce::methods::{
-    CancelMethod, DescribeMethod, ListMethod, LogsMethod, StatusMethod, TimelineMethod,
+    CancelMethod, DescribeMethod, ListMethod, LogsMethod, StateMethod, StateRequest, TimelineMethod,
 };
 use onefold_standby::api::{GetStandby, Status as Sites};
 use onefold_transport::{Class, Method, Peers, RequestContext, methods};
 use onefold_types::NodeId;
+use onefold_types::tagged::Tagged;
 use serde_json::json;
 
 use crate::front::ApiRequest;
@@ -72,7 +73,7 @@ impl Calls {
         pass_on!(GetPlacement, GetEvents, GetBusiestBuckets);
         pass_on!(GetBackupSchedule, ReadAudit);
         pass_on!(ListKeyspaces, CreateKeyspace, DeleteKeyspace);
-        pass_on!(ListMethod, StatusMethod, TimelineMethod, LogsMethod, CancelMethod);
+        pass_on!(ListMethod, TimelineMethod, LogsMethod, CancelMethod);
         pass_on!(DescribeMethod);
         pass_on!(ListServices, GetServiceLog, MoveService, RemoveService);
         pass_on!(ListRights, AddUser, RemoveUser, RemoveGroup, ChangeRights);
@@ -85,6 +86,12 @@ impl Calls {
                 json(&health::for_page(report, parse(body)?))
             }
             GetStandby::NAME => json(&with_ids_as_text(&self.ask::<GetStandby>(&()).await?)),
+            StateMethod::NAME => {
+                let request = Tagged::new(&StateRequest::new(parse(body)?));
+                let answer = self.ask::<StateMethod>(&request).await?;
+                let state = answer.decode().map_err(Refusal::unavailable)?;
+                json(&state.with_warnings_as_counters())
+            }
             "files.buckets" => json(&files.list_buckets().await.map_err(Refusal::unavailable)?),
             "files.totals" => {
                 let path: FilePath = parse::<String>(body)?.parse().map_err(Refusal::invalid)?;

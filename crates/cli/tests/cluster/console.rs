@@ -210,6 +210,8 @@ fn users_get_what_their_commands_would_and_their_files_run_nowhere() {
     );
     ann.post("call/health", json!(null)).is(403, "role member");
     ann.post("call/console.history", json!({ "seconds": 1 })).is(403, "role member");
+    ann.post("call/mapreduce.status", json!(1)).is(403, "has no job");
+    root.post("call/mapreduce.status", json!(1)).is(404, "job-000001");
     ann.post("call/mapreduce.timeline", json!(1)).is(403, "has no job");
     ann.post("call/mapreduce.describe", json!(1)).is(403, "has no job");
     ann.post("call/user.remove", json!("ann")).is(403, "role member");

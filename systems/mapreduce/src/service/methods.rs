@@ -61,6 +61,13 @@ pub struct StateRequest {
     pub job: JobId,
 }
 
+impl StateRequest {
+    /// Asks for all that is known of a job.
+    pub fn new(job: JobId) -> Self {
+        Self { job }
+    }
+}
+
 impl Record for StateRequest {
     const NAME: &'static str = "the question about a job";
 }
