@@ -1,5 +1,7 @@
 //! The house rules that a program can check.
 
+#[path = "tidy/circles.rs"]
+mod circles;
 #[path = "tidy/graph.rs"]
 mod graph;
 #[path = "tidy/pages.rs"]
