@@ -19,7 +19,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep};
 
 use super::DEADLINE;
-use super::detour::Detour;
+use super::fallback::Fallback;
 use super::holders::{Answer, Holders, LookUp, LookUpMany, Proposal, Propose, wait_of};
 use crate::api::{FilesError, Response};
 
@@ -32,7 +32,7 @@ const LOOK_PAUSE: Duration = Duration::from_millis(5);
 pub(crate) struct GroupAccess {
     id: GroupId,
     holders: Arc<Holders>,
-    pub(super) detour: Detour,
+    pub(super) fallback: Fallback,
     /// Of the root, which finds its own holders and leader.
     routed: Option<RoutedGroup>,
     route: watch::Receiver<Route>,
@@ -48,7 +48,7 @@ impl GroupAccess {
         Self {
             id,
             holders: Arc::new(Holders::new(id, peers.clone(), route.clone())),
-            detour: Detour::new(id, peers),
+            fallback: Fallback::new(id, peers),
             routed: None,
             route,
             replica: OnceLock::new(),
@@ -98,7 +98,7 @@ impl GroupAccess {
         let (until, mut doubt) = (Instant::now() + DEADLINE, None);
         let outcome = loop {
             let holders = match self.local() {
-                Some(replica) if self.detour.is_cut_off(replica) => &self.detour.holders,
+                Some(replica) if self.fallback.is_cut_off(replica) => &self.fallback.holders,
                 Some(replica) => {
                     let left = until.saturating_duration_since(Instant::now());
                     break replica
@@ -212,12 +212,12 @@ impl GroupAccess {
     ) -> Option<Answer> {
         let replica = self.local()?;
         // The root is where the system group is, so a node that is cut off from it loses its leases.
-        let has_detour = self.routed.is_none();
-        let detour = self.detour.look_up(replica, lookup, consistency, seen, until);
+        let has_fallback = self.routed.is_none();
+        let fallback = self.fallback.look_up(replica, lookup, consistency, seen, until);
         tokio::select! {
             biased;
             answer = self.answer_here(lookup, consistency, seen) => answer,
-            answer = detour, if has_detour => Some(answer),
+            answer = fallback, if has_fallback => Some(answer),
         }
     }
 

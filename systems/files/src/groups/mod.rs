@@ -2,17 +2,17 @@
 //! [`Router`](onefold_files_client::router::Router).
 //!
 //! ```text
-//! detour  other holders, when this node's replica hears no leader
-//! full    what a group does when its nodes have no room
-//! group   commands and reads of one group, here or at a holder
-//! holders the calls to those
-//! load    how many requests each bucket gets
-//! voters  who votes in each group
-//! work    what this node does for the groups that it leads
+//! fallback  other holders, when this node's replica hears no leader
+//! full      what a group does when its nodes have no room
+//! group     commands and reads of one group, here or at a holder
+//! holders   the calls to those
+//! load      how many requests each bucket gets
+//! voters    who votes in each group
+//! work      what this node does for the groups that it leads
 //! ```
 
 mod census;
-mod detour;
+mod fallback;
 mod full;
 mod group;
 mod holders;
@@ -122,7 +122,7 @@ impl NamespaceGroups {
     pub fn place(&self, places: Vec<GroupPlace>, next_number: u64) {
         for place in &places {
             let access = self.access(place.group);
-            access.detour.set_holders(self.in_turn(&place.holders));
+            access.fallback.set_holders(self.in_turn(&place.holders));
             if let Some(replica) = &place.replica {
                 access.replica.get_or_init(|| replica.clone());
             }

@@ -20,14 +20,14 @@ use super::holders::{Answer, Holders};
 /// How long a replica may be without a leader before other holders are asked. An election ends sooner.
 const LEADERLESS_MAX: Duration = Duration::from_secs(2);
 
-pub(super) struct Detour {
+pub(super) struct Fallback {
     pub(super) holders: Arc<Holders>,
     route: watch::Sender<Route>,
     /// Whether another holder has reached a leader since this node's replica was last seen with one.
     has_leader_elsewhere: AtomicBool,
 }
 
-impl Detour {
+impl Fallback {
     pub(super) fn new(id: GroupId, peers: Peers) -> Self {
         let (route, routed) = watch::channel(Route::Remote([].into()));
         let holders = Arc::new(Holders::new(id, peers, routed));
