@@ -81,6 +81,8 @@ impl Directory {
             self.groups.insert(name.to_owned(), group?);
         } else if let Some(name) = key.strip_prefix(REMOVED) {
             self.removed_admins.insert(name.to_owned(), stored.mod_revision);
+            // Here only the name counts, but standbys and restores need the number.
+            serde_json::from_slice::<u64>(&stored.value)?;
         }
         Ok(())
     }
@@ -88,9 +90,12 @@ impl Directory {
     /// Names a record that cannot be read, if there is one.
     fn check(&self) -> Result<(), String> {
         let Some(key) = self.damaged.first() else { return Ok(()) };
-        Err(format!(
-            "the cluster's record {key:?} is damaged; remove that user or group, and add it again"
-        ))
+        let remedy = if key.starts_with(REMOVED) {
+            "to write it anew, make that user an administrator, and then remove or demote it"
+        } else {
+            "remove that user or group, and add it again"
+        };
+        Err(format!("the cluster's record {key:?} is damaged; {remedy}"))
     }
 
     /// Whether a certificate is that of a user whose revocations and rights cannot be read. Root is let in by its
@@ -312,6 +317,20 @@ mod tests {
             address: [127, 0, 0, 1].into(),
         };
         assert_eq!(after.permissions_of_owner(&owner).unwrap().role, Role::Reader);
+    }
+
+    fn record(prefix: &str, name: &str, value: &str) -> KeyValue {
+        let key = format!("{prefix}{name}");
+        KeyValue { key: key.into(), value: value.to_owned().into(), ..KeyValue::default() }
+    }
+
+    #[test]
+    fn a_damaged_note_of_a_removal_counts_and_is_reported() {
+        let sound = Directory::of(Revision(2), &[record(REMOVED, "ada", "7")]);
+        assert_eq!(sound.check(), Ok(()));
+        let damaged = Directory::of(Revision(2), &[record(REMOVED, "ada", "seven")]);
+        assert!(damaged.removed_admins.contains_key("ada"));
+        assert!(damaged.check().unwrap_err().contains("security/user-removed/ada"));
     }
 
     #[test]

@@ -22,25 +22,45 @@ type Records = BTreeMap<Bytes, Bytes>;
 /// With `are_partners`, the two have served the same users before. Then a removal that is news to the target also
 /// removes its own administrator of that name, since each site may have its own record of one person.
 ///
+/// A standby gives the keys that it has kept `before`, and keeps no others.
+///
 /// # Errors
-/// When the records cannot be read.
+/// When the records cannot be read, or a damaged one of the source decides whether an administrator stays.
 pub async fn kept_records(
     source: &dyn Source,
     target: &dyn Source,
     are_partners: bool,
+    before: Option<&BTreeSet<String>>,
 ) -> Result<BTreeSet<String>, ImageError> {
-    Ok(kept(&records::read(source).await?, &records::read(target).await?, are_partners))
+    let source = records::read(source).await?;
+    let target = records::read(target).await?;
+    kept(&source, &target, are_partners, before)
 }
 
-fn kept(source: &Records, target: &Records, are_partners: bool) -> BTreeSet<String> {
-    let (theirs, ours) = (admins(source), admins(target));
+fn kept(
+    source: &Records,
+    target: &Records,
+    are_partners: bool,
+    before: Option<&BTreeSet<String>>,
+) -> Result<BTreeSet<String>, ImageError> {
+    let theirs = admins(source);
+    let ours = admins(target);
+    let may_stay = |key: &String| before.is_none_or(|before| before.contains(key));
     let mut kept = BTreeSet::new();
     for (name, number) in &ours {
-        let is_removed = removed(source, name).is_some_and(|gone| {
-            gone == *number || are_partners && removed(target, name) != Some(gone)
-        });
-        if !is_removed && theirs.get(name) != Some(number) {
-            kept.insert(format!("{USERS}{name}"));
+        let key = format!("{USERS}{name}");
+        if theirs.get(name) == Some(number) || !may_stay(&key) {
+            continue;
+        }
+        let is_removed = match removal(source, name) {
+            Removal::Never => false,
+            Removal::Of(gone) => {
+                gone == *number || are_partners && removal(target, name) != Removal::Of(gone)
+            }
+            Removal::Damaged(_) => return Err(undecided(name)),
+        };
+        if !is_removed {
+            kept.insert(key);
         }
     }
     // The source has not heard of a removal in the target, and must not undo it.
@@ -49,11 +69,29 @@ fn kept(source: &Records, target: &Records, are_partners: bool) -> BTreeSet<Stri
         let changes = role_changes(source, name, *number).zip(role_changes(target, name, *number));
         let is_promoted =
             changes.is_some_and(|(theirs, ours)| theirs > ours) || ours.get(name) == Some(number);
-        if removed(target, name) == Some(*number) && !is_promoted {
+        let is_removed = match removal(target, name) {
+            Removal::Never => false,
+            Removal::Of(gone) => gone == *number,
+            // It may be of this administrator, unless it came from the source. An error would be for good, since
+            // nobody can repair a record in a closed cluster.
+            damaged @ Removal::Damaged(_) => {
+                damaged != removal(source, name) && !ours.contains_key(name)
+            }
+        };
+        if is_removed && !is_promoted {
             kept.extend([format!("{USERS}{name}"), format!("{REMOVED}{name}")]);
         }
     }
-    kept
+    kept.retain(may_stay);
+    Ok(kept)
+}
+
+fn undecided(name: &str) -> ImageError {
+    ImageError::Refused(format!(
+        "the source's record \"{REMOVED}{name}\" is damaged, so nobody knows whether this cluster's administrator \
+         {name} was removed there. Before a restore, remove {name} here. For a standby, make {name} an \
+         administrator of its primary, and remove or demote that user"
+    ))
 }
 
 /// The number of each administrator, by name.
@@ -74,9 +112,20 @@ fn role_changes(records: &Records, name: &str, number: u64) -> Option<u64> {
     (record["number"] == number).then(|| changes.unwrap_or(0))
 }
 
-/// The number of the last administrator of this name who was removed.
-fn removed(records: &Records, name: &str) -> Option<u64> {
-    serde_json::from_slice(records.get(format!("{REMOVED}{name}").as_bytes())?).ok()
+/// The last removal of an administrator of one name.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Removal<'a> {
+    Never,
+    /// With the number of that user.
+    Of(u64),
+    /// There was one, and this is left of its record.
+    Damaged(&'a Bytes),
+}
+
+fn removal<'a>(records: &'a Records, name: &str) -> Removal<'a> {
+    let key = format!("{REMOVED}{name}");
+    let Some(stored) = records.get(key.as_bytes()) else { return Removal::Never };
+    serde_json::from_slice(stored).map_or(Removal::Damaged(stored), Removal::Of)
 }
 
 #[cfg(test)]
@@ -122,7 +171,34 @@ mod tests {
             ("promoted again at both", changed("admin", 2), changed("admin", 2), true, 0),
             ("then removed at the target", site(Some(1), Some(1)), site(None, Some(1)), true, 2),
         ] {
-            assert_eq!(kept(&source, &target, are_partners).len(), kept_keys, "{case}");
+            let keys = kept(&source, &target, are_partners, None).unwrap();
+            assert_eq!(keys.len(), kept_keys, "{case}");
+        }
+    }
+
+    /// A cluster whose record of her removal is damaged.
+    fn damaged(has: Option<u64>) -> Records {
+        let mut records = site(has, None);
+        records.insert(format!("{REMOVED}ada").into(), Bytes::from_static(b"one"));
+        records
+    }
+
+    #[test]
+    fn a_damaged_removal_does_not_pass_for_none() {
+        let error = kept(&damaged(None), &site(Some(1), None), false, None).unwrap_err();
+        assert!(error.to_string().contains("security/user-removed/ada"), "{error}");
+
+        let nobody = BTreeSet::new();
+        for (case, source, target, before, kept_keys) in [
+            ("she is not at the target", damaged(None), site(None, None), None, 0),
+            ("the same at both", damaged(Some(1)), site(Some(1), None), None, 0),
+            ("a standby has only a copy", damaged(None), site(Some(1), None), Some(&nobody), 0),
+            ("removed at the target", site(Some(1), None), damaged(None), None, 2),
+            ("the damage came from the source", damaged(Some(1)), damaged(None), None, 0),
+            ("repaired at the source", site(Some(2), Some(1)), damaged(None), Some(&nobody), 0),
+        ] {
+            let keys = kept(&source, &target, true, before).unwrap();
+            assert_eq!(keys.len(), kept_keys, "{case}");
         }
     }
 }

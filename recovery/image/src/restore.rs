@@ -178,8 +178,11 @@ impl Restore<'_> {
         // Before the cluster is closed, and after the claim: only then is a new cluster sure to have its level.
         let claimed = Image::look(self.target).await?;
         let fits = self.source.manifest().check_target(claimed.manifest());
+        // Administrators cannot be removed once the cluster is closed, which this error may ask for.
+        let decided = kept_records(self.source, &claimed, false, None).await;
         claimed.release().await;
         fits?;
+        decided?;
         loader.close(REASON).await?;
         let closed = Image::look(self.target).await?;
         if let Err(error) = check(&closed) {
@@ -189,8 +192,8 @@ impl Restore<'_> {
         // Once it has begun to open, clients may have written.
         if closed.condition().unfinished != Some(Unfinished::Opening) {
             loader.apply(Step::txn(vec![Unfinished::note(Some(Unfinished::Restore))])).await?;
-            let (plan, own) =
-                (self.plan(&closed), kept_records(self.source, &closed, false).await?);
+            let plan = self.plan(&closed);
+            let own = kept_records(self.source, &closed, false, None).await?;
             plan.all(&wanted, &Alike::Buckets(BTreeSet::new()), true, &mut loader).await?;
             plan.records(&own, false, &mut loader).await?;
             loader.apply(Step::txn(vec![Unfinished::note(Some(Unfinished::Opening))])).await?;

@@ -300,10 +300,7 @@ impl Follower {
             let promotion = self.primary.ask::<GetStandby>(&()).await?.promotion;
             promotion.is_some_and(|it| it.from == own.manifest().cluster)
         };
-        let mut kept = kept_records(source, own, are_partners).await?;
-        if let Some(before) = &self.state.own {
-            kept.retain(|key| before.contains(key));
-        }
+        let kept = kept_records(source, own, are_partners, self.state.own.as_ref()).await?;
         if self.state.own.as_ref() == Some(&kept) {
             return Ok(());
         }
