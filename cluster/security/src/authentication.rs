@@ -94,7 +94,17 @@ impl AccessKeys for S3Authenticator {
                 ),
                 known => known,
             };
-            Ok(user.map(|it| secret.with_user(it)))
+            let Some(user) = user else {
+                let damage = self.0.security.directory.with(|directory| {
+                    let entry = directory.find(&name, number)?;
+                    directory.damage_against(&entry.record.subject())
+                });
+                return match damage {
+                    Some(reason) => Err(KeysUnavailable { reason }),
+                    None => Ok(None),
+                };
+            };
+            Ok(Some(secret.with_user(user)))
         })
     }
 

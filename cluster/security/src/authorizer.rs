@@ -124,6 +124,12 @@ impl NodeAuthorizer {
         self.directory.with(|it| it.permissions_of(request.subject.as_ref()?))
     }
 
+    /// Why a request's user has no rights, if a damaged group is the cause.
+    pub(crate) fn damage_against(&self, request: &RequestContext) -> Option<String> {
+        let subject = request.subject.as_ref()?;
+        self.directory.with(|directory| directory.damage_against(subject))
+    }
+
     /// The default keyspace.
     pub(crate) fn kv(&self) -> Result<&RoutedKv, Denial> {
         Ok(&self.stores()?.kv)
@@ -138,8 +144,13 @@ impl NodeAuthorizer {
         owner: Option<Arc<Permissions>>,
         Request { principal, action, resource, .. }: Request<'_>,
     ) -> Result<(), Denial> {
-        let removed = || Denial::Denied(format!("its owner {} was removed", principal.name));
-        let (owner, stores) = (owner.ok_or_else(removed)?, self.stores()?);
+        let Some(owner) = owner else {
+            let subject = principal.subject();
+            let damage = self.directory.with(|directory| directory.damage_against(&subject));
+            let removed = || format!("its owner {} was removed", principal.name);
+            return Err(Denial::Denied(damage.unwrap_or_else(removed)));
+        };
+        let stores = self.stores()?;
         let rules = BucketRules::load(&stores.files, &owner, resource, principal.address).await?;
         rules.decide(Actor::User(&owner), action, resource).into_result()?;
         match (resource, etcd_caller(&owner, DEFAULT_NAME)) {

@@ -34,13 +34,14 @@ pub(crate) struct Entry {
 }
 
 /// What may still be read of a group whose rights cannot.
-#[derive(Deserialize)]
+#[derive(Debug, Deserialize)]
 struct Members {
     members: BTreeSet<u64>,
 }
 
 /// All users and groups at one revision. A record that this version cannot read gives no rights. It may also have
 /// taken some away, so its user and the members of its group have none at all, except those who have to repair it.
+/// Every user counts as a member of a group whose members cannot be read.
 #[derive(Debug, Default)]
 pub(crate) struct Directory {
     revision: Revision,
@@ -50,8 +51,8 @@ pub(crate) struct Directory {
     pub(crate) removed_admins: BTreeMap<String, Revision>,
     /// The keys of the records that cannot be read.
     damaged: BTreeSet<String>,
-    /// The members of the groups among those.
-    in_damaged_groups: BTreeSet<u64>,
+    /// The groups among those, each with its members if they can be read.
+    damaged_groups: BTreeMap<String, Option<Members>>,
     /// Of [`root`], who makes most calls and usually has no record.
     root: OnceLock<Option<Arc<Permissions>>>,
 }
@@ -75,8 +76,8 @@ impl Directory {
         } else if let Some(name) = key.strip_prefix(GROUPS) {
             let group = serde_json::from_slice::<GroupRecord>(&stored.value);
             if group.is_err() {
-                let Members { members } = serde_json::from_slice(&stored.value)?;
-                self.in_damaged_groups.extend(members);
+                let members = serde_json::from_slice(&stored.value).ok();
+                self.damaged_groups.insert(name.to_owned(), members);
             }
             self.groups.insert(name.to_owned(), group?);
         } else if let Some(name) = key.strip_prefix(REMOVED) {
@@ -92,8 +93,11 @@ impl Directory {
         let Some(key) = self.damaged.first() else { return Ok(()) };
         let remedy = if key.starts_with(REMOVED) {
             "to write it anew, make that user an administrator, and then remove or demote it"
+        } else if key.starts_with(GROUPS) {
+            "its members, or all users if those are unknown, have no rights; add a group that replaces it, and then \
+             run `onefold group remove`"
         } else {
-            "remove that user or group, and add it again"
+            "remove that user, and add it again"
         };
         Err(format!("the cluster's record {key:?} is damaged; {remedy}"))
     }
@@ -121,9 +125,32 @@ impl Directory {
         self.users.get(name).filter(|it| it.record.number == number)
     }
 
+    /// The name of a damaged group that may deny this user something.
+    fn damaged_group_of(&self, record: &UserRecord) -> Option<&str> {
+        if record.user.role == Role::Admin {
+            return None;
+        }
+        for (name, members) in &self.damaged_groups {
+            if members.as_ref().is_none_or(|known| known.members.contains(&record.number)) {
+                return Some(name);
+            }
+        }
+        None
+    }
+
+    /// Why a user has no rights, if a damaged group is the cause.
+    pub(crate) fn damage_against(&self, subject: &Subject) -> Option<String> {
+        let group = self.damaged_group_of(&self.entry_of(subject)?.record)?;
+        let user = &subject.name;
+        Some(format!(
+            "{user} has no rights while the record of the group {group} is damaged; ask an administrator to \
+             replace that group"
+        ))
+    }
+
     pub(crate) fn permissions(&self, entry: &Entry) -> Option<Arc<Permissions>> {
         let UserRecord { user, number, rights, .. } = &entry.record;
-        if user.role != Role::Admin && self.in_damaged_groups.contains(number) {
+        if self.damaged_group_of(&entry.record).is_some() {
             return None;
         }
         let compute = || {
@@ -360,6 +387,27 @@ mod tests {
         assert!(directory.permissions_of(&Subject::new("bob", Role::Reader)).is_none());
         assert!(directory.permissions_of(&Subject::new("eve", Role::Reader)).is_some());
         assert!(directory.permissions_of(&root()).is_some());
+    }
+
+    #[test]
+    fn a_group_whose_members_are_unknown_leaves_rights_only_to_administrators() {
+        let records = [
+            record(GROUPS, "denied", r#"{"members":"#),
+            record(USERS, "ada", r#"{"user":{"name":"ada","role":"admin"},"number":7}"#),
+            record(USERS, "bob", r#"{"user":{"name":"bob","role":"reader"},"number":8}"#),
+        ];
+        let ada = Subject::new("ada", Role::Admin);
+        let bob = Subject::new("bob", Role::Reader);
+        let damaged = Directory::of(Revision(2), &records);
+        assert!(damaged.check().unwrap_err().contains("onefold group remove"));
+        assert!(damaged.permissions_of(&bob).is_none());
+        assert!(damaged.damage_against(&bob).unwrap().contains("the group denied"));
+        assert!(damaged.permissions_of(&ada).is_some());
+        assert!(damaged.permissions_of(&root()).is_some());
+
+        let repaired = Directory::of(Revision(3), &records[1..]);
+        assert!(repaired.permissions_of(&bob).is_some());
+        assert_eq!(repaired.damage_against(&bob), None);
     }
 
     #[test]

@@ -46,7 +46,12 @@ async fn explain(
     let (mut resource, within) = parse(action, resource)?;
     let directory = current(control).await?;
     let user = match directory.users.get(name) {
-        Some(entry) => directory.permissions(entry),
+        Some(entry) => {
+            if let Some(damage) = directory.damage_against(&entry.record.subject()) {
+                return Ok(Explanation::new(false, damage));
+            }
+            directory.permissions(entry)
+        }
         None if name == root().name => directory.permissions_of(&root()),
         None => return Err(absent("user", name)),
     };

@@ -24,8 +24,12 @@ async fn list(control: &AccessControl) -> Result<Vec<ServiceOwner>, RemoteError>
         return Ok(Vec::new());
     };
     let directory = &control.security.directory;
-    let is_removed =
-        |owner: &Principal| directory.with(|it| it.permissions_of_owner(owner).is_none());
+    let is_removed = |owner: &Principal| {
+        directory.with(|known| {
+            known.permissions_of_owner(owner).is_none()
+                && known.damage_against(&owner.subject()).is_none()
+        })
+    };
     let owners = services.owners().await.map_err(unavailable)?.into_iter();
     let describe = |(service, owner): (String, Option<Principal>)| {
         let is_removed = owner.as_ref().is_some_and(is_removed);

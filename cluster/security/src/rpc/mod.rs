@@ -59,7 +59,14 @@ impl Authorizing {
         let Self { control, capability_secret } = self;
         let (operation, action) = (call.name(), call.action());
         let Some(user) = control.security.authorizer.permissions_of(context) else {
-            require(actor(context, None), action, Resource::Cluster, operation)?;
+            if let Err(mut refusal) =
+                require(actor(context, None), action, Resource::Cluster, operation)
+            {
+                if let Some(damage) = control.security.authorizer.damage_against(context) {
+                    refusal.message = damage;
+                }
+                return Err(refusal);
+            }
             return call.run().await;
         };
         let asked =
