@@ -200,6 +200,7 @@ pub(super) fn read_label(folder: &Path, cluster: ClusterId) -> Result<Option<Lab
         _ => StoreError::io(folder)(error),
     })?;
     let mut lines = text.lines();
+    let has_label = lines.clone().nth(2).is_some();
     let mut field = |name: &str| lines.next()?.strip_prefix(name)?.strip_prefix(' ');
     let format = field("onefold chunks");
     let format = format.ok_or_else(|| foreign("its first line is not that of Onefold"))?;
@@ -211,9 +212,13 @@ pub(super) fn read_label(folder: &Path, cluster: ClusterId) -> Result<Option<Lab
         let (path, found) = (folder.to_owned(), found.to_owned());
         return Err(StoreError::OtherCluster { path, found, expected: cluster });
     }
+    if !has_label {
+        return Ok(None);
+    }
     let mut number = |name, radix| u64::from_str_radix(field(name)?, radix).ok();
-    Ok(match (number("disk", 16), number("node", 10).map(NodeId), number("incarnation", 16)) {
-        (Some(disk), Some(node), Some(incarnation)) => Some(Label { disk, node, incarnation }),
-        _ => None,
-    })
+    match (number("disk", 16), number("node", 10).map(NodeId), number("incarnation", 16)) {
+        (Some(disk), Some(node), Some(incarnation)) => Ok(Some(Label { disk, node, incarnation })),
+        // A folder without a label is taken unseen. This one may be another node's, under another key.
+        _ => Err(foreign("its label is damaged")),
+    }
 }

@@ -192,6 +192,22 @@ async fn changes_outlast_restarts_whatever_the_flags_say() {
 }
 
 #[tokio::test]
+async fn a_damaged_label_does_not_make_a_disk_anybodys() {
+    let (root, node, [disk, ..]) = site();
+    let owner = Node { vault: Vault::new(Key::random()), ..node };
+    let disks = owner.start(&[&disk]).await.unwrap();
+    put(&disks, &[1]).await;
+    stop(&disks).await;
+    let marker = disk.join("chunks.format");
+    let text = fs::read_to_string(&marker).unwrap();
+    fs::write(&marker, text.replace("\nnode 1\n", "\nnode one\n")).unwrap();
+
+    let other = Node { vault: Vault::new(Key::random()), ..Node::within(root.path(), 2) };
+    let refusal = other.start(&[&disk]).await.err().unwrap().to_string();
+    assert!(refusal.contains("its label is damaged"), "{refusal}");
+}
+
+#[tokio::test]
 async fn what_is_not_a_further_disk_of_the_node_is_refused_at_the_start_and_later() {
     let (root, node, [a, link, others]) = site();
     stop(&node.start(&[&a]).await.unwrap()).await;
