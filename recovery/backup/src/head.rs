@@ -51,7 +51,7 @@ pub enum Choice {
     Newest,
     /// This one.
     Named(BackupName),
-    /// The newest that holds nothing later than this moment.
+    /// The newest that holds nothing later than this moment. If a damaged one may be that, no older one stands in.
     Before(Timestamp),
     /// The oldest whose history can include this moment; else the newest.
     Including(Timestamp),
@@ -84,19 +84,24 @@ impl Repository {
     /// When there is no such backup, or its head is damaged.
     pub async fn choose(&self, choice: Choice) -> Result<Backup, Error> {
         let none = |which: &str| Error::NoBackup(which.to_owned());
-        let readable = async || {
-            let found = self.backups().await?.into_iter();
-            Ok::<_, Error>(found.filter_map(|found| found.backup.ok()))
-        };
         let name = match choice {
             Choice::Named(name) => Some(name),
             Choice::Newest => None,
             Choice::Before(moment) => {
-                let before = readable().await?.rfind(|backup| backup.image.taken <= moment);
-                return before.ok_or_else(|| none("backup of that moment or an earlier one"));
+                let is_before = |found: &Found| match &found.backup {
+                    Ok(backup) => backup.image.taken <= moment,
+                    Err(_) => found.name.began() <= moment,
+                };
+                let before = self.backups().await?.into_iter().rfind(is_before);
+                return before
+                    .ok_or_else(|| none("backup of that moment or an earlier one"))?
+                    .backup;
             }
             Choice::Including(moment) => {
-                readable().await?.find(|backup| backup.image.taken >= moment).map(|it| it.name)
+                // The history in a later backup has that of a damaged one, or the restore says that it has not.
+                let found = self.backups().await?.into_iter();
+                let mut readable = found.filter_map(|found| found.backup.ok());
+                readable.find(|backup| backup.image.taken >= moment).map(|backup| backup.name)
             }
         };
         let name = match name {

@@ -21,6 +21,11 @@ impl BackupName {
         let now = now.unwrap_or_else(jiff::Timestamp::now);
         Self(jiff::Timestamp::from_millisecond(now.as_millisecond().max(least)).unwrap_or(now))
     }
+
+    /// When the backup was begun, as far as its name tells.
+    pub(crate) fn began(self) -> Timestamp {
+        Timestamp(u64::try_from(self.0.as_millisecond()).unwrap_or(0))
+    }
 }
 
 impl fmt::Display for BackupName {

@@ -181,6 +181,18 @@ async fn a_listing_that_lacks_the_backups_costs_no_data() {
 }
 
 #[tokio::test]
+async fn no_older_backup_stands_in_for_a_damaged_one_of_the_wanted_time() {
+    let (memory, repository) = repository().await;
+    let older = create(&repository, &Files::new(0..1, 9)).await.expect("a backup").name;
+    let newer = create(&repository, &Files::new(0..1, 9)).await.expect("a backup").name;
+    memory.objects().change(&format!("backups/{newer}"), |head| head.truncate(3));
+    let error = repository.choose(Choice::Before(newer.began())).await.expect_err("it is cut off");
+    assert!(matches!(error, Error::Damaged { .. }), "{error}");
+    let chosen = repository.choose(Choice::Before(older.began())).await.expect("it is whole");
+    assert_eq!(chosen.name, older);
+}
+
+#[tokio::test]
 async fn nothing_is_pruned_beside_a_backup_that_cannot_be_read() {
     let (memory, repository) = repository().await;
     let name = create(&repository, &Files::new(0..1, 9)).await.expect("a backup").name;
