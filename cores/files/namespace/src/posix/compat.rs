@@ -1,8 +1,8 @@
-//! Damaged attributes as release 0.3.0 takes them: it uses what it can read, and defaults for the rest.
+//! Attributes as release 0.3.0 takes them: it uses what it can read, and defaults for the rest.
 //!
-//! Below level 4, commands must do the same. Replicas compare a hash of their changes, also with those of 0.3.0, and
-//! replay logs that it has written. At every level this decides the inode number of such a file, so that reads and
-//! commands agree on it.
+//! So is every header read that lacks the mark of level 4. Below that level, commands must read damaged ones so too.
+//! Replicas compare a hash of their changes, also with those of 0.3.0, and replay logs that it has written. At every
+//! level this decides the inode number of a damaged file, so that reads and commands agree on it.
 
 use onefold_files_api::Attributes;
 use onefold_files_api::image::LoadStep;
@@ -18,6 +18,11 @@ pub(super) fn header_or_remains(attributes: &Attributes) -> Option<Header> {
 
 /// What 0.3.0 makes of a damaged header.
 pub(super) fn remains(Damaged(text): Damaged<'_>) -> Option<Header> {
+    as_released(text)
+}
+
+/// What 0.3.0 makes of any text.
+pub(super) fn as_released(text: &str) -> Option<Header> {
     let mut words = text.split(' ');
     let number = |word: Option<&str>| u64::from_str_radix(word?, 16).ok();
     let salt = number(words.next())?;

@@ -13,8 +13,14 @@ use onefold_files_api::etag::hexadecimal;
 use onefold_files_api::mount::{Ino, Nanos, Posix, SECOND};
 use onefold_files_api::{Attributes, FilesError};
 
+use super::compat;
+
 /// `SALT MODE UID GID RDEV ATIME MTIME CTIME HISTORY`, and for some directories `PLACE GENERATION`.
 const POSIX_HEADER: &str = "x-onefold-posix";
+/// In front of a header that was written from level 4 on. Only such a one can be damaged: the releases let
+/// administrators' programs store any text there, and showed those files. To them the mark is a part of the salt
+/// that changes nothing.
+const MARK: &str = "+0";
 /// Followed by the name of an extended attribute. Name and value are in hexadecimal.
 const XATTR_HEADERS: &str = "x-onefold-xattr-";
 /// The inode number that a name had before it was [separated](super::separate), in hexadecimal.
@@ -42,7 +48,7 @@ impl History {
     }
 }
 
-/// The value of a header that no release writes so.
+/// The value of a header that was not written so.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Damaged<'a>(pub(super) &'a str);
 
@@ -78,6 +84,9 @@ impl Header {
     /// Nothing for a record that no mount has written.
     pub(super) fn of(attributes: &Attributes) -> Result<Option<Self>, Damaged<'_>> {
         let Some(text) = attributes.headers.get(POSIX_HEADER) else { return Ok(None) };
+        if !text.starts_with(MARK) {
+            return Ok(compat::as_released(text));
+        }
         Self::parse(text).map(Some).ok_or(Damaged(text))
     }
 
@@ -103,12 +112,13 @@ impl Header {
         words.next().is_none().then_some(Self { salt, posix, history, vacated })
     }
 
-    pub(super) fn store(&self, attributes: &mut Attributes) {
+    pub(super) fn store(&self, attributes: &mut Attributes, is_marked: bool) {
         let Posix { mode, uid, gid, rdev, atime, mtime, ctime } = self.posix;
         let [uid, gid] = [uid, gid].map(|id| id.map_or("-".to_owned(), |id| id.to_string()));
         let (salt, (_, history)) = (self.salt, HISTORIES[self.history as usize]);
+        let mark = if is_marked { MARK } else { "" };
         let mut text =
-            format!("{salt:x} {mode:o} {uid} {gid} {rdev} {atime} {mtime} {ctime} {history}");
+            format!("{mark}{salt:x} {mode:o} {uid} {gid} {rdev} {atime} {mtime} {ctime} {history}");
         text.extend(self.vacated.map(|(place, next)| format!(" {place:x} {next:x}")));
         attributes.headers.insert(POSIX_HEADER.to_owned(), text);
     }
@@ -155,21 +165,23 @@ pub(super) fn has_xattrs(attributes: &Attributes) -> bool {
     attributes.headers.keys().any(|name| name.starts_with(XATTR_HEADERS))
 }
 
-/// The names and values of the extended attributes.
-pub(super) fn xattrs(attributes: &Attributes) -> Result<Vec<(Bytes, Bytes)>, Damaged<'_>> {
+/// The names and values of the extended attributes. A header that is not hexadecimal is a program's, and none of them.
+pub(super) fn xattrs(attributes: &Attributes) -> Vec<(Bytes, Bytes)> {
     let mut xattrs = Vec::new();
     for (header, value) in &attributes.headers {
-        if let Some(name) = header.strip_prefix(XATTR_HEADERS) {
-            xattrs.push((from_hexadecimal(name)?, from_hexadecimal(value)?));
+        if let Some(name) = header.strip_prefix(XATTR_HEADERS)
+            && let Some(name) = from_hexadecimal(name)
+            && let Some(value) = from_hexadecimal(value)
+        {
+            xattrs.push((name, value));
         }
     }
-    Ok(xattrs)
+    xattrs
 }
 
-fn from_hexadecimal(text: &str) -> Result<Bytes, Damaged<'_>> {
+fn from_hexadecimal(text: &str) -> Option<Bytes> {
     let byte = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
-    let bytes: Option<Bytes> = (0..text.len()).step_by(2).map(byte).collect();
-    bytes.ok_or(Damaged(text))
+    (0..text.len()).step_by(2).map(byte).collect()
 }
 
 #[cfg(test)]
@@ -189,13 +201,21 @@ mod tests {
         };
         let header = Header { salt: 255, posix, history: History::Renamed, vacated: Some((16, 1)) };
         let mut attributes = Attributes::default();
-        header.store(&mut attributes);
+        header.store(&mut attributes, false);
         assert_eq!(attributes.headers[POSIX_HEADER], "ff 40755 7 - 0 -1 2 3 renamed 10 1");
         assert_eq!(Header::of(&attributes), Ok(Some(header)));
+        header.store(&mut attributes, true);
+        assert_eq!(attributes.headers[POSIX_HEADER], "+0ff 40755 7 - 0 -1 2 3 renamed 10 1");
+        assert_eq!(Header::of(&attributes), Ok(Some(header)));
+
+        // One bucket can be restored into a cluster that has nodes of 0.3.0.
+        let header = Header { salt: u64::MAX, ..header };
+        header.store(&mut attributes, true);
+        assert_eq!(compat::as_released(&attributes.headers[POSIX_HEADER]), Some(header));
     }
 
     #[test]
-    fn any_other_text_is_damaged() {
+    fn any_other_text_is_damaged_only_behind_the_mark() {
         let mut attributes = Attributes::default();
         assert_eq!(Header::of(&attributes), Ok(None));
         for text in [
@@ -207,10 +227,13 @@ mod tests {
             "ff 40700 7 7 0 1 2 3 renamed 10 1 more",
         ] {
             attributes.headers.insert(POSIX_HEADER.to_owned(), text.to_owned());
-            assert_eq!(Header::of(&attributes), Err(Damaged(text)));
+            assert!(Header::of(&attributes).is_ok(), "{text}");
+            let marked = format!("{MARK}{text}");
+            attributes.headers.insert(POSIX_HEADER.to_owned(), marked.clone());
+            assert_eq!(Header::of(&attributes), Err(Damaged(&marked)));
         }
         attributes.headers.insert(xattr_header(b"user.a"), "6".to_owned());
-        assert_eq!(xattrs(&attributes), Err(Damaged("6")));
+        assert!(xattrs(&attributes).is_empty());
     }
 
     #[test]

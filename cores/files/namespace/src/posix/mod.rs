@@ -10,7 +10,7 @@
 //! leases    mounts and their locks
 //! reads     the answers to questions
 //! others    what the commands of S3 and `onefold fs` do to inode numbers
-//! compat    damaged attributes below level 4
+//! compat    attributes as release 0.3.0 reads them
 //! ```
 //!
 //! Every name has a whole, ordinary record. So whatever lists, copies, moves or backs up files carries all of this

@@ -126,7 +126,8 @@ impl Change<'_> {
         (posix.atime, posix.mtime, posix.ctime) = (now, now, now);
         let (key, mut file) = (place.key(), self.small_file(content));
         let attributes = &mut file.info.attributes;
-        Header { salt: self.new_salt(), posix, ..Header::default() }.store(attributes);
+        let header = Header { salt: self.new_salt(), posix, ..Header::default() };
+        self.store_header(header, attributes);
         if !is_directory {
             set_metadata_time(attributes, now);
             self.lock_by_default(bucket, attributes)?;
@@ -154,7 +155,7 @@ impl Change<'_> {
 
         let (key, mut copy) = (to.key(), self.record_of(bucket, &node)?);
         let salt = node.ino.0 ^ hash(directory.ino.0, &to.name);
-        Header { salt, ..node.header }.store(&mut copy.info.attributes);
+        self.store_header(Header { salt, ..node.header }, &mut copy.info.attributes);
         self.lock_anew(bucket, &mut copy.info.attributes)?;
         copy.info.modified = self.time;
         self.share_file(&copy)?;

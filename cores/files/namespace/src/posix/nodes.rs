@@ -313,6 +313,11 @@ impl Change<'_> {
         Ok(Tree { view: &self.table, bucket: self.bucket(bucket)?, sees_damage })
     }
 
+    /// Writes a header in the form of this command's level.
+    pub(super) fn store_header(&self, header: Header, attributes: &mut Attributes) {
+        header.store(attributes, self.sees_damage());
+    }
+
     /// The time is in it because a restored bucket has salts from another cluster's counter.
     pub(super) fn new_salt(&mut self) -> u64 {
         hash(self.next_global_id(), &format!("{}", self.time.0))
@@ -339,7 +344,7 @@ impl Change<'_> {
         }
         let has_record = node.info.is_some();
         let info = node.info.get_or_insert_with(|| self.small_file(bytes::Bytes::new()).info);
-        node.header.store(&mut info.attributes);
+        self.store_header(node.header, &mut info.attributes);
         amend(&mut info.attributes);
         if node.key.is_empty() {
             self.claim(Access::settings(bucket))?;

@@ -28,7 +28,8 @@ impl Change<'_> {
         if let Some(Header { posix, .. }) = header_or_remains(attributes)
             && !self.is_damaged(attributes)
         {
-            Header { salt: self.new_salt(), posix, ..Header::default() }.store(attributes);
+            let header = Header { salt: self.new_salt(), posix, ..Header::default() };
+            self.store_header(header, attributes);
         }
     }
 
@@ -122,7 +123,7 @@ impl Change<'_> {
         {
             header.posix.mtime = mtime;
         }
-        header.store(attributes);
+        self.store_header(header, attributes);
         copy_xattrs(&source.attributes, attributes);
         check_attributes(attributes)?;
         Ok(Reply::File(self.place_same(bucket, key, file)?))
@@ -145,7 +146,7 @@ impl Change<'_> {
         let mut header = file_header(info, stored);
         let now = nanos(self.time);
         (header.posix.mtime, header.posix.ctime) = (now, now);
-        header.store(&mut info.attributes);
+        self.store_header(header, &mut info.attributes);
         set_metadata_time(&mut info.attributes, now);
         if header.history == History::Linked {
             self.renumber(&mut info.attributes);

@@ -67,8 +67,7 @@ impl Tree<'_> {
             }
             Question::Xattrs(file) => {
                 let attributes = self.target(file)?.info.map(|info| info.attributes);
-                let damaged = || damaged_header(&file.key, "an extended attribute");
-                Outcome::Xattrs(xattrs(&attributes.unwrap_or_default()).map_err(|_| damaged())?)
+                Outcome::Xattrs(xattrs(&attributes.unwrap_or_default()))
             }
             Question::Locate { folder, path, salt } => self.locate(folder, path, *salt)?,
             Question::Space(_) => Outcome::Space(self.bucket.used(), self.bucket.quota),

@@ -226,7 +226,7 @@ impl Change<'_> {
         attributes.forget_encryption();
         attributes.headers.retain(|name, _| !name.starts_with(PART_HEADERS));
         attributes.headers.extend(edit.encryption.iter().cloned());
-        header.store(attributes);
+        self.store_header(header, attributes);
         set_metadata_time(attributes, header.posix.mtime);
         Ok(())
     }

@@ -12,7 +12,10 @@ use super::*;
 const HEADER: &str = "x-onefold-posix";
 
 /// One text of which 0.3.0 reads nothing, and one of which it reads all but the owner.
-const DAMAGED: [&str; 2] = ["ff 100600 7", "ff 100640 seven 7 0 1 2 3 created"];
+const DAMAGED: [&str; 2] = ["+0ff 100600 7", "+0ff 100640 seven 7 0 1 2 3 created"];
+
+/// The same without the mark of level 4, as a program may have stored them with a release.
+const OF_A_PROGRAM: [&str; 2] = ["ff 100600 7", "ff 100640 seven 7 0 1 2 3 created"];
 
 impl Store {
     fn damage(&mut self, key: &str, text: &str) {
@@ -117,6 +120,29 @@ fn a_damaged_file_is_listed_and_refuses_to_be_used_until_its_mode_is_set() {
 }
 
 #[test]
+fn a_file_opens_whatever_text_a_release_has_stored_as_its_attributes() {
+    for (text, permissions) in OF_A_PROGRAM.into_iter().zip([0o644, 0o640]) {
+        let mut store = mounted();
+        store.put("d/", Content::default()).unwrap();
+        store.set_header("d/", HEADER, text);
+        store.set_header("d/f", HEADER, text);
+        store.set_header("d/f", "x-onefold-xattr-colour", "red");
+        assert!(matches!(store.entries_of("d/"), Ok(Outcome::Entries { .. })));
+        assert!(matches!(store.open("d/f"), Ok(Outcome::Opened { .. })));
+        let xattrs = store.query().answer_mount(BUCKET, &Question::Xattrs(store.target("d/f")));
+        assert!(matches!(xattrs, Ok(Outcome::Xattrs(all)) if all.is_empty()));
+        let before = store.stat("d/f");
+        assert_eq!(before.posix.mode, mode::FILE | permissions);
+
+        store.run_at_level_4(rename("d/f", "g")).unwrap();
+        let after = store.stat("g");
+        assert_eq!(after.ino, before.ino);
+        assert_eq!(after.posix.mode, before.posix.mode);
+        assert!(store.header("g").unwrap().starts_with("+0"), "damage is noticed from now on");
+    }
+}
+
+#[test]
 fn a_damaged_file_can_be_removed_and_replaced() {
     for text in DAMAGED {
         let mut store = mounted();
@@ -151,7 +177,7 @@ fn a_damaged_file_can_be_removed_and_replaced() {
 fn a_damaged_directory_lets_nobody_in_until_its_mode_is_set() {
     let mut store = mounted();
     store.put("d/", Content::default()).unwrap();
-    store.damage("d/", "ff 40700");
+    store.damage("d/", "+0ff 40700");
     assert_names(store.entries_of("d/"), "d/");
     let remove = Operation::Remove(store.at("d/", "f"));
     assert_names(store.operate_at_level_4(remove), "d/");
