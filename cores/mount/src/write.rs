@@ -373,6 +373,19 @@ impl<H: Host> Mount<H> {
         else {
             return Err(Error::unexpected());
         };
+        // Then the edit does the same here and in the cluster.
+        let is_predictable =
+            edit.encryption.is_empty() && (before == edit.base || edit.cut == Some(0));
+        if is_predictable && stat.size != file.size() {
+            // Nobody knows what the cluster has now, so the next read asks.
+            file.clean_stamp = Stamp::default();
+            self.host.warn(format_args!(
+                "a write has failed: the node answers that the file has {} bytes, and not {}",
+                stat.size,
+                file.size()
+            ));
+            return Err(Error::unexpected());
+        }
         if before != edit.base {
             file.note_foreign_change();
             state.pages.note_change(0);
@@ -383,11 +396,7 @@ impl<H: Host> Mount<H> {
             file.clean.remove(edit.cut.unwrap_or(u64::MAX)..u64::MAX);
             committed_spans(spans, &edit.pieces, stored.map(Data::stored))
                 .for_each(|it| file.clean.insert(it));
-            if before == edit.base || edit.cut == Some(0) {
-                assert_eq!(
-                    file.clean_size, stat.size,
-                    "an edit does the same here and in the cluster"
-                );
+            if is_predictable {
                 file.clean_stamp = stat.stamp;
             }
         }
@@ -475,3 +484,6 @@ fn committed_spans<H: Host>(
         _ => Data::in_memory(span.start, Bytes::copy_from_slice(&piece.bytes)),
     })
 }
+
+#[cfg(test)]
+mod tests;

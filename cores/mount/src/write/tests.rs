@@ -1,0 +1,140 @@
+//! Commits against a node that answers what it likes. The simulator's world `mounts` has a true one.
+
+use alloc::sync::Arc;
+use core::fmt::Arguments;
+use core::ops::Range;
+use core::time::Duration;
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, pending, ready};
+use onefold_files_api::content::Extent;
+use onefold_files_api::mount::{
+    Ino, Mounted, Nanos, Operation, Outcome, Posix, Question, Rules, Stamp, Stat, Token, mode,
+};
+
+use crate::host::Answer;
+use crate::{Cipher, Config, Error, Host, Mount, Placement, Result, Source};
+
+const TOP: Ino = Ino(10);
+const FILE: Ino = Ino(11);
+
+struct Node {
+    /// Of the file after any write.
+    answered_size: u64,
+}
+
+/// The test's bytes fit into the file's record.
+struct NoChunks;
+
+fn stat(ino: Ino, size: u64) -> Stat {
+    let kind = if ino == TOP { mode::DIRECTORY } else { mode::FILE };
+    let posix = Posix { mode: kind, ..Posix::default() };
+    Stat { ino, salt: 0, posix, size, links: 1, stamp: Stamp(size + 1), has_xattrs: false }
+}
+
+impl Source for NoChunks {
+    fn read(&self, _: Range<u64>) -> BoxFuture<'_, Result<Bytes>> {
+        unreachable!()
+    }
+
+    fn extents(&self, _: Range<u64>) -> Vec<Extent> {
+        unreachable!()
+    }
+}
+
+impl Host for Node {
+    type Lock = parking_lot::RawMutex;
+    type Source = NoChunks;
+
+    fn ask(&self, question: Question) -> BoxFuture<'_, Answer<NoChunks>> {
+        let answer = match question {
+            Question::Folder(_) => Ok((Outcome::Stats(vec![Some(stat(TOP, 0))]), None)),
+            _ => Err(Error::Unanswered),
+        };
+        ready(answer).boxed()
+    }
+
+    fn change(
+        &self,
+        _: Token,
+        operation: Operation,
+        _: Vec<Arc<NoChunks>>,
+    ) -> BoxFuture<'_, Answer<NoChunks>> {
+        let empty = stat(FILE, 0);
+        let outcome = match operation {
+            Operation::Create { .. } => Outcome::Entered {
+                entry: empty,
+                directories: Vec::new(),
+                replaced: None,
+                rules: Rules::default(),
+            },
+            Operation::Write { .. } => Outcome::Written {
+                stat: stat(FILE, self.answered_size),
+                before: empty.stamp,
+                extents: 0,
+            },
+            _ => Outcome::Done,
+        };
+        ready(Ok((outcome, None))).boxed()
+    }
+
+    fn store(&self, _: String, _: Bytes, _: bool) -> BoxFuture<'_, Result<NoChunks>> {
+        unreachable!()
+    }
+
+    fn new_cipher(&self) -> (Vec<(String, String)>, Cipher) {
+        unreachable!()
+    }
+
+    fn invalidate(&self, _: Ino, _: u64) -> BoxFuture<'_, ()> {
+        ready(()).boxed()
+    }
+
+    fn now(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    fn wall_time(&self) -> Nanos {
+        0
+    }
+
+    fn sleep(&self, _: Duration) -> BoxFuture<'_, ()> {
+        pending().boxed()
+    }
+
+    fn spawn(&self, _: BoxFuture<'static, ()>) {}
+
+    fn new_token(&self) -> Token {
+        Token(1)
+    }
+
+    fn warn(&self, _: Arguments<'_>) {}
+}
+
+fn done<T>(work: impl Future<Output = T>) -> T {
+    work.now_or_never().expect("nothing waits here")
+}
+
+#[test]
+fn an_answer_with_another_size_fails_the_write_and_not_the_mount() {
+    for answered_size in [2, 3, 4] {
+        let config = Config { mounted: Mounted::default(), buffer_bytes: 64 << 20 };
+        let mount = done(Mount::start(Node { answered_size }, config)).unwrap();
+        let (_, handle) = done(mount.create(Ino::ROOT, b"f", stat(FILE, 0).posix)).unwrap();
+        let bytes = Bytes::from_static(b"abc");
+        done(mount.write(handle, Placement::at(0), bytes.clone())).unwrap();
+
+        let synced = done(mount.sync(handle));
+        let read = done(mount.read(handle, 0, 9));
+        if answered_size == 3 {
+            assert_eq!(synced, Ok(()));
+            assert_eq!(read, Ok(bytes));
+        } else {
+            assert_eq!(synced, Err(Error::unexpected()));
+            assert_eq!(read, Err(Error::Unanswered), "the cluster is asked for the bytes");
+        }
+        mount.check_invariants();
+        done(mount.release(handle)).unwrap();
+    }
+}
