@@ -409,26 +409,6 @@ fn is_due_for(target: Option<Code>, layout: &Layout, (open_ms, idle_ms): (u64, u
         && target.is_some_and(|code| code.parity() >= layout.record.replicas.len());
     layout.coding.is_some() || is_idle || is_weaker && open_ms >= CODED_AFTER_MS
 }
-#[cfg(test)]
-mod tests {
-    use super::*;
 
-    #[test]
-    fn chunks_that_cannot_be_sealed_hold_up_no_others() {
-        let mut state = State::default();
-        let chunks = |range: core::ops::Range<u64>| range.map(ChunkId);
-        for chunk in chunks(0..200) {
-            assert!(state.begin(chunk, 1, 3));
-            state.end(chunk, 2, false);
-        }
-        assert!(!state.begin(ChunkId(0), 3, 3), "it has just failed");
-        let again = chunks(0..200).filter(|chunk| state.begin(*chunk, 100_000, 3)).count();
-        assert_eq!(again, SEALING_MAX / 2);
-        let fresh = chunks(200..400).filter(|chunk| state.begin(*chunk, 100_000, 3)).count();
-        assert_eq!(fresh, SEALING_MAX / 2);
-        state.end(ChunkId(200), 100_001, true);
-        assert!(state.begin(ChunkId(500), 100_002, 3));
-        let more = chunks(600..900).filter(|chunk| state.begin(*chunk, 100_002, 50)).count();
-        assert_eq!(more, 50 * SEALING_PER_NODE - SEALING_MAX);
-    }
-}
+#[cfg(test)]
+mod tests;
