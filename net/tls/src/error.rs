@@ -77,7 +77,10 @@ pub fn explain(error: &io::Error) -> Option<String> {
                 "its certificate is for another purpose; a client's extended key usage needs clientAuth, and \
                  a server's serverAuth"
             }
-            Certificate::UnsupportedSignatureAlgorithmContext { .. } => UNSUPPORTED_SIGNATURE,
+            Certificate::UnsupportedSignatureAlgorithmContext { .. }
+            | Certificate::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+                unsupported_signature(HAS_ALL_ECDSA)
+            }
             Certificate::Other(other) => match other.0.downcast_ref().and_then(explain_chain) {
                 Some(text) => text,
                 None => return Some(format!("its certificate is not accepted: {other}")),
@@ -121,14 +124,25 @@ pub fn explain(error: &io::Error) -> Option<String> {
     Some(text.to_owned())
 }
 
-const UNSUPPORTED_SIGNATURE: &str = "its certificate is signed with an algorithm that is not accepted, such as \
-    SHA-1; sign it with Ed25519, or with RSA or ECDSA over SHA-256, SHA-384 or SHA-512";
+const HAS_ALL_ECDSA: bool = cfg!(feature = "all-ecdsa");
+
+fn unsupported_signature(has_all_ecdsa: bool) -> &'static str {
+    if has_all_ecdsa {
+        "its certificate is signed with an algorithm that is not accepted, such as SHA-1; sign it with \
+         Ed25519, or with RSA or ECDSA over SHA-256, SHA-384 or SHA-512"
+    } else {
+        "its certificate, or an authority's above it, is signed in a way that this build cannot verify; for a \
+         P-521 key or ECDSA over SHA-512, enable the feature `all-ecdsa` of onefold-client. No build accepts SHA-1"
+    }
+}
 
 fn explain_chain(error: &webpki::Error) -> Option<&'static str> {
     use webpki::Error::*;
     Some(match error {
         UnsupportedSignatureAlgorithmContext(_)
-        | UnsupportedSignatureAlgorithmForPublicKeyContext(_) => UNSUPPORTED_SIGNATURE,
+        | UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
+            unsupported_signature(HAS_ALL_ECDSA)
+        }
         CaUsedAsEndEntity => {
             "its certificate is self-signed or an authority's (CA:TRUE); issue one for the server"
         }
@@ -144,4 +158,27 @@ fn explain_chain(error: &webpki::Error) -> Option<&'static str> {
         }
         _ => return None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_signature_that_cannot_be_verified_names_the_feature_if_that_is_missing() {
+        let unknown_hash = Certificate::UnsupportedSignatureAlgorithmContext {
+            signature_algorithm_id: Vec::new(),
+            supported_algorithms: Vec::new(),
+        };
+        let unknown_curve = Certificate::UnsupportedSignatureAlgorithmForPublicKeyContext {
+            signature_algorithm_id: Vec::new(),
+            public_key_algorithm_id: Vec::new(),
+        };
+        for problem in [unknown_hash, unknown_curve] {
+            let error = io::Error::other(Error::InvalidCertificate(problem));
+            assert_eq!(explain(&error).unwrap(), unsupported_signature(HAS_ALL_ECDSA));
+        }
+        assert!(unsupported_signature(false).contains("`all-ecdsa`"));
+        assert!(!unsupported_signature(true).contains("feature"));
+    }
 }

@@ -26,7 +26,7 @@ use crate::{Login, Subject, TlsError, file};
 )]
 pub(crate) static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| {
     let provider = rustls::crypto::ring::default_provider();
-    #[cfg(feature = "node")]
+    #[cfg(feature = "all-ecdsa")]
     let provider = crate::ecdsa::extend(provider);
     Arc::new(provider)
 });

@@ -9,8 +9,8 @@
 //! Every port of a node is a [`Listener`], encrypted or not. Keys can be replaced while it serves; open
 //! connections go on. What this protects is in `docs/security.md`.
 //!
-//! Without the feature `node` only what clients need is here. Nothing makes or writes certificates or opens a port, and
-//! signatures with P-521, or with ECDSA over SHA-512, are refused.
+//! Without the feature `node` only what clients need is here. Nothing makes or writes certificates or opens a port.
+//! Without `all-ecdsa`, which that includes, signatures with P-521, or with ECDSA over SHA-512, are refused.
 //!
 //! What this crate must never do: fall back to plain text, take a certificate unverified, or show a
 //! secret in an error or in `Debug`.
@@ -26,7 +26,7 @@ mod authority;
 mod certificate;
 mod connector;
 mod digest;
-#[cfg(feature = "node")]
+#[cfg(feature = "all-ecdsa")]
 mod ecdsa;
 mod error;
 mod file;

@@ -80,6 +80,13 @@ fn the_client_without_the_engines_stays_small() {
     );
 }
 
+#[test]
+fn the_client_gets_all_ecdsa_without_the_engines() {
+    let crates = crates_of_client(&["--no-default-features", "--features", "all-ecdsa"]);
+    let has = |name: &str| crates.iter().any(|line| line.starts_with(name));
+    assert!(has("p521 ") && !has("rcgen "), "{crates:#?}");
+}
+
 /// `testing/released` depends on these crates itself, so it would not notice if the client left a part of them out.
 #[test]
 fn the_client_has_all_released_parts_by_default() {
@@ -88,7 +95,7 @@ fn the_client_has_all_released_parts_by_default() {
         ("onefold-authz ", "[default,node]"),
         ("onefold-cipher ", "[default,node]"),
         ("onefold-mapreduce ", "[default,engines]"),
-        ("onefold-tls ", "[default,node]"),
+        ("onefold-tls ", "[all-ecdsa,default,node]"),
         ("onefold-transport ", "[default,node]"),
     ] {
         let is_whole = crates.iter().any(|line| line.starts_with(name) && line.ends_with(features));
