@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use onefold_admin::{FinishUpgrade, GetLevel, GetUpgrade, LEVEL, LEVEL_2, Upgrade};
 use onefold_data_dir::SharedDataDir;
 use onefold_kv::{Kv, KvError, PutRequest, RangeRequest, RoutedKv};
@@ -25,6 +25,12 @@ pub const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Of clusters and builds that do not know of levels.
 const FIRST_LEVEL: u32 = 1;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// What else an administrator's `upgrade finish` depends on than the cluster's own nodes.
+pub trait UpgradeGuard: Send + Sync {
+    /// Is asked just before the level rises, and refuses that with an error.
+    fn check(&self) -> BoxFuture<'_, Result<(), RemoteError>>;
+}
 
 /// What a node knows of the cluster's level. Cheap to clone; clones share that knowledge.
 #[derive(Clone)]
@@ -53,14 +59,16 @@ impl Level {
     }
 
     /// Answers `onefold upgrade`.
-    pub fn register(&self, router: &mut Router) {
+    pub fn register(&self, guard: Arc<dyn UpgradeGuard>, router: &mut Router) {
         router.answer(GetUpgrade, self, async |level, ()| level.status().await);
-        router.answer(FinishUpgrade, self, async |level, ()| {
-            let finished = level.raise().await?;
-            // What the caller does next may go to any node.
-            tokio::time::sleep(2 * POLL_INTERVAL).await;
-            Ok(finished)
-        });
+        router.answer(FinishUpgrade, self, move |level: Self, ()| level.finish(guard.clone()));
+    }
+
+    async fn finish(self, guard: Arc<dyn UpgradeGuard>) -> Result<Upgrade, RemoteError> {
+        let finished = self.raise(Some(guard)).await?;
+        // What the caller does next may go to any node.
+        tokio::time::sleep(2 * POLL_INTERVAL).await;
+        Ok(finished)
     }
 
     /// Whether the cluster's level has a feature, as far as this node has heard.
@@ -136,7 +144,7 @@ impl Level {
 
     async fn refresh(&self, serializable: bool) -> Result<u32, RemoteError> {
         let mut level = self.current(serializable).await?;
-        if level < LEVEL && self.is_founding && self.raise().await.is_ok() {
+        if level < LEVEL && self.is_founding && self.raise(None).await.is_ok() {
             level = self.seen.fetch_max(LEVEL, Ordering::Relaxed).max(LEVEL);
         }
         // A replica that lags may not have heard of it.
@@ -167,7 +175,8 @@ impl Level {
         Upgrade { level, nodes: nodes.into_iter().collect() }
     }
 
-    async fn raise(&self) -> Result<Upgrade, RemoteError> {
+    /// A cluster that has just been founded needs no guard.
+    async fn raise(&self, guard: Option<Arc<dyn UpgradeGuard>>) -> Result<Upgrade, RemoteError> {
         let level = match self.current(false).await {
             // This is how a damaged record is written anew.
             Err(error) if error.code == RemoteCode::Corrupt => FIRST_LEVEL,
@@ -186,6 +195,9 @@ impl Level {
                 RemoteCode::Conflict,
                 format!("node {id} {reason} first"),
             ));
+        }
+        if let Some(guard) = guard {
+            guard.check().await?;
         }
         self.system
             .put(PutRequest::new(LEVEL_KEY, LEVEL.to_string()))

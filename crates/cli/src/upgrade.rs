@@ -35,46 +35,30 @@ pub async fn check_no_older_node(client: &Client, what: &str) -> anyhow::Result<
     Ok(())
 }
 
-/// Refuses to raise the level above that of a standby. It would stop following, and its `--lag-max` would then stop
-/// this cluster's writes.
-async fn check_standbys(client: &Client) -> anyhow::Result<()> {
-    let upgrade = match client.upgrade().await {
-        Ok(upgrade) => upgrade,
-        // The node refuses `finish` as well, and says why.
-        Err(ClientError::Call(error))
-            if matches!(
-                error.remote_code(),
-                Some(RemoteCode::Denied | RemoteCode::Unsupported)
-            ) =>
-        {
-            return Ok(());
-        }
-        Err(error) => return Err(error.into()),
-    };
-    let needed = Feature::TaggedRecords.level();
-    let all_know_it = upgrade.nodes.values().all(|level| *level >= Some(needed));
-    if upgrade.level >= needed || !all_know_it {
-        return Ok(());
-    }
+/// Names the standbys that cannot follow at the cluster's level. The answer to `finish` has no place for them.
+async fn warn_of_standbys(client: &Client) {
     let cluster = Cluster::new(client.any_node().clone());
-    let standbys = standbys_not_upgraded(&cluster).await?;
-    if let Some(standby) = standbys.first() {
-        anyhow::bail!(
-            "standby {standby} has not finished its upgrade, and would stop following; finish it there and wait for \
-             its next round, or run `onefold standby forget {standby}` if it is gone"
-        );
+    match standbys_not_upgraded(&cluster).await {
+        Ok(standbys) => {
+            for standby in standbys {
+                eprintln!(
+                    "warning: standby {} does not follow until its own upgrade is finished; upgrade its nodes, and \
+                     run `onefold upgrade finish` there",
+                    standby.cluster
+                );
+            }
+        }
+        Err(error) => {
+            eprintln!("warning: it is not known whether all standbys can follow: {error}")
+        }
     }
-    Ok(())
 }
 
 /// Runs the verb.
 pub async fn run(command: UpgradeCommand, client: &Client, format: Format) -> anyhow::Result<()> {
     let answer = match command {
         UpgradeCommand::Status => client.upgrade().await,
-        UpgradeCommand::Finish => {
-            check_standbys(client).await?;
-            client.finish_upgrade().await
-        }
+        UpgradeCommand::Finish => client.finish_upgrade().await,
     };
     if answer.as_ref().is_err_and(is_older) {
         anyhow::bail!(
@@ -82,6 +66,9 @@ pub async fn run(command: UpgradeCommand, client: &Client, format: Format) -> an
         );
     }
     let upgrade = answer?;
+    if matches!(command, UpgradeCommand::Finish) && Feature::TaggedRecords.is_in(upgrade.level) {
+        warn_of_standbys(client).await;
+    }
     let mut text = format!("the cluster uses level {}", upgrade.level);
     for (node, level) in &upgrade.nodes {
         text += &level.map_or(format!("\nnode {node} does not answer"), |it| {

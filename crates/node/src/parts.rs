@@ -146,7 +146,7 @@ impl Parts {
         announce::register(&member.peers, &joined.responder, &mut router);
         self.registry_sync.register(&mut router);
         self.placement.register(&mut router);
-        member.level.register(&mut router);
+        member.level.register(recovery.standby.clone(), &mut router);
 
         recovery.images.register(&mut router);
         recovery.backups.register(&mut router);

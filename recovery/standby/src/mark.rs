@@ -7,6 +7,7 @@ use onefold_image::{Cluster, FORMAT, ImageError};
 use onefold_kv::{Compare, CompareResult, CompareTarget, RangeRequest, TxnRequest};
 use onefold_types::{ClusterId, Revision};
 
+use crate::api::Standby;
 use crate::site::{Site, put};
 
 /// One standby's key, as the primary has it.
@@ -51,11 +52,11 @@ fn key_of(standby: ClusterId) -> String {
     format!("standby/mark/{standby}")
 }
 
-/// The standbys that would stop following if the upgrade of their primary were finished, as of their last rounds.
+/// The standbys that cannot follow a primary whose upgrade is finished, as of their last rounds.
 ///
 /// # Errors
 /// When the primary does not answer, or refuses.
-pub async fn standbys_not_upgraded(primary: &Cluster) -> Result<Vec<ClusterId>, ImageError> {
+pub async fn standbys_not_upgraded(primary: &Cluster) -> Result<Vec<Standby>, ImageError> {
     let site = Site::read(primary.system()).await?;
     let mut not_upgraded = Vec::new();
     for standby in site.standbys {
@@ -64,8 +65,29 @@ pub async fn standbys_not_upgraded(primary: &Cluster) -> Result<Vec<ClusterId>, 
         let mark = found.kvs.first();
         let format = mark.and_then(|record| serde_json::from_slice::<u32>(&record.value).ok());
         if format < Some(FORMAT) {
-            not_upgraded.push(standby.cluster);
+            not_upgraded.push(standby);
         }
     }
     Ok(not_upgraded)
+}
+
+/// Refuses to finish the primary's upgrade if its writes would then stop for a standby that cannot follow. Any other
+/// standby only waits for its own upgrade, and the releases let the primary go first.
+pub(crate) async fn check_upgrade(primary: &Cluster) -> Result<(), ImageError> {
+    let standbys = standbys_not_upgraded(primary).await?;
+    if let Some(bounded) = standbys.iter().find(|standby| standby.lag_max_ms.is_some()) {
+        let cluster = bounded.cluster;
+        return Err(ImageError::Refused(format!(
+            "standby {cluster} has not finished its upgrade and would stop following, so its --lag-max would stop \
+             this cluster's writes; finish it there and wait for its next round, or run `onefold standby forget \
+             {cluster}` if it is gone"
+        )));
+    }
+    for standby in standbys {
+        tracing::warn!(
+            "standby {} stops following until its own upgrade is finished",
+            standby.cluster
+        );
+    }
+    Ok(())
 }

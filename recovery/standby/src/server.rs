@@ -4,10 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use onefold_admin::StandbyLag;
 use onefold_image::server::{own_cluster, require_level};
 use onefold_image::{Cluster, ImageError};
 use onefold_membership::Membership;
+use onefold_membership::level::UpgradeGuard;
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::GroupId;
 use onefold_worker::Worker;
@@ -15,7 +17,7 @@ use parking_lot::Mutex;
 
 use crate::api::{Follow, Forget, GetStandby, GiveWay, Promote, Report, Status, Switch};
 use crate::site::{Site, status};
-use crate::{POLL_INTERVAL, RETRY_PAUSE, Services, bound, follower, orders};
+use crate::{POLL_INTERVAL, RETRY_PAUSE, Services, bound, follower, mark, orders};
 
 /// How often the status is read for the metrics.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
@@ -102,6 +104,15 @@ impl StandbyServer {
                 _ = leadership.wait_for(|now| !now.is_self) => worker.recover(),
             }
         }
+    }
+}
+
+impl UpgradeGuard for StandbyServer {
+    fn check(&self) -> BoxFuture<'_, Result<(), RemoteError>> {
+        Box::pin(async move {
+            let primary = own_cluster(&self.member);
+            mark::check_upgrade(&primary).await.map_err(to_remote)
+        })
     }
 }
 

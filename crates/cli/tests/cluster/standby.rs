@@ -3,7 +3,9 @@
 use std::path::Path;
 
 use onefold_client::kv::PutRequest;
+use onefold_standby::api::{Forget, Report, Standby};
 use onefold_standby::standbys_not_upgraded;
+use onefold_types::ClusterId;
 
 use crate::encrypted::site::Site;
 use crate::images::{client, content, fill, reach, refuses, s3};
@@ -260,7 +262,7 @@ fn encrypted_sites_keep_their_own_administrators_and_share_the_other_users() {
     );
 }
 
-/// Images go by this record. The nodes themselves keep the level that they have seen.
+/// Images go by this record. The nodes themselves keep the level that they have seen, until they restart.
 async fn record_level(cluster: &LocalCluster, level: &'static str) {
     let request = PutRequest::new("cluster/level", level);
     reach(cluster).system().put(request).await.expect("the system keyspace answers");
@@ -282,14 +284,24 @@ async fn a_cluster_below_level_4_takes_no_records_of_that_level() {
     must(&second, here, "onefold backup restore saved --keyspace default --to part");
 
     record_level(&first, "3").await;
+    first.act("stop", 1);
+    first.act("start", 1);
+    until(&mut first, here, "onefold upgrade status | grep 'uses level 3'");
     must(&second, here, &follow(&first, "--overwrite"));
     // The primary hears of a round after its end.
     caught_up(&mut second, here);
     caught_up(&mut second, here);
     let primary = reach(&first);
-    assert_eq!(standbys_not_upgraded(&primary).await.expect("it answers").len(), 1);
+    let behind = standbys_not_upgraded(&primary).await.expect("it answers");
+    assert_eq!(behind.len(), 1);
 
-    record_level(&first, "4").await;
+    // The node itself refuses, and only for a standby that would stop its writes.
+    let bounded = Standby { cluster: ClusterId(7), lag_max_ms: Some(3_600_000), ..behind[0] };
+    primary.ask::<Report>(&bounded).await.expect("it takes the report");
+    let refusal = client(&first).finish_upgrade().await.expect_err("its writes would stop");
+    assert!(refusal.to_string().contains("--lag-max"), "{refusal}");
+    primary.ask::<Forget>(&bounded.cluster).await.expect("it answers");
+    must(&first, here, "onefold upgrade finish 2> said; grep 'warning: standby' said");
     until(&mut second, here, "{ onefold standby status || true; } | grep 'upgrade finish'");
     record_level(&second, "4").await;
     caught_up(&mut second, here);
