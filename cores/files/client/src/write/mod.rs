@@ -7,6 +7,7 @@ mod confirm;
 mod held;
 mod pieces;
 mod pool;
+mod retained;
 mod stripes;
 #[cfg(test)]
 mod tests;

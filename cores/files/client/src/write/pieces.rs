@@ -20,6 +20,7 @@ use onefold_types::ChunkId;
 use super::confirm::{Unconfirmed, confirm};
 use super::held::{HeldChunks, Holder};
 use super::pool::{ChunkPool, OwnedChunk};
+use super::retained::Retained;
 use super::stripes::{Next, StripeWriters, Striper};
 use super::{Allocator, Lock};
 
@@ -39,7 +40,7 @@ pub(super) const OVERTAKEN_MAX: usize = 10_000;
 /// A short write so commits without asking the replicas again.
 const CONFIRMED_FOR: Duration = Duration::from_secs(1);
 
-type Append = BoxFuture<'static, (Vec<Bytes>, ChunkId, Result<Extent, ChunkError>)>;
+type Append<L> = BoxFuture<'static, (Retained<L>, ChunkId, Result<Extent, ChunkError>)>;
 
 /// Writes pieces behind each other, and holds their chunks until it is dropped.
 pub struct PieceWriter<A: Allocator> {
@@ -47,7 +48,7 @@ pub struct PieceWriter<A: Allocator> {
     chunk: Option<OwnedChunk<A>>,
     /// The chunk before, as long as appends to it are under way.
     full: Option<OwnedChunk<A>>,
-    appends: FuturesOrdered<Append>,
+    appends: FuturesOrdered<Append<Lock<A>>>,
     content: Content,
     holder: Holder<Lock<A>>,
     /// When the last append began (that of a small file: ended), for each chunk in which none failed.
@@ -151,7 +152,7 @@ impl<A: Allocator> PieceWriter<A> {
         if !striper.is_ready() {
             return Ok(());
         }
-        let cells = Vec::from_iter(self.gathered.drain(..cells));
+        let cells = Retained::<Lock<A>>::new(Vec::from_iter(self.gathered.drain(..cells)));
         let (chunk, written) = striper.write(cells.clone(), stripes_ahead / 2);
         self.holder.hold(chunk);
         self.appended_at.insert(chunk, self.pool.host().now());
@@ -179,8 +180,17 @@ impl<A: Allocator> PieceWriter<A> {
         self.holder.hold(grant.at.chunk);
         self.appended_at.insert(grant.at.chunk, self.pool.host().now());
         let pool = self.pool.clone();
-        let (chunk, bytes) = (grant.at.chunk, piece.clone());
-        let mut append = async move { pool.append_to(grant, bytes).await }.boxed();
+        let chunk = grant.at.chunk;
+        let retained = Retained::<Lock<A>>::new(vec![piece.clone()]);
+        let of_append = retained.clone();
+        let mut append = async move {
+            let appended = pool.append_to(grant, piece).await;
+            if appended.is_ok() {
+                of_append.release();
+            }
+            appended
+        }
+        .boxed();
         // The first poll places the piece: so pieces lie in the chunk in the order of the file.
         let appended = match poll_immediate(&mut append).await {
             Some(done) => ready(done).boxed(),
@@ -188,7 +198,7 @@ impl<A: Allocator> PieceWriter<A> {
             None if A::HAS_EXECUTOR => self.pool.detach(chunk, append).boxed(),
             None => append,
         };
-        self.appends.push_back(Box::pin(async move { (vec![piece], chunk, appended.await) }));
+        self.appends.push_back(Box::pin(async move { (retained, chunk, appended.await) }));
         Ok(())
     }
 
@@ -203,7 +213,7 @@ impl<A: Allocator> PieceWriter<A> {
 
     /// Waits for the oldest append; if it failed, its pieces go into another chunk, which has copies.
     async fn settle_one(&mut self) -> Result<(), FilesError> {
-        let Some((pieces, chunk, result)) = self.appends.next().await else { return Ok(()) };
+        let Some((retained, chunk, result)) = self.appends.next().await else { return Ok(()) };
         // Appends end in order: with the first to another chunk, those to the full one are done.
         self.full.take_if(|full| full.id() != chunk);
         let Err(error) = result.map(|extent| self.add(extent)) else { return Ok(()) };
@@ -212,6 +222,8 @@ impl<A: Allocator> PieceWriter<A> {
             Some(own) => own.retire(),
             None => self.pool.retire(chunk),
         }
+        let pieces = retained.pieces();
+        assert!(!pieces.is_empty(), "an append that fails keeps its pieces");
         for piece in pieces {
             let (extent, chunk) = self.pool.append_elsewhere(piece, error.clone()).await?;
             self.chunk.get_or_insert(chunk);

@@ -22,7 +22,8 @@ use onefold_files_host::Host;
 use onefold_files_layout::{Coded, Layout};
 use onefold_types::ChunkId;
 
-use super::{Allocator, ChunkPool};
+use super::retained::Retained;
+use super::{Allocator, ChunkPool, Lock};
 
 /// Most writers of a node that code at once, each with some stripes in memory. Further ones write copies.
 const WRITERS_MAX: usize = 32;
@@ -213,7 +214,7 @@ impl<A: Allocator> Striper<A> {
     /// next stripes lie behind it.
     pub(super) fn write(
         &mut self,
-        cells: Vec<Bytes>,
+        cells: Retained<Lock<A>>,
         batch_max: usize,
     ) -> (ChunkId, impl Future<Output = Result<Extent, ChunkError>> + use<A>) {
         let owned = self.chunk.clone().expect("`next` has found a chunk");
@@ -235,7 +236,11 @@ impl<A: Allocator> Striper<A> {
             if let Some(ended) = batch_ended {
                 select(ended, pin!(owned.pool.host().sleep(BATCH_TIME_MAX))).await;
             }
-            owned.write(stripe, cells).await
+            let written = owned.write(stripe, cells.pieces()).await;
+            if written.is_ok() {
+                cells.release();
+            }
+            written
         };
         (chunk, pool.detach(chunk, Box::pin(write)))
     }

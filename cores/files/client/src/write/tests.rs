@@ -198,3 +198,18 @@ fn an_append_that_waits_for_its_connection_goes_on_while_its_writer_is_idle() {
     done(writer.submit(Bytes::from_static(b"x"))).unwrap();
     assert_eq!(cluster.0.lock().appends, 1);
 }
+
+#[test]
+fn an_idle_writer_keeps_only_the_pieces_that_it_has_to_write_again() {
+    for (silent_up_to, is_kept) in [(0, false), (1, true)] {
+        let cluster = Cluster::default();
+        cluster.0.lock().silent_up_to = silent_up_to;
+        cluster.0.lock().is_connecting = true;
+        let mut writer = PieceWriter::new(ChunkPool::new(cluster), &HeldChunks::default());
+        let piece = Bytes::from(b"piece".to_vec());
+        done(writer.submit(piece.clone())).unwrap();
+        assert_eq!(piece.is_unique(), !is_kept);
+        assert_eq!(done(writer.settle_unconfirmed()).unwrap().size(), 5);
+        assert!(piece.is_unique());
+    }
+}
