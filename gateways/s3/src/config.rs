@@ -1,12 +1,14 @@
 //! Bounds on what clients can make a node hold and wait for.
 
+use std::num::NonZero;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::proxies::TrustedProxies;
 use crate::traffic::Traffic;
 
-/// Limits of one S3 listener. Every queue and wait of this crate has its bound here.
+/// Limits of one S3 listener. Every queue and wait of this crate has its bound here. Accounts share the
+/// connections, requests, memory and processors.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// The domain below which each bucket is a host of its own, if there is one. Buckets can always be
@@ -17,12 +19,18 @@ pub struct Config {
     /// Most open connections; further ones wait in the kernel's backlog.
     pub connections_max: usize,
     /// Most requests at work at once; what does not get in within `admission_wait` is answered
-    /// `SlowDown`. A download counts until it begins.
+    /// `SlowDown`. A request does not count while it waits for its client, nor a download once it has begun.
     pub requests_max: usize,
-    /// Most bytes of bodies in memory at once, estimated for each request before it starts.
+    /// Most bytes of bodies in memory at once. They are charged as they arrive, and a quarter is the reserve
+    /// with which uploads go on when the rest is in use.
     pub body_bytes_max: usize,
-    /// Longest wait for a place among `requests_max` and `body_bytes_max`.
+    /// Most heavy requests, such as listings, that compute at once.
+    pub processors: usize,
+    /// Longest wait of a new request for a place or for memory.
     pub admission_wait: Duration,
+    /// Longest wait of a request that has had a place for another one, and of an upload that has stored a piece
+    /// for memory.
+    pub continuation_wait: Duration,
     /// Longest time from a connection's start, or from its last answer, to a request's last header
     /// line. It ends idle connections too.
     pub header_timeout: Duration,
@@ -51,7 +59,9 @@ impl Default for Config {
             connections_max: 4096,
             requests_max: 512,
             body_bytes_max: 512 << 20,
+            processors: std::thread::available_parallelism().map_or(1, NonZero::get),
             admission_wait: Duration::from_secs(2),
+            continuation_wait: Duration::from_secs(30),
             header_timeout: Duration::from_secs(30),
             body_idle_timeout: Duration::from_secs(30),
             body_grace: Duration::from_secs(60),

@@ -1,7 +1,7 @@
-//! The outermost layer of a request: admits or refuses it, wraps its body, and completes its response.
+//! The outermost layer of a request: gives it its ticket, wraps its body, and completes its response.
 
 use std::convert::Infallible;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
@@ -22,7 +22,7 @@ use s3s::{Body, S3Error, S3Result, StdError, s3_error};
 use crate::REGION;
 use crate::access::{check_presigned, names_subresource, query, signature_v2, supply_amz_date};
 use crate::addressing::Addressing;
-use crate::admission::{Admission, Place, TRANSFER_BYTES};
+use crate::admission::{Connection, TRANSFER_BYTES, Ticket};
 use crate::body::{
     BodyChecks, FaultCell, Framing, LINGER_BYTES_MAX, RequestBody, SIGNED_CHUNK_BYTES_MAX,
 };
@@ -53,7 +53,6 @@ fn host_id(request_id: &str) -> &str {
 pub(crate) struct Shared {
     pub(crate) addressing: Addressing,
     pub(crate) config: Config,
-    pub(crate) admission: Arc<Admission>,
     pub(crate) files: Arc<dyn VersionedFiles>,
     pub(crate) next_request: AtomicU64,
 }
@@ -63,6 +62,7 @@ pub(crate) struct Shared {
 pub(crate) struct Front {
     pub(crate) service: S3Service,
     pub(crate) auth: ConnectionAuth,
+    pub(crate) connection: Arc<Connection>,
     pub(crate) shared: Arc<Shared>,
 }
 
@@ -80,21 +80,26 @@ impl Front {
         let (expects, length) =
             (request.headers().contains_key(EXPECT), request.body().size_hint().lower());
         let page = PageRequest::of(&request, &self.shared.addressing);
-        let received = Arc::new(AtomicU64::new(0));
+        let ticket = Ticket::new(Arc::clone(&self.connection), self.claim_bytes(&request));
         let probe = Probe::of(&request, &resource.bucket);
         let served = match probe {
-            Some(probe) => probe.answer(&self.shared).await.map(|response| (response, None)),
-            None if method == Method::OPTIONS => {
-                self.preflight(page.as_ref()).await.map(|response| (response, None))
+            Some(probe) => probe.answer(&self.shared).await,
+            None if method == Method::OPTIONS => self.preflight(page.as_ref(), &ticket).await,
+            None => {
+                let serving = pin!(self.serve(request, &ticket));
+                ticket.drive(serving).await
             }
-            None => self.serve(request, received.clone()).await,
         };
-        let (mut response, place) = served.unwrap_or_else(|error| (error_response(error), None));
-        let received_bytes = received.load(Ordering::Relaxed);
+        let mut response = served.unwrap_or_else(error_response);
+        if response.status().is_success() {
+            ticket.observe(response.body().size_hint().lower());
+        }
+        let received_bytes = ticket.received_bytes();
         // The client is told when the rest of its body will not be read (RFC 9110, section 10.1.1). That includes an
         // empty one: without `100 Continue`, botocore takes the next answer for a part of this one.
         let is_last = (expects && received_bytes == 0)
-            || length.saturating_sub(received_bytes) > LINGER_BYTES_MAX;
+            || length.saturating_sub(received_bytes) > LINGER_BYTES_MAX
+            || self.connection.is_refused();
         ResponsePatch::apply(&mut response);
         extra_checksums::unpack(&mut response);
         if let Some(page) = page.filter(|_| method != Method::OPTIONS)
@@ -125,7 +130,11 @@ impl Front {
         let bucket =
             Some(resource.bucket).filter(|name| exists && probe.is_none() && !name.is_empty());
         let uncounted = Counts { requests: 1, received_bytes, sent_bytes: 0 };
-        Ok(response.map(|body| AnswerBody { body, traffic, bucket, uncounted, _place: place }))
+        // A document waits in memory. A download has bounds of its own.
+        if let Some(document) = response.body().bytes().filter(|document| !document.is_empty()) {
+            *response.body_mut() = Body::from(ticket.hold_answer(document));
+        }
+        Ok(response.map(|body| AnswerBody { body, traffic, bucket, uncounted }))
     }
 
     /// [`Self::handle`] behind a pointer, so that other crates do not compile all of it again.
@@ -138,8 +147,12 @@ impl Front {
 
     /// Answers a browser that asks what a page may do. It needs no signature, and learns nothing
     /// but the rules.
-    async fn preflight(&self, page: Option<&PageRequest>) -> S3Result<Response<Body>> {
-        let _place = self.shared.admission.request().await?;
+    async fn preflight(
+        &self,
+        page: Option<&PageRequest>,
+        ticket: &Ticket,
+    ) -> S3Result<Response<Body>> {
+        ticket.enter(None).await?;
         let page = page.ok_or_else(|| errors::bad_request("a preflight needs an Origin header"))?;
         let headers = self.cors_headers(page, Rules::asked_method(&page.headers)?).await;
         let headers = headers.ok_or_else(|| {
@@ -161,18 +174,17 @@ impl Front {
     async fn serve(
         &self,
         mut request: Request<Incoming>,
-        received: Arc<AtomicU64>,
-    ) -> S3Result<(Response<Body>, Option<Place>)> {
-        let place = self.shared.admission.request().await?;
+        ticket: &Ticket,
+    ) -> S3Result<Response<Body>> {
+        request.extensions_mut().insert(ticket.clone());
         join_repeated(request.headers_mut());
         refuse_region(request.headers())?;
         refuse_expectation(request.headers())?;
         check_presigned(request.uri())?;
         supply_amz_date(request.headers_mut())?;
         signature_v2::authenticate(&mut request, &self.auth, &self.shared.addressing).await?;
-        let _memory = self.shared.admission.memory(self.body_memory(&request)).await?;
         let fault = FaultCell::default();
-        let request = self.wrap(request, fault.clone(), received)?;
+        let request = self.wrap(request, fault.clone(), ticket.clone())?;
         let answer = if is_form(&request) {
             self.forms().call(request, fault.clone()).await?
         } else {
@@ -188,9 +200,7 @@ impl Front {
                 error_response(s3_error!(InternalError))
             }
         };
-        // A document waits in memory. A download has bounds of its own, and may take hours.
-        let place = response.body().bytes().map(|_| place);
-        Ok((response, place))
+        Ok(response)
     }
 
     fn forms(&self) -> Forms<'_> {
@@ -198,8 +208,8 @@ impl Front {
         Forms { service: &self.service, auth: &self.auth, addressing }
     }
 
-    /// Bytes that the request's body will have in memory at most.
-    fn body_memory(&self, request: &Request<Incoming>) -> u64 {
+    /// What the request reserves for its body if its account is short of memory.
+    fn claim_bytes(&self, request: &Request<Incoming>) -> u64 {
         let length = request.body().size_hint().exact().unwrap_or(u64::MAX);
         if request.method() == Method::POST {
             return length.min(self.shared.config.xml_bytes_max as u64);
@@ -216,7 +226,7 @@ impl Front {
         &self,
         request: Request<Incoming>,
         fault: FaultCell,
-        received: Arc<AtomicU64>,
+        ticket: Ticket,
     ) -> S3Result<Request<Body>> {
         let (head, body) = request.into_parts();
         let framing = streaming(&head.headers).map(|_| Framing::new());
@@ -237,8 +247,7 @@ impl Front {
         };
         let expects_continue = head.headers.contains_key(EXPECT);
         let config = &self.shared.config;
-        let body =
-            RequestBody::new(body, config, fault, framing, checks, expects_continue, received);
+        let body = RequestBody::new(body, config, fault, framing, checks, expects_continue, ticket);
         Ok(Request::from_parts(head, Body::http_body_unsync(body)))
     }
 }
@@ -369,14 +378,13 @@ fn complete_error(response: &mut Response<Body>, resource: &Resource, id: &str) 
     Some(code)
 }
 
-/// An answer's body, which may keep its request's place until it was sent.
+/// An answer's body, which is counted as it is sent.
 pub(crate) struct AnswerBody {
     body: Body,
     traffic: Arc<Traffic>,
     /// The bucket for which the request counts, and what it has yet to be told.
     bucket: Option<String>,
     uncounted: Counts,
-    _place: Option<Place>,
 }
 
 impl AnswerBody {

@@ -1,18 +1,25 @@
 //! From a request's body to a writer: in pieces, verified, with the next piece received while the
 //! last one is stored.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
 use futures::StreamExt as _;
-use onefold_disk::INCOMING_BUFFERS;
+use onefold_disk::{DirectBuffer, INCOMING_BUFFERS};
 use onefold_files::FileWriter;
 use s3s::dto::StreamingBlob;
 use s3s::{S3Result, TrailingHeaders};
 
+use crate::admission::Ticket;
 use crate::checksums::{Algorithm, Announced, Hasher, bad_digest, encode};
 use crate::errors;
 
-/// Bytes of one write to storage; two pieces are in memory at a time.
+/// Bytes of one write to storage.
 const PIECE_BYTES: usize = 1 << 20;
+
+/// A piece gets its whole buffer once it has so many bytes, and keeps it for so long after it was asked for.
+const FAST_BYTES_MIN: usize = 64 << 10;
+const FAST_PIECE_TIME: Duration = Duration::from_millis(500);
 
 /// A body and what it is said to be.
 pub(crate) struct Ingest {
@@ -23,6 +30,7 @@ pub(crate) struct Ingest {
     pub(crate) may_be_shorter: bool,
     pub(crate) checksum: Announced,
     pub(crate) trailers: Option<TrailingHeaders>,
+    pub(crate) ticket: Ticket,
 }
 
 impl Ingest {
@@ -33,15 +41,18 @@ impl Ingest {
         self,
         mut writer: Box<dyn FileWriter>,
     ) -> S3Result<(Box<dyn FileWriter>, (Algorithm, String))> {
+        let ticket = self.ticket;
+        if self.length >= PIECE_BYTES as u64 {
+            ticket.begin_large_upload().await?;
+        }
         let mut hasher = Hasher::new(self.checksum.algorithm);
         let mut pieces = Pieces::new(self.body, self.length);
         let mut current = pieces.next().await?;
         while let Some(piece) = current {
-            let write = async {
-                let written = writer.write(piece.clone()).await;
-                written.map_err(|error| errors::from_files(&error))
-            };
+            // The writer keeps a copy of a shorter one, which therefore stays charged until the request ends.
+            let piece = if piece.len() == PIECE_BYTES { ticket.hand_over(piece) } else { piece };
             let hash = hasher.update_large(piece.clone());
+            let write = write_piece(&mut writer, piece, &ticket);
             let (_, next, hashed) = tokio::try_join!(write, pieces.next(), hash)?;
             (current, hasher) = (next, hashed);
         }
@@ -54,8 +65,25 @@ impl Ingest {
         if expected.is_some_and(|expected| actual != expected) {
             return Err(bad_digest(self.checksum.algorithm));
         }
+        ticket.resume().await?;
         Ok((writer, (self.checksum.algorithm, encode(&actual))))
     }
+}
+
+/// Writes with a place among the requests at work. That of the last, shorter piece is kept for the commit.
+async fn write_piece(
+    writer: &mut Box<dyn FileWriter>,
+    piece: Bytes,
+    ticket: &Ticket,
+) -> S3Result<()> {
+    let _place = if piece.len() == PIECE_BYTES {
+        Some(ticket.place_for_piece().await?)
+    } else {
+        ticket.resume().await?;
+        None
+    };
+    let written = writer.write(piece).await;
+    written.map_err(|error| errors::from_files(&error))
 }
 
 /// The body in pieces of exactly [`PIECE_BYTES`], which the writer passes on without a copy; the last one is shorter.
@@ -75,30 +103,18 @@ impl Pieces {
 
     /// The next piece. `None` only after the body's end, which is where its verification ends.
     async fn next(&mut self) -> S3Result<Option<Bytes>> {
+        let began = Instant::now();
         if !self.receive().await? {
             return Ok(None);
         }
         let coming = self.left + self.arrived.len() as u64;
-        if coming >= PIECE_BYTES as u64
-            && let Some(mut buffer) = INCOMING_BUFFERS.take()
-        {
-            let length = self.fill(&mut buffer[..]).await?;
-            return Ok(Some(buffer.freeze(length)));
+        let mut piece = Gathering::new(coming.min(PIECE_BYTES as u64) as usize);
+        while piece.length < PIECE_BYTES && self.receive().await? {
+            let count = self.arrived.len().min(PIECE_BYTES - piece.length);
+            let is_fast = began.elapsed() < FAST_PIECE_TIME;
+            piece.push(&self.arrived.split_to(count), is_fast);
         }
-        let mut piece = BytesMut::with_capacity(coming.min(PIECE_BYTES as u64) as usize);
-        self.fill(&mut piece).await?;
         Ok(Some(piece.freeze()))
-    }
-
-    /// Receives a piece, and answers its length.
-    async fn fill(&mut self, mut piece: impl BufMut) -> S3Result<usize> {
-        let mut length = 0;
-        while length < PIECE_BYTES && self.receive().await? {
-            let count = self.arrived.len().min(PIECE_BYTES - length);
-            piece.put_slice(&self.arrived.split_to(count));
-            length += count;
-        }
-        Ok(length)
     }
 
     /// Waits until some bytes have arrived; false at the body's end.
@@ -118,9 +134,100 @@ impl Pieces {
     }
 }
 
+/// A piece that is being received.
+///
+/// A slow client's buffer grows with its bytes, since only those are charged. It also gets none of the few buffers
+/// from which a disk writes without a copy.
+struct Gathering {
+    buffer: Buffer,
+    length: usize,
+    /// What `length` will be at most.
+    expected: usize,
+}
+
+enum Buffer {
+    /// At most twice as large as its bytes.
+    Growing(Vec<u8>),
+    /// As large as the piece will be.
+    Whole(Vec<u8>),
+    Direct(DirectBuffer),
+}
+
+impl Gathering {
+    fn new(expected: usize) -> Self {
+        Self { buffer: Buffer::Growing(Vec::new()), length: 0, expected }
+    }
+
+    fn push(&mut self, bytes: &[u8], is_fast: bool) {
+        let start = self.length;
+        let end = start + bytes.len();
+        let is_growing = matches!(self.buffer, Buffer::Growing(_));
+        if is_growing && is_fast && end >= FAST_BYTES_MIN {
+            self.buffer = self.whole_buffer();
+        } else if !is_growing && !is_fast {
+            self.buffer = Buffer::Growing(self.bytes().to_vec());
+        }
+        match &mut self.buffer {
+            Buffer::Growing(heap) => {
+                let capacity = end.next_power_of_two().min(self.expected).max(end);
+                heap.reserve_exact(capacity - start);
+                heap.extend_from_slice(bytes);
+            }
+            Buffer::Whole(heap) => heap.extend_from_slice(bytes),
+            Buffer::Direct(direct) => direct[start..end].copy_from_slice(bytes),
+        }
+        self.length = end;
+    }
+
+    /// A buffer for the whole piece, with what has been received.
+    fn whole_buffer(&self) -> Buffer {
+        if self.expected == PIECE_BYTES
+            && let Some(mut direct) = INCOMING_BUFFERS.take()
+        {
+            direct[..self.length].copy_from_slice(self.bytes());
+            return Buffer::Direct(direct);
+        }
+        let mut heap = Vec::with_capacity(self.expected);
+        heap.extend_from_slice(self.bytes());
+        Buffer::Whole(heap)
+    }
+
+    fn bytes(&self) -> &[u8] {
+        match &self.buffer {
+            Buffer::Growing(heap) | Buffer::Whole(heap) => heap.as_slice(),
+            Buffer::Direct(direct) => &direct[..self.length],
+        }
+    }
+
+    fn freeze(self) -> Bytes {
+        match self.buffer {
+            Buffer::Growing(heap) | Buffer::Whole(heap) => Bytes::from(heap),
+            Buffer::Direct(direct) => direct.freeze(self.length),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_fast_client_has_a_buffer_that_is_much_larger_than_its_bytes() {
+        let capacity = |piece: &Gathering| match &piece.buffer {
+            Buffer::Growing(heap) | Buffer::Whole(heap) => heap.capacity(),
+            Buffer::Direct(direct) => direct.len(),
+        };
+        let data: Vec<u8> = (0..PIECE_BYTES).map(|at| (at % 251) as u8).collect();
+        let mut piece = Gathering::new(PIECE_BYTES);
+        piece.push(&data[..1000], true);
+        assert!(capacity(&piece) <= 2000);
+        piece.push(&data[1000..100_000], true);
+        assert!(capacity(&piece) >= PIECE_BYTES);
+        piece.push(&data[100_000..101_000], false);
+        assert!(capacity(&piece) <= 202_000);
+        piece.push(&data[101_000..], false);
+        assert!(piece.freeze() == data);
+    }
 
     #[tokio::test]
     async fn pieces_are_whole_however_the_body_arrives() {

@@ -2,12 +2,13 @@
 //!
 //! ```text
 //! serve          listener, connections, time limits                     server, stall
-//!   front        admission, what is refused unread, error pages, CORS   front, admission, body, cors
+//!   front        what is refused unread, error pages, CORS              front, body, cors
 //!                forms, what the library's answers lack                forms, response_patch, extra_checksums
 //!                the client behind a proxy, MinIO's probes             proxies, health
 //!     s3s        parsing, SigV4, XML                                    (a crate, behind us)
 //!       relaxed  what S3 takes and the library does not                 relaxed
 //!       access   who may do what, headers we must not ignore            access, policy, acl, credentials
+//!                each account's share of the node                       admission
 //!         gateway  the operations over `onefold_files::VersionedFiles`  gateway, tags, settings
 //! expire         removes what a bucket's rules say has expired          lifecycle
 //! ```
@@ -58,6 +59,7 @@ mod verified;
 
 pub use access::bucket_rules;
 pub use acl::{Account, InvalidAccount};
+pub use admission::{AdmissionMetrics, PoolMetrics};
 pub use busiest::{BucketRates, BucketTraffic};
 pub use config::Config;
 pub use credentials::{AccessKeys, KeysUnavailable, Secret, UnusableKey};

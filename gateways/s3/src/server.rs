@@ -25,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 use crate::StallGuard;
 use crate::access::{Access, Request, Rights};
 use crate::addressing::Addressing;
-use crate::admission::Admission;
+use crate::admission::{Admission, Connection};
 use crate::body::{LINGER, LINGER_BYTES_MAX};
 use crate::config::Config;
 use crate::credentials::{AccessKeys, ConnectionAuth, Peer, Secret, UnusableKey};
@@ -65,6 +65,7 @@ async fn accept_all(
     let places = Arc::new(Semaphore::new(config.connections_max));
     let grace = config.shutdown_grace;
     let listening = Arc::new(Listening::new(files, credentials, config));
+    listening.shared.config.traffic.admission.show(&listening.admission);
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -156,6 +157,7 @@ impl Embedded {
 /// What every connection is made from.
 struct Listening {
     gateway: Gateway,
+    admission: Arc<Admission>,
     credentials: Arc<dyn AccessKeys>,
     library_config: Arc<StaticConfigProvider>,
     shared: Arc<Shared>,
@@ -171,15 +173,14 @@ impl Listening {
         let mut library = S3Config::default();
         library.xml_max_body_size = config.xml_bytes_max;
         let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let (of_gateway, places) = (Arc::clone(&credentials), Arc::clone(&admission));
         Self {
-            gateway: Gateway::new(Arc::clone(&files), of_gateway, places),
+            gateway: Gateway::new(Arc::clone(&files), Arc::clone(&credentials)),
+            admission,
             credentials,
             library_config: Arc::new(StaticConfigProvider::new(Arc::new(library))),
             shared: Arc::new(Shared {
                 addressing: Addressing::new(config.domain.clone()),
                 config,
-                admission,
                 files,
                 // Requests of different lives of a node have different ids.
                 next_request: AtomicU64::new((started.as_secs() << 32) | 1),
@@ -207,7 +208,8 @@ impl Listening {
             addressing: self.shared.addressing.clone(),
             xml_bytes_max: self.shared.config.xml_bytes_max,
         });
-        Front { service: service.build(), auth, shared: Arc::clone(&self.shared) }
+        let connection = Arc::new(Connection::new(Arc::clone(&self.admission)));
+        Front { service: service.build(), auth, connection, shared: Arc::clone(&self.shared) }
     }
 
     async fn connection(&self, stream: Stream, peer: SocketAddr, shutdown: CancellationToken) {

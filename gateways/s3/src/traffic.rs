@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use onefold_types::{DurationCounts, DurationHistogram};
 
+use crate::admission::AdmissionMetrics;
 use crate::busiest::BucketTraffic;
 
 /// The operations that have a histogram of their own, sorted: those on objects' data and names, and
@@ -52,6 +53,8 @@ pub struct Traffic {
     pub sent_bytes: AtomicU64,
     /// The busiest buckets.
     pub buckets: BucketTraffic,
+    /// What accounts hold of the port, and wait for.
+    pub admission: AdmissionMetrics,
 }
 
 impl Traffic {

@@ -22,6 +22,7 @@ use s3s::access::{S3Access, S3AccessContext};
 use s3s::auth::Credentials;
 use s3s::{S3Result, s3_error};
 
+use crate::admission::{Ticket, Work};
 use crate::credentials::ConnectionAuth;
 use crate::policy::{Needed, Resource, needed};
 use crate::verified::Verified;
@@ -48,9 +49,13 @@ impl S3Access for Access {
             None => requester(&self.auth, context.credentials(), context.headers(), context.uri())?,
         };
         refusals::check(context, self.auth.peer())?;
+        let ticket = Ticket::of(context.extensions_mut())?.clone();
         let (headers, uri, path) = (context.headers(), context.uri(), context.s3_path());
         let operation = context.s3_op().name();
         self.auth.note_operation(operation);
+        let work = Work::of(operation);
+        // Reading the bucket's rules is work already.
+        ticket.enter(requester.account.as_ref()).await?;
         let bucket = path.get_bucket_name().unwrap_or_default();
         let resource = Resource { bucket, key: path.get_object_key() };
         let version = query::value(uri, "versionId").filter(|version| !version.is_empty());
@@ -59,6 +64,7 @@ impl S3Access for Access {
         let (rights, opened) = self.admit((operation, bucket), &request, &needed).await?;
         context.extensions_mut().insert(rights);
         context.extensions_mut().insert(opened);
+        ticket.begin(work).await;
         Ok(())
     }
 }

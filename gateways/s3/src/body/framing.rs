@@ -35,11 +35,18 @@ enum State {
 pub(crate) struct Framing {
     state: State,
     header: Vec<u8>,
+    /// Bytes of data that [`take_data_bytes`](Self::take_data_bytes) has not told yet.
+    data_bytes: usize,
 }
 
 impl Framing {
     pub(crate) fn new() -> Self {
-        Self { state: State::Header, header: Vec::new() }
+        Self { state: State::Header, header: Vec::new(), data_bytes: 0 }
+    }
+
+    /// How many bytes of the chunks' data were received since the last call.
+    pub(crate) fn take_data_bytes(&mut self) -> usize {
+        std::mem::take(&mut self.data_bytes)
     }
 
     /// Takes received bytes and puts out what to pass on.
@@ -54,6 +61,7 @@ impl Framing {
                 State::Data { left, is_cut } => {
                     let taken = left.min(bytes.len() as u64);
                     let data = bytes.split_to(taken as usize);
+                    self.data_bytes += data.len();
                     if is_cut {
                         output.push_back(Bytes::from(format!("{taken:x}\r\n")));
                         output.push_back(data);
@@ -174,6 +182,15 @@ mod tests {
         for step in 1..input.len() {
             assert_eq!(run(input, step).unwrap(), input);
         }
+    }
+
+    #[test]
+    fn only_data_is_counted_and_only_once() {
+        let mut framing = Framing::new();
+        let input = Bytes::from_static(b"3\r\nabc\r\n2;chunk-signature=ff\r\nde\r\n0\r\n\r\n");
+        framing.push(input, &mut VecDeque::new()).unwrap();
+        assert_eq!(framing.take_data_bytes(), 5);
+        assert_eq!(framing.take_data_bytes(), 0);
     }
 
     #[test]

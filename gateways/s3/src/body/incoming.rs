@@ -3,18 +3,20 @@
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::{Context, Poll};
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
-use s3s::{S3ErrorCode, StdError};
+use s3s::{S3ErrorCode, S3Result, StdError};
 use tokio::time::{Instant, Sleep};
 
 use super::checks::BodyChecks;
 use super::framing::Framing;
 use super::{Fault, FaultCell};
+use crate::admission::Ticket;
 use crate::config::Config;
 use crate::traffic::Traffic;
 
@@ -33,9 +35,9 @@ pub(crate) struct RequestBody {
     checks: Option<BodyChecks>,
     /// Frames made by the framing and not passed on yet.
     ready: VecDeque<Bytes>,
-    received: u64,
-    /// Has `received`, for whoever counts the request after this body is gone.
-    reported: Arc<AtomicU64>,
+    ticket: Ticket,
+    /// The wait for memory, if those frames could not be charged at once.
+    charging: Option<BoxFuture<'static, S3Result<()>>>,
     traffic: Arc<Traffic>,
     idle_timer: IdleTimer,
     /// The client sends nothing before it has seen that we read.
@@ -50,7 +52,7 @@ impl RequestBody {
         framing: Option<Framing>,
         checks: Option<BodyChecks>,
         expects_continue: bool,
-        reported: Arc<AtomicU64>,
+        ticket: Ticket,
     ) -> Self {
         Self {
             inner: Some(inner),
@@ -58,8 +60,8 @@ impl RequestBody {
             framing,
             checks,
             ready: VecDeque::new(),
-            received: 0,
-            reported,
+            ticket,
+            charging: None,
             traffic: Arc::clone(&config.traffic),
             idle_timer: IdleTimer::new(config),
             expects_continue,
@@ -69,20 +71,26 @@ impl RequestBody {
     fn fail(&mut self, fault: Fault) -> Poll<Option<Result<Frame<Bytes>, StdError>>> {
         self.fault.record(&fault);
         self.inner = None;
+        self.ready.clear();
+        self.charging = None;
         Poll::Ready(Some(Err(Box::new(fault))))
     }
 
     fn accept(&mut self, bytes: Bytes) -> Result<(), Fault> {
-        self.received += bytes.len() as u64;
-        self.reported.store(self.received, Ordering::Relaxed);
+        self.ticket.count_received(bytes.len() as u64);
         self.traffic.received_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
         if let Some(checks) = &mut self.checks {
             checks.update(&bytes);
         }
-        match &mut self.framing {
-            Some(framing) => framing.push(bytes, &mut self.ready)?,
-            None if bytes.is_empty() => {}
-            None => self.ready.push_back(bytes),
+        let mut data_bytes = bytes.len();
+        if let Some(framing) = &mut self.framing {
+            framing.push(bytes, &mut self.ready)?;
+            data_bytes = framing.take_data_bytes();
+        } else if !bytes.is_empty() {
+            self.ready.push_back(bytes);
+        }
+        if data_bytes > 0 {
+            self.charging = self.ticket.charge(data_bytes);
         }
         if self.inner.as_ref().is_some_and(Body::is_end_stream) {
             self.finish()?;
@@ -104,6 +112,13 @@ impl Body for RequestBody {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, StdError>>> {
         loop {
+            if let Some(charging) = &mut self.charging {
+                let charged = ready!(charging.as_mut().poll(context));
+                self.charging = None;
+                if let Err(error) = charged {
+                    return self.fail(error.into());
+                }
+            }
             if let Some(bytes) = self.ready.pop_front() {
                 return Poll::Ready(Some(Ok(Frame::data(bytes))));
             }
@@ -111,7 +126,9 @@ impl Body for RequestBody {
             let frame = match Pin::new(inner).poll_frame(context) {
                 Poll::Ready(frame) => frame,
                 Poll::Pending => {
-                    let received = self.received;
+                    // A slow client must not keep a place among the requests at work.
+                    self.ticket.pause();
+                    let received = self.ticket.received_bytes();
                     if self.idle_timer.poll_lost(received, context).is_pending() {
                         return Poll::Pending;
                     }
@@ -156,7 +173,7 @@ impl Body for RequestBody {
 impl Drop for RequestBody {
     fn drop(&mut self) {
         let Some(inner) = self.inner.take() else { return };
-        let is_silent = self.expects_continue && self.received == 0;
+        let is_silent = self.expects_continue && self.ticket.received_bytes() == 0;
         if inner.is_end_stream() || is_silent {
             return;
         }

@@ -1,4 +1,4 @@
-//! A request's body on its way in: time limits, framing limits, and a memory of what went wrong.
+//! A request's body on its way in: time limits, framing limits, its charge, and a memory of what went wrong.
 //!
 //! Nothing in here buffers more than one piece of what the connection received.
 

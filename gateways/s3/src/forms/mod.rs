@@ -27,6 +27,7 @@ use s3s::{Body, HttpError, S3Result, s3_error};
 use crate::access::Requester;
 use crate::access::signature_v2::Claim;
 use crate::addressing::Addressing;
+use crate::admission::Ticket;
 use crate::body::FaultCell;
 use crate::convert::percent_encode;
 use crate::credentials::ConnectionAuth;
@@ -125,6 +126,7 @@ impl Forms<'_> {
             }
         }
         put.extensions_mut().insert(OfForm);
+        put.extensions_mut().insert(Ticket::of(&head.extensions)?.clone());
         put.extensions_mut().insert(Verified::from(requester));
         Ok(self.service.call(put).await.map(|response| reply.complete(response)))
     }

@@ -20,6 +20,7 @@ use super::lock::RequestedLock;
 use super::versions::{parse_version_id, version_id};
 use super::{Gateway, upload_id};
 use crate::access::Opened;
+use crate::admission::Ticket;
 use crate::attributes::{self, CLASS_HEADER, headers_of_bytes};
 use crate::checksums::{Algorithm, Announced, COMPOSITE, FULL_OBJECT, Hasher, TYPE_HEADER, encode};
 use crate::conditions::{ReadConditions, write_condition};
@@ -39,6 +40,7 @@ pub(super) async fn copy_object(
     request: S3Request<CopyObjectInput>,
 ) -> S3Result<S3Response<CopyObjectOutput>> {
     let S3Request { input, headers, extensions, .. } = request;
+    let ticket = Ticket::of(&extensions)?;
     let target_condition = write_condition(&headers)?;
     let (from, version) = source(input.copy_source)?;
     let to = path(input.bucket, input.key)?;
@@ -111,14 +113,15 @@ pub(super) async fn copy_object(
             if !encryption_mode.can_share(&source.attributes) {
                 let options = CreateOptions { attributes, condition: options.condition };
                 let reader = reader.with_key(key);
-                let copy = rewrite(gateway, &reader, &to, options, &encryption_mode, algorithm);
+                let copy =
+                    rewrite(gateway, ticket, &reader, &to, options, &encryption_mode, algorithm);
                 break (copy.await?, source);
             }
             let is_composite =
                 attributes.headers.get(TYPE_HEADER).is_some_and(|it| it == COMPOSITE);
             if asked.is_some() && (algorithm != former || is_composite) {
                 let checksum = match algorithm {
-                    Some(it) => Some((it, checksum_of(gateway, &reader, it).await?)),
+                    Some(wanted) => Some((wanted, checksum_of(ticket, &reader, wanted).await?)),
                     None => None,
                 };
                 attributes::replace_checksum(&mut attributes, checksum);
@@ -165,22 +168,25 @@ pub(super) async fn copy_object(
 }
 
 async fn checksum_of(
-    gateway: &Gateway,
+    ticket: &Ticket,
     source: &FileReader,
     algorithm: Algorithm,
 ) -> S3Result<String> {
     let size = source.info().size;
-    let _place = gateway.admission.transfer(size).await?;
+    let _memory = ticket.transfer(size).await?;
     let (mut pieces, mut hasher) = (source.read(0..size), Hasher::new(algorithm));
     while let Some(piece) = pieces.next().await {
+        let _place = ticket.place_for_piece().await?;
         hasher = hasher.update_large(piece.map_err(|error| from_files(&error))?).await?;
     }
+    ticket.resume().await?;
     Ok(encode(&hasher.finish()))
 }
 
 /// Makes a copy with bytes of its own.
 async fn rewrite(
     gateway: &Gateway,
+    ticket: &Ticket,
     source: &FileReader,
     to: &FilePath,
     mut options: CreateOptions,
@@ -189,7 +195,7 @@ async fn rewrite(
 ) -> S3Result<FileInfo> {
     let bytes = part_range(None, source.info().size)
         .map_err(|_| too_large("copy with another encryption", PART_BYTES_MAX))?;
-    let _place = gateway.admission.transfer(bytes.end).await?;
+    let _memory = ticket.transfer(bytes.end).await?;
     let former = headers_of_bytes(&options.attributes);
     options.attributes.headers.retain(|name, _| !former.contains_key(name));
     options.attributes.headers.insert(TYPE_HEADER.to_owned(), FULL_OBJECT.to_owned());
@@ -199,7 +205,8 @@ async fn rewrite(
         .create(to.bucket(), to.key(), options)
         .await
         .map_err(|error| from_files(&error))?;
-    let copied = copy_bytes(source, bytes, encrypting(key, writer, WHOLE, None), algorithm).await;
+    let writer = encrypting(key, writer, WHOLE, None);
+    let copied = copy_bytes(ticket, source, bytes, writer, algorithm).await;
     copied.map(|(info, _)| info)
 }
 
@@ -234,7 +241,8 @@ pub(super) async fn upload_part_copy(
     let reader = unlock(reader, &headers, encryption::OF_SOURCE)?;
     ReadConditions::from_headers(&headers, OF_SOURCE).require(reader.info())?;
     let bytes = part_range(input.copy_source_range.as_deref(), reader.info().size)?;
-    let _place = gateway.admission.transfer(bytes.end - bytes.start).await?;
+    let ticket = Ticket::of(&extensions)?;
+    let _memory = ticket.transfer(bytes.end - bytes.start).await?;
     let (upload, algorithm) =
         gateway.upload(&input.bucket, &input.key, upload_id::stored(&input.upload_id)).await?;
     let key = key_of_upload(&upload, &headers)?;
@@ -243,8 +251,8 @@ pub(super) async fn upload_part_copy(
         .upload_part(&input.bucket, &input.key, upload_id::stored(&input.upload_id), number)
         .await
         .map_err(|error| from_files(&error))?;
-    let (info, checksum) =
-        copy_bytes(&reader, bytes, encrypting(key, writer, number, None), Some(algorithm)).await?;
+    let writer = encrypting(key, writer, number, None);
+    let (info, checksum) = copy_bytes(ticket, &reader, bytes, writer, Some(algorithm)).await?;
     let mut result = CopyPartResult {
         e_tag: Some(etag(&info.etag)),
         last_modified: Some(timestamp(info.modified)),
@@ -260,6 +268,7 @@ pub(super) async fn upload_part_copy(
 }
 
 async fn copy_bytes(
+    ticket: &Ticket,
     reader: &FileReader,
     bytes: Bytes<u64>,
     mut writer: Box<dyn FileWriter>,
@@ -268,11 +277,13 @@ async fn copy_bytes(
     let failed = |error| from_files(&error);
     let (mut pieces, mut hasher) = (reader.read(bytes), algorithm.map(Hasher::new));
     while let Some(piece) = pieces.next().await.transpose().map_err(failed)? {
+        let _place = ticket.place_for_piece().await?;
         if let Some(running) = hasher {
             hasher = Some(running.update_large(piece.clone()).await?);
         }
         writer.write(piece).await.map_err(failed)?;
     }
+    ticket.resume().await?;
     let checksum = algorithm.zip(hasher.map(|it| encode(&it.finish())));
     let headers = checksum
         .iter()

@@ -37,7 +37,6 @@ pub(crate) use self::lock::bucket_lock;
 pub(crate) use self::policy::check_policy;
 pub(crate) use self::public_access::public_access;
 pub(crate) use self::tagging::bucket_tags;
-use crate::admission::Admission;
 use crate::credentials::AccessKeys;
 use crate::errors::from_files;
 use crate::verified::Verified;
@@ -49,16 +48,11 @@ type Answer<T> = S3Result<S3Response<T>>;
 pub(crate) struct Gateway {
     files: Arc<dyn VersionedFiles>,
     credentials: Arc<dyn AccessKeys>,
-    admission: Arc<Admission>,
 }
 
 impl Gateway {
-    pub(crate) fn new(
-        files: Arc<dyn VersionedFiles>,
-        credentials: Arc<dyn AccessKeys>,
-        admission: Arc<Admission>,
-    ) -> Self {
-        Self { files, credentials, admission }
+    pub(crate) fn new(files: Arc<dyn VersionedFiles>, credentials: Arc<dyn AccessKeys>) -> Self {
+        Self { files, credentials }
     }
 }
 

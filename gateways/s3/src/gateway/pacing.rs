@@ -1,7 +1,7 @@
 //! Reads a file at its client's pace.
 //!
 //! Reading ahead takes megabytes, and only a fast client gains by it. Any other download holds one block, and reads
-//! the next when the socket has taken that. So the number of connections bounds their memory, and none is refused.
+//! the next when the socket has taken that. So the number of connections bounds their memory.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use onefold_files::{ByteStream, FileReader, FilesError};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::admission::{Admission, Place};
+use crate::admission::{Pace, Permit, Share, guarded};
 
 /// What a download holds without read-ahead.
 const BLOCK_BYTES: u64 = 64 << 10;
@@ -22,29 +22,21 @@ const BLOCK_BYTES: u64 = 64 << 10;
 const SAMPLE_BYTES: u64 = 1 << 20;
 const SAMPLE_WAIT_MAX: Duration = Duration::from_millis(500);
 
-/// Eighths of the memory for bodies up to which new downloads read ahead, and those known to be fast.
-const NEW_EIGHTHS_MAX: u32 = 2;
-const FAST_EIGHTHS_MAX: u32 = 6;
-
 /// The bytes of a range. Drop each piece before waiting for the next.
-pub(super) fn read(
-    reader: &FileReader,
-    range: Range<u64>,
-    admission: &Arc<Admission>,
-) -> ByteStream {
+pub(super) fn read(reader: &FileReader, range: Range<u64>, share: Share) -> ByteStream {
     if range.end - range.start <= BLOCK_BYTES {
         return reader.read(range);
     }
     let mut paced = Paced {
         reader: reader.clone(),
-        admission: admission.clone(),
+        share,
         left: range,
         ahead: None,
         block_sent: None,
         handed_out: Instant::now(),
         sample: Sample::default(),
     };
-    paced.read_ahead(NEW_EIGHTHS_MAX);
+    paced.read_ahead(Pace::Unknown);
     stream::try_unfold(paced, |mut paced| async move {
         Ok(paced.next().await?.map(|piece| (piece, paced)))
     })
@@ -53,9 +45,9 @@ pub(super) fn read(
 
 struct Paced {
     reader: FileReader,
-    admission: Arc<Admission>,
+    share: Share,
     left: Range<u64>,
-    ahead: Option<(ByteStream, Arc<Place>)>,
+    ahead: Option<(ByteStream, Arc<Permit>)>,
     /// Closed when the last block is dropped.
     block_sent: Option<oneshot::Receiver<()>>,
     handed_out: Instant,
@@ -80,10 +72,10 @@ impl Paced {
         self.adapt();
         let piece = match &mut self.ahead {
             // The last piece outlives this stream, and still counts.
-            Some((pieces, place)) => Bytes::from_owner(Guarded(
-                pieces.try_next().await?.unwrap_or_default(),
-                place.clone(),
-            )),
+            Some((pieces, memory)) => {
+                let piece = pieces.try_next().await?.unwrap_or_default();
+                guarded(piece, Arc::clone(memory))
+            }
             None => self.read_block().await?,
         };
         self.left.start += piece.len() as u64;
@@ -98,35 +90,27 @@ impl Paced {
             (self.ahead, self.sample) = (None, Sample::default());
         } else if self.sample.bytes >= SAMPLE_BYTES {
             self.sample = Sample::default();
-            self.read_ahead(FAST_EIGHTHS_MAX);
+            self.read_ahead(Pace::Fast);
         }
     }
 
-    fn read_ahead(&mut self, eighths_max: u32) {
+    fn read_ahead(&mut self, pace: Pace) {
         if self.ahead.is_none()
-            && let Some(place) =
-                self.admission.read_ahead(self.left.end - self.left.start, eighths_max)
+            && let Some(memory) = self.share.read_ahead(self.left.end - self.left.start, pace)
         {
-            self.ahead = Some((self.reader.read(self.left.clone()), Arc::new(place)));
+            self.ahead = Some((self.reader.read(self.left.clone()), Arc::new(memory)));
         }
     }
 
     async fn read_block(&mut self) -> Result<Bytes, FilesError> {
-        let _turn = self.admission.block_read().await;
+        let turn = self.share.block_read().await;
+        let reason = "too many downloads wait for a block";
+        let _turn = turn.map_err(|_| FilesError::Overloaded { reason: reason.to_owned() })?;
         let end = self.left.end.min((self.left.start + 1).next_multiple_of(BLOCK_BYTES));
         let pieces: Vec<_> = self.reader.read(self.left.start..end).try_collect().await?;
         let (sending, sent) = oneshot::channel::<()>();
         self.block_sent = Some(sent);
         // A copy, since a piece may be a slice of a larger buffer.
-        Ok(Bytes::from_owner(Guarded(pieces.concat().into(), sending)))
-    }
-}
-
-/// Bytes, and what is dropped with them.
-struct Guarded<T>(Bytes, T);
-
-impl<T> AsRef<[u8]> for Guarded<T> {
-    fn as_ref(&self) -> &[u8] {
-        &self.0
+        Ok(guarded(pieces.concat().into(), sending))
     }
 }

@@ -16,6 +16,7 @@ use super::listing::checksum_type;
 use super::versions::{parse_version_id, version_id};
 use super::{Gateway, lock, pacing, tagging};
 use crate::access::{Opened, Rights};
+use crate::admission::Ticket;
 use crate::attributes::{self, DEFAULT_CONTENT_TYPE};
 use crate::checksums::Algorithm;
 use crate::conditions::{ReadConditions, Verdict};
@@ -95,10 +96,11 @@ pub(super) async fn get_object(
     request: S3Request<GetObjectInput>,
 ) -> S3Result<S3Response<GetObjectOutput>> {
     let (reader, selection, mut output) = describe!(GetObjectOutput, gateway, &request);
+    let share = Ticket::of(&request.extensions)?.share()?.clone();
     let (input, info) = (request.input, reader.info());
     output.tag_count = tagging::count(info);
     let length = selection.bytes.end - selection.bytes.start;
-    let pieces = pacing::read(&reader, selection.bytes, &gateway.admission);
+    let pieces = pacing::read(&reader, selection.bytes, share);
     let download = Download::start(pieces, length).await;
     let download = download.map_err(|error| from_files(&error))?;
     output.body = Some(StreamingBlob::new(download));

@@ -15,6 +15,7 @@ use super::lock::RequestedLock;
 use super::versions::version_id;
 use super::{Gateway, upload_id};
 use crate::access::Rights;
+use crate::admission::Ticket;
 use crate::checksums::{Algorithm, Announced, FULL_OBJECT, TYPE_HEADER, content_md5};
 use crate::conditions::write_condition;
 use crate::convert::{etag, part_number, set_checksum};
@@ -34,7 +35,8 @@ pub(super) async fn put_object(
     request: S3Request<PutObjectInput>,
 ) -> S3Result<S3Response<PutObjectOutput>> {
     let S3Request { input, headers, trailing_headers, extensions, .. } = request;
-    let mut ingest = ingest(input.body, &headers, input.content_length, trailing_headers)?;
+    let mut ingest =
+        ingest(input.body, &headers, input.content_length, trailing_headers, &extensions)?;
     ingest.may_be_shorter = extensions.get::<OfForm>().is_some();
     if ingest.length > PUT_BYTES_MAX {
         return Err(too_large("single upload", PUT_BYTES_MAX));
@@ -122,9 +124,10 @@ pub(super) async fn upload_part(
     gateway: &Gateway,
     request: S3Request<UploadPartInput>,
 ) -> S3Result<S3Response<UploadPartOutput>> {
-    let S3Request { input, headers, trailing_headers, .. } = request;
+    let S3Request { input, headers, trailing_headers, extensions, .. } = request;
     let number = part_number(input.part_number)?;
-    let mut ingest = ingest(input.body, &headers, input.content_length, trailing_headers)?;
+    let mut ingest =
+        ingest(input.body, &headers, input.content_length, trailing_headers, &extensions)?;
     if ingest.length > PART_BYTES_MAX {
         return Err(too_large("part", PART_BYTES_MAX));
     }
@@ -169,6 +172,7 @@ fn ingest(
     headers: &HeaderMap,
     content_length: Option<i64>,
     trailers: Option<TrailingHeaders>,
+    extensions: &Extensions,
 ) -> S3Result<Ingest> {
     let decoded = headers.get("x-amz-decoded-content-length");
     let decoded = decoded.and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
@@ -182,5 +186,6 @@ fn ingest(
         may_be_shorter: false,
         checksum: Announced::of_object(headers)?,
         trailers,
+        ticket: Ticket::of(extensions)?.clone(),
     })
 }

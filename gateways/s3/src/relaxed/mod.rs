@@ -18,11 +18,15 @@ use s3s::{Body, S3Error, S3ErrorCode, S3Request, S3Response, S3Result, StdError,
 
 use crate::access::requester;
 use crate::addressing::Addressing;
+use crate::admission::{Ticket, Work};
 use crate::credentials::ConnectionAuth;
 use crate::errors::from_body;
 use crate::verified::Verified;
 
 pub(crate) use head::join_repeated;
+
+/// Parsing a longer document is heavy work.
+const LIGHT_DOCUMENT_BYTES_MAX: usize = 16 << 10;
 
 /// Among a request's extensions: tags of the bucket that it makes.
 #[derive(Clone, Debug)]
@@ -56,13 +60,19 @@ impl S3Route for Relaxed {
 
     async fn call(&self, request: S3Request<Body>) -> S3Result<S3Response<Body>> {
         let S3Request { method, mut uri, mut headers, mut extensions, credentials, .. } = request;
-        let mut verified = match extensions.remove::<Verified>() {
+        let mut verified: Verified = match extensions.remove::<Verified>() {
             Some(verified) => verified,
             None => requester(&self.auth, credentials.as_ref(), &headers, &uri)?.into(),
         };
         let mut body = request.input;
         if self.has_document(&method, &uri, &headers) {
+            let ticket = Ticket::of(&extensions)?.clone();
+            ticket.enter(verified.requester.account.as_ref()).await?;
             let document = self.read(body, &headers).await?;
+            ticket.resume().await?;
+            if document.len() > LIGHT_DOCUMENT_BYTES_MAX {
+                ticket.begin(Work::Heavy).await;
+            }
             let (document, tags) = document::relax(document)?;
             if let Some(tags) = tags {
                 extensions.insert(BucketTags(tags));

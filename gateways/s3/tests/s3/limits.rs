@@ -23,57 +23,6 @@ async fn read_all(stream: &mut TcpStream) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn more_requests_than_places_are_told_to_slow_down() {
-    let server = Server::start_with(Config {
-        requests_max: 1,
-        body_idle_timeout: Duration::from_secs(60),
-        ..impatient()
-    })
-    .await;
-    let client = server.with_bucket().await;
-    let put = Request::new("PUT", "/bucket/key").body(vec![7; 1000]).payload(Payload::Unsigned);
-    let (head, body) = client.sign(put);
-    let mut slow = TcpStream::connect(server.address).await.unwrap();
-    slow.write_all(head.as_bytes()).await.unwrap();
-    loop {
-        let reply = client.get("/").await;
-        if reply.status != 200 {
-            assert_eq!(reply.error(), (503, "SlowDown"));
-            break;
-        }
-    }
-    slow.write_all(&body).await.unwrap();
-    assert_eq!(parse(&read_all(&mut slow).await, false).unwrap().status, 200);
-    assert_eq!(client.get("/").await.status, 200, "the place is free again");
-}
-
-#[tokio::test]
-async fn bodies_beyond_the_memory_are_told_to_slow_down() {
-    let server = Server::start_with(Config {
-        body_bytes_max: 1000,
-        body_idle_timeout: Duration::from_secs(60),
-        ..impatient()
-    })
-    .await;
-    let client = server.with_bucket().await;
-    let put =
-        |size| Request::new("PUT", "/bucket/key").body(vec![7; size]).payload(Payload::Unsigned);
-    let (head, body) = client.sign(put(800));
-    let mut slow = TcpStream::connect(server.address).await.unwrap();
-    slow.write_all(head.as_bytes()).await.unwrap();
-    loop {
-        let reply = client.send(put(300)).await;
-        if reply.status != 200 {
-            assert_eq!(reply.error(), (503, "SlowDown"));
-            break;
-        }
-    }
-    slow.write_all(&body).await.unwrap();
-    assert_eq!(parse(&read_all(&mut slow).await, false).unwrap().status, 200);
-    assert_eq!(client.send(put(5000)).await.status, 200, "a large body takes all there is");
-}
-
-#[tokio::test]
 async fn a_body_that_stalls_is_given_up() {
     let server = Server::start_with(impatient()).await;
     let client = server.with_bucket().await;

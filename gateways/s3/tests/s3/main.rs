@@ -23,6 +23,7 @@ mod policies;
 mod proxies;
 mod relaxed;
 mod server;
+mod shares;
 mod signature_v2;
 mod signatures;
 mod tagging;

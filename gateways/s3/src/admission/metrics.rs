@@ -1,0 +1,55 @@
+//! The pools as the metrics show them. No account is named.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
+
+use onefold_types::DurationCounts;
+use onefold_types::fair::Usage;
+
+use super::{Admission, PoolKind};
+
+/// The admission of an S3 port. All numbers are 0 until the port serves.
+#[derive(Debug, Default)]
+pub struct AdmissionMetrics(OnceLock<Arc<Admission>>);
+
+/// One of the pools that accounts share.
+#[derive(Clone, Debug, Default)]
+pub struct PoolMetrics {
+    /// One of a fixed list. It ends in `_bytes` if that is the pool's unit.
+    pub name: &'static str,
+    /// What is held and waited for now.
+    pub usage: Usage,
+    /// How long those waited who could not be served at once.
+    pub waits: DurationCounts,
+    /// Requests that got `SlowDown` for lack of it.
+    pub refused_total: u64,
+}
+
+impl AdmissionMetrics {
+    /// Shows this one from now on, unless it shows another.
+    pub(crate) fn show(&self, admission: &Arc<Admission>) {
+        self.0.get_or_init(|| Arc::clone(admission));
+    }
+
+    /// Every pool, always in the same order.
+    pub fn pools(&self) -> Vec<PoolMetrics> {
+        let mut pools = Vec::new();
+        for kind in PoolKind::ALL {
+            let mut metrics = PoolMetrics { name: kind.label(), ..PoolMetrics::default() };
+            if let Some(admission) = self.0.get() {
+                let pool = admission.pool(kind);
+                metrics.usage = pool.shares.usage();
+                metrics.waits = pool.waits.counts();
+                metrics.refused_total = pool.refused_total.load(Ordering::Relaxed);
+            }
+            pools.push(metrics);
+        }
+        pools
+    }
+
+    /// Most requests that one account may have at work now, for the sake of quieter ones. `None` while no
+    /// account is held back.
+    pub fn window(&self) -> Option<usize> {
+        self.0.get()?.apply_window()
+    }
+}

@@ -1,0 +1,208 @@
+//! Admission control: what requests may hold of a node, shared by account.
+//!
+//! ```text
+//! Admission    the pools of one listener, and the window on its requests    mod
+//!   Share      one tenant's access to them                                  share
+//!   Ticket     what one request holds, from its signature to its answer     ticket
+//!     memory   the bytes of its body                                        memory
+//!     heavy    its work beside the runtime's threads                        heavy
+//! ```
+//!
+//! A request takes nothing before its signature has been verified. No waits form a circle: a request gives up its
+//! place among those at work before it waits for its client, or for a pool that stands earlier in [`PoolKind`]. It
+//! waits for memory only together with the reserve. `docs/decisions/0076-fair-shares.md` has the reasons.
+
+mod heavy;
+mod memory;
+mod metrics;
+mod share;
+mod ticket;
+
+use std::sync::atomic::AtomicU64;
+use std::time::{Duration, Instant};
+
+use onefold_types::DurationHistogram;
+use onefold_types::fair::{self, Bounds, FairPool, Load, Window};
+use parking_lot::Mutex;
+
+use crate::acl::Account;
+use crate::config::Config;
+
+pub(crate) use memory::guarded;
+pub use metrics::{AdmissionMetrics, PoolMetrics};
+pub(crate) use share::{Pace, Share};
+pub(crate) use ticket::{Connection, Ticket, Work};
+
+/// What a download that reads ahead or a copy is charged, whatever its length. An upload reserves as much when its
+/// account is short of memory.
+pub(crate) const TRANSFER_BYTES: u64 = 4 << 20;
+
+/// Each upload of a piece or more has a chunk open, for which three disks keep room.
+const LARGE_UPLOADS_MAX: usize = 384;
+
+/// So that thousands of downloads do not queue in front of other requests at the chunkservers.
+const BLOCK_READS_MAX: usize = 32;
+
+/// The narrowest window is two requests a processor, within these bounds.
+const WINDOW_MIN: usize = 4;
+const NARROWEST_WINDOW_MAX: usize = 32;
+
+/// Whose share a request counts for.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Tenant {
+    /// All requests without a signature, whichever bucket they name.
+    Anonymous,
+    Account(Account),
+}
+
+/// A part of a pool, given back when dropped.
+pub(crate) type Permit = fair::Permit<Tenant>;
+
+/// What there is to share.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum PoolKind {
+    /// Each counts for the tenant of its last request.
+    Connections,
+    LargeUploads,
+    /// Bytes, charged as they come.
+    Memory,
+    /// Bytes, for all that a request will ever need. Whoever holds some waits for no more.
+    Reserve,
+    /// Places for requests at work.
+    Requests,
+    /// Turns for one step of a heavy request.
+    Processors,
+    /// Turns for reading one block of a slow download.
+    BlockReads,
+}
+
+impl PoolKind {
+    /// In the order of the variants.
+    const ALL: [Self; 7] = [
+        Self::Connections,
+        Self::LargeUploads,
+        Self::Memory,
+        Self::Reserve,
+        Self::Requests,
+        Self::Processors,
+        Self::BlockReads,
+    ];
+
+    fn bounds(self, config: &Config) -> Bounds {
+        let reserve_bytes = config.body_bytes_max / 4;
+        // What slow clients can hold for long leaves more free than what comes back within milliseconds.
+        let (capacity, held_per_free) = match self {
+            Self::Connections => (config.connections_max, 31),
+            Self::LargeUploads => (LARGE_UPLOADS_MAX, 3),
+            Self::Memory => (config.body_bytes_max - reserve_bytes, 3),
+            Self::Reserve => (reserve_bytes, 3),
+            Self::Requests => (config.requests_max, 7),
+            Self::Processors => (config.processors.max(1), usize::MAX),
+            Self::BlockReads => (BLOCK_READS_MAX, 7),
+        };
+        Bounds { capacity, held_per_free, waiters_max: config.connections_max }
+    }
+
+    /// The value of the label `pool`.
+    fn label(self) -> &'static str {
+        match self {
+            Self::Connections => "connections",
+            Self::LargeUploads => "large_uploads",
+            Self::Memory => "memory_bytes",
+            Self::Reserve => "reserve_bytes",
+            Self::Requests => "requests",
+            Self::Processors => "processors",
+            Self::BlockReads => "block_reads",
+        }
+    }
+
+    /// What a refused client is told that it has too much of.
+    fn subject(self) -> &'static str {
+        match self {
+            Self::Connections => "connections",
+            Self::LargeUploads => "large uploads",
+            Self::Memory | Self::Reserve => "memory for bodies",
+            Self::Requests | Self::Processors | Self::BlockReads => "requests at work",
+        }
+    }
+}
+
+/// One resource, and what is counted of it.
+#[derive(Debug)]
+struct Pool {
+    shares: FairPool<Tenant>,
+    waits: DurationHistogram,
+    refused_total: AtomicU64,
+}
+
+/// What the requests of one listener share.
+#[derive(Debug)]
+pub(crate) struct Admission {
+    /// One for each of [`PoolKind::ALL`].
+    pools: [Pool; PoolKind::ALL.len()],
+    throttle: Mutex<Throttle>,
+    /// What the window counts its times from.
+    started: Instant,
+    /// [`Config::admission_wait`].
+    first_wait: Duration,
+    /// [`Config::continuation_wait`].
+    later_wait: Duration,
+    /// New downloads of a tenant read ahead only within so much memory.
+    new_read_ahead_bytes_max: usize,
+}
+
+/// The window, and the width that the pools have been told.
+#[derive(Debug)]
+struct Throttle {
+    window: Window<(Tenant, Work)>,
+    width: Option<usize>,
+}
+
+impl Admission {
+    pub(crate) fn new(config: &Config) -> Self {
+        let pools = PoolKind::ALL.map(|kind| Pool {
+            shares: FairPool::new(kind.bounds(config)),
+            waits: DurationHistogram::default(),
+            refused_total: AtomicU64::new(0),
+        });
+        let narrowest = (2 * config.processors).clamp(WINDOW_MIN, NARROWEST_WINDOW_MAX);
+        let window = Window::new(narrowest, config.requests_max);
+        Self {
+            pools,
+            throttle: Mutex::new(Throttle { window, width: None }),
+            started: Instant::now(),
+            first_wait: config.admission_wait,
+            later_wait: config.continuation_wait,
+            new_read_ahead_bytes_max: config.body_bytes_max / 4,
+        }
+    }
+
+    fn pool(&self, kind: PoolKind) -> &Pool {
+        &self.pools[kind as usize]
+    }
+
+    /// Tells the window how long a small request of an account was at work.
+    fn observe(&self, tenant: Tenant, work: Work, duration: Duration, load: Load) {
+        let now = self.started.elapsed();
+        self.throttle.lock().window.observe(now, (tenant, work), duration, load);
+        self.apply_window();
+    }
+
+    /// Gives the pools the window's present width, and answers it. No timer calls this: a width that is out of
+    /// date matters only to those who ask for a place.
+    fn apply_window(&self) -> Option<usize> {
+        let now = self.started.elapsed();
+        let mut throttle = self.throttle.lock();
+        let width = throttle.window.width(now);
+        if throttle.width != width {
+            throttle.width = width;
+            self.pool(PoolKind::Requests).shares.set_ceiling(width);
+            // The narrowest window leaves half of the processors to others.
+            self.pool(PoolKind::Processors).shares.set_ceiling(width.map(|width| width / 4));
+        }
+        width
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,205 @@
+//! Tickets against the pools, without a port.
+
+use std::pin::pin;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use futures::poll;
+use tokio::task::yield_now;
+
+use super::heavy::Forecast;
+use super::{Admission, Connection, Pace, PoolKind, TRANSFER_BYTES, Ticket, Work};
+use crate::acl::Account;
+use crate::config::Config;
+
+/// No test waits this long unless it has failed.
+const LONG: Duration = Duration::from_secs(60);
+
+fn patient() -> Config {
+    Config { admission_wait: LONG, continuation_wait: LONG, processors: 1, ..Config::default() }
+}
+
+fn ticket(admission: &Arc<Admission>, claim_bytes: u64) -> Ticket {
+    Ticket::new(Arc::new(Connection::new(Arc::clone(admission))), claim_bytes)
+}
+
+async fn entered(admission: &Arc<Admission>, account: &str, claim_bytes: u64) -> Ticket {
+    let ticket = ticket(admission, claim_bytes);
+    let account = Account::named(account).unwrap();
+    ticket.enter(Some(&account)).await.unwrap();
+    ticket
+}
+
+fn held(admission: &Admission, kind: PoolKind) -> usize {
+    admission.pool(kind).shares.usage().held
+}
+
+#[test]
+fn each_kind_has_its_own_pool() {
+    for (index, kind) in PoolKind::ALL.into_iter().enumerate() {
+        assert_eq!(kind as usize, index);
+    }
+}
+
+/// Receives 1,000 bytes in ten frames, and keeps them all until it ends.
+async fn upload(admission: &Arc<Admission>, account: &str) {
+    let ticket = entered(admission, account, 1000).await;
+    for _ in 0..10 {
+        ticket.pause();
+        yield_now().await;
+        if let Some(wait) = ticket.charge(100) {
+            wait.await.unwrap();
+        }
+        ticket.resume().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn uploads_that_each_hold_a_part_of_what_they_need_all_end() {
+    let config = Config { body_bytes_max: 4000, requests_max: 2, ..patient() };
+    let admission = Arc::new(Admission::new(&config));
+    join_all((0..60).map(|number| upload(&admission, ["anna", "otto"][number % 2]))).await;
+    let waits = admission.pool(PoolKind::Memory).waits.counts();
+    assert!(waits.buckets.iter().sum::<u64>() > 0, "memory was short");
+    for kind in PoolKind::ALL {
+        assert_eq!(held(&admission, kind), 0, "{kind:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_piece_is_charged_until_storage_drops_it() {
+    let admission = Arc::new(Admission::new(&patient()));
+    let ticket = entered(&admission, "anna", TRANSFER_BYTES).await;
+    assert!(ticket.charge(2500).is_none());
+    let first = ticket.hand_over(Bytes::from(vec![1; 1000]));
+    let second = ticket.hand_over(Bytes::from(vec![2; 1000]));
+    let at_a_disk = second.slice(..10);
+    assert_eq!(held(&admission, PoolKind::Memory), 2500);
+    drop(first);
+    drop(second);
+    assert_eq!(held(&admission, PoolKind::Memory), 1500);
+    drop(ticket);
+    assert_eq!(held(&admission, PoolKind::Memory), 1000);
+    drop(at_a_disk);
+    assert_eq!(held(&admission, PoolKind::Memory), 0);
+}
+
+#[tokio::test]
+async fn a_reservation_is_given_back_as_soon_as_there_is_memory_again() {
+    let admission = Arc::new(Admission::new(&Config { body_bytes_max: 4000, ..patient() }));
+    let large = entered(&admission, "anna", 3000).await;
+    assert!(large.charge(3000).is_none());
+    let small = entered(&admission, "anna", 800).await;
+    small.charge(100).unwrap().await.unwrap();
+    assert!(small.charge(100).is_none());
+    assert_eq!(held(&admission, PoolKind::Reserve), 800);
+    drop(large);
+    assert!(small.charge(100).is_none());
+    assert_eq!(held(&admission, PoolKind::Reserve), 0);
+    assert_eq!(held(&admission, PoolKind::Memory), 300);
+}
+
+#[tokio::test]
+async fn downloads_of_one_account_leave_memory_and_turns_to_another() {
+    let admission = Arc::new(Admission::new(&patient()));
+    let greedy = entered(&admission, "otto", 0).await;
+    let greedy = greedy.share().unwrap();
+    let read_ahead = |pace| std::iter::from_fn(move || greedy.read_ahead(u64::MAX, pace));
+    let new: Vec<_> = read_ahead(Pace::Unknown).collect();
+    let fast: Vec<_> = read_ahead(Pace::Fast).collect();
+    assert_eq!([new.len(), fast.len()], [32, 40]);
+    let turns = join_all((0..28).map(|_| greedy.block_read())).await;
+    let mut one_more = pin!(greedy.block_read());
+    assert!(poll!(one_more.as_mut()).is_pending());
+
+    let quiet = entered(&admission, "anna", 0).await;
+    let quiet = quiet.share().unwrap();
+    assert!(quiet.read_ahead(u64::MAX, Pace::Unknown).is_some());
+    let turn = pin!(quiet.block_read());
+    assert!(poll!(turn).is_ready());
+    drop(turns);
+    assert!(poll!(one_more).is_ready());
+}
+
+#[tokio::test]
+async fn a_document_that_waits_for_its_client_keeps_memory_or_else_a_place() {
+    let admission = Arc::new(Admission::new(&Config { body_bytes_max: 200_000, ..patient() }));
+    let mut documents = Vec::new();
+    for _ in 0..2 {
+        let ticket = entered(&admission, "anna", 0).await;
+        documents.push(ticket.hold_answer(Bytes::from(vec![b' '; 100_000])));
+    }
+    assert_eq!(held(&admission, PoolKind::Memory), 100_000);
+    assert_eq!(held(&admission, PoolKind::Requests), 1);
+    drop(documents);
+    assert_eq!(held(&admission, PoolKind::Memory) + held(&admission, PoolKind::Requests), 0);
+}
+
+#[tokio::test]
+async fn a_delayed_account_narrows_the_window_and_an_anonymous_request_does_not() {
+    let admission = Arc::new(Admission::new(&patient()));
+    let _at_work = join_all((0..20).map(|_| entered(&admission, "otto", 0))).await;
+
+    let anonymous = ticket(&admission, 0);
+    anonymous.enter(None).await.unwrap();
+    anonymous.begin(Work::Read).await;
+    anonymous.observe(100);
+    assert_eq!(admission.apply_window(), None);
+
+    let quiet = entered(&admission, "anna", 0).await;
+    quiet.begin(Work::Read).await;
+    quiet.observe(100);
+    assert_eq!(admission.apply_window(), Some(10));
+    let greedy = pin!(entered(&admission, "otto", 0));
+    assert!(poll!(greedy).is_pending());
+    let second = pin!(entered(&admission, "anna", 0));
+    assert!(poll!(second).is_ready());
+}
+
+/// The only thread of the runtime has to be free for the task that ends the computing.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn heavy_requests_take_turns_and_leave_the_runtime_its_threads() {
+    let admission = Arc::new(Admission::new(&patient()));
+    let mut requests = Vec::new();
+    let mut ends = Vec::new();
+    for _ in 0..3 {
+        let ticket = entered(&admission, "otto", 0).await;
+        let (end, ended) = mpsc::channel::<()>();
+        ends.push(end);
+        requests.push(tokio::spawn(async move {
+            let own = ticket.clone();
+            let work = pin!(async move {
+                own.begin(Work::Heavy).await;
+                ended.recv_timeout(LONG)
+            });
+            ticket.drive(work).await
+        }));
+    }
+    let watched = Arc::clone(&admission);
+    let ending = tokio::spawn(async move {
+        while watched.pool(PoolKind::Processors).shares.usage().waiters < 2 {
+            yield_now().await;
+        }
+        for end in ends {
+            end.send(()).unwrap();
+        }
+    });
+    for request in requests {
+        assert_eq!(request.await.unwrap(), Ok(()));
+    }
+    ending.await.unwrap();
+    assert_eq!(held(&admission, PoolKind::Processors), 0);
+}
+
+#[test]
+fn a_connection_with_short_listings_stays_on_the_runtime_until_one_is_long() {
+    let forecast = Forecast::new();
+    assert!(forecast.is_long());
+    forecast.note(Duration::ZERO);
+    assert!(!forecast.is_long());
+    forecast.note(Duration::from_millis(3));
+    forecast.note(Duration::ZERO);
+    assert!(forecast.is_long(), "the last page of a long listing is short");
+}
