@@ -188,7 +188,9 @@ def signing_key(scope: str) -> bytes:
     return key
 
 
-def signed_headers(address: str, method: str, target: str) -> dict[str, str]:
+def signed_headers(
+    address: str, method: str, target: str, access_key: str = ACCESS_KEY
+) -> dict[str, str]:
     """Signature version 4, without the payload, as clients sign over TLS. A query has to be sorted."""
     now, payload = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime()), "UNSIGNED-PAYLOAD"
     scope = f"{now[:8]}/us-east-1/s3/aws4_request"
@@ -199,7 +201,7 @@ def signed_headers(address: str, method: str, target: str) -> dict[str, str]:
     digest = hashlib.sha256(canonical.encode()).hexdigest()
     text = "\n".join(["AWS4-HMAC-SHA256", now, scope, digest])
     signature = hmac.digest(signing_key(scope), text.encode(), "sha256").hex()
-    parts = f"Credential={ACCESS_KEY}/{scope}, SignedHeaders={names}, Signature={signature}"
+    parts = f"Credential={access_key}/{scope}, SignedHeaders={names}, Signature={signature}"
     return headers | {"authorization": f"AWS4-HMAC-SHA256 {parts}"}
 
 
