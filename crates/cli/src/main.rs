@@ -358,9 +358,7 @@ async fn run_verb(command: Command, global: &Global) -> anyhow::Result<ExitCode>
         Command::Standby(command) => {
             standby::run(command, &global.client().await?, global.format()).await?
         }
-        Command::Kv(command) => {
-            return kv::run(command, &global.client().await?, global.format()).await;
-        }
+        Command::Kv(command) => return kv::run(command, global).await,
         Command::Fs(command) => fs::run(command, &global.client().await?, global.format()).await?,
         Command::Mr(command) => return mr::run(command, global).await,
         Command::Hadoop(arguments) => return hadoop::run(arguments, global).await,

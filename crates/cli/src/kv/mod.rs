@@ -23,7 +23,6 @@ use std::process::ExitCode;
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use clap::{Args, Subcommand};
-use onefold_client::Client;
 use onefold_kv::{
     CompactRequest, DeleteRangeRequest, Kv, LeaseId, PutRequest, RangeRequest, WatchRequest,
 };
@@ -31,6 +30,7 @@ use onefold_types::Revision;
 use serde::Serialize;
 use text::Record;
 
+use crate::Global;
 use crate::output::{Format, print_json, print_outcome};
 
 /// Which keyspace, and what to do in it.
@@ -230,8 +230,15 @@ impl Span {
 }
 
 /// Runs the verb.
-pub async fn run(arguments: KvArgs, client: &Client, format: Format) -> anyhow::Result<ExitCode> {
+pub async fn run(arguments: KvArgs, global: &Global) -> anyhow::Result<ExitCode> {
     let KvArgs { keyspace, command } = arguments;
+    let format = global.format();
+    // A file is checked where there is no cluster, too.
+    if let KvCommand::Snapshot(etcd::snapshot::SnapshotCommand::Status { file }) = command {
+        etcd::snapshot::status(file, format).await?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let client = &global.client().await?;
     let kv = match (&keyspace, &command) {
         (Some(name), _) if !matches!(command, KvCommand::Keyspaces(_)) => {
             client.keyspace(name).await?

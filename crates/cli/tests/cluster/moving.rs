@@ -18,6 +18,17 @@ fn json(cluster: &LocalCluster, arguments: &[&str]) -> serde_json::Value {
 }
 
 #[test]
+fn a_file_is_checked_without_a_cluster() {
+    let mut command = onefold();
+    command.args(["--endpoint", "127.0.0.1:1", "--output", "json"]);
+    command.args(["kv", "--keyspace", "absent", "snapshot", "status"]).arg(fixture());
+    let output = command.output().expect("the program starts");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let status: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert_eq!(status["revision"], 115);
+}
+
+#[test]
 fn a_file_of_a_real_etcd_fills_an_empty_store_once() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let cluster = LocalCluster::start(folder.path(), 3);

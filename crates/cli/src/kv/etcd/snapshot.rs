@@ -119,7 +119,8 @@ struct Status {
     has_digest: bool,
 }
 
-async fn status(path: PathBuf, format: Format) -> anyhow::Result<()> {
+/// Checks a file, and prints what it holds.
+pub async fn status(path: PathBuf, format: Format) -> anyhow::Result<()> {
     let (file, contents) = import::examine(path).await?;
     let status = Status {
         revision: contents.revision.get(),
