@@ -38,7 +38,7 @@ pub fn register(keyspaces: &Keyspaces, peers: &Peers, router: &mut Router) {
     entry.on::<Put>(|kv, request| kv.put(request));
     entry.on::<PutMany>(|kv, puts| Box::pin(kv.write(puts)));
     entry.on::<DeleteRange>(|kv, request| kv.delete_range(request));
-    entry.on::<Txn>(|kv, request| kv.txn(request));
+    entry.on::<Txn>(|kv, request| Box::pin(kv.txn_in_one_piece(request)));
     entry.on::<Compact>(|kv, request| kv.compact(request));
     entry.on::<LeaseGrant>(|kv, request| kv.lease_grant(request));
     entry.on::<LeaseRevoke>(|kv, id| kv.lease_revoke(id));

@@ -14,6 +14,7 @@ use super::state::State;
 use super::txn::{self, Plan};
 use super::writer::Writer;
 use super::{check, hash, history, lease, permit, range};
+use crate::limits::ANSWER_BYTES_MAX;
 use crate::{
     AuthAnswer, AuthQuery, Caller, HashResponse, HashScope, Header, KvError, LeaseId,
     LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, LeasesResponse, RangePage, RangePart,
@@ -168,7 +169,7 @@ impl Question for RangePartRequest {
     }
 }
 
-/// Only a transaction that [cannot write](TxnRequest::is_read_only).
+/// Only a transaction that [cannot write](TxnRequest::is_read_only). Its answer travels in one piece.
 impl Question for TxnRequest {
     type Response = TxnResponse;
 
@@ -181,14 +182,47 @@ impl Question for TxnRequest {
     }
 
     fn answer(&self, at: &Reading<'_>) -> Result<Self::Response, KvError> {
-        debug_assert!(self.is_read_only(), "its writes would be lost");
-        at.permit(|rights| permit::txn(rights, at.view, self))?;
-        let plan = Plan::new(at.view, self)?;
-        txn::check(at.view, &at.state, self, &plan)?;
-        let mut nothing = Overlay::new(at.view);
-        let response = txn::run(&mut Writer::new(&mut nothing, &at.state), self, &plan)?;
-        Ok(TxnResponse { header: at.header(), ..response })
+        read_txn(at, self, ANSWER_BYTES_MAX)
     }
+}
+
+/// A transaction that [cannot write](TxnRequest::is_read_only), with a bound of the driver's choice.
+pub struct ReadOnlyTxn {
+    /// The transaction.
+    pub request: TxnRequest,
+    /// Most bytes of keys and values in all its answers; more are [`KvError::AnswerTooLarge`].
+    pub bytes_max: usize,
+}
+
+impl Question for ReadOnlyTxn {
+    type Response = TxnResponse;
+
+    fn check(&self) -> Result<(), KvError> {
+        check::txn(&self.request)
+    }
+
+    fn is_serializable(&self) -> bool {
+        self.request.is_serializable()
+    }
+
+    fn answer(&self, at: &Reading<'_>) -> Result<Self::Response, KvError> {
+        read_txn(at, &self.request, self.bytes_max)
+    }
+}
+
+fn read_txn(
+    at: &Reading<'_>,
+    request: &TxnRequest,
+    bytes_max: usize,
+) -> Result<TxnResponse, KvError> {
+    debug_assert!(request.is_read_only(), "its writes would be lost");
+    at.permit(|rights| permit::txn(rights, at.view, request))?;
+    let plan = Plan::new(at.view, request)?;
+    txn::check(at.view, &at.state, request, &plan)?;
+    let mut nothing = Overlay::new(at.view);
+    let mut writer = Writer::new(&mut nothing, &at.state).answering(bytes_max);
+    let response = txn::run(&mut writer, request, &plan)?;
+    Ok(TxnResponse { header: at.header(), ..response })
 }
 
 impl Question for HashScope {

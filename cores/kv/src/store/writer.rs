@@ -50,8 +50,8 @@ pub(crate) struct Writer<'t, 'v> {
     written: Written,
     /// Bytes of large values that the events may still have of versions before.
     previous_room: usize,
-    /// Bytes of keys and values in the answers so far.
-    answer_bytes: usize,
+    /// Bytes of keys and values that the answers may still take.
+    answer_room: usize,
     deletion_budget: DeletionBudget,
 }
 
@@ -84,9 +84,14 @@ impl<'t, 'v> Writer<'t, 'v> {
             state,
             written: Written { events: Vec::new(), is_whole: true, usage: state.usage },
             previous_room: PREVIOUS_BYTES_MAX,
-            answer_bytes: 0,
+            answer_room: ANSWER_BYTES_MAX,
             deletion_budget: DeletionBudget::WHOLE,
         }
+    }
+
+    /// The same with another bound on the bytes of its answers. Only for what does not go through the log.
+    pub(crate) fn answering(self, bytes_max: usize) -> Self {
+        Self { answer_room: bytes_max, ..self }
     }
 
     /// What was changed.
@@ -103,7 +108,7 @@ impl<'t, 'v> Writer<'t, 'v> {
 
     /// Reads a range. A revision of zero means: with the changes so far.
     pub(crate) fn range(&mut self, request: &RangeRequest) -> Result<RangeResponse, StoreError> {
-        let room = ANSWER_BYTES_MAX - self.answer_bytes;
+        let room = self.answer_room;
         let page = if self.written.events.is_empty() {
             range::range(&*self.table, self.state, request, room, None)?
         } else {
@@ -268,8 +273,9 @@ impl<'t, 'v> Writer<'t, 'v> {
 
     /// Counts a record of the answer.
     fn answer(&mut self, kv: &KeyValue) -> Result<(), KvError> {
-        self.answer_bytes += kv.key.len() + kv.value.len();
-        if self.answer_bytes > ANSWER_BYTES_MAX { Err(KvError::AnswerTooLarge) } else { Ok(()) }
+        let room = self.answer_room.checked_sub(kv.key.len() + kv.value.len());
+        self.answer_room = room.ok_or(KvError::AnswerTooLarge)?;
+        Ok(())
     }
 }
 

@@ -3,9 +3,12 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use onefold_kv_core::store::question::{Leases, MayRenew, Page, Status, Sweeping, TimeToLive};
+use onefold_kv_core::store::question::{
+    Leases, MayRenew, Page, ReadOnlyTxn, Status, Sweeping, TimeToLive,
+};
 use onefold_kv_core::store::{Question, Revoke};
 use onefold_types::Revision;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
 use super::LocalKv;
@@ -69,7 +72,17 @@ impl Kv for LocalKv {
     }
 
     async fn txn(&self, request: TxnRequest) -> Result<TxnResponse, KvError> {
-        if request.is_read_only() { self.read(request).await } else { self.write(request).await }
+        if !request.is_read_only() {
+            return self.write(request).await;
+        }
+        let small = ReadOnlyTxn { request: request.clone(), bytes_max: SMALL_ANSWER_BYTES_MAX };
+        match self.read(small).await {
+            Err(KvError::AnswerTooLarge) => {
+                let (response, _permit) = Box::pin(self.large_txn(request)).await?;
+                Ok(response)
+            }
+            answer => answer,
+        }
     }
 
     async fn compact(&self, request: CompactRequest) -> Result<CompactResponse, KvError> {
@@ -167,6 +180,25 @@ impl Kv for LocalKv {
 }
 
 impl LocalKv {
+    /// Answers a transaction that cannot write. Its answer counts among the large ones while the permit lives.
+    pub(crate) async fn large_txn(
+        &self,
+        request: TxnRequest,
+    ) -> Result<(TxnResponse, OwnedSemaphorePermit), KvError> {
+        let permit = self.acquire_permit(&self.inner.large_ranges).await?;
+        let response =
+            self.read(ReadOnlyTxn { request, bytes_max: LARGE_ANSWER_BYTES_MAX }).await?;
+        Ok((response, permit))
+    }
+
+    /// Runs a transaction whose answer has to fit into one frame.
+    pub(crate) async fn txn_in_one_piece(
+        &self,
+        request: TxnRequest,
+    ) -> Result<TxnResponse, KvError> {
+        if request.is_read_only() { self.read(request).await } else { self.write(request).await }
+    }
+
     /// Waits until the history before a revision is removed, however long that takes.
     async fn removed(&self, compacted: Revision) -> Result<(), KvError> {
         let sweeping = || Sweeping(compacted).ask(&self.inner.group.view());

@@ -5,6 +5,7 @@ use onefold_types::Revision;
 
 use super::Fixture;
 use crate::limits::{TXN_LEVELS_MAX, TXN_OPERATIONS_LIMIT};
+use crate::store::question::{Question, ReadOnlyTxn};
 use crate::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, KvError, Operation,
     OperationResponse, PutRequest, RangeRequest, TxnRequest,
@@ -211,6 +212,18 @@ fn an_answer_too_large_for_the_log_leaves_nothing_behind() {
     assert_eq!(store.delete(request), Err(KvError::AnswerTooLarge));
     assert_eq!(store.range(&RangeRequest::prefix("big/")).unwrap().count, 9);
     assert_eq!(store.delete(DeleteRangeRequest::prefix("big/")).unwrap().deleted, 9);
+}
+
+#[test]
+fn a_transaction_that_only_reads_has_the_bound_of_its_driver_for_all_its_ranges() {
+    let mut store = Fixture::new();
+    store.put(PutRequest::new("a", vec![7; 3 << 20])).unwrap();
+    let request = always(vec![Operation::Range(RangeRequest::key("a")); 3]);
+    let ask = |bytes_max| ReadOnlyTxn { request: request.clone(), bytes_max }.ask(&store.view());
+    let bytes = 3 * (1 + (3 << 20));
+    assert_eq!(ask(bytes).unwrap().responses.len(), 3);
+    assert_eq!(ask(bytes - 1), Err(KvError::AnswerTooLarge));
+    assert_eq!(request.ask(&store.view()), Err(KvError::AnswerTooLarge));
 }
 
 #[test]
