@@ -39,7 +39,7 @@ mod tests;
 pub use auth::AuthState;
 pub use change::{Change, Puts, Revoke};
 pub use command::Answer;
-pub use export::Export;
+pub use export::{EventsPage, Export, ExportPage, ExportPages, SettledPage};
 pub use image::StoreImage;
 pub use invariants::check_invariants;
 pub use machine::KvStore;
