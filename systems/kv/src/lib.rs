@@ -39,7 +39,7 @@ pub mod testing;
 
 pub use api::*;
 #[cfg(feature = "node")]
-pub use local::{Feed, LocalKv, LoggedChange, ScratchStore};
+pub use local::{Feed, LocalKv, LoggedChange, ScratchStore, Standing};
 #[cfg(feature = "node")]
 pub use onefold_kv_core::{
     leader::{

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use onefold_kv_core::store::question::Page;
 use onefold_transport::{CallError, Class, Method, Peers, RemoteCode, RemoteError, Router};
-use onefold_types::GroupId;
+use onefold_types::{GroupId, SessionTag};
 
 use crate::limits::{ANSWER_BYTES_MAX, WATCH_WAIT_MAX};
 use crate::remote::error_of_call;
@@ -15,8 +15,10 @@ use crate::remote::methods::{
     KeepAliveHere, LeaseGrant, LeaseKeepAlive, LeaseRevoke, LeaseTimeToLive, Leases, LeftHere,
     Once, Part, Poll, Put, Range, RenewHere, Status, Txn,
 };
-use crate::routed::{Holders, PutMany, Route, register_exports};
-use crate::{Auth, Keyspaces, Kv, KvError, LocalKv};
+use crate::routed::{Holders, PutMany, RelayKv, Route, register_exports, register_holder_calls};
+use crate::{
+    Auth, Caller, Keyspaces, Kv, KvError, LocalKv, RangePage, RangeRequest, TxnRequest, TxnResponse,
+};
 
 /// How long one of the other nodes may take to answer what is passed on to it, beside the time that
 /// a request itself waits: a node that does not answer leaves time for another one.
@@ -26,31 +28,30 @@ const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
 /// `peers` reaches the nodes that have what this one has not.
 pub fn register(keyspaces: &Keyspaces, peers: &Peers, router: &mut Router) {
     register_exports(keyspaces, router);
+    register_holder_calls(keyspaces, router);
     let mut entry = Entry { keyspaces, peers, router };
-    entry.on::<Range>(|kv, request| {
-        Box::pin(kv.read(Page { request, bytes_max: ANSWER_BYTES_MAX }))
-    });
-    entry.on::<Part>(|kv, mut request| {
+    entry.on_any::<Range>(|kv, request| kv.answer_range(request));
+    entry.on_any::<Part>(|kv, mut request| {
         request.bytes_max = request.bytes_max.min(ANSWER_BYTES_MAX as u64);
         kv.range_part(request)
     });
-    entry.on::<Hash>(|kv, scope| kv.hash(scope));
-    entry.on::<Put>(|kv, request| kv.put(request));
+    entry.on_any::<Hash>(|kv, scope| kv.hash(scope));
+    entry.on_any::<Put>(|kv, request| kv.put(request));
     entry.on::<PutMany>(|kv, puts| Box::pin(kv.write(puts)));
-    entry.on::<DeleteRange>(|kv, request| kv.delete_range(request));
-    entry.on::<Txn>(|kv, request| Box::pin(kv.txn_in_one_piece(request)));
-    entry.on::<Compact>(|kv, request| kv.compact(request));
-    entry.on::<LeaseGrant>(|kv, request| kv.lease_grant(request));
-    entry.on::<LeaseRevoke>(|kv, id| kv.lease_revoke(id));
-    entry.on::<LeaseKeepAlive>(|kv, id| kv.lease_keep_alive(id));
-    entry.on::<LeaseTimeToLive>(|kv, request| kv.lease_time_to_live(request));
-    entry.on::<Status>(|kv, ()| kv.status());
-    entry.on::<Leases>(|kv, ()| kv.leases());
-    entry.on::<Import>(|kv, step| kv.import(step));
-    entry.on::<ChangeAuth>(|kv, change| kv.change(change));
-    entry.on::<AskAuth>(|kv, query| kv.ask(query));
-    entry.on::<Authenticate>(|kv, (name, password)| kv.authenticate(name, password));
-    entry.on::<Identify>(|kv, token| Box::pin(async move { kv.identify(&token).await }));
+    entry.on_any::<DeleteRange>(|kv, request| kv.delete_range(request));
+    entry.on_any::<Txn>(|kv, request| kv.answer_txn(request));
+    entry.on_any::<Compact>(|kv, request| kv.compact(request));
+    entry.on_any::<LeaseGrant>(|kv, request| kv.lease_grant(request));
+    entry.on_any::<LeaseRevoke>(|kv, id| kv.lease_revoke(id));
+    entry.on_any::<LeaseKeepAlive>(|kv, id| kv.lease_keep_alive(id));
+    entry.on_any::<LeaseTimeToLive>(|kv, request| kv.lease_time_to_live(request));
+    entry.on_any::<Status>(|kv, ()| kv.status());
+    entry.on_any::<Leases>(|kv, ()| kv.leases());
+    entry.on_any::<Import>(|kv, step| kv.import(step));
+    entry.on_any::<ChangeAuth>(|kv, change| kv.change(change));
+    entry.on_any::<AskAuth>(|kv, query| kv.ask(query));
+    entry.on_any::<Authenticate>(|kv, (name, password)| kv.authenticate(name, password));
+    entry.on_any::<Identify>(|kv, token| Box::pin(async move { kv.identify(&token).await }));
     entry.on_leader::<KeepAliveHere>(|kv, id| Box::pin(kv.keep_alive_here(id)));
     entry.on_leader::<RenewHere>(|kv, ids| Box::pin(async move { kv.renew_here(&ids).await }));
     entry.on_leader::<LeftHere>(|kv, id| Box::pin(kv.left_here(id)));
@@ -65,6 +66,36 @@ type Handler<M> = fn(&LocalKv, Content<M>) -> Answering<'_, <M as Method>::Respo
 type Content<M> = <<M as Method>::Request as Envelope>::Content;
 type Answering<'a, T> = Pin<Box<dyn Future<Output = Result<T, KvError>> + Send + 'a>>;
 
+/// How it answers one of a client, whether or not this node has a replica.
+type AnyHandler<M> = fn(&dyn Served, Content<M>) -> Answering<'_, <M as Method>::Response>;
+
+/// A keyspace for another process, whose answers have to fit into one frame.
+trait Served: Kv + Auth {
+    fn answer_range(&self, request: RangeRequest) -> Answering<'_, RangePage>;
+
+    fn answer_txn(&self, request: TxnRequest) -> Answering<'_, TxnResponse>;
+}
+
+impl Served for LocalKv {
+    fn answer_range(&self, request: RangeRequest) -> Answering<'_, RangePage> {
+        Box::pin(self.read(Page { request, bytes_max: ANSWER_BYTES_MAX }))
+    }
+
+    fn answer_txn(&self, request: TxnRequest) -> Answering<'_, TxnResponse> {
+        Box::pin(self.txn_in_one_piece(request))
+    }
+}
+
+impl Served for RelayKv {
+    fn answer_range(&self, request: RangeRequest) -> Answering<'_, RangePage> {
+        Box::pin(self.page(request))
+    }
+
+    fn answer_txn(&self, request: TxnRequest) -> Answering<'_, TxnResponse> {
+        Box::pin(self.txn_in_one_piece(request))
+    }
+}
+
 struct Entry<'a> {
     keyspaces: &'a Keyspaces,
     peers: &'a Peers,
@@ -72,6 +103,21 @@ struct Entry<'a> {
 }
 
 impl Entry<'_> {
+    /// Has `answer` answer the method from this node's replica, or for a client through the holders.
+    fn on_any<M: Method<Request: Envelope> + 'static>(&mut self, answer: AnyHandler<M>) {
+        let keyspaces = self.keyspaces.clone();
+        let peers = self.peers.clone();
+        self.router.call::<M, _, _>(move |asker, request, _| {
+            let (address, request) = request.into_parts();
+            let kv = served(&keyspaces, &peers, address, asker.node.is_none());
+            async move {
+                let kv = kv?;
+                let response = answer(&*kv, request).await.map_err(to_remote)?;
+                Ok((response, Bytes::new()))
+            }
+        });
+    }
+
     /// Has `answer` answer the method for whichever keyspace a request names. What a client asks of a
     /// keyspace that is elsewhere is passed on.
     fn on<M: Method<Request: Envelope> + 'static>(&mut self, answer: Handler<M>) {
@@ -126,12 +172,30 @@ impl Entry<'_> {
     }
 }
 
+/// The keyspace that answers a request now.
+fn served(
+    keyspaces: &Keyspaces,
+    peers: &Peers,
+    address: Address,
+    is_of_client: bool,
+) -> Result<Box<dyn Served>, RemoteError> {
+    let Address { group, caller, session } = address;
+    if let Some(kv) = keyspaces.local(group) {
+        return Ok(Box::new(kv.for_caller(caller, session)));
+    }
+    // Nodes know where to ask; one that asks here knows an older state than this one.
+    let route = keyspaces.find(group).filter(|_| is_of_client).ok_or_else(|| not_hosted(group))?;
+    let relay = keyspaces.relay(group, peers, &route);
+    Ok(Box::new(RelayKv::for_request(relay, caller, session)))
+}
+
 async fn answer_with<M: Method<Request: Envelope>>(
     answer: Handler<M>,
     kv: &LocalKv,
     request: M::Request,
 ) -> Result<(M::Response, Bytes), RemoteError> {
-    let (kv, request) = request.open(kv);
+    let (address, request) = request.into_parts();
+    let kv = kv.for_caller(address.caller, address.session);
     Ok((answer(&kv, request).await.map_err(to_remote)?, Bytes::new()))
 }
 
@@ -169,6 +233,14 @@ async fn forward<M: Method<Request: Envelope>>(
     Err(last)
 }
 
+/// The keyspace of a request, and for whom the other process asks. That is believed: on an encrypted port the
+/// node's authorizer has seen to it.
+struct Address {
+    group: GroupId,
+    caller: Caller,
+    session: Option<SessionTag>,
+}
+
 /// What is around every request.
 trait Envelope: Sync {
     type Content: Send;
@@ -178,9 +250,7 @@ trait Envelope: Sync {
     /// Whether it does no harm to send it twice.
     fn is_repeatable(&self) -> bool;
 
-    /// The request, and the keyspace for whom the other process asks. That is believed: on an
-    /// encrypted port the node's authorizer has seen to it.
-    fn open(self, kv: &LocalKv) -> (LocalKv, Self::Content);
+    fn into_parts(self) -> (Address, Self::Content);
 }
 
 impl<T: Send + Sync> Envelope for At<T> {
@@ -194,8 +264,8 @@ impl<T: Send + Sync> Envelope for At<T> {
         true
     }
 
-    fn open(self, kv: &LocalKv) -> (LocalKv, T) {
-        (kv.for_caller(self.caller, None), self.request)
+    fn into_parts(self) -> (Address, T) {
+        (Address { group: self.group, caller: self.caller, session: None }, self.request)
     }
 }
 
@@ -210,8 +280,8 @@ impl<T: Send + Sync> Envelope for Once<T> {
         self.session.is_some()
     }
 
-    fn open(self, kv: &LocalKv) -> (LocalKv, T) {
-        (kv.for_caller(self.caller, self.session), self.request)
+    fn into_parts(self) -> (Address, T) {
+        (Address { group: self.group, caller: self.caller, session: self.session }, self.request)
     }
 }
 

@@ -7,10 +7,12 @@ use std::sync::Arc;
 use onefold_log::{Log, LogOptions};
 use onefold_replica::{Formation, GroupSpec, Host, HostConfig};
 use onefold_table::MemoryTable;
-use onefold_transport::{Identity, IdentityCell, Limits, Peers};
+use onefold_transport::{Identity, IdentityCell, Limits, Peers, Router, Server};
 use onefold_types::{ClusterId, GroupId, NodeId};
+use onefold_worker::boxed;
+use tokio::task::JoinSet;
 
-use crate::{Feed, KvOptions, KvStore, LocalKv};
+use crate::{Feed, Keyspaces, KvOptions, KvStore, LocalKv, RoutedKv, register};
 
 /// A replica of [`GroupId::KV`] with its table in memory: a restart applies the whole log again.
 pub struct Replica {
@@ -50,5 +52,38 @@ impl Replica {
         let group = replica.host.group(GroupId::KV).expect("it was just given");
         group.leadership().wait_for(|leadership| leadership.is_self).await.expect("the host runs");
         replica
+    }
+}
+
+/// A node without a replica that serves the keyspace of a [`Replica::alone`], over a loopback connection.
+pub struct RelayNode {
+    /// The keyspace, as the node serves it to its clients.
+    pub kv: RoutedKv,
+    /// The node's connections.
+    pub peers: Peers,
+    _keyspaces: Keyspaces,
+    /// The holder's peer port.
+    _server: JoinSet<()>,
+}
+
+impl RelayNode {
+    /// Opens a peer port for the replica, and starts a node that asks there. Panics if no port is free.
+    pub async fn start(replica: &Replica) -> Self {
+        let identity = |node| Arc::new(IdentityCell::new(Identity::node(ClusterId(1), node)));
+        let holder = NodeId(1);
+        let held = Keyspaces::default();
+        held.set_local(replica.kv.clone());
+        let mut router = Router::default();
+        register(&held, &Peers::new(identity(holder), Limits::default()), &mut router);
+        let port = Server::bind("127.0.0.1:0").await.expect("a free port");
+
+        let peers = Peers::new(identity(NodeId(2)), Limits::default());
+        peers.set_address(holder, port.local_address().to_string());
+        let mut server = JoinSet::new();
+        server.spawn(boxed(port.serve(identity(holder), router, Default::default())));
+        let keyspaces = Keyspaces::default();
+        keyspaces.set_remote(GroupId::KV, vec![holder]);
+        let kv = RoutedKv::batching(&keyspaces, GroupId::KV, peers.clone(), || true);
+        Self { kv, peers, _keyspaces: keyspaces, _server: server }
     }
 }

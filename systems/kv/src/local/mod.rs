@@ -20,6 +20,7 @@ mod renewals;
 mod requests;
 mod rests;
 mod scratch;
+mod standing;
 mod sweeper;
 mod watcher;
 
@@ -47,6 +48,7 @@ use renewals::Renewals;
 pub use feed::Feed;
 pub(crate) use kv::LARGE_ANSWER_BYTES_MAX;
 pub use scratch::{LoggedChange, ScratchStore};
+pub use standing::Standing;
 
 /// Ranges over more than one key that a node reads at once for one keyspace. Further ones wait.
 const RANGES_MAX: usize = 16;

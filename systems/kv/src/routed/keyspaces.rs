@@ -4,16 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use onefold_transport::Peers;
 use onefold_types::{GroupId, NodeId};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
-use crate::LocalKv;
+use super::Relay;
+use crate::{LocalKv, Standing};
 
 /// The keyspaces that a node answers for. Cheap to clone; clones share what they know.
 #[derive(Clone, Default)]
 pub struct Keyspaces {
     routes: Arc<RwLock<BTreeMap<GroupId, watch::Sender<Route>>>>,
+    relays: Arc<RwLock<BTreeMap<GroupId, Arc<Relay>>>>,
 }
 
 /// How one keyspace is reached.
@@ -95,6 +98,7 @@ impl Keyspaces {
         if let Some(sender) = self.routes.write().remove(&group) {
             sender.send_replace(Route::default());
         }
+        self.relays.write().remove(&group);
     }
 
     /// This node's replicas, the retired ones included.
@@ -124,6 +128,35 @@ impl Keyspaces {
             // It fails when the keyspace is forgotten.
             let _ = route.wait_for(|route| route.local().is_none()).await;
         }
+    }
+
+    /// What the best of a keyspace's holders has said of its replica a moment ago, if this node has asked.
+    pub fn standing(&self, group: GroupId) -> Option<Standing> {
+        let relay = self.relays.read().get(&group).cloned();
+        relay?.standing()
+    }
+
+    /// Asks the holders for a new [standing](Self::standing). Takes a second at most.
+    pub async fn refresh_standing(&self, group: GroupId, peers: &Peers) {
+        if let Some(route) = self.find(group) {
+            self.relay(group, peers, &route).refresh_standing().await;
+        }
+    }
+
+    /// What this node's requests to the holders of a keyspace share. `route` is that keyspace's.
+    pub(crate) fn relay(
+        &self,
+        group: GroupId,
+        peers: &Peers,
+        route: &watch::Receiver<Route>,
+    ) -> Arc<Relay> {
+        let mut relays = self.relays.write();
+        if let Some(relay) = relays.get(&group).filter(|relay| relay.follows(route)) {
+            return relay.clone();
+        }
+        let relay = Arc::new(Relay::new(group, peers.clone(), route.clone()));
+        relays.insert(group, relay.clone());
+        relay
     }
 
     /// The route of a keyspace that is known, and its changes.

@@ -3,10 +3,12 @@
 //! ```text
 //! keyspaces   the route of each keyspace: the local replica, or the nodes to ask
 //! watcher     a watch that goes on at the next revision when the route changes
+//! calls       requests to those nodes: whom to ask, and when to ask another
 //! puts        small puts that share a call
 //! export      a keyspace's table, read from another node
 //! ```
 
+mod calls;
 mod export;
 mod keyspaces;
 mod puts;
@@ -21,21 +23,21 @@ use onefold_types::{GroupId, Revision};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
+pub(crate) use self::calls::{Relay, RelayKv, register_holder_calls};
 pub(crate) use self::export::register_exports;
 pub use self::keyspaces::Keyspaces;
 pub(crate) use self::keyspaces::{Holders, Route};
 use self::puts::PutBatcher;
 pub(crate) use self::puts::PutMany;
 use self::watcher::RoutedWatcher;
-use crate::local::LARGE_ANSWER_BYTES_MAX;
 use crate::{
     Auth, AuthAnswer, AuthChange, AuthQuery, AuthToken, Caller, CompactRequest, CompactResponse,
     DeleteRangeRequest, DeleteRangeResponse, Export, HashResponse, HashScope, Header,
     ImportResponse, ImportStep, Kv, KvError, LeaseGrantRequest, LeaseGrantResponse, LeaseId,
     LeaseKeepAliveResponse, LeaseRevokeResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
     LeasesResponse, PutRequest, PutResponse, RangePart, RangePartRequest, RangeRequest,
-    RangeResponse, RemoteKv, StatusResponse, TxnRequest, TxnResponse, WatchBatch, WatchPoll,
-    WatchRequest, Watcher,
+    RangeResponse, StatusResponse, TxnRequest, TxnResponse, WatchBatch, WatchPoll, WatchRequest,
+    Watcher,
 };
 
 /// A keyspace that takes the [route](Keyspaces) of the moment for each request. Cheap to clone.
@@ -48,6 +50,7 @@ pub struct RoutedKv {
 struct Inner {
     group: GroupId,
     peers: Peers,
+    relay: Arc<Relay>,
     target: Mutex<Target>,
     /// The newest revision that a write through this node was answered with.
     written: AtomicU64,
@@ -76,10 +79,11 @@ impl RoutedKv {
         may_batch: impl Fn() -> bool + Send + Sync + 'static,
     ) -> Self {
         let mut route = keyspaces.sender(group).subscribe();
-        let (kv, puts) = store(&route.borrow_and_update(), group, &peers);
+        let relay = keyspaces.relay(group, &peers, &route);
+        let (kv, puts) = store(&route.borrow_and_update(), &relay);
         let (target, may_batch) = (Mutex::new(Target { route, kv, puts }), Box::new(may_batch));
         Self {
-            inner: Arc::new(Inner { group, peers, target, written: 0.into(), may_batch }),
+            inner: Arc::new(Inner { group, peers, relay, target, written: 0.into(), may_batch }),
             caller: Caller::Trusted,
         }
     }
@@ -96,16 +100,16 @@ impl RoutedKv {
     }
 
     fn current(&self) -> MutexGuard<'_, Target> {
-        let Inner { group, peers, target, written, .. } = &*self.inner;
+        let Inner { relay, target, written, .. } = &*self.inner;
         let mut target = target.lock();
         // Without its sender the keyspace is gone, and the last store says so.
         if target.route.has_changed().unwrap_or(false) {
             let route = target.route.borrow_and_update().clone();
             // Local reads and new watches wait for what clients wrote through other nodes.
             if let Some(local) = route.local() {
-                local.note_seen(Revision(written.load(Ordering::Relaxed)));
+                local.note_seen(relay.seen().max(Revision(written.load(Ordering::Relaxed))));
             }
-            (target.kv, target.puts) = store(&route, *group, peers);
+            (target.kv, target.puts) = store(&route, relay);
         }
         target
     }
@@ -126,13 +130,11 @@ impl RoutedKv {
     }
 }
 
-fn store(route: &Route, group: GroupId, peers: &Peers) -> (Arc<dyn Kv>, Option<Arc<PutBatcher>>) {
+fn store(route: &Route, relay: &Arc<Relay>) -> (Arc<dyn Kv>, Option<Arc<PutBatcher>>) {
     if let Some(local) = route.local() {
         return (Arc::new(local.clone()), None);
     }
-    let nodes = route.holders.iter().flat_map(|holders| holders.in_turn());
-    let addresses = nodes.filter_map(|node| peers.address(node)).collect();
-    let kv = RemoteKv::bounded(peers.clone(), group, addresses, LARGE_ANSWER_BYTES_MAX);
+    let kv = RelayKv::new(relay.clone(), Caller::Trusted);
     (Arc::new(kv.clone()), Some(Arc::new(PutBatcher::new(kv))))
 }
 
@@ -214,12 +216,11 @@ impl Kv for RoutedKv {
     }
 
     async fn export(&self) -> Result<Export, KvError> {
-        let Inner { group, peers, .. } = &*self.inner;
-        let holders = self.route().borrow().holders.clone();
-        match holders {
-            Some(holders) => export::from_holder(peers, &holders, *group, &self.caller).await,
-            None => self.target().export().await,
+        if self.is_local() {
+            return self.target().export().await;
         }
+        let Inner { group, peers, relay, .. } = &*self.inner;
+        export::from_holder(peers, relay, *group, &self.caller).await
     }
 
     fn auth(&self) -> &dyn Auth {

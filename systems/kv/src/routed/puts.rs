@@ -11,9 +11,10 @@ use onefold_worker::spawn;
 use tokio::task::yield_now;
 use tokio::time::{Instant, timeout_at};
 
+use super::RelayKv;
 use crate::limits::{REQUEST_BYTES_LIMIT, REQUEST_TIMEOUT};
 use crate::remote::methods::Once;
-use crate::{Caller, Header, KvError, PutRequest, PutResponse, RemoteKv};
+use crate::{Caller, Header, KvError, PutRequest, PutResponse};
 
 /// Calls under way. A put should not wait for a whole round of the leader's disk before it leaves.
 const CALLS_MAX: usize = 4;
@@ -29,7 +30,7 @@ methods! {
 }
 
 pub(super) struct PutBatcher {
-    kv: RemoteKv,
+    kv: RelayKv,
     queue: Batcher<(Caller, PutRequest), Result<Header, KvError>>,
 }
 
@@ -38,7 +39,7 @@ fn size(put: &PutRequest) -> usize {
 }
 
 impl PutBatcher {
-    pub(super) fn new(kv: RemoteKv) -> Self {
+    pub(super) fn new(kv: RelayKv) -> Self {
         Self { kv, queue: Batcher::new(CALLS_MAX) }
     }
 

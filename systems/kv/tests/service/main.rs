@@ -3,6 +3,7 @@
 mod auth;
 mod cluster;
 mod leases;
+mod relayed;
 mod remote;
 mod requests;
 mod room;

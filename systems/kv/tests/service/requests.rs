@@ -93,6 +93,12 @@ async fn a_client_does_everything_through_one_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_without_a_replica_does_everything() {
+    let cluster = Cluster::start(3).await;
+    does_everything(&cluster.routed()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_request_too_large_for_the_log_is_refused_with_its_size() {
     let cluster = Cluster::start(1).await;
     let kv = cluster.any();
