@@ -37,6 +37,9 @@ const SESSION_COMMANDS_MAX: usize = 16;
 /// try within the request's time.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// How often a range of the present is begun whose pages a compaction overtakes.
+const RANGE_ATTEMPTS: usize = 3;
+
 /// A keyspace reached through any of a list of nodes. Cheap to clone.
 ///
 /// Writes carry a session, so that one which is sent again after a broken connection is executed
@@ -114,7 +117,7 @@ impl RemoteKv {
     }
 
     /// Sends a command until it is answered, executed once.
-    pub(crate) async fn once<M, T>(&self, request: T) -> Result<M::Response, KvError>
+    async fn once<M, T>(&self, request: T) -> Result<M::Response, KvError>
     where
         M: Method<Request = Once<T>>,
     {
@@ -129,6 +132,20 @@ impl RemoteKv {
     pub(super) async fn poll(&self, request: WatchPoll) -> Result<WatchBatch, KvError> {
         let wait = request.wait.min(WATCH_WAIT_MAX);
         self.call_for::<Poll>(&self.at(request), wait + ATTEMPT_TIMEOUT).await
+    }
+
+    /// Reads a range, page by page if it is large.
+    async fn all_pages(&self, request: RangeRequest) -> Result<RangeResponse, KvError> {
+        let page = self.read::<Range>(&self.at(request.clone())).await?;
+        if !page.cut {
+            return Ok(page.response);
+        }
+        let in_key_order =
+            request.sort_target == SortTarget::Key && request.sort_order != SortOrder::Descend;
+        if !in_key_order {
+            return Err(KvError::AnswerTooLarge);
+        }
+        self.rest_of_range(request, page).await
     }
 
     /// Fetches what did not fit into the first page, from the same revision.
@@ -168,16 +185,15 @@ impl RemoteKv {
 #[async_trait]
 impl Kv for RemoteKv {
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, KvError> {
-        let page = self.read::<Range>(&self.at(request.clone())).await?;
-        if !page.cut {
-            return Ok(page.response);
+        for _ in 0..RANGE_ATTEMPTS {
+            match self.all_pages(request.clone()).await {
+                // The present is never compacted: that was the revision of the first page.
+                Err(KvError::Compacted { .. }) if request.revision == Revision::ZERO => {}
+                answer => return answer,
+            }
         }
-        let in_key_order =
-            request.sort_target == SortTarget::Key && request.sort_order != SortOrder::Descend;
-        if !in_key_order {
-            return Err(KvError::AnswerTooLarge);
-        }
-        self.rest_of_range(request, page).await
+        let reason = "compactions have overtaken the pages of a large range".to_owned();
+        Err(KvError::Unavailable { reason })
     }
 
     async fn range_part(&self, request: RangePartRequest) -> Result<RangePart, KvError> {
