@@ -15,11 +15,12 @@ use onefold_membership::placement::pinned::PinnedLeaders;
 use onefold_membership::placement::{Placement, nodes};
 use onefold_membership::records::RecordsError;
 use onefold_node_core::placement::CAUGHT_UP_ENTRIES;
-use onefold_node_core::registry::{ChangeRefused, Registry, change};
+use onefold_node_core::registry::{ChangeRefused, NodeRecord, Registry, change};
 use onefold_replica::{Group, TransferError};
 use onefold_types::{GroupId, NodeId};
 use tokio::time::{Instant, sleep};
 
+use crate::view::is_newcomer;
 use crate::votes::{Votes, is_active_voter, unhealthy};
 
 /// Where the noted downgrade is, in the system keyspace.
@@ -95,7 +96,11 @@ impl ClusterControl for Control {
             let world = nodes::world(&self.placement).await.map_err(from_membership)?;
             let view = world.group(group);
             let view = view.ok_or_else(|| unhealthy("the group has no leader"))?;
-            if view.members.voters.contains(&node) || view.members.joining.contains(&node) {
+            let is_seated =
+                view.members.voters.contains(&node) || view.members.joining.contains(&node);
+            let is_full_member =
+                |record: &NodeRecord| record.state != NodeState::Invited && !is_newcomer(record);
+            if is_seated || world.registry.all.get(&node).is_some_and(is_full_member) {
                 return Err(ControlError::NotLearner);
             }
             let lag = view.lag.get(&node).filter(|_| view.members.learners.contains(&node));

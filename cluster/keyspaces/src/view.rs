@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use onefold_admin::{GroupReport, NodeState, StatusScope};
 use onefold_etcd::{Alarm, AlarmKind, ClusterView, Member, PeerView, StatusView};
-use onefold_kv::{Keyspaces, LocalKv};
+use onefold_kv::{Keyspaces, LocalKv, Standing};
 use onefold_log::Log;
-use onefold_membership::Membership;
 use onefold_membership::placement::Placement;
 use onefold_node_core::registry::NodeRecord;
 use onefold_replica::Group;
@@ -61,9 +61,28 @@ impl KeyspaceView {
                 .find(|it| it.group == self.id)
         })
     }
+
+    /// The leader by the holders' word of a moment ago, or else by their last report.
+    fn leader_elsewhere(&self) -> Option<NodeId> {
+        let reported = self.report().and_then(|report| report.leader);
+        let Some(standing) = self.stores.standing(self.id) else { return reported };
+        standing.leader.or(reported).filter(|_| standing.has_leader)
+    }
 }
 
 impl ClusterView for KeyspaceView {
+    fn catch_up(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if !self.has_replica() {
+                self.stores.refresh_standing(self.id, &self.placement.member.peers).await;
+            }
+        })
+    }
+
+    fn has_replica(&self) -> bool {
+        self.replica().is_some()
+    }
+
     fn cluster_id(&self) -> u64 {
         match self.id {
             GroupId::KV => self.placement.member.cluster.0,
@@ -85,7 +104,7 @@ impl ClusterView for KeyspaceView {
     fn leader(&self) -> Option<u64> {
         let leader = match self.replica() {
             Some((group, _)) => group.leadership().borrow().leader,
-            None => self.report().and_then(|report| report.leader),
+            None => self.leader_elsewhere(),
         };
         leader.map(NodeId::get)
     }
@@ -94,24 +113,38 @@ impl ClusterView for KeyspaceView {
         if let Some((group, kv)) = &self.replica() {
             return replica_status(self, group, kv);
         }
-        let Some(report) = self.report() else { return StatusView::default() };
-        StatusView {
-            raft_index: report.commit.get(),
-            raft_term: report.term.get(),
-            applied: report.applied.get(),
+        let standing = self.stores.standing(self.id).unwrap_or_default();
+        let mut status = StatusView {
+            db_size: standing.bytes,
+            db_size_in_use: standing.bytes,
+            db_size_quota: standing.quota_bytes,
+            keys: standing.keys,
+            revision: standing.revision.get(),
+            compacted: standing.compacted.get(),
+            raft_index: standing.commit.get(),
+            raft_term: standing.term.get(),
+            applied: standing.applied.get(),
             ..StatusView::default()
+        };
+        if let Some(report) = self.report() {
+            status.raft_index = status.raft_index.max(report.commit.get());
+            status.raft_term = status.raft_term.max(report.term.get());
+            status.applied = status.applied.max(report.applied.get());
         }
+        status
     }
 
     fn peers(&self) -> Vec<PeerView> {
         traffic(self)
     }
 
-    /// Those of this node's replica: nobody asks the others.
+    /// Those of the replica from which this node serves: its own, or the best of the holders'.
     fn alarms(&self) -> Vec<Alarm> {
-        self.replica()
-            .map(|(group, kv)| alarms(&self.placement.member, &group, &kv))
-            .unwrap_or_default()
+        let standing = match self.replica() {
+            Some((_, kv)) => kv.standing(),
+            None => self.stores.standing(self.id).unwrap_or_default(),
+        };
+        alarms(self.placement.member.id, &standing)
     }
 
     fn own_metrics(&self) -> String {
@@ -134,7 +167,7 @@ fn members_of_cluster(view: &KeyspaceView) -> Vec<Member> {
             view,
             record,
             view.placement.addresses.of_default(record.id),
-            !voters.contains(&record.id),
+            !voters.contains(&record.id) && is_newcomer(record),
         ),
     };
     let registry = view.placement.member.registry.get();
@@ -144,8 +177,13 @@ fn members_of_cluster(view: &KeyspaceView) -> Vec<Member> {
         .collect()
 }
 
-/// Every node answers. Those that hold no replica are shown as learners, so that clients prefer the
-/// others.
+/// Whether a node waits to be promoted, or for its data. Only such a one is shown as a learner: probes and clients
+/// avoid learners, and a node that merely has no replica answers everything.
+pub(crate) fn is_newcomer(record: &NodeRecord) -> bool {
+    record.is_learner || record.state == NodeState::Joining
+}
+
+/// All nodes, since each of them answers.
 fn members_of_keyspace(view: &KeyspaceView, group: GroupId) -> Vec<Member> {
     let catalog = view.placement.member.catalog.get();
     let Some(keyspace) = catalog.of_group(group) else { return Vec::new() };
@@ -155,7 +193,7 @@ fn members_of_keyspace(view: &KeyspaceView, group: GroupId) -> Vec<Member> {
             Some(port) => view.placement.addresses.of_keyspace(record.id, port),
             None => view.placement.addresses.of_default(record.id),
         };
-        member(view, record, address, !keyspace.members.contains(&record.id))
+        member(view, record, address, !keyspace.members.contains(&record.id) && is_newcomer(record))
     };
     view.placement.member.registry.get().members().map(describe).collect()
 }
@@ -229,13 +267,12 @@ fn traffic(view: &KeyspaceView) -> Vec<PeerView> {
     others.map(peer).collect()
 }
 
-/// The alarms of this node's replica of a keyspace.
-fn alarms(own: &Membership, group: &Group, kv: &LocalKv) -> Vec<Alarm> {
-    let is_wrong = group.status().is_state_lost;
-    let is_full = kv.are_disks_full() || kv.status_here().is_ok_and(|store| store.is_full);
-    let kinds = [(is_full, AlarmKind::NoSpace), (is_wrong, AlarmKind::Corrupt)];
+/// The alarms of a node that serves a keyspace from a replica with this standing.
+fn alarms(node: NodeId, standing: &Standing) -> Vec<Alarm> {
+    let kinds =
+        [(standing.is_full, AlarmKind::NoSpace), (standing.is_state_lost, AlarmKind::Corrupt)];
     let raised = kinds.into_iter().filter(|(is_raised, _)| *is_raised);
-    raised.map(|(_, kind)| Alarm { member: own.id.get(), kind }).collect()
+    raised.map(|(_, kind)| Alarm { member: node.get(), kind }).collect()
 }
 
 /// The number by which clients tell one keyspace from another: each group of each cluster has its

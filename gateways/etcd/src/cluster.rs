@@ -1,9 +1,20 @@
 //! The view of the cluster that the node gives the gateway.
 
+use futures::future::BoxFuture;
 use onefold_types::DurationCounts;
 
-/// The cluster as this node sees it. Every method answers from memory.
+/// The cluster as this node sees it. Every method but [`catch_up`](Self::catch_up) answers from memory.
 pub trait ClusterView: Send + Sync {
+    /// Has leader, status and alarms be those of this moment. A node without a replica has to ask for them.
+    fn catch_up(&self) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
+
+    /// Whether the store is served from this node's replica, and not through other nodes.
+    fn has_replica(&self) -> bool {
+        true
+    }
+
     /// The cluster's identity.
     fn cluster_id(&self) -> u64;
 
@@ -16,7 +27,7 @@ pub trait ClusterView: Send + Sync {
     /// The leader of the key-value store's group, if this node knows one.
     fn leader(&self) -> Option<u64>;
 
-    /// How this node's replica of the key-value store's group stands.
+    /// How the replica stands from which this node serves the key-value store.
     fn status(&self) -> StatusView;
 
     /// What goes between this member and each of the others.
@@ -70,7 +81,7 @@ pub struct Member {
     pub peer_urls: Vec<String>,
     /// Where clients reach its etcd API, as URLs; empty until it started.
     pub client_urls: Vec<String>,
-    /// Whether it does not vote (yet).
+    /// Whether it waits to be promoted, or for its data. A member that only has no replica is no learner.
     pub is_learner: bool,
 }
 

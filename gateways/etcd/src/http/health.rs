@@ -77,9 +77,12 @@ async fn probe_answer(
     checks: &[Check],
     query: Parameters,
 ) -> Response {
+    if probe == Probe::Readyz {
+        gateway.cluster.catch_up().await;
+    }
     let (mut is_good, mut text) = (true, String::new());
     for check in checks.iter().filter(|check| !query.says("exclude", check.name())) {
-        let outcome = gateway.check(*check).await;
+        let outcome = gateway.check(probe, *check).await;
         gateway.metrics.checked(probe, *check, outcome.is_ok());
         is_good &= outcome.is_ok();
         text += &match outcome {
@@ -100,6 +103,7 @@ async fn probe_answer(
 
 impl Gateway {
     async fn health(&self, serializable: bool, query: &Parameters) -> Result<(), String> {
+        self.cluster.catch_up().await;
         let mut alarms = self.cluster.alarms().into_iter();
         if let Some(alarm) = alarms.find(|alarm| !query.says("exclude", alarm.kind.name())) {
             return Err(format!("ALARM {}", alarm.kind.name()));
@@ -110,7 +114,7 @@ impl Gateway {
         self.try_read(serializable).await.map_err(|text| format!("RANGE ERROR:{text}"))
     }
 
-    async fn check(&self, check: Check) -> Result<(), String> {
+    async fn check(&self, probe: Probe, check: Check) -> Result<(), String> {
         match check {
             Check::DataCorruption => {
                 let is_corrupt = |alarm: &crate::Alarm| alarm.kind == crate::AlarmKind::Corrupt;
@@ -118,6 +122,10 @@ impl Gateway {
                     true => Err("alarm activated: CORRUPT".to_owned()),
                     false => Ok(()),
                 }
+            }
+            // A node that fails `/livez` is restarted, which would not bring the holders back.
+            Check::SerializableRead if probe == Probe::Livez && !self.cluster.has_replica() => {
+                Ok(())
             }
             Check::SerializableRead => self.try_read(true).await,
             Check::LinearizableRead => self.try_read(false).await,

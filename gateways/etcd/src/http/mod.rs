@@ -58,6 +58,7 @@ async fn serve_version() -> impl IntoResponse {
 }
 
 async fn serve_metrics(State(gateway): State<Gateway>) -> impl IntoResponse {
+    gateway.cluster.catch_up().await;
     ([(header::CONTENT_TYPE, onefold_metrics::CONTENT_TYPE)], metrics::render(&gateway))
 }
 

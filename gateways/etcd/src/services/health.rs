@@ -18,6 +18,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 impl Health for Gateway {
     async fn check(&self, request: Request<HealthCheckRequest>) -> Reply<HealthCheckResponse> {
         known(&request.into_inner())?;
+        self.cluster.catch_up().await;
         Ok(Response::new(HealthCheckResponse { status: self.serving().into() }))
     }
 

@@ -33,6 +33,7 @@ impl Maintenance for Gateway {
                 call.root().await?;
             }
         }
+        self.cluster.catch_up().await;
         let request = &call.request;
         let alarms = self.cluster.alarms().into_iter().map(|alarm| AlarmMember {
             member_id: alarm.member,
@@ -58,9 +59,10 @@ impl Maintenance for Gateway {
             .await
             .map_err(errors::status)?;
         require(&*kv, AuthQuery::IsUser).await?;
+        self.cluster.catch_up().await;
         let mut replica = self.cluster.status();
         let leader = self.cluster.leader();
-        // A node without a replica tells the size of the one that it asks.
+        // A node without a replica lacks the size if no holder has told its standing in time.
         if replica.db_size == 0
             && leader.is_some()
             && let Ok(store) = kv.status().await

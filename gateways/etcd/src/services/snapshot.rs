@@ -32,6 +32,7 @@ pub(super) async fn stream(
     let permit = gateway.admission.snapshot()?;
     let export = kv.export().await.map_err(status)?;
     let (revision, raft_term) = (export.revision(), export.raft_term());
+    gateway.cluster.catch_up().await;
     let index = gateway.cluster.status().applied;
     let folder = gateway.options.scratch_dir.clone();
     let written = spawn_blocking(move || write(Vault::scratch(), &export, index, &folder)).await;

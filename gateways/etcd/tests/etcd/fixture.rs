@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use onefold_etcd::proto::etcdserverpb::auth_client::AuthClient;
 use onefold_etcd::proto::etcdserverpb::cluster_client::ClusterClient;
 use onefold_etcd::proto::etcdserverpb::kv_client::KvClient;
@@ -44,6 +45,9 @@ pub(crate) const LONG: Duration = Duration::from_secs(60);
 pub(crate) struct TestView {
     has_no_leader: AtomicBool,
     has_no_quota: AtomicBool,
+    has_no_replica: AtomicBool,
+    /// What `alarms` becomes when the view catches up.
+    alarms_elsewhere: Mutex<Option<Vec<Alarm>>>,
     alarms: Mutex<Vec<Alarm>>,
 }
 
@@ -56,12 +60,30 @@ impl TestView {
         self.has_no_quota.store(true, Ordering::SeqCst);
     }
 
+    /// Makes it the view of a node without a replica, whose holders have these alarms.
+    pub(crate) fn set_alarms_elsewhere(&self, alarms: Vec<Alarm>) {
+        self.has_no_replica.store(true, Ordering::SeqCst);
+        *self.alarms_elsewhere.lock().expect("no test panics with it") = Some(alarms);
+    }
+
     pub(crate) fn set_alarms(&self, alarms: Vec<Alarm>) {
         *self.alarms.lock().expect("no test panics with it") = alarms;
     }
 }
 
 impl ClusterView for TestView {
+    fn catch_up(&self) -> BoxFuture<'_, ()> {
+        let told = self.alarms_elsewhere.lock().expect("no test panics with it").take();
+        if let Some(alarms) = told {
+            self.set_alarms(alarms);
+        }
+        Box::pin(std::future::ready(()))
+    }
+
+    fn has_replica(&self) -> bool {
+        !self.has_no_replica.load(Ordering::SeqCst)
+    }
+
     fn cluster_id(&self) -> u64 {
         CLUSTER
     }

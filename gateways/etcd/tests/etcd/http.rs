@@ -276,6 +276,23 @@ async fn probes_run_their_checks_alone_or_together() {
 }
 
 #[tokio::test]
+async fn a_node_without_a_replica_asks_for_alarms_and_lives_without_its_holders() {
+    let node = Node::start().await;
+    let raised = |kind| vec![Alarm { member: MEMBER, kind }];
+    node.view.set_alarms_elsewhere(raised(AlarmKind::NoSpace));
+    assert_eq!(get(&node, "/health").await.json()["reason"], "ALARM NOSPACE");
+    node.view.set_alarms_elsewhere(raised(AlarmKind::Corrupt));
+    assert_eq!(get(&node, "/readyz").await.status, 503);
+    node.view.set_alarms_elsewhere(Vec::new());
+    let listed = send(node.address, "POST", "/v3/maintenance/alarm", "", "{}").await.json();
+    assert!(listed["header"].is_object() && listed["alarms"].is_null(), "{listed}");
+
+    node.fail(KvError::TimedOut { reason: "a test".to_owned() });
+    assert_eq!(get(&node, "/livez").await.status, 200);
+    assert_eq!(get(&node, "/readyz/serializable_read").await.status, 503);
+}
+
+#[tokio::test]
 async fn the_version_is_told() {
     let node = Node::start().await;
     let version = get(&node, "/version").await;
