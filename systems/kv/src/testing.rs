@@ -55,6 +55,17 @@ impl Replica {
     }
 }
 
+/// Whether the clients of tests talk to a node without a replica: `ONEFOLD_TEST_THROUGH=relay`. Panics on a value
+/// that means nothing, since the run would pass without having looked.
+pub fn is_through_relay() -> bool {
+    let through = std::env::var("ONEFOLD_TEST_THROUGH").unwrap_or_default();
+    match through.as_str() {
+        "" | "holder" => false,
+        "relay" => true,
+        other => panic!("ONEFOLD_TEST_THROUGH is `holder` or `relay`, not `{other}`"),
+    }
+}
+
 /// A node without a replica that serves the keyspace of a [`Replica::alone`], over a loopback connection.
 pub struct RelayNode {
     /// The keyspace, as the node serves it to its clients.

@@ -66,7 +66,7 @@ fn noise(bytes: usize) -> Vec<u8> {
 fn works_against_each_node() {
     let Some(program) = onefold_untested::program("/usr/bin/aws") else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let cluster = LocalCluster::start(folder.path(), 3);
+    let cluster = LocalCluster::start_for_clients(folder.path());
     let aws: Vec<Aws> = cluster
         .nodes
         .iter()

@@ -7,7 +7,7 @@ use crate::local_cluster::LocalCluster;
 fn works_against_each_node() {
     let Some(etcdctl) = Etcdctl::find("") else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let cluster = LocalCluster::start(folder.path(), 3);
+    let cluster = LocalCluster::start_for_clients(folder.path());
     for node in &cluster.nodes {
         let etcdctl = etcdctl.at(&node.etcd);
         keys(&etcdctl);
@@ -76,7 +76,7 @@ fn watches(etcdctl: &Etcdctl) {
 
 fn members(etcdctl: &Etcdctl, cluster: &LocalCluster) {
     let list = etcdctl.must(&["member", "list"]);
-    assert_eq!(list.lines().count(), 3, "{list}");
+    assert_eq!(list.lines().count(), cluster.size(), "{list}");
     for node in &cluster.nodes {
         assert!(list.contains(&node.etcd) && list.contains(&node.peer), "{list}");
     }

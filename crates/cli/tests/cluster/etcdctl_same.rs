@@ -172,7 +172,7 @@ fn without_numbers(line: &str) -> String {
 fn prints_the_same_at_onefold_and_at_etcd() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let Some(etcd) = Etcd::start(&folder.path().join("etcd"), free_base_port()) else { return };
-    let cluster = LocalCluster::start(folder.path(), 3);
+    let cluster = LocalCluster::start_for_clients(folder.path());
     let mut theirs = Side::new(etcd.etcdctl.clone());
     let mut ours = Side::new(etcd.etcdctl.at(&cluster.nodes[0].etcd));
     let mut differences = Vec::new();

@@ -5,6 +5,8 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
+use onefold_kv::testing::is_through_relay;
+
 /// How long anything may take before the test gives up. Never a measure of speed.
 pub const TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -33,7 +35,37 @@ impl LocalCluster {
         Self::start_at(folder, nodes, free_base_port())
     }
 
-    /// The same with given ports, to go on with a folder.
+    /// Starts a cluster whose three `nodes` serve the clients of a test. With `ONEFOLD_TEST_THROUGH=relay` they
+    /// have no replica, and five further nodes hold the default keyspace and the buckets.
+    pub fn start_for_clients(folder: &Path) -> Self {
+        const HOLDERS: u64 = 5;
+        if !is_through_relay() {
+            return Self::start(folder, 3);
+        }
+        let mut program = onefold();
+        // Further groups of the namespace would be spread over all nodes.
+        program.env("ONEFOLD_NAMESPACE_GROUPS", "0");
+        let mut cluster =
+            Self::start_from(program, folder, HOLDERS as usize, free_base_port(), &[]);
+        for _ in 0..3 {
+            cluster.act_on_nodes(&["add"]);
+        }
+        cluster.nodes.retain(|node| node.id > HOLDERS);
+        cluster.wait_for("three nodes that serve without a replica", |cluster| {
+            let output = cluster.run(&["status", "--output", "json"]);
+            let status: serde_json::Value =
+                serde_json::from_slice(&output.stdout).unwrap_or_default();
+            cluster.nodes.iter().all(|node| serves_without_a_replica(node, &status))
+        });
+        cluster
+    }
+
+    /// How many nodes `dev` runs, whether or not they are among `nodes`.
+    pub fn size(&self) -> usize {
+        self.all_nodes().len()
+    }
+
+    /// Starts a cluster with given ports, to go on with a folder.
     pub fn start_at(folder: &Path, nodes: usize, base_port: u16) -> Self {
         Self::start_with(folder, nodes, base_port, &[])
     }
@@ -90,8 +122,12 @@ impl LocalCluster {
 
     /// Reads `dev.json` again.
     pub fn read_nodes(&mut self) {
+        self.nodes = self.all_nodes();
+    }
+
+    fn all_nodes(&self) -> Vec<Node> {
         let text = std::fs::read(self.data_dir().join("dev.json")).expect("dev.json exists");
-        self.nodes = serde_json::from_slice(&text).expect("dev.json is a list of nodes");
+        serde_json::from_slice(&text).expect("dev.json is a list of nodes")
     }
 
     /// Any nodes' addresses, for `--endpoint`.
@@ -197,6 +233,16 @@ impl Drop for LocalCluster {
         let _ = self.dev.kill();
         let _ = self.dev.wait();
     }
+}
+
+/// Whether a node's etcd port is ready, and `onefold status` shows none of the cluster's own groups on it.
+fn serves_without_a_replica(node: &Node, status: &serde_json::Value) -> bool {
+    let mut reports = status["nodes"].as_array().into_iter().flatten();
+    let Some(report) = reports.find(|report| report["node"] == node.id) else { return false };
+    let Some(groups) = report["status"]["groups"].as_array() else { return false };
+    let is_own = |group: &serde_json::Value| matches!(group["group"].as_u64(), Some(1..=3));
+    let ready = crate::planned::ask(&node.etcd, "GET /readyz", "");
+    !groups.iter().any(is_own) && ready.is_ok_and(|(head, _)| head.ends_with("200 OK"))
 }
 
 /// The program under test: the one that cargo has built, or another, such as the release build.

@@ -42,7 +42,7 @@ fn run_script(script: &str, more: &[&str]) {
 fn run_script_after(script: &str, more: &[&str], prepare: impl FnOnce(&LocalCluster)) {
     let Some(python) = python() else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let cluster = LocalCluster::start(folder.path(), 3);
+    let cluster = LocalCluster::start_for_clients(folder.path());
     prepare(&cluster);
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cluster/clients").join(script);
     let mut command = Command::new(python);
@@ -98,7 +98,7 @@ fn tree(root: &Path, files: usize) {
 fn s3cmd_puts_gets_syncs_and_tells() {
     let Some(program) = onefold_untested::program("/usr/bin/s3cmd") else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let cluster = LocalCluster::start(folder.path(), 3);
+    let cluster = LocalCluster::start_for_clients(folder.path());
     let run = |node: usize, arguments: &[&str]| {
         let mut command = Command::new(&program);
         let host = &cluster.nodes[node].s3;
@@ -145,7 +145,7 @@ fn s3cmd_puts_gets_syncs_and_tells() {
 fn rclone_syncs_and_checks(files: usize) {
     let Some(program) = onefold_untested::program("/usr/bin/rclone") else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let cluster = LocalCluster::start(folder.path(), 3);
+    let cluster = LocalCluster::start_for_clients(folder.path());
     let run = |node: usize, arguments: &[&str]| {
         let mut command = Command::new(&program);
         command.env("HOME", folder.path()).env("RCLONE_CONFIG_ONEFOLD_TYPE", "s3");

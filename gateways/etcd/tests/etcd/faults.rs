@@ -14,9 +14,9 @@ pub(crate) struct Faulty {
 }
 
 impl Faulty {
-    pub(crate) fn new(inner: impl Kv + 'static) -> Self {
+    pub(crate) fn new(inner: Arc<dyn Kv>) -> Self {
         let (fault, is_held) = (watch::Sender::new(None), watch::Sender::new(false));
-        Self { inner: Arc::new(inner), fault, is_held }
+        Self { inner, fault, is_held }
     }
 
     pub(crate) fn fail(&self, error: KvError) {

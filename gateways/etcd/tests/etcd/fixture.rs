@@ -1,4 +1,4 @@
-//! One node that serves the API, and clients of it.
+//! One node that serves the API, and clients of it. With `ONEFOLD_TEST_THROUGH=relay` that node has no replica.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,7 +21,7 @@ use onefold_etcd::proto::v3lockpb::lock_client::LockClient;
 use onefold_etcd::{
     Alarm, ClusterView, Member, Options, PeerView, ServeError, StatusView, serve_with,
 };
-use onefold_kv::testing::Replica;
+use onefold_kv::testing::{RelayNode, Replica, is_through_relay};
 use onefold_kv::{Kv, KvError};
 use onefold_types::DurationHistogram;
 use tempfile::TempDir;
@@ -162,6 +162,7 @@ pub(crate) struct Node {
     store: Arc<Faulty>,
     shutdown: CancellationToken,
     server: JoinHandle<Result<(), ServeError>>,
+    _relay: Option<RelayNode>,
     replica: Replica,
     _folder: TempDir,
 }
@@ -183,9 +184,13 @@ impl Node {
     async fn serve(options: Options, is_faulty: bool) -> Self {
         let folder = tempfile::tempdir().expect("a folder for the test");
         let replica = Replica::alone(&folder.path().join("log")).await;
-        let store = Arc::new(Faulty::new(replica.kv.clone()));
-        let served: Arc<dyn Kv> =
-            if is_faulty { store.clone() } else { Arc::new(replica.kv.clone()) };
+        let relay = if is_through_relay() { Some(RelayNode::start(&replica).await) } else { None };
+        let kv: Arc<dyn Kv> = match &relay {
+            Some(relay) => Arc::new(relay.kv.clone()),
+            None => Arc::new(replica.kv.clone()),
+        };
+        let store = Arc::new(Faulty::new(kv.clone()));
+        let served: Arc<dyn Kv> = if is_faulty { store.clone() } else { kv };
         let view = Arc::new(TestView::default());
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("a bound listener has an address");
@@ -195,7 +200,18 @@ impl Node {
             serve_with(listener, served, view.clone(), control.clone(), options, shutdown.clone());
         let server = tokio::spawn(server);
         let channel = connect(address).await;
-        Self { address, view, control, channel, store, shutdown, server, replica, _folder: folder }
+        Self {
+            address,
+            view,
+            control,
+            channel,
+            store,
+            shutdown,
+            server,
+            _relay: relay,
+            replica,
+            _folder: folder,
+        }
     }
 
     /// Makes the store answer this to everything.
