@@ -159,6 +159,12 @@ fn the_clusters_own_groups_move_away_and_back_under_load_and_no_client_notices()
     assert!(OWN_GROUPS.iter().all(|group| !holders(&status(&cluster), *group).contains(&6)));
     (0..3).for_each(|round| write_and_read(folder.path(), &without.peer, &without.peer, round));
     let revision = put(&without.etcd);
+    let answer = |request: &str, body: &str| ask(&without.etcd, request, body).expect("an answer");
+    assert_eq!(answer("GET /readyz", "").1, "ok\n");
+    let (_, members) = answer("POST /v3/cluster/member/list", "{}");
+    assert!(members.contains("node6") && !members.contains("isLearner"), "{members}");
+    let (_, metrics) = answer("GET /metrics", "");
+    assert!(!metrics.contains("\netcd_debugging_mvcc_keys_total 0\n"), "it shows a holder's");
     let file = folder.path().join("snapshot.db");
     let file = file.to_str().expect("a plain path");
     let saving =
