@@ -79,6 +79,21 @@ pub(crate) fn read(view: &dyn View, state: &State, query: &History) -> Result<Ev
     Ok(Events { events, next: query.from.max(state.revision.next()) })
 }
 
+/// The log of events from one of them on, each with its revision and its index within that.
+pub(crate) fn logged_from<'v>(
+    view: &'v dyn View,
+    state: &State,
+    revision: Revision,
+    index: u32,
+) -> impl Iterator<Item = Result<(Revision, u32, Logged), TableError>> + use<'v> {
+    let range = keys::events(keys::EventId { revision, sub: index }, state.revision);
+    view.scan(range, Default::default()).map(|pair| {
+        let (key, stored) = pair?;
+        let id = keys::event_id(&key).ok_or_else(|| damaged("an event's key"))?;
+        Ok((id.revision, id.sub, decode_logged(stored)?))
+    })
+}
+
 /// How many keys of a span the revisions from one to another created, and how many they deleted. All
 /// of them must be readable.
 pub(crate) fn changes(

@@ -3,6 +3,9 @@
 //! A watcher takes a subscription. A commit marks the subscriptions whose span it touches with the first revision
 //! that they have not seen, and wakes them; that number is all that a slow watcher costs. A subscription
 //! takes its revisions from the ring of the newest ones, or hears that it must read the history.
+//!
+//! A replica's hub hears of every revision. That of a [relay](super::WatchRelay) hears only of those that touch its
+//! cover.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
@@ -13,6 +16,7 @@ use bytes::Bytes;
 use onefold_types::Revision;
 use slab::Slab;
 
+use super::cover::Cover;
 use crate::store::{RevisionEvents, history};
 use crate::{Event, KeySpan};
 
@@ -20,7 +24,7 @@ use crate::{Event, KeySpan};
 const RING_REVISIONS_MAX: usize = 8192;
 
 /// Most bytes of events in the ring. A revision larger than that is read from history.
-const RING_BYTES_MAX: usize = 8 << 20;
+pub(super) const RING_BYTES_MAX: usize = 8 << 20;
 
 /// What a subscription has to look at next.
 #[derive(Debug)]
@@ -42,6 +46,8 @@ pub struct Hub {
     compacted: Revision,
     ring: VecDeque<(Arc<RevisionEvents>, usize)>,
     ring_bytes: usize,
+    /// The ring has all that was published after this revision.
+    forgotten: Revision,
     /// The bound, if it is not [`RING_REVISIONS_MAX`].
     ring_revisions_max: Option<usize>,
     /// Revisions that are still kept although no subscription is taken: who has just left may come back, as long polls do.
@@ -52,11 +58,14 @@ pub struct Hub {
     by_key: BTreeMap<Bytes, Vec<usize>>,
     /// Seats for more than one key.
     by_span: BTreeMap<usize, KeySpan>,
+    /// Seats of other nodes' relays.
+    by_cover: BTreeMap<usize, Arc<Cover>>,
 }
 
 /// A watcher's place at the hub.
 pub(super) struct Subscription {
     id: usize,
+    /// All keys, if the subscription is for a cover.
     pub(super) span: KeySpan,
 }
 
@@ -66,8 +75,8 @@ struct Entry {
     from: Revision,
     /// The first revision out that may touch the span and was not taken; never before `from`.
     unseen: Option<Revision>,
-    /// Wants what is compacted: the ring may have it still, but the history says that it is gone.
-    is_too_late: bool,
+    /// Earlier revisions are read from the history, even if the ring has them.
+    ring_from: Revision,
     wake: Waker,
 }
 
@@ -87,9 +96,14 @@ impl Hub {
         self.grace > 0
     }
 
-    /// How many subscriptions are taken.
+    /// Keeps the next revisions in memory, for a watcher that is on its way.
+    pub fn expect_watcher(&mut self) {
+        self.grace = RING_REVISIONS_MAX;
+    }
+
+    /// How many subscriptions watchers have taken.
     pub fn subscriptions(&self) -> usize {
-        self.subscriptions.len()
+        self.subscriptions.len() - self.by_cover.len()
     }
 
     /// Hands out what was committed, in order.
@@ -100,25 +114,35 @@ impl Hub {
         self.compacted = compacted;
         for revision in revisions {
             debug_assert!(revision.revision == self.current.next(), "revisions have no gaps");
-            self.current = revision.revision;
-            if self.subscriptions.is_empty() {
-                self.grace = self.grace.saturating_sub(1);
-            }
-            if self.grace == 0 {
-                self.forget();
-            } else {
-                self.mark(&revision);
-                self.keep(revision);
-            }
+            self.add(revision);
         }
+    }
+
+    /// Hands out one revision. Those that are skipped touch no subscription.
+    pub(super) fn add(&mut self, revision: RevisionEvents) {
+        self.current = revision.revision;
+        if self.subscriptions.is_empty() {
+            self.grace = self.grace.saturating_sub(1);
+        }
+        if self.grace == 0 {
+            self.forget();
+        } else {
+            self.mark(&revision);
+            self.keep(revision);
+        }
+    }
+
+    /// No further revision up to this one touches a subscription.
+    pub(super) fn skip_to(&mut self, revision: Revision) {
+        self.current = self.current.max(revision);
     }
 
     /// The store is another one now, up to `current`: everybody reads the history.
     pub fn restore(&mut self, current: Revision, compacted: Revision) {
         self.compacted = compacted;
         let from = self.current.next();
-        self.forget();
         self.current = current;
+        self.forget();
         for (_, entry) in &mut self.subscriptions {
             let from = from.max(entry.from);
             if from <= current {
@@ -135,22 +159,51 @@ impl Hub {
 
     /// Takes a subscription for a span, from a revision on; zero means from the next one on.
     pub(super) fn subscribe(&mut self, span: KeySpan, from: Revision) -> Subscription {
-        let next = self.current.next();
-        let from = if from == Revision::ZERO { next } else { from };
-        self.grace = RING_REVISIONS_MAX;
-        let unseen = (from < next).then_some(from);
-        let is_too_late = from < self.compacted;
-        let id = self.subscriptions.insert(Entry {
-            from,
-            unseen,
-            is_too_late,
-            wake: Waker::noop().clone(),
-        });
+        // The ring may still have what is compacted, but the history says that it is gone.
+        self.subscribe_with_ring_from(span, from, self.compacted)
+    }
+
+    /// As [`subscribe`](Self::subscribe), for a span that the ring serves only from `ring_from` on.
+    pub(super) fn subscribe_with_ring_from(
+        &mut self,
+        span: KeySpan,
+        from: Revision,
+        ring_from: Revision,
+    ) -> Subscription {
+        let id = self.enter(from, ring_from);
         match &span {
             KeySpan::One(key) => self.by_key.entry(key.clone()).or_default().push(id),
             _ => drop(self.by_span.insert(id, span.clone())),
         }
         Subscription { id, span }
+    }
+
+    /// Takes a subscription for another node's relay. Its watchers have been there since before this call, so it
+    /// gets from the ring also what is compacted.
+    pub(super) fn subscribe_cover(&mut self, cover: Arc<Cover>, from: Revision) -> Subscription {
+        let id = self.enter(from, Revision::ZERO);
+        self.by_cover.insert(id, cover);
+        Subscription { id, span: KeySpan::From(Bytes::new()) }
+    }
+
+    fn enter(&mut self, from: Revision, ring_from: Revision) -> usize {
+        let next = self.current.next();
+        let from = if from == Revision::ZERO { next } else { from };
+        self.expect_watcher();
+        let unseen = (from < next).then_some(from);
+        self.subscriptions.insert(Entry { from, unseen, ring_from, wake: Waker::noop().clone() })
+    }
+
+    /// A cover of the spans of all watchers.
+    pub(super) fn cover(&self) -> Cover {
+        let mut cover = Cover::default();
+        for span in self.by_span.values() {
+            cover.add(span);
+        }
+        for key in self.by_key.keys() {
+            cover.add(&KeySpan::One(key.clone()));
+        }
+        cover
     }
 
     /// The next revisions of about `bytes_max` bytes; they count as seen. `wake` is woken when the
@@ -166,20 +219,18 @@ impl Hub {
         };
         entry.wake.clone_from(wake);
         let Some(start) = entry.unseen else { return Taken::Nothing };
-        let (is_too_late, ring_start) = (entry.is_too_late, self.ring_start());
-        if start < ring_start || is_too_late {
+        if start <= self.forgotten || start < entry.ring_from {
             return Taken::History(start);
         }
         let mut revisions = Vec::new();
-        let mut next = start;
+        let mut next = start.max(self.current.next());
         let mut room = bytes_max;
-        let skip = usize::try_from(start.get() - ring_start.get()).unwrap_or(usize::MAX);
-        for (revision, bytes) in self.ring.range(skip.min(self.ring.len())..) {
+        for (revision, bytes) in self.ring.range(self.ring_index(start)..) {
             if !revisions.is_empty() && *bytes > room {
+                next = revision.revision;
                 break;
             }
             room = room.saturating_sub(*bytes);
-            next = revision.revision.next();
             revisions.push(revision.clone());
         }
         self.saw(subscription, next);
@@ -208,6 +259,7 @@ impl Hub {
     pub(super) fn unsubscribe(&mut self, subscription: &Subscription) {
         self.subscriptions.remove(subscription.id);
         self.by_span.remove(&subscription.id);
+        self.by_cover.remove(&subscription.id);
         if let KeySpan::One(key) = &subscription.span
             && let Some(ids) = self.by_key.get_mut(key)
         {
@@ -224,7 +276,8 @@ impl Hub {
             let key = &event.kv.key;
             let at_key = self.by_key.get(key).into_iter().flatten();
             let at_span = self.by_span.iter().filter(|(_, span)| span.contains(key));
-            for id in at_key.chain(at_span.map(|(id, _)| id)) {
+            let at_cover = self.by_cover.iter().filter(|(_, cover)| cover.contains(key));
+            for id in at_key.chain(at_span.map(|(id, _)| id)).chain(at_cover.map(|(id, _)| id)) {
                 if let Some(entry) = self.subscriptions.get_mut(*id) {
                     entry.see(revision.revision);
                 }
@@ -244,7 +297,8 @@ impl Hub {
         self.ring_bytes += bytes;
         let revisions_max = self.ring_revisions_max.unwrap_or(RING_REVISIONS_MAX);
         while self.ring.len() > revisions_max || self.ring_bytes > RING_BYTES_MAX {
-            let Some((_, bytes)) = self.ring.pop_front() else { break };
+            let Some((oldest, bytes)) = self.ring.pop_front() else { break };
+            self.forgotten = oldest.revision;
             self.ring_bytes -= bytes;
         }
     }
@@ -252,11 +306,18 @@ impl Hub {
     fn forget(&mut self) {
         self.ring.clear();
         self.ring_bytes = 0;
+        self.forgotten = self.current;
     }
 
-    /// The oldest revision from which on the ring has them all.
-    fn ring_start(&self) -> Revision {
-        self.ring.front().map_or(self.current.next(), |(first, _)| first.revision)
+    /// The index of the ring's first revision that is not before `start`.
+    fn ring_index(&self, start: Revision) -> usize {
+        // Where no revision was skipped, which is always so at a replica, this needs no search.
+        let since = self.current.next().get().saturating_sub(start.get());
+        let lowest = self.ring.len().saturating_sub(usize::try_from(since).unwrap_or(usize::MAX));
+        if self.ring.get(lowest).is_none_or(|(kept, _)| kept.revision >= start) {
+            return lowest;
+        }
+        self.ring.partition_point(|(kept, _)| kept.revision < start)
     }
 }
 
@@ -410,6 +471,20 @@ mod tests {
         assert!(matches!(hub.take(&late, usize::MAX, Waker::noop()), Taken::History(Revision(2))));
         let in_time = hub.subscribe(KeySpan::One("a".into()), Revision(3));
         assert_eq!(taken(&mut hub, &in_time), [3]);
+    }
+
+    #[test]
+    fn a_ring_with_gaps_gives_each_revision_once() {
+        let mut hub = hub_at(1);
+        let early = hub.subscribe(KeySpan::One("a".into()), Revision::ZERO);
+        for revision in [3, 4, 9, 20] {
+            hub.add(put(revision, "a", 0));
+        }
+        hub.skip_to(Revision(30));
+        let late = hub.subscribe(KeySpan::One("a".into()), Revision(5));
+        assert_eq!(taken(&mut hub, &early), [3, 4, 9, 20]);
+        assert_eq!(taken(&mut hub, &late), [9, 20]);
+        assert_eq!(hub.next(&late), Revision(31));
     }
 
     #[test]

@@ -1,7 +1,19 @@
 //! What a watcher does without waiting: takes news from its subscription, and asks history for what is not
 //! there any more.
+//!
+//! ```text
+//! hub      the newest revisions, and who waits for which keys
+//! relay    a hub on a node without a replica, and the one subscription that feeds it
+//! supply   a holder's side of that subscription
+//! pull     what the two say to each other
+//! cover    the keys that a subscription is for
+//! ```
 
+mod cover;
 mod hub;
+mod pull;
+mod relay;
+mod supply;
 
 use alloc::borrow::ToOwned;
 use alloc::sync::Arc;
@@ -17,6 +29,9 @@ use crate::{Event, EventRef, KeySpan, KvError, WatchRequest};
 use hub::{Subscription, Taken};
 
 pub use hub::Hub;
+pub use pull::{Admission, AuthStamp, EventPlace, Excerpt, Found, Pull, Pulled};
+pub use relay::{Backlog, Errand, Holder, Need, RelayStatus, RelayedWatch, Step, WatchRelay};
+pub use supply::{Supplied, Supplier, Supply, read_excerpt};
 
 /// Events that one look into the history passes at most before it answers.
 const HISTORY_LOOKS_MAX: usize = 10_000;
