@@ -97,6 +97,16 @@ impl Membership {
         }
     }
 
+    /// Has watches of keyspaces elsewhere share subscriptions, as soon as the cluster's level says that every holder
+    /// serves those.
+    pub async fn await_subscriptions(&self) {
+        let has_feature = |level: &Option<u32>| {
+            level.is_some_and(|level| Feature::WatchSubscriptions.is_in(level))
+        };
+        let is_allowed = self.level.known().wait_for(has_feature).await.is_ok();
+        self.routes.stores.allow_subscriptions(is_allowed);
+    }
+
     /// The system group's time, as well as this node knows it without asking.
     pub fn time(&self) -> ClusterTime {
         self.routes.system.recent_time()

@@ -24,7 +24,7 @@ pub struct OwnRoutes {
     pub files: RoutedGroup,
     node: NodeId,
     peers: Peers,
-    stores: Keyspaces,
+    pub(crate) stores: Keyspaces,
     /// The store over this node's replica of the system group.
     replica: LocalKv,
     /// The nodes that `stores` was last told to ask, with their addresses; none while it serves from here.

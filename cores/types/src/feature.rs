@@ -71,6 +71,8 @@ pub enum Feature {
     TaggedRecords,
     /// Commands name settings of buckets that the releases up to 0.3.0 have no variant for.
     FurtherSettings,
+    /// A node without a replica of a keyspace feeds all its watches from one subscription.
+    WatchSubscriptions,
 }
 
 impl Feature {
@@ -101,6 +103,7 @@ impl Feature {
             | Self::SessionSummaries
             | Self::CopyOntoItself
             | Self::FurtherSettings
+            | Self::WatchSubscriptions
             | Self::TaggedRecords => 4,
         }
     }

@@ -177,6 +177,8 @@ fn start_stores(
     };
     let (system, kv) = (start(GroupId::SYSTEM, SYSTEM_OPTIONS), start(GroupId::KV, config.kv));
     let stores = Keyspaces::default();
+    // Until the cluster's level is known.
+    stores.allow_subscriptions(false);
     // The reconciler finds the route of a replica that has retired, or has yet to get its data.
     let is_empty =
         |it: Group| it.is_retired() || it.id().is_keyspace() && it.applied() == LogIndex::ZERO;

@@ -58,7 +58,11 @@ pub(crate) fn workers(config: &NodeConfig, parts: &Parts, tasks: &mut Tasks) {
     });
     let state = (member.clone(), monitoring.local.storage.data_dir.clone());
     tasks.worker("level-watch", &state, async |(member, data_dir), worker| {
-        tokio::join!(member.level.watch(&data_dir, &worker), member.await_reversible_time());
+        tokio::join!(
+            member.level.watch(&data_dir, &worker),
+            member.await_reversible_time(),
+            member.await_subscriptions()
+        );
     });
 
     let etcd = config.etcd_advertise.clone();

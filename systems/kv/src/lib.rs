@@ -47,6 +47,7 @@ pub use onefold_kv_core::{
         QUOTA_BYTES_DEFAULT, RETENTION_DEFAULT, REVISIONS_KEPT_MIN,
     },
     store::{Export, KvStore, StoreImage},
+    watch::RelayStatus,
 };
 pub use remote::{RemoteKv, methods};
 #[cfg(feature = "node")]

@@ -15,9 +15,13 @@ use crate::remote::methods::{
     KeepAliveHere, LeaseGrant, LeaseKeepAlive, LeaseRevoke, LeaseTimeToLive, Leases, LeftHere,
     Once, Part, Poll, Put, Range, RenewHere, Status, Txn,
 };
-use crate::routed::{Holders, PutMany, RelayKv, Route, register_exports, register_holder_calls};
+use crate::routed::{
+    Holders, PutMany, RelayKv, Route, SubscribedWatcher, register_exports, register_holder_calls,
+    register_subscriptions,
+};
 use crate::{
-    Auth, Caller, Keyspaces, Kv, KvError, LocalKv, RangePage, RangeRequest, TxnRequest, TxnResponse,
+    Auth, Caller, Keyspaces, Kv, KvError, LocalKv, RangePage, RangeRequest, TxnRequest,
+    TxnResponse, WatchBatch, WatchPoll,
 };
 
 /// How long one of the other nodes may take to answer what is passed on to it, beside the time that
@@ -29,6 +33,7 @@ const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
 pub fn register(keyspaces: &Keyspaces, peers: &Peers, router: &mut Router) {
     register_exports(keyspaces, router);
     register_holder_calls(keyspaces, router);
+    register_subscriptions(keyspaces, router);
     let mut entry = Entry { keyspaces, peers, router };
     entry.on_any::<Range>(|kv, request| kv.answer_range(request));
     entry.on_any::<Part>(|kv, mut request| {
@@ -58,7 +63,20 @@ pub fn register(keyspaces: &Keyspaces, peers: &Peers, router: &mut Router) {
     entry.on_waiting::<Poll>(
         |kv, poll| kv.watch_poll(poll),
         |at| at.request.wait.min(WATCH_WAIT_MAX),
+        poll_subscription,
     );
+}
+
+/// A client's poll waits at this node's subscription, and takes no call at a holder meanwhile.
+fn poll_subscription(
+    keyspaces: &Keyspaces,
+    peers: &Peers,
+    at: &At<WatchPoll>,
+) -> Option<Answering<'static, WatchBatch>> {
+    let subscription = keyspaces.subscription(at.group, peers)?;
+    let At { caller, request, .. } = at.clone();
+    let seen = subscription.seen();
+    Some(Box::pin(SubscribedWatcher::answer_poll(subscription, caller, request, seen)))
 }
 
 /// How a keyspace of this node answers a method.
@@ -96,6 +114,13 @@ impl Served for RelayKv {
     }
 }
 
+/// How a node without the keyspace answers a method, unless it has to pass the request on.
+type Substitute<M> = fn(
+    &Keyspaces,
+    &Peers,
+    &<M as Method>::Request,
+) -> Option<Answering<'static, <M as Method>::Response>>;
+
 struct Entry<'a> {
     keyspaces: &'a Keyspaces,
     peers: &'a Peers,
@@ -121,7 +146,7 @@ impl Entry<'_> {
     /// Has `answer` answer the method for whichever keyspace a request names. What a client asks of a
     /// keyspace that is elsewhere is passed on.
     fn on<M: Method<Request: Envelope> + 'static>(&mut self, answer: Handler<M>) {
-        self.on_waiting::<M>(answer, |_| Duration::ZERO);
+        self.on_waiting::<M>(answer, |_| Duration::ZERO, |_, _, _| None);
     }
 
     /// Has the replica answer what is asked of the leader, which may lead before or after it is served from.
@@ -141,11 +166,13 @@ impl Entry<'_> {
         &mut self,
         answer: Handler<M>,
         wait: fn(&M::Request) -> Duration,
+        substitute: Substitute<M>,
     ) {
         let (keyspaces, peers) = (self.keyspaces.clone(), self.peers.clone());
         self.router.call::<M, _, _>(move |asker, request, _| {
             let (group, wait) = (request.group(), wait(&request));
             let (changes, peers) = (keyspaces.find(group), peers.clone());
+            let keyspaces = keyspaces.clone();
             async move {
                 let mut changes = changes.ok_or_else(|| not_hosted(group))?;
                 let route = changes.borrow_and_update().clone();
@@ -156,6 +183,9 @@ impl Entry<'_> {
                         }
                         // Nodes know where to ask; one that asks here knows an older state than this one.
                         Route { holders: Some(holders), .. } if asker.node.is_none() => {
+                            if let Some(answer) = substitute(&keyspaces, &peers, &request) {
+                                return Ok((answer.await.map_err(to_remote)?, Bytes::new()));
+                            }
                             forward::<M>(&peers, &holders, &request, wait + FORWARD_TIMEOUT).await
                         }
                         _ => Err(not_hosted(group)),

@@ -1,7 +1,7 @@
 //! The watches of one stream, and which of them have an update.
 //!
 //! An event may be for all of ten thousand watches. So a watch rests without a future, and its watcher is asked
-//! when it was woken; only reading history, or a store on another node, takes one.
+//! when it was woken; only asking the store, or a watcher that polls, takes one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::auth::Known;
 use super::rests::LatestRests;
+use super::supply::Excerpts;
 use crate::EventKind;
 
 /// What a replica's store tells the node about: events for watchers, leases for the lessor. Cheap to
@@ -33,6 +34,7 @@ pub(super) struct Shared {
     /// Written by who notes the time of leases in the log, read by who clears such notes.
     pub(super) notes: RwLock<()>,
     pub(super) auth: Known,
+    pub(super) excerpts: Excerpts,
     pub(super) sweep_wake: Notify,
     position: Mutex<Position>,
     /// The store has become full.
@@ -143,6 +145,7 @@ impl Observer for Feed {
 
     fn restored(&mut self, position: Position, auth: &AuthState) {
         *self.shared.rests.lock() = Arc::default();
+        self.shared.excerpts.forget_views();
         self.shared.auth.set(auth.clone());
         self.shared.set_position(position);
         self.shared.hub().restore(position.revision, position.compacted);

@@ -21,6 +21,7 @@ mod requests;
 mod rests;
 mod scratch;
 mod standing;
+mod supply;
 mod sweeper;
 mod watcher;
 

@@ -10,13 +10,15 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use super::Relay;
+use super::subscription::Subscriptions;
 use crate::{LocalKv, Standing};
 
 /// The keyspaces that a node answers for. Cheap to clone; clones share what they know.
 #[derive(Clone, Default)]
 pub struct Keyspaces {
-    routes: Arc<RwLock<BTreeMap<GroupId, watch::Sender<Route>>>>,
+    pub(super) routes: Arc<RwLock<BTreeMap<GroupId, watch::Sender<Route>>>>,
     relays: Arc<RwLock<BTreeMap<GroupId, Arc<Relay>>>>,
+    pub(super) subscriptions: Arc<Subscriptions>,
 }
 
 /// How one keyspace is reached.

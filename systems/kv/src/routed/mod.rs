@@ -7,11 +7,14 @@
 //! puts        small puts that share a call
 //! export      a keyspace's table, read from another node
 //! ```
+//!
+//! Where a keyspace is elsewhere, one `subscription` feeds all its watches.
 
 mod calls;
 mod export;
 mod keyspaces;
 mod puts;
+mod subscription;
 mod watcher;
 
 use std::sync::Arc;
@@ -29,6 +32,7 @@ pub use self::keyspaces::Keyspaces;
 pub(crate) use self::keyspaces::{Holders, Route};
 use self::puts::PutBatcher;
 pub(crate) use self::puts::PutMany;
+pub(crate) use self::subscription::{SubscribedWatcher, register_subscriptions};
 use self::watcher::RoutedWatcher;
 use crate::{
     Auth, AuthAnswer, AuthChange, AuthQuery, AuthToken, Caller, CompactRequest, CompactResponse,
@@ -48,11 +52,12 @@ pub struct RoutedKv {
 }
 
 struct Inner {
+    keyspaces: Keyspaces,
     group: GroupId,
     peers: Peers,
     relay: Arc<Relay>,
     target: Mutex<Target>,
-    /// The newest revision that a write through this node was answered with.
+    /// The newest revision that a write through this node was answered with, also by a replica that has left since.
     written: AtomicU64,
     may_batch: Box<dyn Fn() -> bool + Send + Sync>,
 }
@@ -82,8 +87,17 @@ impl RoutedKv {
         let relay = keyspaces.relay(group, &peers, &route);
         let (kv, puts) = store(&route.borrow_and_update(), &relay);
         let (target, may_batch) = (Mutex::new(Target { route, kv, puts }), Box::new(may_batch));
+        let keyspaces = keyspaces.clone();
         Self {
-            inner: Arc::new(Inner { group, peers, relay, target, written: 0.into(), may_batch }),
+            inner: Arc::new(Inner {
+                keyspaces,
+                group,
+                peers,
+                relay,
+                target,
+                written: 0.into(),
+                may_batch,
+            }),
             caller: Caller::Trusted,
         }
     }
@@ -204,7 +218,7 @@ impl Kv for RoutedKv {
     }
 
     async fn watch_poll(&self, request: WatchPoll) -> Result<WatchBatch, KvError> {
-        self.target().watch_poll(request).await
+        self.answer_poll(request).await
     }
 
     async fn import(&self, step: ImportStep) -> Result<ImportResponse, KvError> {

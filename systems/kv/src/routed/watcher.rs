@@ -1,5 +1,7 @@
 //! A watcher that outlives the replica which it began with.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -8,12 +10,33 @@ use onefold_types::Revision;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
+use super::subscription::{SubscribedWatcher, Subscription};
 use super::{Route, RoutedKv};
-use crate::{Buffered, EventSink, Header, KvError, WatchBatch, WatchRequest, Watcher};
+use crate::{Buffered, EventSink, Header, KvError, WatchBatch, WatchPoll, WatchRequest, Watcher};
 
 /// Pause before the new route is tried again, and for how long it is.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+
+impl RoutedKv {
+    pub(super) async fn answer_poll(&self, poll: WatchPoll) -> Result<WatchBatch, KvError> {
+        let Some(subscription) = self.subscription() else {
+            return self.target().watch_poll(poll).await;
+        };
+        let seen = self.seen_by_clients();
+        SubscribedWatcher::answer_poll(subscription, self.caller.clone(), poll, seen).await
+    }
+
+    fn subscription(&self) -> Option<Arc<Subscription>> {
+        self.inner.keyspaces.subscription(self.inner.group, &self.inner.peers)
+    }
+
+    /// The revision after which a watch from now on begins at the earliest.
+    fn seen_by_clients(&self) -> Revision {
+        let written = Revision(self.inner.written.load(Ordering::Relaxed));
+        written.max(self.inner.relay.seen())
+    }
+}
 
 /// Follows a span on the route of the moment.
 pub(super) struct RoutedWatcher {
@@ -23,17 +46,38 @@ pub(super) struct RoutedWatcher {
     /// Has seen the route on which `current` began, and no later one.
     route: watch::Receiver<Route>,
     current: Box<dyn Watcher>,
+    /// A subscription follows the route by itself, also to a replica that arrives at this node.
+    is_subscribed: bool,
 }
 
 impl RoutedWatcher {
     pub(super) async fn start(kv: &RoutedKv, request: WatchRequest) -> Result<Self, KvError> {
         let route = kv.route();
-        let current = kv.target().watch(request.clone()).await?;
-        Ok(Self { kv: kv.for_caller(kv.caller.let_in()), request, route, current })
+        let subscription = kv.subscription();
+        let is_subscribed = subscription.is_some();
+        let current: Box<dyn Watcher> = if let Some(subscription) = subscription {
+            let caller = kv.caller.clone();
+            let seen = kv.seen_by_clients();
+            Box::new(SubscribedWatcher::start(subscription, caller, request.clone(), seen).await?)
+        } else {
+            kv.target().watch(request.clone()).await?
+        };
+        Ok(Self { kv: kv.for_caller(kv.caller.let_in()), request, route, current, is_subscribed })
     }
 
     fn is_stale(&self) -> bool {
-        self.route.has_changed().unwrap_or(false)
+        !self.is_subscribed && self.route.has_changed().unwrap_or(false)
+    }
+
+    /// Goes on at the next revision with the keyspace's subscription. False if it has none. This waits for nothing, so
+    /// that all watches of a replica that leaves are gone from it before their bookmarks grow old.
+    fn subscribe(&mut self) -> bool {
+        let Some(subscription) = self.kv.subscription() else { return false };
+        let from_revision = self.current.next_revision();
+        let request = WatchRequest { from_revision, ..self.request.clone() };
+        self.current = Box::new(SubscribedWatcher::resume(subscription, &self.kv.caller, request));
+        self.is_subscribed = true;
+        true
     }
 
     /// Goes on at the next revision on the new route, if there is one. Changes nothing until that has
@@ -42,6 +86,9 @@ impl RoutedWatcher {
         let until = Instant::now() + RETRY_TIMEOUT;
         while self.is_stale() {
             let (route, from_revision) = (self.kv.route(), self.current.next_revision());
+            if self.subscribe() {
+                break;
+            }
             let request = WatchRequest { from_revision, ..self.request.clone() };
             match self.kv.target().watch(request).await {
                 Ok(watcher) => (self.route, self.current) = (route, watcher),
@@ -60,6 +107,9 @@ impl Watcher for RoutedWatcher {
     async fn next(&mut self) -> Result<WatchBatch, KvError> {
         loop {
             self.follow_route().await?;
+            if self.is_subscribed {
+                return self.current.next().await;
+            }
             // The route of a keyspace that is gone changes no more.
             let (mut route, is_routed) = (self.route.clone(), self.route.has_changed().is_ok());
             tokio::select! {
@@ -87,7 +137,12 @@ impl Watcher for RoutedWatcher {
     ) -> Poll<Result<Buffered, KvError>> {
         // The route is looked at after the waker is with the hub, which wakes all after a change of route.
         match self.current.poll_buffered(context, sink) {
-            Poll::Pending if self.is_stale() => Poll::Ready(Ok(Buffered::Behind)),
+            Poll::Pending if self.is_stale() => {
+                if self.subscribe() {
+                    return self.current.poll_buffered(context, sink);
+                }
+                Poll::Ready(Ok(Buffered::Behind))
+            }
             Poll::Ready(Ok(Buffered::Delivered)) if self.is_stale() => {
                 context.waker().wake_by_ref();
                 Poll::Ready(Ok(Buffered::Delivered))

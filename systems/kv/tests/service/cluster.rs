@@ -81,6 +81,11 @@ impl Cluster {
         RoutedKv::batching(&keyspaces, GroupId::KV, self.peers_of(id(count)).1, || true)
     }
 
+    /// The connections of a node that has no replica.
+    pub(crate) fn outsider_peers(&self) -> Peers {
+        self.peers_of(id(self.addresses.len())).1
+    }
+
     /// A client process that knows one address.
     pub(crate) fn client_at(address: String) -> RemoteKv {
         let identity = Arc::new(IdentityCell::new(Identity::CLIENT));

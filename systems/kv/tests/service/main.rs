@@ -7,4 +7,5 @@ mod relayed;
 mod remote;
 mod requests;
 mod room;
+mod subscription;
 mod watching;

@@ -164,7 +164,7 @@ impl Relay {
     }
 
     /// Notes the header of an answer, before a client gets it.
-    fn note_answer(&self, header: Header) {
+    pub(super) fn note_answer(&self, header: Header) {
         self.seen.fetch_max(header.revision.get(), Ordering::AcqRel);
         self.prober.note_term(header.raft_term);
     }
