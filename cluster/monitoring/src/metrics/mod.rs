@@ -32,6 +32,7 @@ use onefold_admin::{
 use onefold_backup::scheduler::Scheduler;
 use onefold_files::storage::Redundancy;
 use onefold_files::{DiskInfo, FilesDurations, FilesMetrics, MountMetrics};
+use onefold_kv::RelayStatus;
 use onefold_log::LogStatus;
 use onefold_membership::placement::{LocalNode, Placement};
 use onefold_metrics::{Scrape, process};
@@ -101,6 +102,7 @@ impl Metrics {
             groups: member.host.status(),
             names: self.local.keyspace_names(),
             keyspaces: self.local.keyspace_usage(),
+            subscriptions: self.local.stores.subscription_statuses(),
             files: files.metrics(),
             chunk_disks: self.local.disks.list(),
             slow: self.slow.slow_parts(),
@@ -146,6 +148,8 @@ struct Reading {
     names: BTreeMap<GroupId, String>,
     /// The usage of the keyspaces on this node, the cluster's own included.
     keyspaces: Vec<KeyspaceUsage>,
+    /// To the keyspaces elsewhere that are watched through this node.
+    subscriptions: Vec<(GroupId, RelayStatus)>,
     files: FilesMetrics,
     chunk_disks: Vec<DiskInfo>,
     slow: Vec<SlowPart>,
@@ -210,6 +214,7 @@ fn collect(reading: &Reading) -> Scrape {
     transport::collect(scope, &reading.outbound, "outbound");
     replica::collect(scope, &reading.host, &reading.groups, &reading.names);
     kv::collect(scope, &reading.keyspaces, &reading.names);
+    kv::collect_subscriptions(scope, &reading.subscriptions, &reading.names);
     files::collect(scope, &reading.files, &reading.file_durations);
     redundancy::collect(scope, reading.redundancy.as_ref(), reading.degraded_reads);
     mounts::collect(scope, &reading.mounts);
