@@ -1,11 +1,12 @@
 //! Which machine has which role at the moment, so that faults can be aimed at it.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{join_all, select_ok};
 use onefold_admin::{GroupReport, ServiceInfo, ServiceState};
-use onefold_types::GroupId;
+use onefold_types::{GroupId, NodeId};
 use tokio::time::timeout;
 
 use crate::cluster::{Cluster, Node};
@@ -37,6 +38,27 @@ pub async fn keyspace_leader(cluster: &Cluster) -> Option<u64> {
     let name = System::Keyspace.to_string();
     let keyspace = keyspaces.into_iter().find(|keyspace| keyspace.name == name)?;
     cluster.machine_of(keyspace.leader?)
+}
+
+/// The members that serve the keyspace of a workload without a replica of it, by the numbers of their machines. None
+/// if that is not known.
+pub async fn without_replica(cluster: &Cluster, system: System) -> BTreeSet<NodeId> {
+    let Some(group) = group_of(cluster, system).await else { return BTreeSet::new() };
+    let holders: BTreeSet<u64> = replicas(cluster, group).await.iter().map(|(id, _)| *id).collect();
+    if holders.is_empty() {
+        return BTreeSet::new();
+    }
+    let machines = cluster.members().into_iter().map(|node| node.id);
+    machines.filter(|id| !holders.contains(id)).map(NodeId).collect()
+}
+
+async fn group_of(cluster: &Cluster, system: System) -> Option<GroupId> {
+    if system != System::Keyspace {
+        return Some(GroupId::KV);
+    }
+    let keyspaces = timeout(ANSWER_TIMEOUT, cluster.client.keyspaces()).await.ok()?.ok()?;
+    let name = system.to_string();
+    keyspaces.iter().find(|keyspace| keyspace.name == name).map(|keyspace| keyspace.group)
 }
 
 /// The members that answer and have a replica of a group, each with what it says of it.

@@ -13,10 +13,11 @@ mod transfers;
 mod vanishing;
 mod watcher;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use onefold_checker::history::{Accounts, Span};
-use onefold_types::Revision;
+use onefold_types::{NodeId, Revision};
 use onefold_worker::boxed;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
@@ -81,12 +82,14 @@ pub struct Clients {
 }
 
 impl Clients {
-    /// Starts all clients; those that make the load rest `slowdown` times as long between requests.
+    /// Starts all clients; those that make the load rest `slowdown` times as long between requests. Some
+    /// watchers prefer the nodes `without_replica`.
     pub fn start(
         keys: &Keys,
         seed: u64,
         recorder: Arc<Recorder>,
         addresses: Arc<[Address]>,
+        without_replica: &BTreeSet<NodeId>,
         begin: Revision,
         slowdown: u32,
     ) -> Self {
@@ -143,7 +146,8 @@ impl Clients {
             (keys.leased(), true),
         ];
         for (span, previous) in spans {
-            let client = WatchingClient::new(session(), span, previous, ending.clone());
+            let session = if previous { session().preferring(without_replica) } else { session() };
+            let client = WatchingClient::new(session, span, previous, ending.clone());
             workload.watchers.spawn(boxed(client.run()));
         }
         workload

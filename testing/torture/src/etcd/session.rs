@@ -1,5 +1,6 @@
 //! One client's connection to one node after the other.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,6 +28,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
 const UNREACHABLE_PAUSE: Duration = Duration::from_millis(50);
 /// Of so many requests, one goes to another node than the one before.
 const REQUESTS_PER_NODE: u32 = 40;
+/// How many times as often a preferred node is chosen as another.
+const PREFERENCE: usize = 20;
 
 /// Where etcd clients reach a node.
 #[derive(Clone, Debug)]
@@ -65,6 +68,16 @@ impl Session {
     /// The same client with a [`pace`](Self::pace) that is so many times slower.
     pub fn slowed(self, slowdown: u32) -> Self {
         Self { slowdown, ..self }
+    }
+
+    /// The same client, which mostly connects to one of these nodes. It also tries the others, since these may leave.
+    pub fn preferring(self, nodes: &BTreeSet<NodeId>) -> Self {
+        let mut addresses = Vec::new();
+        for address in self.addresses.iter() {
+            let weight = if nodes.contains(&address.node) { PREFERENCE } else { 1 };
+            addresses.extend(std::iter::repeat_n(address.clone(), weight));
+        }
+        Self { addresses: addresses.into(), ..self }
     }
 
     /// Rests between two requests: at full load for less than `below`.

@@ -1,5 +1,6 @@
 //! A keyspace and its watches: the default one, or a further one. The clients are in `etcd/`; `onefold-checker` is the judge.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use futures::future::try_join_all;
 use onefold_checker::history::{Action, History, Nanos, Operation, Outcome, Record};
 use onefold_checker::{Guarantee, Violation, judge};
 use onefold_local::retry_for;
-use onefold_types::{GroupId, Revision};
+use onefold_types::{GroupId, NodeId, Revision};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::probe::at_each;
@@ -46,6 +47,8 @@ pub struct Store {
     base: Vec<Record>,
     /// Requests without an answer, which may still happen.
     open: Vec<Operation>,
+    /// The nodes that have no replica when a round begins.
+    without_replica: BTreeSet<NodeId>,
     clients: Option<Clients>,
 }
 
@@ -58,7 +61,8 @@ impl Store {
         let members = addresses(&run.cluster.members(), port);
         let begin = latest(&members).await?;
         let base = read_copy(&members[0], begin, TIMEOUT).await?.records;
-        Ok(Self { system, port, begin, base, open: Vec::new(), clients: None })
+        let without_replica = roles::without_replica(&run.cluster, system).await;
+        Ok(Self { system, port, begin, base, open: Vec::new(), without_replica, clients: None })
     }
 
     /// Lets the store come to rest, and reads back what it holds.
@@ -106,7 +110,16 @@ impl Workload for Store {
         // Alone the clients keep all processors busy. More nodes leave less of them to each.
         let slowdown = if run.systems.len() == 1 { 1 } else { 2 * run.cluster.nodes.len() as u32 };
         let all = addresses(&run.cluster.nodes_for_clients, self.port).into();
-        self.clients = Some(Clients::start(&keys, round.seed, recorder, all, self.begin, slowdown));
+        let clients = Clients::start(
+            &keys,
+            round.seed,
+            recorder,
+            all,
+            &self.without_replica,
+            self.begin,
+            slowdown,
+        );
+        self.clients = Some(clients);
     }
 
     async fn probe(&self, nodes: &[Node], deadline: Instant) -> anyhow::Result<()> {
@@ -127,6 +140,16 @@ impl Workload for Store {
     ) -> anyhow::Result<()> {
         let members = addresses(&run.cluster.members(), self.port);
         let mut history = self.settle(&Keys::of_round(round.number), &members).await?;
+        if !self.without_replica.is_empty() {
+            let streams = history.watches.iter().flat_map(|watch| &watch.streams);
+            let relayed = streams.filter(|stream| self.without_replica.contains(&stream.node));
+            run.report.lock().count(
+                self.system,
+                "watches at nodes without a replica",
+                relayed.count(),
+            );
+        }
+        self.without_replica = roles::without_replica(&run.cluster, self.system).await;
         if run.cluster.excuses.cover(Cause::SkippedHour, under_faults) {
             history.clock_drift_ppm = SKIPPED_HOUR_DRIFT_PPM;
         }
