@@ -4,6 +4,7 @@ use std::num::NonZero;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::admission::Limits;
 use crate::proxies::TrustedProxies;
 use crate::traffic::Traffic;
 
@@ -49,6 +50,20 @@ pub struct Config {
     pub shutdown_grace: Duration,
     /// Where requests are counted.
     pub traffic: Arc<Traffic>,
+}
+
+impl Config {
+    /// The limits that admission control keeps.
+    pub(crate) fn admission_limits(&self) -> Limits {
+        Limits {
+            connections_max: self.connections_max,
+            requests_max: self.requests_max,
+            body_bytes_max: self.body_bytes_max,
+            processors: self.processors,
+            admission_wait: self.admission_wait,
+            continuation_wait: self.continuation_wait,
+        }
+    }
 }
 
 impl Default for Config {

@@ -169,7 +169,7 @@ impl Listening {
         credentials: Arc<dyn AccessKeys>,
         config: Config,
     ) -> Self {
-        let admission = Arc::new(Admission::new(&config));
+        let admission = Arc::new(Admission::new(&config.admission_limits()));
         let mut library = S3Config::default();
         library.xml_max_body_size = config.xml_bytes_max;
         let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

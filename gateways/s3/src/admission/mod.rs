@@ -26,7 +26,6 @@ use onefold_types::fair::{self, Bounds, FairPool, Load, Window};
 use parking_lot::Mutex;
 
 use crate::acl::Account;
-use crate::config::Config;
 
 pub(crate) use memory::guarded;
 pub use metrics::{AdmissionMetrics, PoolMetrics};
@@ -58,6 +57,16 @@ pub(crate) enum Tenant {
 /// A part of a pool, given back when dropped.
 pub(crate) type Permit = fair::Permit<Tenant>;
 
+/// What a listener's pools are made from. Each field is that of the same name in [`Config`](crate::Config).
+pub(crate) struct Limits {
+    pub(crate) connections_max: usize,
+    pub(crate) requests_max: usize,
+    pub(crate) body_bytes_max: usize,
+    pub(crate) processors: usize,
+    pub(crate) admission_wait: Duration,
+    pub(crate) continuation_wait: Duration,
+}
+
 /// What there is to share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PoolKind {
@@ -88,19 +97,19 @@ impl PoolKind {
         Self::BlockReads,
     ];
 
-    fn bounds(self, config: &Config) -> Bounds {
-        let reserve_bytes = config.body_bytes_max / 4;
+    fn bounds(self, limits: &Limits) -> Bounds {
+        let reserve_bytes = limits.body_bytes_max / 4;
         // What slow clients can hold for long leaves more free than what comes back within milliseconds.
         let (capacity, held_per_free) = match self {
-            Self::Connections => (config.connections_max, 31),
+            Self::Connections => (limits.connections_max, 31),
             Self::LargeUploads => (LARGE_UPLOADS_MAX, 3),
-            Self::Memory => (config.body_bytes_max - reserve_bytes, 3),
+            Self::Memory => (limits.body_bytes_max - reserve_bytes, 3),
             Self::Reserve => (reserve_bytes, 3),
-            Self::Requests => (config.requests_max, 7),
-            Self::Processors => (config.processors.max(1), usize::MAX),
+            Self::Requests => (limits.requests_max, 7),
+            Self::Processors => (limits.processors.max(1), usize::MAX),
             Self::BlockReads => (BLOCK_READS_MAX, 7),
         };
-        Bounds { capacity, held_per_free, waiters_max: config.connections_max }
+        Bounds { capacity, held_per_free, waiters_max: limits.connections_max }
     }
 
     /// The value of the label `pool`.
@@ -143,9 +152,9 @@ pub(crate) struct Admission {
     throttle: Mutex<Throttle>,
     /// What the window counts its times from.
     started: Instant,
-    /// [`Config::admission_wait`].
+    /// [`Limits::admission_wait`].
     first_wait: Duration,
-    /// [`Config::continuation_wait`].
+    /// [`Limits::continuation_wait`].
     later_wait: Duration,
     /// New downloads of a tenant read ahead only within so much memory.
     new_read_ahead_bytes_max: usize,
@@ -159,21 +168,21 @@ struct Throttle {
 }
 
 impl Admission {
-    pub(crate) fn new(config: &Config) -> Self {
+    pub(crate) fn new(limits: &Limits) -> Self {
         let pools = PoolKind::ALL.map(|kind| Pool {
-            shares: FairPool::new(kind.bounds(config)),
+            shares: FairPool::new(kind.bounds(limits)),
             waits: DurationHistogram::default(),
             refused_total: AtomicU64::new(0),
         });
-        let narrowest = (2 * config.processors).clamp(WINDOW_MIN, NARROWEST_WINDOW_MAX);
-        let window = Window::new(narrowest, config.requests_max);
+        let narrowest = (2 * limits.processors).clamp(WINDOW_MIN, NARROWEST_WINDOW_MAX);
+        let window = Window::new(narrowest, limits.requests_max);
         Self {
             pools,
             throttle: Mutex::new(Throttle { window, width: None }),
             started: Instant::now(),
-            first_wait: config.admission_wait,
-            later_wait: config.continuation_wait,
-            new_read_ahead_bytes_max: config.body_bytes_max / 4,
+            first_wait: limits.admission_wait,
+            later_wait: limits.continuation_wait,
+            new_read_ahead_bytes_max: limits.body_bytes_max / 4,
         }
     }
 

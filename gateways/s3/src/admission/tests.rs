@@ -21,6 +21,10 @@ fn patient() -> Config {
     Config { admission_wait: LONG, continuation_wait: LONG, processors: 1, ..Config::default() }
 }
 
+fn admission_for(config: &Config) -> Arc<Admission> {
+    Arc::new(Admission::new(&config.admission_limits()))
+}
+
 fn ticket(admission: &Arc<Admission>, claim_bytes: u64) -> Ticket {
     Ticket::new(Arc::new(Connection::new(Arc::clone(admission))), claim_bytes)
 }
@@ -59,7 +63,7 @@ async fn upload(admission: &Arc<Admission>, account: &str) {
 #[tokio::test]
 async fn uploads_that_each_hold_a_part_of_what_they_need_all_end() {
     let config = Config { body_bytes_max: 4000, requests_max: 2, ..patient() };
-    let admission = Arc::new(Admission::new(&config));
+    let admission = admission_for(&config);
     join_all((0..60).map(|number| upload(&admission, ["anna", "otto"][number % 2]))).await;
     let waits = admission.pool(PoolKind::Memory).waits.counts();
     assert!(waits.buckets.iter().sum::<u64>() > 0, "memory was short");
@@ -70,7 +74,7 @@ async fn uploads_that_each_hold_a_part_of_what_they_need_all_end() {
 
 #[tokio::test]
 async fn a_piece_is_charged_until_storage_drops_it() {
-    let admission = Arc::new(Admission::new(&patient()));
+    let admission = admission_for(&patient());
     let ticket = entered(&admission, "anna", TRANSFER_BYTES).await;
     assert!(ticket.charge(2500).is_none());
     let first = ticket.hand_over(Bytes::from(vec![1; 1000]));
@@ -88,7 +92,7 @@ async fn a_piece_is_charged_until_storage_drops_it() {
 
 #[tokio::test]
 async fn a_reservation_is_given_back_as_soon_as_there_is_memory_again() {
-    let admission = Arc::new(Admission::new(&Config { body_bytes_max: 4000, ..patient() }));
+    let admission = admission_for(&Config { body_bytes_max: 4000, ..patient() });
     let large = entered(&admission, "anna", 3000).await;
     assert!(large.charge(3000).is_none());
     let small = entered(&admission, "anna", 800).await;
@@ -103,7 +107,7 @@ async fn a_reservation_is_given_back_as_soon_as_there_is_memory_again() {
 
 #[tokio::test]
 async fn downloads_of_one_account_leave_memory_and_turns_to_another() {
-    let admission = Arc::new(Admission::new(&patient()));
+    let admission = admission_for(&patient());
     let greedy = entered(&admission, "otto", 0).await;
     let greedy = greedy.share().unwrap();
     let read_ahead = |pace| std::iter::from_fn(move || greedy.read_ahead(u64::MAX, pace));
@@ -125,7 +129,7 @@ async fn downloads_of_one_account_leave_memory_and_turns_to_another() {
 
 #[tokio::test]
 async fn a_document_that_waits_for_its_client_keeps_memory_or_else_a_place() {
-    let admission = Arc::new(Admission::new(&Config { body_bytes_max: 200_000, ..patient() }));
+    let admission = admission_for(&Config { body_bytes_max: 200_000, ..patient() });
     let mut documents = Vec::new();
     for _ in 0..2 {
         let ticket = entered(&admission, "anna", 0).await;
@@ -139,7 +143,7 @@ async fn a_document_that_waits_for_its_client_keeps_memory_or_else_a_place() {
 
 #[tokio::test]
 async fn a_delayed_account_narrows_the_window_and_an_anonymous_request_does_not() {
-    let admission = Arc::new(Admission::new(&patient()));
+    let admission = admission_for(&patient());
     let _at_work = join_all((0..20).map(|_| entered(&admission, "otto", 0))).await;
 
     let anonymous = ticket(&admission, 0);
@@ -161,7 +165,7 @@ async fn a_delayed_account_narrows_the_window_and_an_anonymous_request_does_not(
 /// The only thread of the runtime has to be free for the task that ends the computing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn heavy_requests_take_turns_and_leave_the_runtime_its_threads() {
-    let admission = Arc::new(Admission::new(&patient()));
+    let admission = admission_for(&patient());
     let mut requests = Vec::new();
     let mut ends = Vec::new();
     for _ in 0..3 {
