@@ -32,8 +32,8 @@ const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
 /// `peers` reaches the nodes that have what this one has not.
 pub fn register(keyspaces: &Keyspaces, peers: &Peers, router: &mut Router) {
     register_exports(keyspaces, router);
-    register_holder_calls(keyspaces, router);
-    register_subscriptions(keyspaces, router);
+    register_holder_calls(keyspaces.routes(), router);
+    register_subscriptions(keyspaces.routes(), router);
     let mut entry = Entry { keyspaces, peers, router };
     entry.on_any::<Range>(|kv, request| kv.answer_range(request));
     entry.on_any::<Part>(|kv, mut request| {

@@ -8,12 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{root, sources};
 
 /// The folders that are in a circle all the same.
-const EXCEPTIONS: [&str; 3] = [
+const EXCEPTIONS: [&str; 2] = [
     // Subjects of one state machine: their commands are variants of its `Command`, and work on its `Change`.
     "cores/files/namespace/src/groups",
     "cores/files/namespace/src/storage",
-    // The feed of a store keeps its users up to date, and they read the state that the feed shares.
-    "systems/kv/src/local/auth",
 ];
 
 /// Re-exports that are followed for one name.

@@ -12,7 +12,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, RwLock};
 use tokio::time::Instant;
 
-use super::auth::Known;
+use super::known::Known;
 use super::rests::LatestRests;
 use super::supply::Excerpts;
 use crate::EventKind;

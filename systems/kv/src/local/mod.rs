@@ -12,6 +12,7 @@
 mod auth;
 mod errors;
 mod feed;
+mod known;
 mod kv;
 mod leases;
 mod lessor;

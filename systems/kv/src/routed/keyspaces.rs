@@ -2,61 +2,24 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
+use onefold_kv_core::watch::RelayStatus;
 use onefold_transport::Peers;
 use onefold_types::{GroupId, NodeId};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use super::Relay;
-use super::subscription::Subscriptions;
+use super::route::{Holders, Route, Routes};
+use super::subscription::{Subscription, Subscriptions};
 use crate::{LocalKv, Standing};
 
 /// The keyspaces that a node answers for. Cheap to clone; clones share what they know.
 #[derive(Clone, Default)]
 pub struct Keyspaces {
-    pub(super) routes: Arc<RwLock<BTreeMap<GroupId, watch::Sender<Route>>>>,
+    routes: Routes,
     relays: Arc<RwLock<BTreeMap<GroupId, Arc<Relay>>>>,
-    pub(super) subscriptions: Arc<Subscriptions>,
-}
-
-/// How one keyspace is reached.
-#[derive(Clone, Default)]
-pub(crate) struct Route {
-    /// This node's replica, also while it catches up or leaves.
-    pub(crate) replica: Option<LocalKv>,
-    /// Who is asked instead of it.
-    pub(crate) holders: Option<Arc<Holders>>,
-}
-
-impl Route {
-    /// The replica, if requests are served from it.
-    pub(crate) fn local(&self) -> Option<&LocalKv> {
-        self.replica.as_ref().filter(|_| self.holders.is_none())
-    }
-}
-
-/// The nodes that have a keyspace, any of which may be asked.
-pub(crate) struct Holders {
-    nodes: Vec<NodeId>,
-    /// The place of the one that answered last.
-    current: AtomicUsize,
-}
-
-impl Holders {
-    /// All of them, the one that answered last first.
-    pub(crate) fn in_turn(&self) -> impl Iterator<Item = NodeId> {
-        let first = self.current.load(Ordering::Relaxed);
-        self.nodes.iter().cycle().skip(first).take(self.nodes.len()).copied()
-    }
-
-    /// One of them answered.
-    pub(crate) fn answered(&self, node: NodeId) {
-        if let Some(index) = self.nodes.iter().position(|holder| *holder == node) {
-            self.current.store(index, Ordering::Relaxed);
-        }
-    }
+    subscriptions: Arc<Subscriptions>,
 }
 
 impl Keyspaces {
@@ -67,7 +30,7 @@ impl Keyspaces {
 
     /// A keyspace is served through these nodes from now on, which are asked in this order.
     pub fn set_remote(&self, group: GroupId, nodes: Vec<NodeId>) {
-        let holders = Arc::new(Holders { nodes, current: AtomicUsize::new(0) });
+        let holders = Arc::new(Holders::new(nodes));
         let (sender, mut left) = (self.sender(group), None);
         sender.send_modify(|route| {
             left = route.local().cloned();
@@ -78,7 +41,7 @@ impl Keyspaces {
 
     /// Has further requests, and the watches that are open, go to this holder first.
     pub fn prefer(&self, group: GroupId, node: NodeId) {
-        if let Some(sender) = self.routes.read().get(&group) {
+        if let Some(sender) = self.routes.by_group.read().get(&group) {
             sender.send_if_modified(|route| {
                 route.holders.as_ref().inspect(|holders| holders.answered(node)).is_some()
             });
@@ -88,7 +51,7 @@ impl Keyspaces {
     /// This node has a replica that is not served from yet. It answers what only a leader can.
     pub fn add_replica(&self, kv: LocalKv) {
         self.sender(kv.group()).send_if_modified(|route| {
-            let nobody = || Arc::new(Holders { nodes: Vec::new(), current: AtomicUsize::new(0) });
+            let nobody = || Arc::new(Holders::new(Vec::new()));
             route.holders.get_or_insert_with(nobody);
             route.replica = Some(kv);
             false
@@ -97,7 +60,7 @@ impl Keyspaces {
 
     /// A keyspace is not answered for any more.
     pub fn forget(&self, group: GroupId) {
-        if let Some(sender) = self.routes.write().remove(&group) {
+        if let Some(sender) = self.routes.by_group.write().remove(&group) {
             sender.send_replace(Route::default());
         }
         self.relays.write().remove(&group);
@@ -105,7 +68,8 @@ impl Keyspaces {
 
     /// This node's replicas, the retired ones included.
     pub fn replicas(&self) -> Vec<LocalKv> {
-        self.routes.read().values().filter_map(|route| route.borrow().replica.clone()).collect()
+        let by_group = self.routes.by_group.read();
+        by_group.values().filter_map(|route| route.borrow().replica.clone()).collect()
     }
 
     /// This node's replicas that have data.
@@ -115,7 +79,7 @@ impl Keyspaces {
 
     /// The replica from which a keyspace is served, unless other nodes are asked.
     pub fn local(&self, group: GroupId) -> Option<LocalKv> {
-        self.routes.read().get(&group)?.borrow().local().cloned()
+        self.routes.local(group)
     }
 
     /// The nodes that are asked for a keyspace; none where it is served from here.
@@ -145,6 +109,30 @@ impl Keyspaces {
         }
     }
 
+    /// Says whether the cluster's level has [`WatchSubscriptions`](onefold_types::Feature::WatchSubscriptions), as is
+    /// assumed until this is called. Watches that poll go over to a subscription once it has.
+    pub fn allow_subscriptions(&self, are_allowed: bool) {
+        self.subscriptions.allow(are_allowed, &self.routes);
+    }
+
+    /// How the subscriptions stand that feed this node's watches of keyspaces elsewhere.
+    pub fn subscription_statuses(&self) -> Vec<(GroupId, RelayStatus)> {
+        self.subscriptions.statuses()
+    }
+
+    /// The subscription that serves new watches of a keyspace. None where this node's replica does, and where each
+    /// has to poll.
+    pub(crate) fn subscription(&self, group: GroupId, peers: &Peers) -> Option<Arc<Subscription>> {
+        let route = self.find(group)?;
+        self.subscriptions
+            .find_or_start(group, peers, route, |route| self.relay(group, peers, route))
+    }
+
+    /// The routes of all keyspaces.
+    pub(crate) fn routes(&self) -> &Routes {
+        &self.routes
+    }
+
     /// What this node's requests to the holders of a keyspace share. `route` is that keyspace's.
     pub(crate) fn relay(
         &self,
@@ -163,10 +151,10 @@ impl Keyspaces {
 
     /// The route of a keyspace that is known, and its changes.
     pub(crate) fn find(&self, group: GroupId) -> Option<watch::Receiver<Route>> {
-        self.routes.read().get(&group).map(watch::Sender::subscribe)
+        self.routes.by_group.read().get(&group).map(watch::Sender::subscribe)
     }
 
     pub(super) fn sender(&self, group: GroupId) -> watch::Sender<Route> {
-        self.routes.write().entry(group).or_default().clone()
+        self.routes.by_group.write().entry(group).or_default().clone()
     }
 }

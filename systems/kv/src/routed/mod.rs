@@ -1,7 +1,8 @@
 //! A keyspace from any node, wherever its replicas are and while they move.
 //!
 //! ```text
-//! keyspaces   the route of each keyspace: the local replica, or the nodes to ask
+//! keyspaces   a node's keyspaces: sets their routes, and keeps their relays and subscriptions
+//! route       the route of each keyspace: the local replica, or the nodes to ask
 //! watcher     a watch that goes on at the next revision when the route changes
 //! calls       requests to those nodes: whom to ask, and when to ask another
 //! puts        small puts that share a call
@@ -14,6 +15,7 @@ mod calls;
 mod export;
 mod keyspaces;
 mod puts;
+mod route;
 mod subscription;
 mod watcher;
 
@@ -29,9 +31,9 @@ use tokio::sync::watch;
 pub(crate) use self::calls::{Relay, RelayKv, register_holder_calls};
 pub(crate) use self::export::register_exports;
 pub use self::keyspaces::Keyspaces;
-pub(crate) use self::keyspaces::{Holders, Route};
 use self::puts::PutBatcher;
 pub(crate) use self::puts::PutMany;
+pub(crate) use self::route::{Holders, Route};
 pub(crate) use self::subscription::{SubscribedWatcher, register_subscriptions};
 use self::watcher::RoutedWatcher;
 use crate::{

@@ -1,14 +1,13 @@
 //! Authentication on a node: identifies callers, and does what needs a clock or randomness.
 //!
 //! ```text
-//! known      the users and roles that the store told last ◄── Feed
 //! password   hashing and checking, where it stops nobody
 //! token      what clients show instead of a password
 //! ```
 //!
+//! The users and roles that the store told last are in `known`, beside this folder.
 //! What a caller may do is decided by the core, on the state that answers.
 
-mod known;
 mod password;
 mod token;
 
@@ -23,7 +22,6 @@ use crate::{
     Auth, AuthAnswer, AuthChange, AuthError, AuthQuery, AuthToken, Caller, Header, KeySpan,
     KvError, Password,
 };
-pub(super) use known::Known;
 pub(super) use password::{Hasher, hashed};
 pub(super) use token::Uses;
 

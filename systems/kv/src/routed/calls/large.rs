@@ -21,9 +21,9 @@ use super::tour::LONG_ATTEMPT_TIMEOUT;
 use crate::limits::REQUEST_TIMEOUT;
 use crate::remote::error_of_call;
 use crate::remote::methods::At;
+use crate::routed::route::Routes;
 use crate::{
-    KeyValue, Keyspaces, KvError, LocalKv, OperationResponse, RangeResponse, TxnRequest,
-    TxnResponse,
+    KeyValue, KvError, LocalKv, OperationResponse, RangeResponse, TxnRequest, TxnResponse,
 };
 
 /// Bytes after which a piece takes no further record.
@@ -65,12 +65,12 @@ struct Held {
 /// The held answers by their numbers.
 type Answers = Mutex<BTreeMap<u64, Held>>;
 
-pub(super) fn register(keyspaces: &Keyspaces, router: &mut Router) {
+pub(super) fn register(routes: &Routes, router: &mut Router) {
     let answers = Arc::new(Answers::default());
-    let state = (keyspaces.clone(), answers.clone());
-    router.answer_node(HoldAnswer, &state, async |(keyspaces, answers), _, at| {
+    let state = (routes.clone(), answers.clone());
+    router.answer_node(HoldAnswer, &state, async |(routes, answers), _, at| {
         let At { group, caller, request } = at;
-        let kv = served_replica(&keyspaces, group)?.for_caller(caller, None);
+        let kv = served_replica(&routes, group)?.for_caller(caller, None);
         Ok(hold(answers, kv, request).await)
     });
     router.answer_node(TakeRecords, &answers, async |answers, _, number| {

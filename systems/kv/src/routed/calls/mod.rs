@@ -37,7 +37,7 @@ use self::probe::{Probe, Prober};
 use self::ranking::{Choice, Ranking};
 use self::tour::Attempt;
 pub(super) use self::tour::LONG_ATTEMPT_TIMEOUT;
-use super::{Keyspaces, Route};
+use super::route::{Route, Routes};
 use crate::local::LARGE_ANSWER_BYTES_MAX;
 use crate::remote::error_of_call;
 use crate::remote::methods::{At, Range};
@@ -77,17 +77,17 @@ struct State {
 }
 
 /// Answers the calls that other nodes make only because they have no replica.
-pub(crate) fn register_holder_calls(keyspaces: &Keyspaces, router: &mut Router) {
-    router.answer_node(Probe, keyspaces, async |keyspaces, _, group| {
-        let standing = served_replica(&keyspaces, group)?.standing();
+pub(crate) fn register_holder_calls(routes: &Routes, router: &mut Router) {
+    router.answer_node(Probe, routes, async |routes, _, group| {
+        let standing = served_replica(&routes, group)?.standing();
         Ok(Tagged::new(&standing))
     });
-    large::register(keyspaces, router);
+    large::register(routes, router);
 }
 
-fn served_replica(keyspaces: &Keyspaces, group: GroupId) -> Result<LocalKv, RemoteError> {
+fn served_replica(routes: &Routes, group: GroupId) -> Result<LocalKv, RemoteError> {
     let absent = || RemoteError::new(RemoteCode::Unavailable, "the keyspace is not here");
-    keyspaces.local(group).ok_or_else(absent)
+    routes.local(group).ok_or_else(absent)
 }
 
 /// The cheapest linearizable read. A holder that has answered it has all that was acknowledged before.

@@ -9,7 +9,9 @@ use tokio::time::timeout;
 
 use super::*;
 use crate::remote::methods::{Once, Put, Status};
-use crate::{KeyValue, Kv, PutRequest, PutResponse, RangePage, RangeResponse, StatusResponse};
+use crate::{
+    KeyValue, Keyspaces, Kv, PutRequest, PutResponse, RangePage, RangeResponse, StatusResponse,
+};
 
 const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);

@@ -15,7 +15,8 @@ use super::Subscription;
 use crate::limits::REQUEST_TIMEOUT;
 use crate::local::unfinished;
 use crate::remote::error_of_call;
-use crate::{Caller, Header, Keyspaces, KvError, LocalKv, WatchRequest};
+use crate::routed::route::Routes;
+use crate::{Caller, Header, KvError, LocalKv, WatchRequest};
 
 /// How long one holder may take to admit a watch: one that is silent leaves time for another.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(2);
@@ -45,12 +46,12 @@ methods! {
 }
 
 /// Lets other nodes subscribe to the keyspaces that are served from this one.
-pub(crate) fn register_subscriptions(keyspaces: &Keyspaces, router: &mut Router) {
-    router.answer_node(AdmitWatch, keyspaces, async |keyspaces, _, (group, request)| {
-        Ok(admit_here(keyspaces.local(group), request).await)
+pub(crate) fn register_subscriptions(routes: &Routes, router: &mut Router) {
+    router.answer_node(AdmitWatch, routes, async |routes, _, (group, request)| {
+        Ok(admit_here(routes.local(group), request).await)
     });
-    router.answer_node(PullEvents, keyspaces, async |keyspaces, _, (group, pull)| {
-        Ok(pull_here(keyspaces.local(group), pull).await)
+    router.answer_node(PullEvents, routes, async |routes, _, (group, pull)| {
+        Ok(pull_here(routes.local(group), pull).await)
     });
 }
 

@@ -4,15 +4,15 @@
 
 use std::sync::atomic::Ordering;
 
-use crate::Keyspaces;
+use super::Subscriptions;
+use crate::routed::route::Routes;
 
-impl Keyspaces {
-    /// Says whether the cluster's level has [`WatchSubscriptions`](onefold_types::Feature::WatchSubscriptions), as is
-    /// assumed until this is called. Watches that poll go over to a subscription once it has.
-    pub fn allow_subscriptions(&self, are_allowed: bool) {
-        self.subscriptions.are_withheld.store(!are_allowed, Ordering::SeqCst);
+impl Subscriptions {
+    /// See [`Keyspaces::allow_subscriptions`](crate::Keyspaces::allow_subscriptions).
+    pub(crate) fn allow(&self, are_allowed: bool, routes: &Routes) {
+        self.are_withheld.store(!are_allowed, Ordering::SeqCst);
         // A watch chooses its way anew when its route changes.
-        for route in self.routes.read().values() {
+        for route in routes.by_group.read().values() {
             route.send_if_modified(|route| are_allowed && route.holders.is_some());
         }
     }

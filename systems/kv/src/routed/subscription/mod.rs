@@ -25,7 +25,7 @@ use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
-use super::{Keyspaces, Relay, Route};
+use super::{Relay, Route};
 
 pub(crate) use self::calls::register_subscriptions;
 pub(crate) use self::watcher::SubscribedWatcher;
@@ -39,7 +39,7 @@ const HISTORY_READS_MAX: usize = 4;
 /// A node's subscriptions.
 #[derive(Default)]
 pub(super) struct Subscriptions {
-    /// See [`Keyspaces::allow_subscriptions`].
+    /// See [`Subscriptions::allow`].
     are_withheld: AtomicBool,
     by_group: Mutex<BTreeMap<GroupId, Weak<Subscription>>>,
 }
@@ -60,28 +60,33 @@ pub(crate) struct Subscription {
     history_reads: Semaphore,
 }
 
-impl Keyspaces {
-    /// How the subscriptions stand that feed this node's watches of keyspaces elsewhere.
-    pub fn subscription_statuses(&self) -> Vec<(GroupId, RelayStatus)> {
-        let by_group = self.subscriptions.by_group.lock();
+impl Subscriptions {
+    /// How those that run stand.
+    pub(super) fn statuses(&self) -> Vec<(GroupId, RelayStatus)> {
+        let by_group = self.by_group.lock();
         let running = by_group.values().filter_map(Weak::upgrade);
         running.map(|subscription| (subscription.group, subscription.status())).collect()
     }
 
     /// The subscription that serves new watches of a keyspace. None where this node's replica does, and where each
-    /// has to poll.
-    pub(crate) fn subscription(&self, group: GroupId, peers: &Peers) -> Option<Arc<Subscription>> {
-        let route = self.find(group)?;
+    /// has to poll. `relay_of` is called only if a subscription starts.
+    pub(super) fn find_or_start(
+        &self,
+        group: GroupId,
+        peers: &Peers,
+        route: watch::Receiver<Route>,
+        relay_of: impl FnOnce(&watch::Receiver<Route>) -> Arc<Relay>,
+    ) -> Option<Arc<Subscription>> {
         let is_elsewhere = route.borrow().holders.is_some();
-        if !is_elsewhere || self.subscriptions.are_withheld.load(Ordering::SeqCst) {
+        if !is_elsewhere || self.are_withheld.load(Ordering::SeqCst) {
             return None;
         }
-        let mut by_group = self.subscriptions.by_group.lock();
+        let mut by_group = self.by_group.lock();
         let known = by_group.get(&group).and_then(Weak::upgrade);
         if let Some(running) = known.filter(|subscription| subscription.relay.lock().keep()) {
             return Some(running);
         }
-        let calls = self.relay(group, peers, &route);
+        let calls = relay_of(&route);
         let subscription = Subscription::start(group, peers.clone(), route, calls);
         by_group.retain(|_, known| known.strong_count() > 0);
         by_group.insert(group, Arc::downgrade(&subscription));
