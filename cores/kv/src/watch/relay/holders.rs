@@ -12,8 +12,8 @@ const PATIENCE_MAX: Duration = Duration::from_secs(8);
 /// Pause before each call once no holder has answered.
 const MISS_PAUSE: Duration = Duration::from_millis(200);
 
-/// How long a holder may be without a leader. Most elections are over sooner.
-const LEADERLESS_MAX: Duration = Duration::from_secs(1);
+/// How long a holder may be without a leader, or stand still behind others. Most elections are over sooner.
+const STALL_MAX: Duration = Duration::from_secs(1);
 
 /// A replica that a relay can ask.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,8 +30,8 @@ pub(super) struct Holders {
     in_turn: Vec<Holder>,
     /// Calls in a row that have brought nothing.
     misses: usize,
-    /// Since when the first one says that it has no leader.
-    leaderless_since: Option<Duration>,
+    /// Since when the first one does not keep up.
+    stalled_since: Option<Duration>,
     refusal: Option<Refusal>,
 }
 
@@ -110,21 +110,21 @@ impl Holders {
     }
 
     /// A holder has answered as it should.
-    pub(super) fn answered(&mut self, asked: Option<Holder>, has_leader: bool, now: Duration) {
+    pub(super) fn answered(&mut self, asked: Option<Holder>, keeps_up: bool, now: Duration) {
         self.misses = 0;
         self.refusal = None;
-        if has_leader || asked != self.first() {
-            self.leaderless_since = None;
+        if keeps_up || asked != self.first() {
+            self.stalled_since = None;
             return;
         }
-        let since = *self.leaderless_since.get_or_insert(now);
-        if now.saturating_sub(since) >= LEADERLESS_MAX {
+        let since = *self.stalled_since.get_or_insert(now);
+        if now.saturating_sub(since) >= STALL_MAX {
             self.turn();
         }
     }
 
     fn turn(&mut self) {
-        self.leaderless_since = None;
+        self.stalled_since = None;
         if !self.in_turn.is_empty() {
             self.in_turn.rotate_left(1);
         }

@@ -72,6 +72,8 @@ pub struct WatchRelay {
     auth: AuthStamp,
     /// The newest revision and term that any holder has told.
     header: Header,
+    /// The newest revision that the node has told a client, by whichever holder's word.
+    seen: Revision,
     errands: Errands,
     usage: Usage,
     status: RelayStatus,
@@ -152,6 +154,7 @@ impl Default for WatchRelay {
             gone_before: Revision::ZERO,
             auth: AuthStamp::OFF,
             header: Header::default(),
+            seen: Revision::ZERO,
             errands: Errands::default(),
             usage: Usage::default(),
             status: RelayStatus::default(),
@@ -172,6 +175,11 @@ impl WatchRelay {
     /// This node holds the keyspace now. The watches stay here, and its replica feeds them.
     pub fn set_own_holder(&mut self) {
         self.holders.set_own();
+    }
+
+    /// The node's clients know of this revision. A holder that stands still before it is left.
+    pub fn set_seen(&mut self, revision: Revision) {
+        self.seen = revision;
     }
 
     /// The holders, beginning with the one that the subscription asks.
@@ -291,7 +299,9 @@ impl WatchRelay {
                 self.missed(errand);
             }
             Found::Events(excerpt) => {
-                self.holders.answered(errand.holder, has_leader, now);
+                // One that waits for a snapshot, or for its disk, knows a leader all the same.
+                let is_stalled = excerpt.next == errand.pull.from && excerpt.revision < self.seen;
+                self.holders.answered(errand.holder, has_leader && !is_stalled, now);
                 self.take(errand, excerpt);
             }
         }

@@ -140,6 +140,7 @@ impl Subscription {
             if route.has_changed().unwrap_or(true) {
                 self.take_route(&mut route);
             }
+            self.relay.lock().set_seen(self.seen());
             let errand = self.relay.lock().next_errand(began.elapsed());
             let Some(errand) = errand else { break };
             let answer = tokio::select! {

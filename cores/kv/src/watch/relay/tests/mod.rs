@@ -248,6 +248,22 @@ fn a_holder_without_a_leader_is_left_and_so_is_a_silent_one() {
 }
 
 #[test]
+fn a_holder_with_a_leader_is_left_when_it_stands_still_before_what_clients_know() {
+    let mut world = World::new();
+    world.settle();
+    world.watch(WatchRequest::prefix(""), Caller::Trusted, Some(0));
+    world.write(put(1));
+    world.follow(1, usize::MAX);
+    world.relay.set_seen(world.reference.revision());
+    for _ in 0..100 {
+        world.now += Duration::from_millis(100);
+        world.advance_call(Fate { is_wait_over: true, ..Fate::default() });
+    }
+    assert_eq!(world.relay.status().revision, world.reference.revision());
+    assert_eq!(world.relay.holders()[0], Holder::Node(NodeId(1)));
+}
+
+#[test]
 fn a_holder_that_has_compacted_ends_no_watch_while_another_has_the_revisions() {
     let mut world = World::new();
     world.settle();
