@@ -47,7 +47,7 @@ fn collect_server(etcd: &mut Scope, gateway: &Gateway, status: &StatusView) {
     let is_learner = gateway.cluster.members().iter().any(|it| it.id == member && it.is_learner);
     scope.gauge("has_leader", "1 while this member knows a leader.", leader.is_some());
     scope.gauge("is_leader", "1 while this member is the leader.", leader == Some(member));
-    scope.gauge("is_learner", "1 while this member does not vote.", is_learner);
+    scope.gauge("is_learner", "1 while this member is a learner.", is_learner);
     let help = "Leader changes that this member has seen.";
     scope.counter("leader_changes_seen_total", help, status.leader_changes);
 
