@@ -59,6 +59,8 @@ pub struct Pull {
     pub(super) prev_kv: bool,
     /// The first event wanted. With revision zero, the answer only says where the store stands.
     pub from: EventPlace,
+    /// A revision that the store has had, by any holder's word. It may be far beyond `from`.
+    pub(super) known: Revision,
     /// How long to wait when there is no event yet.
     pub wait: Duration,
     /// Bytes of events after which no further revision is begun.
@@ -70,7 +72,7 @@ pub struct Pull {
 impl Pull {
     /// Whether the asker has heard of revisions that a store at this one lacks.
     pub fn is_ahead_of(&self, revision: Revision) -> bool {
-        self.from.revision > revision.next()
+        self.known > revision || self.from.revision > revision.next()
     }
 }
 

@@ -55,6 +55,9 @@ const NARROWING_INTERVAL_PER_WATCH: Duration = Duration::from_millis(1);
 /// Answers in a row that new spans may make useless. Then the cover takes all keys, so that events go on.
 const WASTED_MAX: u32 = 8;
 
+/// Why a subscription ends whose store lacks a revision that a holder has told.
+const SET_BACK: &str = "the keyspace was loaded with an earlier state";
+
 /// A keyspace's hub on a node without a replica, and the state of the subscription that feeds it.
 pub struct WatchRelay {
     /// Its revision is zero until a holder has said where the store stands.
@@ -70,7 +73,7 @@ pub struct WatchRelay {
     gone_before: Revision,
     /// The users and roles, at least as new as every revision in the hub.
     auth: AuthStamp,
-    /// The newest revision and term that any holder has told.
+    /// The newest revision and term that any holder has told. It never goes down: if the store does, all ends.
     header: Header,
     /// The newest revision that the node has told a client, by whichever holder's word.
     seen: Revision,
@@ -259,6 +262,7 @@ impl WatchRelay {
             filters: WatchFilters::default(),
             prev_kv: self.gathering.as_ref().is_none_or(|gathering| gathering.gathered.is_whole),
             from: self.next_place(),
+            known: self.header.revision,
             wait,
             bytes_max: self.part_bytes_max,
             part_bytes_max: self.part_bytes_max,
@@ -287,7 +291,7 @@ impl WatchRelay {
         };
         self.header.raft_term = self.header.raft_term.max(term);
         match found {
-            Found::SetBack => self.end("the keyspace was loaded with an earlier state"),
+            Found::SetBack => self.end(SET_BACK),
             Found::Compacted(compacted) => {
                 self.holders.refused(compacted);
                 self.missed(errand);

@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use onefold_types::Revision;
 
-use super::{WatchRelay, before};
+use super::{SET_BACK, WatchRelay, before};
 use crate::watch::Fresh;
 use crate::watch::cover::Cover;
 use crate::watch::hub::{Subscription, Taken};
@@ -136,6 +136,28 @@ impl Backlog {
 }
 
 impl WatchRelay {
+    /// Sees to it that no watch begins after a revision which the store has lost. The next pull would find that out
+    /// too late: the client would resume from there, or the store would have grown past it again.
+    ///
+    /// `known` is the revision of the [header](Self::header) from before the admission was asked for. The holder
+    /// must have been told to reach it, so that one with a leader has less only on that leader's word.
+    ///
+    /// # Errors
+    /// When the store was set back, which ends the subscription, or that has [ended](Self::end) before.
+    pub fn check_admission(
+        &mut self,
+        admission: &Admission,
+        known: Revision,
+    ) -> Result<(), KvError> {
+        if admission.has_leader && admission.header.revision < known {
+            self.end(SET_BACK);
+        }
+        if let Some(error) = &self.end {
+            return Err(error.clone());
+        }
+        Ok(())
+    }
+
     /// Begins a watch for a [checked](WatchRequest::check) request. Without a revision it begins after the newest
     /// that is known here. A batch begins no revision after `bytes_max`.
     ///
@@ -235,6 +257,8 @@ impl WatchRelay {
             filters: watch.request.filters,
             prev_kv: watch.request.prev_kv,
             from: EventPlace::first_of(from),
+            // A holder that lags will do for history. The subscription finds out if the store was set back.
+            known: Revision::ZERO,
             wait: Duration::ZERO,
             bytes_max: watch.bytes_max,
             part_bytes_max: self.part_bytes_max,

@@ -32,7 +32,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 pub(super) struct AdmissionRequest {
     pub(super) caller: Caller,
     pub(super) watch: WatchRequest,
-    /// The newest revision that the asker's clients know of. A watch from now on begins after it.
+    /// The newest revision that the asker or its clients know of. A watch from now on begins after it.
     pub(super) seen: Revision,
     /// Whether only users and roles count that the leader confirms to be the latest.
     pub(super) must_be_latest: bool,

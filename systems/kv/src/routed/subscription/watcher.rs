@@ -84,13 +84,15 @@ impl SubscribedWatcher {
         bytes_max: usize,
     ) -> Result<Self, KvError> {
         request.check()?;
+        let known = subscription.relay.lock().header().revision;
         let asked = AdmissionRequest {
             caller: caller.clone(),
             watch: request.clone(),
-            seen,
+            seen: seen.max(known),
             must_be_latest: false,
         };
         let admission = Box::pin(subscription.clone().admit(asked)).await?;
+        subscription.relay.lock().check_admission(&admission, known)?;
         Ok(Self::new(subscription, &caller, request, Some(admission), bytes_max))
     }
 

@@ -315,6 +315,49 @@ fn a_store_that_was_set_back_ends_the_watches() {
     assert!(!relay.keep());
 }
 
+/// The relay has heard of later revisions than its hub's from an admission, and the store has lost them since.
+fn world_set_back_to_the_hub() -> World {
+    let mut world = World::new();
+    world.write(put(0));
+    world.settle();
+    let hub_revision = world.relay.status().revision;
+    world.write(put(1));
+    world.write(put(2));
+    world.follow(1, usize::MAX);
+    world.watch(WatchRequest::prefix(""), Caller::Trusted, Some(1));
+    world.set_back(hub_revision);
+    world.replicate();
+    assert!(world.relay.header().revision > hub_revision);
+    world
+}
+
+#[test]
+fn a_pull_finds_out_that_the_store_has_lost_what_only_an_admission_has_told() {
+    let mut world = world_set_back_to_the_hub();
+    for _ in 0..20 {
+        if world.relay.keep() {
+            world.advance_call(Fate { is_wait_over: true, ..Fate::default() });
+        }
+    }
+    assert!(!world.relay.keep());
+}
+
+#[test]
+fn no_watch_begins_after_a_revision_that_the_leader_says_is_lost() {
+    let mut world = world_set_back_to_the_hub();
+    let known = world.relay.header().revision;
+    let span = WatchRequest::prefix("").span();
+
+    world.replicas[0].is_cut_off = true;
+    let unconfirmed = world.replicas[0].admit(&Caller::Trusted, &span).unwrap();
+    assert!(world.relay.check_admission(&unconfirmed, known).is_ok(), "it may merely lag");
+
+    let confirmed = world.replicas[1].admit(&Caller::Trusted, &span).unwrap();
+    assert!(world.relay.check_admission(&confirmed, confirmed.header.revision).is_ok());
+    assert!(world.relay.check_admission(&confirmed, known).is_err());
+    assert!(!world.relay.keep());
+}
+
 #[test]
 fn a_subscription_ends_a_while_after_its_last_watch() {
     let mut relay = WatchRelay::default();

@@ -9,10 +9,13 @@ use onefold_types::{NodeId, Revision, Term};
 use super::replica::{Feed, Replica};
 use crate::store::Change;
 use crate::watch::{
-    Backlog, Errand, Holder, Need, Pulled, RelayedWatch, SharedHub, Step, Supply, WatchCursor,
-    WatchRelay,
+    Backlog, Errand, Found, Holder, Need, Pull, Pulled, RelayedWatch, SharedHub, Step, Supply,
+    WatchCursor, WatchRelay,
 };
-use crate::{AuthChange, Caller, CompactRequest, Event, Password, Proof, ROOT, WatchRequest};
+use crate::{
+    AuthChange, Caller, Closure, CompactRequest, Event, Load, LoadStep, Password, Proof, ROOT,
+    WatchRequest,
+};
 
 /// The user who may read everything until that is [revoked](World::revoke).
 const USER: &str = "ann";
@@ -121,6 +124,20 @@ impl World {
         self.log.push(CompactRequest { revision, physical: false }.encode());
     }
 
+    /// Loads a small store with a state that has this revision and no keys.
+    pub(super) fn set_back(&mut self, revision: Revision) {
+        let line = 7;
+        let compacted = Revision::ZERO;
+        let closure = Closure { reason: "a restore".to_owned(), prefixes: Vec::new() };
+        self.write(Load { epoch: 1, step: LoadStep::Close(closure) });
+        // Each of these removes only a part of what is there.
+        for _ in 0..10 {
+            self.write(Load { epoch: 1, step: LoadStep::Begin { line, revision, compacted } });
+        }
+        self.write(Load { epoch: 1, step: LoadStep::End { line, revision, compacted } });
+        assert_eq!(self.reference.revision(), revision);
+    }
+
     pub(super) fn follow(&mut self, replica: usize, count: usize) {
         self.replicas[replica].follow(&self.log, count);
     }
@@ -141,6 +158,17 @@ impl World {
             Holder::Own => &self.replicas[2],
             Holder::Node(node) => &self.replicas[node.get() as usize],
         }
+    }
+
+    /// A holder that lacks what the asker has heard of asks its leader, for whom the reference stands.
+    fn pulled(&self, replica: &Replica, pull: &Pull, mut found: Found) -> Pulled {
+        let has_leader = !replica.is_cut_off;
+        let is_behind =
+            matches!(&found, Found::Events(excerpt) if pull.is_ahead_of(excerpt.revision));
+        if is_behind && has_leader && pull.is_ahead_of(self.reference.revision()) {
+            found = Found::SetBack;
+        }
+        Pulled { term: Term(1), has_leader, found }
     }
 
     /// Takes the subscription's call one step further.
@@ -164,8 +192,7 @@ impl World {
             Stage::Waiting(supply) => {
                 let is_over = fate.is_wait_over || errand.pull.wait.is_zero();
                 if let Some(found) = replica.answer(&supply, &errand.pull, is_over) {
-                    let has_leader = !replica.is_cut_off;
-                    Stage::Answered(Pulled { term: Term(1), has_leader, found })
+                    Stage::Answered(self.pulled(replica, &errand.pull, found))
                 } else {
                     Stage::Waiting(supply)
                 }
