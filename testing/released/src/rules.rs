@@ -27,8 +27,8 @@ const EXPORTED: [&str; 13] = [
     "systems/mapreduce/src/api",
 ];
 
-/// Lies among them, and is internal: the protocol of mounts.
-const NOT_EXPORTED: &str = "cores/files/api/src/mount";
+/// These lie among them, and are internal: the protocol of mounts, and the hidden module of fair queues.
+const NOT_EXPORTED: [&str; 2] = ["cores/files/api/src/mount", "cores/types/src/fair"];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
@@ -56,6 +56,17 @@ fn source(module: &Path) -> String {
     let below: BTreeSet<_> = entries(module).iter().map(|path| path.with_extension("")).collect();
     let own = fs::read_to_string(module.with_extension("rs")).unwrap_or_default();
     below.iter().fold(own, |text, module| text + &source(module))
+}
+
+/// The text of a module without its internal parts.
+fn exported_source(module: &str) -> String {
+    let mut text = source(&root().join(module));
+    for internal in NOT_EXPORTED {
+        let hidden = source(&root().join(internal));
+        assert!(!hidden.is_empty(), "{internal} has moved");
+        text = text.replace(&hidden, "");
+    }
+    text
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
@@ -86,10 +97,7 @@ fn exhaustive_types(source: &str) -> Vec<&str> {
 fn new_public_types_are_non_exhaustive() {
     let released = source(&root().join("tests/released/api/0.2.0"));
     let mut released: BTreeSet<&str> = words(&released).collect();
-    let internal = source(&root().join(NOT_EXPORTED));
-    assert!(!internal.is_empty(), "{NOT_EXPORTED} has moved");
-    let exported = |module: &str| source(&root().join(module)).replace(&internal, "");
-    let sources = EXPORTED.map(|module| (module, exported(module)));
+    let sources = EXPORTED.map(|module| (module, exported_source(module)));
     // A released type keeps its form under a new name.
     for line in sources.iter().flat_map(|(_, source)| source.lines()) {
         match words(line).collect::<Vec<_>>()[..] {
