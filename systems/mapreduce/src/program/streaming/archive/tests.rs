@@ -175,6 +175,21 @@ fn a_bad_zip_file_is_named_and_takes_no_memory_by_its_claims() {
 }
 
 #[test]
+fn a_zip_file_that_declares_too_few_entries_is_refused() {
+    // The end record has two counts, 14 and 12 bytes before its end.
+    let counts = [ZIP.len() - 14, ZIP.len() - 12];
+    assert!(ZIP[counts[0]] > 1);
+    for declared in [0, 1] {
+        let mut archive = ZIP.to_vec();
+        for at in counts {
+            archive[at] = declared;
+        }
+        let error = unpacked(&archive).unwrap_err().to_string();
+        assert!(error.contains("more entries than it declares"), "{declared}: {error}");
+    }
+}
+
+#[test]
 fn fuzz_archives() {
     let seeds = [ZIP.to_vec(), ZIP64.bytes(), tar(&[(EntryType::Regular, "d/a", "x")])];
     onefold_fuzz::Target::new("archive", seeds).cases(200).run(unpacked);

@@ -5,6 +5,7 @@ use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use zip::read::{ArchiveOffset, Config, OwnedZipFileEntry};
@@ -23,12 +24,22 @@ const END_BYTES_MAX: u64 = 128 << 10;
 /// How that record begins (PKWARE's APPNOTE, section 4.3.14).
 const ZIP64_END_MARK: &[u8] = b"PK\x06\x06";
 
+/// How an entry's header begins, before its data and in the directory (sections 4.3.7 and 4.3.12).
+const LOCAL_HEADER_MARK: [u8; 4] = *b"PK\x03\x04";
+const CENTRAL_HEADER_MARK: [u8; 4] = *b"PK\x01\x02";
+
+/// The fixed part of a header in the directory, and where in it the lengths of the three other parts stand.
+const CENTRAL_HEADER_BYTES: usize = 46;
+const CENTRAL_HEADER_LENGTHS: [usize; 3] = [28, 30, 32];
+
 pub(super) fn unpack(file: &File, size: u64, tree: &mut Tree<'_>) -> io::Result<()> {
     // Without the offset, the library would search the whole file for a directory that is not in its place.
     let config = Config { archive_offset: ArchiveOffset::Known(0) };
     let mut archive = ZipIterable::try_new(Directory { file, size }, config).map_err(unreadable)?;
+    let mut last_header = None;
     for entry in archive.files().map_err(unreadable)? {
         let entry = OwnedZipFileEntry::from(entry.map_err(unreadable)?);
+        last_header = Some(entry.central_header_start());
         // Some programs of Windows write its separator.
         let with_slash = |&byte: &u8| if byte == b'\\' { b'/' } else { byte };
         let name: Vec<u8> = entry.name_raw().iter().map(with_slash).collect();
@@ -39,7 +50,31 @@ pub(super) fn unpack(file: &File, size: u64, tree: &mut Tree<'_>) -> io::Result<
             extract(file, &entry, path, tree)?;
         }
     }
+    if has_uncounted_entries(file, last_header)? {
+        return Err(io::Error::other("it has more entries than it declares"));
+    }
     Ok(())
+}
+
+/// The library reads as many entries as the end record declares. That count may be damaged, and some programs let it
+/// wrap around at 65,536.
+fn has_uncounted_entries(file: &File, last_header: Option<u64>) -> io::Result<bool> {
+    let Some(start) = last_header else {
+        return Ok(mark_at(file, 0)? == LOCAL_HEADER_MARK);
+    };
+    let mut header = [0; CENTRAL_HEADER_BYTES];
+    file.read_exact_at(&mut header, start)?;
+    let mut end = start + CENTRAL_HEADER_BYTES as u64;
+    for at in CENTRAL_HEADER_LENGTHS {
+        end += u64::from(u16::from_le_bytes([header[at], header[at + 1]]));
+    }
+    Ok(mark_at(file, end)? == CENTRAL_HEADER_MARK)
+}
+
+fn mark_at(file: &File, offset: u64) -> io::Result<[u8; 4]> {
+    let mut mark = [0; 4];
+    file.read_exact_at(&mut mark, offset)?;
+    Ok(mark)
 }
 
 fn extract(
