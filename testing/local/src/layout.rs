@@ -1,5 +1,7 @@
 //! Which node of a local cluster listens where and keeps its data where.
 
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixListener};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
@@ -143,21 +145,35 @@ impl NodeEntry {
     }
 }
 
-/// A base port from which on that many nodes find all their ports free.
+/// Ports are claimed in blocks of so many.
+const BLOCK_PORTS: u16 = 100;
+
+/// Keeps other local clusters from the block of ports that begins at `first`, until the result is dropped. None if
+/// another has it. Names of abstract sockets belong to the network namespace as ports do, and end with their process.
+pub fn claim_port_block(first: u16) -> Option<UnixListener> {
+    let name = SocketAddr::from_abstract_name(format!("onefold-ports-{first}")).ok()?;
+    UnixListener::bind_addr(&name).ok()
+}
+
+/// A base port from which on that many nodes find all their ports free. They are claimed until this process ends:
+/// clients would take another cluster at the ports of a node that is down, or comes later, for their own.
 pub fn free_base_port(nodes: usize) -> anyhow::Result<u16> {
     const FIRST: u16 = 20_000;
-    const STEP: u16 = 100;
     // From 32768 on, an outgoing connection could take the port of a node that is down or comes later.
     const TRIES: u16 = 120;
     let start: u16 = rand::random_range(0..TRIES);
     for attempt in 0..TRIES {
-        let base = FIRST + (start + attempt) % TRIES * STEP;
+        let base = FIRST + (start + attempt) % TRIES * BLOCK_PORTS;
         let mut ports = Vec::new();
         for position in 0..nodes {
             ports.extend(Ports::of(position, Some(base))?.named().map(|(_, port)| port));
         }
         let free = |port: &u16| std::net::TcpListener::bind(("127.0.0.1", *port)).is_ok();
-        if ports.iter().all(free) {
+        let last = ports.last().copied().unwrap_or(base);
+        let blocks = (base..=last).step_by(BLOCK_PORTS.into());
+        let claims: Option<Vec<_>> = blocks.map(claim_port_block).collect();
+        if claims.is_some() && ports.iter().all(free) {
+            std::mem::forget(claims);
             return Ok(base);
         }
     }
@@ -205,6 +221,13 @@ pub(crate) fn write_state(folder: &Path, nodes: &[NodeEntry], serve: bool) -> an
 mod tests {
 
     use super::*;
+
+    #[test]
+    fn ports_of_nodes_that_do_not_run_yet_are_claimed() {
+        let base = free_base_port(12).unwrap();
+        assert!(claim_port_block(base).is_none());
+        assert!(claim_port_block(base + BLOCK_PORTS).is_none());
+    }
 
     #[test]
     fn nodes_are_listed_for_others_only_while_they_serve() {

@@ -15,7 +15,7 @@ pub use cluster::{ClusterOptions, LocalCluster, check_ports};
 pub use control::{Action, Control, command};
 pub use layout::{
     NODES_DEFAULT, NODES_MAX, NodeEntry, PORT_STRIDE, Ports, S3_ACCESS_KEY, S3_SECRET_KEY,
-    founders_among, free_base_port,
+    claim_port_block, founders_among, free_base_port,
 };
 pub use process::{NodeProcess, raise_open_files_limit};
 pub use readiness::StartingNode;

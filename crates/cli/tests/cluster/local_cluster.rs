@@ -277,7 +277,9 @@ pub fn free_base_port() -> u16 {
         // port of a node that is down.
         let base = 10_000 + (start * 7 + step) % 227 * 100;
         let is_free = |port: u16| std::net::TcpListener::bind(("127.0.0.1", port)).is_ok();
-        if (0..9).all(|node| (0..4).all(|port| is_free(base + 10 * node + port))) {
+        // A run of torture beside these tests may have the block for nodes that come later.
+        let is_unclaimed = onefold_local::claim_port_block(base).is_some();
+        if is_unclaimed && (0..9).all(|node| (0..4).all(|port| is_free(base + 10 * node + port))) {
             return base;
         }
     }
