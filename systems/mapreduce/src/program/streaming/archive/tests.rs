@@ -176,8 +176,8 @@ fn a_bad_zip_file_is_named_and_takes_no_memory_by_its_claims() {
 
 #[test]
 fn a_zip_file_that_declares_too_few_entries_is_refused() {
-    // The end record has two counts, 14 and 12 bytes before its end.
-    let counts = [ZIP.len() - 14, ZIP.len() - 12];
+    let end_record = ZIP.windows(4).rposition(|mark| mark == b"PK\x05\x06").unwrap();
+    let counts = [end_record + 8, end_record + 10];
     assert!(ZIP[counts[0]] > 1);
     for declared in [0, 1] {
         let mut archive = ZIP.to_vec();
