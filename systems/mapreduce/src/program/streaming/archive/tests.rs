@@ -176,16 +176,21 @@ fn a_bad_zip_file_is_named_and_takes_no_memory_by_its_claims() {
 
 #[test]
 fn a_zip_file_that_declares_too_few_entries_is_refused() {
-    let end_record = ZIP.windows(4).rposition(|mark| mark == b"PK\x05\x06").unwrap();
-    let counts = [end_record + 8, end_record + 10];
-    assert!(ZIP[counts[0]] > 1);
-    for declared in [0, 1] {
-        let mut archive = ZIP.to_vec();
-        for at in counts {
-            archive[at] = declared;
-        }
+    let find = |mark: &[u8]| ZIP.windows(4).rposition(|bytes| bytes == mark).unwrap();
+    let directory = find(b"PK\x01\x02");
+    let end_record = find(b"PK\x05\x06");
+
+    let mut declares_none = ZIP.to_vec();
+    declares_none[end_record + 8..end_record + 12].fill(0);
+
+    let header = &ZIP[directory..end_record];
+    let mut declares_one_of_two = [&ZIP[..end_record], header, &ZIP[end_record..]].concat();
+    let directory_size = end_record + header.len() + 12;
+    declares_one_of_two[directory_size] *= 2;
+
+    for archive in [declares_none, declares_one_of_two] {
         let error = unpacked(&archive).unwrap_err().to_string();
-        assert!(error.contains("more entries than it declares"), "{declared}: {error}");
+        assert!(error.contains("more entries than it declares"), "{error}");
     }
 }
 
