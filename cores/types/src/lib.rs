@@ -16,8 +16,6 @@ mod adaptive_timeout;
 pub mod address;
 mod cluster_time;
 mod durations;
-#[doc(hidden)]
-pub mod fair;
 mod feature;
 mod identifiers;
 mod leadership;

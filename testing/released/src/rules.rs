@@ -27,8 +27,8 @@ const EXPORTED: [&str; 13] = [
     "systems/mapreduce/src/api",
 ];
 
-/// These lie among them, and are internal: the protocol of mounts, and the hidden module of fair queues.
-const NOT_EXPORTED: [&str; 2] = ["cores/files/api/src/mount", "cores/types/src/fair"];
+/// This lies among them, and is internal: the protocol of mounts.
+const NOT_EXPORTED: [&str; 1] = ["cores/files/api/src/mount"];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")

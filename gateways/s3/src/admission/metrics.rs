@@ -3,8 +3,8 @@
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
+use onefold_fair::Usage;
 use onefold_types::DurationCounts;
-use onefold_types::fair::Usage;
 
 use super::{Admission, PoolKind};
 

@@ -21,8 +21,8 @@ mod ticket;
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
+use onefold_fair::{Bounds, FairPool, Load, Window};
 use onefold_types::DurationHistogram;
-use onefold_types::fair::{self, Bounds, FairPool, Load, Window};
 use parking_lot::Mutex;
 
 use crate::acl::Account;
@@ -55,7 +55,7 @@ pub(crate) enum Tenant {
 }
 
 /// A part of a pool, given back when dropped.
-pub(crate) type Permit = fair::Permit<Tenant>;
+pub(crate) type Permit = onefold_fair::Permit<Tenant>;
 
 /// What a listener's pools are made from. Each field is that of the same name in [`Config`](crate::Config).
 pub(crate) struct Limits {

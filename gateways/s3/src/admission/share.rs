@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use onefold_types::fair::{FairPool, Load};
+use onefold_fair::{FairPool, Load};
 use s3s::{S3Error, S3Result, s3_error};
 use tokio::time::timeout;
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use hyper::http::Extensions;
-use onefold_types::fair::Load;
+use onefold_fair::Load;
 use parking_lot::Mutex;
 use s3s::{S3Result, s3_error};
 

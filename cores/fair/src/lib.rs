@@ -2,19 +2,25 @@
 //!
 //! A *tenant* is whoever gets a share, such as an account or a keyspace. [`FairQueue`] decides who gets
 //! how much, and who comes next. `FairPool` lets tasks of any runtime wait in one. [`Window`] finds how much
-//! the busy tenants may have at work without delaying the others. Where nobody waits, [`share`](crate::share)
-//! is enough.
+//! the busy tenants may have at work without delaying the others. Where nobody waits, `share` of
+//! `onefold-types` is enough.
 //!
 //! `docs/decisions/0076-fair-shares.md` has the reasons.
 
+#![cfg_attr(not(test), no_std)]
+
+extern crate alloc;
 #[cfg(feature = "std")]
+extern crate std;
+
+#[cfg(any(test, feature = "std"))]
 mod pool;
 mod queue;
 #[cfg(test)]
 mod tests;
 mod window;
 
-#[cfg(feature = "std")]
+#[cfg(any(test, feature = "std"))]
 pub use pool::{FairPool, Permit};
 pub use queue::{Bounds, FairQueue, Load, QueueFull, Usage, WaiterId};
 pub use window::Window;
