@@ -73,6 +73,8 @@ pub enum Feature {
     FurtherSettings,
     /// A node without a replica of a keyspace feeds all its watches from one subscription.
     WatchSubscriptions,
+    /// Puts, deletions and transactions of several clients share a log entry.
+    BatchedWrites,
 }
 
 impl Feature {
@@ -104,6 +106,7 @@ impl Feature {
             | Self::CopyOntoItself
             | Self::FurtherSettings
             | Self::WatchSubscriptions
+            | Self::BatchedWrites
             | Self::TaggedRecords => 4,
         }
     }

@@ -274,6 +274,6 @@ impl Change for AuthCommand {
     }
 }
 
-fn mismatched_answer(answer: &Answer) -> KvError {
+pub(super) fn mismatched_answer(answer: &Answer) -> KvError {
     KvError::Internal { reason: format!("the store's answer does not fit the request: {answer:?}") }
 }

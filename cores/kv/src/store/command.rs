@@ -11,6 +11,7 @@ use onefold_types::{Revision, Term, serialize_after};
 use serde::{Deserialize, Serialize};
 
 use super::auth::change::AuthCommand;
+use super::batch::WriteRequest;
 use crate::{
     Caller, CompactResponse, DeleteRangeRequest, DeleteRangeResponse, Header, ImportResponse,
     ImportStep, KvError, LeaseGrantRequest, LeaseGrantResponse, LeaseId, LeaseRevokeResponse, Line,
@@ -85,6 +86,8 @@ pub enum Command {
         /// The name of the history from now on.
         line: Line,
     },
+    /// Runs writes in turn, each for its own caller and with its own revision, until the answer is full. From level 4 on.
+    Batch(Vec<(Caller, WriteRequest)>),
 }
 
 /// Which history is kept.
@@ -136,6 +139,8 @@ pub enum Answer {
     /// Where the store stands after all, and the revision or refusal of each.
     Puts(Header, Vec<Result<Revision, KvError>>),
     Fork,
+    /// Where the store stands after all, and the outcome of each write that was run.
+    Batch(Header, Vec<Result<Answer, KvError>>),
 }
 
 impl Answer {
@@ -160,7 +165,7 @@ impl Answer {
             Self::LeaseGrant(response) => Some(&mut response.header),
             Self::LeaseRevoke(response) => Some(&mut response.header),
             Self::Import(response) => Some(&mut response.header),
-            Self::Auth(header) | Self::Puts(header, _) => Some(header),
+            Self::Auth(header) | Self::Puts(header, _) | Self::Batch(header, _) => Some(header),
             Self::Sweep { .. }
             | Self::LeaseExpire { .. }
             | Self::Lead

@@ -11,6 +11,7 @@ use onefold_types::{ClusterTime, LogIndex, Term};
 
 use super::auth::AuthState;
 use super::auth::change::AuthCommand;
+use super::batch::{BATCH_ANSWER_BYTES, WriteRequest, answer_bytes};
 use super::command::{Answer, Command, Outcome, encode_outcome};
 use super::counts::Blocks;
 use super::error::{StoreError, split};
@@ -91,6 +92,24 @@ impl KvStore {
             revisions.push(outcome.map(|_| self.state.revision));
         }
         Ok(Answer::Puts(self.header(), revisions))
+    }
+
+    fn batch(
+        &mut self,
+        context: &mut Apply<'_, '_>,
+        writes: Vec<(Caller, WriteRequest)>,
+    ) -> Result<Answer, TableError> {
+        let mut outcomes = Vec::with_capacity(writes.len());
+        let mut bytes = 0;
+        for (caller, write) in writes {
+            let outcome = self.step(context, &caller, write.command())?;
+            bytes += outcome.as_ref().map_or(0, answer_bytes);
+            outcomes.push(outcome);
+            if bytes >= BATCH_ANSWER_BYTES {
+                break;
+            }
+        }
+        Ok(Answer::Batch(self.header(), outcomes))
     }
 
     /// Runs a command if the caller may have it.
@@ -189,7 +208,9 @@ impl KvStore {
                 self.fork(table, skipped, line)?;
                 Ok(Answer::Fork)
             }
-            Command::Puts(_) => unreachable!("each of them is a step of its own"),
+            Command::Puts(_) | Command::Batch(_) => {
+                unreachable!("each of them is a step of its own")
+            }
         }
     }
 
@@ -404,6 +425,7 @@ impl StateMachine for KvStore {
             .map_err(|reason| stored::corrupt(format!("log entry {}: {reason}", context.index)))?;
         let outcome = match command {
             Command::Puts(puts) => Ok(self.puts(context, puts)?),
+            Command::Batch(writes) => Ok(self.batch(context, writes)?),
             command => self.step(context, &caller, command)?,
         };
         Ok(encode_outcome(&outcome))

@@ -4,6 +4,7 @@
 //! command.
 
 pub(crate) mod auth;
+pub(crate) mod batch;
 mod change;
 mod check;
 pub(crate) mod command;
@@ -37,6 +38,7 @@ mod writer;
 mod tests;
 
 pub use auth::AuthState;
+pub use batch::{WriteBatch, WriteRequest};
 pub use change::{Change, Puts, Revoke};
 pub use command::Answer;
 pub use export::{EventsPage, Export, ExportPage, ExportPages, SettledPage};

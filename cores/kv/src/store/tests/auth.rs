@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::store::auth::AuthState;
 use crate::store::auth::change::AuthCommand;
-use crate::store::permit;
+use crate::store::{WriteBatch, WriteRequest, permit};
 use crate::{
     AuthError, Compare, LeaseGrantRequest, LeaseId, Operation, Permission, PermissionKind, Proof,
     ROOT, TxnRequest,
@@ -66,6 +66,21 @@ impl Fixture {
 
 fn denied() -> Result<(), KvError> {
     Err(AuthError::PermissionDenied.into())
+}
+
+#[test]
+fn each_write_of_a_batch_has_the_rights_of_its_own_caller() {
+    let mut store = guarded();
+    let put = |key: &'static str| WriteRequest::Put(PutRequest::new(key, "v"));
+    let batch = WriteBatch(vec![
+        (store.login("alice"), put("a")),
+        (store.login(ROOT), put("b")),
+        (store.login("alice"), WriteRequest::DeleteRange(DeleteRangeRequest::key("b"))),
+    ]);
+    let (_, outcomes) = store.write(batch).unwrap();
+    let verdicts: Vec<_> = outcomes.into_iter().map(|outcome| outcome.map(|_| ())).collect();
+    assert_eq!(verdicts, [denied(), Ok(()), denied()]);
+    assert_eq!(store.pairs(&RangeRequest::prefix("")), [("b".to_owned(), "v".to_owned())]);
 }
 
 #[test]

@@ -3,12 +3,17 @@
 use super::*;
 use crate::leader::LeaderCommand;
 use crate::store::command::Retention;
-use crate::store::{Puts, Revoke};
+use crate::store::{Puts, Revoke, WriteBatch, WriteRequest};
 use crate::{AuthChange, CompactRequest, ImportStep, LeaseGrantRequest, LeaseId, Load, LoadStep};
 
 #[test]
 fn every_command_keeps_its_bytes() {
     let (id, term) = (LeaseId(1), Term(9));
+    let batch = WriteBatch(vec![
+        (Caller::Anonymous, WriteRequest::Put(PutRequest::new("k", ""))),
+        (Caller::Trusted, WriteRequest::DeleteRange(DeleteRangeRequest::key("k"))),
+        (Caller::Trusted, WriteRequest::Txn(TxnRequest::default())),
+    ]);
     let pinned: [(Bytes, &[u8]); _] = [
         (PutRequest::new("k", "v").encode(), &[1, 0, 1, b'k', 1, b'v', 0, 0, 0, 0]),
         (DeleteRangeRequest::key("k").encode(), &[1, 1, 1, b'k', 0, 0]),
@@ -30,6 +35,10 @@ fn every_command_keeps_its_bytes() {
             &[1, 15, 1, 1, 1, b'k', 0, 0, 0, 0, 0],
         ),
         (Command::Fork { skipped: 7, line: 9 }.encode(), &[1, 16, 7, 9]),
+        (
+            batch.encode(),
+            &[1, 17, 3, 1, 0, 1, b'k', 0, 0, 0, 0, 0, 0, 1, 1, b'k', 0, 0, 0, 2, 0, 0, 0],
+        ),
         (Revoke(id).encode_for(&Caller::Anonymous), &[2, 1, 6, 2]),
     ];
     for (encoded, expected) in pinned {
