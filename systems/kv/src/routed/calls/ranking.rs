@@ -7,6 +7,12 @@ use tokio::time::Instant;
 
 use crate::Standing;
 
+/// A holder that has applied so many entries fewer than another one knows to be committed is no reader.
+const LAG_ENTRIES_MAX: u64 = 1_000;
+
+/// Probes that leave within this time of each other are of one round, and their answers are compared.
+const ROUND: Duration = Duration::from_millis(100);
+
 /// Which of the holders a call is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Choice {
@@ -28,6 +34,11 @@ struct Holder {
     heard: Option<Heard>,
     /// When a probe was last due.
     probed_at: Option<Instant>,
+    /// The last entry that any holder knew to be committed when this one was heard. A follower's own word does not
+    /// do: it learns of commits only as far as its log goes.
+    commit: LogIndex,
+    /// Whether it lacked entries at one round and has applied none by the next, as when it waits for a snapshot.
+    is_stalled: bool,
 }
 
 /// The outcome of a probe.
@@ -77,14 +88,42 @@ impl Holder {
     /// Whether nothing is known against it as the reader.
     fn may_read(&self) -> bool {
         let has_caught_up = self.standing().is_some_and(|standing| standing.has_caught_up);
-        self.heard.is_none() || (self.is_led() && has_caught_up)
+        self.heard.is_none() || (self.is_led() && has_caught_up && !self.lags())
+    }
+
+    /// None for a holder of release 0.3.0, which does not say it, and is probed with a linearizable read.
+    fn applied(&self) -> Option<LogIndex> {
+        let applied = self.standing()?.applied;
+        (applied > LogIndex::ZERO).then_some(applied)
+    }
+
+    fn lags(&self) -> bool {
+        let Some(applied) = self.applied() else { return false };
+        self.is_stalled || self.commit.get().saturating_sub(applied.get()) > LAG_ENTRIES_MAX
+    }
+
+    fn note(&mut self, heard: Heard) {
+        let is_next_round = self.heard.is_some_and(|known| heard.asked_at > known.asked_at + ROUND);
+        let before = self.applied();
+        self.heard = Some(heard);
+        let stands_still =
+            before.is_some_and(|applied| applied < self.commit) && self.applied() == before;
+        self.is_stalled = stands_still && (is_next_round || self.is_stalled);
+        // A revival may have taken the log back.
+        self.commit = LogIndex::ZERO;
     }
 }
 
 impl Ranking {
     /// Holders of which nothing is known yet.
     pub(super) fn new(nodes: &[NodeId]) -> Self {
-        let holder = |node: &NodeId| Holder { node: *node, heard: None, probed_at: None };
+        let holder = |node: &NodeId| Holder {
+            node: *node,
+            heard: None,
+            probed_at: None,
+            commit: LogIndex::ZERO,
+            is_stalled: false,
+        };
         Self { holders: nodes.iter().map(holder).collect() }
     }
 
@@ -165,7 +204,20 @@ impl Ranking {
         if let Some(holder) = self.holders.iter_mut().find(|holder| holder.node == node)
             && holder.heard.is_none_or(|known| known.asked_at <= heard.asked_at)
         {
-            holder.heard = Some(heard);
+            holder.note(heard);
+        }
+        self.share_commits();
+    }
+
+    /// Holds each holder to the commits that were named up to its own round. Later ones it could not have had.
+    fn share_commits(&mut self) {
+        let all_heard: Vec<Heard> = self.holders.iter().filter_map(|holder| holder.heard).collect();
+        for holder in &mut self.holders {
+            let Some(own) = holder.heard else { continue };
+            let earlier = all_heard.iter().filter(|other| other.asked_at <= own.asked_at + ROUND);
+            let commits =
+                earlier.filter_map(|other| other.standing).map(|standing| standing.commit);
+            holder.commit = commits.fold(holder.commit, LogIndex::max);
         }
     }
 
@@ -247,6 +299,37 @@ mod tests {
         assert_eq!(ranking.choose(Reader, &[]), Some(TWO));
         assert!(ranking.is_outranked(ONE, Reader, &[]));
         assert!(!ranking.is_outranked(THREE, Reader, &[]));
+    }
+
+    /// Notes that a holder, which follows the third one, has applied all that it knows to be committed.
+    fn note_applied(ranking: &mut Ranking, node: NodeId, asked_at: Instant, index: u64) {
+        let index = LogIndex(index);
+        let standing =
+            led_by(THREE, 1).map(|led| Standing { commit: index, applied: index, ..led });
+        ranking.note(node, Heard { asked_at, standing });
+    }
+
+    #[test]
+    fn a_follower_that_lags_far_or_stands_still_is_no_reader() {
+        let mut ranking = Ranking::new(&[ONE, THREE]);
+        let start = Instant::now();
+        let round = |number: u32| start + 2 * ROUND * number;
+        note_applied(&mut ranking, ONE, round(0), 10);
+        note_applied(&mut ranking, THREE, round(0), 5_000);
+        assert_eq!(ranking.choose(Reader, &[]), Some(THREE));
+        assert!(ranking.is_outranked(ONE, Reader, &[]));
+
+        note_applied(&mut ranking, THREE, round(1), 5_010);
+        assert_eq!(ranking.choose(Reader, &[]), Some(THREE));
+        note_applied(&mut ranking, ONE, round(1), 5_000);
+        assert_eq!(ranking.choose(Reader, &[]), Some(ONE));
+
+        note_applied(&mut ranking, ONE, round(2), 5_000);
+        assert_eq!(ranking.choose(Reader, &[]), Some(THREE), "it has applied nothing for a round");
+
+        note_applied(&mut ranking, ONE, round(3), 5_010);
+        note_applied(&mut ranking, THREE, round(4), 9_000);
+        assert_eq!(ranking.choose(Reader, &[]), Some(ONE), "its word is of an earlier round");
     }
 
     #[test]
