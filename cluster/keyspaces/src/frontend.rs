@@ -7,7 +7,7 @@ use onefold_kv::{Keyspaces, RoutedKv};
 use onefold_membership::placement::Placement;
 use onefold_node_core::catalog::DEFAULT_NAME;
 use onefold_tls::Listener;
-use onefold_types::{Feature, GroupId};
+use onefold_types::GroupId;
 use tokio_util::sync::CancellationToken;
 
 use crate::control::Control;
@@ -56,8 +56,8 @@ impl EtcdFrontend {
     ) -> Arc<Keyspace> {
         let member = &self.placement.member;
         let (peers, level) = (member.peers.clone(), member.level.clone());
-        let kv = Arc::new(RoutedKv::batching(&self.stores, id, peers, move || {
-            level.has(Feature::BatchedPuts)
+        let kv = Arc::new(RoutedKv::batching(&self.stores, id, peers, move |feature| {
+            level.has(feature)
         }));
         let (placement, statistics) = (self.placement.clone(), self.statistics.clone());
         let control = Arc::new(Control { placement: placement.clone(), group: id });

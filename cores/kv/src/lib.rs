@@ -19,6 +19,8 @@ extern crate alloc;
 
 pub mod api;
 #[cfg(feature = "node")]
+pub mod batching;
+#[cfg(feature = "node")]
 pub mod leader;
 #[cfg(feature = "node")]
 pub mod store;

@@ -16,8 +16,8 @@ use crate::remote::methods::{
     Once, Part, Poll, Put, Range, RenewHere, Status, Txn,
 };
 use crate::routed::{
-    Holders, PutMany, RelayKv, Route, SubscribedWatcher, register_exports, register_holder_calls,
-    register_subscriptions,
+    Holders, PutMany, RelayKv, Route, SubscribedWatcher, WriteMany, register_exports,
+    register_holder_calls, register_subscriptions,
 };
 use crate::{
     Auth, Caller, Keyspaces, Kv, KvError, LocalKv, RangePage, RangeRequest, TxnRequest,
@@ -43,6 +43,7 @@ pub fn register(keyspaces: &Keyspaces, peers: &Peers, router: &mut Router) {
     entry.on_any::<Hash>(|kv, scope| kv.hash(scope));
     entry.on_any::<Put>(|kv, request| kv.put(request));
     entry.on::<PutMany>(|kv, puts| Box::pin(kv.write(puts)));
+    entry.on::<WriteMany>(|kv, batch| Box::pin(kv.write(batch)));
     entry.on_any::<DeleteRange>(|kv, request| kv.delete_range(request));
     entry.on_any::<Txn>(|kv, request| kv.answer_txn(request));
     entry.on_any::<Compact>(|kv, request| kv.compact(request));

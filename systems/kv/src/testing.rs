@@ -94,7 +94,7 @@ impl RelayNode {
         server.spawn(boxed(port.serve(identity(holder), router, Default::default())));
         let keyspaces = Keyspaces::default();
         keyspaces.set_remote(GroupId::KV, vec![holder]);
-        let kv = RoutedKv::batching(&keyspaces, GroupId::KV, peers.clone(), || true);
+        let kv = RoutedKv::batching(&keyspaces, GroupId::KV, peers.clone(), |_| true);
         Self { kv, peers, _keyspaces: keyspaces, _server: server }
     }
 }

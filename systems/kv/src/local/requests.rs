@@ -161,6 +161,17 @@ impl LocalKv {
         }
     }
 
+    pub(crate) fn knows_leader(&self) -> bool {
+        self.inner.leadership.borrow().leader.is_some()
+    }
+
+    /// Waits until an election begins, or the group is gone.
+    pub(crate) async fn until_next_term(&self) {
+        let term = self.term();
+        let mut leadership = self.inner.leadership.clone();
+        let _ = leadership.wait_for(|now| now.term > term).await;
+    }
+
     pub(crate) fn term(&self) -> Term {
         self.inner.leadership.borrow().term
     }

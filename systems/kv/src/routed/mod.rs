@@ -5,7 +5,7 @@
 //! route       the route of each keyspace: the local replica, or the nodes to ask
 //! watcher     a watch that goes on at the next revision when the route changes
 //! calls       requests to those nodes: whom to ask, and when to ask another
-//! puts        small puts that share a call
+//! writes      puts, deletions and transactions, which share calls and entries of the log
 //! export      a keyspace's table, read from another node
 //! ```
 //!
@@ -14,28 +14,28 @@
 mod calls;
 mod export;
 mod keyspaces;
-mod puts;
 mod route;
 mod subscription;
 mod watcher;
+mod writes;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
+use onefold_kv_core::store::{Answer, Change, WriteRequest};
 use onefold_transport::Peers;
-use onefold_types::{GroupId, Revision};
+use onefold_types::{Feature, GroupId};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 pub(crate) use self::calls::{Relay, RelayKv, register_holder_calls};
 pub(crate) use self::export::register_exports;
 pub use self::keyspaces::Keyspaces;
-use self::puts::PutBatcher;
-pub(crate) use self::puts::PutMany;
 pub(crate) use self::route::{Holders, Route};
 pub(crate) use self::subscription::{SubscribedWatcher, register_subscriptions};
 use self::watcher::RoutedWatcher;
+use self::writes::{Batcher, Destination, HasFeature};
+pub(crate) use self::writes::{PutMany, WriteMany};
 use crate::{
     Auth, AuthAnswer, AuthChange, AuthQuery, AuthToken, Caller, CompactRequest, CompactResponse,
     DeleteRangeRequest, DeleteRangeResponse, Export, HashResponse, HashScope, Header,
@@ -59,49 +59,37 @@ struct Inner {
     peers: Peers,
     relay: Arc<Relay>,
     target: Mutex<Target>,
-    /// The newest revision that a write through this node was answered with, also by a replica that has left since.
-    written: AtomicU64,
-    may_batch: Box<dyn Fn() -> bool + Send + Sync>,
+    has_feature: HasFeature,
 }
 
 /// The store for a route, made anew when that has changed.
 struct Target {
     route: watch::Receiver<Route>,
     kv: Arc<dyn Kv>,
-    /// None while the local replica serves.
-    puts: Option<Arc<PutBatcher>>,
+    batcher: Arc<Batcher>,
 }
 
 impl RoutedKv {
     /// The keyspace of `group`; `peers` reaches the nodes that hold it.
     pub fn new(keyspaces: &Keyspaces, group: GroupId, peers: Peers) -> Self {
-        Self::batching(keyspaces, group, peers, || false)
+        Self::batching(keyspaces, group, peers, |_| false)
     }
 
-    /// The same, with small puts in shared entries of the log once `may_batch` says that all nodes can read those.
+    /// The same, with concurrent writes in shared entries of the log, as far as the cluster's level `has_feature` for that.
     pub fn batching(
         keyspaces: &Keyspaces,
         group: GroupId,
         peers: Peers,
-        may_batch: impl Fn() -> bool + Send + Sync + 'static,
+        has_feature: impl Fn(Feature) -> bool + Send + Sync + 'static,
     ) -> Self {
         let mut route = keyspaces.sender(group).subscribe();
         let relay = keyspaces.relay(group, &peers, &route);
-        let (kv, puts) = store(&route.borrow_and_update(), &relay);
-        let (target, may_batch) = (Mutex::new(Target { route, kv, puts }), Box::new(may_batch));
-        let keyspaces = keyspaces.clone();
-        Self {
-            inner: Arc::new(Inner {
-                keyspaces,
-                group,
-                peers,
-                relay,
-                target,
-                written: 0.into(),
-                may_batch,
-            }),
-            caller: Caller::Trusted,
-        }
+        let has_feature: HasFeature = Arc::new(has_feature);
+        let (kv, batcher) = store(&route.borrow_and_update(), &relay, &has_feature);
+        let target = Mutex::new(Target { route, kv, batcher });
+        let inner =
+            Inner { keyspaces: keyspaces.clone(), group, peers, relay, target, has_feature };
+        Self { inner: Arc::new(inner), caller: Caller::Trusted }
     }
 
     /// Whether this node's replica serves now.
@@ -116,22 +104,28 @@ impl RoutedKv {
     }
 
     fn current(&self) -> MutexGuard<'_, Target> {
-        let Inner { relay, target, written, .. } = &*self.inner;
+        let Inner { relay, target, has_feature, .. } = &*self.inner;
         let mut target = target.lock();
         // Without its sender the keyspace is gone, and the last store says so.
         if target.route.has_changed().unwrap_or(false) {
             let route = target.route.borrow_and_update().clone();
             // Local reads and new watches wait for what clients wrote through other nodes.
             if let Some(local) = route.local() {
-                local.note_seen(relay.seen().max(Revision(written.load(Ordering::Relaxed))));
+                local.note_seen(relay.seen());
             }
-            (target.kv, target.puts) = store(&route, relay);
+            (target.kv, target.batcher) = store(&route, relay, has_feature);
         }
         target
     }
 
-    fn note_written(&self, header: Header) {
-        self.inner.written.fetch_max(header.revision.get(), Ordering::Relaxed);
+    async fn write(&self, write: WriteRequest) -> Result<Answer, KvError> {
+        let batcher = self.current().batcher.clone();
+        let mut answer = batcher.write(&self.caller, write).await?;
+        if let Some(header) = answer.header_mut() {
+            // The replica that has answered may have left meanwhile.
+            self.inner.relay.note_seen(header.revision);
+        }
+        Ok(answer)
     }
 
     /// The route, and its changes from now on.
@@ -146,12 +140,17 @@ impl RoutedKv {
     }
 }
 
-fn store(route: &Route, relay: &Arc<Relay>) -> (Arc<dyn Kv>, Option<Arc<PutBatcher>>) {
+fn store(
+    route: &Route,
+    relay: &Arc<Relay>,
+    has_feature: &HasFeature,
+) -> (Arc<dyn Kv>, Arc<Batcher>) {
+    let batcher = |destination| Arc::new(Batcher::new(destination, has_feature.clone()));
     if let Some(local) = route.local() {
-        return (Arc::new(local.clone()), None);
+        return (Arc::new(local.clone()), batcher(Destination::Replica(local.clone())));
     }
     let kv = RelayKv::new(relay.clone(), Caller::Trusted);
-    (Arc::new(kv.clone()), Some(Arc::new(PutBatcher::new(kv))))
+    (Arc::new(kv.clone()), batcher(Destination::Holders(kv)))
 }
 
 #[async_trait]
@@ -165,23 +164,21 @@ impl Kv for RoutedKv {
     }
 
     async fn put(&self, request: PutRequest) -> Result<PutResponse, KvError> {
-        let puts = self.current().puts.clone();
-        let done = match puts.filter(|_| PutBatcher::takes(&request) && (self.inner.may_batch)()) {
-            Some(puts) => Box::pin(puts.put(self.caller.clone(), request)).await,
-            None => self.target().put(request).await,
-        };
-        done.inspect(|done| self.note_written(done.header))
+        PutRequest::response(self.write(WriteRequest::Put(request)).await?)
     }
 
     async fn delete_range(
         &self,
         request: DeleteRangeRequest,
     ) -> Result<DeleteRangeResponse, KvError> {
-        self.target().delete_range(request).await.inspect(|done| self.note_written(done.header))
+        DeleteRangeRequest::response(self.write(WriteRequest::DeleteRange(request)).await?)
     }
 
     async fn txn(&self, request: TxnRequest) -> Result<TxnResponse, KvError> {
-        self.target().txn(request).await.inspect(|done| self.note_written(done.header))
+        if request.is_read_only() {
+            return self.target().txn(request).await;
+        }
+        TxnRequest::response(self.write(WriteRequest::Txn(request)).await?)
     }
 
     async fn compact(&self, request: CompactRequest) -> Result<CompactResponse, KvError> {

@@ -1,7 +1,6 @@
 //! A watcher that outlives the replica which it began with.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -23,18 +22,12 @@ impl RoutedKv {
         let Some(subscription) = self.subscription() else {
             return self.target().watch_poll(poll).await;
         };
-        let seen = self.seen_by_clients();
+        let seen = self.inner.relay.seen();
         SubscribedWatcher::answer_poll(subscription, self.caller.clone(), poll, seen).await
     }
 
     fn subscription(&self) -> Option<Arc<Subscription>> {
         self.inner.keyspaces.subscription(self.inner.group, &self.inner.peers)
-    }
-
-    /// The revision after which a watch from now on begins at the earliest.
-    fn seen_by_clients(&self) -> Revision {
-        let written = Revision(self.inner.written.load(Ordering::Relaxed));
-        written.max(self.inner.relay.seen())
     }
 }
 
@@ -57,7 +50,7 @@ impl RoutedWatcher {
         let is_subscribed = subscription.is_some();
         let current: Box<dyn Watcher> = if let Some(subscription) = subscription {
             let caller = kv.caller.clone();
-            let seen = kv.seen_by_clients();
+            let seen = kv.inner.relay.seen();
             Box::new(SubscribedWatcher::start(subscription, caller, request.clone(), seen).await?)
         } else {
             kv.target().watch(request.clone()).await?

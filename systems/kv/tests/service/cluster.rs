@@ -12,7 +12,7 @@ use onefold_kv::{
 };
 use onefold_replica::{Group, Host};
 use onefold_transport::{Identity, IdentityCell, Limits, Peers, Router, Server};
-use onefold_types::{ClusterId, GroupId, NodeId, Revision};
+use onefold_types::{ClusterId, GroupId, LEVEL, NodeId, Revision};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -76,9 +76,22 @@ impl Cluster {
 
     /// The keyspace as a node without a replica serves it to etcd's clients.
     pub(crate) fn routed(&self) -> RoutedKv {
-        let (keyspaces, count) = (Keyspaces::default(), self.addresses.len());
-        keyspaces.set_remote(GroupId::KV, (0..count).map(id).collect());
-        RoutedKv::batching(&keyspaces, GroupId::KV, self.peers_of(id(count)).1, || true)
+        self.routed_at_level(LEVEL)
+    }
+
+    /// The same in a cluster that uses this level.
+    pub(crate) fn routed_at_level(&self, level: u32) -> RoutedKv {
+        let keyspaces = Keyspaces::default();
+        keyspaces.set_remote(GroupId::KV, (0..self.addresses.len()).map(id).collect());
+        let peers = self.outsider_peers();
+        RoutedKv::batching(&keyspaces, GroupId::KV, peers, move |feature| feature.is_in(level))
+    }
+
+    /// The keyspace as a node with a replica serves it to etcd's clients.
+    pub(crate) fn routed_at(&self, node: NodeId) -> RoutedKv {
+        let keyspaces = Keyspaces::default();
+        keyspaces.set_local(self.kv(node));
+        RoutedKv::batching(&keyspaces, GroupId::KV, self.node(node).peers.clone(), |_| true)
     }
 
     /// The connections of a node that has no replica.

@@ -1,6 +1,7 @@
 //! The store as it runs: real hosts, logs, sockets, and clients from outside.
 
 mod auth;
+mod batches;
 mod cluster;
 mod leases;
 mod relayed;

@@ -72,7 +72,7 @@ impl Headed for RangePage {
     }
 }
 
-/// The answer to several puts.
+/// The answer to a batch.
 impl<T> Headed for (Header, T) {
     fn header(&self) -> Header {
         self.0

@@ -152,7 +152,7 @@ impl Relay {
     fn follow_route(&self, state: &mut State) {
         let route = state.route.borrow_and_update().clone();
         if let Some(replica) = &route.replica {
-            self.seen.fetch_max(replica.newest_told().get(), Ordering::AcqRel);
+            self.note_seen(replica.newest_told());
         }
         // When this node's replica takes over, calls that are under way go on at the former holders.
         let Some(holders) = &route.holders else { return };
@@ -165,8 +165,13 @@ impl Relay {
 
     /// Notes the header of an answer, before a client gets it.
     pub(super) fn note_answer(&self, header: Header) {
-        self.seen.fetch_max(header.revision.get(), Ordering::AcqRel);
+        self.note_seen(header.revision);
         self.prober.note_term(header.raft_term);
+    }
+
+    /// Notes a revision before a client is told it, also by this node's own replica.
+    pub(super) fn note_seen(&self, revision: Revision) {
+        self.seen.fetch_max(revision.get(), Ordering::AcqRel);
     }
 
     fn note_write(&self) {
