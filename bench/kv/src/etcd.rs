@@ -6,6 +6,7 @@ use anyhow::{Context, Result};
 
 pub(crate) const PUT: &str = "/etcdserverpb.KV/Put";
 pub(crate) const RANGE: &str = "/etcdserverpb.KV/Range";
+pub(crate) const TXN: &str = "/etcdserverpb.KV/Txn";
 
 pub(crate) const WATCH: &str = "/etcdserverpb.Watch/Watch";
 pub(crate) const LEASE_GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
@@ -20,6 +21,42 @@ const FIXED_32: u8 = 5;
 pub(crate) fn put(key: &[u8], value: &[u8], out: &mut Vec<u8>) {
     bytes(1, key, out);
     bytes(2, value, out);
+}
+
+/// `TxnRequest` as Kubernetes updates an object: a put if the key was last written at this revision, else a get.
+pub(crate) fn update(key: &[u8], value: &[u8], revision: u64, out: &mut Vec<u8>) {
+    const TARGET_MOD_REVISION: u64 = 2;
+    nested(1, out, |compare| {
+        number(2, TARGET_MOD_REVISION, compare);
+        bytes(3, key, compare);
+        number(6, revision, compare);
+    });
+    nested(2, out, |success| nested(2, success, |request| put(key, value, request)));
+    nested(3, out, |failure| nested(1, failure, |request| range(key, false, request)));
+}
+
+/// The revision that a `TxnResponse` has made; none if its comparison failed.
+pub(crate) fn updated_at(message: &[u8]) -> Option<u64> {
+    let has_succeeded = find(message, 2)? == Field::Number(1);
+    revision(message).filter(|_| has_succeeded)
+}
+
+/// When the first key of a `RangeResponse` was last written.
+pub(crate) fn mod_revision(message: &[u8]) -> Option<u64> {
+    let Field::Bytes(record) = find(message, 2)? else { return None };
+    let Field::Number(revision) = find(record, 3)? else { return None };
+    Some(revision)
+}
+
+/// The first field of a message that has this number.
+fn find(mut message: &[u8], wanted: u64) -> Option<Field<'_>> {
+    while !message.is_empty() {
+        let (number, value) = field(&mut message).ok()?;
+        if number == wanted {
+            return Some(value);
+        }
+    }
+    None
 }
 
 /// `RangeRequest` for one key.
@@ -114,6 +151,17 @@ fn bytes(field: u8, value: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(value);
 }
 
+/// A field that is a message, which `write` appends.
+fn nested(field: u8, out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
+    out.push(field << 3 | BYTES);
+    let start = out.len();
+    write(out);
+    let length = out.len() - start;
+    varint(length as u64, out);
+    // The length goes before the message.
+    out[start..].rotate_left(length);
+}
+
 fn number(field: u8, value: u64, out: &mut Vec<u8>) {
     out.push(field << 3 | VARINT);
     varint(value, out);
@@ -185,6 +233,16 @@ mod tests {
         assert_eq!(field(&mut rest).expect("a flag"), (7, Field::Number(1)));
         assert!(rest.is_empty());
         assert!(field(&mut &out[..100]).is_err());
+    }
+
+    #[test]
+    fn a_nested_message_is_a_field_of_bytes() {
+        let mut inner = Vec::new();
+        put(b"key", &[7; 200], &mut inner);
+        let mut out = Vec::new();
+        number(1, 5, &mut out);
+        nested(2, &mut out, |request| put(b"key", &[7; 200], request));
+        assert_eq!(find(&out, 2), Some(Field::Bytes(&inner)));
     }
 
     #[test]

@@ -397,6 +397,10 @@ impl Wire for Connection {
                 etcd::put(key, value, &mut message);
                 etcd::PUT
             }
+            Operation::Update { key, value, revision } => {
+                etcd::update(key, value, revision, &mut message);
+                etcd::TXN
+            }
             Operation::Get { key, serializable } => {
                 etcd::range(key, serializable, &mut message);
                 etcd::RANGE

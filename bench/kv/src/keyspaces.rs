@@ -47,7 +47,7 @@ pub(crate) struct Arguments {
 /// Clients that share a connection.
 const CLIENTS_PER_CONNECTION: usize = 16;
 /// For the leaderships of new keyspaces to be evened out.
-const SETTLING: Duration = Duration::from_secs(10);
+pub(crate) const SETTLING: Duration = Duration::from_secs(10);
 /// Attempts to find ports that follow each other.
 const PORT_ATTEMPTS: usize = 100;
 
@@ -81,12 +81,7 @@ impl Cluster {
         let first = free_ports(count * NODES)?;
         let ports: Vec<u16> = (0..count).map(|at| first + (at * NODES) as u16).collect();
         for (at, port) in ports.iter().enumerate() {
-            let output = Command::new(members.program())
-                .args(["--endpoint", &members.peers()[0], "kv", "keyspace", "create"])
-                .args([&format!("bench{at}"), "--port", &port.to_string()])
-                .output()?;
-            let error = String::from_utf8_lossy(&output.stderr);
-            ensure!(output.status.success(), "a keyspace is not created: {error}");
+            create_keyspace(&members, &format!("bench{at}"), *port)?;
         }
         tokio::time::sleep(SETTLING).await;
         Ok(Self { members, ports })
@@ -228,8 +223,19 @@ impl Cluster {
     }
 }
 
+/// Creates a keyspace. The first member serves it at `port`, and the others at those that follow.
+pub(crate) fn create_keyspace(members: &Members, name: &str, port: u16) -> Result<()> {
+    let output = Command::new(members.program())
+        .args(["--endpoint", &members.peers()[0], "kv", "keyspace", "create"])
+        .args([name, "--port", &port.to_string()])
+        .output()?;
+    let error = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "a keyspace is not created: {error}");
+    Ok(())
+}
+
 /// The first of some ports in a row that nobody uses now.
-fn free_ports(count: usize) -> Result<u16> {
+pub(crate) fn free_ports(count: usize) -> Result<u16> {
     for address in (0..PORT_ATTEMPTS).flat_map(|_| free_addresses(1)).flatten() {
         let first: u16 = address.rsplit_once(':').context("a port")?.1.parse()?;
         let Some(end) = first.checked_add(count as u16) else { continue };
@@ -240,7 +246,8 @@ fn free_ports(count: usize) -> Result<u16> {
     bail!("no {count} ports in a row are free")
 }
 
-fn get(address: &str, path: &str) -> Result<String> {
+/// Asks for a page over HTTP, and gives the whole response.
+pub(crate) fn get(address: &str, path: &str) -> Result<String> {
     let mut socket = TcpStream::connect(address)?;
     write!(socket, "GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n")?;
     let mut page = String::new();

@@ -1,5 +1,6 @@
 //! Clients with operations under way: closed loops, and arrivals at a rate.
 
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
@@ -9,6 +10,7 @@ use onefold_bench_common::turns::Turns;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
+use crate::etcd;
 use crate::wire::{Operation, Wire};
 
 /// Bytes of a key: its number in decimal digits.
@@ -26,6 +28,8 @@ const FILLING_PAUSE: Duration = Duration::from_secs(2);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
     Put,
+    /// Compare-and-put of one key after the other. A comparison that fails counts as a failure.
+    Update,
     Get {
         serializable: bool,
     },
@@ -39,6 +43,7 @@ pub(crate) enum Action {
 enum What {
     Create,
     Put,
+    Update,
     Get { serializable: bool },
 }
 
@@ -93,6 +98,12 @@ struct Clients {
     is_whole: Vec<bool>,
     /// The key of each client's operation.
     keys: Vec<u32>,
+    /// Each client's operation.
+    whats: Vec<What>,
+    /// When each key was last written. Empty unless keys are updated.
+    revisions: Vec<u64>,
+    /// The keys in the order of their next updates, so that no two clients have the same one.
+    update_order: VecDeque<u32>,
     failed: u64,
     failures_max: u64,
     failed_keys: Vec<u32>,
@@ -109,11 +120,26 @@ impl Clients {
             answer_bytes_min: vec![0; count],
             is_whole: vec![false; count],
             keys: vec![0; count],
+            whats: vec![What::Put; count],
+            revisions: Vec::new(),
+            update_order: VecDeque::new(),
             failed: 0,
             failures_max: FAILURES_MAX,
             failed_keys: Vec::new(),
             last_answer: Instant::now(),
         }
+    }
+
+    /// Clients that know what an action needs of the servers' keys.
+    fn prepared<W: Wire>(fleet: &mut Fleet<W>, load: Load, action: Action) -> Result<Self> {
+        let mut clients = Self::new(load.clients, load.value_bytes);
+        if action == Action::Update {
+            ensure!(load.keys as usize >= load.clients, "updates need a key for each client");
+            clients.revisions = vec![0; load.keys as usize];
+            clients.update_order = scattered(load.keys).collect();
+            clients.visit(fleet, 0..load.keys, What::Get { serializable: false })?;
+        }
+        Ok(clients)
     }
 
     fn are_busy(&self) -> bool {
@@ -128,12 +154,19 @@ impl Clients {
         begun: Instant,
         operation: impl FnOnce(&mut SmallRng, &mut [u8]) -> Next,
     ) -> Result<()> {
-        let next = operation(&mut self.random, &mut self.value);
+        let mut next = operation(&mut self.random, &mut self.value);
+        if next.what == What::Update {
+            next.key = self.update_order.pop_front().expect("there is a key for each client");
+        }
         self.keys[client] = next.key;
+        self.whats[client] = next.what;
         let (key, value) = (&key(next.key), self.value.as_slice());
         let operation = match next.what {
             What::Create => Operation::Create { key, value },
             What::Put => Operation::Put { key, value },
+            What::Update => {
+                Operation::Update { key, value, revision: self.revisions[next.key as usize] }
+            }
             What::Get { serializable } => Operation::Get { key, serializable },
         };
         self.begun[client] = begun;
@@ -144,8 +177,8 @@ impl Clients {
         fleet.wire(link).request(client as u32, operation)
     }
 
-    /// Writes these keys with random values, and waits for all answers.
-    fn write<W: Wire>(
+    /// Reads these keys, or writes them with random values, and waits for all answers.
+    fn visit<W: Wire>(
         &mut self,
         fleet: &mut Fleet<W>,
         mut keys: impl Iterator<Item = u32>,
@@ -181,6 +214,16 @@ impl Clients {
             match event {
                 Event::Message(message) => {
                     self.is_whole[client] = message.len() >= self.answer_bytes_min[client];
+                    if let Some(known) = self.revisions.get_mut(self.keys[client] as usize) {
+                        let is_update = self.whats[client] == What::Update;
+                        let revision = if is_update {
+                            etcd::updated_at(message)
+                        } else {
+                            etcd::mod_revision(message)
+                        };
+                        self.is_whole[client] &= revision.is_some();
+                        *known = revision.unwrap_or(*known);
+                    }
                 }
                 Event::End { succeeded } => {
                     self.last_answer = Instant::now();
@@ -190,6 +233,9 @@ impl Clients {
                     } else {
                         self.failed += 1;
                         self.failed_keys.push(self.keys[client]);
+                    }
+                    if self.whats[client] == What::Update {
+                        self.update_order.push_back(self.keys[client]);
                     }
                     self.idle.push(client);
                 }
@@ -212,7 +258,7 @@ impl Clients {
 pub(crate) fn fill<W: Wire>(fleet: &mut Fleet<W>, load: Load) -> Result<()> {
     let mut clients = Clients::new(load.clients, load.value_bytes);
     clients.failures_max = u64::from(load.keys);
-    clients.write(fleet, scattered(load.keys), What::Create)?;
+    clients.visit(fleet, scattered(load.keys), What::Create)?;
     for pass in 0..FILLING_PASSES_MAX {
         let failed = std::mem::take(&mut clients.failed_keys);
         if failed.is_empty() {
@@ -222,7 +268,7 @@ pub(crate) fn fill<W: Wire>(fleet: &mut Fleet<W>, load: Load) -> Result<()> {
         let what = if pass % 2 == 0 { What::Put } else { What::Create };
         std::thread::sleep(FILLING_PAUSE);
         clients.last_answer = Instant::now();
-        clients.write(fleet, failed.into_iter(), what)?;
+        clients.visit(fleet, failed.into_iter(), what)?;
     }
     let failed = clients.failed_keys.len();
     ensure!(failed == 0, "{failed} of {} keys could not be written", load.keys);
@@ -254,7 +300,7 @@ pub(crate) fn closed_loop<W: Wire>(
     action: Action,
     server_cpu: impl Fn() -> Result<Duration>,
 ) -> Result<Outcome> {
-    let mut clients = Clients::new(load.clients, load.value_bytes);
+    let mut clients = Clients::prepared(fleet, load, action)?;
     measure(fleet, &mut clients, load, server_cpu, |fleet, clients, end, on_success| {
         while Instant::now() < end {
             while let Some(client) = clients.idle.pop() {
@@ -280,7 +326,7 @@ pub(crate) fn open_loop<W: Wire>(
     per_second: f64,
     server_cpu: impl Fn() -> Result<Duration>,
 ) -> Result<Outcome> {
-    let mut clients = Clients::new(load.clients, load.value_bytes);
+    let mut clients = Clients::prepared(fleet, load, action)?;
     let mut due = Instant::now();
     measure(fleet, &mut clients, load, server_cpu, |fleet, clients, end, on_success| {
         loop {
@@ -332,13 +378,14 @@ impl Action {
         move |random, value| {
             let what = match self {
                 Self::Put => What::Put,
+                Self::Update => What::Update,
                 Self::Get { serializable } => What::Get { serializable },
                 Self::Mixed { get_percent } if random.random_ratio(get_percent, 100) => {
                     What::Get { serializable: false }
                 }
                 Self::Mixed { .. } => What::Put,
             };
-            if what == What::Put {
+            if matches!(what, What::Put | What::Update) {
                 // Incompressible, as a disk must not win by compressing.
                 random.fill(value);
             }

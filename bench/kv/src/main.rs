@@ -11,6 +11,7 @@ mod lists;
 mod load;
 mod memory;
 mod points;
+mod relayed;
 mod watch;
 mod wire;
 mod zookeeper;
@@ -23,6 +24,8 @@ use clap::Parser;
 enum Program {
     /// Puts: throughput, latency and CPU time.
     Puts(points::Arguments),
+    /// Kubernetes' compare-and-put, as fast as answers come and at offered rates.
+    Updates(points::UpdateArguments),
     /// Ranges of one key, linearizable and serializable.
     Ranges(points::Arguments),
     /// Linearizable ranges and puts at once.
@@ -33,6 +36,8 @@ enum Program {
     Watch(watch::Arguments),
     /// Puts into many keyspaces at once, and how much a flooded one disturbs another.
     Keyspaces(keyspaces::Arguments),
+    /// Writes, events and idle watches at a node without a replica, and at one with.
+    Relayed(relayed::Arguments),
     /// Keep-alives of many leases.
     Lease(lease::Arguments),
     /// Lists of large objects in pages, as Kubernetes makes them.
@@ -52,11 +57,13 @@ fn main() -> Result<()> {
     let run = async {
         match program {
             Program::Puts(arguments) => points::puts(arguments).await,
+            Program::Updates(arguments) => points::updates(arguments).await,
             Program::Ranges(arguments) => points::ranges(arguments).await,
             Program::Mixed(arguments) => points::mixed(arguments).await,
             Program::Offered(arguments) => points::offered(arguments).await,
             Program::Watch(arguments) => watch::run(arguments).await,
             Program::Keyspaces(arguments) => keyspaces::run(arguments).await,
+            Program::Relayed(arguments) => relayed::run(arguments).await,
             Program::Lease(arguments) => lease::run(arguments).await,
             Program::Lists(arguments) => lists::run(arguments).await,
             Program::Memory(arguments) => memory::run(arguments).await,

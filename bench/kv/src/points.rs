@@ -44,6 +44,17 @@ pub(crate) struct OfferedArguments {
     rates: Vec<f64>,
 }
 
+#[derive(Args)]
+#[command(mut_arg("keys", |keys| keys.default_value("10000")))]
+#[command(mut_arg("bytes", |bytes| bytes.default_value("600")))]
+pub(crate) struct UpdateArguments {
+    #[command(flatten)]
+    common: Arguments,
+    /// Operations a second that are offered after the closed loops, one table each.
+    #[arg(long, value_delimiter = ',', default_value = "2500", value_parser = positive)]
+    rates: Vec<f64>,
+}
+
 /// Clients that write the keys before anything is measured.
 const FILLING_CLIENTS: usize = 512;
 /// Operations that may be under way at an offered rate.
@@ -73,6 +84,14 @@ pub(crate) async fn puts(arguments: Arguments) -> Result<()> {
     closed_loops(&arguments, &[1, 64, 256, 1000], &[("put", Action::Put)]).await
 }
 
+/// Measures compare-and-put: first in closed loops, then at offered rates.
+pub(crate) async fn updates(arguments: UpdateArguments) -> Result<()> {
+    let name = "compare-and-put";
+    let mut rows = closed_rows(&arguments.common, &[1, 256], &[(name, Action::Update)]);
+    rows.extend(offered_rows(name, Action::Update, OFFERED_CLIENTS, &arguments.rates));
+    run(&arguments.common, rows).await
+}
+
 /// Measures ranges of one key: first linearizable, then serializable.
 pub(crate) async fn ranges(arguments: Arguments) -> Result<()> {
     let actions = [("linearizable range", LINEARIZABLE), ("serializable range", SERIALIZABLE)];
@@ -91,14 +110,19 @@ pub(crate) async fn offered(arguments: OfferedArguments) -> Result<()> {
     let clients = arguments.common.clients.first().copied().unwrap_or(OFFERED_CLIENTS);
     let mut rows = Vec::new();
     for (name, action) in [("put", Action::Put), ("linearizable range", LINEARIZABLE)] {
-        rows.extend(arguments.rates.iter().map(|&rate| Row {
-            title: format!("{name}, {rate} offered per s"),
-            action,
-            clients,
-            per_second: Some(rate),
-        }));
+        rows.extend(offered_rows(name, action, clients, &arguments.rates));
     }
     run(&arguments.common, rows).await
+}
+
+fn offered_rows(name: &str, action: Action, clients: usize, rates: &[f64]) -> Vec<Row> {
+    let row = |&rate: &f64| Row {
+        title: format!("{name}, {rate} offered per s"),
+        action,
+        clients,
+        per_second: Some(rate),
+    };
+    rates.iter().map(row).collect()
 }
 
 async fn closed_loops(
@@ -106,6 +130,10 @@ async fn closed_loops(
     clients: &[usize],
     actions: &[(&str, Action)],
 ) -> Result<()> {
+    run(arguments, closed_rows(arguments, clients, actions)).await
+}
+
+fn closed_rows(arguments: &Arguments, clients: &[usize], actions: &[(&str, Action)]) -> Vec<Row> {
     let clients = if arguments.clients.is_empty() { clients } else { &arguments.clients };
     let mut rows = Vec::new();
     for &(name, action) in actions {
@@ -116,7 +144,7 @@ async fn closed_loops(
             per_second: None,
         }));
     }
-    run(arguments, rows).await
+    rows
 }
 
 async fn run(arguments: &Arguments, rows: Vec<Row>) -> Result<()> {
@@ -130,7 +158,10 @@ async fn run(arguments: &Arguments, rows: Vec<Row>) -> Result<()> {
     limits::print(&arguments.servers.data_dir)?;
     let has_floor = rows.iter().all(|row| row.action == Action::Put && row.per_second.is_none());
     let floor = has_floor.then(Floor::start).transpose()?;
-    let contenders = arguments.servers.start().await?;
+    let needs_etcd_api = rows.iter().any(|row| row.action == Action::Update);
+    let servers = &arguments.servers;
+    let contenders =
+        if needs_etcd_api { servers.start_etcd_api().await? } else { servers.start().await? };
     let mut actions: Vec<Action> = rows.iter().map(|row| row.action).collect();
     actions.dedup();
     for contender in &contenders {

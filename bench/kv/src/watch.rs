@@ -41,7 +41,7 @@ pub(crate) struct Arguments {
     bytes: usize,
 }
 
-const KEY: &[u8] = b"watched!";
+const KEY: [u8; 8] = *b"watched!";
 /// The connection that puts.
 const WRITER: usize = 0;
 /// Longest wait for a watcher to exist, or for an event.
@@ -82,21 +82,89 @@ async fn turn(
     under_way: usize,
 ) -> Result<Outcome> {
     let leader = contender.members.wait_for_leader().await?;
-    let streams = watchers.div_ceil(arguments.watchers_per_stream);
+    let Arguments { watchers_per_stream: per_stream, bytes, turns, .. } = *arguments;
+    let shape = Shape { watchers, per_stream, under_way, bytes, turns };
     let addresses = contender.members.clients();
     // The writer's first, at the leader.
-    let order = (0..=streams).map(|at| addresses[(leader + at) % NODES].as_str());
-    let mut fleet = Fleet::connect(order)?;
-    let mut fan_out = FanOut::new(watchers, arguments.bytes);
-    fan_out.watch(&mut fleet, arguments.watchers_per_stream)?;
-    fan_out.run(&mut fleet, under_way, Instant::now() + arguments.turns.warm_up())?;
+    let order = (0..=shape.streams()).map(|at| addresses[(leader + at) % NODES].as_str());
+    measure(Fleet::connect(order)?, shape, || contender.members.cpu_time())
+}
+
+/// The load of one turn.
+#[derive(Clone, Copy)]
+pub(crate) struct Shape {
+    pub(crate) watchers: usize,
+    /// Watchers on one stream.
+    pub(crate) per_stream: usize,
+    /// Puts that are kept under way.
+    pub(crate) under_way: usize,
+    /// Of a value.
+    pub(crate) bytes: usize,
+    pub(crate) turns: Turns,
+}
+
+impl Shape {
+    pub(crate) fn streams(self) -> usize {
+        self.watchers.div_ceil(self.per_stream)
+    }
+}
+
+/// One turn. The first connection is the writer's, and each further one gets a stream.
+pub(crate) fn measure(
+    mut fleet: Fleet<Connection>,
+    shape: Shape,
+    server_cpu: impl Fn() -> Result<Duration>,
+) -> Result<Outcome> {
+    create_watchers(&mut fleet, WRITER + 1, shape.watchers, shape.per_stream, |_| KEY)?;
+    let mut fan_out = FanOut::new(shape);
+    fan_out.run(&mut fleet, shape.under_way, Instant::now() + shape.turns.warm_up())?;
     fan_out.events = 0;
     fan_out.micros.clear();
-    let meter = Meter::start(|| contender.members.cpu_time())?;
-    fan_out.run(&mut fleet, under_way, meter.started() + arguments.turns.duration())?;
+    let meter = Meter::start(server_cpu)?;
+    fan_out.run(&mut fleet, shape.under_way, meter.started() + shape.turns.duration())?;
     let outcome = meter.stop(fan_out.micros)?;
     // Counted are events, of which each put makes as many as there are watchers.
     Ok(Outcome { done: fan_out.events, ..outcome })
+}
+
+/// Creates watchers on a stream of each connection from `first_link` on, and waits until the servers confirm them.
+pub(crate) fn create_watchers(
+    fleet: &mut Fleet<Connection>,
+    first_link: usize,
+    watchers: usize,
+    per_stream: usize,
+    key_of: impl Fn(usize) -> [u8; 8],
+) -> Result<()> {
+    let mut message = Vec::new();
+    for watcher in 0..watchers {
+        let link = first_link + watcher / per_stream;
+        let number = watcher % per_stream;
+        message.clear();
+        // Numbers start at 1, for 0 leaves the choice to the server.
+        etcd::watch_create(&key_of(watcher), number as u64 + 1, &mut message);
+        let connection = fleet.wire(link);
+        if number == 0 {
+            connection.start(link as u32, Call::Stream, etcd::WATCH, &message)?;
+        } else {
+            connection.send(link as u32, &message);
+        }
+    }
+    let (start, mut created, mut broken) = (Instant::now(), 0, None);
+    while created < watchers {
+        ensure!(start.elapsed() < PATIENCE, "{created} watchers within {PATIENCE:?}");
+        fleet.turn(TURN_MAX, &mut |_, _, event| match event {
+            Event::Message(message) => match etcd::watch_response(message) {
+                Ok(response) if response.is_created => created += 1,
+                Ok(_) => broken = Some("a watcher was refused".to_owned()),
+                Err(error) => broken = Some(error.to_string()),
+            },
+            Event::End { .. } => broken = Some("a watch stream ended".to_owned()),
+        })?;
+        if let Some(broken) = broken {
+            bail!(broken);
+        }
+    }
+    Ok(())
 }
 
 /// A put on its way to the watchers.
@@ -123,54 +191,19 @@ struct FanOut {
 }
 
 impl FanOut {
-    fn new(watchers: usize, value_bytes: usize) -> Self {
+    fn new(shape: Shape) -> Self {
+        let watchers = shape.watchers;
         Self {
             watchers,
             random: SmallRng::seed_from_u64(watchers as u64),
-            value: vec![0; value_bytes],
+            value: vec![0; shape.bytes],
             puts: VecDeque::new(),
             over: 0,
-            came: Vec::new(),
+            came: vec![vec![0; shape.per_stream]; shape.streams()],
             events: 0,
             micros: Vec::new(),
             last_event: Instant::now(),
         }
-    }
-
-    /// Creates all watchers and waits until the servers confirm them.
-    fn watch(&mut self, fleet: &mut Fleet<Connection>, per_stream: usize) -> Result<()> {
-        let mut message = Vec::new();
-        for link in 1..fleet.len() {
-            let watchers = per_stream.min(self.watchers - (link - 1) * per_stream);
-            self.came.push(vec![0; watchers]);
-            for number in 0..watchers {
-                message.clear();
-                // Numbers start at 1, for 0 leaves the choice to the server.
-                etcd::watch_create(KEY, number as u64 + 1, &mut message);
-                let connection = fleet.wire(link);
-                if number == 0 {
-                    connection.start(link as u32, Call::Stream, etcd::WATCH, &message)?;
-                } else {
-                    connection.send(link as u32, &message);
-                }
-            }
-        }
-        let (start, mut created, mut broken) = (Instant::now(), 0, None);
-        while created < self.watchers {
-            ensure!(start.elapsed() < PATIENCE, "{created} watchers within {PATIENCE:?}");
-            fleet.turn(TURN_MAX, &mut |_, _, event| match event {
-                Event::Message(message) => match etcd::watch_response(message) {
-                    Ok(response) if response.is_created => created += 1,
-                    Ok(_) => broken = Some("a watcher was refused".to_owned()),
-                    Err(error) => broken = Some(error.to_string()),
-                },
-                Event::End { .. } => broken = Some("a watch stream ended".to_owned()),
-            })?;
-            if let Some(broken) = broken {
-                bail!(broken);
-            }
-        }
-        Ok(())
     }
 
     /// Keeps puts under way until a time.
@@ -179,7 +212,7 @@ impl FanOut {
             while self.puts.len() < under_way {
                 self.random.fill(self.value.as_mut_slice());
                 self.puts.push_back(Put { begun: Instant::now(), reached: 0 });
-                let put = Operation::Put { key: KEY, value: &self.value };
+                let put = Operation::Put { key: &KEY, value: &self.value };
                 fleet.wire(WRITER).request(0, put)?;
             }
             let mut broken = Ok(());

@@ -175,6 +175,7 @@ impl Wire for Session {
                     out.extend(ANY_VERSION.to_be_bytes());
                 });
             }
+            Operation::Update { .. } => anyhow::bail!("ZooKeeper has no revisions to compare"),
             Operation::Get { key, serializable } => {
                 if !serializable {
                     self.send(operation::SYNC, Awaited::Sync, |out| path(key, out));
