@@ -15,6 +15,7 @@ use super::LocalKv;
 use super::requests::CATCH_UP_MAX;
 use super::watcher::LocalWatcher;
 use crate::limits::{REQUEST_TIMEOUT, WATCH_WAIT_MAX};
+use crate::remote::LARGE_ANSWER_BYTES_MAX;
 use crate::remote::methods::LeftHere;
 use crate::{
     Auth, Caller, CompactRequest, CompactResponse, DeleteRangeRequest, DeleteRangeResponse, Export,
@@ -32,9 +33,6 @@ const STREAM_BATCH_BYTES: usize = 64 << 10;
 /// Bytes of keys and values up to which an answer is small: a larger one is read a second time. Kubernetes lists
 /// in pages of 500 objects.
 const SMALL_ANSWER_BYTES_MAX: usize = 16 << 20;
-
-/// Most bytes of keys and values in an answer.
-pub(crate) const LARGE_ANSWER_BYTES_MAX: usize = 512 << 20;
 
 #[async_trait]
 impl Kv for LocalKv {

@@ -48,7 +48,6 @@ use feed::Shared;
 use renewals::Renewals;
 
 pub use feed::Feed;
-pub(crate) use kv::LARGE_ANSWER_BYTES_MAX;
 pub use scratch::{LoggedChange, ScratchStore};
 pub use standing::Standing;
 

@@ -9,13 +9,13 @@ use onefold_transport::{AnyNode, Attempts, Class, Method, Peers, Persistence, Se
 use onefold_types::{GroupId, Revision};
 use tokio::sync::Semaphore;
 
-use super::error_of_call;
 use super::methods::{
     AskAuth, At, Authenticate, ChangeAuth, Compact, DeleteRange, Hash, Identify, Import,
     LeaseGrant, LeaseKeepAlive, LeaseRevoke, LeaseTimeToLive, Leases, Once, Part, Poll, Put, Range,
     Status, Txn,
 };
 use super::watcher::PollWatcher;
+use super::{error_of_call, large_txn};
 use crate::limits::{REQUEST_TIMEOUT, WATCH_WAIT_MAX};
 use crate::{
     Auth, AuthAnswer, AuthChange, AuthQuery, AuthToken, Caller, CompactRequest, CompactResponse,
@@ -212,7 +212,15 @@ impl Kv for RemoteKv {
     }
 
     async fn txn(&self, request: TxnRequest) -> Result<TxnResponse, KvError> {
-        self.once::<Txn, _>(request).await
+        if !request.is_read_only() {
+            return self.once::<Txn, _>(request).await;
+        }
+        match self.once::<Txn, _>(request.clone()).await {
+            Err(KvError::AnswerTooLarge) => {}
+            answer => return answer,
+        }
+        let run_outline = || self.once::<Txn, _>(large_txn::outline(&request));
+        Box::pin(large_txn::read(self, &request, run_outline)).await
     }
 
     async fn compact(&self, request: CompactRequest) -> Result<CompactResponse, KvError> {

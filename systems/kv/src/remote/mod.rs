@@ -1,6 +1,7 @@
 //! The store from outside: the methods that carry it, and their client.
 
 mod client;
+mod large_txn;
 pub mod methods;
 mod watcher;
 
@@ -9,6 +10,8 @@ use onefold_transport::{CallError, RemoteCode};
 use crate::KvError;
 
 pub use client::RemoteKv;
+#[cfg(feature = "node")]
+pub(crate) use large_txn::LARGE_ANSWER_BYTES_MAX;
 
 /// The store's error behind a call that failed.
 pub(crate) fn error_of_call(error: CallError) -> KvError {

@@ -141,6 +141,38 @@ async fn a_range_larger_than_a_frame_reaches_a_client_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transaction_that_reads_more_than_a_frame_answers_a_client_as_it_does_on_the_node() {
+    let cluster = Cluster::start(1).await;
+    let kv = cluster.any();
+    let before = put(&kv, "small", "before").await;
+    for number in 0..10_u8 {
+        kv.put(PutRequest::new(format!("big/{number}"), vec![number; 1 << 20]))
+            .await
+            .expect("it is put");
+    }
+    put(&kv, "small", "after").await;
+    let big = || RangeRequest::prefix("big/");
+    let inner = vec![
+        Operation::Range(RangeRequest { limit: 9, ..big() }),
+        Operation::Range(RangeRequest { count_only: true, ..big() }),
+    ];
+    let request = TxnRequest {
+        compare: vec![Compare::absent("small")],
+        success: vec![Operation::Range(RangeRequest::key("small"))],
+        failure: vec![
+            Operation::Range(RangeRequest { revision: before, ..RangeRequest::key("small") }),
+            Operation::Txn(TxnRequest { success: inner, ..TxnRequest::default() }),
+        ],
+    };
+    let expected = cluster.kv(cluster.running()[0]).txn(request.clone()).await.expect("it is read");
+    let response = kv.txn(request).await.expect("it is read");
+    assert!(!response.succeeded);
+    // A failure is not to print megabytes.
+    let is_same = response == expected;
+    assert!(is_same, "the client has another answer than the node");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_serializable_read_needs_no_majority() {
     let mut cluster = Cluster::start(3).await;
     let kv = cluster.kv(cluster.leader().await);

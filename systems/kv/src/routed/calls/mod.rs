@@ -38,7 +38,7 @@ use self::ranking::{Choice, Ranking};
 use self::tour::Attempt;
 pub(super) use self::tour::LONG_ATTEMPT_TIMEOUT;
 use super::route::{Route, Routes};
-use crate::local::LARGE_ANSWER_BYTES_MAX;
+use crate::remote::LARGE_ANSWER_BYTES_MAX;
 use crate::remote::error_of_call;
 use crate::remote::methods::{At, Range};
 use crate::{Caller, Header, KvError, LocalKv, RangeRequest, RemoteKv, Standing};
