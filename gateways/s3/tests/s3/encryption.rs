@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::TryStreamExt;
-use onefold_files::{Content, FileInfo, FileSystem};
+use onefold_files::{Content, FileInfo};
 use s3s::crypto::{Checksum as _, Md5, Sha1, Sha256};
 
 use crate::client::{Request, hex};

@@ -1,4 +1,4 @@
-//! The S3 API on a real listener over a file system in memory, driven with raw, signed requests.
+//! The S3 API on a real listener over a file system in memory or that of `relay`, driven with raw, signed requests.
 #![allow(clippy::unwrap_used, missing_docs)]
 
 mod accounts;
@@ -22,6 +22,7 @@ mod objects;
 mod policies;
 mod proxies;
 mod relaxed;
+mod relay;
 mod server;
 mod shares;
 mod signature_v2;

@@ -1,15 +1,18 @@
-//! A server for one test.
+//! A server for one test. With `ONEFOLD_TEST_THROUGH=relay` it runs on a node without a replica.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use onefold_files::VersionedFiles;
 use onefold_files::testing::MemoryFiles;
+use onefold_kv::testing::is_through_relay;
 use onefold_s3::{AccessKeys, Account, Config, KeysUnavailable, Secret, serve};
 use tokio::net::TcpListener;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::client::Client;
+use crate::relay::Nodes;
 
 pub(crate) const ACCESS_KEY: &str = "onefold";
 pub(crate) const SECRET_KEY: &str = "onefold-secret";
@@ -51,8 +54,9 @@ impl AccessKeys for Keys {
 
 pub(crate) struct Server {
     pub(crate) address: SocketAddr,
-    pub(crate) files: Arc<MemoryFiles>,
+    pub(crate) files: Arc<dyn VersionedFiles>,
     _shutdown: DropGuard,
+    _nodes: Option<Nodes>,
 }
 
 impl Server {
@@ -70,10 +74,12 @@ impl Server {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let shutdown = CancellationToken::new();
-        let files = Arc::new(MemoryFiles::new());
-        let served = Arc::clone(&files);
+        let nodes = if is_through_relay() { Some(Box::pin(Nodes::start()).await) } else { None };
+        let in_memory = || -> Arc<dyn VersionedFiles> { Arc::new(MemoryFiles::new()) };
+        let files = nodes.as_ref().map_or_else(in_memory, Nodes::files);
+        let served = nodes.as_ref().map_or_else(|| Arc::clone(&files), Nodes::for_gateway);
         tokio::spawn(serve(listener.into(), served, Arc::new(Keys), config, shutdown.clone()));
-        Self { address, files, _shutdown: shutdown.drop_guard() }
+        Self { address, files, _shutdown: shutdown.drop_guard(), _nodes: nodes }
     }
 
     pub(crate) fn client(&self) -> Client {
