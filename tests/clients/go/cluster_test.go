@@ -13,7 +13,7 @@ import (
 func TestMembers(t *testing.T) {
 	client, ctx := connect(t), limited(t)
 	members := must(client.MemberList(ctx))(t).Members
-	equal(t, "the members", len(members), 3)
+	equal(t, "the members", len(members), size)
 	for _, member := range members {
 		equal(t, "its URLs", len(member.ClientURLs) == 1 && len(member.PeerURLs) == 1 && member.Name != "", true)
 		equal(t, "a learner", member.IsLearner, false)
@@ -34,12 +34,12 @@ func TestMembers(t *testing.T) {
 	fails(t, err, rpctypes.ErrMemberNotLearner)
 
 	added := must(client.MemberAddAsLearner(ctx, []string{"http://" + unusedAddress(t)}))(t)
-	equal(t, "the members and the new one", len(added.Members), 4)
+	equal(t, "the members and the new one", len(added.Members), size+1)
 	equal(t, "a learner", added.Member.IsLearner, true)
 	_, err = client.MemberPromote(ctx, added.Member.ID)
 	fails(t, err, rpctypes.ErrMemberLearnerNotReady)
 	removed := must(client.MemberRemove(ctx, added.Member.ID))(t)
-	equal(t, "the members without it", len(removed.Members), 3)
+	equal(t, "the members without it", len(removed.Members), size)
 }
 
 // An address beside the cluster's own that nobody listens at.
@@ -52,7 +52,7 @@ func unusedAddress(t *testing.T) string {
 func TestEndpointsAreFoundFromTheMembers(t *testing.T) {
 	client, ctx := connectWith(t, clientv3.Config{Endpoints: addresses()[:1]}), limited(t)
 	check(t, client.Sync(ctx))
-	equal(t, "the endpoints", len(client.Endpoints()), 3)
+	equal(t, "the endpoints", len(client.Endpoints()), size)
 	put(t, client, "sync", "1")
 }
 

@@ -31,7 +31,11 @@ type node struct {
 	Etcd string `json:"etcd"`
 }
 
+// The nodes that the clients talk to: the last three, which in a larger cluster may have no replica.
 var nodes []node
+
+// How many nodes the cluster has.
+var size int
 
 func TestMain(m *testing.M) {
 	flag.Parse()
@@ -66,6 +70,8 @@ func readNodes() error {
 	if len(nodes) < 3 {
 		return fmt.Errorf("three nodes are needed, there are %d", len(nodes))
 	}
+	size = len(nodes)
+	nodes = nodes[size-3:]
 	return nil
 }
 

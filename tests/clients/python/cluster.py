@@ -19,8 +19,11 @@ class Cluster:
     def __init__(self, onefold, data_dir):
         self.onefold, self.data_dir = onefold, data_dir
         with open(os.path.join(data_dir, "dev.json"), encoding="utf-8") as file:
-            self.nodes = json.load(file)
-        assert len(self.nodes) >= 3, "three nodes are needed"
+            members = json.load(file)
+        assert len(members) >= 3, "three nodes are needed"
+        self.size = len(members)
+        # Clients talk to the last three, which in a larger cluster may have no replica.
+        self.nodes = members[-3:]
 
     def address(self, index):
         host, port = self.nodes[index]["etcd"].rsplit(":", 1)

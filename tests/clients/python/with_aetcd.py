@@ -135,7 +135,7 @@ async def test_locks(cluster):
 async def test_members_and_maintenance(cluster):
     async with connect(cluster) as client:
         members = [member async for member in client.members()]
-        assert len(members) == 3 and all(member.client_urls for member in members)
+        assert len(members) == cluster.size and all(member.client_urls for member in members)
         status = await client.status()
         assert status.version and status.db_size > 0
         assert status.leader.id in [member.id for member in members]

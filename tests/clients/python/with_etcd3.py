@@ -128,7 +128,7 @@ def test_locks(cluster):
 def test_members_and_maintenance(cluster):
     client = connect(cluster)
     members = list(client.members)
-    assert len(members) == 3 and all(member.client_urls for member in members)
+    assert len(members) == cluster.size and all(member.client_urls for member in members)
     status = client.status()
     assert status.version and status.db_size > 0 and status.leader.id in [m.id for m in members]
     assert client.hash() != 0

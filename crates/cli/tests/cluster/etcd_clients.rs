@@ -49,7 +49,7 @@ fn must(what: &str, command: &mut Command) {
 /// Runs a script against a cluster of its own.
 fn drive(what: &str, command: impl Fn(&Path, &Path) -> Command) {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let cluster = LocalCluster::start(folder.path(), 3);
+    let cluster = LocalCluster::start_for_clients(folder.path());
     let onefold = Path::new(crate::local_cluster::program_path());
     must(what, &mut command(onefold, &cluster.data_dir()));
     cluster.stop();
@@ -57,7 +57,7 @@ fn drive(what: &str, command: impl Fn(&Path, &Path) -> Command) {
 
 /// Runs a program with the login of a user against an encrypted cluster.
 fn drive_over_tls(program: &str) {
-    Site::of_three("").must(&format!(
+    Site::for_clients("").must(&format!(
         "onefold user add app --role client | onefold login --login app
          timeout 200 {program} app app.ca.pem $ETCD1 $ETCD2 $ETCD3 | grep encrypted"
     ));

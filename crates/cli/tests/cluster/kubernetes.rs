@@ -1,6 +1,7 @@
 //! A real kube-apiserver whose resources are spread over keyspaces, as docs/sizing.md describes it.
 
 use crate::encrypted::site::Site;
+use crate::local_cluster::free_base_port;
 
 /// `api PATH ARGUMENTS` is curl at the API server.
 const API: &str = r#"api() { curl -fsSk -m 60 -H 'Authorization: Bearer token' "https://$HTTP4/$1" "${@:2}"; }
@@ -19,14 +20,16 @@ impl Drop for ApiServer<'_> {
 #[test]
 #[ignore = "needs kube-apiserver on the PATH; docs/testing.md"]
 fn kubernetes_spreads_its_resources_over_keyspaces() {
-    let site = Site::of_three("");
-    let _server = ApiServer(&site);
+    let ports = free_base_port();
+    let mut setup = String::new();
     let [pods, events, leases] =
         [("pods", 50), ("events", 60), ("leases", 70)].map(|(name, port)| {
-            let port = site.base_port + port;
-            site.must(&format!("onefold kv keyspace create kube-{name} --port {port}"));
+            let port = ports + port;
+            setup += &format!("onefold kv keyspace create kube-{name} --port {port}\n");
             [1, 2, 3].map(|node| format!("https://127.0.0.1:{}", port + node)).join(";")
         });
+    let site = Site::for_clients(&setup);
+    let _server = ApiServer(&site);
     site.must(&format!(
         "onefold user add kube | onefold login --login kube; onefold user grant kube write:keyspace/default 'write:keyspace/kube-*'
          openssl genrsa -out accounts.key; echo token,tester,1,system:masters >tokens

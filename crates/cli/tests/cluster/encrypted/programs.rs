@@ -4,7 +4,7 @@ use super::{Site, has};
 
 #[test]
 fn boto3_and_rclone_encrypt_objects_as_a_user() {
-    let site = Site::of_three("");
+    let site = Site::for_clients("");
     site.must(
         "onefold user add ann; onefold user grant ann own:bucket/data; onefold fs mkdir /data
          onefold s3 key create --user ann --access-key ann --secret-key ann-secret",
@@ -27,7 +27,7 @@ fn boto3_and_rclone_encrypt_objects_as_a_user() {
 #[test]
 #[ignore = "needs kube-apiserver and prometheus on the PATH; docs/testing.md"]
 fn kubernetes_stores_and_prometheus_scrapes() {
-    Site::of_three("").must(
+    Site::for_clients("").must(
         r#"onefold user add kube | onefold login --login kube; onefold user grant kube write:keyspace/default
            openssl genrsa -out accounts.key; echo token,tester,1,system:masters >tokens; trap 'kill -9 $(jobs -p) || true' EXIT
            kube-apiserver --etcd-servers https://$ETCD1,https://$ETCD2,https://$ETCD3 --etcd-cafile kube.ca.pem --etcd-certfile kube \

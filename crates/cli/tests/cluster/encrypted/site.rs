@@ -6,10 +6,14 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use onefold_kv::testing::is_through_relay;
 use tempfile::TempDir;
 
 use crate::local_cluster::{TIMEOUT, free_base_port};
 use crate::readme::shell;
+
+/// The highest number that a node may have in its variables.
+const NODE_MAX: u16 = 9;
 
 /// Node 1 has the folder `n1`, the log `n1.log`, and `$PEER1`, `$ETCD1`, `$S31` and `$HTTP1`.
 pub struct Site {
@@ -30,16 +34,62 @@ impl Site {
     /// Three nodes with the cluster's own authority; their tokens stay in `token2` and `token3`.
     pub fn of_three(flags: &str) -> Self {
         let mut site = Self::new();
-        site.start(1, &format!("--tls {flags}"));
-        site.until("grep 'is ready' n1.log");
-        for node in [2, 3] {
-            site.must(&format!("onefold node invite >token{node}"));
-            site.start(node, &format!("--token $(<token{node}) {flags}"));
-            // Nodes get their numbers in the order in which they join.
-            site.until(&format!("grep 'is ready' n{node}.log"));
-        }
-        site.until("[ $(onefold node list | grep -c active) = 3 ]");
+        site.found(1, flags);
+        site.add(&[2, 3], flags);
         site
+    }
+
+    /// A cluster whose nodes 1 to 3 serve the clients of a test, after the commands `setup`. With
+    /// `ONEFOLD_TEST_THROUGH=relay` they have no replica, not even of a keyspace that `setup` creates.
+    pub fn for_clients(setup: &str) -> Self {
+        if !is_through_relay() {
+            let site = Self::of_three("");
+            site.must(setup);
+            return site;
+        }
+        // Further groups of the namespace would be spread over all nodes.
+        let flags = "--namespace-groups 0";
+        let mut site = Self::new();
+        site.found(5, flags);
+        site.add(&[6, 7, 8, 9], flags);
+        site.until_holders_are(&[1, 2, 3, 4, 5]);
+        site.must("onefold rebalance pause");
+        site.must(setup);
+        site.add(&[1, 2, 3], flags);
+        site.until_holders_are(&[1, 2, 3, 4, 5]);
+        site
+    }
+
+    fn found(&mut self, node: u16, flags: &str) {
+        self.start(node, &format!("--tls {flags}"));
+        self.until(&format!("grep 'is ready' n{node}.log"));
+    }
+
+    fn add(&mut self, nodes: &[u16], flags: &str) {
+        for &node in nodes {
+            self.must(&format!("onefold node invite >token{node}"));
+            self.start(node, &format!("--token $(<token{node}) {flags}"));
+            // Nodes get their numbers in the order in which they join.
+            self.until(&format!("grep 'is ready' n{node}.log"));
+        }
+        self.until(&format!("[ $(onefold node list | grep -c active) = {} ]", self.nodes.len()));
+    }
+
+    /// Waits until just these nodes have a replica of any group. They are named by their numbers in the cluster.
+    fn until_holders_are(&self, expected: &[u64]) {
+        let give_up = Instant::now() + TIMEOUT;
+        loop {
+            let said = self.must("onefold status --output json || true");
+            let status: serde_json::Value = serde_json::from_str(&said).unwrap_or_default();
+            let reports = status["nodes"].as_array().into_iter().flatten();
+            let holders = reports.filter(|report| !report["status"]["groups"][0].is_null());
+            let holders: Vec<u64> = holders.filter_map(|report| report["node"].as_u64()).collect();
+            if holders == expected {
+                return;
+            }
+            assert!(Instant::now() < give_up, "the replicas are on the nodes {holders:?}: {said}");
+            std::thread::sleep(Duration::from_millis(200));
+        }
     }
 
     pub fn start_command(node: u16, flags: &str) -> String {
@@ -82,7 +132,7 @@ impl Site {
         command
             .env("XDG_CONFIG_HOME", self.folder.path())
             .env("XDG_CACHE_HOME", self.folder.path());
-        for node in 1..=4 {
+        for node in 1..=NODE_MAX {
             for (name, port) in
                 ["PEER", "ETCD", "S3", "HTTP"].iter().zip(self.base_port + 10 * node..)
             {
@@ -125,7 +175,7 @@ impl Site {
 
 impl Drop for Site {
     fn drop(&mut self) {
-        for node in 1..=4 {
+        for node in 1..=NODE_MAX {
             self.kill(node);
             // Shown only if the test fails.
             if let Ok(log) = fs::read_to_string(self.folder.path().join(format!("n{node}.log"))) {

@@ -1,7 +1,8 @@
 //! What operators ask, and what happens when nodes die.
 
 use etcd_client::{
-    AlarmAction, AlarmType, DowngradeOptions, Error, GetOptions, MemberAddOptions, WatchOptions,
+    AlarmAction, AlarmType, Client, DowngradeOptions, Error, GetOptions, MemberAddOptions,
+    WatchOptions,
 };
 
 use crate::{Cluster, PATIENCE, refused};
@@ -37,7 +38,7 @@ pub async fn maintenance(cluster: &Cluster) {
 pub async fn members(cluster: &Cluster) {
     let mut client = cluster.connect().await;
     let listed = client.member_list().await.expect("listed");
-    assert_eq!(listed.members().len(), 3);
+    assert_eq!(listed.members().len(), cluster.members.len());
     let one = &listed.members()[0];
     assert!(!one.client_urls().is_empty() && !one.is_learner());
     refused(client.member_add(one.peer_urls(), None).await, "Peer URLs already exists");
@@ -52,15 +53,16 @@ pub async fn members(cluster: &Cluster) {
     let options = MemberAddOptions::new().with_is_learner();
     let added = client.member_add([url], Some(options)).await.expect("added");
     let member = added.member().expect("the new one");
-    assert!(member.is_learner() && added.member_list().len() == 4);
+    assert!(member.is_learner() && added.member_list().len() == cluster.members.len() + 1);
     let left = client.member_remove(member.id()).await.expect("removed");
-    assert_eq!(left.members().len(), 3);
+    assert_eq!(left.members().len(), cluster.members.len());
 
     // Only the leader hands over.
     let leader = client.status().await.expect("told").leader();
-    let other = cluster.nodes.iter().find(|node| node.id != leader).expect("three nodes").id;
-    let index = cluster.nodes.iter().position(|node| node.id == leader).expect("it is listed");
-    cluster.connect_to(index).await.move_leader(other).await.expect("handed over");
+    let other = cluster.members.iter().find(|node| node.id != leader).expect("three nodes").id;
+    let leader = cluster.members.iter().find(|node| node.id == leader).expect("it is listed");
+    let mut client = Client::connect([&leader.etcd], None).await.expect("the node is there");
+    client.move_leader(other).await.expect("handed over");
 }
 
 /// The nodes that the client knows are killed one after the other while it writes and watches.

@@ -17,7 +17,7 @@ use etcd_client::{Client, ConnectOptions, DeleteOptions, Error};
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// One node as `dev.json` lists it.
-#[derive(serde::Deserialize)]
+#[derive(Clone, serde::Deserialize)]
 struct Node {
     id: u64,
     etcd: String,
@@ -27,6 +27,8 @@ struct Node {
 struct Cluster {
     onefold: PathBuf,
     data_dir: PathBuf,
+    members: Vec<Node>,
+    /// Those that clients talk to: the last three, which in a larger cluster may have no replica.
     nodes: Vec<Node>,
 }
 
@@ -37,9 +39,9 @@ impl Cluster {
             panic!("usage: client ONEFOLD DATA_DIR");
         };
         let list = std::fs::read(data_dir.join("dev.json")).expect("dev.json exists");
-        let nodes: Vec<Node> = serde_json::from_slice(&list).expect("it is a list of nodes");
-        assert!(nodes.len() >= 3, "three nodes are needed");
-        Self { onefold, data_dir, nodes }
+        let members: Vec<Node> = serde_json::from_slice(&list).expect("it is a list of nodes");
+        let nodes = members.last_chunk::<3>().expect("three nodes are needed").to_vec();
+        Self { onefold, data_dir, members, nodes }
     }
 
     async fn connect_with(&self, options: Option<ConnectOptions>) -> Result<Client, Error> {
@@ -47,7 +49,7 @@ impl Cluster {
         Client::connect(endpoints, options).await
     }
 
-    /// A client that knows all nodes.
+    /// A client that knows all of `nodes`.
     async fn connect(&self) -> Client {
         self.connect_with(None).await.expect("the cluster is there")
     }
