@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use hyper::Request;
 use jiff::{SignedDuration, Timestamp};
 use onefold_admin::{Claimant, NodeInfo, NodeRemoval, NodeState, User, redeem};
@@ -17,13 +17,14 @@ use onefold_local::retry_for;
 use onefold_local::{NodeEntry, check_ports, founders_among, raise_open_files_limit};
 use onefold_security::SecurityConfig;
 use onefold_tls::{Connector, Login, NewKey, Protocol, Role, write_secret};
-use onefold_types::NodeId;
+use onefold_types::{ClusterId, NodeId};
 use parking_lot::Mutex;
 
 use crate::certificates;
 use crate::client_faults::ClientLink;
 use crate::etcd::session::Address;
 use crate::excuses::Excuses;
+use crate::foreign::ForeignCluster;
 use crate::http::{Connection, Endpoint};
 use crate::interposer::{self, Controls};
 use crate::machines::{Admission, Ending, Launch, Machines};
@@ -40,6 +41,9 @@ const REGISTRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a node that was removed is given to end by itself.
 const REMOVED_TIMEOUT: Duration = Duration::from_secs(15);
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(2);
+/// Pause between two looks at the ports where no node runs, and the time for an answer there.
+const VACANCY_INTERVAL: Duration = Duration::from_millis(500);
+const VACANCY_TIMEOUT: Duration = Duration::from_secs(3);
 const TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
 
 /// What the cluster shall be.
@@ -280,6 +284,39 @@ impl Cluster {
     /// The numbers of the members in the cluster.
     pub fn living(&self) -> BTreeSet<NodeId> {
         self.members.lock().values().copied().collect()
+    }
+
+    /// The id of the cluster, as its first member tells it.
+    pub async fn id(&self) -> anyhow::Result<ClusterId> {
+        let members = self.members();
+        let first = members.first().context("the cluster has no member")?;
+        Ok(first.client.status().await?.cluster)
+    }
+
+    /// Asks again and again who answers at the machines where no node runs. Clients go on asking there, and only
+    /// the answers of the etcd port name their cluster. Never ends.
+    pub async fn check_vacant_ports(&self, own: ClusterId, foreign: &ForeignCluster) {
+        loop {
+            tokio::time::sleep(VACANCY_INTERVAL).await;
+            let mut checks = Vec::new();
+            for node in &self.nodes {
+                checks.push(self.check_if_vacant(node, own, foreign));
+            }
+            join_all(checks).await;
+        }
+    }
+
+    async fn check_if_vacant(&self, node: &Node, own: ClusterId, foreign: &ForeignCluster) {
+        if self.machines.is_running(node.id) {
+            return;
+        }
+        let asked = tokio::time::timeout(VACANCY_TIMEOUT, node.client.status()).await;
+        // A node that has started meanwhile is for the judges.
+        if let Ok(Ok(status)) = asked
+            && !self.machines.is_running(node.id)
+        {
+            foreign.check(status.cluster.0, own.0);
+        }
     }
 
     /// The machines without a node.

@@ -17,6 +17,7 @@ use crate::plan::{Fault, Lane, Step, Victim};
 use crate::roles::{self, View};
 use crate::run::Run;
 use crate::system::System;
+use crate::workloads::neighbour;
 use crate::{client_faults, clock_faults, disk_faults, node_faults};
 
 /// How long the next fault of a process waits for nodes that are starting.
@@ -146,6 +147,10 @@ impl<'a> Injector<'a> {
             let links = &self.run.cluster.client_links;
             client_faults::inject(links, fault, hit.victim, hit.detail, lasting(&hit)).await;
             return Ok(());
+        }
+        if fault.lane() == Lane::Neighbours {
+            let hit = self.aim(fault, victim, detail).await;
+            return neighbour::flood(self.run, hit.victim, lasting(&hit)).await;
         }
         let _disturbed = self.processes.lock().await;
         if fault.is_of_machine() {

@@ -47,6 +47,11 @@ impl Endpoint {
         uri.connect_with_connector(tower::service_fn(move |_| endpoint.clone().dial())).await
     }
 
+    /// A new connection, for a client that writes HTTP by hand.
+    pub(crate) async fn stream(&self) -> io::Result<Stream> {
+        self.clone().dial().await.map(TokioIo::into_inner)
+    }
+
     async fn dial(self) -> io::Result<TokioIo<Stream>> {
         let dialling = async {
             let mut socket = TcpStream::connect(&self.address).await?;

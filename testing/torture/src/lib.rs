@@ -11,7 +11,8 @@
 //! releases   has its nodes run two releases
 //! liveness   does every system answer in time?
 //! excuses    when faults were in place for which requests may be refused
-//! workloads  for each system: its load, its probe and its judge
+//! foreign    ends a run at whose ports another cluster answers
+//! workloads  for each system: its load, its probe and its judge; also the load of a greedy `neighbour`
 //! etcd       the clients of the etcd API
 //! ledger     a service, its clients and their judge
 //! cluster    the nodes as clients reach them; joining and leaving; `certificates` that outlast wrong clocks
@@ -35,6 +36,7 @@ mod etcd;
 mod excuses;
 mod faults;
 mod findings;
+mod foreign;
 pub mod http;
 mod interposer;
 pub mod ledger;
@@ -59,6 +61,7 @@ pub mod word_count;
 mod workloads;
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
@@ -179,6 +182,7 @@ async fn torture(
         folder,
         report: Report { seed, nodes, encrypted, workloads, liveness, ..Report::default() }.into(),
         pair_losses: Mutex::default(),
+        foreign: Arc::default(),
     };
     let outcome = tokio::select! {
         outcome = run.torture() => outcome,

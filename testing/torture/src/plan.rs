@@ -88,6 +88,8 @@ pub enum Fault {
     TornCut,
     /// The same for all nodes at once.
     TornCutAll,
+    /// Another account floods the S3 port of a node with listings, small puts and slow uploads.
+    GreedyNeighbour,
     /// A node is killed and its data deleted. Only `--resize` does that.
     #[value(skip)]
     Die,
@@ -102,19 +104,21 @@ pub enum Lane {
     Disks,
     Clocks,
     Clients,
+    Neighbours,
     /// Those that come once in a round, when all others have ended.
     Trials,
 }
 
 impl Lane {
     /// Those whose faults are steps of a plan.
-    const PLANNED: [Self; 6] = [
+    const PLANNED: [Self; 7] = [
         Self::Processes,
         Self::Network,
         Self::Membership,
         Self::Disks,
         Self::Clocks,
         Self::Clients,
+        Self::Neighbours,
     ];
 }
 
@@ -194,6 +198,7 @@ impl Fault {
             Self::PullDisk | Self::FillDisk | Self::DamageDisk | Self::ReplaceDisk => Lane::Disks,
             Self::WrongClock | Self::WrongClockAll => Lane::Clocks,
             Self::ClientStall | Self::ClientCut | Self::LoseAnswers => Lane::Clients,
+            Self::GreedyNeighbour => Lane::Neighbours,
             Self::FillAll | Self::KillTolerated => Lane::Trials,
         }
     }
@@ -246,7 +251,7 @@ impl Fault {
         )
     }
 
-    /// Whether it can keep one node out for any time, and leave the others whole.
+    /// Whether it can keep one node out, or busy, for any time, and leave the others whole.
     fn can_last(self) -> bool {
         matches!(
             self,
@@ -260,6 +265,7 @@ impl Fault {
                 | Self::OneWay
                 | Self::Firewall
                 | Self::WrongClock
+                | Self::GreedyNeighbour
         ) || self.is_of_machine()
     }
 }

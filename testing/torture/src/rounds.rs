@@ -21,7 +21,7 @@ use crate::report::PlannedRound;
 use crate::resize::Resizer;
 use crate::run::{Round, Run};
 use crate::system::System;
-use crate::workloads::{self, Workload, begin_segments};
+use crate::workloads::{self, Workload, begin_segments, neighbour};
 use crate::{disk_faults, liveness, releases, roles, trials};
 use onefold_local::NODES_DEFAULT;
 use onefold_local::retry_for;
@@ -33,10 +33,14 @@ impl Run {
     /// Runs until the time is over or something is found.
     ///
     /// # Errors
-    /// When a fault cannot be done, or something cannot be judged and nothing else was found.
+    /// When a fault cannot be done, another cluster answers, or something cannot be judged and nothing else was found.
     pub async fn torture(&self) -> anyhow::Result<()> {
         let machines = &self.cluster.machines;
+        let own = retry_for(TIMEOUT, || self.cluster.id()).await?;
         let outcome = tokio::select! {
+            biased;
+            error = self.foreign.seen() => return Err(error),
+            () = self.cluster.check_vacant_ports(own, &self.foreign) => unreachable!("it never ends"),
             outcome = self.rounds() => outcome,
             ended = next_ended(machines) => {
                 self.report.lock().ended = ended;
@@ -59,6 +63,10 @@ impl Run {
         for system in &self.systems {
             let prepared = workloads::prepare(*system, self).await;
             workloads.push(prepared.with_context(|| format!("{system} cannot be set up"))?);
+        }
+        if self.faults.contains(&Fault::GreedyNeighbour) {
+            let prepared = neighbour::prepare(&self.cluster).await;
+            prepared.context("the greedy neighbour cannot be set up")?;
         }
         self.wait_until_whole("before any fault").await;
         let mut older_level = None;
@@ -180,7 +188,14 @@ impl Run {
         let began = Instant::now();
         let lane = |lane| injector.lane(lane, steps, began, began + time);
         let faults = async {
-            let lanes = [Lane::Processes, Lane::Network, Lane::Disks, Lane::Clocks, Lane::Clients];
+            let lanes = [
+                Lane::Processes,
+                Lane::Network,
+                Lane::Disks,
+                Lane::Clocks,
+                Lane::Clients,
+                Lane::Neighbours,
+            ];
             try_join_all(lanes.map(lane)).await?;
             sleep_until(began + time).await;
             liveness::check(self, workloads, &self.cluster.members(), "after all faults ended")
@@ -209,7 +224,8 @@ impl Run {
             workloads.iter().copied().filter(|it| !is_exempt(it.system())).collect();
         let lasting = async |hit: &Hit| {
             let mut others = self.cluster.members();
-            others.retain(|node| node.id != hit.victim);
+            // A node that is flooded has to serve the other accounts as well.
+            others.retain(|node| node.id != hit.victim || fault == Fault::GreedyNeighbour);
             let when = format!("during {fault} of {victim} (node {})", hit.victim);
             liveness::check(self, &asked, &others, &when).await;
         };

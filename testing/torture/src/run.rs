@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -9,6 +10,7 @@ use onefold_checker::history::Nanos;
 use parking_lot::Mutex;
 
 use crate::cluster::Cluster;
+use crate::foreign::ForeignCluster;
 use crate::plan::Fault;
 use crate::report::Report;
 use crate::system::System;
@@ -32,6 +34,7 @@ pub struct Run {
     pub report: Mutex<Report>,
     /// The times of those faults of this round that may have taken both memories of a service.
     pub pair_losses: Mutex<Vec<Range<Nanos>>>,
+    pub foreign: Arc<ForeignCluster>,
 }
 
 /// One round of a run.

@@ -18,7 +18,7 @@ const NODES_MAX: usize = 16;
 /// The first release that withstands the faults and workloads below. Its cluster does so only once the
 /// upgrade is finished.
 const HARDENED_RELEASE: Release = Release(0, 4);
-const HARDENED_FAULTS: [Fault; 7] = [
+const HARDENED_FAULTS: [Fault; 8] = [
     Fault::WrongClock,
     Fault::WrongClockAll,
     Fault::BootUnmounted,
@@ -26,6 +26,7 @@ const HARDENED_FAULTS: [Fault; 7] = [
     Fault::FillInodes,
     Fault::FillAll,
     Fault::KillTolerated,
+    Fault::GreedyNeighbour,
 ];
 const HARDENED_SYSTEMS: [System; 1] = [System::Orders];
 

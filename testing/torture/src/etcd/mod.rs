@@ -2,6 +2,7 @@
 
 mod bulk;
 mod compactor;
+mod controllers;
 mod convert;
 mod leases;
 pub mod probe;
@@ -27,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 use bulk::BulkClient;
 use compactor::Compactor;
+use controllers::Controllers;
 use leases::LeaseClient;
 use recorder::Recorder;
 use registers::{Count, RegisterClient};
@@ -39,6 +41,8 @@ const REGISTER_CLIENTS: u64 = 6;
 const TRANSFER_CLIENTS: u64 = 2;
 const LEASE_CLIENTS: u64 = 3;
 const VANISHING_CLIENTS: u64 = 2;
+/// Clients that write at the same moment. There are two such groups, one of which prefers nodes without a replica.
+const CONTROLLERS: u64 = 4;
 const SILENT_WATCHERS: u64 = 2;
 
 /// All rounds write the same large keys. Each would otherwise leave more than a megabyte.
@@ -83,7 +87,7 @@ pub struct Clients {
 
 impl Clients {
     /// Starts all clients; those that make the load rest `slowdown` times as long between requests. Some
-    /// watchers prefer the nodes `without_replica`.
+    /// writers and watchers prefer the nodes `without_replica`.
     pub fn start(
         keys: &Keys,
         seed: u64,
@@ -132,6 +136,11 @@ impl Clients {
         for _ in 0..SILENT_WATCHERS {
             let watcher = SilentWatcher { session: session(), begin };
             workload.clients.spawn(boxed(watcher.run(stop())));
+        }
+        for preferred in [&BTreeSet::new(), without_replica] {
+            let sessions = (0..CONTROLLERS).map(|_| session().preferring(preferred)).collect();
+            let controllers = Controllers::new(sessions, keys.folder('k'));
+            workload.clients.spawn(boxed(controllers.run(stop())));
         }
         let addresses = addresses.clone();
         let compactor = Compactor { session: session(), addresses, read: begin };

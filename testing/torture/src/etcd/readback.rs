@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use onefold_checker::history::{Copy, Reading, Span, WatchUpdate};
-use onefold_etcd::proto::etcdserverpb::HashKvRequest;
 use onefold_etcd::proto::etcdserverpb::kv_client::KvClient;
 use onefold_etcd::proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use onefold_etcd::proto::etcdserverpb::{HashKvRequest, ResponseHeader};
 use onefold_local::retry_for;
 use onefold_types::Revision;
 use tokio::time::timeout;
@@ -72,10 +72,15 @@ pub async fn read_history_within(
 
 /// The present revision, by all nodes' account.
 pub async fn present(address: &Address) -> anyhow::Result<Revision> {
+    Ok(revision(Some(&present_header(address).await?)))
+}
+
+/// The header of a linearizable read.
+pub async fn present_header(address: &Address) -> anyhow::Result<ResponseHeader> {
     let mut client = KvClient::new(address.connect().await?);
     let request = range_request(&Span::key("none"), None, false);
     let response = timeout(SILENCE_MAX, client.range(request)).await??.into_inner();
-    Ok(revision(response.header.as_ref()))
+    response.header.context("an answer has no header")
 }
 
 /// How many keys lie in a span now.

@@ -1,15 +1,23 @@
 //! Where everything that clients see is written down.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use onefold_checker::history::{Nanos, Operation, Reading, Watch};
+use onefold_etcd::proto::etcdserverpb::ResponseHeader;
 use onefold_types::Revision;
 use parking_lot::Mutex;
+
+use super::convert::revision;
+use crate::foreign::ForeignCluster;
 
 /// What one round of clients records.
 pub struct Recorder {
     epoch: Instant,
+    /// The id that the keyspace has in its answers.
+    cluster_id: u64,
+    foreign: Arc<ForeignCluster>,
     operations: Mutex<Vec<Operation>>,
     watches: Mutex<Vec<Watch>>,
     readings: Mutex<Vec<Reading>>,
@@ -23,9 +31,16 @@ pub struct Recorder {
 
 impl Recorder {
     /// Records what happens from a revision on; all recorders of a run share one epoch.
-    pub fn new(epoch: Instant, begin: Revision) -> Self {
+    pub fn new(
+        epoch: Instant,
+        begin: Revision,
+        cluster_id: u64,
+        foreign: Arc<ForeignCluster>,
+    ) -> Self {
         Self {
             epoch,
+            cluster_id,
+            foreign,
             operations: Mutex::default(),
             watches: Mutex::default(),
             readings: Mutex::default(),
@@ -33,6 +48,14 @@ impl Recorder {
             latest: AtomicU64::new(begin.get()),
             compacted: AtomicU64::new(begin.get()),
         }
+    }
+
+    /// The revision of an answer. One of another cluster ends the run.
+    pub fn revision_of(&self, header: Option<&ResponseHeader>) -> Revision {
+        if let Some(header) = header {
+            self.foreign.check(header.cluster_id, self.cluster_id);
+        }
+        revision(header)
     }
 
     /// The time now.

@@ -16,8 +16,8 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::convert::{
-    delete_answer, delete_request, put_answer, put_request, range_answer, range_request, revision,
-    signed, txn_answer, txn_request, unsigned,
+    delete_answer, delete_request, put_answer, put_request, range_answer, range_request, signed,
+    txn_answer, txn_request, unsigned,
 };
 use super::recorder::Recorder;
 use crate::http::Endpoint;
@@ -129,7 +129,7 @@ impl Session {
         }
         let (node, channel) = self.connected.clone()?;
         let called = self.recorder.now();
-        let answer = tokio::time::timeout(timeout, call(channel, &action)).await;
+        let answer = tokio::time::timeout(timeout, call(channel, &action, &self.recorder)).await;
         let returned = self.recorder.now();
         let outcome = match answer {
             Ok(Ok((revision, answer))) => Outcome::Answered { revision, answer },
@@ -155,44 +155,48 @@ impl Session {
     }
 }
 
-async fn call(channel: Channel, action: &Action) -> Result<(Revision, Answer), Status> {
+async fn call(
+    channel: Channel,
+    action: &Action,
+    recorder: &Recorder,
+) -> Result<(Revision, Answer), Status> {
     let mut kv = KvClient::new(channel.clone()).max_decoding_message_size(usize::MAX);
     let mut leases = LeaseClient::new(channel);
     Ok(match action {
         Action::Range { span, at, serializable } => {
             let response = kv.range(range_request(span, *at, *serializable)).await?.into_inner();
-            (revision(response.header.as_ref()), range_answer(&response))
+            (recorder.revision_of(response.header.as_ref()), range_answer(&response))
         }
         Action::Put { key, value, lease, previous } => {
             let request = put_request(key, value, *lease, *previous);
             let response = kv.put(request).await?.into_inner();
-            (revision(response.header.as_ref()), put_answer(&response))
+            (recorder.revision_of(response.header.as_ref()), put_answer(&response))
         }
         Action::Delete { span, previous } => {
             let response = kv.delete_range(delete_request(span, *previous)).await?.into_inner();
-            (revision(response.header.as_ref()), delete_answer(&response))
+            (recorder.revision_of(response.header.as_ref()), delete_answer(&response))
         }
         Action::Txn { compares, success, failure } => {
             let request = txn_request(compares, success, failure);
             let response = kv.txn(request).await?.into_inner();
-            (revision(response.header.as_ref()), txn_answer(&response))
+            (recorder.revision_of(response.header.as_ref()), txn_answer(&response))
         }
         Action::Compact { at } => {
             let request = api::CompactionRequest { revision: signed(at.get()), physical: false };
             let response = kv.compact(request).await?.into_inner();
-            (revision(response.header.as_ref()), Answer::Done)
+            (recorder.revision_of(response.header.as_ref()), Answer::Done)
         }
         Action::Grant { ttl_seconds } => {
             let request = api::LeaseGrantRequest { ttl: signed(*ttl_seconds), id: 0 };
             let response = leases.lease_grant(request).await?.into_inner();
             let (lease, ttl_seconds) = (unsigned(response.id), unsigned(response.ttl));
             let answer = Answer::Granted { lease, ttl_seconds };
-            (revision(response.header.as_ref()), answer)
+            (recorder.revision_of(response.header.as_ref()), answer)
         }
         Action::Revoke { lease } => {
             let request = api::LeaseRevokeRequest { id: signed(*lease) };
             let response = leases.lease_revoke(request).await?.into_inner();
-            (revision(response.header.as_ref()), Answer::Done)
+            (recorder.revision_of(response.header.as_ref()), Answer::Done)
         }
         Action::KeepAlive { lease } => {
             let request = api::LeaseKeepAliveRequest { id: signed(*lease) };
@@ -201,7 +205,7 @@ async fn call(channel: Channel, action: &Action) -> Result<(Revision, Answer), S
             let nothing = || Status::unavailable("the stream ended without an answer");
             let response = answers.message().await?.ok_or_else(nothing)?;
             let answer = Answer::KeptAlive { ttl_seconds: unsigned(response.ttl) };
-            (revision(response.header.as_ref()), answer)
+            (recorder.revision_of(response.header.as_ref()), answer)
         }
     })
 }

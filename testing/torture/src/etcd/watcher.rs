@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
-use super::convert::{ends, event, revision, signed, unsigned};
+use super::convert::{ends, event, signed, unsigned};
 use super::recorder::Recorder;
 use super::session::Session;
 
@@ -106,7 +106,8 @@ impl WatchStream {
 }
 
 fn message(answer: &WatchResponse, recorder: &Recorder) -> Message {
-    Message { at: recorder.now(), revision: revision(answer.header.as_ref()), news: news(answer) }
+    let revision = recorder.revision_of(answer.header.as_ref());
+    Message { at: recorder.now(), revision, news: news(answer) }
 }
 
 fn news(answer: &WatchResponse) -> WatchUpdate {

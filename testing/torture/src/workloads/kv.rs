@@ -18,7 +18,7 @@ use super::probe::at_each;
 use super::{System, Workload, create_keyspace};
 use crate::cluster::{Cluster, Node, TIMEOUT};
 use crate::etcd::probe::{watch_nothing, write_nothing};
-use crate::etcd::readback::{count, present, read_copy, read_history_within};
+use crate::etcd::readback::{count, present, present_header, read_copy, read_history_within};
 use crate::etcd::recorder::Recorder;
 use crate::etcd::session::Address;
 use crate::etcd::{Clients, Keys};
@@ -43,6 +43,8 @@ pub struct Store {
     system: System,
     /// None for the default keyspace.
     port: Option<u16>,
+    /// The id that the keyspace has in its answers.
+    cluster_id: u64,
     begin: Revision,
     base: Vec<Record>,
     /// Requests without an answer, which may still happen.
@@ -60,9 +62,19 @@ impl Store {
         }
         let members = addresses(&run.cluster.members(), port);
         let begin = latest(&members).await?;
+        let cluster_id = retry_for(TIMEOUT, || present_header(&members[0])).await?.cluster_id;
         let base = read_copy(&members[0], begin, TIMEOUT).await?.records;
         let without_replica = roles::without_replica(&run.cluster, system).await;
-        Ok(Self { system, port, begin, base, open: Vec::new(), without_replica, clients: None })
+        Ok(Self {
+            system,
+            port,
+            cluster_id,
+            begin,
+            base,
+            open: Vec::new(),
+            without_replica,
+            clients: None,
+        })
     }
 
     /// Lets the store come to rest, and reads back what it holds.
@@ -106,7 +118,9 @@ impl Workload for Store {
 
     fn start(&mut self, run: &Run, round: Round) {
         let keys = Keys::of_round(round.number);
-        let recorder = Arc::new(Recorder::new(run.cluster.epoch, self.begin));
+        let recorder =
+            Recorder::new(run.cluster.epoch, self.begin, self.cluster_id, run.foreign.clone());
+        let recorder = Arc::new(recorder);
         // Alone the clients keep all processors busy. More nodes leave less of them to each.
         let slowdown = if run.systems.len() == 1 { 1 } else { 2 * run.cluster.nodes.len() as u32 };
         let all = addresses(&run.cluster.nodes_for_clients, self.port).into();

@@ -3,6 +3,7 @@
 mod backups;
 mod jobs;
 mod kv;
+pub mod neighbour;
 mod objects;
 mod orders;
 pub mod payload;

@@ -13,6 +13,7 @@ use md5::{Digest, Md5};
 use onefold_files::limits::PART_BYTES_MIN;
 use onefold_local::{S3_ACCESS_KEY, S3_SECRET_KEY};
 use rusty_s3::{Bucket, Method, UrlStyle};
+use tokio::io::AsyncWriteExt;
 
 use crate::cluster::Node;
 use crate::excuses::Cause;
@@ -33,6 +34,10 @@ const EXCUSABLE: [(&str, Cause); 6] = [
 ];
 const DELETIONS_AT_ONCE: usize = 200;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+/// A slow upload sends a piece after each pause: 8 KB a second.
+const SLOW_PIECE: [u8; 4_000] = [b's'; 4_000];
+const SLOW_PAUSE: Duration = Duration::from_millis(500);
+const SLOW_PIECES: usize = 2_000;
 
 /// An answer that puts the blame on the request, or on a lack of room.
 #[derive(Debug)]
@@ -97,10 +102,18 @@ impl S3Client {
         Self { access_key: user.access_key.clone(), ..self }
     }
 
-    /// Creates the bucket with versions and object locks, unless its owner has done so.
+    /// Creates the bucket, unless its owner has done so.
+    pub async fn create_bucket(&mut self) -> anyhow::Result<()> {
+        self.create_bucket_with(&[]).await
+    }
+
+    /// The same with versions and object locks.
     pub async fn create_bucket_with_locks(&mut self) -> anyhow::Result<()> {
-        let headers = [("x-amz-bucket-object-lock-enabled", "true")];
-        let answer = self.send_with(Method::Put, "", &[], &headers, Bytes::new()).await?;
+        self.create_bucket_with(&[("x-amz-bucket-object-lock-enabled", "true")]).await
+    }
+
+    async fn create_bucket_with(&mut self, headers: &[(&str, &str)]) -> anyhow::Result<()> {
+        let answer = self.send_with(Method::Put, "", &[], headers, Bytes::new()).await?;
         if elements(answer.body(), "Code") == ["BucketAlreadyOwnedByYou"] {
             return Ok(());
         }
@@ -196,6 +209,23 @@ impl S3Client {
         success(self.send(Method::Put, key, &[], content).await?).map(drop)
     }
 
+    /// Sends an object of 8 MB over a quarter of an hour, and reads no answer. Fails when the node hangs up.
+    pub async fn put_slowly(&mut self, key: &str) -> anyhow::Result<()> {
+        let target = self.signed_target(Method::Put, key, &[], &[])?;
+        let host = &self.node.s3.address;
+        let length = SLOW_PIECES * SLOW_PIECE.len();
+        let head =
+            format!("PUT {target} HTTP/1.1\r\nhost: {host}\r\ncontent-length: {length}\r\n\r\n");
+        let mut stream = self.node.s3.stream().await?;
+        stream.write_all(head.as_bytes()).await?;
+        for _ in 0..SLOW_PIECES {
+            stream.write_all(&SLOW_PIECE).await?;
+            stream.flush().await?;
+            tokio::time::sleep(SLOW_PAUSE).await;
+        }
+        Ok(())
+    }
+
     /// Uploads more than [`PART_BYTES_MIN`] in two parts.
     pub async fn put_in_parts(&mut self, key: &str, mut content: Bytes) -> anyhow::Result<()> {
         let created = self.send(Method::Post, key, &[("uploads", "")], Bytes::new()).await?;
@@ -227,6 +257,11 @@ impl S3Client {
 
     pub async fn delete(&mut self, key: &str) -> anyhow::Result<()> {
         success(self.send(Method::Delete, key, &[], Bytes::new()).await?).map(drop)
+    }
+
+    /// Asks for up to 1,000 keys, and does not look at them.
+    pub async fn list_first_page(&mut self) -> anyhow::Result<()> {
+        success(self.send(Method::Get, "", &[("list-type", "2")], Bytes::new()).await?).map(drop)
     }
 
     /// The keys with this prefix, page by page.
@@ -271,6 +306,22 @@ impl S3Client {
         headers: &[(&str, &str)],
         body: Bytes,
     ) -> anyhow::Result<Response<Bytes>> {
+        let target = self.signed_target(method, key, query, headers)?;
+        let mut request = Request::builder().method(method.to_str()).uri(target);
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        self.connection.send(&self.node.s3, request, body, ANSWER_TIMEOUT).await
+    }
+
+    /// The path and the query of a request, with its signature.
+    fn signed_target(
+        &self,
+        method: Method,
+        key: &str,
+        query: &[(&str, &str)],
+        headers: &[(&str, &str)],
+    ) -> anyhow::Result<String> {
         // The scheme is not signed.
         let origin = format!("http://{}", self.node.s3.address).parse()?;
         let url = rusty_s3::signing::sign(
@@ -285,12 +336,7 @@ impl S3Client {
             query.iter().copied(),
             headers.iter().copied(),
         );
-        let target = format!("{}?{}", url.path(), url.query().unwrap_or_default());
-        let mut request = Request::builder().method(method.to_str()).uri(target);
-        for (name, value) in headers {
-            request = request.header(*name, *value);
-        }
-        self.connection.send(&self.node.s3, request, body, ANSWER_TIMEOUT).await
+        Ok(format!("{}?{}", url.path(), url.query().unwrap_or_default()))
     }
 }
 
