@@ -38,12 +38,20 @@ class Tally:
 
 class Client(ABC):
     def __init__(self, address: str) -> None:
-        host, port = address.split(":")
         self.address = address
-        self.socket = socket.create_connection((host, int(port)), SILENCE_SECONDS_MAX)
+        self.connect()
+
+    def connect(self) -> None:
+        host, port = self.address.split(":")
+        self.socket: socket.socket = socket.create_connection(
+            (host, int(port)), SILENCE_SECONDS_MAX
+        )
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.socket.setblocking(False)
         self.unsent: deque[memoryview] = deque()
+
+    def close(self) -> None:
+        self.socket.close()
 
     @abstractmethod
     def begin(self, tally: Tally) -> None:
@@ -53,11 +61,19 @@ class Client(ABC):
     def receive(self, data: memoryview, tally: Tally) -> None:
         """Counts the requests whose answers end in these bytes."""
 
+    def recover(self, tally: Tally) -> None:
+        """Goes on after the node has hung up, if that is to be expected."""
+        raise SystemExit(f"the node at {self.address} has hung up")
+
     def flush(self) -> None:
         while self.unsent:
             try:
                 sent = self.socket.sendmsg(self.unsent)
             except BlockingIOError:
+                return
+            except ConnectionError:
+                # The next read finds out, after an answer that may have come before.
+                self.unsent.clear()
                 return
             while self.unsent and len(self.unsent[0]) <= sent:
                 sent -= len(self.unsent.popleft())
@@ -69,14 +85,16 @@ class Client(ABC):
 def closed_after(clients: Sequence[Client]) -> Iterator[Sequence[Client]]:
     with ExitStack() as stack:
         for client in clients:
-            stack.enter_context(closing(client.socket))
+            stack.enter_context(closing(client))
         yield clients
 
 
-def drive(clients: Sequence[Client], seconds: float = 0, count: int = 0) -> Tally:
+def drive(
+    clients: Sequence[Client], seconds: float = 0, count: int = 0, buffer_bytes: int = 1 << 20
+) -> Tally:
     """Each client makes a request, and goes on until the time is over and so many have begun."""
     tally, until = Tally(), time.monotonic() + seconds
-    buffer = memoryview(bytearray(1 << 20))
+    buffer = memoryview(bytearray(buffer_bytes))
 
     def events(client: Client) -> int:
         client.flush()
@@ -94,10 +112,16 @@ def drive(clients: Sequence[Client], seconds: float = 0, count: int = 0) -> Tall
             for key, happened in ready:
                 client = key.data
                 if happened & selectors.EVENT_READ:
-                    length = client.socket.recv_into(buffer)
-                    if not length:
-                        raise SystemExit(f"the node at {client.address} has hung up")
-                    client.receive(buffer[:length], tally)
+                    try:
+                        length = client.socket.recv_into(buffer)
+                    except ConnectionError:
+                        length = 0
+                    if length:
+                        client.receive(buffer[:length], tally)
+                    else:
+                        selector.unregister(client.socket)
+                        client.recover(tally)
+                        selector.register(client.socket, selectors.EVENT_READ, client)
                     if (is_early or tally.begun < count) and tally.failed < FAILURES_MAX:
                         client.begin(tally)
                 selector.modify(client.socket, events(client), client)

@@ -13,7 +13,8 @@ from statistics import median
 
 import greedy
 from clients import SECRET_KEY, SILENCE_SECONDS_MAX, Putter, closed_after, drive, signed_headers
-from greedy import Load, Phase
+from coordination import Losses, counting_losses
+from greedy import Load, Phase, parse_load
 from nodes import Cluster, Node, Setup, running
 
 # Its account, its access key and its bucket.
@@ -22,7 +23,14 @@ CONTENT = bytes(1000)
 PAUSE_SECONDS = 0.02
 REQUESTS = ["get", "put", "etcd put"]
 # Large uploads are last, since they leave work behind for the disk.
-LOADS = ["listers=64", "writers=256", "slow=130", "slow=4000", "large=16"]
+LOADS = ["listers=64", "writers=256", "slow=130", "slow=4000", "sort=64", "large=16"]
+# Enough for the answer to a put. Clearing a larger buffer would count as the time of the request.
+ANSWER_BYTES = 4096
+
+
+def percentile_ms(seconds: list[float], percent: int) -> float:
+    ordered = sorted(seconds)
+    return 1000 * ordered[min(len(ordered) * percent // 100, len(ordered) - 1)]
 
 
 @dataclass
@@ -36,8 +44,7 @@ class Probes:
         return 1000 * median(self.seconds[request])
 
     def p99_ms(self, request: str) -> float:
-        ordered = sorted(self.seconds[request])
-        return 1000 * ordered[len(ordered) * 99 // 100]
+        return percentile_ms(self.seconds[request], 99)
 
 
 @dataclass(frozen=True)
@@ -48,6 +55,7 @@ class Turn:
     beside: Probes
     greedy_alone: Phase
     greedy_beside: Phase
+    losses: Losses
 
 
 def ask(
@@ -76,9 +84,12 @@ def probe(node: Node, seconds: float) -> Probes:
         requests: dict[str, Callable[[], bool]] = {
             "get": lambda: ask(node, connection, "GET", f"/{QUIET}/read"),
             "put": lambda: ask(node, connection, "PUT", f"/{QUIET}/{time.time_ns()}", CONTENT),
-            "etcd put": lambda: not drive(putters, count=1).failed,
+            "etcd put": lambda: drive(putters, count=1, buffer_bytes=ANSWER_BYTES).done == 1,
         }
-        while time.monotonic() < until:
+        # The first of each kind pays for its connection.
+        for request in requests.values():
+            probes.failed += not request()
+        while not probes.seconds or time.monotonic() < until:
             for name, request in requests.items():
                 began = time.perf_counter()
                 probes.failed += not request()
@@ -87,24 +98,30 @@ def probe(node: Node, seconds: float) -> Probes:
     return probes
 
 
-def prepare(cluster: Cluster, node: Node) -> None:
+def prepare(cluster: Cluster, node: Node, loads: list[Load]) -> None:
     key = [f"--account={QUIET}", f"--access-key={QUIET}", f"--secret-key={SECRET_KEY}"]
     cluster.run("s3", "key", "create", *key)
     with connect(node) as connection:
         has_bucket = ask(node, connection, "PUT", f"/{QUIET}")
         if not has_bucket or not ask(node, connection, "PUT", f"/{QUIET}/read", CONTENT):
             raise SystemExit("the quiet account cannot store an object")
-    greedy.prepare(node.s3)
+    greedy.prepare(node.s3, loads)
+    # A new cluster still spreads its leaderships.
+    cluster.settle()
 
 
-def measure(node: Node, load: Load, seconds: float) -> Turn:
+def measure(cluster: Cluster, node: Node, load: Load, seconds: float) -> Turn:
     idle = probe(node, seconds)
     if idle.failed:
         raise SystemExit(f"{idle.failed} requests have failed without any load")
-    with greedy.running_load(load, node.s3, seconds) as next_phase:
+    with (
+        counting_losses(node, cluster.nodes) as losses,
+        greedy.running_load(load, cluster, node, [seconds, seconds]) as next_phase,
+    ):
         alone = next_phase()
         beside = probe(node, seconds)
-        return Turn(idle, beside, alone, next_phase())
+        shared = next_phase()
+    return Turn(idle, beside, alone, shared, losses)
 
 
 def shown(values: list[float], digits: int = 1) -> str:
@@ -147,7 +164,14 @@ def report(turns: dict[Load, list[Turn]]) -> None:
             print_row(load, name, shown(idle), shown(beside), shown(medians), shown(tails))
 
     print_head(
-        "load", "alone, per s", "beside ÷ alone", "its failures", "quiet requests", "their failures"
+        "load",
+        "alone, per s",
+        "beside ÷ alone",
+        "its failures",
+        "quiet requests",
+        "their failures",
+        "leases lost",
+        "new terms",
     )
     for load, rounds in turns.items():
         alone = [turn.greedy_alone for turn in rounds]
@@ -160,6 +184,8 @@ def report(turns: dict[Load, list[Turn]]) -> None:
             sum(phase.failed for phase in alone + shared),
             sum(len(times) for turn in rounds for times in turn.beside.seconds.values()),
             sum(turn.beside.failed for turn in rounds),
+            sum(turn.losses.leases for turn in rounds),
+            sum(turn.losses.terms for turn in rounds),
         )
 
 
@@ -172,14 +198,6 @@ def report_lone_rates(turns: dict[Load, list[Turn]], earlier: dict[Load, list[Tu
             print_row(load, shown(found, 2))
 
 
-def parse_load(text: str) -> Load:
-    kind, _, clients = text.partition("=")
-    if kind not in greedy.KINDS or not clients.isdecimal() or not int(clients):
-        kinds = ", ".join(greedy.KINDS)
-        raise argparse.ArgumentTypeError(f"write KIND=CLIENTS with one of {kinds}, not {text!r}")
-    return Load(kind, int(clients))
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program")
@@ -187,7 +205,7 @@ def main() -> None:
     parser.add_argument("--short", action="store_true", help="one round, with phases of 3 s")
     parser.add_argument("--rounds", type=int, help="3 unless it is short")
     parser.add_argument("--seconds", type=float, help="of each phase; 10 unless it is short")
-    parser.add_argument("--loads", nargs="+", type=parse_load, metavar="KIND=CLIENTS")
+    parser.add_argument("--loads", nargs="+", type=parse_load, metavar="KIND=SIZE")
     parser.add_argument("--data-dir", default=tempfile.gettempdir())
     parser.add_argument("--base-port", type=int, default=29000)
     given = parser.parse_args()
@@ -206,14 +224,17 @@ def main() -> None:
             setup = Setup(program, given.data_dir, given.base_port, yields_to_clients=False)
             with running(setup, 3) as cluster:
                 node = cluster.nodes[0]
-                prepare(cluster, node)
+                prepare(cluster, node, loads)
                 for load in loads:
-                    turns[index][load].append(measure(node, load, seconds))
+                    turns[index][load].append(measure(cluster, node, load, seconds))
     for program, of_program in zip(programs, turns, strict=True):
         print(f"\n{program}")
         report(of_program)
     if given.earlier:
         report_lone_rates(turns[0], turns[1])
+    for load, of_load in turns[0].items():
+        if any(turn.losses != Losses() for turn in of_load):
+            raise SystemExit(f"a lease or a leader was lost beside {load}")
 
 
 if __name__ == "__main__":
