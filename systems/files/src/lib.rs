@@ -113,4 +113,6 @@ pub use onefold_files_api::mount;
 #[doc(hidden)]
 pub use onefold_files_api::settings::BucketSetting;
 #[doc(hidden)]
+pub use onefold_files_api::{content_types, posix};
+#[doc(hidden)]
 pub use remote::{MountClient, MountError, StoredBytes};

@@ -12,6 +12,8 @@ extern crate alloc;
 
 mod compat;
 pub mod content;
+#[doc(hidden)]
+pub mod content_types;
 mod disks;
 mod error;
 pub mod etag;
@@ -27,6 +29,8 @@ pub mod md5;
 mod metrics;
 pub mod mount;
 mod path;
+#[doc(hidden)]
+pub mod posix;
 pub mod repairs;
 pub mod request;
 #[doc(hidden)]

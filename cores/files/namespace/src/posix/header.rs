@@ -11,18 +11,11 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use onefold_files_api::etag::hexadecimal;
 use onefold_files_api::mount::{Ino, Nanos, Posix, SECOND};
+use onefold_files_api::posix::{MARK, POSIX_HEADER, XATTR_HEADERS};
 use onefold_files_api::{Attributes, FilesError};
 
 use super::compat;
 
-/// `SALT MODE UID GID RDEV ATIME MTIME CTIME HISTORY`, and for some directories `PLACE GENERATION`.
-const POSIX_HEADER: &str = "x-onefold-posix";
-/// In front of a header that was written from level 4 on. Only such a one can be damaged: the releases let
-/// administrators' programs store any text there, and showed those files. To them the mark is a part of the salt
-/// that changes nothing.
-const MARK: &str = "+0";
-/// Followed by the name of an extended attribute. Name and value are in hexadecimal.
-const XATTR_HEADERS: &str = "x-onefold-xattr-";
 /// The inode number that a name had before it was [separated](super::separate), in hexadecimal.
 const FORMER_NUMBER_HEADER: &str = "x-onefold-former-inode";
 /// The metadata in which `onefold fs sync` and rclone keep a file's time.
@@ -207,6 +200,7 @@ mod tests {
         header.store(&mut attributes, true);
         assert_eq!(attributes.headers[POSIX_HEADER], "+0ff 40755 7 - 0 -1 2 3 renamed 10 1");
         assert_eq!(Header::of(&attributes), Ok(Some(header)));
+        assert_eq!(onefold_files_api::posix::mode_of(&attributes), Some(posix.mode));
 
         // One bucket can be restored into a cluster that has nodes of 0.3.0.
         let header = Header { salt: u64::MAX, ..header };

@@ -1,0 +1,83 @@
+//! What mounts keep with a file, for everything else that reads or copies it.
+//!
+//! Only the namespace makes these headers (`cores/files/namespace/src/posix/header.rs`).
+
+use alloc::format;
+use alloc::string::String;
+
+use crate::mount::mode;
+use crate::{Attributes, FilesError};
+
+/// `SALT MODE UID GID RDEV ATIME MTIME CTIME HISTORY`, and for some directories `PLACE GENERATION`.
+pub const POSIX_HEADER: &str = "x-onefold-posix";
+/// In front of a header that was written from level 4 on. Only such a one can be damaged: the releases let
+/// administrators' programs store any text there, and showed those files. To them the mark is a part of the salt
+/// that changes nothing.
+pub const MARK: &str = "+0";
+/// Followed by the name of an extended attribute. Name and value are in hexadecimal.
+pub const XATTR_HEADERS: &str = "x-onefold-xattr-";
+
+/// A file whose mode is damaged may have been private.
+const DAMAGED_MODE: u32 = mode::FILE | 0o600;
+
+/// The kind and the permissions of a file or of a directory's marker; nothing if no mount has written it.
+pub fn mode_of(attributes: &Attributes) -> Option<u32> {
+    let text = attributes.headers.get(POSIX_HEADER)?;
+    let parsed = text.split(' ').nth(1).and_then(|word| u32::from_str_radix(word, 8).ok());
+    parsed.or(text.starts_with(MARK).then_some(DAMAGED_MODE))
+}
+
+/// The [kind](mode::KIND) alone.
+pub fn kind_of(attributes: &Attributes) -> Option<u32> {
+    Some(mode_of(attributes)? & mode::KIND)
+}
+
+/// Whether the bytes of a file are the path that a symbolic link leads to.
+pub fn is_symlink(attributes: &Attributes) -> bool {
+    kind_of(attributes) == Some(mode::SYMLINK)
+}
+
+/// For readers that follow no links, since their rights were checked for one path.
+///
+/// # Errors
+/// [`FilesError::Invalid`] for a symbolic link.
+pub fn refuse_symlink(bucket: &str, key: &str, attributes: &Attributes) -> Result<(), FilesError> {
+    if !is_symlink(attributes) {
+        return Ok(());
+    }
+    let reason = format!("/{bucket}/{key} is a symbolic link; name what it leads to in its place");
+    Err(FilesError::Invalid { reason })
+}
+
+/// The headers that give a copy the same kind, mode, owner, times and extended attributes.
+pub fn inode_headers(attributes: &Attributes) -> impl Iterator<Item = (String, String)> {
+    let is_of_inode = |name: &str| name == POSIX_HEADER || name.starts_with(XATTR_HEADERS);
+    let headers = attributes.headers.iter().filter(move |(name, _)| is_of_inode(name));
+    headers.map(|(name, value)| (name.clone(), value.clone()))
+}
+
+/// The attributes of a file with this mode and no owner, for tests that have no mount.
+pub fn example(mode: u32) -> Attributes {
+    let mut attributes = Attributes::default();
+    attributes.headers.insert(POSIX_HEADER.into(), format!("1 {mode:o} - - 0 0 0 0 created"));
+    attributes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_damaged_mode_is_private_and_a_program_s_text_is_no_mode() {
+        let mut attributes = Attributes::default();
+        assert_eq!(mode_of(&attributes), None);
+        for (text, expected) in [
+            ("+0ff 120777 7 - 0 1 2 3 created", Some(0o120_777)),
+            ("+0ff", Some(0o100_600)),
+            ("any text", None),
+        ] {
+            attributes.headers.insert(POSIX_HEADER.into(), text.into());
+            assert_eq!(mode_of(&attributes), expected, "{text}");
+        }
+    }
+}
