@@ -4,6 +4,7 @@
 //! Where a mount has never been, nothing here writes a row. So until format level 3
 //! replicas of the last release come to the same state.
 
+use onefold_files_api::posix::refuse_symlink;
 use onefold_files_api::{Attributes, CopyOptions, FileInfo, FilePath, Version, Versioning};
 
 use super::compat::header_or_remains;
@@ -142,6 +143,10 @@ impl Change<'_> {
         }
         if self.is_damaged(&info.attributes) {
             return Err(damaged_attributes(key).into());
+        }
+        // Replicas of 0.3.0 change the target of the link, so below level 4 all must.
+        if self.sees_damage() {
+            refuse_symlink(bucket, key, &info.attributes)?;
         }
         let mut header = file_header(info, stored);
         let now = nanos(self.time);

@@ -37,7 +37,7 @@ impl Store {
         self.query().file(BUCKET, key).unwrap().info.attributes.headers.remove(HEADER)
     }
 
-    fn run_at_level_4(&mut self, command: Command) -> Result<Reply, FilesError> {
+    pub(super) fn run_at_level_4(&mut self, command: Command) -> Result<Reply, FilesError> {
         self.time += 1;
         let time = ClusterTime::new(Timestamp(self.time), Timestamp(self.time), true);
         let mut overlay = Overlay::new(&self.table);

@@ -375,6 +375,18 @@ fn a_copy_onto_itself_is_the_same_inode_with_other_metadata() {
 }
 
 #[test]
+fn from_level_4_the_target_of_a_symbolic_link_is_not_changed_in_place() {
+    let mut store = mounted();
+    let posix = Posix { mode: mode::SYMLINK | 0o777, ..Posix::default() };
+    store.operate(Operation::Create { place: store.at("", "link"), posix, content: "d/f".into() });
+    let truncate = Command::Truncate { file: path("link"), size: 0 };
+    let refused = store.run_at_level_4(truncate.clone());
+    assert!(matches!(refused, Err(FilesError::Invalid { .. })), "{refused:?}");
+    assert_eq!(store.stat("link").size, 3);
+    store.run(truncate).unwrap();
+}
+
+#[test]
 fn a_separated_name_keeps_its_bytes_and_leads_to_no_other() {
     let mut store = mounted();
     for name in ["kept", "apart"] {
