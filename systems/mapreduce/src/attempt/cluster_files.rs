@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::StreamExt;
 use onefold_authz::{Action, Agent, Authorizer, Request, Resource};
+use onefold_files::posix::refuse_symlink;
 use onefold_files::{
     CreateOptions, ErrorKind, FilePath, FileReader, FileSystem, FileWriter, FilesError,
     FinishOptions,
@@ -66,9 +67,11 @@ impl ClusterFiles {
         Self { files, runtime: Handle::current(), temporary, rights, ahead: Mutex::default() }
     }
 
-    fn input(&self, path: FilePath, reader: FileReader) -> Box<dyn InputFile> {
+    fn input(&self, path: FilePath, reader: FileReader) -> Result<Box<dyn InputFile>, TaskError> {
+        refuse_symlink(path.bucket(), path.key(), &reader.info().attributes)
+            .map_err(|error| TaskError::input(error.to_string()))?;
         let source = Source { files: self.files.clone(), path, etag: reader.info().etag.clone() };
-        Box::new(ClusterFile { source, reader, runtime: self.runtime.clone() })
+        Ok(Box::new(ClusterFile { source, reader, runtime: self.runtime.clone() }))
     }
 
     /// Announces the ranges that will be opened.
@@ -108,13 +111,13 @@ impl TaskFiles for ClusterFiles {
             }
             opened => opened?,
         };
-        Ok(self.input(path, reader))
+        self.input(path, reader)
     }
 
     fn open_path(&self, path: &str) -> Result<Option<Box<dyn InputFile + '_>>, TaskError> {
         let path: FilePath = path.parse()?;
         match self.runtime.block_on(with_retries(|| self.files.open(path.bucket(), path.key()))) {
-            Ok(reader) => Ok(Some(self.input(path, reader))),
+            Ok(reader) => Ok(Some(self.input(path, reader)?)),
             Err(error)
                 if matches!(error.kind(), ErrorKind::NoSuchKey | ErrorKind::NoSuchBucket) =>
             {

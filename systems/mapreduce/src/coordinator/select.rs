@@ -1,5 +1,6 @@
 //! Resolves a job's input paths to files.
 
+use onefold_files::posix::is_symlink;
 use onefold_files::{ErrorKind, FilePath, FileSystem, ListEntry, ListRequest};
 
 use super::output::OutputFolder;
@@ -61,6 +62,21 @@ impl Selection {
         (name.ends_with('/') || !is_bookkeeping(name, entry.info.size)).then(|| &key[..end])
     }
 
+    /// The rights of a job are checked for its input paths, so it follows no link out of them.
+    fn refuse_link(&self, entry: &ListEntry, output: &OutputFolder) -> Result<(), MapReduceError> {
+        let key = entry.key.as_str();
+        if !is_symlink(&entry.info.attributes)
+            || !self.selects(key)
+            || output.holds(&self.bucket, key)
+        {
+            return Ok(());
+        }
+        Err(MapReduceError::invalid(format!(
+            "its input /{}/{key} is a symbolic link; name what that leads to, or a pattern that leaves it out",
+            self.bucket
+        )))
+    }
+
     fn listing(&self) -> ListRequest {
         ListRequest {
             bucket: self.bucket.clone(),
@@ -76,8 +92,8 @@ impl Selection {
 /// wildcards, all that matches and what is below. What lies in the job's own output is never meant.
 ///
 /// # Errors
-/// When there is no such file or folder, when all data in it is left out, or when the path leads into
-/// the output.
+/// When there is no such file or folder, when all data in it is left out, when the path leads into
+/// the output, or when the first file is a symbolic link.
 pub(crate) async fn find_files(
     files: &dyn FileSystem,
     input: &str,
@@ -95,6 +111,7 @@ pub(crate) async fn find_files(
     loop {
         let page = files.list(request.clone()).await?;
         for entry in &page.entries {
+            selection.refuse_link(entry, output)?;
             let is_marker = entry.key.ends_with('/') && entry.info.size == 0;
             if output.holds(&selection.bucket, &entry.key) {
                 left_out = Some("has nothing but what lies in its output; write somewhere else");
@@ -118,6 +135,9 @@ pub(crate) async fn find_files(
 }
 
 /// Notes what the input paths of a job lead to and it does not read, or reads more than once.
+///
+/// # Errors
+/// When any of its files is a symbolic link.
 pub(super) async fn notes(
     files: &dyn FileSystem,
     selections: &[Selection],
@@ -151,6 +171,9 @@ pub(super) async fn notes(
         let mut last = None;
         loop {
             let page = files.list(request.clone()).await?;
+            for entry in &page.entries {
+                selection.refuse_link(entry, output)?;
+            }
             for noted in page.entries.iter().filter_map(note_of) {
                 // The files of a folder follow each other, and it is noted once.
                 if last.as_ref() != Some(&noted) {

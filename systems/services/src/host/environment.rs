@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use onefold_authz::{Action, Resource};
+use onefold_files::posix::refuse_symlink;
 use onefold_files::{FilePath, FileSystem, FilesError};
 use onefold_kv::RangeRequest;
 use onefold_pair::{Cause, Environment, Finding, ModuleId, Question};
@@ -114,7 +115,11 @@ impl Cluster {
                 )
                 .await?;
                 let range = *offset..offset.saturating_add(u64::from(*length));
-                let read = async { context.files.open(bucket, key).await?.read_bytes(range).await };
+                let read = async {
+                    let reader = context.files.open(bucket, key).await?;
+                    refuse_symlink(bucket, key, &reader.info().attributes)?;
+                    reader.read_bytes(range).await
+                };
                 match read.await {
                     Err(FilesError::NoSuchBucket { .. } | FilesError::NoSuchKey { .. }) => Ok(None),
                     read => Ok(Some(read?)),

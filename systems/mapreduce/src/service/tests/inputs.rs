@@ -1,6 +1,7 @@
 //! Input that is empty, or not read as a whole.
 
-use onefold_files::FileSystem;
+use onefold_files::mount::mode;
+use onefold_files::{CreateOptions, FileSystem, FinishOptions, posix};
 
 use super::fixture::{Cluster, spec, streaming};
 use super::results::append;
@@ -64,5 +65,25 @@ async fn a_reducer_runs_without_input_only_if_no_node_has_any() {
         cluster.succeed(JobSpec { overwrite: true, ..spec(program) }).await;
         assert_eq!(cluster.output().await, [count], "{pattern}");
     }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_target_of_a_symbolic_link_is_never_taken_for_data() {
+    let cluster = Cluster::start(1).await;
+    cluster.put("in/a", "apple\n").await;
+    let attributes = posix::example(mode::SYMLINK | 0o777);
+    let options = CreateOptions { attributes, ..CreateOptions::default() };
+    let mut writer = cluster.files.create("books", "in/latest", options).await.expect("a writer");
+    writer.write("a".into()).await.expect("written");
+    writer.finish(FinishOptions::default()).await.expect("a link");
+    let reading = |path: &str| JobSpec { input: vec![path.to_owned()], ..spec(Program::WordCount) };
+    let reason = "/books/in/latest is a symbolic link";
+
+    let named = cluster.client().submit(reading("/books/in/latest")).await;
+    assert!(named.is_err_and(|error| error.to_string().contains(reason)));
+    let job = cluster.client().submit(reading("/books/in")).await.expect("accepted");
+    let status = cluster.wait(job).await;
+    assert!(format!("{:?}", status.error).contains(reason), "{status:?}");
     cluster.stop().await;
 }
