@@ -7,7 +7,7 @@ use onefold_files::encryption::WHOLE;
 use onefold_files::limits::PART_BYTES_MAX;
 use onefold_files::{
     CopyOptions, CreateOptions, FileInfo, FilePath, FileReader, FileWriter, FilesError,
-    FinishOptions, VERSION_HEADER, Version, lock,
+    FinishOptions, VERSION_HEADER, Version, lock, posix,
 };
 use s3s::dto::*;
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
@@ -102,6 +102,8 @@ pub(super) async fn copy_object(
             attributes.headers.remove(tags::HEADER);
             attributes.headers.extend(tags.map(|tags| (tags::HEADER.to_owned(), tags.clone())));
             attributes.headers.extend(headers_of_bytes(&source.attributes));
+            // No request can name these. Without them a private file would be open, and a link would be a file.
+            attributes.headers.extend(posix::inode_headers(&source.attributes));
             attributes.headers.retain(|name, _| !is_own(name));
             attributes.headers.extend(lock_headers.clone());
             attributes.headers.extend(ownership.clone());

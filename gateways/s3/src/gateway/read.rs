@@ -6,7 +6,7 @@ use hyper::StatusCode;
 use hyper::header::{
     CONTENT_RANGE, ETAG, EXPIRES, HeaderMap, HeaderName, HeaderValue, LAST_MODIFIED,
 };
-use onefold_files::{FileInfo, FilesError};
+use onefold_files::{FileInfo, FilesError, content_types};
 use s3s::dto::*;
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
@@ -56,7 +56,7 @@ macro_rules! describe {
         let range = input.range.filter(|_| ReadConditions::allow_range(headers, info));
         let selection = select(range, input.part_number, info)?;
         let header = |name: &str| info.attributes.headers.get(name).cloned();
-        let content_type = info.attributes.content_type.clone();
+        let content_type = content_types::of_file(&input.key, &info.attributes);
         let locked = lock::lock_status(&info.attributes);
         let metadata: Metadata = info.attributes.metadata.clone().into_iter().collect();
         let mut output = $output {
@@ -67,7 +67,7 @@ macro_rules! describe {
             content_language: header("content-language"),
             content_length: Some(size(selection.bytes.end - selection.bytes.start)),
             content_range: selection.header.clone(),
-            content_type: Some(content_type.unwrap_or_else(|| DEFAULT_CONTENT_TYPE.to_owned())),
+            content_type: Some(content_type.unwrap_or(DEFAULT_CONTENT_TYPE).to_owned()),
             e_tag: Some(etag(&info.etag)),
             last_modified: Some(http_date(info.modified)),
             metadata: (!metadata.is_empty()).then_some(metadata),

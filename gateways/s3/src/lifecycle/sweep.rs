@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_files::limits::PAGE_ENTRIES_MAX;
+use onefold_files::posix::mode_of;
 use onefold_files::{
-    FilesError, RemoveCondition, RemoveTarget, Setting, VersionEntry, VersionedFiles,
+    FilesError, ListRequest, RemoveCondition, RemoveTarget, Setting, VersionEntry, VersionedFiles,
     VersionsRequest,
 };
 use onefold_worker::Worker;
@@ -201,12 +202,34 @@ impl Bucket<'_> {
     }
 
     /// Removes what may go; what is locked or was replaced meanwhile stays.
-    async fn remove(&self, targets: Vec<RemoveTarget>) -> Result<u64, FilesError> {
+    async fn remove(&self, expired: Vec<RemoveTarget>) -> Result<u64, FilesError> {
+        let mut targets = Vec::with_capacity(expired.len());
+        for target in expired {
+            if !self.is_directory_in_use(&target).await? {
+                targets.push(target);
+            }
+        }
         if targets.is_empty() {
             return Ok(0);
         }
         let removed = self.files.remove_versions(self.name, &targets).await?;
         Ok(removed.iter().flatten().filter(|removed| removed.existed).count() as u64)
+    }
+
+    /// Whether it is the marker that holds the mode and the owner of a directory that is not empty.
+    async fn is_directory_in_use(&self, target: &RemoveTarget) -> Result<bool, FilesError> {
+        if target.version.is_some() || !target.key.ends_with('/') {
+            return Ok(false);
+        }
+        let request = ListRequest {
+            bucket: self.name.to_owned(),
+            prefix: target.key.clone(),
+            limit: 2,
+            ..ListRequest::default()
+        };
+        let page = self.files.list(request).await?;
+        let [marker, _] = page.entries.as_slice() else { return Ok(false) };
+        Ok(marker.key == target.key && mode_of(&marker.info.attributes).is_some())
     }
 
     async fn sweep_uploads(&self) -> Result<u64, FilesError> {

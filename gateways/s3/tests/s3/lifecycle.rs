@@ -1,6 +1,9 @@
 use std::time::Duration;
 
+use onefold_files::mount::mode;
+
 use crate::client::{Client, Request};
+use crate::mounted::put_with_mode;
 use crate::server::Server;
 
 async fn set(client: &Client, rules: &str) {
@@ -43,6 +46,25 @@ async fn objects_expire_by_prefix_and_tag() {
     assert_eq!(keys(&client).await, ["kept", "tagged"]);
     assert_eq!(sweep(&server, 11).await, 1);
     assert_eq!(keys(&client).await, ["kept"]);
+}
+
+#[tokio::test]
+async fn the_marker_with_a_directory_s_mode_outlasts_its_files() {
+    let (server, client) = Server::start_with_bucket().await;
+    for key in ["empty/", "used/"] {
+        put_with_mode(&server, key, mode::DIRECTORY | 0o700).await;
+    }
+    for key in ["plain/", "plain/file", "used/file"] {
+        client.put(&format!("/bucket/{key}"), b"").await;
+    }
+    set(
+        &client,
+        "<Rule><Status>Enabled</Status><Filter/><Expiration><Days>3</Days></Expiration></Rule>",
+    )
+    .await;
+    assert_eq!(sweep(&server, 5).await, 4);
+    assert_eq!(keys(&client).await, ["used/"]);
+    assert_eq!(sweep(&server, 5).await, 1);
 }
 
 #[tokio::test]

@@ -17,6 +17,7 @@ mod limits;
 mod listing;
 mod lock;
 mod minio;
+mod mounted;
 mod multipart;
 mod objects;
 mod policies;
