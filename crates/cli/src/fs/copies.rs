@@ -5,10 +5,12 @@ use std::path::Path;
 
 use anyhow::{Context, anyhow, bail, ensure};
 use futures::TryStreamExt;
+use onefold_files::posix::is_symlink;
 use onefold_files::{Condition, CopyOptions, ErrorKind, FilePath, FilesError};
 
 use super::paths::{Target, as_folder, expand_all, file_exists, folder_exists, is_literal};
 use super::{Files, Native, uri};
+use crate::transfer::links::{self, Followed};
 use crate::transfer::{self, Failures, Found, Pair, Times};
 
 /// The arguments before the last one, and that.
@@ -124,27 +126,19 @@ pub(super) async fn get(files: &Files, paths: &[OsString], recursive: bool) -> a
     let is_named = found.len() == 1 && is_literal(&found[0], &sources[0]);
     let (mut pairs, mut failures) = (Vec::new(), Failures::default());
     for path in &found {
-        let size = match path.is_directory() {
-            true => Ok(None),
-            false => match files.stat(path.bucket(), path.key()).await {
-                Ok(info) => Ok(Some(info.size)),
-                Err(FilesError::NoSuchKey { .. }) if recursive => Ok(None),
-                Err(error) => Err(error.into()),
-            },
-        };
-        let outcome = match explain_if_folder(files, path, size, "fetch it with -r").await {
-            Ok(Some(bytes)) => {
+        let source = find_source(files, path, recursive).await;
+        let outcome = match explain_if_folder(files, path, source, "fetch it with -r").await {
+            Ok(Followed::File(remote, info)) => {
                 let place = if is_folder { local.join(path.file_name()) } else { local.to_owned() };
-                pairs.push(Pair { local: place, remote: path.clone(), bytes });
+                pairs.push(Pair { local: place, remote, bytes: info.size });
                 Ok(())
             }
-            Ok(None) if recursive => {
+            Ok(Followed::Folder(folder)) if recursive => {
                 let place = if is_named { local.to_owned() } else { local.join(name(path)) };
-                let folder = as_folder(path)?;
                 let inside = transfer::pairs_in(files, &folder, &place, &mut failures).await;
                 inside.map(|inside| pairs.extend(inside))
             }
-            Ok(None) => Err(anyhow!("{path} is a folder; fetch it with -r")),
+            Ok(Followed::Folder(_)) => Err(anyhow!("{path} is a folder; fetch it with -r")),
             Err(error) => Err(error),
         };
         if let Err(error) = outcome {
@@ -152,6 +146,19 @@ pub(super) async fn get(files: &Files, paths: &[OsString], recursive: bool) -> a
         }
     }
     transfer::fetch_pairs(files, pairs, Times::New, failures).await
+}
+
+/// What a path that is to be fetched means.
+async fn find_source(files: &Files, path: &FilePath, recursive: bool) -> anyhow::Result<Followed> {
+    if path.is_directory() {
+        return Ok(Followed::Folder(path.clone()));
+    }
+    match files.stat(path.bucket(), path.key()).await {
+        Ok(info) if is_symlink(&info.attributes) => links::follow(files, path).await,
+        Ok(info) => Ok(Followed::File(path.clone(), info)),
+        Err(FilesError::NoSuchKey { .. }) if recursive => Ok(Followed::Folder(as_folder(path)?)),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// Writes files to standard output, one after the other.

@@ -2,7 +2,7 @@
 
 use anyhow::{anyhow, ensure};
 use onefold_files::encryption::needs_customer_key;
-use onefold_files::{FileInfo, FilePath, FilesError, ListRequest, Totals};
+use onefold_files::{FileInfo, FilePath, FilesError, ListRequest, Totals, content_types};
 use serde::Serialize;
 
 use super::paths::{as_folder, expand, expand_all};
@@ -158,6 +158,8 @@ pub(super) async fn stat(files: &Native, path: &str, format: Format) -> anyhow::
         Err(FilesError::NoSuchKey { .. }) => return stat_folder(files, &path, format).await,
         found => found?,
     };
+    info.attributes.content_type =
+        content_types::of_file(path.key(), &info.attributes).map(str::to_owned);
     if info.attributes.is_encrypted() {
         let kind = if needs_customer_key(&info.attributes) { "SSE-C" } else { "SSE-S3" };
         info.attributes.forget_encryption();

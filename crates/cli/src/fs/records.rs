@@ -7,6 +7,7 @@ use anyhow::{Context, bail, ensure};
 use bytes::{Bytes, BytesMut};
 use futures::TryStreamExt;
 use onefold_files::limits::{APPEND_BYTES_MAX, APPEND_RECORDS_MAX};
+use onefold_files::posix::refuse_symlink;
 use onefold_files::{AppendRequest, Appended, Condition, CreateOptions, FilePath, FilesError};
 use onefold_worker::spawn;
 use serde::Serialize;
@@ -190,6 +191,8 @@ pub(super) async fn tail(
 ) -> anyhow::Result<()> {
     let path: FilePath = path.parse()?;
     ensure!(!path.is_directory(), "{path} is a folder; name a file in it");
+    let info = files.stat(path.bucket(), path.key()).await?;
+    refuse_symlink(path.bucket(), path.key(), &info.attributes)?;
     let from = if let Start::Record(from) = start { from } else { u64::MAX };
     let page = files.records(&path, from, 1).await?;
     let mut at = match start {

@@ -1,26 +1,29 @@
 //! From the cluster to here.
 
-use std::fs::{File, Metadata, OpenOptions, Permissions};
+use std::fs::{DirBuilder, File, Metadata, OpenOptions, Permissions};
 use std::io;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, anyhow, bail, ensure};
 use futures::TryStreamExt;
+use onefold_files::posix::mode_of;
 use onefold_files::{FileInfo, FilePath, FileReader, FileSystem, has_appended};
 use tempfile::NamedTempFile;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
+use super::links::{self, Entry, LINKS_MAX};
 use super::upload::MODIFIED;
-use super::{Failures, Meter, Pair, all, check_distinct, keys_below};
+use super::{Failures, Meter, Pair, all, check_distinct};
 
-/// Most links that are followed to a file that does not exist yet; as many as Linux follows.
-const LINKS_MAX: usize = 40;
-
-/// What new files may at most permit; the process's mask takes away from it.
+/// What a new file may at most permit if the cluster has no mode for it; the process's mask takes away from it.
 const MODE: u32 = 0o666;
+
+/// The bits of a mode that are fetched. Set-user-ID and its kin would lend out the rights of whoever fetches.
+const ACCESS_BITS: u32 = 0o777;
+const OWNER_BITS: u32 = 0o700;
 
 /// Writes a file of the cluster to a writer.
 pub async fn download(
@@ -28,7 +31,7 @@ pub async fn download(
     source: &FilePath,
     target: &mut (impl AsyncWrite + Unpin),
 ) -> anyhow::Result<()> {
-    let reader = files.open(source.bucket(), source.key()).await?;
+    let reader = links::open(files, source).await?;
     copy(&reader, target, |_| {}).await
 }
 
@@ -99,7 +102,7 @@ async fn fetch(
     meter: &Meter,
 ) -> anyhow::Result<()> {
     let Pair { local: target, remote: source, .. } = pair;
-    let reader = files.open(source.bucket(), source.key()).await?;
+    let reader = links::open(files, source).await?;
     let shown = target.display();
     let cannot_write = || format!("cannot write {shown}");
     let cannot_fetch = || format!("cannot fetch {source} into {shown}");
@@ -121,14 +124,17 @@ async fn fetch(
     let folder = target.parent().filter(|folder| !folder.as_os_str().is_empty());
     let folder = folder.unwrap_or(Path::new("."));
     std::fs::create_dir_all(folder).with_context(cannot_write)?;
-    let partial = new_partial(folder, there.is_some()).with_context(cannot_write)?;
-    let mut file = tokio::fs::File::from_std(partial.reopen().with_context(cannot_write)?);
+    let mode = mode_of(&reader.info().attributes).map(|mode| mode & ACCESS_BITS);
+    let partial = new_partial(folder, mode, there.is_some()).with_context(cannot_write)?;
+    // Its mode may not allow opening it again.
+    let file = partial.as_file().try_clone().with_context(cannot_write)?;
+    let mut file = tokio::fs::File::from_std(file);
     copy(&reader, &mut file, count).await.with_context(cannot_fetch)?;
     let file = file.into_std().await;
     if times == Times::Kept {
         file.set_modified(modified(reader.info())).with_context(cannot_write)?;
     }
-    replace(partial, &file, &target, there.as_ref()).with_context(cannot_write)
+    replace(partial, &file, &target, there.as_ref(), mode).with_context(cannot_write)
 }
 
 /// The file that a path means, which need not exist.
@@ -143,9 +149,11 @@ fn resolve_links(path: &Path) -> io::Result<PathBuf> {
 
 /// A file that takes another one's place when it is whole: beside it, or where the system has room for
 /// such files if nothing can be created there.
-fn new_partial(folder: &Path, is_there: bool) -> io::Result<NamedTempFile> {
+fn new_partial(folder: &Path, mode: Option<u32>, is_there: bool) -> io::Result<NamedTempFile> {
+    // The file that is there may be private. `replace` gives this one its mode.
+    let mode = if is_there { 0o600 } else { mode.unwrap_or(MODE) };
     let mut builder = tempfile::Builder::new();
-    builder.prefix(".onefold-").suffix(".partial").permissions(Permissions::from_mode(MODE));
+    builder.prefix(".onefold-").suffix(".partial").permissions(Permissions::from_mode(mode));
     match builder.tempfile_in(folder) {
         Err(error)
             if is_there
@@ -160,19 +168,22 @@ fn new_partial(folder: &Path, is_there: bool) -> io::Result<NamedTempFile> {
     }
 }
 
-/// Puts a whole file in its place, with the owner and the permissions of the one that was there.
+/// Puts a whole file in its place, with the owner and the permissions of the one that was there. Group and
+/// others keep only what `mode` gives them too.
 fn replace(
     partial: NamedTempFile,
     file: &File,
     target: &Path,
     there: Option<&Metadata>,
+    mode: Option<u32>,
 ) -> io::Result<()> {
     if let Some(there) = there {
         // Only root can give files away. The mode comes after it, since a new owner takes bits of it.
         if fchown(file, Some(there.uid()), Some(there.gid())).is_err() {
             tracing::debug!("{} gets another owner", target.display());
         }
-        file.set_permissions(there.permissions())?;
+        let withheld = mode.map_or(0, |mode| !mode & ACCESS_BITS & !OWNER_BITS);
+        file.set_permissions(Permissions::from_mode(there.mode() & !withheld))?;
     }
     match partial.persist(target) {
         Ok(_) => Ok(()),
@@ -194,28 +205,38 @@ pub async fn pairs_in(
     failures: &mut Failures,
 ) -> anyhow::Result<Vec<Pair>> {
     let mut pairs = Vec::new();
-    let mut keys = keys_below(files, source);
     let mut is_there = false;
-    while let Some((key, info)) = keys.try_next().await? {
+    let mut own_failures = Failures::default();
+    let visit = |Entry { name, path, info }: Entry| {
         is_there = true;
-        let relative = &key[source.key().len()..];
-        let Some(local) = local_name(relative) else {
+        let Some(local) = local_name(&name) else {
             let reason = "its name cannot be that of a local file; fetch it by itself";
-            failures.note(anyhow!("/{}/{key:?} is left out: {reason}", source.bucket()))?;
-            continue;
+            bail!("/{}/{:?} is left out: {reason}", path.bucket(), path.key());
         };
         let local = target.join(local);
-        if key.ends_with('/') {
-            if let Err(error) = std::fs::create_dir_all(&local) {
-                failures.note(anyhow!("cannot create the folder {}: {error}", local.display()))?;
-            }
-            continue;
+        if path.is_directory() {
+            return make_folder(&local, mode_of(&info.attributes));
         }
-        let remote = FilePath::new(source.bucket(), &key)?;
-        pairs.push(Pair { local, remote, bytes: info.size });
-    }
+        pairs.push(Pair { local, remote: path, bytes: info.size });
+        Ok(())
+    };
+    let walked = links::walk(files, source, &mut own_failures, visit).await;
+    is_there |= !own_failures.is_empty();
+    failures.join(own_failures);
+    walked?;
     ensure!(is_there || source.is_bucket(), "there is no folder {source}");
     Ok(pairs)
+}
+
+/// Makes a local folder unless it is there. Its owner may always fill it.
+pub fn make_folder(folder: &Path, mode: Option<u32>) -> anyhow::Result<()> {
+    let failed =
+        |error: io::Error| anyhow!("cannot create the folder {}: {error}", folder.display());
+    if let Some(above) = folder.parent() {
+        std::fs::create_dir_all(above).map_err(failed)?;
+    }
+    let mode = (mode.unwrap_or(ACCESS_BITS) & ACCESS_BITS) | OWNER_BITS;
+    DirBuilder::new().recursive(true).mode(mode).create(folder).map_err(failed)
 }
 
 /// The local path that a key below a folder stands for, if it stays below the folder.
@@ -228,9 +249,11 @@ pub fn local_name(key: &str) -> Option<&Path> {
 #[cfg(test)]
 mod tests {
 
+    use onefold_files::mount::mode::{DIRECTORY, FILE as REGULAR};
     use onefold_files::testing::MemoryFiles;
 
     use super::*;
+    use crate::transfer::links::tests::{FILE, LINK, bucket_of};
 
     async fn get(files: &Arc<dyn FileSystem>, local: &Path) -> anyhow::Result<()> {
         let pair = Pair { local: local.to_owned(), remote: "/bucket/a".parse()?, bytes: 3 };
@@ -261,6 +284,39 @@ mod tests {
         assert!(!std::fs::metadata("/dev/null").unwrap().is_file());
         assert!(get(&files, &path("real")).await.is_err(), "it is a folder");
         assert_eq!(std::fs::read_dir(path("real")).unwrap().count(), 2, "nothing is left behind");
+    }
+
+    #[tokio::test]
+    async fn a_folder_comes_with_its_modes_and_with_what_its_links_lead_to() {
+        let files = bucket_of(&[
+            ("app/closed/", DIRECTORY | 0o500, ""),
+            ("app/closed/file", FILE, "content"),
+            ("app/link", LINK, "closed/file"),
+            ("app/private", REGULAR | 0o400, "secret"),
+            ("app/program", REGULAR | 0o4700, "exit"),
+            ("app/replaced", REGULAR | 0o600, "secret"),
+        ])
+        .await;
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        std::fs::write(path("replaced"), "public").unwrap();
+        std::fs::set_permissions(path("replaced"), Permissions::from_mode(0o744)).unwrap();
+
+        let mut failures = Failures::default();
+        let source: FilePath = "/bucket/app/".parse().unwrap();
+        let pairs = pairs_in(&files, &source, folder.path(), &mut failures).await.unwrap();
+        fetch_pairs(&files, pairs, Times::New, failures).await.unwrap();
+
+        assert!(!path("link").is_symlink());
+        assert_eq!(std::fs::read(path("link")).unwrap(), b"content");
+        assert_eq!(std::fs::read(path("private")).unwrap(), b"secret");
+        for (name, expected) in
+            [("closed", 0o700), ("private", 0o400), ("program", 0o700), ("replaced", 0o700)]
+        {
+            // A folder may inherit the set-group-ID bit.
+            let mode = std::fs::metadata(path(name)).unwrap().mode() & 0o5777;
+            assert_eq!(mode, expected, "{name}");
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Copies between local files and files of the cluster, several at a time.
 
 mod fetch;
+pub mod links;
 mod local;
 mod upload;
 
@@ -15,7 +16,9 @@ use futures::{StreamExt, TryStreamExt, stream};
 use onefold_files::{ErrorKind, FileInfo, FilePath, FileSystem, FilesError, ListRequest};
 use parking_lot::Mutex;
 
-pub use fetch::{Times, download, fetch_pairs, has_modified, local_name, modified, pairs_in};
+pub use fetch::{
+    Times, download, fetch_pairs, has_modified, local_name, make_folder, modified, pairs_in,
+};
 pub use local::{Found, find_below, pairs_below};
 pub use upload::{upload, upload_all, upload_found, upload_until};
 

@@ -7,6 +7,7 @@ use anyhow::{Context, ensure};
 use bytes::BytesMut;
 use onefold_files::{
     Condition, CreateOptions, ErrorKind, FileInfo, FilePath, FileSystem, FilesError, FinishOptions,
+    content_types,
 };
 use tokio::io::{AsyncRead, AsyncReadExt};
 
@@ -124,6 +125,7 @@ async fn write(
 ) -> anyhow::Result<FileInfo> {
     ensure!(!target.is_directory(), "{target} names a folder; give the file a name");
     let mut options = CreateOptions { condition: Condition::InTree, ..CreateOptions::default() };
+    options.attributes.content_type = content_types::by_extension(target.key()).map(str::to_owned);
     if let Some(since) = modified.and_then(|modified| modified.duration_since(UNIX_EPOCH).ok()) {
         let seconds = format!("{}.{:09}", since.as_secs(), since.subsec_nanos());
         options.attributes.metadata.insert(MODIFIED.to_owned(), seconds);
@@ -140,4 +142,20 @@ async fn write(
         counted(bytes as u64);
     }
     Ok(writer.finish(FinishOptions::default()).await?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::transfer::links::tests::bucket_of;
+
+    #[tokio::test]
+    async fn a_stored_file_has_the_type_of_its_extension() {
+        let files = bucket_of(&[]).await;
+        for (key, expected) in [("index.html", Some("text/html")), ("notes", None)] {
+            let target = FilePath::new("bucket", key).unwrap();
+            let stored = upload(&files, &b"text"[..], &target).await.unwrap();
+            assert_eq!(stored.attributes.content_type.as_deref(), expected);
+        }
+    }
 }

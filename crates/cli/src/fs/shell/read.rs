@@ -70,7 +70,7 @@ impl Shell<'_> {
             return records::tail(&self.native, &path.to_string(), start, self.call.has("-f"))
                 .await;
         }
-        let pieces = self.files.open(path.bucket(), path.key()).await?.read(0..u64::MAX);
+        let pieces = transfer::links::open(&self.files, path).await?.read(0..u64::MAX);
         let stored = Blocking(Box::new(StreamReader::new(pieces.map_err(io::Error::other))));
         tokio::task::block_in_place(|| self.call.print(Box::new(stored), &item.shown))
     }

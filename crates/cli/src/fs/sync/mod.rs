@@ -8,10 +8,11 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use anyhow::{Context, anyhow};
+use anyhow::Context;
 use futures::{StreamExt, TryStreamExt, stream};
 use md5::{Digest, Md5};
 use onefold_files::limits::REMOVE_KEYS_MAX;
+use onefold_files::posix::mode_of;
 use onefold_files::{Condition, CopyOptions, FileInfo, FilePath, Removal, has_appended};
 use serde::Serialize;
 
@@ -68,7 +69,26 @@ impl Item {
 struct Tree {
     files: BTreeMap<String, Item>,
     folders: BTreeSet<String>,
+    /// Of the folders in the cluster that have one, also of those that the filters leave out.
+    folder_modes: BTreeMap<String, u32>,
+    /// Where those files are stored that a link in the cluster leads to.
+    linked: BTreeMap<String, FilePath>,
     failures: Failures,
+}
+
+impl Tree {
+    /// Where a file of this tree is, if that is the tree of a folder in the cluster.
+    fn path_of(&self, folder: &FilePath, name: &str) -> anyhow::Result<FilePath> {
+        match self.linked.get(name) {
+            Some(path) => Ok(path.clone()),
+            None => Ok(folder.join(name)?),
+        }
+    }
+
+    fn has_files_in(&self, folder: &str) -> bool {
+        let next = self.files.range(folder.to_owned()..).next();
+        next.is_some_and(|(name, _)| name.starts_with(folder))
+    }
 }
 
 /// One thing that is done to the target.
@@ -146,10 +166,8 @@ pub(super) async fn run(files: &Files, arguments: SyncArgs, format: Format) -> a
 /// empty, and have to be named.
 fn extraneous(from: &Tree, to: &Tree, is_local: bool) -> Vec<String> {
     let is_wanted = |folder: &str| {
-        let mut next = from.files.range(folder.to_owned()..).map(|(name, _)| name);
         let mut next_folder = from.folders.range(folder.to_owned()..);
-        next.next().is_some_and(|name| name.starts_with(folder))
-            || next_folder.next().is_some_and(|name| name.starts_with(folder))
+        from.has_files_in(folder) || next_folder.next().is_some_and(|name| name.starts_with(folder))
     };
     let files = to.files.keys().filter(|name| !from.files.contains_key(*name));
     let mut surplus: BTreeSet<String> = files.cloned().collect();
@@ -180,7 +198,9 @@ async fn find_changed(
         }
         let (path, info, is_up) = match (item, there) {
             (Item::Remote(one), Item::Remote(other)) => {
-                return Ok(((one.etag != other.etag).then_some(name), None));
+                let mode = mode_of(&one.attributes);
+                let has_other_mode = mode.is_some() && mode != mode_of(&other.attributes);
+                return Ok(((one.etag != other.etag || has_other_mode).then_some(name), None));
             }
             (Item::Local { path, .. }, Item::Remote(info)) => (path, info, true),
             (Item::Remote(info), Item::Local { path, .. }) => (path, info, false),
@@ -204,7 +224,7 @@ async fn find_changed(
         }
         let there = match sides {
             (Side::Remote(folder), _) | (_, Side::Remote(folder)) if !is_md5 => {
-                stored_md5(files, folder, name).await.ok()
+                stored_md5(files, &from.path_of(folder, name)?).await.ok()
             }
             _ => Some(info.etag.clone()),
         };
@@ -241,8 +261,7 @@ fn md5_of(path: &Path) -> std::io::Result<String> {
 }
 
 /// The MD5 of a file of the cluster whose ETag is none.
-async fn stored_md5(files: &Files, folder: &FilePath, name: &str) -> anyhow::Result<String> {
-    let path = folder.join(name)?;
+async fn stored_md5(files: &Files, path: &FilePath) -> anyhow::Result<String> {
     let mut pieces = files.open(path.bucket(), path.key()).await?.read(0..u64::MAX);
     let mut digest = Md5::new();
     while let Some(piece) = pieces.try_next().await? {
@@ -270,16 +289,23 @@ async fn copy(
                 .await
         }
         (Side::Remote(folder), Side::Local(to)) => {
-            std::fs::create_dir_all(to)
-                .with_context(|| format!("cannot write {}", to.display()))?;
+            let made = transfer::make_folder(to, from.folder_modes.get("").copied());
+            made.with_context(|| format!("cannot write {}", to.display()))?;
+            let filled = from.folder_modes.keys().filter(|name| from.has_files_in(name));
+            let folders: BTreeSet<String> = filled.cloned().chain(folders).collect();
             for name in folders {
-                if let Err(error) = std::fs::create_dir_all(to.join(&name)) {
-                    from.failures.note(anyhow!("cannot create the folder {name}: {error}"))?;
+                let mode = from.folder_modes.get(&name).copied();
+                if let Err(error) = transfer::make_folder(&to.join(&name), mode) {
+                    from.failures.note(error)?;
                 }
             }
             let pair = |name: &String| {
                 let bytes = from.files[name].bytes();
-                anyhow::Ok(Pair { local: to.join(name), remote: folder.join(name)?, bytes })
+                anyhow::Ok(Pair {
+                    local: to.join(name),
+                    remote: from.path_of(folder, name)?,
+                    bytes,
+                })
             };
             let pairs = changed.iter().map(pair).collect::<Result<_, _>>()?;
             transfer::fetch_pairs(files, pairs, Times::Kept, from.failures).await

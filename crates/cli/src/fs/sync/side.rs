@@ -4,12 +4,14 @@ use std::path::PathBuf;
 
 use anyhow::{Context, bail, ensure};
 use futures::TryStreamExt;
-use onefold_files::{FilePath, FilesError};
+use onefold_files::posix::mode_of;
+use onefold_files::{FileInfo, FilePath, FilesError};
 
 use super::{Item, Tree};
 use crate::fs::Files;
 use crate::fs::paths::{as_folder, file_exists};
-use crate::transfer::{self, Found, Pair};
+use crate::transfer::links::{self, Entry};
+use crate::transfer::{self, Failures, Found, Pair};
 
 /// A folder.
 pub(super) enum Side {
@@ -123,6 +125,11 @@ impl Side {
             }
             Self::Remote(_) => {}
         }
+        if let Self::Remote(folder) = self
+            && matches!(other, Self::Local(_))
+        {
+            return read_through_links(files, folder, other).await;
+        }
         self.read_target(files, other).await
     }
 
@@ -134,14 +141,8 @@ impl Side {
                 let mut keys = transfer::keys_below(files, folder);
                 while let Some((key, info)) = keys.try_next().await? {
                     let name = key[folder.key().len()..].to_owned();
-                    if matches!(other, Self::Local(_)) && transfer::local_name(&name).is_none() {
-                        let reason = "its name cannot be that of a local file";
-                        tree.failures
-                            .note(anyhow::anyhow!("{folder}{name} is left out: {reason}"))?;
-                    } else if name.is_empty() || name.ends_with('/') {
-                        tree.folders.insert(name);
-                    } else {
-                        tree.files.insert(name, Item::Remote(info));
+                    if let Err(error) = tree.add_remote(folder, name, info, other) {
+                        tree.failures.note(error)?;
                     }
                 }
             }
@@ -158,5 +159,76 @@ impl Side {
             (Self::Local(_), _) => {}
         }
         Ok(tree)
+    }
+}
+
+/// What is below a folder of the cluster, as a local folder gets it.
+async fn read_through_links(
+    files: &Files,
+    folder: &FilePath,
+    local: &Side,
+) -> anyhow::Result<Tree> {
+    let mut tree = Tree::default();
+    let mut failures = Failures::default();
+    let visit = |Entry { name, path, info }: Entry| {
+        if path.key().strip_prefix(folder.key()) != Some(name.as_str()) {
+            tree.linked.insert(name.clone(), path);
+        }
+        tree.add_remote(folder, name, info, local)
+    };
+    links::walk(files, folder, &mut failures, visit).await?;
+    tree.failures = failures;
+    Ok(tree)
+}
+
+impl Tree {
+    /// Adds what lies under this name below a folder of the cluster.
+    fn add_remote(
+        &mut self,
+        folder: &FilePath,
+        name: String,
+        info: FileInfo,
+        other: &Side,
+    ) -> anyhow::Result<()> {
+        if matches!(other, Side::Local(_)) && transfer::local_name(&name).is_none() {
+            bail!("{folder}{name} is left out: its name cannot be that of a local file");
+        }
+        if !name.is_empty() && !name.ends_with('/') {
+            self.files.insert(name, Item::Remote(info));
+            return Ok(());
+        }
+        if let Some(mode) = mode_of(&info.attributes) {
+            self.folder_modes.insert(name.clone(), mode);
+        }
+        self.folders.insert(name);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use onefold_files::mount::mode::DIRECTORY;
+
+    use super::*;
+    use crate::transfer::links::tests::{FILE, LINK, bucket_of};
+
+    #[tokio::test]
+    async fn links_are_followed_only_for_a_local_target() {
+        let files = bucket_of(&[
+            ("app/", DIRECTORY | 0o700, ""),
+            ("app/link", LINK, "../data"),
+            ("data", FILE, "1"),
+        ])
+        .await;
+        let folder: FilePath = "/bucket/app/".parse().unwrap();
+        let source = Side::Remote(folder.clone());
+
+        let tree = source.read(&files, &Side::Local("here".into())).await.unwrap();
+        assert_eq!(tree.files["link"].bytes(), 1);
+        assert_eq!(tree.path_of(&folder, "link").unwrap().key(), "data");
+        assert_eq!(tree.folder_modes[""], DIRECTORY | 0o700);
+
+        let tree = source.read(&files, &remote("/bucket/copy").unwrap()).await.unwrap();
+        assert_eq!(tree.path_of(&folder, "link").unwrap().key(), "app/link");
     }
 }

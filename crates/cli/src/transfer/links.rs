@@ -1,0 +1,257 @@
+//! Symbolic links that mounts have made. Here they count as what they lead to, as local ones do on the way in.
+//!
+//! None becomes a local link: a later download would write through it, to wherever its maker chose.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use anyhow::{anyhow, bail, ensure};
+use futures::TryStreamExt;
+use onefold_files::mount::mode;
+use onefold_files::posix::{is_symlink, kind_of};
+use onefold_files::{FileInfo, FilePath, FileReader, FileSystem, FilesError, ListRequest};
+
+use super::{Failures, keys_below};
+
+/// Most links on the way to one file; as many as Linux follows.
+pub(super) const LINKS_MAX: usize = 40;
+
+/// Most links to folders that one walk follows. A few that lead into each other's folders make a vast tree.
+const FOLDER_LINKS_MAX: usize = 10_000;
+
+/// What a link leads to.
+pub enum Followed {
+    File(FilePath, FileInfo),
+    Folder(FilePath),
+}
+
+/// Follows a link within its bucket, with the rights of the user.
+pub async fn follow(files: &Arc<dyn FileSystem>, link: &FilePath) -> anyhow::Result<Followed> {
+    resolve(files, link).await.map_err(|error| {
+        if error.downcast_ref().is_some_and(FilesError::is_retryable) {
+            return error;
+        }
+        // As text: a right that is missing at one link's end does not end a whole transfer.
+        anyhow!("{link} is a link that cannot be followed: {error:#}")
+    })
+}
+
+/// Goes name by name, as path_resolution(7) describes it.
+async fn resolve(files: &Arc<dyn FileSystem>, link: &FilePath) -> anyhow::Result<Followed> {
+    let bucket = link.bucket();
+    let mut passed: Vec<String> = link.key().split('/').map(str::to_owned).collect();
+    let mut ahead: VecDeque<String> = passed.pop().into_iter().collect();
+    let mut links: usize = 0;
+    while let Some(name) = ahead.pop_front() {
+        if name.is_empty() || name == "." {
+            continue;
+        }
+        if name == ".." {
+            ensure!(passed.pop().is_some(), "it leads out of its bucket");
+            continue;
+        }
+        passed.push(name);
+        let key = passed.join("/");
+        let info = match files.stat(bucket, &key).await {
+            Ok(info) => info,
+            Err(FilesError::NoSuchKey { .. }) => continue,
+            // Who may read what is in a folder need not have the right to a file of its name.
+            Err(error) if !ahead.is_empty() && !error.is_retryable() => continue,
+            Err(error) => return Err(error.into()),
+        };
+        if is_symlink(&info.attributes) {
+            links += 1;
+            ensure!(links <= LINKS_MAX, "too many links lead to each other");
+            let target = read_link(files, bucket, &key).await?;
+            ensure!(!target.starts_with('/'), "{target:?} is a path of some machine");
+            passed.pop();
+            for next in target.rsplit('/') {
+                ahead.push_front(next.to_owned());
+            }
+        } else if ahead.is_empty() {
+            return Ok(Followed::File(FilePath::existing(bucket, &key), info));
+        }
+    }
+    passed.push(String::new());
+    let folder = FilePath::new(bucket, &passed.join("/"))?;
+    let request = ListRequest {
+        bucket: bucket.to_owned(),
+        prefix: folder.key().to_owned(),
+        limit: 1,
+        ..ListRequest::default()
+    };
+    let page = files.list(request).await?;
+    ensure!(!page.entries.is_empty(), "it leads nowhere");
+    Ok(Followed::Folder(folder))
+}
+
+async fn read_link(files: &Arc<dyn FileSystem>, bucket: &str, key: &str) -> anyhow::Result<String> {
+    let reader = files.open(bucket, key).await?;
+    let bytes_max = onefold_files::limits::INLINE_BYTES_MAX as u64;
+    let bytes = reader.read_bytes(0..bytes_max).await?;
+    String::from_utf8(bytes.to_vec()).map_err(|_| anyhow!("its target is not UTF-8"))
+}
+
+/// Opens a file, or the one that a link leads to.
+pub async fn open(files: &Arc<dyn FileSystem>, path: &FilePath) -> anyhow::Result<FileReader> {
+    let reader = files.open(path.bucket(), path.key()).await?;
+    if !is_symlink(&reader.info().attributes) {
+        return Ok(reader);
+    }
+    match follow(files, path).await? {
+        Followed::File(file, _) => Ok(files.open(file.bucket(), file.key()).await?),
+        Followed::Folder(folder) => bail!("{path} is a link to the folder {folder}"),
+    }
+}
+
+/// A regular file or the marker of a folder.
+pub struct Entry {
+    /// Below the top of the walk. That of a marker is empty or ends in `/`.
+    pub name: String,
+    /// Where it is stored, which is elsewhere if a link led to it.
+    pub path: FilePath,
+    pub info: FileInfo,
+}
+
+/// A folder that is still to be listed.
+struct Folder {
+    path: FilePath,
+    /// Below the top of the walk.
+    name: String,
+    /// The keys of the links that it was reached through.
+    way: Vec<String>,
+}
+
+/// Visits all below a folder, each marker before what is in its folder. What is wrong with one entry is noted.
+pub async fn walk(
+    files: &Arc<dyn FileSystem>,
+    top: &FilePath,
+    failures: &mut Failures,
+    mut visit: impl FnMut(Entry) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let mut folders = vec![Folder { path: top.clone(), name: String::new(), way: Vec::new() }];
+    let mut folder_links: usize = 0;
+    while let Some(folder) = folders.pop() {
+        let mut keys = keys_below(files, &folder.path);
+        while let Some((key, info)) = keys.try_next().await? {
+            let name = format!("{}{}", folder.name, &key[folder.path.key().len()..]);
+            let stored = FilePath::existing(top.bucket(), &key);
+            let found = if is_symlink(&info.attributes) {
+                follow(files, &stored).await
+            } else {
+                Ok(Followed::File(stored.clone(), info))
+            };
+            match found {
+                Ok(Followed::File(_, info)) if is_special(&info) => {
+                    eprintln!("left out: {:?} is a pipe, a socket or a device", stored.to_string());
+                }
+                Ok(Followed::File(path, info)) => {
+                    if let Err(error) = visit(Entry { name, path, info }) {
+                        failures.note(error)?;
+                    }
+                }
+                Ok(Followed::Folder(path)) => {
+                    folder_links += 1;
+                    ensure!(
+                        folder_links <= FOLDER_LINKS_MAX,
+                        "more than {FOLDER_LINKS_MAX} links in {top} lead to folders; copy it from a mount"
+                    );
+                    let mut way = folder.way.clone();
+                    way.push(key);
+                    if way.iter().any(|link| link.starts_with(path.key())) {
+                        failures
+                            .note(anyhow!("{stored} leads back to a folder that it lies in"))?;
+                    } else {
+                        folders.push(Folder { path, name: format!("{name}/"), way });
+                    }
+                }
+                Err(error) => failures.note(error)?,
+            }
+        }
+    }
+    Ok(())
+}
+
+fn is_special(info: &FileInfo) -> bool {
+    kind_of(&info.attributes).is_some_and(|kind| kind != mode::FILE && kind != mode::DIRECTORY)
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use bytes::Bytes;
+    use onefold_files::testing::MemoryFiles;
+    use onefold_files::{CreateOptions, FinishOptions, posix};
+
+    use super::*;
+
+    pub(crate) const FILE: u32 = mode::FILE | 0o644;
+    pub(crate) const LINK: u32 = mode::SYMLINK | 0o777;
+
+    /// A bucket with these keys, modes and contents.
+    pub(crate) async fn bucket_of(entries: &[(&str, u32, &str)]) -> Arc<dyn FileSystem> {
+        let files: Arc<dyn FileSystem> = Arc::new(MemoryFiles::new());
+        files.create_bucket("bucket").await.unwrap();
+        for (key, mode, content) in entries {
+            let options =
+                CreateOptions { attributes: posix::example(*mode), ..CreateOptions::default() };
+            let mut writer = files.create("bucket", key, options).await.unwrap();
+            writer.write(Bytes::copy_from_slice(content.as_bytes())).await.unwrap();
+            writer.finish(FinishOptions::default()).await.unwrap();
+        }
+        files
+    }
+
+    async fn read(files: &Arc<dyn FileSystem>, key: &str) -> anyhow::Result<Bytes> {
+        let reader = open(files, &FilePath::new("bucket", key)?).await?;
+        Ok(reader.read_bytes(0..u64::MAX).await?)
+    }
+
+    #[tokio::test]
+    async fn a_link_is_read_as_what_it_leads_to_or_says_why_not() {
+        let files = bucket_of(&[
+            ("days/1/log", FILE, "monday"),
+            ("days/index", FILE, "all"),
+            ("in/today", LINK, "../days/1"),
+            ("in/log", LINK, "./today//log"),
+            ("in/index", LINK, "today/../index"),
+            ("in/absolute", LINK, "/days/index"),
+            ("in/outside", LINK, "../../other/file"),
+            ("in/dangling", LINK, "absent"),
+            ("in/round", LINK, "round"),
+        ])
+        .await;
+        assert_eq!(read(&files, "in/log").await.unwrap(), "monday");
+        assert_eq!(read(&files, "in/index").await.unwrap(), "all");
+        for (key, reason) in [
+            ("in/today", "the folder /bucket/days/1/"),
+            ("in/absolute", "of some machine"),
+            ("in/outside", "out of its bucket"),
+            ("in/dangling", "leads nowhere"),
+            ("in/round", "too many links"),
+        ] {
+            let error = read(&files, key).await.unwrap_err().to_string();
+            assert!(error.contains(reason), "{key}: {error}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_walk_enters_linked_folders_and_ends_at_a_circle() {
+        let files = bucket_of(&[
+            ("a/file", FILE, "1"),
+            ("a/pipe", 0o010_644, ""),
+            ("a/to-b", LINK, "../b"),
+            ("b/file", FILE, "2"),
+            ("b/to-a", LINK, "../a"),
+        ])
+        .await;
+        let mut failures = Failures::default();
+        let mut seen = Vec::new();
+        let visit = |entry: Entry| {
+            seen.push(format!("{} {}", entry.name, entry.path));
+            Ok(())
+        };
+        walk(&files, &"/bucket/a/".parse().unwrap(), &mut failures, visit).await.unwrap();
+        assert_eq!(seen, ["file /bucket/a/file", "to-b/file /bucket/b/file"]);
+        assert!(failures.end().unwrap_err().to_string().contains("to-a leads back"));
+    }
+}
