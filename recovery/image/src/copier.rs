@@ -11,6 +11,7 @@ use onefold_files::{Content, Extent, pieces};
 use onefold_transport::Class;
 use onefold_types::ChunkId;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use crate::methods::{Keep, Store, StoreAs};
 use crate::{Blob, Cluster, ImageError, Source};
@@ -24,6 +25,9 @@ const STORE_BYTES: usize = 4 << 20;
 /// Blobs whose copies are remembered, so that what files share, or a file that grew had before, is copied once.
 const COPIES_MAX: usize = 200_000;
 
+/// The first so many blobs that a file still needs show whether it shares any with a file that is being copied.
+const CLAIMED_BLOBS_MAX: usize = 16 << 10;
+
 /// How often the cluster hears that what was stored is still needed.
 const KEEP_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -31,6 +35,8 @@ const KEEP_INTERVAL: Duration = Duration::from_secs(60);
 pub struct Copier {
     target: Cluster,
     known: Mutex<Known>,
+    /// Told whenever a [`Claim`] ends.
+    released: Notify,
     bytes: AtomicU64,
 }
 
@@ -39,12 +45,70 @@ struct Known {
     copies: BTreeMap<Blob, Vec<Extent>>,
     /// Where bytes lie that no file may refer to yet.
     chunks: BTreeSet<ChunkId>,
+    /// Of all blobs that are being copied.
+    claimed: BTreeSet<Start>,
+}
+
+/// The chunk and the offset of a blob. The versions of a file that grew differ only in the length of their last one.
+type Start = (u64, u32);
+
+impl Known {
+    /// Where the bytes of a blob are in the target, if they were copied by themselves or as a part of a longer one.
+    fn copy_of(&self, blob: Blob) -> Option<Vec<Extent>> {
+        let (whole, extents) =
+            self.copies.range(..=Blob { length: u32::MAX, ..blob }).next_back()?;
+        if whole.chunk != blob.chunk || whole.extent().end() < blob.extent().end() {
+            return None;
+        }
+        let start = u64::from(blob.offset - whole.offset);
+        let copy = Content::in_chunks(extents.clone());
+        let (_, inside) = pieces(copy.into(), start..start + u64::from(blob.length));
+        Some(inside.collect())
+    }
+
+    /// Claims the blobs of a file that have no copy yet; nothing while another file has one of them.
+    fn try_claim(&mut self, content: &Content) -> Option<Vec<Start>> {
+        let mut starts = Vec::new();
+        let blobs = content.extents.iter().flat_map(|extent| Blob::all_of(*extent));
+        for blob in blobs.filter(|blob| self.copy_of(*blob).is_none()).take(CLAIMED_BLOBS_MAX) {
+            let start = (blob.chunk, blob.offset);
+            if self.claimed.contains(&start) {
+                return None;
+            }
+            starts.push(start);
+        }
+        self.claimed.extend(starts.iter().copied());
+        Some(starts)
+    }
+}
+
+/// Makes the files that share blobs with one wait until it is copied, or each would store those again. A file takes
+/// all of its claim at once and then waits for no other, so no two wait for each other.
+struct Claim<'a> {
+    copier: &'a Copier,
+    starts: Vec<Start>,
+}
+
+impl Drop for Claim<'_> {
+    fn drop(&mut self) {
+        let mut known = self.copier.known.lock();
+        for start in &self.starts {
+            known.claimed.remove(start);
+        }
+        drop(known);
+        self.copier.released.notify_waiters();
+    }
 }
 
 impl Copier {
     /// One that has copied nothing. What it remembers may be removed in time: after an error take a new one.
     pub fn new(target: &Cluster) -> Self {
-        Self { target: target.clone(), known: Mutex::default(), bytes: AtomicU64::new(0) }
+        Self {
+            target: target.clone(),
+            known: Mutex::default(),
+            released: Notify::new(),
+            bytes: AtomicU64::new(0),
+        }
     }
 
     /// Bytes that it has read and stored.
@@ -97,6 +161,7 @@ impl Copier {
         content: Content,
         storage: Storage,
     ) -> Result<Content, ImageError> {
+        let _claim = self.claim(&content).await;
         let (mut copy, mut batch) =
             (Content::inline(content.inline), Batch { storage, ..Batch::default() });
         for extent in content.extents {
@@ -127,8 +192,20 @@ impl Copier {
         Ok(copy)
     }
 
+    async fn claim(&self, content: &Content) -> Claim<'_> {
+        loop {
+            // Made before the attempt, so that it hears of a claim that ends in between.
+            let released = self.released.notified();
+            let claimed = self.known.lock().try_claim(content);
+            if let Some(starts) = claimed {
+                return Claim { copier: self, starts };
+            }
+            released.await;
+        }
+    }
+
     async fn fetch(&self, source: &dyn Source, blob: Blob) -> Result<Fetched, ImageError> {
-        let known = self.known.lock().copies.get(&blob).cloned();
+        let known = self.known.lock().copy_of(blob);
         if let Some(extents) = known {
             self.known.lock().chunks.extend(extents.iter().map(|extent| extent.chunk));
             return Ok(Fetched::Known(extents));
@@ -179,4 +256,43 @@ struct Batch {
     storage: Storage,
     blobs: Vec<Blob>,
     bytes: BytesMut,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn extent(chunk: u64, offset: u32, length: u32) -> Extent {
+        Extent { chunk: ChunkId(chunk), offset, length }
+    }
+
+    fn blob(chunk: u64, offset: u32, length: u32) -> Blob {
+        Blob { chunk, offset, length }
+    }
+
+    #[test]
+    fn a_part_of_a_copied_blob_is_not_copied_again() {
+        let mut known = Known::default();
+        known.copies.insert(blob(1, 100, 50), vec![extent(7, 0, 20), extent(8, 0, 30)]);
+        assert_eq!(known.copy_of(blob(1, 100, 5)), Some(vec![extent(7, 0, 5)]));
+        assert_eq!(
+            known.copy_of(blob(1, 110, 40)),
+            Some(vec![extent(7, 10, 10), extent(8, 0, 30)])
+        );
+        for other in [blob(1, 100, 51), blob(1, 99, 5), blob(1, 150, 1), blob(2, 100, 5)] {
+            assert_eq!(known.copy_of(other), None, "{other:?}");
+        }
+    }
+
+    #[test]
+    fn a_version_waits_for_the_one_that_copies_its_bytes_and_a_neighbour_does_not() {
+        let file = |offset, length| Content::in_chunks(vec![extent(1, offset, length)]);
+        let mut known = Known::default();
+        assert_eq!(known.try_claim(&file(0, 90)), Some(vec![(1, 0)]));
+        assert_eq!(known.try_claim(&file(0, 60)), None);
+        assert_eq!(known.try_claim(&file(90, 10)), Some(vec![(1, 90)]));
+
+        known.copies.insert(blob(1, 0, 90), vec![extent(7, 0, 90)]);
+        assert_eq!(known.try_claim(&file(0, 60)), Some(Vec::new()));
+    }
 }
