@@ -65,7 +65,9 @@ pub(crate) struct Dirty<H: Host> {
     pub(crate) stored: Ranges<Data<H>>,
     /// Lies over those.
     pub(crate) memory: Ranges<Bytes>,
-    /// Goes wherever the file ends when it is committed.
+    /// Goes wherever the file ends when it is committed. Its offsets count from there, and it has no gaps.
+    pub(crate) appended_stored: Ranges<Data<H>>,
+    /// Follows that.
     pub(crate) appended: Vec<u8>,
     /// For `memory` and `appended`.
     pub(crate) charge: Charge,
@@ -85,6 +87,7 @@ impl<H: Host> Dirty<H> {
             size_min: 0,
             stored,
             memory,
+            appended_stored: Ranges::new(),
             appended,
             charge,
             uploads,
@@ -94,6 +97,40 @@ impl<H: Host> Dirty<H> {
     /// Where the appended bytes go in a file of this size.
     pub(crate) fn end(&self, clean_size: u64) -> u64 {
         clean_size.min(self.cut.unwrap_or(u64::MAX)).max(self.size_min)
+    }
+
+    /// How many bytes have no offset yet.
+    pub(crate) fn appended_bytes(&self) -> u64 {
+        self.appended_stored.end() + self.appended.len() as u64
+    }
+
+    /// Where the appended bytes of a range are, if they begin `at` this offset.
+    pub(crate) fn appended_spans(&self, at: u64, range: Range<u64>) -> Vec<Span<Data<H>>> {
+        let inner = range.start.saturating_sub(at)..range.end.saturating_sub(at);
+        let mut spans = Vec::new();
+        for span in self.appended_stored.within(inner) {
+            spans.push(Span { start: at + span.start, end: at + span.end, ..span });
+        }
+        let memory_at = at + self.appended_stored.end();
+        let start = range.start.max(memory_at);
+        let end = range.end.min(at + self.appended_bytes());
+        if start < end {
+            let bytes = &self.appended[(start - memory_at) as usize..(end - memory_at) as usize];
+            spans.push(Data::in_memory(start, Bytes::copy_from_slice(bytes)));
+        }
+        spans
+    }
+
+    /// Gives the appended bytes their offset in a file that nobody else can append to.
+    pub(crate) fn fix_appended(&mut self, clean_size: u64) {
+        let at = self.end(clean_size);
+        let memory_at = at + self.appended_stored.end();
+        for span in self.appended_spans(at, at..memory_at) {
+            self.stored.insert(span);
+        }
+        self.appended_stored = Ranges::new();
+        let bytes = core::mem::take(&mut self.appended).into();
+        self.write(memory_at, bytes);
     }
 
     pub(crate) fn write(&mut self, offset: u64, bytes: Bytes) {
@@ -196,12 +233,12 @@ impl<H: Host> File<H> {
 
     pub(crate) fn size(&self) -> u64 {
         let dirty = self.dirty.as_ref();
-        dirty.map_or(self.clean_size, |it| it.end(self.clean_size) + it.appended.len() as u64)
+        dirty.map_or(self.clean_size, |it| it.end(self.clean_size) + it.appended_bytes())
     }
 
     /// Whether a range reaches appended bytes, whose offset is not known until they are committed.
     pub(crate) fn reaches_appended(&self, range: &Range<u64>) -> bool {
-        let dirty = self.dirty.as_ref().filter(|dirty| !dirty.appended.is_empty());
+        let dirty = self.dirty.as_ref().filter(|dirty| dirty.appended_bytes() > 0);
         dirty.is_some_and(|dirty| range.end > dirty.end(self.clean_size))
     }
 
@@ -217,10 +254,8 @@ impl<H: Host> File<H> {
                 .memory
                 .within(start..end)
                 .for_each(|it| plan.insert(Data::in_memory(it.start, it.bytes())));
-            let at = dirty.end(self.clean_size);
-            if start.max(at) < end {
-                let bytes = &dirty.appended[(start.max(at) - at) as usize..(end - at) as usize];
-                plan.insert(Data::in_memory(start.max(at), Bytes::copy_from_slice(bytes)));
+            for span in dirty.appended_spans(dirty.end(self.clean_size), start..end) {
+                plan.insert(span);
             }
         }
         let plan: Vec<Span<Data<H>>> = plan.into_spans().collect();

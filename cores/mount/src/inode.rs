@@ -120,7 +120,7 @@ impl<H: Host> Inode<H> {
         let mut stat = Stat { ino: self.ino, ..state.stat };
         if let Some(dirty) = state.dirty() {
             stat.posix = dirty.update.applied_to(stat.posix);
-            stat.size = dirty.end(stat.size) + dirty.appended.len() as u64;
+            stat.size = dirty.end(stat.size) + dirty.appended_bytes();
         }
         Attr { stat, valid_for: (state.as_of.time + CACHE_TIME).saturating_sub(now) }
     }

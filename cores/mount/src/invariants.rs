@@ -98,6 +98,7 @@ fn check_dirty<H: Host>(dirty: &Dirty<H>, epoch: u64) {
     assert!(dirty.epoch <= epoch, "dirty bytes are of an epoch that has begun");
     dirty.stored.check_invariants();
     dirty.memory.check_invariants();
+    dirty.appended_stored.check_invariants();
     let end = dirty.stored.end().max(dirty.memory.end());
     assert!(end <= dirty.size_min, "dirty ranges lie within the size that a commit gives the file");
 

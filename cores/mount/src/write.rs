@@ -14,12 +14,12 @@ use onefold_files_api::mount::{
     Edit, Operation, Outcome, PIECES_MAX, Piece, Refusal, Stamp, Stat, Update,
 };
 
-use crate::file::{Data, Dirty};
+use crate::file::{Data, Dirty, Stored};
 use crate::inode::Inode;
 use crate::pages::{Pages, Placement};
 use crate::ranges::{Ranges, Span};
 use crate::read::{Handle, fetch};
-use crate::sync::{Promise, Turn};
+use crate::sync::{Charge, Promise, Turn};
 use crate::{Error, HandleId, Host, Mount, Result, Source};
 
 /// A file's gathered bytes are uploaded when they are so many; so many uploads go on while it is written further.
@@ -91,7 +91,7 @@ impl<H: Host> Mount<H> {
 
     /// Appended bytes have no offset until they are committed, so nothing can be put over or behind them before.
     async fn place_appended(&self, inode: &Inode<H>, turn: &Turn<'_, H>) -> Result<()> {
-        match inode.with(|it| it.dirty().is_some_and(|dirty| !dirty.appended.is_empty())) {
+        match inode.with(|it| it.dirty().is_some_and(|dirty| dirty.appended_bytes() > 0)) {
             true => self.commit(inode, turn).await,
             false => Ok(()),
         }
@@ -193,7 +193,8 @@ impl<H: Host> Mount<H> {
     /// Keeps what a file has in memory within bounds.
     async fn relieve(self: &Arc<Self>, inode: &Inode<H>, turn: &Turn<'_, H>) -> Result<()> {
         let measure = |of: fn(&Dirty<H>) -> usize| inode.with(|it| it.dirty().map_or(0, of));
-        if measure(|it| it.charge.bytes) >= UPLOAD_BYTES || self.write_budget.is_spent() {
+        let is_full = measure(|it| it.charge.bytes) >= UPLOAD_BYTES || self.write_budget.is_spent();
+        if is_full && !self.upload_appended(inode, self.target(inode).key)? {
             self.place_appended(inode, turn).await?;
             self.upload(inode, self.target(inode).key)?;
         }
@@ -202,7 +203,7 @@ impl<H: Host> Mount<H> {
         {
             upload.get().await.inspect_err(|error| inode.with(|it| it.lose_dirty(error)))?;
         }
-        match measure(|it| it.stored.len()) {
+        match measure(|dirty| dirty.stored.len() + dirty.appended_stored.len()) {
             ..STORED_SPANS_MAX => Ok(()),
             STORED_SPANS_MAX..REMOVED_SPANS_MAX => self.commit(inode, turn).await,
             _ => {
@@ -210,6 +211,43 @@ impl<H: Host> Mount<H> {
                 Err(Refusal::RecordFull.into())
             }
         }
+    }
+
+    /// Starts to store appended bytes that have no offset yet, and says whether it does. It does where a commit would
+    /// make a version or write the whole file, since a commit for each few MiB costs the square of the file's size.
+    fn upload_appended(self: &Arc<Self>, inode: &Inode<H>, key: String) -> Result<bool> {
+        inode.with_file(|file| {
+            let is_costly = file.rules.has_versions || file.rules.encrypts;
+            let Some(dirty) = &mut file.dirty else { return false };
+            // The charge goes with the upload, so it must be for nothing else.
+            let is_all = !dirty.appended.is_empty() && dirty.memory.end() == 0;
+            if !is_costly || !is_all || dirty.appended_bytes() <= HEAD_BYTES {
+                return false;
+            }
+            let bytes = Bytes::from(core::mem::take(&mut dirty.appended));
+            let length = bytes.len() as u64;
+            let charge = core::mem::replace(&mut dirty.charge, self.write_budget.charge(0));
+            let upload = self.start_upload(key, bytes, file.rules.encrypts, charge);
+            let start = dirty.appended_stored.end();
+            dirty.appended_stored.insert(Span::new(start, length, Data::Stored(upload.clone())));
+            dirty.uploads.push_back(upload);
+            true
+        })
+    }
+
+    /// The charge lasts until the bytes are stored.
+    fn start_upload(
+        self: &Arc<Self>,
+        key: String,
+        bytes: Bytes,
+        is_secret: bool,
+        charge: Charge,
+    ) -> Stored<H> {
+        let mount = self.clone();
+        Promise::spawn(&self.host, async move {
+            let _charge = charge;
+            mount.host.store(key, bytes, is_secret).await.map(Arc::new)
+        })
     }
 
     /// Starts to store what is in memory.
@@ -233,11 +271,7 @@ impl<H: Host> Mount<H> {
             if bytes.is_empty() {
                 return;
             }
-            let (mount, is_secret) = (self.clone(), file.rules.encrypts);
-            let upload = Promise::spawn(&self.host, async move {
-                let _charge = charge;
-                mount.host.store(key, bytes, is_secret).await.map(Arc::new)
-            });
+            let upload = self.start_upload(key, bytes, file.rules.encrypts, charge);
             for Span { start, end, skip, .. } in runs {
                 dirty.stored.insert(Span { start, end, skip, data: Data::Stored(upload.clone()) });
             }
@@ -293,9 +327,9 @@ impl<H: Host> Mount<H> {
     pub(crate) async fn commit(&self, inode: &Inode<H>, turn: &Turn<'_, H>) -> Result<()> {
         match self.try_commit(inode, turn).await {
             Err(Error::Removed) => inode.with_file(|file| {
-                if let Some(dirty) = file.dirty.as_mut().filter(|it| !it.appended.is_empty()) {
-                    let bytes = core::mem::take(&mut dirty.appended).into();
-                    dirty.write(dirty.end(file.clean_size), bytes);
+                if let Some(dirty) = file.dirty.as_mut().filter(|dirty| dirty.appended_bytes() > 0)
+                {
+                    dirty.fix_appended(file.clean_size);
                 }
             }),
             outcome => outcome.inspect_err(|error| inode.with(|it| it.lose_dirty(error))),
@@ -440,12 +474,14 @@ impl<H: Host> Commit<H> {
                 .runs(0..u64::MAX)
                 .for_each(|it| all.insert(Data::in_memory(it.start, it.bytes())));
             appended_at = dirty.end(file.clean_size);
-            all.insert(Data::in_memory(appended_at, Bytes::copy_from_slice(&dirty.appended)));
+            for span in dirty.appended_spans(appended_at, 0..u64::MAX) {
+                all.insert(span);
+            }
             self.spans = all.into_spans().collect();
         })?;
         for span in &self.spans {
             let mut piece = Piece {
-                offset: Some(span.start).filter(|it| *it != appended_at),
+                offset: Some(span.start).filter(|start| *start < appended_at),
                 ..Piece::default()
             };
             match &span.data {

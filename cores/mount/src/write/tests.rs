@@ -3,6 +3,8 @@
 use alloc::sync::Arc;
 use core::fmt::Arguments;
 use core::ops::Range;
+use core::sync::atomic::AtomicBool;
+use core::sync::atomic::Ordering::Relaxed;
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -19,12 +21,20 @@ use crate::{Cipher, Config, Error, Host, Mount, Placement, Result, Source};
 const TOP: Ino = Ino(10);
 const FILE: Ino = Ino(11);
 
+#[derive(Default)]
 struct Node {
     /// Of the file after any write.
     answered_size: u64,
+    rules: Rules,
+    /// Whether tasks run at once; otherwise they never do.
+    runs_tasks: AtomicBool,
+    /// Of each commit, the offsets and lengths of its pieces.
+    commits: parking_lot::Mutex<Vec<Vec<Placed>>>,
 }
 
-/// The test's bytes fit into the file's record.
+type Placed = (Option<u64>, u64);
+
+/// What was uploaded counts as zeros.
 struct NoChunks;
 
 fn stat(ino: Ino, size: u64) -> Stat {
@@ -38,8 +48,8 @@ impl Source for NoChunks {
         unreachable!()
     }
 
-    fn extents(&self, _: Range<u64>) -> Vec<Extent> {
-        unreachable!()
+    fn extents(&self, range: Range<u64>) -> Vec<Extent> {
+        vec![Extent::zeros((range.end - range.start) as u32)]
     }
 }
 
@@ -61,13 +71,17 @@ impl Host for Node {
         operation: Operation,
         _: Vec<Arc<NoChunks>>,
     ) -> BoxFuture<'_, Answer<NoChunks>> {
+        if !operation.pieces().is_empty() {
+            let pieces = operation.pieces().iter().map(|piece| (piece.offset, piece.length()));
+            self.commits.lock().push(pieces.collect());
+        }
         let empty = stat(FILE, 0);
         let outcome = match operation {
             Operation::Create { .. } => Outcome::Entered {
                 entry: empty,
                 directories: Vec::new(),
                 replaced: None,
-                rules: Rules::default(),
+                rules: self.rules,
             },
             Operation::Write { .. } => Outcome::Written {
                 stat: stat(FILE, self.answered_size),
@@ -80,7 +94,7 @@ impl Host for Node {
     }
 
     fn store(&self, _: String, _: Bytes, _: bool) -> BoxFuture<'_, Result<NoChunks>> {
-        unreachable!()
+        ready(Ok(NoChunks)).boxed()
     }
 
     fn new_cipher(&self) -> (Vec<(String, String)>, Cipher) {
@@ -103,7 +117,11 @@ impl Host for Node {
         pending().boxed()
     }
 
-    fn spawn(&self, _: BoxFuture<'static, ()>) {}
+    fn spawn(&self, task: BoxFuture<'static, ()>) {
+        if self.runs_tasks.load(Relaxed) {
+            done(task);
+        }
+    }
 
     fn new_token(&self) -> Token {
         Token(1)
@@ -116,11 +134,39 @@ fn done<T>(work: impl Future<Output = T>) -> T {
     work.now_or_never().expect("nothing waits here")
 }
 
+fn start(node: Node) -> Arc<Mount<Node>> {
+    let config = Config { mounted: Mounted::default(), buffer_bytes: 64 << 20 };
+    done(Mount::start(node, config)).unwrap()
+}
+
+#[test]
+fn all_that_is_appended_before_a_sync_makes_one_version() {
+    const MIB: u64 = 1 << 20;
+    let rules = Rules { has_versions: true, encrypts: false };
+    let mount = start(Node { answered_size: 9 * MIB, rules, ..Node::default() });
+    let (_, handle) = done(mount.create(Ino::ROOT, b"f", stat(FILE, 0).posix)).unwrap();
+    mount.host.runs_tasks.store(true, Relaxed);
+    let bytes = Bytes::from(vec![1; MIB as usize]);
+    for written in 0..9 {
+        let placement = Placement { offset: written * MIB, appends: true, is_direct: true };
+        done(mount.write(handle, placement, bytes.clone())).unwrap();
+        mount.check_invariants();
+    }
+    mount.host.runs_tasks.store(false, Relaxed);
+    assert_eq!(mount.end_of(handle).unwrap().offset, 9 * MIB);
+    assert!(mount.host.commits.lock().is_empty());
+
+    done(mount.sync(handle)).unwrap();
+    let commits = mount.host.commits.lock().clone();
+    assert_eq!(commits, vec![vec![(None, 4 * MIB), (None, 4 * MIB), (None, MIB)]]);
+    mount.check_invariants();
+    done(mount.release(handle)).unwrap();
+}
+
 #[test]
 fn an_answer_with_another_size_fails_the_write_and_not_the_mount() {
     for answered_size in [2, 3, 4] {
-        let config = Config { mounted: Mounted::default(), buffer_bytes: 64 << 20 };
-        let mount = done(Mount::start(Node { answered_size }, config)).unwrap();
+        let mount = start(Node { answered_size, ..Node::default() });
         let (_, handle) = done(mount.create(Ino::ROOT, b"f", stat(FILE, 0).posix)).unwrap();
         let bytes = Bytes::from_static(b"abc");
         done(mount.write(handle, Placement::at(0), bytes.clone())).unwrap();
