@@ -75,6 +75,8 @@ pub enum Feature {
     WatchSubscriptions,
     /// Puts, deletions and transactions of several clients share a log entry.
     BatchedWrites,
+    /// A keyspace counts the loads that have replaced its history, so that watches notice each of them.
+    CountedLoads,
 }
 
 impl Feature {
@@ -107,6 +109,7 @@ impl Feature {
             | Self::FurtherSettings
             | Self::WatchSubscriptions
             | Self::BatchedWrites
+            | Self::CountedLoads
             | Self::TaggedRecords => 4,
         }
     }

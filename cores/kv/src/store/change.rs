@@ -261,6 +261,27 @@ impl Change for Load {
     }
 }
 
+/// A step of a load in a cluster whose level has [`CountedLoads`](onefold_types::Feature::CountedLoads).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CountedLoad(pub Load);
+
+impl Change for CountedLoad {
+    /// Whether the step need not be repeated.
+    type Response = bool;
+
+    fn may_grow(&self) -> bool {
+        self.0.may_grow()
+    }
+
+    fn command(self) -> Command {
+        Command::CountedLoad(self.0)
+    }
+
+    fn response(answer: Answer) -> Result<Self::Response, KvError> {
+        Load::response(answer)
+    }
+}
+
 impl Change for AuthCommand {
     type Response = Header;
 

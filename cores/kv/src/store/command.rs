@@ -88,6 +88,8 @@ pub enum Command {
     },
     /// Runs writes in turn, each for its own caller and with its own revision, until the answer is full. From level 4 on.
     Batch(Vec<(Caller, WriteRequest)>),
+    /// As `Load`, and the end of a load that has replaced the history is counted. From level 4 on.
+    CountedLoad(Load),
 }
 
 /// Which history is kept.

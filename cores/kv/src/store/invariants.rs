@@ -33,7 +33,10 @@ impl Before {
             lessor_term: state.lessor_term,
             replaces_history: matches!(
                 command,
-                Command::Import(_) | Command::Load(_) | Command::Fork { .. }
+                Command::Import(_)
+                    | Command::Load(_)
+                    | Command::CountedLoad(_)
+                    | Command::Fork { .. }
             ),
         }
     }

@@ -11,6 +11,7 @@
 //! n <key>                    how many keys there are from this one on, up to the next such record
 //! t                          when the store was at which revision
 //! f                          who may load the store, and whose history it has
+//! r                          how many loads have replaced the history
 //! am                         the switch of authentication
 //! au <name>                  a user
 //! ar <name>                  a role
@@ -38,6 +39,9 @@ pub(crate) const SAMPLES: &[u8] = b"t";
 
 /// The key of the fence.
 pub(crate) const FENCE: &[u8] = b"f";
+
+/// The key of the count of loads.
+pub(crate) const LOADS: &[u8] = b"r";
 
 /// What the keys of the switch, of users and of roles begin with.
 pub(crate) const ACCOUNTS: &[u8] = b"a";

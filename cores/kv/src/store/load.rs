@@ -68,6 +68,7 @@ impl Fence {
             Command::DeleteRange(request) => self.check_key(&request.key),
             Command::Txn(request) if request.is_read_only() => Ok(()),
             Command::Load(_)
+            | Command::CountedLoad(_)
             | Command::Sweep { .. }
             | Command::Lead(_)
             | Command::SetQuota { .. }
@@ -84,6 +85,22 @@ impl Fence {
 }
 
 impl KvStore {
+    /// Takes a step like [`load`](Self::load), and counts the load if that step ends a fill.
+    pub(super) fn counted_load(
+        &mut self,
+        table: &mut Overlay<'_>,
+        load: Load,
+    ) -> Result<bool, StoreError> {
+        let ends_fill = self.import.is_some() && matches!(load.step, LoadStep::End { .. });
+        let is_done = self.load(table, load)?;
+        if ends_fill {
+            self.loads += 1;
+            table.put(keys::LOADS, self.loads.to_be_bytes().to_vec());
+            self.jump();
+        }
+        Ok(is_done)
+    }
+
     /// Takes a step, all of it or nothing. False if it is to be repeated.
     pub(super) fn load(&mut self, table: &mut Overlay<'_>, load: Load) -> Result<bool, StoreError> {
         let Load { epoch, step } = load;
@@ -280,7 +297,7 @@ impl KvStore {
         Ok(())
     }
 
-    /// Watchers find what was loaded in the history.
+    /// Watchers find what was loaded in the history, unless the count of loads tells them that it is another one.
     fn jump(&mut self) {
         self.round.revisions.clear();
         self.imported = Some(self.position());

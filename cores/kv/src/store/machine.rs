@@ -20,7 +20,7 @@ use super::invariants::{Before, assert_revision};
 use super::load::Fence;
 use super::observer::{LeaseChange, Observer, Position, RevisionEvents, Round};
 use super::permit;
-use super::state::State;
+use super::state::{State, read_loads};
 use super::stored::{self, StoredLease};
 use super::txn::{self, Plan};
 use super::usage::{Usage, growth_of_put};
@@ -47,6 +47,8 @@ pub struct KvStore {
     pub(super) auth: AuthState,
     /// A cache of the fence's record in the table.
     pub(super) fence: Fence,
+    /// A cache of the count of loads in the table.
+    pub(super) loads: u64,
     /// What the commands since the last commit changed.
     pub(super) round: Round,
     /// Where the store stood when an import ended since the last commit.
@@ -63,6 +65,7 @@ impl KvStore {
             import: None,
             auth: AuthState::default(),
             fence: Fence::default(),
+            loads: 0,
             round: Round::default(),
             imported: None,
         }
@@ -136,7 +139,11 @@ impl KvStore {
         self.fence.check(&command)?;
         let goes_on_during_import = matches!(
             command,
-            Command::Import(_) | Command::Load(_) | Command::Lead(_) | Command::SetQuota { .. }
+            Command::Import(_)
+                | Command::Load(_)
+                | Command::CountedLoad(_)
+                | Command::Lead(_)
+                | Command::SetQuota { .. }
         );
         if self.import.is_some() && !goes_on_during_import {
             return Err(KvError::Importing.into());
@@ -204,6 +211,9 @@ impl KvStore {
             }
             Command::Auth(change) => self.change_auth(table, change),
             Command::Load(load) => Ok(Answer::Load { is_done: self.load(table, load)? }),
+            Command::CountedLoad(load) => {
+                Ok(Answer::Load { is_done: self.counted_load(table, load)? })
+            }
             Command::Fork { skipped, line } => {
                 self.fork(table, skipped, line)?;
                 Ok(Answer::Fork)
@@ -410,6 +420,7 @@ impl KvStore {
             quota_bytes: self.state.usage.quota_bytes,
             is_full: self.state.usage.is_full,
             is_closed: self.fence.is_closed(),
+            loads: self.loads,
         }
     }
 
@@ -448,6 +459,7 @@ impl StateMachine for KvStore {
         (self.state, self.import) = State::read_with_import(view)?;
         self.auth = AuthState::read(view)?;
         self.fence = Fence::read(view)?;
+        self.loads = read_loads(view)?;
         self.imported = None;
         self.blocks.clear();
         self.round = Round::default();

@@ -39,7 +39,7 @@ mod tests;
 
 pub use auth::AuthState;
 pub use batch::{WriteBatch, WriteRequest};
-pub use change::{Change, Puts, Revoke};
+pub use change::{Change, CountedLoad, Puts, Revoke};
 pub use command::Answer;
 pub use export::{EventsPage, Export, ExportPage, ExportPages, SettledPage};
 pub use image::StoreImage;

@@ -49,6 +49,8 @@ pub struct Position {
     pub is_full: bool,
     /// Whether all writes are refused, and no lease ends.
     pub is_closed: bool,
+    /// How many loads have replaced the history. Each gives earlier revisions another meaning.
+    pub loads: u64,
 }
 
 /// What a round of commands changed, once readers can see it.

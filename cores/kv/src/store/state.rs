@@ -76,6 +76,13 @@ fn foreign(format: u8) -> TableError {
     ))
 }
 
+/// How many loads have replaced the history in a view. A revision means the same in two views with the same count.
+pub(crate) fn read_loads(view: &dyn View) -> Result<u64, TableError> {
+    let Some(stored) = view.get(keys::LOADS)? else { return Ok(0) };
+    let count = stored[..].try_into().map_err(|_| damaged("the count of loads"))?;
+    Ok(u64::from_be_bytes(count))
+}
+
 impl State {
     /// The state in a view, for whoever reads the view with it; that of an empty store if there is
     /// none yet.

@@ -17,7 +17,7 @@ use onefold_types::Revision;
 use slab::Slab;
 
 use super::cover::Cover;
-use crate::store::{RevisionEvents, history};
+use crate::store::{Position, RevisionEvents, history};
 use crate::{Event, KeySpan};
 
 /// Most revisions in the ring.
@@ -35,6 +35,8 @@ pub(super) enum Taken {
     Revisions(Vec<Arc<RevisionEvents>>),
     /// The ring does not reach back to this revision: read the history from there.
     History(Revision),
+    /// A load has replaced the history that it followed; the store was at this revision then.
+    Replaced(Revision),
 }
 
 /// The newest revisions of a replica, and the subscriptions of its watchers.
@@ -44,6 +46,8 @@ pub struct Hub {
     current: Revision,
     /// The oldest revision that can be read.
     compacted: Revision,
+    /// How many loads have replaced the store's history.
+    loads: u64,
     ring: VecDeque<(Arc<RevisionEvents>, usize)>,
     ring_bytes: usize,
     /// The ring has all that was published after this revision.
@@ -77,6 +81,8 @@ struct Entry {
     unseen: Option<Revision>,
     /// Earlier revisions are read from the history, even if the ring has them.
     ring_from: Revision,
+    /// See [`Taken::Replaced`].
+    replaced_at: Option<Revision>,
     wake: Waker,
 }
 
@@ -84,6 +90,11 @@ impl Hub {
     /// The newest revision whose events are out.
     pub fn current(&self) -> Revision {
         self.current
+    }
+
+    /// How many loads have replaced the store's history.
+    pub fn loads(&self) -> u64 {
+        self.loads
     }
 
     /// Keeps no more than so many revisions in memory from now on.
@@ -137,8 +148,29 @@ impl Hub {
         self.current = self.current.max(revision);
     }
 
-    /// The store is another one now, up to `current`: everybody reads the history.
-    pub fn restore(&mut self, current: Revision, compacted: Revision) {
+    /// The store has come to a position without telling the events on the way. Subscriptions read them from the
+    /// history, or end if a load has replaced that.
+    pub fn restore(&mut self, position: Position) {
+        if position.loads != self.loads {
+            self.loads = position.loads;
+            let next = self.current.next();
+            for (_, entry) in &mut self.subscriptions {
+                entry.replaced_at.get_or_insert(position.revision);
+                // Its bookmark must not move on in the new history.
+                entry.unseen.get_or_insert(next.max(entry.from));
+                entry.wake.wake_by_ref();
+            }
+        }
+        self.jump_to(position.revision, position.compacted);
+    }
+
+    /// Where the store stood when a load replaced the history that a subscription followed.
+    pub(super) fn replaced_at(&self, subscription: &Subscription) -> Option<Revision> {
+        self.subscriptions.get(subscription.id)?.replaced_at
+    }
+
+    /// The same history goes on at `current`: everybody reads what lies between from there.
+    pub(super) fn jump_to(&mut self, current: Revision, compacted: Revision) {
         self.compacted = compacted;
         let from = self.current.next();
         self.current = current;
@@ -191,7 +223,8 @@ impl Hub {
         let from = if from == Revision::ZERO { next } else { from };
         self.expect_watcher();
         let unseen = (from < next).then_some(from);
-        self.subscriptions.insert(Entry { from, unseen, ring_from, wake: Waker::noop().clone() })
+        let wake = Waker::noop().clone();
+        self.subscriptions.insert(Entry { from, unseen, ring_from, replaced_at: None, wake })
     }
 
     /// A cover of the spans of all watchers.
@@ -217,6 +250,9 @@ impl Hub {
         let Some(entry) = self.subscriptions.get_mut(subscription.id) else {
             return Taken::Nothing;
         };
+        if let Some(revision) = entry.replaced_at {
+            return Taken::Replaced(revision);
+        }
         entry.wake.clone_from(wake);
         let Some(start) = entry.unseen else { return Taken::Nothing };
         if start <= self.forgotten || start < entry.ring_from {
@@ -363,7 +399,7 @@ mod tests {
 
     fn hub_at(revision: u64) -> Hub {
         let mut hub = Hub::default();
-        hub.restore(Revision(revision), Revision::ZERO);
+        hub.jump_to(Revision(revision), Revision::ZERO);
         hub
     }
 
@@ -491,11 +527,28 @@ mod tests {
     fn a_restored_store_sends_everybody_to_the_history() {
         let mut hub = hub_at(5);
         let subscription = hub.subscribe(KeySpan::One("a".into()), Revision::ZERO);
-        hub.restore(Revision(9), Revision::ZERO);
+        hub.jump_to(Revision(9), Revision::ZERO);
         assert!(matches!(
             hub.take(&subscription, usize::MAX, Waker::noop()),
             Taken::History(Revision(6))
         ));
+    }
+
+    #[test]
+    fn a_load_ends_the_subscriptions_from_before_at_whichever_revision_it_ends() {
+        for revision in [3, 5, 9].map(Revision) {
+            let mut hub = hub_at(5);
+            let before = hub.subscribe(KeySpan::One("a".into()), Revision::ZERO);
+            let position = Position { revision, loads: 1, ..Position::default() };
+            hub.restore(position);
+            let after = hub.subscribe(KeySpan::One("a".into()), Revision::ZERO);
+            hub.restore(position);
+            hub.publish(vec![put(revision.get() + 1, "a", 0)], Revision::ZERO);
+            let told = hub.take(&before, usize::MAX, Waker::noop());
+            assert!(matches!(told, Taken::Replaced(at) if at == revision), "{told:?}");
+            assert_eq!(hub.next(&before), Revision(6));
+            assert_eq!(taken(&mut hub, &after), [revision.get() + 1]);
+        }
     }
 
     #[test]

@@ -60,6 +60,8 @@ pub enum WatchUpdate<'a> {
     Fresh(Fresh<'a>),
     /// What history has: to be [asked](Question::ask), and [told](WatchCursor::history_read).
     History(History),
+    /// Nothing any more: a load has replaced the history, which counts as [compacted](WatchCursor::compacted).
+    Replaced,
 }
 
 /// Revisions from the ring, as one watcher sees them.
@@ -95,9 +97,13 @@ impl<H: SharedHub> WatchCursor<H> {
     }
 
     /// The oldest readable revision, once that was found to be beyond what is wanted: nothing is told
-    /// any more.
+    /// any more. After a load that has replaced the history, the revision at which that ended.
     pub fn compacted(&self) -> Option<Revision> {
-        self.compacted
+        self.compacted.or_else(|| self.replaced_at())
+    }
+
+    fn replaced_at(&self) -> Option<Revision> {
+        self.hub.with(|hub| hub.replaced_at(&self.subscription))
     }
 
     /// The newest revision that watchers of this replica may have heard of.
@@ -118,7 +124,7 @@ impl<H: SharedHub> WatchCursor<H> {
     pub fn next(&mut self, view: &dyn View) -> Result<Vec<Event>, KvError> {
         loop {
             let events = match self.look(Waker::noop()) {
-                WatchUpdate::None => return Ok(Vec::new()),
+                WatchUpdate::None | WatchUpdate::Replaced => return Ok(Vec::new()),
                 WatchUpdate::Fresh(fresh) => fresh.events().map(Event::from).collect(),
                 WatchUpdate::History(query) => self.history_read(query.ask(view))?,
             };
@@ -136,6 +142,7 @@ impl<H: SharedHub> WatchCursor<H> {
         let (request, span) = (&self.request, &self.subscription.span);
         match taken {
             Taken::Nothing => WatchUpdate::None,
+            Taken::Replaced(_) => WatchUpdate::Replaced,
             Taken::Revisions(revisions) => {
                 WatchUpdate::Fresh(Fresh { current, revisions, request, span })
             }
@@ -155,6 +162,9 @@ impl<H: SharedHub> WatchCursor<H> {
     /// # Errors
     /// That look's, unless what is wanted is compacted; and when history ends before what was asked for.
     pub fn history_read(&mut self, found: Result<Events, KvError>) -> Result<Vec<Event>, KvError> {
+        if self.replaced_at().is_some() {
+            return Ok(Vec::new());
+        }
         match found {
             // A replica that has lost its state has told more than it has now.
             Ok(found) if found.next <= self.next_revision() => {
@@ -197,7 +207,7 @@ mod tests {
     #[test]
     fn a_store_that_is_behind_what_was_told_ends_the_watch() {
         let mut hub = Hub::default();
-        hub.restore(Revision(9), Revision::ZERO);
+        hub.jump_to(Revision(9), Revision::ZERO);
         let request = WatchRequest { from_revision: Revision(4), ..WatchRequest::prefix("") };
         let mut watching = WatchCursor::new(RefCell::new(hub), request, 1 << 20);
         let empty = Space::new(Arc::new(MemoryTable::new()), GroupId::KV).snapshot();

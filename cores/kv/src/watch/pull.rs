@@ -61,6 +61,8 @@ pub struct Pull {
     pub from: EventPlace,
     /// A revision that the store has had, by any holder's word. It may be far beyond `from`.
     pub(super) known: Revision,
+    /// The count of loads that the store had then.
+    pub(super) loads: u64,
     /// How long to wait when there is no event yet.
     pub wait: Duration,
     /// Bytes of events after which no further revision is begun.
@@ -70,9 +72,14 @@ pub struct Pull {
 }
 
 impl Pull {
-    /// Whether the asker has heard of revisions that a store at this one lacks.
-    pub fn is_ahead_of(&self, revision: Revision) -> bool {
-        self.known > revision || self.from.revision > revision.next()
+    /// Whether the asker has heard of loads or revisions that a store with these lacks.
+    pub fn is_ahead_of(&self, loads: u64, revision: Revision) -> bool {
+        self.loads > loads || self.known > revision || self.from.revision > revision.next()
+    }
+
+    /// The same of the holder that has found this. It lags, or the store was [set back](Found::SetBack).
+    pub fn is_ahead_of_answer(&self, found: &Found) -> bool {
+        matches!(found, Found::Events(excerpt) if self.is_ahead_of(excerpt.loads, excerpt.revision))
     }
 }
 
@@ -95,8 +102,8 @@ pub enum Found {
     /// This holder no longer has what is wanted; its history begins with this revision.
     Compacted(Revision),
     /// The leader confirms that the store lacks revisions which the asker has heard of: it was loaded with an
-    /// earlier state.
-    SetBack,
+    /// earlier state, and is at this revision.
+    SetBack(Revision),
 }
 
 /// The wanted events between the place that was asked for and another.
@@ -108,6 +115,8 @@ pub struct Excerpt {
     pub next: EventPlace,
     /// The holder's newest revision.
     pub revision: Revision,
+    /// How many loads had replaced the store's history. It names the history that all of this belongs to.
+    pub loads: u64,
     /// The users and roles at that revision, or later ones.
     pub(super) auth: AuthStamp,
     /// Whether the holder had to read its table.
@@ -119,6 +128,8 @@ pub struct Excerpt {
 pub struct Admission {
     /// The holder's newest revision, and its term.
     pub header: Header,
+    /// How many loads had replaced the store's history at that revision.
+    pub loads: u64,
     /// The oldest revision from which a watch can begin.
     pub compacted: Revision,
     /// The users and roles by which the caller was judged.

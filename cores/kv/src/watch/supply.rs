@@ -9,7 +9,7 @@ use onefold_table_core::View;
 use super::SharedHub;
 use super::hub::{Subscription, Taken};
 use super::pull::{AuthStamp, EventPlace, Excerpt, Found, Pull};
-use crate::store::state::State;
+use crate::store::state::{State, read_loads};
 use crate::store::{RevisionEvents, history};
 use crate::{Event, EventKind, EventRef, KvError};
 
@@ -60,6 +60,7 @@ impl<H: Supplier> Supply<H> {
                 self.hub.with(|hub| hub.take(&self.subscription, pull.part_bytes_max, wake));
             let revisions = match taken {
                 Taken::Nothing => return Supplied::Nothing,
+                Taken::Replaced(_) => return Supplied::Ready(self.progress()),
                 Taken::History(revision) => {
                     return Supplied::History(pull.from.max(EventPlace::first_of(revision)));
                 }
@@ -79,12 +80,26 @@ impl<H: Supplier> Supply<H> {
     }
 
     fn excerpt(&self, events: Vec<Event>, end: Option<EventPlace>) -> Excerpt {
-        let taken_until = self.hub.with(|hub| hub.next(&self.subscription));
-        let next = end.unwrap_or(EventPlace::first_of(taken_until)).max(self.pull.from);
-        // In this order, so that the stamp is no older than the revision.
-        let revision = self.hub.with(|hub| hub.current());
-        let auth = self.hub.auth_stamp();
-        Excerpt { events, next, revision, auth, is_from_history: false }
+        let mut excerpt = self.hub.with(|hub| {
+            let taken_until = EventPlace::first_of(hub.next(&self.subscription));
+            let mut excerpt = Excerpt {
+                events,
+                next: end.unwrap_or(taken_until).max(self.pull.from),
+                revision: hub.current(),
+                loads: hub.loads(),
+                auth: AuthStamp::OFF,
+                is_from_history: false,
+            };
+            // What was taken before a load must not travel under the count after it.
+            if hub.replaced_at(&self.subscription).is_some() {
+                excerpt.events.clear();
+                excerpt.next = self.pull.from;
+            }
+            excerpt
+        });
+        // Afterwards, so that the stamp is no older than the revision.
+        excerpt.auth = self.hub.auth_stamp();
+        excerpt
     }
 }
 
@@ -121,6 +136,7 @@ pub fn read_excerpt(view: &dyn View, pull: &Pull, from: EventPlace) -> Result<Fo
         events: part.events,
         next,
         revision: state.revision,
+        loads: read_loads(view)?,
         auth: AuthStamp(state.enforced),
         is_from_history: true,
     }))

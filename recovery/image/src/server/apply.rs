@@ -7,12 +7,12 @@ use crate::methods::Apply;
 use crate::{DEFAULT_KEYSPACE, Step};
 use bytes::Bytes;
 use onefold_admin::{KeyspaceState, LimitsChange, NewKeyspace};
-use onefold_kv::{Load, LoadStep, StoreImage};
+use onefold_kv::{Load, LoadStep, LocalKv, StoreImage};
 use onefold_membership::placement::keyspaces;
 use onefold_node_core::catalog::change;
 use onefold_replica::Consistency;
 use onefold_transport::{Class, Method, RemoteCode, RemoteError, Router, methods};
-use onefold_types::{GroupId, NodeId, SessionTag};
+use onefold_types::{Feature, GroupId, NodeId, SessionTag};
 
 use super::{ImageServer, from_call, from_files, from_kv, require_level, unavailable};
 
@@ -30,15 +30,33 @@ pub(super) fn register(server: &Arc<ImageServer>, router: &mut Router) {
         apply(&server, epoch, tag, step).await
     });
     router.answer_node(LoadHere, server, async |server, _, (group, load, tag)| {
-        server
-            .stores
-            .local(group)
-            .ok_or_else(|| unavailable("the keyspace is not here yet"))?
-            .load(load, tag)
-            .await
-            .map_err(from_kv)
+        let kv = server.stores.local(group);
+        let kv = kv.ok_or_else(|| unavailable("the keyspace is not here yet"))?;
+        load_into(&server, &kv, load, tag).await
     });
     router.answer_node(EpochHere, server, async |server, _, ()| epoch_here(&server).await);
+}
+
+async fn load_into(
+    server: &ImageServer,
+    kv: &LocalKv,
+    load: Load,
+    tag: SessionTag,
+) -> Result<bool, RemoteError> {
+    if matches!(load.step, LoadStep::End { .. }) && counts_loads(server).await? {
+        return kv.load_counted(load, tag).await.map_err(from_kv);
+    }
+    kv.load(load, tag).await.map_err(from_kv)
+}
+
+/// Fails if the level cannot be learned, since watches would miss a load that is not counted.
+async fn counts_loads(server: &ImageServer) -> Result<bool, RemoteError> {
+    let level = &server.member.level;
+    if level.has(Feature::CountedLoads) {
+        return Ok(true);
+    }
+    let current = Box::pin(level.current(false)).await?;
+    Ok(Feature::CountedLoads.is_in(current))
 }
 
 async fn apply(
@@ -107,10 +125,10 @@ async fn load_at(
     holders: Vec<NodeId>,
     request: (GroupId, Load, SessionTag),
 ) -> Result<bool, RemoteError> {
-    match server.stores.local(request.0) {
-        Some(kv) => kv.load(request.1, request.2).await.map_err(from_kv),
-        None => ask_holders::<LoadHere>(server, holders, &request).await,
-    }
+    let Some(kv) = server.stores.local(request.0) else {
+        return ask_holders::<LoadHere>(server, holders, &request).await;
+    };
+    load_into(server, &kv, request.1, request.2).await
 }
 
 async fn ask_holders<M: Method>(

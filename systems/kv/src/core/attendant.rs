@@ -49,7 +49,7 @@ impl Observer for Shared {
     fn restored(&mut self, position: Position, _: &AuthState) {
         let mut state = self.state.lock();
         state.position = position;
-        state.hub.restore(position.revision, position.compacted);
+        state.hub.restore(position);
     }
 }
 

@@ -148,7 +148,7 @@ impl Observer for Feed {
         self.shared.excerpts.forget_views();
         self.shared.auth.set(auth.clone());
         self.shared.set_position(position);
-        self.shared.hub().restore(position.revision, position.compacted);
+        self.shared.hub().restore(position);
         self.shared.set_applied(position);
     }
 

@@ -32,7 +32,7 @@ use std::time::Duration;
 
 use onefold_kv_core::leader::LeaderCommand;
 use onefold_kv_core::store::question::Status;
-use onefold_kv_core::store::{Answer, Question};
+use onefold_kv_core::store::{Answer, CountedLoad, Question};
 use onefold_replica::{Group, Leadership};
 use onefold_transport::Peers;
 use onefold_types::{GroupId, Revision, SessionTag};
@@ -187,6 +187,20 @@ impl LocalKv {
     /// When it is refused, or the group does not answer.
     pub async fn load(&self, load: Load, tag: SessionTag) -> Result<bool, KvError> {
         self.for_caller(Caller::Trusted, Some(tag)).write(load).await
+    }
+
+    /// As [`load`](Self::load), where the cluster's level has [`CountedLoads`](onefold_types::Feature::CountedLoads).
+    /// The last step of a load that replaces the history then ends all watches.
+    ///
+    /// # Errors
+    /// Those of [`load`](Self::load).
+    pub async fn load_counted(&self, load: Load, tag: SessionTag) -> Result<bool, KvError> {
+        self.for_caller(Caller::Trusted, Some(tag)).write(CountedLoad(load)).await
+    }
+
+    /// How many loads have replaced the history, as far as this replica knows.
+    pub(crate) fn loads_here(&self) -> u64 {
+        self.inner.shared.hub().loads()
     }
 
     /// The same keyspace for this caller; with a session, for one request only.

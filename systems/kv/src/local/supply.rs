@@ -84,22 +84,25 @@ impl LocalKv {
     ) -> Result<Admission, KvError> {
         self.catch_up().await;
         self.refuse_lost_state()?;
-        let mut revision = self.feed().with(|hub| {
-            hub.expect_watcher();
-            hub.current()
-        });
+        self.feed().with(|hub| hub.expect_watcher());
+        let (mut loads, mut revision) = self.loads_and_revision();
         let mut auth = self.inner.shared.auth.state();
         let has_leader = self.knows_leader();
         // The client may have got its rights, or written, through a replica that is ahead of this one.
         let is_refused = auth.may_read(&self.caller, &span).is_err();
         if must_be_latest || is_refused || (revision < seen && has_leader) {
             let (header, latest) = self.read(Credentials).await?;
-            revision = revision.max(header.revision);
+            let loads_before = loads;
+            (loads, revision) = self.loads_and_revision();
+            if loads == loads_before {
+                revision = revision.max(header.revision);
+            }
             auth = latest;
         }
         auth.may_read(&self.caller, &span)?;
         Ok(Admission {
             header: Header { revision, raft_term: self.term() },
+            loads,
             compacted: self.inner.shared.compacted(),
             auth: AuthStamp::of(&auth),
             has_leader,
@@ -116,13 +119,11 @@ impl LocalKv {
             Supplied::History(from) => Box::pin(self.read_part(pull.clone(), from)).await?,
         };
         drop(supply);
-        let is_behind =
-            matches!(&found, Found::Events(excerpt) if pull.is_ahead_of(excerpt.revision));
-        if is_behind && self.knows_leader() {
+        if pull.is_ahead_of_answer(&found) && self.knows_leader() {
             // A replica that merely lags catches up meanwhile, or takes so long that the asker turns to another.
             let latest = Box::pin(self.read(Status)).await?;
-            if pull.is_ahead_of(latest.header.revision) {
-                found = Found::SetBack;
+            if pull.is_ahead_of(self.loads_here(), latest.header.revision) {
+                found = Found::SetBack(latest.header.revision);
             }
         }
         Ok(Pulled { term: self.term(), has_leader: self.knows_leader(), found })
@@ -148,6 +149,12 @@ impl LocalKv {
             keep_view(shared, excerpt.next.revision, view);
         }
         Ok(found)
+    }
+
+    /// Of one moment: a revision means nothing without the history that it belongs to.
+    fn loads_and_revision(&self) -> (u64, Revision) {
+        let hub = self.inner.shared.hub();
+        (hub.loads(), hub.current())
     }
 
     fn feed(&self) -> Feed {

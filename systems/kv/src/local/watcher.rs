@@ -68,6 +68,7 @@ impl LocalWatcher {
     fn poll_events(&self, context: &Context<'_>) -> Poll<Result<Vec<Event>, History>> {
         match self.watching.look(context.waker()) {
             WatchUpdate::None => Poll::Pending,
+            WatchUpdate::Replaced => Poll::Ready(Ok(Vec::new())),
             WatchUpdate::Fresh(fresh) => Poll::Ready(Ok(fresh.events().map(Event::from).collect())),
             WatchUpdate::History(query) => Poll::Ready(Err(query)),
         }
@@ -129,7 +130,9 @@ impl Watcher for LocalWatcher {
                 WatchUpdate::None => return Poll::Pending,
                 WatchUpdate::Fresh(fresh) if fresh.events().next().is_none() => {}
                 WatchUpdate::Fresh(fresh) => break fresh,
-                WatchUpdate::History(_) => return Poll::Ready(Ok(Buffered::Behind)),
+                WatchUpdate::History(_) | WatchUpdate::Replaced => {
+                    return Poll::Ready(Ok(Buffered::Behind));
+                }
             }
         };
         self.permit.check()?;

@@ -11,7 +11,9 @@ use tokio::time::{Instant, sleep};
 
 use super::subscription::{SubscribedWatcher, Subscription};
 use super::{Route, RoutedKv};
-use crate::{Buffered, EventSink, Header, KvError, WatchBatch, WatchPoll, WatchRequest, Watcher};
+use crate::{
+    Buffered, EventSink, Header, KvError, LocalKv, WatchBatch, WatchPoll, WatchRequest, Watcher,
+};
 
 /// Pause before the new route is tried again, and for how long it is.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -41,11 +43,19 @@ pub(super) struct RoutedWatcher {
     current: Box<dyn Watcher>,
     /// A subscription follows the route by itself, also to a replica that arrives at this node.
     is_subscribed: bool,
+    /// The count of loads that names the history which `current` follows, if it reads this node's replica.
+    loads: Option<u64>,
+}
+
+/// To be asked before a watch begins on the route, so that no load goes unnoticed.
+fn loads_on(route: &watch::Receiver<Route>) -> Option<u64> {
+    route.borrow().local().map(LocalKv::loads_here)
 }
 
 impl RoutedWatcher {
     pub(super) async fn start(kv: &RoutedKv, request: WatchRequest) -> Result<Self, KvError> {
         let route = kv.route();
+        let loads = loads_on(&route);
         let subscription = kv.subscription();
         let is_subscribed = subscription.is_some();
         let current: Box<dyn Watcher> = if let Some(subscription) = subscription {
@@ -55,7 +65,14 @@ impl RoutedWatcher {
         } else {
             kv.target().watch(request.clone()).await?
         };
-        Ok(Self { kv: kv.for_caller(kv.caller.let_in()), request, route, current, is_subscribed })
+        Ok(Self {
+            kv: kv.for_caller(kv.caller.let_in()),
+            request,
+            route,
+            current,
+            is_subscribed,
+            loads,
+        })
     }
 
     fn is_stale(&self) -> bool {
@@ -68,7 +85,8 @@ impl RoutedWatcher {
         let Some(subscription) = self.kv.subscription() else { return false };
         let from_revision = self.current.next_revision();
         let request = WatchRequest { from_revision, ..self.request.clone() };
-        self.current = Box::new(SubscribedWatcher::resume(subscription, &self.kv.caller, request));
+        let resumed = SubscribedWatcher::resume(subscription, &self.kv.caller, request, self.loads);
+        self.current = Box::new(resumed);
         self.is_subscribed = true;
         true
     }
@@ -83,8 +101,17 @@ impl RoutedWatcher {
                 break;
             }
             let request = WatchRequest { from_revision, ..self.request.clone() };
+            let loads = loads_on(&route);
             match self.kv.target().watch(request).await {
-                Ok(watcher) => (self.route, self.current) = (route, watcher),
+                Ok(watcher) if self.loads.is_some() && loads_on(&route) > self.loads => {
+                    let compacted = watcher.header().revision;
+                    return Err(KvError::Compacted { requested: from_revision, compacted });
+                }
+                Ok(watcher) => {
+                    self.route = route;
+                    self.current = watcher;
+                    self.loads = loads;
+                }
                 Err(error) if error.is_worth_another_try() && Instant::now() < until => {
                     sleep(RETRY_PAUSE).await;
                 }

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use onefold_kv::{
-    AuthChange, AuthError, Caller, CompactRequest, DeleteRangeRequest, Keyspaces, Kv, KvError,
-    Password, PutRequest, ROOT, RelayStatus, RoutedKv, WatchPoll, WatchRequest, Watcher,
+    AuthChange, AuthError, Caller, Closure, CompactRequest, DeleteRangeRequest, Keyspaces, Kv,
+    KvError, Load, LoadStep, Password, PutRequest, ROOT, RelayStatus, RoutedKv, WatchPoll,
+    WatchRequest, Watcher,
 };
-use onefold_types::{GroupId, NodeId, Revision};
+use onefold_types::{GroupId, NodeId, Revision, SessionId, SessionTag};
 use tokio::time::timeout;
 
 use crate::cluster::{Cluster, LONG, describe, events, put};
@@ -141,4 +142,41 @@ async fn a_subscription_serves_the_past_and_large_revisions_to_those_who_may() {
     let nobody = KvError::Auth(AuthError::UserEmpty);
     assert_eq!(failure(&mut watchers[0]).await, nobody);
     assert_eq!(anonymous.watch(WatchRequest::prefix("small")).await.err(), Some(nobody));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_load_that_replaces_the_history_ends_watches_as_compacted_at_every_node() {
+    let cluster = Cluster::start(1).await;
+    let (_keyspaces, relayed) = outsider(&cluster).await;
+    let replica = cluster.kv(NodeId(1));
+    let mut watchers = [
+        watch(&replica, WatchRequest::prefix("")).await,
+        watch(&relayed, WatchRequest::prefix("")).await,
+    ];
+    // The loaded state has the same revision and lacks the key, so no revision tells of the change.
+    let revision = all_hear(&replica, "key", &mut watchers).await;
+    let line = 7;
+    let compacted = Revision::ZERO;
+    let steps = [
+        LoadStep::Close(Closure { reason: "a restore".to_owned(), prefixes: Vec::new() }),
+        LoadStep::Begin { line, revision, compacted },
+        LoadStep::End { line, revision, compacted },
+        LoadStep::Open(8),
+    ];
+    for (sequence, step) in (1..).zip(steps) {
+        let tag = SessionTag { session: SessionId(1), sequence, acknowledged_below: sequence };
+        let is_done = replica.load_counted(Load { epoch: 1, step }, tag).await;
+        assert_eq!(is_done, Ok(true));
+    }
+    for watcher in &mut watchers {
+        let batch = timeout(LONG, watcher.next()).await.expect("it ends").expect("not by an error");
+        assert_eq!(batch.compacted, Some(revision));
+        assert!(batch.events.is_empty(), "{batch:?}");
+    }
+
+    let mut later = [
+        watch(&replica, WatchRequest::prefix("")).await,
+        watch(&relayed, WatchRequest::prefix("")).await,
+    ];
+    all_hear(&replica, "key", &mut later).await;
 }

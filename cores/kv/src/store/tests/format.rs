@@ -3,7 +3,7 @@
 use super::*;
 use crate::leader::LeaderCommand;
 use crate::store::command::Retention;
-use crate::store::{Puts, Revoke, WriteBatch, WriteRequest};
+use crate::store::{CountedLoad, Puts, Revoke, WriteBatch, WriteRequest};
 use crate::{AuthChange, CompactRequest, ImportStep, LeaseGrantRequest, LeaseId, Load, LoadStep};
 
 #[test]
@@ -39,6 +39,7 @@ fn every_command_keeps_its_bytes() {
             batch.encode(),
             &[1, 17, 3, 1, 0, 1, b'k', 0, 0, 0, 0, 0, 0, 1, 1, b'k', 0, 0, 0, 2, 0, 0, 0],
         ),
+        (CountedLoad(Load { epoch: 7, step: LoadStep::Open(9) }).encode(), &[1, 18, 7, 1, 9]),
         (Revoke(id).encode_for(&Caller::Anonymous), &[2, 1, 6, 2]),
     ];
     for (encoded, expected) in pinned {

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::leader::LeaderCommand;
-use crate::store::{LeaseChange, StoreImage};
+use crate::store::{CountedLoad, LeaseChange, StoreImage};
 use crate::{
     Closure, LeaseGrantRequest, LeaseId, Load, LoadStep, Operation, StoreEntry, StoreHead,
 };
@@ -104,6 +104,31 @@ fn steps_make_a_copy_wherever_they_were_interrupted_and_begun_again() {
             (Some(8), Some((LINE, wanted.revision)))
         );
     }
+}
+
+#[test]
+fn a_load_is_counted_only_if_it_replaces_the_history_and_its_command_says_so() {
+    fn count_after(copy: &mut Fixture, steps: Vec<LoadStep>) -> u64 {
+        for step in steps {
+            while !copy.write(CountedLoad(Load { epoch: 1, step: step.clone() })).unwrap() {}
+        }
+        copy.machine.position().loads
+    }
+    let mut source = Fixture::new();
+    source.work(1);
+    let mut copy = Fixture::new();
+    copy.load(1, &closure(&[])).unwrap();
+    for step in source.steps(None) {
+        copy.load(1, &step).unwrap();
+    }
+    assert_eq!(copy.records(b'r'), 0, "a replica of an earlier release writes no count");
+    assert_eq!(count_after(&mut copy, source.steps(None)), 1);
+
+    let since = source.head().revision;
+    source.work(2);
+    let mut copy = copy.restarted();
+    assert_eq!(count_after(&mut copy, source.steps(Some(since))), 1, "the history goes on");
+    assert_eq!(count_after(&mut copy, source.steps(None)), 2);
 }
 
 #[test]

@@ -55,8 +55,8 @@ const NARROWING_INTERVAL_PER_WATCH: Duration = Duration::from_millis(1);
 /// Answers in a row that new spans may make useless. Then the cover takes all keys, so that events go on.
 const WASTED_MAX: u32 = 8;
 
-/// Why a subscription ends whose store lacks a revision that a holder has told.
-const SET_BACK: &str = "the keyspace was loaded with an earlier state";
+/// Why a subscription takes no further watch when its store has another history than a holder has told.
+const REPLACED: &str = "the keyspace was loaded with another state; watch again";
 
 /// A keyspace's hub on a node without a replica, and the state of the subscription that feeds it.
 pub struct WatchRelay {
@@ -75,6 +75,8 @@ pub struct WatchRelay {
     auth: AuthStamp,
     /// The newest revision and term that any holder has told. It never goes down: if the store does, all ends.
     header: Header,
+    /// The count of loads that names the history which it follows; none until one was told.
+    loads: Option<u64>,
     /// The newest revision that the node has told a client, by whichever holder's word.
     seen: Revision,
     errands: Errands,
@@ -82,6 +84,8 @@ pub struct WatchRelay {
     status: RelayStatus,
     /// Why all watches are over.
     end: Option<KvError>,
+    /// Where the store stood, if they are over because it has another history.
+    replaced_at: Option<Revision>,
     part_bytes_max: usize,
     revision_bytes_max: usize,
 }
@@ -157,11 +161,13 @@ impl Default for WatchRelay {
             gone_before: Revision::ZERO,
             auth: AuthStamp::OFF,
             header: Header::default(),
+            loads: None,
             seen: Revision::ZERO,
             errands: Errands::default(),
             usage: Usage::default(),
             status: RelayStatus::default(),
             end: None,
+            replaced_at: None,
             part_bytes_max: PART_BYTES_MAX,
             revision_bytes_max: RING_BYTES_MAX,
         }
@@ -201,6 +207,24 @@ impl WatchRelay {
         self.end.get_or_insert_with(|| KvError::Unavailable { reason: reason.to_owned() });
         self.gathering = None;
         self.hub.release();
+    }
+
+    /// Ends the subscription, and all its watches as compacted: their clients must list again, not resume.
+    fn end_as_replaced(&mut self, revision: Revision) {
+        if self.end.is_none() {
+            self.replaced_at = Some(revision);
+        }
+        self.end(REPLACED);
+    }
+
+    /// Whether a store with this count of loads, at this revision, has the history that the subscription follows.
+    /// A later history ends the subscription.
+    fn follows(&mut self, loads: u64, revision: Revision) -> bool {
+        let followed = *self.loads.get_or_insert(loads);
+        if loads > followed {
+            self.end_as_replaced(revision);
+        }
+        loads == followed
     }
 
     /// Has the subscription ask at once where the store stands. That is done when [`heard`](Self::heard) returns
@@ -263,6 +287,7 @@ impl WatchRelay {
             prev_kv: self.gathering.as_ref().is_none_or(|gathering| gathering.gathered.is_whole),
             from: self.next_place(),
             known: self.header.revision,
+            loads: self.loads.unwrap_or_default(),
             wait,
             bytes_max: self.part_bytes_max,
             part_bytes_max: self.part_bytes_max,
@@ -290,8 +315,14 @@ impl WatchRelay {
             return errand.number;
         };
         self.header.raft_term = self.header.raft_term.max(term);
+        if let Found::Events(excerpt) = &found
+            && !self.follows(excerpt.loads, excerpt.revision)
+        {
+            self.missed(errand);
+            return errand.number;
+        }
         match found {
-            Found::SetBack => self.end(SET_BACK),
+            Found::SetBack(revision) => self.end_as_replaced(revision),
             Found::Compacted(compacted) => {
                 self.holders.refused(compacted);
                 self.missed(errand);
@@ -332,7 +363,7 @@ impl WatchRelay {
     /// Skips all before a revision. Watches that want some of that are behind now.
     fn begin_at(&mut self, next: Revision) {
         self.gathering = None;
-        self.hub.restore(before(next), Revision::ZERO);
+        self.hub.jump_to(before(next), Revision::ZERO);
         self.covered_from = next;
         self.note_revision(before(next));
     }

@@ -1,5 +1,6 @@
 //! One watch at a relay: what it is told next, and what it has to ask a holder first.
 
+use alloc::borrow::ToOwned;
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -8,7 +9,7 @@ use core::time::Duration;
 
 use onefold_types::Revision;
 
-use super::{SET_BACK, WatchRelay, before};
+use super::{REPLACED, WatchRelay, before};
 use crate::watch::Fresh;
 use crate::watch::cover::Cover;
 use crate::watch::hub::{Subscription, Taken};
@@ -58,6 +59,8 @@ pub enum Need {
 pub struct Backlog {
     /// For the next part.
     pull: Pull,
+    /// The count of loads that names the watch's history.
+    loads: u64,
     events: Vec<Event>,
     /// Of the last part.
     auth: AuthStamp,
@@ -108,7 +111,13 @@ impl Backlog {
     /// Takes a holder's answer. False if it has brought nothing, so that another holder is to be asked.
     pub fn add(&mut self, found: Found) -> bool {
         match found {
-            Found::Events(excerpt) if excerpt.next > self.pull.from => {
+            Found::Events(excerpt) if excerpt.loads > self.loads => {
+                self.refuse(excerpt.revision);
+                false
+            }
+            Found::Events(excerpt)
+                if excerpt.loads == self.loads && excerpt.next > self.pull.from =>
+            {
                 self.events.extend(excerpt.events);
                 self.pull.from = excerpt.next;
                 self.auth = excerpt.auth;
@@ -116,12 +125,16 @@ impl Backlog {
                 self.compacted = None;
                 true
             }
-            Found::Compacted(compacted) => {
-                self.compacted = Some(self.compacted.unwrap_or(compacted).min(compacted));
+            Found::Compacted(revision) | Found::SetBack(revision) => {
+                self.refuse(revision);
                 false
             }
-            Found::Events(_) | Found::SetBack => false,
+            Found::Events(_) => false,
         }
+    }
+
+    fn refuse(&mut self, compacted: Revision) {
+        self.compacted = Some(self.compacted.unwrap_or(compacted).min(compacted));
     }
 
     /// Whether it has one revision or more, and no part of another.
@@ -129,13 +142,18 @@ impl Backlog {
         self.is_whole
     }
 
-    /// Whether a holder has compacted the next part.
+    /// Whether a holder has compacted the next part, or lost it to a load.
     pub fn is_refused(&self) -> bool {
         self.compacted.is_some()
     }
 }
 
 impl WatchRelay {
+    /// Whether an admission comes from a holder that has yet to apply a load, so that another is to be asked.
+    pub fn is_outdated(&self, admission: &Admission) -> bool {
+        self.end.is_none() && self.loads.is_some_and(|loads| admission.loads < loads)
+    }
+
     /// Sees to it that no watch begins after a revision which the store has lost. The next pull would find that out
     /// too late: the client would resume from there, or the store would have grown past it again.
     ///
@@ -143,14 +161,19 @@ impl WatchRelay {
     /// must have been told to reach it, so that one with a leader has less only on that leader's word.
     ///
     /// # Errors
-    /// When the store was set back, which ends the subscription, or that has [ended](Self::end) before.
+    /// When the store has another history, which ends the subscription; when that has [ended](Self::end) before;
+    /// and when the admission is [outdated](Self::is_outdated).
     pub fn check_admission(
         &mut self,
         admission: &Admission,
         known: Revision,
     ) -> Result<(), KvError> {
-        if admission.has_leader && admission.header.revision < known {
-            self.end(SET_BACK);
+        let revision = admission.header.revision;
+        if !self.follows(admission.loads, revision) {
+            return Err(KvError::Unavailable { reason: REPLACED.to_owned() });
+        }
+        if admission.has_leader && revision < known {
+            self.end_as_replaced(revision);
         }
         if let Some(error) = &self.end {
             return Err(error.clone());
@@ -191,6 +214,16 @@ impl WatchRelay {
         }
     }
 
+    /// Has a watch that goes on from this node's replica end as compacted, unless the history that it has followed
+    /// there, which is named by this count of loads, is the subscription's.
+    pub fn check_resumed(&mut self, watch: &mut RelayedWatch, loads: u64) {
+        // Clients take revision zero for "not compacted".
+        let revision = self.header.revision.max(Revision(1));
+        if !self.follows(loads, revision) {
+            watch.compacted = Some(revision);
+        }
+    }
+
     /// Ends a watch.
     pub fn unwatch(&mut self, watch: &RelayedWatch) {
         self.hub.unsubscribe(&watch.subscription);
@@ -207,12 +240,15 @@ impl WatchRelay {
     /// when there may be more.
     ///
     /// # Errors
-    /// When the subscription has [ended](Self::end).
+    /// When the subscription has [ended](Self::end), other than by a load.
     pub fn step<'w>(
         &mut self,
         watch: &'w mut RelayedWatch,
         wake: &Waker,
     ) -> Result<Step<'w>, KvError> {
+        if let Some(revision) = self.replaced_at {
+            return Ok(Step::Compacted(revision));
+        }
         if let Some(error) = &self.end {
             return Err(error.clone());
         }
@@ -236,6 +272,7 @@ impl WatchRelay {
         }
         Ok(match self.hub.take(&watch.subscription, watch.bytes_max, wake) {
             Taken::Nothing => Step::Nothing,
+            Taken::Replaced(revision) => Step::Compacted(revision),
             Taken::Revisions(revisions) => Step::Fresh(Fresh {
                 current: self.hub.current(),
                 revisions,
@@ -259,10 +296,18 @@ impl WatchRelay {
             from: EventPlace::first_of(from),
             // A holder that lags will do for history. The subscription finds out if the store was set back.
             known: Revision::ZERO,
+            loads: 0,
             wait: Duration::ZERO,
             bytes_max: watch.bytes_max,
             part_bytes_max: self.part_bytes_max,
         };
-        Backlog { pull, events: Vec::new(), auth: AuthStamp::OFF, is_whole: false, compacted: None }
+        Backlog {
+            pull,
+            loads: self.loads.unwrap_or_default(),
+            events: Vec::new(),
+            auth: AuthStamp::OFF,
+            is_whole: false,
+            compacted: None,
+        }
     }
 }

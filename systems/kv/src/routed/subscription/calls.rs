@@ -151,6 +151,7 @@ impl Subscription {
             let mut without_leader = Vec::new();
             for holder in self.holders() {
                 match self.admit_at(holder, request.clone()).await {
+                    Ok(admission) if self.is_outdated(&admission) => {}
                     Ok(admission) if admission.has_leader => return Ok(admission),
                     Ok(admission) => without_leader.push(admission),
                     Err(error @ KvError::Auth(_)) => return Err(error),
@@ -195,6 +196,10 @@ impl Subscription {
             }
         }
         false
+    }
+
+    fn is_outdated(&self, admission: &Admission) -> bool {
+        self.relay.lock().is_outdated(admission)
     }
 
     fn holders(&self) -> Vec<Holder> {

@@ -50,13 +50,19 @@ impl SubscribedWatcher {
         Self::admitted(subscription, caller, request, seen, BATCH_BYTES).await
     }
 
-    /// Goes on with a watch that has begun elsewhere on this node. That takes no call.
+    /// Goes on with a watch that has begun elsewhere on this node, in the history that has this count of loads if
+    /// that is known. That takes no call.
     pub(crate) fn resume(
         subscription: Arc<Subscription>,
         caller: &Caller,
         request: WatchRequest,
+        loads: Option<u64>,
     ) -> Self {
-        Self::new(subscription, caller, request, None, BATCH_BYTES)
+        let mut watcher = Self::new(subscription, caller, request, None, BATCH_BYTES);
+        if let Some(loads) = loads {
+            watcher.subscription.relay.lock().check_resumed(&mut watcher.watch, loads);
+        }
+        watcher
     }
 
     /// Answers a long poll with a watch of its own.

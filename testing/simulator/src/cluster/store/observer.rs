@@ -75,7 +75,7 @@ impl Observer for StoreObserver {
     fn restored(&mut self, position: Position, _: &AuthState) {
         let mut heard = self.heard();
         heard.position = position;
-        heard.hub.restore(position.revision, position.compacted);
+        heard.hub.restore(position);
     }
 }
 

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use onefold_types::{NodeId, Revision, Term};
 
 use self::world::{Fate, Tally, World, user};
-use super::{Holder, LINGER, NARROWING_INTERVAL, WatchRelay};
+use super::{Holder, LINGER, NARROWING_INTERVAL, RelayedWatch, Step, WatchRelay};
 use crate::watch::{Found, Pulled, SharedHub};
 use crate::{
     AuthChange, Caller, DeleteRangeRequest, Operation, PutRequest, TxnRequest, WatchFilters,
@@ -309,10 +309,84 @@ fn a_store_that_was_set_back_ends_the_watches() {
     let mut relay = WatchRelay::default();
     let mut watch = relay.watch(one_key("a"), &Caller::Trusted, None, 1);
     let errand = relay.next_errand(Duration::ZERO).unwrap();
-    let pulled = Pulled { term: Term(1), has_leader: true, found: Found::SetBack };
+    let pulled = Pulled { term: Term(1), has_leader: true, found: Found::SetBack(Revision(3)) };
     relay.heard(&errand, Some(pulled), Duration::ZERO);
-    assert!(relay.step(&mut watch, Waker::noop()).is_err());
+    assert!(is_compacted(&mut relay, &mut watch));
     assert!(!relay.keep());
+}
+
+fn is_compacted(relay: &mut WatchRelay, watch: &mut RelayedWatch) -> bool {
+    matches!(relay.step(watch, Waker::noop()), Ok(Step::Compacted(_)))
+}
+
+/// Lets the subscription make some calls, unless it ends.
+fn pull_for_a_while(world: &mut World) {
+    for _ in 0..20 {
+        if world.relay.keep() {
+            world.advance_call(Fate { is_wait_over: true, ..Fate::default() });
+        }
+    }
+}
+
+#[test]
+fn a_load_ends_the_watches_whatever_its_revision_and_however_the_holders_learn_of_it() {
+    for revision in [2, 3, 9].map(Revision) {
+        for is_by_snapshot in [false, true] {
+            let mut world = World::new();
+            world.write(put(0));
+            world.write(put(1));
+            world.settle();
+            let mut watch = world.relay.watch(one_key("quiet"), &Caller::Trusted, None, 1);
+            pull_for_a_while(&mut world);
+            assert!(!is_compacted(&mut world.relay, &mut watch));
+
+            world.load(revision);
+            if is_by_snapshot {
+                for replica in 0..world.replicas.len() {
+                    world.install_snapshot(replica);
+                }
+            }
+            world.replicate();
+            pull_for_a_while(&mut world);
+            assert!(is_compacted(&mut world.relay, &mut watch), "{revision}, {is_by_snapshot}");
+        }
+    }
+}
+
+#[test]
+fn a_holder_that_has_yet_to_apply_a_load_is_not_believed() {
+    let mut world = World::new();
+    world.write(put_many(0, 2));
+    for key in 0..5 {
+        world.write(put(key));
+    }
+    world.replicate();
+    world.replicas[0].is_cut_off = true;
+    world.load(Revision(3));
+    world.replicate();
+
+    let span = WatchRequest::prefix("").span();
+    let current = world.replicas[1].admit(&Caller::Trusted, &span).unwrap();
+    world.relay.check_admission(&current, Revision::ZERO).unwrap();
+    let outdated = world.replicas[0].admit(&Caller::Trusted, &span).unwrap();
+    assert!(world.relay.is_outdated(&outdated));
+    assert!(world.relay.check_admission(&outdated, Revision::ZERO).is_err());
+
+    pull_for_a_while(&mut world);
+    assert!(world.relay.keep());
+    assert_eq!(world.relay.header().revision, Revision(3));
+}
+
+#[test]
+fn a_watch_from_a_replica_that_left_before_a_load_does_not_go_on() {
+    let mut world = World::new();
+    world.load(Revision(9));
+    world.settle();
+    for (loads, is_over) in [(0, true), (1, false)] {
+        let mut watch = world.relay.watch(one_key("a"), &Caller::Trusted, None, 1);
+        world.relay.check_resumed(&mut watch, loads);
+        assert_eq!(is_compacted(&mut world.relay, &mut watch), is_over);
+    }
 }
 
 /// The relay has heard of later revisions than its hub's from an admission, and the store has lost them since.
@@ -334,11 +408,7 @@ fn world_set_back_to_the_hub() -> World {
 #[test]
 fn a_pull_finds_out_that_the_store_has_lost_what_only_an_admission_has_told() {
     let mut world = world_set_back_to_the_hub();
-    for _ in 0..20 {
-        if world.relay.keep() {
-            world.advance_call(Fate { is_wait_over: true, ..Fate::default() });
-        }
-    }
+    pull_for_a_while(&mut world);
     assert!(!world.relay.keep());
 }
 

@@ -42,10 +42,12 @@ impl Observer for Feed {
 
     fn restored(&mut self, position: Position, auth: &AuthState) {
         let mut told = self.0.lock().unwrap();
-        told.is_muted = false;
+        if told.is_muted {
+            return;
+        }
         told.auth = auth.clone();
         told.compacted = position.compacted;
-        told.hub.restore(position.revision, position.compacted);
+        told.hub.restore(position);
     }
 }
 
@@ -86,6 +88,10 @@ impl Replica {
         self.feed.with(|hub| hub.current())
     }
 
+    pub(super) fn loads(&self) -> u64 {
+        self.feed.with(|hub| hub.loads())
+    }
+
     pub(super) fn apply(&mut self, command: &Bytes) {
         self.applied += 1;
         let index = LogIndex(self.applied as u64);
@@ -117,6 +123,7 @@ impl Replica {
     pub(super) fn install_snapshot(&mut self, log: &[Bytes]) {
         self.feed.0.lock().unwrap().is_muted = true;
         self.follow(log, usize::MAX);
+        self.feed.0.lock().unwrap().is_muted = false;
         self.store.restored(&self.space.snapshot()).unwrap();
     }
 
@@ -127,6 +134,7 @@ impl Replica {
         told.hub.expect_watcher();
         Some(Admission {
             header: Header { revision: told.hub.current(), raft_term: Term(1) },
+            loads: told.hub.loads(),
             compacted: told.compacted,
             auth: AuthStamp::of(&told.auth),
             has_leader: !self.is_cut_off,

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use onefold_types::{NodeId, Revision, Term};
 
 use super::replica::{Feed, Replica};
-use crate::store::Change;
+use crate::store::{Change, CountedLoad};
 use crate::watch::{
     Backlog, Errand, Found, Holder, Need, Pull, Pulled, RelayedWatch, SharedHub, Step, Supply,
     WatchCursor, WatchRelay,
@@ -125,7 +125,20 @@ impl World {
     }
 
     /// Loads a small store with a state that has this revision and no keys.
+    pub(super) fn load(&mut self, revision: Revision) {
+        let end = self.fill(revision);
+        self.write(CountedLoad(end));
+    }
+
+    /// The same without counting it, so that only revisions can tell.
     pub(super) fn set_back(&mut self, revision: Revision) {
+        let end = self.fill(revision);
+        self.write(end);
+        assert_eq!(self.reference.revision(), revision);
+    }
+
+    /// Takes all steps of a load but the last, which it returns.
+    fn fill(&mut self, revision: Revision) -> Load {
         let line = 7;
         let compacted = Revision::ZERO;
         let closure = Closure { reason: "a restore".to_owned(), prefixes: Vec::new() };
@@ -134,8 +147,7 @@ impl World {
         for _ in 0..10 {
             self.write(Load { epoch: 1, step: LoadStep::Begin { line, revision, compacted } });
         }
-        self.write(Load { epoch: 1, step: LoadStep::End { line, revision, compacted } });
-        assert_eq!(self.reference.revision(), revision);
+        Load { epoch: 1, step: LoadStep::End { line, revision, compacted } }
     }
 
     pub(super) fn follow(&mut self, replica: usize, count: usize) {
@@ -163,10 +175,12 @@ impl World {
     /// A holder that lacks what the asker has heard of asks its leader, for whom the reference stands.
     fn pulled(&self, replica: &Replica, pull: &Pull, mut found: Found) -> Pulled {
         let has_leader = !replica.is_cut_off;
-        let is_behind =
-            matches!(&found, Found::Events(excerpt) if pull.is_ahead_of(excerpt.revision));
-        if is_behind && has_leader && pull.is_ahead_of(self.reference.revision()) {
-            found = Found::SetBack;
+        let latest = self.reference.revision();
+        if has_leader
+            && pull.is_ahead_of_answer(&found)
+            && pull.is_ahead_of(self.reference.loads(), latest)
+        {
+            found = Found::SetBack(latest);
         }
         Pulled { term: Term(1), has_leader, found }
     }
