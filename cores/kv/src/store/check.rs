@@ -58,10 +58,16 @@ impl WatchRequest {
 /// Checks a transaction and all within it.
 pub(crate) fn txn(request: &TxnRequest) -> Result<(), KvError> {
     txn_within(request, TXN_OPERATIONS_LIMIT, TXN_LEVELS_MAX)?;
-    let mut writes = Writes::default();
-    writes.branch(&request.success)?;
-    let mut writes = Writes::default();
-    writes.branch(&request.failure)
+    written_once(&request.success)?;
+    written_once(&request.failure)
+}
+
+/// Refuses a branch that may write a key twice.
+fn written_once(branch: &[Operation]) -> Result<(), KvError> {
+    if matches!(branch, [Operation::Put(_)]) {
+        return Ok(());
+    }
+    Writes::default().branch(branch)
 }
 
 fn key(key: &Bytes) -> Result<(), KvError> {

@@ -318,6 +318,17 @@ impl KvStore {
         if growth_bytes > 0 {
             self.admit(table, growth_bytes)?;
         }
+        // One put is refused before its first change and writes no row twice. So it needs no overlay of
+        // its own, and the hash of its changes is the same without one.
+        if let Some(put) = plan.only_put(request)
+            && self.fence.closure.is_none()
+        {
+            let mut writer = Writer::new(table, &self.state);
+            let response = txn::run_only_put(&mut writer, put, plan)?;
+            let written = writer.finish();
+            self.commit(table, written)?;
+            return Ok(Answer::Txn(response));
+        }
         let response = self.whole(table, |writer| txn::run(writer, request, &plan))?;
         Ok(Answer::Txn(response))
     }

@@ -1,17 +1,20 @@
 //! Transactions: conditions first, then checks along the branches that will run, then the branches.
 
+use alloc::vec;
 use alloc::vec::Vec;
 
+use bytes::Bytes;
 use onefold_table_core::{Order, TableError, View};
 
 use super::error::StoreError;
 use super::state::State;
+use super::stored::Version;
 use super::usage::growth_of_put;
 use super::writer::Writer;
 use super::{lease, versions};
 use crate::{
-    Compare, CompareResult, CompareTarget, KeySpan, KeyValue, KvError, Operation,
-    OperationResponse, PutRequest, TxnRequest, TxnResponse,
+    Compare, CompareResult, CompareTarget, KeyValue, KvError, Operation, OperationResponse,
+    PutRequest, TxnRequest, TxnResponse,
 };
 
 /// Which branch of a transaction runs, and which of each transaction within that branch.
@@ -20,14 +23,31 @@ use crate::{
 pub(crate) struct Plan {
     succeeded: bool,
     within: Vec<Plan>,
+    /// The last single key that a condition has read.
+    compared: Option<Compared>,
+}
+
+struct Compared {
+    key: Bytes,
+    version: Option<Version>,
 }
 
 impl Plan {
     /// Judges the conditions.
     pub(crate) fn new(view: &dyn View, request: &TxnRequest) -> Result<Self, TableError> {
         let mut succeeded = true;
+        let mut compared = None;
         for compare in &request.compare {
-            succeeded = succeeded && holds(view, compare)?;
+            if compare.range_end.is_empty() {
+                let version = versions::current(view, &compare.key)?;
+                succeeded = holds_for(view, compare, version.as_ref())?;
+                compared = Some(Compared { key: compare.key.clone(), version });
+            } else {
+                succeeded = holds_for_span(view, compare)?;
+            }
+            if !succeeded {
+                break;
+            }
         }
         let mut within = Vec::new();
         for operation in branch(request, succeeded) {
@@ -35,7 +55,13 @@ impl Plan {
                 within.push(Self::new(view, inner)?);
             }
         }
-        Ok(Self { succeeded, within })
+        Ok(Self { succeeded, within, compared })
+    }
+
+    /// The put of the branch that will run, if that has nothing else. Kubernetes writes so.
+    pub(crate) fn only_put<'r>(&self, request: &'r TxnRequest) -> Option<&'r PutRequest> {
+        let [Operation::Put(put)] = branch(request, self.succeeded) else { return None };
+        Some(put)
     }
 }
 
@@ -104,6 +130,22 @@ pub(crate) fn run(
     Ok(TxnResponse { header: writer.header(), succeeded: plan.succeeded, responses })
 }
 
+/// Runs a transaction's [only put](Plan::only_put), and does not read its key again if a condition has.
+pub(crate) fn run_only_put(
+    writer: &mut Writer<'_, '_>,
+    put: &PutRequest,
+    plan: Plan,
+) -> Result<TxnResponse, StoreError> {
+    let Plan { succeeded, compared, .. } = plan;
+    let response = if let Some(compared) = compared.filter(|compared| compared.key == put.key) {
+        writer.put_over(put, compared.version)?
+    } else {
+        writer.put(put)?
+    };
+    let responses = vec![OperationResponse::Put(response)];
+    Ok(TxnResponse { header: writer.header(), succeeded, responses })
+}
+
 fn branch(request: &TxnRequest, succeeded: bool) -> &[Operation] {
     if succeeded { &request.success } else { &request.failure }
 }
@@ -114,20 +156,30 @@ fn next<'a>(plans: &mut core::slice::Iter<'a, Plan>) -> &'a Plan {
 
 /// Whether a condition holds for each key of its span; for none at all, whether it holds for a key
 /// that does not exist.
-fn holds(view: &dyn View, compare: &Compare) -> Result<bool, TableError> {
-    let span: KeySpan = compare.span();
+fn holds_for_span(view: &dyn View, compare: &Compare) -> Result<bool, TableError> {
     let mut any = false;
-    let needs_value = matches!(compare.target, CompareTarget::Value(_));
-    for version in versions::currents(view, &span, Order::Ascending) {
+    for version in versions::currents(view, &compare.span(), Order::Ascending) {
         any = true;
-        let version = version?;
-        let kv = if needs_value { version.whole(view)? } else { version.without_value() };
-        if !matches(compare, &kv) {
+        if !holds_for(view, compare, Some(&version?))? {
             return Ok(false);
         }
     }
-    // The value of a key that does not exist is not comparable, not even as "not equal".
-    Ok(any || (!needs_value && matches(compare, &KeyValue::default())))
+    Ok(any || holds_for(view, compare, None)?)
+}
+
+/// Whether a condition holds for a key that has this version, or does not exist.
+fn holds_for(
+    view: &dyn View,
+    compare: &Compare,
+    version: Option<&Version>,
+) -> Result<bool, TableError> {
+    let needs_value = matches!(compare.target, CompareTarget::Value(_));
+    Ok(match version {
+        Some(version) if needs_value => matches(compare, &version.whole(view)?),
+        Some(version) => matches(compare, version.head()),
+        // The value of a key that does not exist is not comparable, not even as "not equal".
+        None => !needs_value && matches(compare, &KeyValue::default()),
+    })
 }
 
 fn matches(compare: &Compare, kv: &KeyValue) -> bool {

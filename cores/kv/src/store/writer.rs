@@ -141,6 +141,15 @@ impl<'t, 'v> Writer<'t, 'v> {
     /// Writes one key.
     pub(crate) fn put(&mut self, request: &PutRequest) -> Result<PutResponse, StoreError> {
         let previous = versions::current(&*self.table, &request.key)?;
+        self.put_over(request, previous)
+    }
+
+    /// Writes a key whose current version the caller has read. A refusal comes before the first change.
+    pub(crate) fn put_over(
+        &mut self,
+        request: &PutRequest,
+        previous: Option<Version>,
+    ) -> Result<PutResponse, StoreError> {
         if previous.is_none() && (request.ignore_value || request.ignore_lease) {
             // It was there, but an operation before this one has deleted it.
             return Err(KvError::KeyNotFound.into());

@@ -39,6 +39,8 @@ struct Fixture {
     space: Space,
     heard: Arc<Mutex<Vec<Round>>>,
     index: LogIndex,
+    /// Of the changes of the last round, as replicas compare it.
+    round_hash: u64,
 }
 
 struct Listener(Arc<Mutex<Vec<Round>>>);
@@ -61,7 +63,7 @@ impl Fixture {
         let heard = Arc::new(Mutex::new(Vec::new()));
         let mut machine = KvStore::new(Listener(heard.clone()));
         machine.restored(&space.snapshot()).unwrap();
-        Self { machine, space, heard, index: LogIndex::ZERO }
+        Self { machine, space, heard, index: LogIndex::ZERO, round_hash: 0 }
     }
 
     /// The same table under a machine that starts anew.
@@ -86,7 +88,7 @@ impl Fixture {
 
     fn apply_encoded(&mut self, commands: &[Bytes]) -> Vec<Outcome> {
         let view = self.space.snapshot();
-        let mut table = Overlay::new(&view);
+        let mut table = Overlay::hashing(&view);
         let mut outcomes = Vec::new();
         for command in commands {
             self.index = self.index.next();
@@ -102,6 +104,7 @@ impl Fixture {
             outcomes.push(Answer::decode(&answer));
         }
         table.check_invariants();
+        self.round_hash = table.take_hash();
         let batch = table.into_batch(&[]);
         self.space.write(batch).unwrap();
         self.machine.committed(self.index);

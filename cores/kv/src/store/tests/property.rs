@@ -12,9 +12,9 @@ use crate::store::command::{Answer, Command};
 use crate::store::stored::VALUE_WITHIN_BYTES_MAX;
 use crate::store::{check, keys, versions};
 use crate::{
-    Compare, CompareResult, CompareTarget, DeleteRangeRequest, Event, KeySpan, KvError,
-    LeaseGrantRequest, LeaseId, Operation, PutRequest, RangeRequest, SortOrder, SortTarget,
-    TxnRequest,
+    Closure, Compare, CompareResult, CompareTarget, DeleteRangeRequest, Event, KeySpan, KvError,
+    LeaseGrantRequest, LeaseId, Load, LoadStep, Operation, PutRequest, RangeRequest, SortOrder,
+    SortTarget, TxnRequest,
 };
 
 /// One step of a run.
@@ -162,11 +162,21 @@ fn txn() -> impl Strategy<Value = TxnRequest> {
     })
 }
 
+/// A condition on a key, and one put in each branch: the first of that key, the second of any.
+fn compare_and_put() -> impl Strategy<Value = TxnRequest> {
+    (compare(), put(), put()).prop_map(|(compare, put, other)| TxnRequest {
+        compare: vec![Compare { key: put.key.clone(), range_end: Bytes::new(), ..compare }],
+        success: vec![Operation::Put(put)],
+        failure: vec![Operation::Put(other)],
+    })
+}
+
 fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         8 => put().prop_map(Step::Put),
         3 => delete().prop_map(Step::Delete),
         6 => txn().prop_map(Step::Txn),
+        3 => compare_and_put().prop_map(Step::Txn),
         6 => range().prop_map(Step::Range),
         1 => any::<u8>().prop_map(Step::Compact),
         2 => (1..6_u32).prop_map(Step::Sweep),
@@ -352,6 +362,25 @@ proptest! {
             store.view().scan(KeyRange::all(), Order::Ascending).map(|pair| pair.unwrap()).collect()
         };
         prop_assert_eq!(pairs(&one), pairs(&many));
+    }
+
+    #[test]
+    fn a_transaction_of_one_put_has_the_answer_and_hash_that_it_has_as_any_other(
+        requests in vec(compare_and_put(), 1..20),
+    ) {
+        let mut direct = Fixture::new();
+        // While some keys are closed, every transaction writes to an overlay of its own.
+        let mut staged = Fixture::new();
+        let closure = Closure { reason: String::new(), prefixes: vec!["unused".into()] };
+        staged.write(Load { epoch: 1, step: LoadStep::Close(closure) }).unwrap();
+        for id in [1, 2].map(LeaseId) {
+            direct.write(LeaseGrantRequest { id, ttl_seconds: 10 }).unwrap();
+            staged.write(LeaseGrantRequest { id, ttl_seconds: 10 }).unwrap();
+        }
+        for request in requests {
+            prop_assert_eq!(direct.txn(request.clone()), staged.txn(request));
+            prop_assert_eq!(direct.round_hash, staged.round_hash);
+        }
     }
 
     #[test]
