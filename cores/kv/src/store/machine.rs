@@ -51,6 +51,8 @@ pub struct KvStore {
     pub(super) loads: u64,
     /// What the commands since the last commit changed.
     pub(super) round: Round,
+    /// What the observer has said for this round. It changes events only, never the table or an answer.
+    wants_previous_values: bool,
     /// Where the store stood when an import ended since the last commit.
     pub(super) imported: Option<Position>,
 }
@@ -67,6 +69,7 @@ impl KvStore {
             fence: Fence::default(),
             loads: 0,
             round: Round::default(),
+            wants_previous_values: true,
             imported: None,
         }
     }
@@ -281,7 +284,7 @@ impl KvStore {
         check::put(request)?;
         txn::check_put(table, request)?;
         self.admit(table, growth_of_put(&request.key, &request.value))?;
-        let mut writer = Writer::new(table, &self.state);
+        let mut writer = self.writer(table);
         let response = writer.put(request)?;
         let written = writer.finish();
         self.commit(table, written)?;
@@ -299,7 +302,7 @@ impl KvStore {
             return Ok(Answer::DeleteRange(response));
         }
         // What can go wrong does so before the first change.
-        let mut writer = Writer::new(table, &self.state);
+        let mut writer = self.writer(table);
         let response = writer.delete_range(request)?;
         let written = writer.finish();
         self.commit(table, written)?;
@@ -323,7 +326,7 @@ impl KvStore {
         if let Some(put) = plan.only_put(request)
             && self.fence.closure.is_none()
         {
-            let mut writer = Writer::new(table, &self.state);
+            let mut writer = self.writer(table);
             let response = txn::run_only_put(&mut writer, put, plan)?;
             let written = writer.finish();
             self.commit(table, written)?;
@@ -335,7 +338,7 @@ impl KvStore {
 
     /// Deletes a lease's keys, and the lease if that are all. False when there are more.
     fn end_lease(&mut self, table: &mut Overlay<'_>, id: LeaseId) -> Result<bool, TableError> {
-        let mut writer = Writer::new(table, &self.state);
+        let mut writer = self.writer(table);
         let is_over = writer.revoke(id, REVOKED_KEYS_MAX)?;
         let written = writer.finish();
         self.commit(table, written)?;
@@ -370,6 +373,11 @@ impl KvStore {
         Ok(term == self.state.lessor_term && lease::find(view, id)?.is_some())
     }
 
+    fn writer<'t, 'v>(&'t self, table: &'t mut Overlay<'v>) -> Writer<'t, 'v> {
+        let writer = Writer::new(table, &self.state);
+        if self.wants_previous_values { writer } else { writer.without_previous_values() }
+    }
+
     /// Writes all of one revision, or nothing when the answer grows too large on the way.
     fn whole<T>(
         &mut self,
@@ -377,7 +385,7 @@ impl KvStore {
         write: impl FnOnce(&mut Writer<'_, '_>) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         let mut scratch = Overlay::new(&*table);
-        let mut writer = Writer::new(&mut scratch, &self.state);
+        let mut writer = self.writer(&mut scratch);
         let response = write(&mut writer)?;
         let written = writer.finish();
         if self.fence.closure.is_some() {
@@ -442,6 +450,9 @@ impl KvStore {
 
 impl StateMachine for KvStore {
     fn apply(&mut self, context: &mut Apply<'_, '_>, command: &Bytes) -> Result<Bytes, TableError> {
+        if self.round.revisions.is_empty() {
+            self.wants_previous_values = self.observer.wants_previous_values();
+        }
         // A replica that cannot read what the others can must stop, or it would drift from them.
         let (caller, command) = Command::decode(command)
             .map_err(|reason| stored::corrupt(format!("log entry {}: {reason}", context.index)))?;

@@ -14,7 +14,8 @@ pub struct RevisionEvents {
     pub revision: Revision,
     /// At least one. Each has its `prev_kv`, whether watchers want it or not.
     pub events: Vec<Event>,
-    /// Whether each `prev_kv` has its value, too. Those of many large ones are in the history only.
+    /// Whether each `prev_kv` has its value, too. Those of many large ones are in the history only, and
+    /// those of all large ones unless the observer [wants them](Observer::wants_previous_values).
     pub is_whole: bool,
 }
 
@@ -73,6 +74,12 @@ pub trait Observer: Send + 'static {
 
     /// The whole state is another one.
     fn restored(&mut self, position: Position, auth: &AuthState);
+
+    /// Whether the events of the next round are to have the large values that they replace. Each takes a read of the
+    /// table, which no cache helps with: nobody may have read it before.
+    fn wants_previous_values(&self) -> bool {
+        true
+    }
 
     /// Whether it may hear of commits a few milliseconds late, and of many at once.
     fn accepts_batching(&self) -> bool {

@@ -94,6 +94,11 @@ impl<'t, 'v> Writer<'t, 'v> {
         Self { answer_room: bytes_max, ..self }
     }
 
+    /// The same with events that lack the large values of the versions before.
+    pub(crate) fn without_previous_values(self) -> Self {
+        Self { previous_room: 0, ..self }
+    }
+
     /// What was changed.
     pub(crate) fn finish(self) -> Written {
         self.written

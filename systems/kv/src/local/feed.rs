@@ -152,6 +152,10 @@ impl Observer for Feed {
         self.shared.set_applied(position);
     }
 
+    fn wants_previous_values(&self) -> bool {
+        self.shared.hub().is_watched()
+    }
+
     fn accepts_batching(&self) -> bool {
         !self.shared.hub().is_watched()
     }

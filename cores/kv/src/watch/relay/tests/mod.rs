@@ -10,9 +10,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use onefold_types::{NodeId, Revision, Term};
 
+use self::replica::Replica;
 use self::world::{Fate, Tally, World, user};
 use super::{Holder, LINGER, NARROWING_INTERVAL, RelayedWatch, Step, WatchRelay};
-use crate::watch::{Found, Pulled, SharedHub};
+use crate::store::Change;
+use crate::watch::{Found, Pulled, SharedHub, WatchCursor, WatchUpdate};
 use crate::{
     AuthChange, Caller, DeleteRangeRequest, Operation, PutRequest, TxnRequest, WatchFilters,
     WatchRequest,
@@ -231,6 +233,25 @@ fn a_large_revision_comes_in_parts_and_only_the_watches_that_it_touches_read_it(
     assert_eq!(world.watchers[0].told.len() as u64, KEYS);
     assert_eq!(status.history_reads_total, 1);
     assert!(status.calls_total > 5, "{status:?}");
+}
+
+#[test]
+fn a_large_value_that_was_replaced_while_nobody_watched_is_told_all_the_same() {
+    let large = Bytes::from(vec![7; 600]);
+    let mut replica = Replica::new();
+    let write = PutRequest::new("key", large.clone()).encode();
+    replica.apply(&write);
+    replica.apply(&write);
+    let request = WatchRequest { from_revision: Revision(3), prev_kv: true, ..one_key("key") };
+    let mut cursor = WatchCursor::new(replica.feed.clone(), request, usize::MAX);
+    let from_history = cursor.next(&replica.space.snapshot()).unwrap();
+    assert_eq!(from_history[0].prev_kv.as_ref().unwrap().value, large);
+
+    replica.apply(&write);
+    let WatchUpdate::Fresh(fresh) = cursor.look(Waker::noop()) else {
+        panic!("a revision that is watched comes from the ring");
+    };
+    assert_eq!(fresh.events().next().unwrap().prev_kv.unwrap().value, large);
 }
 
 #[test]

@@ -49,6 +49,10 @@ impl Observer for Feed {
         told.compacted = position.compacted;
         told.hub.restore(position);
     }
+
+    fn wants_previous_values(&self) -> bool {
+        self.0.lock().unwrap().hub.is_watched()
+    }
 }
 
 impl SharedHub for Feed {
