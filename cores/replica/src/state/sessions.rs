@@ -52,6 +52,9 @@ const TOUCH_STEP_MS: u64 = 30_000;
 /// Sessions that one command may expire: the work is spread, and each replica spreads it equally.
 const EXPIRED_PER_COMMAND: usize = 4;
 
+/// Sessions that are remembered decoded; all are forgotten when there would be more.
+const DECODED_MAX: usize = 32;
+
 const _: () = assert!(GAP_MS_MAX < EVICT_IDLE_MS);
 
 /// The bounds of a group's sessions. All replicas must keep the same ones: others than
@@ -152,12 +155,16 @@ pub(crate) struct Sessions {
     count: u64,
     /// No session was last used before this; `None` when there is none.
     oldest: Option<Timestamp>,
+    /// Those that were used lately, as the table has them. Whoever changes or removes a record [takes](Self::take)
+    /// it out first, and a state that is replaced gets new `Sessions`.
+    decoded: BTreeMap<SessionId, Session>,
 }
 
 impl Sessions {
     /// The sessions of a state with `count` of them.
     pub(crate) fn new(group: GroupId, bounds: SessionBounds, count: u64) -> Self {
-        Self { group, bounds, count, oldest: (count > 0).then_some(Timestamp::ZERO) }
+        let oldest = (count > 0).then_some(Timestamp::ZERO);
+        Self { group, bounds, count, oldest, decoded: BTreeMap::new() }
     }
 
     /// How many there are.
@@ -191,11 +198,14 @@ impl Sessions {
         tag: &SessionTag,
         time: Timestamp,
     ) -> Result<Admission, ReplicaError> {
-        let Some(session) = self.find(table, tag.session)? else {
+        let Some(session) = self.take(&*table, tag.session)? else {
             let has_room = self.count < self.bounds.sessions_max || self.make_room(table, time)?;
             return Ok(if has_room { Admission::Execute } else { Admission::Full });
         };
-        if session.answered.binary_search(&tag.sequence).is_ok() {
+        let is_answered = session.answered.binary_search(&tag.sequence).is_ok();
+        let floor = session.floor;
+        self.remember(tag.session, session);
+        if is_answered {
             let answer = table.get(&answer_key(tag.session, tag.sequence))?;
             let answer = answer.ok_or_else(|| ReplicaError::Undecodable {
                 group: self.group,
@@ -204,8 +214,8 @@ impl Sessions {
             })?;
             return Ok(Admission::Answered(answer));
         }
-        if tag.sequence < session.floor {
-            return Ok(Admission::Trimmed { floor: session.floor });
+        if tag.sequence < floor {
+            return Ok(Admission::Trimmed { floor });
         }
         Ok(Admission::Execute)
     }
@@ -221,7 +231,7 @@ impl Sessions {
         time: Timestamp,
         answer: &Bytes,
     ) -> Result<(), ReplicaError> {
-        let found = self.find(table, tag.session)?;
+        let found = self.take(&*table, tag.session)?;
         let is_new = found.is_none();
         let mut session = found.unwrap_or_default();
         if is_new {
@@ -251,6 +261,7 @@ impl Sessions {
             table.delete(answer_key(tag.session, sequence));
         }
         table.put(session_key(tag.session), encode(&session));
+        self.remember(tag.session, session);
         Ok(())
     }
 
@@ -285,6 +296,10 @@ impl Sessions {
             sessions += 1;
             answers += answered.len();
         }
+        for (id, session) in &self.decoded {
+            let stored = self.read(table, *id)?;
+            assert_eq!(stored.as_ref(), Some(session), "a decoded session equals its record");
+        }
         assert_eq!(self.count, sessions, "the session count equals the sessions");
         assert!(sessions <= self.bounds.sessions_max, "sessions are bounded");
         assert_eq!(rows(b't').count() as u64, sessions, "each session is indexed by its last use");
@@ -316,7 +331,7 @@ impl Sessions {
         let Some((touched, id)) = oldest.filter(|(touched, _)| is_idle(*touched)) else {
             return Ok(false);
         };
-        if let Some(session) = self.find(table, id)? {
+        if let Some(session) = self.take(&*table, id)? {
             for sequence in session.answered {
                 table.delete(answer_key(id, sequence));
             }
@@ -327,7 +342,23 @@ impl Sessions {
         Ok(true)
     }
 
-    fn find(&self, table: &Overlay<'_>, id: SessionId) -> Result<Option<Session>, ReplicaError> {
+    /// A session, which is not remembered afterwards.
+    fn take(&mut self, table: &dyn View, id: SessionId) -> Result<Option<Session>, ReplicaError> {
+        if let Some(session) = self.decoded.remove(&id) {
+            return Ok(Some(session));
+        }
+        self.read(table, id)
+    }
+
+    /// Notes a session as the table has it now.
+    fn remember(&mut self, id: SessionId, session: Session) {
+        if self.decoded.len() >= DECODED_MAX {
+            self.decoded.clear();
+        }
+        self.decoded.insert(id, session);
+    }
+
+    fn read(&self, table: &dyn View, id: SessionId) -> Result<Option<Session>, ReplicaError> {
         let found = table.get(&session_key(id))?;
         found.map(|bytes| decode(self.group, "a session in the table", &bytes)).transpose()
     }
@@ -406,6 +437,7 @@ mod tests {
             }
             let batch = overlay.into_batch(b"");
             self.table.write(batch).expect("memory does not fail");
+            self.sessions.check_invariants(&self.table).expect("memory does not fail");
             admission
         }
 
