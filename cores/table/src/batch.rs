@@ -76,6 +76,16 @@ impl Batch {
         Self { parts: Vec::new(), len: 0, bytes: 0 }
     }
 
+    /// A batch of these writes.
+    pub(crate) fn of(operations: Vec<Operation>) -> Self {
+        if operations.is_empty() {
+            return Self::new();
+        }
+        let len = operations.len();
+        let bytes = operations.iter().map(Operation::bytes).sum();
+        Self { parts: vec![Part { prefix: Bytes::new(), operations }], len, bytes }
+    }
+
     /// Sets the value of a key.
     pub fn put(&mut self, key: impl Into<Bytes>, value: impl Into<Bytes>) {
         self.push(Operation::Put { key: key.into(), value: value.into() });

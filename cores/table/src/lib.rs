@@ -38,6 +38,6 @@ pub use error::{TABLE_FORMAT, TableError};
 #[cfg(feature = "std")]
 pub use memory::MemoryTable;
 pub use overlay::Overlay;
-pub use range::{KeyRange, Order, joined};
+pub use range::{KeyRange, Order, joined, with_joined};
 pub use space::{Space, SpaceView};
 pub use view::{KEY_BYTES_MAX, Scan, Table, VALUE_BYTES_MAX, View};

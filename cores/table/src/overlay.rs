@@ -11,7 +11,7 @@ use indexmap::IndexMap;
 use spin::{Mutex, Once};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::{Batch, KeyRange, Order, Scan, TableError, View};
+use crate::{Batch, KeyRange, Operation, Order, Scan, TableError, View};
 
 /// Buffered writes over a view: reads through the overlay see them. Memory grows with what is
 /// written; the owner watches [`Overlay::bytes`] and commits in time.
@@ -115,14 +115,11 @@ impl<'a> Overlay<'a> {
     /// The changes as one batch, each key with `prefix` in front, in the order in which the keys
     /// were changed first.
     pub fn into_batch(self, prefix: &[u8]) -> Batch {
-        let mut batch = Batch::new();
-        for (key, value) in self.changes {
-            match value {
-                Some(value) => batch.put(key, value),
-                None => batch.delete(key),
-            }
-        }
-        batch.under(prefix)
+        let operations = self.changes.into_iter().map(|(key, value)| match value {
+            Some(value) => Operation::Put { key, value },
+            None => Operation::Delete { key },
+        });
+        Batch::of(operations.collect()).under(prefix)
     }
 
     /// The changes, in the order in which the keys were changed first, to [`extend`](Extend) another

@@ -7,6 +7,9 @@ use bytes::Bytes;
 
 use crate::view::KEY_BYTES_MAX;
 
+/// Most bytes of a key that is put together on the stack.
+const STACK_KEY_BYTES_MAX: usize = 128;
+
 /// The direction of a scan.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Order {
@@ -133,6 +136,17 @@ impl KeyRange {
             },
         }
     }
+}
+
+/// Lends `prefix` and `key` in one piece, which takes no allocation for most keys.
+pub fn with_joined<T>(prefix: &[u8], key: &[u8], read: impl FnOnce(&[u8]) -> T) -> T {
+    let mut room = [0; STACK_KEY_BYTES_MAX];
+    let Some(whole) = room.get_mut(..prefix.len() + key.len()) else {
+        return read(&joined(prefix, key));
+    };
+    whole[..prefix.len()].copy_from_slice(prefix);
+    whole[prefix.len()..].copy_from_slice(key);
+    read(whole)
 }
 
 /// `prefix` and `key` in one piece.

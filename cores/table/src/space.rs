@@ -6,7 +6,7 @@ use alloc::sync::Arc;
 use bytes::{Buf, Bytes};
 use onefold_types::GroupId;
 
-use crate::range::joined;
+use crate::range::{joined, with_joined};
 use crate::{Batch, KeyRange, Order, Scan, Table, TableError, View};
 
 /// A part of a table whose keys all carry the same prefix, which readers never see.
@@ -54,7 +54,7 @@ impl Space {
 
 impl View for Space {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableError> {
-        self.table.get(&joined(&self.prefix, key))
+        with_joined(&self.prefix, key, |whole| self.table.get(whole))
     }
 
     fn scan(&self, range: KeyRange, order: Order) -> Scan<'_> {
@@ -85,7 +85,7 @@ impl SpaceView {
 
 impl View for SpaceView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableError> {
-        self.view.get(&joined(&self.prefix, key))
+        with_joined(&self.prefix, key, |whole| self.view.get(whole))
     }
 
     fn scan(&self, range: KeyRange, order: Order) -> Scan<'_> {

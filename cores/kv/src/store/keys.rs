@@ -314,9 +314,9 @@ fn tagged_range(tag: u8, start: Bound<Bytes>, end: Bound<Bytes>) -> KeyRange {
     }
 }
 
-/// `o`, the escaped key and its end; with room for a revision.
+/// `o`, the escaped key and its end; with room for a revision and no more, or freezing it would allocate again.
 fn escaped(key: &[u8]) -> BytesMut {
-    let mut stored = BytesMut::with_capacity(key.len() + 16);
+    let mut stored = BytesMut::with_capacity(old_bytes(key));
     stored.put_u8(OLD);
     for part in key.split_inclusive(|byte| *byte == 0) {
         match part.split_last() {

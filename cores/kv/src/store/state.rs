@@ -1,11 +1,10 @@
 //! What the store knows about itself.
 
 use alloc::format;
-use alloc::vec;
 use alloc::vec::Vec;
 
 use onefold_table_core::{TableError, View};
-use onefold_types::{Revision, Term, serialize_after};
+use onefold_types::{Revision, Term};
 use serde::{Deserialize, Serialize};
 
 use super::error::StoreError;
@@ -24,6 +23,9 @@ const FORMAT_IMPORTING: u8 = 7;
 /// The format while authentication is on: the state, then the auth revision, then the import if
 /// there is one.
 const FORMAT_WITH_AUTH: u8 = 8;
+
+/// More than the record takes with an import, an auth revision and the greatest of all numbers.
+const RECORD_BYTES_MAX: usize = 256;
 
 /// The revision of an empty store, as etcd counts.
 const REVISION_FIRST: Revision = Revision(1);
@@ -118,14 +120,18 @@ impl State {
 
     /// The record of this state, and of the import that fills the store.
     pub(crate) fn encode(&self, import: Option<&Import>) -> Vec<u8> {
+        // On the stack, since every revision writes it.
+        let mut room = [0; RECORD_BYTES_MAX];
         let encoded = match (self.enforced, import) {
             (Some(revision), import) => {
-                serialize_after(vec![FORMAT_WITH_AUTH], &(self, revision, import))
+                postcard::to_slice(&(FORMAT_WITH_AUTH, self, revision, import), &mut room)
             }
-            (None, None) => serialize_after(vec![FORMAT], self),
-            (None, Some(import)) => serialize_after(vec![FORMAT_IMPORTING], &(self, import)),
+            (None, None) => postcard::to_slice(&(FORMAT, self), &mut room),
+            (None, Some(import)) => {
+                postcard::to_slice(&(FORMAT_IMPORTING, self, import), &mut room)
+            }
         };
-        encoded.expect("numbers always serialize")
+        encoded.expect("the record has a bounded size").to_vec()
     }
 
     /// Where the sweep of the event log goes on.

@@ -81,6 +81,11 @@ impl Version {
         KeyValue { value: Bytes::new(), ..self.head }
     }
 
+    /// As [`whole`](Self::whole), without a copy of what the record has.
+    pub(crate) fn into_whole(self, view: &dyn View) -> Result<KeyValue, TableError> {
+        if self.is_apart() { self.whole(view) } else { Ok(self.head) }
+    }
+
     /// The version with its value, from the view that has its record.
     pub(crate) fn whole(&self, view: &dyn View) -> Result<KeyValue, TableError> {
         let kv = self.head.clone();

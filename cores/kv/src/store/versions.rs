@@ -5,7 +5,7 @@ use core::iter::Peekable;
 use core::ops::Bound;
 
 use bytes::Bytes;
-use onefold_table_core::{KeyRange, Order, Overlay, Scan, TableError, View};
+use onefold_table_core::{KeyRange, Order, Overlay, Scan, TableError, View, with_joined};
 use onefold_types::Revision;
 
 use super::keys;
@@ -20,7 +20,7 @@ pub(crate) type Versions<'a> = Box<dyn Iterator<Item = Result<Version, TableErro
 
 /// The key's current version.
 pub(crate) fn current(view: &dyn View, key: &Bytes) -> Result<Option<Version>, TableError> {
-    let stored = view.get(&keys::current(key))?;
+    let stored = with_joined(&[keys::CURRENT], key, |current| view.get(current))?;
     stored.map(|stored| Version::decode_current(key.clone(), stored)).transpose()
 }
 

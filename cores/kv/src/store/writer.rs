@@ -267,6 +267,10 @@ impl<'t, 'v> Writer<'t, 'v> {
         self.table.put(keys::event(id), stored::encode_logged(&logged));
         self.written.usage.count(&kv.key, written, previous.as_ref());
         let prev_kv = previous.map(|previous| self.previous_of_event(previous)).transpose()?;
+        if events == 0 {
+            // Most revisions have one event, and a first push would make room for four.
+            self.written.events.reserve_exact(1);
+        }
         self.written.events.push(Event { kind, kv, prev_kv });
         Ok(())
     }
@@ -282,7 +286,7 @@ impl<'t, 'v> Writer<'t, 'v> {
                 }
             }
         }
-        version.whole(&*self.table)
+        version.into_whole(&*self.table)
     }
 
     /// Counts a record of the answer.

@@ -23,6 +23,10 @@ use super::{Checkpoint, Generations, Staged, StateHash};
 use crate::replicated_time::steady_after;
 use crate::{Apply, ProposeError, ReplicaError, SessionTag, StateMachine};
 
+/// Rows that a command is expected to write, and the most for which a round makes room beforehand.
+const ROWS_PER_COMMAND: usize = 4;
+const ROWS_EXPECTED_MAX: usize = 192;
+
 /// One group's state machine, its sessions, and how far they are.
 pub struct GroupState {
     generations: Arc<Generations>,
@@ -234,6 +238,7 @@ impl GroupState {
             checkpoints: Vec::new(),
             bytes: 0,
         };
+        round.machine.reserve(ROWS_EXPECTED_MAX.min(ROWS_PER_COMMAND * entries.len()));
         while round.machine.bytes() + round.host.bytes() < bytes_max {
             let Some(entry) = entries.pop_front() else { break };
             self.apply_entry(entry, &mut round)?;

@@ -218,8 +218,10 @@ impl Buffer {
         let mut writes = self.writes.write();
         writes.bytes += batch.bytes() + batch.len() * WRITE_BYTES;
         for Part { prefix, operations } in batch.into_parts() {
-            let new: Vec<_> =
-                operations.into_iter().filter_map(|it| writes.add(&prefix, it)).collect();
+            let mut new = Vec::with_capacity(operations.len());
+            for operation in operations {
+                new.extend(writes.add(&prefix, operation));
+            }
             if !new.is_empty() {
                 writes.sections.entry(prefix).or_default().places.extend(new);
             }

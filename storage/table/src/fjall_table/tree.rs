@@ -22,7 +22,7 @@ use super::guard::{Guard, is_disk_full};
 use super::seeks::SlowSeeks;
 use super::synced::SyncedFile;
 use super::{TableOptions, journal, pieces, verify};
-use crate::{KeyRange, Order, Scan, TableError, joined};
+use crate::{KeyRange, Order, Scan, TableError, joined, with_joined};
 
 /// fjall's keyspace that holds everything.
 pub(super) const KEYSPACE: &str = "table";
@@ -233,8 +233,9 @@ impl Files {
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableError> {
-        let key = joined(DATA_PREFIX, key);
-        let value = self.tree.guard.run(|| Ok(self.tree.lsm.get(key, self.at)?))?;
+        let value = with_joined(DATA_PREFIX, key, |stored| {
+            self.tree.guard.run(|| Ok(self.tree.lsm.get(stored, self.at)?))
+        })?;
         Ok(value.map(Bytes::from))
     }
 
