@@ -1,5 +1,5 @@
-//! Background work: spawning tasks, work that blocks, and the name and state of a worker for
-//! `onefold status --workers` and `onefold doctor`.
+//! Background work: spawning tasks, work that blocks, the priorities of threads, and the name and state of a worker
+//! for `onefold status --workers` and `onefold doctor`.
 //!
 //! A long-lived loop holds a [`Worker`] and reports to it when it has work and how each attempt ended. The
 //! handle only records: it never starts, stops or delays the loop.
@@ -7,6 +7,7 @@
 //! Internal to Onefold: this crate has no stable API.
 
 mod blocking;
+mod priority;
 mod task;
 
 use std::fmt::Display;
@@ -18,6 +19,7 @@ pub use onefold_types::worker::{WorkerError, WorkerState, WorkerStatus};
 use parking_lot::Mutex;
 
 pub use self::blocking::{blocking, try_blocking};
+pub use self::priority::{Priority, PriorityRuntime};
 pub use self::task::{boxed, spawn};
 
 /// Characters of an error message that are kept.
