@@ -21,6 +21,7 @@ mod open_files;
 mod parts;
 mod repair;
 mod run;
+mod runtimes;
 mod security;
 mod service_calls;
 mod settings;

@@ -28,6 +28,7 @@ use onefold_transport::{Router, TransportStatus};
 use crate::config::NodeConfig;
 use crate::open::{Opened, Systems};
 use crate::open_files::OpenFiles;
+use crate::runtimes::Runtimes;
 use crate::{security, service_calls, settings};
 
 /// The parts of a serving node, for starting and stopping them.
@@ -67,6 +68,7 @@ pub(crate) struct Process {
     pub(crate) config: NodeConfig,
     pub(crate) open_files: OpenFiles,
     pub(crate) security: Security,
+    pub(crate) runtimes: Runtimes,
 }
 
 impl Parts {
@@ -126,7 +128,7 @@ impl Parts {
     }
 
     /// All that the peer port answers.
-    pub(crate) fn router(&self, Process { config, open_files, security }: &Process) -> Router {
+    pub(crate) fn router(&self, Process { config, open_files, security, .. }: &Process) -> Router {
         let Self { member, joined, systems, recovery, monitoring, .. } = self;
         let mut router = Router::default();
         self.access.register(&mut router);
@@ -196,7 +198,7 @@ fn recovery(
 }
 
 fn monitoring(
-    Process { config, open_files, security }: &Process,
+    Process { config, open_files, security, .. }: &Process,
     local: Arc<LocalStatus>,
     placement: &Arc<Placement>,
     RecoveryParts { backups, standby, fence, .. }: &RecoveryParts,

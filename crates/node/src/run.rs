@@ -30,6 +30,7 @@ use crate::listening::{Listeners, listen};
 use crate::open::{Opened, Systems, open};
 use crate::open_files::OpenFiles;
 use crate::parts::{Parts, Process};
+use crate::runtimes::Runtimes;
 use crate::tasks::Tasks;
 use crate::{security, start, stop};
 
@@ -65,6 +66,7 @@ async fn run_with_http_port(
     notify: Notify<'_>,
 ) -> Result<(), NodeError> {
     let open_files = OpenFiles::claim();
+    let runtimes = Runtimes::start()?;
     let path = config.data_dir.clone();
     let mut data_dir = blocking(move || DataDir::open(&path)).await?;
     let keys = config.security.at_rest.as_ref();
@@ -99,7 +101,7 @@ async fn run_with_http_port(
         open_files.http,
     )
     .map_err(|error| NodeError::Ended { part: "the HTTP port", reason: format!(": {error}") })?;
-    let process = Process { config, open_files, security };
+    let process = Process { config, open_files, security, runtimes };
     let outcome =
         serve(&process, data_dir, listeners, console, &lifecycle, &shutdown, notify).await;
     http.close().await;
@@ -133,11 +135,12 @@ async fn serve(
     let (identity, close_peer_port) = (parts.joined.identity.clone(), CancellationToken::new());
     let mut peer_port =
         tokio::spawn(server.serve(identity, router.clone(), close_peer_port.clone()));
-    start::console(&parts, console, router, &mut tasks);
+    let data = &process.runtimes.data;
+    data.hosting(|| start::console(&parts, console, router, &mut tasks));
     start::etcd(process, &parts, listeners.etcd, &mut tasks);
-    start::s3(process, &parts, listeners.s3, &mut tasks);
+    data.hosting(|| start::s3(process, &parts, listeners.s3, &mut tasks));
     start::services(process, &parts, &mut tasks);
-    start::workers(&process.config, &parts, &mut tasks);
+    start::workers(process, &parts, &mut tasks);
     lifecycle.set(Phase::Serving(parts.monitoring.metrics.clone()));
 
     let outcome = tokio::select! {
@@ -177,7 +180,7 @@ struct Member {
 
 /// Makes the node a member, of a new cluster if one is forced, and opens its data.
 async fn join_and_open(
-    Process { config, open_files, security }: &Process,
+    Process { config, open_files, security, .. }: &Process,
     mut data_dir: DataDir,
     lifecycle: &Lifecycle,
     notify: Notify<'_>,

@@ -29,7 +29,11 @@ const CONSOLE_BODY_BYTES_MAX: usize = 128 << 20;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Starts the workers. Their names are those of `onefold status --workers`, and of `docs/doctor.md`.
-pub(crate) fn workers(config: &NodeConfig, parts: &Parts, tasks: &mut Tasks) {
+pub(crate) fn workers(
+    Process { config, runtimes, .. }: &Process,
+    parts: &Parts,
+    tasks: &mut Tasks,
+) {
     let Parts { member, placement, systems, recovery, monitoring, .. } = parts;
     let of_services = systems.services.iter().flat_map(ServicesNode::workers);
     for worker in
@@ -97,15 +101,19 @@ pub(crate) fn workers(config: &NodeConfig, parts: &Parts, tasks: &mut Tasks) {
         rebalancing::watch(&member, &|is_paused| files.set_rebalancing_paused(is_paused)).await
     });
 
-    tasks.worker("backup-schedule", &recovery.backups, async |backups, worker| {
-        backups.run(&worker).await
+    runtimes.background.hosting(|| {
+        tasks.worker("backup-schedule", &recovery.backups, async |backups, worker| {
+            backups.run(&worker).await
+        });
     });
     tasks.worker("image-retention", &recovery.images, async |images, worker| {
         images.retain_chunks(&worker).await
     });
     let services = AllServices(systems.services.clone());
-    tasks.worker("standby-replication", &recovery.standby, async move |standby, worker| {
-        standby.run(&services, &worker).await
+    runtimes.data.hosting(|| {
+        tasks.worker("standby-replication", &recovery.standby, async move |standby, worker| {
+            standby.run(&services, &worker).await
+        });
     });
     tasks.worker("former-cluster-fence", &recovery.fence, async |fence, worker| {
         fence.run(&worker).await
@@ -164,7 +172,7 @@ pub(crate) fn s3(process: &Process, parts: &Parts, listener: Listener, tasks: &m
 
 /// Starts the ports of services.
 pub(crate) fn services(
-    Process { config, open_files, security }: &Process,
+    Process { config, open_files, security, .. }: &Process,
     parts: &Parts,
     tasks: &mut Tasks,
 ) {
