@@ -180,7 +180,7 @@ struct Member {
 
 /// Makes the node a member, of a new cluster if one is forced, and opens its data.
 async fn join_and_open(
-    Process { config, open_files, security, .. }: &Process,
+    Process { config, open_files, security, runtimes }: &Process,
     mut data_dir: DataDir,
     lifecycle: &Lifecycle,
     notify: Notify<'_>,
@@ -206,7 +206,8 @@ async fn join_and_open(
     .await?;
     let joined =
         join(&peer, &mut data_dir, &|responder| lifecycle.set(Phase::Joining(responder))).await?;
-    let server = peer.bind().await?;
+    joined.peers.set_bulk_runtime(runtimes.data.handle().clone());
+    let server = peer.bind().await?.with_bulk_runtime(runtimes.data.handle().clone());
     tracing::info!(
         "listens at {} for nodes and `onefold`, at {} for etcd clients, at {} for S3 clients, at {} \
          for health and metrics, and the console",

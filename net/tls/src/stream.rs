@@ -96,6 +96,22 @@ impl Stream {
         }
     }
 
+    /// Has the caller's runtime watch the socket from now on. The one that accepted it would otherwise wake up
+    /// for all that arrives.
+    ///
+    /// # Errors
+    /// When the process has no file descriptor to spare. The stream is then as it was.
+    #[cfg(feature = "node")]
+    pub fn move_to_current_runtime(&mut self) -> io::Result<()> {
+        let socket: &mut TcpStream = match &mut self.0 {
+            Kind::Plain(socket) => socket,
+            Kind::Encrypted(encrypted) => encrypted.tls.get_mut().0.get_mut(),
+        };
+        let duplicate = std::os::fd::AsFd::as_fd(&*socket).try_clone_to_owned()?;
+        *socket = TcpStream::from_std(std::net::TcpStream::from(duplicate))?;
+        Ok(())
+    }
+
     /// Has the kernel hold little that it cannot send yet. It would otherwise take megabytes for a slow reader and
     /// then nothing for minutes, as if the reader were dead.
     pub fn limit_unsent(&self) {

@@ -1,7 +1,7 @@
 //! The way to one peer for one class: connects when needed, and not too often.
 
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
 use onefold_types::NodeId;
@@ -35,6 +35,8 @@ pub(crate) struct Context {
     pub(crate) status: Arc<TransportStatus>,
     pub(crate) log_throttle: Arc<SharedLogThrottle>,
     pub(crate) runtime: tokio::runtime::Handle,
+    /// Drives the connections of [`Class::Bulk`], once it is set.
+    pub(crate) bulk_runtime: OnceLock<tokio::runtime::Handle>,
 }
 
 /// One peer and class.
@@ -239,7 +241,8 @@ impl Link {
     fn start(self: &Arc<Self>, state: &mut State, waiters: Vec<Waiter>, backlog: Vec<Outgoing>) {
         state.phase = Phase::Connecting { waiters, backlog };
         let link = Arc::clone(self);
-        self.context.runtime.spawn(async move {
+        let for_bulk = self.context.bulk_runtime.get().filter(|_| self.class == Class::Bulk);
+        for_bulk.unwrap_or(&self.context.runtime).spawn(async move {
             let outcome = link.connect().await;
             link.finish(outcome);
         });

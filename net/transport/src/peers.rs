@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_authz::RequestContext;
 use onefold_types::NodeId;
+use tokio::runtime::Handle;
 
 use crate::call::{Exchange, RawRequest, RawResponse, ResponseFuture};
 use crate::in_process::InProcess;
@@ -66,9 +67,24 @@ impl Peers {
             routes,
             status: Arc::default(),
             log_throttle: Arc::default(),
-            runtime: tokio::runtime::Handle::current(),
+            runtime: Handle::current(),
+            bulk_runtime: OnceLock::new(),
         };
         Self { context: Arc::new(context), book: Arc::default(), in_process: None }
+    }
+
+    /// Has this runtime drive the connections of [`Class::Bulk`] that are made from now on, so that they hold up no
+    /// others. Only the first call counts.
+    pub fn set_bulk_runtime(&self, runtime: Handle) {
+        self.context.bulk_runtime.get_or_init(|| runtime);
+    }
+
+    /// The runtime for tasks that move much data: the one that [was set](Self::set_bulk_runtime), or the caller's.
+    ///
+    /// # Panics
+    /// When there is neither.
+    pub fn bulk_runtime(&self) -> Handle {
+        self.context.bulk_runtime.get().cloned().unwrap_or_else(Handle::current)
     }
 
     /// Peers that know no node, and for which every address is `router`. Its interceptor sees each call as

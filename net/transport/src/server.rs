@@ -8,10 +8,12 @@ use std::time::Duration;
 use onefold_tls::{Listener, Stream};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
+use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::frame::{DecodeError, Kind, PAYLOAD_BYTES_MAX, VERSION};
 use crate::hello::{self, HELLO_BYTES_MAX, Hello, Refusal};
@@ -21,7 +23,7 @@ use crate::log_throttle::SharedLogThrottle;
 use crate::registry::{Registered, Registry};
 use crate::session::{self, Accepted};
 use crate::wire::{Activity, End, FrameReader, ReadHalf, WriteHalf};
-use crate::{IdentityCell, Limits, Router, ServeError, TransportStatus};
+use crate::{Class, IdentityCell, Limits, Router, ServeError, TransportStatus};
 
 /// Connections beyond [`Limits::connections_max`] that are being told so; more are just closed.
 const REFUSALS_MAX: usize = 64;
@@ -38,6 +40,7 @@ pub struct Server {
     local_address: SocketAddr,
     limits: Limits,
     status: Arc<TransportStatus>,
+    bulk_runtime: Option<Handle>,
 }
 
 impl Server {
@@ -63,7 +66,13 @@ impl Server {
         };
         let listener = TcpListener::bind(address).await.map_err(failed)?;
         let local_address = listener.local_addr().map_err(failed)?;
-        Ok(Self { listener, local_address, limits, status: Arc::default() })
+        Ok(Self { listener, local_address, limits, status: Arc::default(), bulk_runtime: None })
+    }
+
+    /// Has this runtime read, answer and write the calls of [`Class::Bulk`], so that they hold up no others.
+    #[must_use]
+    pub fn with_bulk_runtime(self, runtime: Handle) -> Self {
+        Self { bulk_runtime: Some(runtime), ..self }
     }
 
     /// Where it listens, with the port that was taken.
@@ -94,6 +103,7 @@ impl Server {
             router,
             limits: self.limits,
             status: self.status,
+            bulk_runtime: self.bulk_runtime,
             shutdown,
         });
         let hint = "that node is encrypted; commands need `onefold login` or --login, and nodes a \
@@ -115,6 +125,7 @@ pub(crate) struct Shared {
     pub(crate) handler_bytes: Arc<Semaphore>,
     /// Handlers that may still be started.
     pub(crate) handlers: Arc<Semaphore>,
+    bulk_runtime: Option<Handle>,
     registry: Registry,
     log_throttle: SharedLogThrottle,
     shutdown: CancellationToken,
@@ -207,10 +218,25 @@ async fn handshake_and_serve(
     match timeout(shared.limits.handshake_timeout, accepting).await {
         Ok(Ok(accepted)) => {
             let _open = Open::new(&shared.status);
-            session::serve(accepted, shared).await
+            serve_by_class(accepted, shared).await
         }
         Ok(Err(end)) => end,
         Err(_) => End::Silent,
+    }
+}
+
+/// Serves a connection on the runtime of its class. A panic there continues here.
+async fn serve_by_class(accepted: Accepted, shared: &Arc<Shared>) -> End {
+    let is_bulk = accepted.hello.class == Class::Bulk;
+    let Some(runtime) = shared.bulk_runtime.as_ref().filter(|_| is_bulk) else {
+        return session::serve(accepted, shared).await;
+    };
+    let server = Arc::clone(shared);
+    let serving = async move { session::serve(accepted.into_current_runtime(), &server).await };
+    match AbortOnDropHandle::new(runtime.spawn(serving)).await {
+        Ok(end) => end,
+        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+        Err(_) => End::ShuttingDown,
     }
 }
 

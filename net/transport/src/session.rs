@@ -36,6 +36,21 @@ pub(crate) struct Accepted {
     pub(crate) registered: Option<Registered>,
 }
 
+impl Accepted {
+    /// The same connection, whose socket wakes only the caller's runtime.
+    pub(crate) fn into_current_runtime(self) -> Self {
+        let Self { address, hello, client, reader, writer, activity, registered } = self;
+        let (reader, writer) = reader.map_stream(|half| {
+            let mut stream = half.unsplit(writer);
+            if let Err(error) = stream.move_to_current_runtime() {
+                tracing::debug!(%address, %error, "a socket stays with the runtime that accepted it");
+            }
+            tokio::io::split(stream)
+        });
+        Self { address, hello, client, reader, writer, activity, registered }
+    }
+}
+
 /// Serves the connection until it ends; then drops the handlers that still run.
 pub(crate) async fn serve(accepted: Accepted, server: &Shared) -> End {
     let Accepted { address, hello, client, reader, writer, activity, registered } = accepted;

@@ -41,6 +41,13 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Self { stream, buffer: BytesMut::new(), payload_max, activity, status }
     }
 
+    /// The same reader, with all that it has read ahead, over the stream that `change` makes of its own. What else
+    /// `change` answers is passed on.
+    pub(crate) fn map_stream<T>(self, change: impl FnOnce(R) -> (R, T)) -> (Self, T) {
+        let (stream, other) = change(self.stream);
+        (Self { stream, ..self }, other)
+    }
+
     /// From now on, accepts frames with at most `payload_max` bytes of payload.
     pub(crate) fn set_payload_max(&mut self, payload_max: usize) {
         self.payload_max = payload_max;

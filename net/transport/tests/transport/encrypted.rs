@@ -39,6 +39,8 @@ async fn only_the_certificate_of_a_node_makes_one() {
     let acceptor =
         Acceptor::new(Protocol::Peer, &keys(Role::Node), Arc::new(Open)).expect("a server");
     let server = Server::bind("127.0.0.1:0").await.expect("a port");
+    // So that the socket is moved below its encryption.
+    let server = server.with_bulk_runtime(tokio::runtime::Handle::current());
     let (address, mut router) = (server.local_address().to_string(), Router::default());
     router.call::<Echo, _, _>(async |_, (), body| Ok(((), body)));
     let identity = IdentityCell::new(node(1)).accepting(Some(acceptor.clone()));

@@ -1,5 +1,6 @@
 //! Two processes, and bytes between them that need not be ours.
 
+mod bulk_runtime;
 mod calls;
 mod common;
 mod encrypted;

@@ -16,7 +16,7 @@ use onefold_files_layout::FragmentChecksum;
 use onefold_transport::{CallError, Method, Peers, RemoteCode, RemoteError, Router};
 use onefold_types::limits::CHUNK_BYTES_MAX;
 use onefold_types::{ChunkId, NodeId};
-use onefold_worker::spawn;
+use onefold_worker::{boxed, spawn};
 use parking_lot::Mutex;
 
 use super::methods::{
@@ -115,18 +115,18 @@ impl ChunkServer {
                 Output::Forward { to, request, bytes } => {
                     drop(spawn(async move { server.forward(&to, &request, &bytes).await }));
                 }
-                Output::Build(request) => drop(spawn(async move {
+                Output::Build(request) => self.spawn_bulk(async move {
                     server
                         .0
                         .store
                         .end_copy(request.copy.at.chunk, server.build(&request).await)
                         .await;
-                })),
+                }),
                 Output::Copy(request) => {
-                    drop(spawn(async move {
+                    self.spawn_bulk(async move {
                         let (chunk, result) = (request.at.chunk, server.make_copy(&request).await);
                         server.0.store.end_copy(chunk, result).await;
-                    }));
+                    });
                 }
                 Output::Persist { .. }
                 | Output::Load { .. }
@@ -136,6 +136,11 @@ impl ChunkServer {
                 }
             }
         }
+    }
+
+    /// The order for a copy is a small call, and its work must not stay on the threads of those.
+    fn spawn_bulk(&self, work: impl Future<Output = ()> + Send + 'static) {
+        drop(self.0.peers.bulk_runtime().spawn(boxed(work)));
     }
 
     /// Asks this node's replicas, at the first poll unless the chunk's header has yet to be read.
