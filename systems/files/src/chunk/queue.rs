@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use onefold_files_chunkserver::Watchdog;
+use onefold_worker::Priority;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Semaphore;
@@ -34,6 +35,7 @@ impl Queue {
     pub(super) fn new() -> Arc<Self> {
         let mut builder = Builder::new_current_thread();
         builder.max_blocking_threads(DISK_OPERATIONS_MAX).thread_name("chunk-disk");
+        builder.on_thread_start(|| Priority::Data.adopt());
         let threads =
             Some(builder.build().expect("without drivers it asks the system for nothing"));
         let permits = Arc::new(Semaphore::new(DISK_OPERATIONS_MAX));

@@ -9,6 +9,7 @@ use std::thread;
 
 use bytes::Bytes;
 use onefold_files_api::md5::{LANES, Md5};
+use onefold_worker::Priority;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 /// Pieces that wait in all streams together, beside two for each. Their writers hold as many for the disks anyway.
@@ -98,6 +99,7 @@ impl Pool {
     }
 
     fn work(&self) {
+        Priority::Data.adopt();
         let mut state = self.state.lock();
         loop {
             self.has_work.wait_while(&mut state, |state| state.due() == 0);

@@ -11,7 +11,7 @@ use onefold_pair::{
 };
 use onefold_types::service::{ServiceLine, ServiceReport};
 use onefold_types::{NodeId, Timestamp};
-use onefold_worker::boxed;
+use onefold_worker::{Priority, boxed};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
@@ -209,7 +209,10 @@ impl Member {
         });
         let name = format!("service-{}", member.deployment.name);
         let runner = Runner::new(Arc::clone(&member), service);
-        std::thread::Builder::new().name(name).spawn(move || runner.run(first_entry))?;
+        std::thread::Builder::new().name(name).spawn(move || {
+            Priority::Data.adopt();
+            runner.run(first_entry)
+        })?;
         member.context.runtime.spawn(boxed(orders::execute(Arc::clone(&member))));
         if let Some(journal) = member.journal.clone() {
             member.context.runtime.spawn(boxed(writer::write(Arc::clone(&member), journal)));
