@@ -154,7 +154,7 @@ impl TaskFiles for ClusterFiles {
         let path: FilePath = path.parse()?;
         let create = || self.files.create(path.bucket(), path.key(), CreateOptions::default());
         let writer = self.runtime.block_on(with_retries(create))?;
-        Ok(Box::new(ClusterOutput { writer, runtime: self.runtime.clone() }))
+        Ok(Box::new(ClusterOutput { writer: Some(writer), runtime: self.runtime.clone() }))
     }
 }
 
@@ -289,19 +289,44 @@ impl Pieces for Pumped {
     }
 }
 
+/// Its writer works in tasks of the runtime. On the attempt's thread it would start threads for disks and for
+/// hashing, which serve everybody and would inherit the attempt's low priority.
 struct ClusterOutput {
-    writer: Box<dyn FileWriter>,
+    /// `None` while a task has it, and after one that did not end.
+    writer: Option<Box<dyn FileWriter>>,
     runtime: Handle,
+}
+
+impl ClusterOutput {
+    fn wait_for<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> Result<T, FilesError> {
+        let task = self.runtime.spawn(boxed(work));
+        self.runtime.block_on(task).map_err(|_| interrupted_output())
+    }
+}
+
+fn interrupted_output() -> FilesError {
+    FilesError::Unavailable { reason: "writing the output was interrupted".to_owned() }
 }
 
 impl OutputFile for ClusterOutput {
     fn write(&mut self, bytes: Bytes) -> Result<(), TaskError> {
-        Ok(self.runtime.block_on(self.writer.write(bytes))?)
+        let mut writer = self.writer.take().ok_or_else(interrupted_output)?;
+        let (writer, written) = self.wait_for(async move {
+            let written = writer.write(bytes).await;
+            (writer, written)
+        })?;
+        self.writer = Some(writer);
+        Ok(written?)
     }
 
-    fn finish(self: Box<Self>) -> Result<(), TaskError> {
-        let Self { writer, runtime } = *self;
-        runtime.block_on(writer.finish(FinishOptions::default()))?;
+    fn finish(mut self: Box<Self>) -> Result<(), TaskError> {
+        let writer = self.writer.take().ok_or_else(interrupted_output)?;
+        let finished =
+            self.wait_for(async move { writer.finish(FinishOptions::default()).await })?;
+        finished?;
         Ok(())
     }
 }

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use onefold_authz::Authorizer;
 use onefold_transport::Peers;
-use onefold_worker::try_blocking;
+use onefold_worker::{Priority, try_blocking};
 use parking_lot::Mutex;
 
 use super::fetch::Fetch;
@@ -91,7 +91,7 @@ impl Executor {
                 }
                 tokio::task::spawn_blocking(move || {
                     let input = TaskInput::Map { input: &split, output: &output };
-                    execute(&attempt, input, &files, &[])
+                    Priority::Background.run(|| execute(&attempt, input, &files, &[]))
                 })
                 .await
             }
@@ -103,7 +103,8 @@ impl Executor {
                 };
                 attempt.count_time("shuffle_milliseconds", began);
                 tokio::task::spawn_blocking(move || {
-                    execute(&attempt, TaskInput::Reduce(fetched), &files, &sources)
+                    let input = TaskInput::Reduce(fetched);
+                    Priority::Background.run(|| execute(&attempt, input, &files, &sources))
                 })
                 .await
             }

@@ -381,6 +381,8 @@ impl Loop {
         self.timeline.begin(name, self.executor.me.node, wall_clock());
         self.running.insert(name, Running::new(attempt.clone()));
         let executor = self.executor.clone();
-        self.attempts.spawn(boxed(async move { (name, executor.run(name, attempt, input).await) }));
+        let runtime = executor.peers.bulk_runtime();
+        let running = async move { (name, executor.run(name, attempt, input).await) };
+        self.attempts.spawn_on(boxed(running), &runtime);
     }
 }
