@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use super::queue::Load;
 
-/// A request is delayed when it takes more than so many percent of what is usual for its kind.
+/// By default a request is delayed when it takes more than so many percent of what is usual for its kind.
 const DELAYED_PERCENT: u32 = 150;
 
 /// The window opens when no quieter tenant has had a request for this long.
@@ -29,6 +29,7 @@ const KINDS_MAX: usize = 4096;
 pub struct Window<K> {
     width_min: usize,
     width_max: usize,
+    delayed_percent: u32,
     /// `None` while it is open.
     width: Option<usize>,
     opens_at: Duration,
@@ -45,7 +46,20 @@ struct Usual {
 impl<K: Ord> Window<K> {
     /// An open window. It never gets narrower than `width_min`, and is open again from `width_max` on.
     pub fn new(width_min: usize, width_max: usize) -> Self {
-        Self { width_min, width_max, width: None, opens_at: Duration::ZERO, usual: BTreeMap::new() }
+        Self {
+            width_min,
+            width_max,
+            delayed_percent: DELAYED_PERCENT,
+            width: None,
+            opens_at: Duration::ZERO,
+            usual: BTreeMap::new(),
+        }
+    }
+
+    /// The same window, for which a request is delayed beyond so many percent of what is usual.
+    #[must_use]
+    pub fn tolerating(self, delayed_percent: u32) -> Self {
+        Self { delayed_percent, ..self }
     }
 
     /// Most requests that one tenant should have at work; `None` for any number.
@@ -66,7 +80,7 @@ impl<K: Ord> Window<K> {
             return;
         }
         // What is usual can be learned only at the narrowest, so not knowing it leads there.
-        let is_delayed = usual.is_none_or(|usual| duration > usual * DELAYED_PERCENT / 100);
+        let is_delayed = usual.is_none_or(|usual| duration > usual * self.delayed_percent / 100);
         let width = self.width(now);
         if is_delayed {
             let in_use = width.unwrap_or(usize::MAX).min(load.busiest_other);

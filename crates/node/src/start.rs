@@ -158,6 +158,9 @@ pub(crate) fn s3(process: &Process, parts: &Parts, listener: Listener, tasks: &m
         traffic: parts.monitoring.sampler.s3.clone(),
         ..Default::default()
     };
+    let traffic = config.traffic.clone();
+    let etcd = &parts.monitoring.sampler.etcd;
+    etcd.sample_writes(move |duration| traffic.admission.observe_coordination(duration));
     let for_gateway = files.for_gateway();
     tasks.for_clients("the S3 port", |until| {
         onefold_s3::serve(listener, for_gateway, keys, config, until).map(Ok)

@@ -1,10 +1,13 @@
 //! The limits that all keyspaces of a node share, divided by the rule of [`onefold_types::share`].
 
 use std::sync::Arc;
+use std::time::Duration;
 
 pub(crate) use onefold_types::share::{Pool, Share, Taken};
 use onefold_types::{DurationCounts, DurationHistogram};
 use tokio::sync::Semaphore;
+
+use crate::write_sampler::WriteSampler;
 
 /// Most bytes of requests of all keyspaces in work, twice what one of them alone may have.
 const REQUEST_BYTES_IN_WORK_MAX: usize = 512 << 20;
@@ -31,6 +34,7 @@ pub struct Capacity {
     /// Connections that may still be made.
     pub(crate) connections: Arc<Semaphore>,
     pub(crate) durations: Arc<DurationHistogram>,
+    pub(crate) writes: Arc<WriteSampler>,
 }
 
 impl Default for Capacity {
@@ -50,7 +54,14 @@ impl Capacity {
             snapshots: Pool::new(SNAPSHOTS_MAX),
             range_streams: Pool::new(RANGE_STREAMS_MAX),
             durations: Arc::default(),
+            writes: Arc::default(),
         }
+    }
+
+    /// Tells `observer` how long successful puts and writing transactions take, up to 50 times a second. It runs
+    /// before the write is answered, and must not block. Only the first call counts.
+    pub fn sample_writes(&self, observer: impl Fn(Duration) + Send + Sync + 'static) {
+        self.writes.report_to(Box::new(observer));
     }
 
     /// How long the calls with one answer took, of all keyspaces.

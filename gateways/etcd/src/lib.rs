@@ -57,6 +57,7 @@ pub mod snapshot;
 mod version;
 mod wakers;
 mod watch;
+mod write_sampler;
 
 pub use authorization::Authorization;
 pub use capacity::Capacity;

@@ -15,6 +15,9 @@ pub(super) fn collect(scope: &mut Scope, traffic: &Traffic) {
     let window = traffic.admission.window().unwrap_or(0);
     let help = "Requests that one account may have at work while it delays others; otherwise 0.";
     scope.gauge("window", help, window);
+    let window = traffic.admission.window_for_coordination().unwrap_or(0);
+    let help = "Requests that one account may have at work while writes at the etcd port are slow; otherwise 0.";
+    scope.gauge("window_for_etcd", help, window);
     for pool in traffic.admission.pools() {
         let mut scope = scope.labelled(&[("pool", &pool.name)]);
         let usage = pool.usage;

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use onefold_types::DurationHistogram;
 
 use crate::capacity::Capacity;
+use crate::write_sampler::WriteSampler;
 
 pub(crate) use calls::{CODES, Call, CallCounters, MethodCounters};
 
@@ -19,6 +20,8 @@ pub(crate) struct Metrics {
     pub(crate) calls: CallCounters,
     /// Shared with the other keyspaces of the node.
     durations_of_node: Arc<DurationHistogram>,
+    /// Shared with them too.
+    pub(crate) writes: Arc<WriteSampler>,
     /// Bytes read from the connections of clients.
     pub(crate) received_bytes: Counter,
     /// Bytes written to them.
@@ -33,7 +36,11 @@ pub(crate) struct Metrics {
 
 impl Metrics {
     pub(crate) fn new(capacity: &Capacity) -> Self {
-        Self { durations_of_node: Arc::clone(&capacity.durations), ..Self::default() }
+        Self {
+            durations_of_node: Arc::clone(&capacity.durations),
+            writes: Arc::clone(&capacity.writes),
+            ..Self::default()
+        }
     }
 
     /// Notes an answer of `/health`.

@@ -35,7 +35,11 @@ impl Kv for Gateway {
 
     async fn put(&self, request: Request<PutRequest>) -> Reply<PutResponse> {
         let call = self.admit(request).await?;
+        let sample = self.metrics.writes.begin();
         let response = call.kv.put(convert::put_request(call.request)).await.map_err(status)?;
+        if let Some(sample) = sample {
+            sample.end();
+        }
         let header = self.header(response.header);
         Ok(Response::new(convert::put_response(response, header)))
     }
@@ -54,13 +58,18 @@ impl Kv for Gateway {
     async fn txn(&self, request: Request<TxnRequest>) -> Reply<TxnResponse> {
         let mut call = self.admit(request).await?;
         let request = convert::txn_request(std::mem::take(&mut call.request))?;
-        if !request.is_read_only() {
+        let is_write = !request.is_read_only();
+        if is_write {
             call.require(onefold_authz::Action::Write)?;
         }
         if request.operations() > self.options.txn_operations_max {
             return Err(status(KvError::TooManyOperations));
         }
+        let sample = if is_write { self.metrics.writes.begin() } else { None };
         let response = call.kv.txn(request).await.map_err(status)?;
+        if let Some(sample) = sample {
+            sample.end();
+        }
         let header = self.header(response.header);
         Ok(Response::new(convert::txn_response(response, header)))
     }

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use onefold_fair::Usage;
 use onefold_types::DurationCounts;
@@ -47,9 +48,22 @@ impl AdmissionMetrics {
         pools
     }
 
-    /// Most requests that one account may have at work now, for the sake of quieter ones. `None` while no
-    /// account is held back.
+    /// Most requests that one account may have at work now, for the sake of quieter ones or of the etcd port.
+    /// `None` while no account is held back.
     pub fn window(&self) -> Option<usize> {
         self.0.get()?.apply_window()
+    }
+
+    /// The width that the etcd port alone calls for.
+    pub fn window_for_coordination(&self) -> Option<usize> {
+        let admission = self.0.get()?;
+        admission.throttle.lock().for_coordination.width(admission.started.elapsed())
+    }
+
+    /// Takes in how long a write at the node's etcd port took. Busy accounts are held back while these are slow.
+    pub fn observe_coordination(&self, duration: Duration) {
+        if let Some(admission) = self.0.get() {
+            admission.observe_coordination(duration);
+        }
     }
 }

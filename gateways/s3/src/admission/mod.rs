@@ -46,6 +46,10 @@ const BLOCK_READS_MAX: usize = 32;
 const WINDOW_MIN: usize = 4;
 const NARROWEST_WINDOW_MAX: usize = 32;
 
+/// A write at the etcd port is delayed beyond so many percent of what is usual. More than an account's requests may
+/// take, since such writes come all day, and each account pays for them.
+const COORDINATION_DELAYED_PERCENT: u32 = 200;
+
 /// Whose share a request counts for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Tenant {
@@ -160,10 +164,12 @@ pub(crate) struct Admission {
     new_read_ahead_bytes_max: usize,
 }
 
-/// The window, and the width that the pools have been told.
+/// The windows, and the width that the pools have been told.
 #[derive(Debug)]
 struct Throttle {
     window: Window<(Tenant, Work)>,
+    /// Its own, so that quick writes at the etcd port do not open the other one against a delayed account.
+    for_coordination: Window<()>,
     width: Option<usize>,
 }
 
@@ -176,9 +182,11 @@ impl Admission {
         });
         let narrowest = (2 * limits.processors).clamp(WINDOW_MIN, NARROWEST_WINDOW_MAX);
         let window = Window::new(narrowest, limits.requests_max);
+        let for_coordination =
+            Window::new(narrowest, limits.requests_max).tolerating(COORDINATION_DELAYED_PERCENT);
         Self {
             pools,
-            throttle: Mutex::new(Throttle { window, width: None }),
+            throttle: Mutex::new(Throttle { window, for_coordination, width: None }),
             started: Instant::now(),
             first_wait: limits.admission_wait,
             later_wait: limits.continuation_wait,
@@ -197,12 +205,23 @@ impl Admission {
         self.apply_window();
     }
 
-    /// Gives the pools the window's present width, and answers it. No timer calls this: a width that is out of
+    /// Tells its window how long a write at the node's etcd port took.
+    fn observe_coordination(&self, duration: Duration) {
+        let busiest_other = self.pool(PoolKind::Requests).shares.usage().held_by_busiest;
+        // However many such writes there are, they go first.
+        let load = Load { own: 1, busiest_other };
+        let now = self.started.elapsed();
+        self.throttle.lock().for_coordination.observe(now, (), duration, load);
+        self.apply_window();
+    }
+
+    /// Gives the pools the narrower window's width, and answers it. No timer calls this: a width that is out of
     /// date matters only to those who ask for a place.
     fn apply_window(&self) -> Option<usize> {
         let now = self.started.elapsed();
         let mut throttle = self.throttle.lock();
-        let width = throttle.window.width(now);
+        let widths = [throttle.window.width(now), throttle.for_coordination.width(now)];
+        let width = widths.into_iter().flatten().min();
         if throttle.width != width {
             throttle.width = width;
             self.pool(PoolKind::Requests).shares.set_ceiling(width);

@@ -162,6 +162,23 @@ async fn a_delayed_account_narrows_the_window_and_an_anonymous_request_does_not(
     assert!(poll!(second).is_ready());
 }
 
+#[tokio::test]
+async fn slow_writes_at_the_etcd_port_narrow_the_window_and_quick_ones_widen_it() {
+    let admission = admission_for(&patient());
+    let usual = Duration::from_millis(10);
+    admission.observe_coordination(usual);
+    let _at_work = join_all((0..40).map(|_| entered(&admission, "otto", 0))).await;
+
+    admission.observe_coordination(2 * usual);
+    assert_eq!(admission.apply_window(), None);
+    admission.observe_coordination(3 * usual);
+    assert_eq!(admission.apply_window(), Some(20));
+    admission.observe_coordination(usual);
+    assert_eq!(admission.apply_window(), Some(25));
+    let greedy = pin!(entered(&admission, "otto", 0));
+    assert!(poll!(greedy).is_pending());
+}
+
 /// The only thread of the runtime has to be free for the task that ends the computing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn heavy_requests_take_turns_and_leave_the_runtime_its_threads() {
