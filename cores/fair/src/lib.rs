@@ -3,9 +3,9 @@
 //! A *tenant* is whoever gets a share, such as an account or a keyspace. [`FairQueue`] decides who gets
 //! how much, and who comes next. `FairPool` lets tasks of any runtime wait in one. [`Window`] finds how much
 //! the busy tenants may have at work without delaying the others. Where nobody waits, `share` of
-//! `onefold-types` is enough.
+//! `onefold-types` is enough. [`Pacer`] keeps a device free for urgent writes.
 //!
-//! `docs/decisions/0076-fair-shares.md` has the reasons.
+//! `docs/decisions/0076-fair-shares.md` and `0078-priorities.md` have the reasons.
 
 #![cfg_attr(not(test), no_std)]
 
@@ -13,6 +13,7 @@ extern crate alloc;
 #[cfg(feature = "std")]
 extern crate std;
 
+mod pacer;
 #[cfg(any(test, feature = "std"))]
 mod pool;
 mod queue;
@@ -20,6 +21,7 @@ mod queue;
 mod tests;
 mod window;
 
+pub use pacer::Pacer;
 #[cfg(any(test, feature = "std"))]
 pub use pool::{FairPool, Permit};
 pub use queue::{Bounds, FairQueue, Load, QueueFull, Usage, WaiterId};

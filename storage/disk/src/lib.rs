@@ -11,6 +11,7 @@
 //! | bypass the page cache | [`reopen_direct`] and a [`DirectBuffer`], then [`sync_data`] |
 //! | create, move and remove names | [`create_folders`], [`rename`], [`remove_file`] |
 //! | rely on what an earlier process left | [`sync_folder`] first: it may have died before its own |
+//! | write megabytes without delaying the log | [`Device::write_bulk`] |
 //! | write although the disk is full | [`Reserve::make_room`] first |
 //!
 //! A sync that failed is never retried: the kernel may have dropped what it could not write.
@@ -19,6 +20,7 @@
 //!
 //! Internal to Onefold: this crate has no stable API.
 
+mod device;
 mod direct;
 mod folder;
 mod huge_page;
@@ -31,6 +33,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 
+pub use device::{Device, paced_writes};
 pub use direct::{
     BufferPool, DIRECT_ALIGNMENT_BYTES, DirectBuffer, INCOMING_BUFFERS, reopen_direct,
 };

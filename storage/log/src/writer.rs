@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use onefold_disk::Device;
 use onefold_types::{GroupId, LogIndex};
 
 use crate::cleaner::Cleaning;
@@ -36,6 +37,11 @@ const CONFIRMATION_BYTES: u64 = BATCH_HEADER_BYTES as u64;
 /// costs a sync each time that the log falls quiet, and bounds how long after its acknowledgement
 /// an append can be lost to damage that looks like a torn write.
 const CONFIRMATION_SYNC_AFTER: Duration = Duration::from_secs(1);
+
+/// Uploads and jobs write to the namespace and the system group, and must not be held back for their own entries.
+fn is_entry_of_keyspace(write: &Write) -> bool {
+    matches!(write, Write::Entry { group, .. } if *group == GroupId::KV || group.is_keyspace())
+}
 
 /// The segment that is written.
 struct Active {
@@ -68,6 +74,9 @@ pub(crate) struct Writer {
     buffer: BatchWriter,
     /// Those whose batches are in the buffer.
     waiting: Vec<Done>,
+    /// Whether the buffer has an entry for which bulk writes on the same device are held back.
+    is_urgent: bool,
+    device: Arc<Device>,
     /// The number of the last batch that was made.
     last_batch: u64,
     /// The number of the last batch that is durable.
@@ -99,6 +108,7 @@ impl Writer {
             None => None,
         };
         let writer = Self {
+            device: Device::of(&folder),
             folder,
             options,
             index: found.index,
@@ -112,6 +122,7 @@ impl Writer {
             active,
             buffer: BatchWriter::default(),
             waiting: Vec::new(),
+            is_urgent: false,
             last_batch: found.last_batch,
             durable_batch: found.last_batch,
             is_confirmed,
@@ -193,6 +204,7 @@ impl Writer {
                 }
             }
             self.push(writes.iter().map(Record::of_write));
+            self.is_urgent |= writes.iter().any(is_entry_of_keyspace);
             self.has_garbage |= writes.iter().any(|write| {
                 matches!(write, Write::SnapshotMark { .. } | Write::RemoveGroup { .. })
             });
@@ -258,11 +270,15 @@ impl Writer {
     /// Writes the buffer, syncs, and tells those who wait.
     pub(crate) fn flush(&mut self) -> Result<(), LogError> {
         if !self.buffer.bytes().is_empty() {
+            let began = Instant::now();
             self.counters.note_writing(true);
             let written = self.zero_ahead().and_then(|()| self.write_buffer());
             let written = written.and_then(|()| self.sync());
             self.counters.note_writing(false);
             written?;
+            if std::mem::take(&mut self.is_urgent) {
+                self.device.observe_urgent(began.elapsed());
+            }
             self.durable_batch = self.last_batch;
             self.is_confirmed = false;
         }

@@ -29,6 +29,11 @@ pub(super) fn collect(scope: &mut Scope, log: &LogStatus) {
             "Bytes of a torn, unacknowledged write that were truncated at startup.",
             log.torn_bytes,
         ),
+        (
+            "paced_writes_total",
+            "Large writes of chunks that took turns, since they delayed the log on their disk.",
+            onefold_disk::paced_writes(),
+        ),
         ("queued_bytes", "Bytes of appends that wait to be written.", log.queued_bytes),
         (
             "writing_seconds",

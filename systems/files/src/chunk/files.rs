@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use onefold_cipher::Vault;
+use onefold_disk::Device;
 use onefold_files_chunkserver::{ChunkError, Identity, Operation, Summary};
 use onefold_types::{ChunkId, ChunkVersion, ClusterId, NodeId};
 use parking_lot::Mutex;
@@ -21,10 +22,14 @@ use crate::durations::DiskHistograms;
 /// Most files that are kept open, on all disks together.
 const FILES_OPEN_MAX: usize = 256;
 
+/// An append with a piece of this size gives way to the log. Those of small files never wait.
+const BULK_PIECE_BYTES_MIN: usize = 512 << 10;
+
 /// The files of one disk's replicas.
 pub(super) struct Files {
     vault: Vault,
     folder: Folder,
+    device: Arc<Device>,
     cluster: ClusterId,
     node: NodeId,
     open: Mutex<OpenFiles>,
@@ -49,7 +54,18 @@ impl Files {
         histograms: Arc<DiskHistograms>,
     ) -> Self {
         let (open, open_max) = (Mutex::default(), FILES_OPEN_MAX.into());
-        Self { vault, folder, cluster, node, open, open_max, histograms, probe: Arc::default() }
+        let device = Device::of(folder.path());
+        Self {
+            vault,
+            folder,
+            device,
+            cluster,
+            node,
+            open,
+            open_max,
+            histograms,
+            probe: Arc::default(),
+        }
     }
 
     /// Reads the header of a file that was listed.
@@ -145,10 +161,15 @@ impl Files {
         file: &ChunkFile,
         operation: &Operation,
     ) -> Result<Summary, ChunkError> {
-        if let Operation::Append { pieces } = operation {
+        let Operation::Append { pieces } = operation else {
+            return file.change(operation, &self.histograms.fsyncs);
+        };
+        let append = || {
             self.probe.count(pieces.iter().map(Bytes::len).sum());
-        }
-        file.change(operation, &self.histograms.fsyncs)
+            file.change(operation, &self.histograms.fsyncs)
+        };
+        let is_bulk = pieces.iter().any(|piece| piece.len() >= BULK_PIECE_BYTES_MIN);
+        if is_bulk { self.device.write_bulk(append) } else { append() }
     }
 
     fn install(&self, chunk: ChunkId) -> Result<Summary, ChunkError> {
