@@ -1,6 +1,6 @@
 //! Requests that compute for milliseconds without a pause, such as listings.
 //!
-//! On the runtime's threads they would hold up every port of the node. So each step of one, from a wait to the
+//! On the runtime's threads they would hold up all other requests. So each step of one, from a wait to the
 //! next, takes a turn at a processor and runs beside those threads. A request that waits for the cluster has no turn.
 
 use std::future::poll_fn;
