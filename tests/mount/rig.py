@@ -96,9 +96,9 @@ class Rig(unittest.TestCase):
         curl = ["curl", "-sS", "--fail-with-body", "--path-as-is", "-X", method]
         return run(*curl, *sign, *send, *flags, url, input=body)
 
-    def mount(self, *flags, source=None, at=None):
+    def mount(self, *flags, source=None, at=None, under=()):
         at = at or Path(tempfile.mkdtemp(dir=self.folder))
-        command = [PROGRAM, "fs", "mount", source or self.bucket, at, *flags]
+        command = [*under, PROGRAM, "fs", "mount", source or self.bucket, at, *flags]
         process = self.processes[at] = subprocess.Popen(command, stdout=subprocess.PIPE)
         self.addCleanup(subprocess.run, ["umount", "-l", at], capture_output=True)
         self.addCleanup(process.communicate)

@@ -118,6 +118,17 @@ class Faults(Rig):
                 self.assertEqual(waiter.wait(PATIENCE_S), -signal.SIGTERM)
         until(lambda: outcome((hasty / "again").write_text, "text") == 4)
 
+    def test_a_mount_in_a_container_holds_no_process_outside_of_it(self):
+        boxed = self.mount("--timeout-seconds=3000", under=["unshare", "--pid", "--kill-child"])
+        # Only a request that the mount has taken keeps its caller from dying.
+        with self.frozen(*(node["pid"] for node in self.nodes())):
+            callers = [subprocess.Popen([verb, boxed / verb]) for verb in ("stat", "mkdir")]
+            time.sleep(2)
+            for caller in callers:
+                caller.kill()
+                self.assertEqual(caller.wait(PATIENCE_S), -signal.SIGKILL)
+        until(lambda: outcome((boxed / "again").write_text, "text") == 4)
+
 
 class SecondSite(Rig):
     def test_a_standby_has_attributes_and_links(self):

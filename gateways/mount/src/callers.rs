@@ -1,5 +1,6 @@
 //! What `/proc` tells of the thread that waits for a request, where FUSE does not.
 
+use std::sync::LazyLock;
 use std::time::Duration;
 
 /// `PF_SIGNALED` among the flags in proc_pid_stat(5).
@@ -9,23 +10,45 @@ const IS_DYING: u64 = 0x400;
 const LOOKS_MAX: usize = 1000;
 const LOOK_EVERY: Duration = Duration::from_micros(200);
 
+/// FUSE numbers threads as the mount's PID namespace does. In the `/proc` of another, those numbers are other threads.
+static IS_PROC_OURS: LazyLock<bool> = LazyLock::new(|| {
+    let status = std::fs::read_to_string("/proc/self/status");
+    status.is_ok_and(|status| has_one_pid(&status))
+});
+
+/// `NSpid` has a number for each namespace from that of `/proc` down to that of the process.
+fn has_one_pid(status: &str) -> bool {
+    let pids = status.lines().find_map(|line| line.strip_prefix("NSpid:"));
+    pids.is_none_or(|pids| pids.split_whitespace().count() == 1)
+}
+
+/// A caller outside the mount's PID namespace has the number 0.
+fn is_in_proc(pid: u32) -> bool {
+    pid != 0 && *IS_PROC_OURS
+}
+
 /// Whether a thread is about to die of a signal, or closes its files after that. The kernel turns every fatal signal
-/// into a pending `SIGKILL`.
-pub(crate) async fn is_killed(pid: u32) -> bool {
+/// into a pending `SIGKILL`. Nothing if the mount cannot see the thread.
+pub(crate) async fn is_killed(pid: u32) -> Option<bool> {
+    if !is_in_proc(pid) {
+        return None;
+    }
     // On another thread: it waits while the process closes files in execve(2), which may be this very request.
-    let Ok(stat) = tokio::fs::read(format!("/proc/{pid}/task/{pid}/stat")).await else {
-        return false;
-    };
+    let stat = tokio::fs::read(format!("/proc/{pid}/task/{pid}/stat")).await.ok()?;
     let stat = String::from_utf8_lossy(&stat);
     // As the manual counts them; the second is the name, which may have spaces.
     let field =
         |number: usize| stat.rsplit(") ").next()?.split(' ').nth(number - 3)?.parse::<u64>().ok();
-    field(9).is_some_and(|flags| flags & IS_DYING != 0)
-        || field(31).is_some_and(|pending| pending & (1 << (libc::SIGKILL - 1)) != 0)
+    let is_dying = field(9).is_some_and(|flags| flags & IS_DYING != 0);
+    let has_sigkill = field(31).is_some_and(|pending| pending & (1 << (libc::SIGKILL - 1)) != 0);
+    Some(is_dying || has_sigkill)
 }
 
 /// The `RWF_` flags of a thread that is in pwritev2(2). Nothing for any other call, or if the mount may not look.
 pub(crate) async fn write_flags(pid: u32) -> Option<i32> {
+    if !is_in_proc(pid) {
+        return None;
+    }
     let look = move || {
         for _ in 0..LOOKS_MAX {
             let call = std::fs::read_to_string(format!("/proc/{pid}/syscall")).ok()?;
@@ -52,6 +75,12 @@ fn parse_write_flags(call: &str) -> Option<i32> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_proc_of_an_outer_namespace_is_not_ours() {
+        assert!(has_one_pid("Pid:\t7\nNSpid:\t7\nNSpgid:\t7\n"));
+        assert!(!has_one_pid("Pid:\t4711\nNSpid:\t4711\t1\nNSpgid:\t4700\t0\n"));
+    }
 
     #[test]
     fn only_pwritev2_has_flags() {

@@ -1,31 +1,27 @@
 //! Each request of FUSE as a call of the core. The kernel checks modes and owners, and applies the umask.
 
-use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::SystemTime;
 
 use bytes::Bytes;
 use fuser::{
-    BsdFileFlags, Errno, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, InitFlags,
-    KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
+    BsdFileFlags, Errno, FileHandle, Filesystem, FopenFlags, INodeNo, InitFlags, KernelConfig,
+    LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
     ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyLock, ReplyOpen, ReplyStatfs, ReplyWrite,
     ReplyXattr, Request, RequestId, TimeOrNow, WriteFlags,
 };
 use onefold_files::mount::{Ino, Posix, Refusal, Update, mode};
-use onefold_mount_core::{Attr, Error, Existing, HandleId, Locker, NAME_BYTES_MAX, OwnedLock};
-use parking_lot::Mutex;
-use tokio::runtime::Handle;
+use onefold_mount_core::{Attr, Existing, HandleId, NAME_BYTES_MAX};
 
-use crate::Mount;
 use crate::convert::{
     caller, file_attr, is_for_writing, nanos, open_flags, owned, owned_lock, posix, surely_may_open,
 };
-use crate::requests::{self, Pending, Reply};
-use crate::writes::{Habits, Write};
+use crate::dispatch::{Calls, GENERATION};
+use crate::requests::Repetition;
+use crate::writes::Write;
 
 /// Most bytes of one write, and so of an append that stays in one piece.
 const WRITE_BYTES_MAX: u32 = 1 << 20;
@@ -37,17 +33,6 @@ const BACKGROUND_MAX: u16 = 64;
 const BLOCK_BYTES: u64 = 4096;
 const UNBOUNDED_BYTES: u64 = 1 << 50;
 const UNBOUNDED_FILES: u64 = 1 << 32;
-
-/// No inode number is used twice.
-const GENERATION: Generation = Generation(0);
-
-pub(crate) struct Calls {
-    mount: Arc<Mount>,
-    runtime: Handle,
-    /// The requests that wait for a lock, each with whether a signal has come.
-    waiting: Arc<Mutex<BTreeMap<u64, bool>>>,
-    habits: Arc<Habits>,
-}
 
 fn send_sized(reply: ReplyXattr, room: u32, bytes: &[u8]) {
     match room as usize {
@@ -66,120 +51,6 @@ fn is_stored_xattr(name: &OsStr) -> bool {
             .any(|it| name.as_bytes().starts_with(it.as_bytes()))
 }
 
-impl Calls {
-    pub(crate) fn new(mount: Arc<Mount>) -> Self {
-        Self { mount, runtime: Handle::current(), waiting: Arc::default(), habits: Arc::default() }
-    }
-
-    fn serve<R: Reply, F>(
-        &self,
-        request: &Request,
-        reply: R,
-        work: impl FnOnce(Arc<Mount>, Pending<R>) -> F,
-    ) where
-        F: Future<Output = Result<(), Error>> + Send + 'static,
-    {
-        requests::start(&self.runtime, request.pid(), reply, |reply| {
-            work(self.mount.clone(), reply)
-        });
-    }
-
-    /// For a call that the kernel repeats with a new lookup if its inode is stale.
-    fn serve_by_name<R: Reply, F>(
-        &self,
-        request: &Request,
-        ino: INodeNo,
-        reply: R,
-        work: impl FnOnce(Arc<Mount>, Pending<R>) -> F,
-    ) where
-        F: Future<Output = Result<(), Error>> + Send + 'static,
-    {
-        let caller = caller(request);
-        self.serve(request, reply, |mount, reply| {
-            let work = work(mount.clone(), reply);
-            async move {
-                work.await.inspect_err(|error| {
-                    if matches!(error, Error::Removed | Error::Refused(Refusal::Stale)) {
-                        mount.expect_retry(caller, Ino(ino.0));
-                    }
-                })
-            }
-        });
-    }
-
-    fn serve_empty<F>(
-        &self,
-        request: &Request,
-        reply: ReplyEmpty,
-        work: impl FnOnce(Arc<Mount>) -> F,
-    ) where
-        F: Future<Output = Result<(), Error>> + Send + 'static,
-    {
-        let work = work(self.mount.clone());
-        self.serve(request, reply, |_, reply| async move {
-            work.await.and_then(|()| reply.send(ReplyEmpty::ok))
-        });
-    }
-
-    fn serve_entry<F>(
-        &self,
-        request: &Request,
-        reply: ReplyEntry,
-        work: impl FnOnce(Arc<Mount>) -> F,
-    ) where
-        F: Future<Output = Result<Attr, Error>> + Send + 'static,
-    {
-        let work = work(self.mount.clone());
-        self.serve(request, reply, |mount, reply| async move {
-            let attr = work.await?;
-            let sent = reply.send(|it| it.entry(&attr.valid_for, &file_attr(&attr), GENERATION));
-            sent.inspect_err(|_| mount.forget(attr.stat.ino, 1))
-        });
-    }
-
-    fn make(
-        &self,
-        request: &Request,
-        at: (INodeNo, &OsStr),
-        posix: Posix,
-        content: Bytes,
-        reply: ReplyEntry,
-    ) {
-        let (parent, name) = (Ino(at.0.0), owned(at.1));
-        self.serve_entry(request, reply, |mount| async move {
-            mount.make(parent, &name, posix, content).await
-        });
-    }
-
-    fn set_lock(
-        &self,
-        request: &Request,
-        lock: OwnedLock,
-        kind: i32,
-        waits: bool,
-        reply: ReplyEmpty,
-    ) {
-        let (id, waiting) = (request.request_id().0, self.waiting.clone());
-        self.serve(request, reply, |mount, reply| async move {
-            if kind == libc::F_UNLCK {
-                mount.unlock(lock).await?;
-                return reply.send(ReplyEmpty::ok);
-            }
-            waiting.lock().insert(id, false);
-            let is_interrupted = || waiting.lock()[&id];
-            let is_gone = || reply.is_abandoned();
-            let locker = Locker {
-                is_interrupted: if waits { Some(&is_interrupted) } else { None },
-                is_gone: &is_gone,
-            };
-            let locked = mount.lock(lock, locker).await;
-            waiting.lock().remove(&id);
-            locked?;
-            reply.send(ReplyEmpty::ok)
-        });
-    }
-}
-
 impl Filesystem for Calls {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
         let needed = InitFlags::FUSE_POSIX_LOCKS
@@ -196,14 +67,14 @@ impl Filesystem for Calls {
     }
 
     fn interrupt(&self, _: &Request, id: RequestId) -> Result<(), Errno> {
-        self.waiting.lock().entry(id.0).and_modify(|it| *it = true);
+        self.requests.interrupt(id);
         Ok(())
     }
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let name = owned(name);
         let caller = caller(request);
-        self.serve_entry(request, reply, |mount| async move {
+        self.serve_entry(request, Repetition::Harmless, reply, |mount| async move {
             mount.look_up_for(caller, Ino(parent.0), &name).await
         });
     }
@@ -361,7 +232,7 @@ impl Filesystem for Calls {
         reply: ReplyEntry,
     ) {
         let name = owned(name);
-        self.serve_entry(request, reply, |mount| async move {
+        self.serve_entry(request, Repetition::Harmful, reply, |mount| async move {
             mount.link(Ino(ino.0), Ino(parent.0), &name).await
         });
     }
@@ -427,7 +298,7 @@ impl Filesystem for Calls {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        self.serve(request, reply, |mount, reply| async move {
+        self.serve_repeatable(request, reply, |mount, reply| async move {
             let bytes = mount.read(HandleId(handle.0), offset, size).await?;
             reply.send(|it| it.data(&bytes))
         });
@@ -532,7 +403,7 @@ impl Filesystem for Calls {
         position: u64,
         reply: ReplyDirectoryPlus,
     ) {
-        self.serve(request, reply, |mount, reply| async move {
+        self.serve_repeatable(request, reply, |mount, reply| async move {
             let take = |name: &[u8], attr: Attr, next| {
                 let (name, file) = (OsStr::from_bytes(name), file_attr(&attr));
                 let is_full = reply
@@ -562,7 +433,7 @@ impl Filesystem for Calls {
     }
 
     fn statfs(&self, request: &Request, _: INodeNo, reply: ReplyStatfs) {
-        self.serve(request, reply, |mount, reply| async move {
+        self.serve_repeatable(request, reply, |mount, reply| async move {
             let (used, quota) = mount.space().await?;
             let bytes = quota.bytes.unwrap_or(used.bytes + UNBOUNDED_BYTES);
             let files = quota.files.unwrap_or(used.files + UNBOUNDED_FILES);
@@ -617,7 +488,7 @@ impl Filesystem for Calls {
             return reply.error(Errno::EOPNOTSUPP);
         }
         let name = owned(name);
-        self.serve(request, reply, |mount, reply| async move {
+        self.serve_repeatable(request, reply, |mount, reply| async move {
             let all = mount.xattrs(Ino(ino.0)).await?;
             let (_, value) = all.iter().find(|it| it.0 == name).ok_or(Refusal::NoXattr)?;
             reply.send(|it| send_sized(it, room, value))
@@ -625,7 +496,7 @@ impl Filesystem for Calls {
     }
 
     fn listxattr(&self, request: &Request, ino: INodeNo, room: u32, reply: ReplyXattr) {
-        self.serve(request, reply, |mount, reply| async move {
+        self.serve_repeatable(request, reply, |mount, reply| async move {
             let all = mount.xattrs(Ino(ino.0)).await?;
             let names =
                 Vec::from_iter(all.into_iter().flat_map(|(name, _)| name.into_iter().chain([0])));
@@ -645,7 +516,7 @@ impl Filesystem for Calls {
         pid: u32,
         reply: ReplyLock,
     ) {
-        self.serve(request, reply, |mount, reply| async move {
+        self.serve_repeatable(request, reply, |mount, reply| async move {
             let Some((lock, pid)) =
                 mount.test_lock(owned_lock(handle, owner, Some((start, last)), kind, pid)).await?
             else {

@@ -1,6 +1,7 @@
 //! The core's exits on a real machine.
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
@@ -22,6 +23,7 @@ pub(crate) struct ClusterHost {
     client: MountClient,
     kernel: OnceLock<Notifier>,
     began: Instant,
+    answers: AtomicU64,
 }
 
 pub(crate) struct Stored(StoredBytes);
@@ -32,10 +34,6 @@ fn failed(error: MountError) -> Error {
         MountError::Denied(reason) => Error::Denied(reason),
         _ => Error::Unanswered,
     }
-}
-
-fn answered(answer: Result<(Outcome, Option<StoredBytes>), MountError>) -> Answer {
-    answer.map(|(outcome, stored)| (outcome, stored.map(Stored))).map_err(failed)
 }
 
 impl Source for Stored {
@@ -50,12 +48,23 @@ impl Source for Stored {
 
 impl ClusterHost {
     pub(crate) fn new(client: MountClient) -> Self {
-        Self { client, kernel: OnceLock::new(), began: Instant::now() }
+        Self { client, kernel: OnceLock::new(), began: Instant::now(), answers: AtomicU64::new(0) }
     }
 
     /// Is called before the first request.
     pub(crate) fn attach(&self, kernel: Notifier) {
         self.kernel.get_or_init(|| kernel);
+    }
+
+    /// How many calls the cluster has answered.
+    pub(crate) fn answers(&self) -> u64 {
+        self.answers.load(Ordering::Relaxed)
+    }
+
+    fn counted<T>(&self, answer: Result<T, MountError>) -> Result<T, Error> {
+        let answer = answer.map_err(failed)?;
+        self.answers.fetch_add(1, Ordering::Relaxed);
+        Ok(answer)
     }
 }
 
@@ -64,7 +73,10 @@ impl Host for ClusterHost {
     type Source = Stored;
 
     fn ask(&self, question: Question) -> BoxFuture<'_, Answer> {
-        self.client.ask(question).map(answered).boxed()
+        Box::pin(async move {
+            let (outcome, stored) = self.counted(self.client.ask(question).await)?;
+            Ok((outcome, stored.map(Stored)))
+        })
     }
 
     fn change(
@@ -75,7 +87,9 @@ impl Host for ClusterHost {
     ) -> BoxFuture<'_, Answer> {
         Box::pin(async move {
             let sources = sources.iter().map(|it| &it.0).collect();
-            answered(self.client.change((token, self.wall_time()), operation, sources).await)
+            let answer = self.client.change((token, self.wall_time()), operation, sources).await;
+            let (outcome, stored) = self.counted(answer)?;
+            Ok((outcome, stored.map(Stored)))
         })
     }
 
@@ -85,7 +99,10 @@ impl Host for ClusterHost {
         bytes: Bytes,
         is_secret: bool,
     ) -> BoxFuture<'_, Result<Stored, Error>> {
-        self.client.store(key, bytes, is_secret).map_ok(Stored).map_err(failed).boxed()
+        Box::pin(async move {
+            let stored = self.counted(self.client.store(key, bytes, is_secret).await)?;
+            Ok(Stored(stored))
+        })
     }
 
     fn new_cipher(&self) -> (Vec<(String, String)>, Cipher) {

@@ -12,6 +12,7 @@
 mod callers;
 mod calls;
 mod convert;
+mod dispatch;
 mod guard;
 mod host;
 mod mountpoint;
@@ -29,7 +30,7 @@ use onefold_files::{FilePath, MountClient, RemoteFiles};
 use onefold_mount_core::{Config, Error};
 use tokio::task::JoinHandle;
 
-use crate::calls::Calls;
+use crate::dispatch::Calls;
 pub use crate::guard::run_if_guard;
 use crate::host::ClusterHost;
 

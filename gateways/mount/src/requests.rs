@@ -2,21 +2,30 @@
 //!
 //! Programs do not expect `EINTR` from a disk, so a signal ends only the wait for a lock. And the kernel tells of one
 //! signal at most, after which not even `SIGKILL` wakes the caller. So a request that takes long looks at its caller.
+//!
+//! A mount in a container cannot see callers outside of it, nor tell which signal has come. Such a caller is let go
+//! when the cluster stays silent after its signal.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
-use fuser::Errno;
+use fuser::{Errno, Request, RequestId};
 use futures::future::BoxFuture;
 use onefold_mount_core::Error;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
+use crate::Mount;
 use crate::callers::is_killed;
 use crate::convert::{errno, reason};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
+
+/// Looks for which the cluster has to be silent before a caller that cannot be seen is let go. Most changes of a
+/// leader take less time.
+const SILENT_LOOKS_MAX: u32 = 6;
 
 /// The reason for an error is logged at most so often.
 const LOG_EVERY: Duration = Duration::from_secs(1);
@@ -58,50 +67,131 @@ impl<R> Pending<R> {
     }
 }
 
-/// Starts the work for a request of the thread `pid`. It sends the reply, or returns the error.
-pub(crate) fn start<R: Reply, F>(
-    runtime: &Handle,
-    pid: u32,
-    reply: R,
-    work: impl FnOnce(Pending<R>) -> F,
-) where
-    F: Future<Output = Result<(), Error>> + Send + 'static,
-{
-    let pending = Pending(Arc::new(Mutex::new(Some(reply))));
-    let work = Box::pin(work(Pending(pending.0.clone())));
-    run(runtime, pid, work, Box::new(move |errno| drop(pending.send(|reply| reply.fail(errno)))));
+/// Whether a request may be carried out once more, as programs have it done after `EINTR`.
+#[derive(Clone, Copy)]
+pub(crate) enum Repetition {
+    Harmless,
+    /// A second append would add its bytes again, and a second `fsync` would not hear of the first one's failure.
+    Harmful,
 }
 
-fn run(
-    runtime: &Handle,
+/// What is known of a request beside its work.
+#[derive(Clone, Copy)]
+struct Origin {
+    id: u64,
+    /// The calling thread.
     pid: u32,
-    mut work: BoxFuture<'static, Result<(), Error>>,
-    fail: Box<dyn Fn(Errno) + Send>,
-) {
-    let _runtime = runtime.enter();
-    let fail = move |error: Error| {
-        log(&error);
-        fail(errno(&error));
-    };
-    // Most writes end here. Other requests take their place in the order in which the kernel sent them: an `flock`
-    // comes behind the release of the file that was closed before it.
-    if let Poll::Ready(outcome) = work.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-        return outcome.unwrap_or_else(fail);
+    repetition: Repetition,
+}
+
+/// Counts for how many looks in a row the cluster has answered nothing since a signal.
+#[derive(Default)]
+struct Silence {
+    answers: u64,
+    looks: u32,
+}
+
+impl Silence {
+    fn is_too_long(&mut self, is_signalled: bool, answers: u64) -> bool {
+        let is_silent = is_signalled && answers == self.answers;
+        self.looks = if is_silent { self.looks + 1 } else { 0 };
+        self.answers = answers;
+        self.looks >= SILENT_LOOKS_MAX
     }
-    onefold_worker::spawn(async move {
-        tokio::select! {
-            outcome = &mut work => return outcome.unwrap_or_else(fail),
-            () = until_killed(pid) => fail(Error::Interrupted),
-        }
-        work.await.unwrap_or_else(fail);
-    });
 }
 
-async fn until_killed(pid: u32) {
-    loop {
-        tokio::time::sleep(LOOK_EVERY).await;
-        if is_killed(pid).await {
-            return;
+/// The requests of one mount.
+pub(crate) struct Requests {
+    mount: Arc<Mount>,
+    runtime: Handle,
+    /// Those that wait, each with whether a signal has come. The kernel's limit on threads bounds them.
+    waiting: Mutex<BTreeMap<u64, bool>>,
+}
+
+impl Requests {
+    pub(crate) fn new(mount: Arc<Mount>) -> Arc<Self> {
+        Arc::new(Self { mount, runtime: Handle::current(), waiting: Mutex::default() })
+    }
+
+    /// Notes that the caller of a request has got a signal.
+    pub(crate) fn interrupt(&self, id: RequestId) {
+        if let Some(is_signalled) = self.waiting.lock().get_mut(&id.0) {
+            *is_signalled = true;
+        }
+    }
+
+    pub(crate) fn is_signalled(&self, id: u64) -> bool {
+        self.waiting.lock().get(&id) == Some(&true)
+    }
+
+    /// Starts the work for a request. It sends the reply, or returns the error.
+    pub(crate) fn start<R: Reply, F>(
+        self: &Arc<Self>,
+        request: &Request,
+        repetition: Repetition,
+        reply: R,
+        work: impl FnOnce(Arc<Mount>, Pending<R>) -> F,
+    ) where
+        F: Future<Output = Result<(), Error>> + Send + 'static,
+    {
+        let origin = Origin { id: request.request_id().0, pid: request.pid(), repetition };
+        let pending = Pending(Arc::new(Mutex::new(Some(reply))));
+        let work = Box::pin(work(self.mount.clone(), Pending(pending.0.clone())));
+        self.run(
+            origin,
+            work,
+            Box::new(move |errno| drop(pending.send(|reply| reply.fail(errno)))),
+        );
+    }
+
+    fn run(
+        self: &Arc<Self>,
+        origin: Origin,
+        mut work: BoxFuture<'static, Result<(), Error>>,
+        fail: Box<dyn Fn(Errno) + Send>,
+    ) {
+        let _runtime = self.runtime.enter();
+        let fail = move |error: Error| {
+            log(&error);
+            fail(errno(&error));
+        };
+        // Most writes end here. Other requests take their place in the order in which the kernel sent them: an `flock`
+        // comes behind the release of the file that was closed before it.
+        if let Poll::Ready(outcome) = work.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+            return outcome.unwrap_or_else(fail);
+        }
+        // Before this returns: fuser then repeats an interrupt that has come too early.
+        self.waiting.lock().insert(origin.id, false);
+        let requests = self.clone();
+        onefold_worker::spawn(async move {
+            let outcome = tokio::select! {
+                outcome = &mut work => outcome,
+                error = requests.until_let_go(origin) => {
+                    fail(error);
+                    work.await
+                }
+            };
+            requests.waiting.lock().remove(&origin.id);
+            outcome.unwrap_or_else(fail);
+        });
+    }
+
+    /// The error with which a caller is let go before its request has ended.
+    async fn until_let_go(&self, origin: Origin) -> Error {
+        let mut silence = Silence { answers: self.mount.host().answers(), looks: 0 };
+        loop {
+            tokio::time::sleep(LOOK_EVERY).await;
+            if let Some(is_killed) = is_killed(origin.pid).await {
+                if is_killed {
+                    return Error::Interrupted;
+                }
+            } else if silence.is_too_long(self.is_signalled(origin.id), self.mount.host().answers())
+            {
+                return match origin.repetition {
+                    Repetition::Harmless => Error::Interrupted,
+                    Repetition::Harmful => Error::Unanswered,
+                };
+            }
         }
     }
 }
@@ -114,5 +204,19 @@ fn log(error: &Error) {
             *logged_at = Some(Instant::now());
             tracing::error!("{}", reason(error));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unseen_caller_is_let_go_only_after_a_signal_and_while_nothing_is_answered() {
+        let mut silence = Silence::default();
+        assert!(!(0..100).any(|_| silence.is_too_long(false, 0)));
+        assert!(!(1..=100).any(|answers| silence.is_too_long(true, answers)));
+        assert!(!(1..SILENT_LOOKS_MAX).any(|_| silence.is_too_long(true, 100)));
+        assert!(silence.is_too_long(true, 100));
     }
 }

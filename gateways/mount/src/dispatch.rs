@@ -1,0 +1,147 @@
+//! The ways in which the [calls](crate::calls) of FUSE are started and answered.
+
+use std::ffi::OsStr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use fuser::{Generation, INodeNo, ReplyEmpty, ReplyEntry, Request};
+use onefold_files::mount::{Ino, Posix, Refusal};
+use onefold_mount_core::{Attr, Error, Locker, OwnedLock};
+
+use crate::Mount;
+use crate::convert::{caller, file_attr, owned};
+use crate::requests::{Pending, Repetition, Reply, Requests};
+use crate::writes::Habits;
+
+/// No inode number is used twice.
+pub(crate) const GENERATION: Generation = Generation(0);
+
+pub(crate) struct Calls {
+    pub(crate) mount: Arc<Mount>,
+    pub(crate) requests: Arc<Requests>,
+    pub(crate) habits: Arc<Habits>,
+}
+
+impl Calls {
+    pub(crate) fn new(mount: Arc<Mount>) -> Self {
+        Self { requests: Requests::new(mount.clone()), mount, habits: Arc::default() }
+    }
+
+    /// For a call that must not be carried out twice.
+    pub(crate) fn serve<R: Reply, F>(
+        &self,
+        request: &Request,
+        reply: R,
+        work: impl FnOnce(Arc<Mount>, Pending<R>) -> F,
+    ) where
+        F: Future<Output = Result<(), Error>> + Send + 'static,
+    {
+        self.requests.start(request, Repetition::Harmful, reply, work);
+    }
+
+    /// For a call that a program may repeat.
+    pub(crate) fn serve_repeatable<R: Reply, F>(
+        &self,
+        request: &Request,
+        reply: R,
+        work: impl FnOnce(Arc<Mount>, Pending<R>) -> F,
+    ) where
+        F: Future<Output = Result<(), Error>> + Send + 'static,
+    {
+        self.requests.start(request, Repetition::Harmless, reply, work);
+    }
+
+    /// For a call that the kernel repeats with a new lookup if its inode is stale.
+    pub(crate) fn serve_by_name<R: Reply, F>(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        reply: R,
+        work: impl FnOnce(Arc<Mount>, Pending<R>) -> F,
+    ) where
+        F: Future<Output = Result<(), Error>> + Send + 'static,
+    {
+        let caller = caller(request);
+        self.serve_repeatable(request, reply, |mount, reply| {
+            let work = work(mount.clone(), reply);
+            async move {
+                work.await.inspect_err(|error| {
+                    if matches!(error, Error::Removed | Error::Refused(Refusal::Stale)) {
+                        mount.expect_retry(caller, Ino(ino.0));
+                    }
+                })
+            }
+        });
+    }
+
+    pub(crate) fn serve_empty<F>(
+        &self,
+        request: &Request,
+        reply: ReplyEmpty,
+        work: impl FnOnce(Arc<Mount>) -> F,
+    ) where
+        F: Future<Output = Result<(), Error>> + Send + 'static,
+    {
+        let work = work(self.mount.clone());
+        self.serve(request, reply, |_, reply| async move {
+            work.await.and_then(|()| reply.send(ReplyEmpty::ok))
+        });
+    }
+
+    pub(crate) fn serve_entry<F>(
+        &self,
+        request: &Request,
+        repetition: Repetition,
+        reply: ReplyEntry,
+        work: impl FnOnce(Arc<Mount>) -> F,
+    ) where
+        F: Future<Output = Result<Attr, Error>> + Send + 'static,
+    {
+        let work = work(self.mount.clone());
+        self.requests.start(request, repetition, reply, |mount, reply| async move {
+            let attr = work.await?;
+            let sent = reply.send(|it| it.entry(&attr.valid_for, &file_attr(&attr), GENERATION));
+            sent.inspect_err(|_| mount.forget(attr.stat.ino, 1))
+        });
+    }
+
+    pub(crate) fn make(
+        &self,
+        request: &Request,
+        at: (INodeNo, &OsStr),
+        posix: Posix,
+        content: Bytes,
+        reply: ReplyEntry,
+    ) {
+        let (parent, name) = (Ino(at.0.0), owned(at.1));
+        self.serve_entry(request, Repetition::Harmful, reply, |mount| async move {
+            mount.make(parent, &name, posix, content).await
+        });
+    }
+
+    pub(crate) fn set_lock(
+        &self,
+        request: &Request,
+        lock: OwnedLock,
+        kind: i32,
+        waits: bool,
+        reply: ReplyEmpty,
+    ) {
+        let id = request.request_id().0;
+        let requests = self.requests.clone();
+        self.serve(request, reply, |mount, reply| async move {
+            if kind == libc::F_UNLCK {
+                mount.unlock(lock).await?;
+                return reply.send(ReplyEmpty::ok);
+            }
+            let is_interrupted = || requests.is_signalled(id);
+            let is_gone = || reply.is_abandoned();
+            let locker = Locker {
+                is_interrupted: if waits { Some(&is_interrupted) } else { None },
+                is_gone: &is_gone,
+            };
+            mount.lock(lock, locker).await?;
+            reply.send(ReplyEmpty::ok)
+        });
+    }
+}
