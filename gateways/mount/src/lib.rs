@@ -12,6 +12,7 @@
 mod callers;
 mod calls;
 mod convert;
+mod device;
 mod dispatch;
 mod guard;
 mod host;
@@ -20,11 +21,11 @@ mod requests;
 mod writes;
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use fuser::{MountOption, Session, SessionACL, SessionUnmounter};
+use fuser::{Session, SessionACL};
 use onefold_files::mount::{Mounted, Refusal};
 use onefold_files::{FilePath, MountClient, RemoteFiles};
 use onefold_mount_core::{Config, Error};
@@ -66,7 +67,8 @@ pub struct MountFailure(String);
 pub struct Attached {
     mount: Arc<Mount>,
     directory: PathBuf,
-    unmounter: SessionUnmounter,
+    /// Tells this mount from a later one on the same directory.
+    device: Option<(u32, u32)>,
     session: JoinHandle<io::Result<()>>,
 }
 
@@ -76,7 +78,7 @@ pub struct Attached {
 /// # Errors
 /// When the machine has no FUSE, the directory cannot be used, or the cluster refuses.
 pub async fn attach(files: RemoteFiles, options: Options) -> Result<Attached, MountFailure> {
-    let Options { source, is_read_only, lease_ms, buffer_bytes, .. } = options;
+    let Options { ref source, is_read_only, lease_ms, buffer_bytes, .. } = options;
     let directory = mountpoint::prepare(&options.directory)?;
     let folder = [source.key(), if source.is_directory() { "" } else { "/" }].concat();
     let mounted = Mounted {
@@ -97,23 +99,7 @@ pub async fn attach(files: RemoteFiles, options: Options) -> Result<Attached, Mo
         })
     })?;
 
-    let mut config = fuser::Config::default();
-    config.acl = if options.allows_others { SessionACL::All } else { SessionACL::Owner };
-    config.mount_options = vec![
-        MountOption::FSName(
-            source.to_string().trim_end_matches('/').replace([',', '\\', '\0'], "_"),
-        ),
-        // `Subtype` is heeded only where fusermount3 mounts.
-        MountOption::CUSTOM(format!("subtype={}", mountpoint::SUBTYPE)),
-        MountOption::DefaultPermissions,
-        // Whoever may write into the bucket chooses modes and owners.
-        MountOption::NoSuid,
-        MountOption::NoDev,
-        MountOption::NoAtime,
-        if is_read_only { MountOption::RO } else { MountOption::RW },
-        if options.allows_exec { MountOption::Exec } else { MountOption::NoExec },
-    ];
-    let mut session = match Session::new(Calls::new(mount.clone()), &directory, &config) {
+    let session = match connect(Calls::new(mount.clone()), &directory, &options) {
         Ok(session) => session,
         Err(error) => {
             // Nothing is open, and a lease that stays runs out.
@@ -128,16 +114,33 @@ pub async fn attach(files: RemoteFiles, options: Options) -> Result<Attached, Mo
         tracing::debug!(%error, "the mount has no guard");
     }
     mount.host().attach(session.notifier());
-    let unmounter = session.unmount_callable();
+    let device = mountpoint::device(&directory).ok();
     Ok(Attached {
         mount,
         directory,
-        unmounter,
+        device,
         session: tokio::task::spawn_blocking(|| session.run()),
     })
 }
 
+fn connect(calls: Calls, directory: &Path, options: &Options) -> io::Result<Session<Calls>> {
+    let device = device::mount(directory, options)?;
+    let session = Session::from_fd(calls, device, SessionACL::All, fuser::Config::default());
+    if session.is_err() {
+        // The first error says more, and the next mount removes one that has died.
+        let _ = mountpoint::detach(directory);
+    }
+    session
+}
+
 impl Attached {
+    fn unmount(&self) -> io::Result<()> {
+        if mountpoint::device(&self.directory).ok() != self.device {
+            return Ok(());
+        }
+        mountpoint::detach(&self.directory)
+    }
+
     /// Serves until somebody unmounts it, or `stop` comes. Then commits what is dirty, and ends the lease.
     ///
     /// # Errors
@@ -145,8 +148,12 @@ impl Attached {
     pub async fn serve_until(mut self, stop: impl Future<Output = ()>) -> Result<(), MountFailure> {
         let ended = tokio::select! {
             ended = &mut self.session => ended.unwrap_or_else(|error| Err(io::Error::other(error))),
-            () = stop => self.unmounter.unmount().or_else(|_| mountpoint::detach(&self.directory)),
+            () = stop => self.unmount(),
         };
+        if ended.is_err() {
+            // As far as it can be: the error is reported below.
+            let _ = self.unmount();
+        }
         let lost = |error| {
             format!("bytes of files that were still open are lost: {}", convert::reason(&error))
         };

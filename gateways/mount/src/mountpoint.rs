@@ -17,7 +17,7 @@ pub(crate) const SUBTYPE: &str = "onefold";
 /// Characters of `HOST:DIRECTORY` that the cluster keeps.
 const DESCRIPTION_CHARS_MAX: usize = 100;
 
-const DEVICE: &str = "/dev/fuse";
+pub(crate) const DEVICE: &str = "/dev/fuse";
 
 /// The real path of a directory, freed of a mount whose process has died.
 pub(crate) fn prepare(given: &Path) -> Result<PathBuf, MountFailure> {

@@ -44,6 +44,12 @@ fn mounts_outlive_nodes_and_each_other() {
 
 #[test]
 #[ignore = "needs root"]
+fn mounts_keep_the_users_of_a_machine_apart() {
+    run_module("test_users");
+}
+
+#[test]
+#[ignore = "needs root"]
 fn a_mount_has_the_rights_of_its_login() {
     if has_fuse() {
         let mut site = Site::new();
