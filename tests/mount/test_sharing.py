@@ -216,6 +216,14 @@ class Sharing(Rig):
         os.rename(self.a / "d/f", self.a / "d/g")
         self.assertEqual(self.s3("GET", "d/g"), b"text")
 
+    def test_a_synchronous_mount_commits_each_write(self):
+        # A bucket with versions commits nothing by the clock.
+        self.s3("PUT", "?versioning=", VERSIONS)
+        at = self.mount("--sync")
+        for name, flags in [("plain", 0), ("appended", os.O_APPEND)]:
+            os.write(self.open(at / name, flags), b"text")
+            self.assertEqual(self.s3("GET", name), b"text")
+
     def test_it_is_the_helper_of_mount(self):
         self.s3("PUT", "d/f", b"text")
         at = tempfile.mkdtemp(dir=self.folder)

@@ -1,9 +1,11 @@
 """The users of a machine: who gets in, and whose the files are."""
 
+import os
+import stat
 import subprocess
 from pathlib import Path
 
-from rig import Rig, run
+from rig import Rig, outcome, run
 
 
 def as_user(number: int) -> list[str]:
@@ -15,6 +17,11 @@ def may(script: str, at: Path, user: int = 0) -> bool:
     return subprocess.run(command, cwd=at, capture_output=True, check=False).returncode == 0
 
 
+def shown(path: Path) -> str:
+    found = path.stat()
+    return f"{found.st_uid}:{found.st_gid} {stat.S_IMODE(found.st_mode):o}"
+
+
 class Users(Rig):
     NODES = 1
 
@@ -24,3 +31,37 @@ class Users(Rig):
         self.assertEqual((self.b / "dump").read_text(), "dump\n")
         self.assertTrue(may("cat dump", self.a))
         self.assertFalse(may("cat dump", self.a, 65534))
+
+    def test_given_owners_and_modes_are_shown_and_not_stored(self) -> None:
+        at = self.mount("--allow-other", "--uid=1001", "--gid=1002", "--umask=007")
+        (self.a / "f").write_text("text")
+        (self.a / "f").chmod(0o600)
+        self.assertEqual([shown(at / "f"), shown(at)], ["1001:1002 660", "1001:1002 770"])
+        self.assertTrue(may("echo more >>f; chmod u+x f; chown 1001:1002 f", at, 1001))
+        self.assertTrue(may("cat f", at, 1002))
+        self.assertFalse(may("cat f", at, 1003))
+        self.assertFalse(may("chown 1003 f", at))
+        self.assertEqual([shown(at / "f"), shown(self.mount() / "f")], ["1001:1002 770", "0:0 700"])
+
+    def test_a_squashed_root_has_the_rights_of_its_user(self) -> None:
+        tree = """chmod 755 .; mkdir -m 1777 shared; mkdir -m 700 private; umask 022
+            for name in public secret shared/other private/f; do echo text >$name; done
+            chmod 600 secret; chown -R 1001 private"""
+        run("sh", "-ec", tree, cwd=self.a)
+        at = self.mount("--allow-other", "--root-squash", "--anonuid=1005")
+        self.assertTrue(may("cat private/f", at, 1001))
+        refused = """cat private/f, ls private, cat secret, echo >>public, touch public, echo >new,
+            mkdir new, rm -f public, chmod 666 public, mv public shared, ln public link,
+            rm -f shared/other, mknod shared/null c 1 3"""
+        for script in refused.split(","):
+            self.assertFalse(may(script, at), script)
+        self.assertEqual(outcome(os.truncate, at / "public", 0), "EACCES")
+        self.assertEqual(outcome(os.setxattr, at / "public", "user.a", b""), "EACCES")
+
+        allowed = (
+            "cat public; cd shared; echo a >f; echo b >f; mv f g; chmod 640 g; mkdir d; rmdir d"
+        )
+        self.assertTrue(may(allowed, at))
+        self.assertFalse(may("mv shared/g shared/other", at))
+        self.assertFalse(may("chown 0 shared/g", at))
+        self.assertEqual(shown(self.b / "shared/g"), "1005:65534 640")

@@ -7,7 +7,8 @@
 //! read      open, read, read ahead                                  file     its clean and its dirty ranges
 //! write     gather, upload, commit                                  lease    the mount's lease, and background work
 //! locks     `flock` and `fcntl`, here and in the cluster            pages    what the kernel has to forget
-//! retries   calls on a name that others replace meanwhile
+//! retries   calls on a name that others replace meanwhile           owners   the owners and modes that are shown
+//! access    what a squashed root may do
 //! ```
 //!
 //! It must never acknowledge a `close` or an `fsync` whose bytes are not durable, nor write for a program whose lock
@@ -20,6 +21,7 @@
 
 extern crate alloc;
 
+mod access;
 mod file;
 mod host;
 mod inode;
@@ -29,6 +31,7 @@ mod listing;
 mod locks;
 mod mount;
 mod names;
+mod owners;
 mod pages;
 mod ranges;
 mod read;
@@ -37,11 +40,13 @@ mod sync;
 mod tree;
 mod write;
 
+pub use access::{Access, Times, right};
 pub use host::{Cipher, Error, Host, Source};
 pub use inode::Attr;
 pub use locks::{Locker, OwnedLock};
 pub use mount::{Config, HandleId, Mount};
 pub use names::NAME_BYTES_MAX;
+pub use owners::{Owners, User};
 pub use pages::{End, Placement};
 pub use retries::{Caller, Existing};
 

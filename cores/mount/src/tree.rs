@@ -17,7 +17,7 @@ use crate::sync::Turn;
 use crate::{Attr, Error, Host, Mount, Result, Source};
 
 impl<H: Host> Mount<H> {
-    async fn find(&self, parent: &Inode<H>, name: &[u8]) -> Result<Named> {
+    pub(crate) async fn find(&self, parent: &Inode<H>, name: &[u8]) -> Result<Named> {
         let question = |directory| Question::Find(Place { directory, name: names::stored(name) });
         let Outcome::Entries { entries, .. } = self.ask_about(parent, question).await?.0 else {
             return Err(Error::unexpected());

@@ -1,4 +1,5 @@
-//! Each request of FUSE as a call of the core. The kernel checks modes and owners, and applies the umask.
+//! Each request of FUSE as a call of the core. The kernel applies the umask, and checks modes and owners for all but a
+//! squashed root.
 
 use std::ffi::OsStr;
 use std::io;
@@ -14,10 +15,12 @@ use fuser::{
     ReplyXattr, Request, RequestId, TimeOrNow, WriteFlags,
 };
 use onefold_files::mount::{Ino, Posix, Refusal, Update, mode};
-use onefold_mount_core::{Attr, Existing, HandleId, NAME_BYTES_MAX};
+use onefold_mount_core::{Access, Attr, Error, Existing, HandleId, NAME_BYTES_MAX, right};
 
+use crate::Mount;
 use crate::convert::{
-    caller, file_attr, is_for_writing, nanos, open_flags, owned, owned_lock, posix, surely_may_open,
+    caller, file_attr, is_for_writing, nanos, open_flags, owned, owned_lock, posix, rights_to_open,
+    surely_may_open, times,
 };
 use crate::dispatch::{Calls, GENERATION};
 use crate::requests::Repetition;
@@ -51,6 +54,23 @@ fn is_stored_xattr(name: &OsStr) -> bool {
             .any(|it| name.as_bytes().starts_with(it.as_bytes()))
 }
 
+/// Only root may change extended attributes outside `user.`, and read those in `trusted.`.
+fn check_xattr(
+    access: &Access,
+    mount: &Mount,
+    ino: Ino,
+    name: &[u8],
+    rights: u32,
+) -> Result<(), Error> {
+    if name.starts_with(b"user.") {
+        access.check(mount, ino, rights)
+    } else if name.starts_with(b"security.") && rights == right::READ {
+        Ok(())
+    } else {
+        access.check_privilege()
+    }
+}
+
 impl Filesystem for Calls {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
         let needed = InitFlags::FUSE_POSIX_LOCKS
@@ -74,7 +94,9 @@ impl Filesystem for Calls {
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let name = owned(name);
         let caller = caller(request);
+        let access = self.access(request);
         self.serve_entry(request, Repetition::Harmless, reply, |mount| async move {
+            access.check(&mount, Ino(parent.0), right::SEARCH)?;
             mount.look_up_for(caller, Ino(parent.0), &name).await
         });
     }
@@ -84,9 +106,10 @@ impl Filesystem for Calls {
     }
 
     fn getattr(&self, request: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
+        let owners = self.owners;
         self.serve_by_name(request, ino, reply, |mount, reply| async move {
             let attr = mount.attributes(Ino(ino.0)).await?;
-            reply.send(|it| it.attr(&attr.valid_for, &file_attr(&attr)))
+            reply.send(|reply| reply.attr(&attr.valid_for, &file_attr(&attr, &owners)))
         });
     }
 
@@ -101,7 +124,7 @@ impl Filesystem for Calls {
         atime: Option<TimeOrNow>,
         mtime: Option<TimeOrNow>,
         _: Option<SystemTime>,
-        _: Option<FileHandle>,
+        handle: Option<FileHandle>,
         _: Option<SystemTime>,
         _: Option<SystemTime>,
         _: Option<SystemTime>,
@@ -109,6 +132,7 @@ impl Filesystem for Calls {
         _: bool,
         reply: ReplyAttr,
     ) {
+        let times = times([atime, mtime], size.is_some());
         let now = SystemTime::now();
         let time = |time| nanos(if let TimeOrNow::SpecificTime(time) = time { time } else { now });
         let update = Update {
@@ -119,9 +143,15 @@ impl Filesystem for Calls {
             mtime: mtime.map(time),
             ctime: None,
         };
+        let access = self.access(request);
         self.serve_by_name(request, ino, reply, |mount, reply| async move {
-            let attr = mount.set_attributes(Ino(ino.0), update, size).await?;
-            reply.send(|it| it.attr(&attr.valid_for, &file_attr(&attr)))
+            let ino = Ino(ino.0);
+            if size.is_some() {
+                access.check_truncation(&mount, ino, handle.map(|handle| HandleId(handle.0)))?;
+            }
+            let update = access.checked_update(&mount, ino, update, times)?;
+            let attr = mount.set_attributes(ino, update, size).await?;
+            reply.send(|reply| reply.attr(&attr.valid_for, &file_attr(&attr, &access.owners)))
         });
     }
 
@@ -146,7 +176,7 @@ impl Filesystem for Calls {
         self.make(
             request,
             (parent, name),
-            Posix { rdev, ..posix(mode, owner) },
+            Posix { rdev, ..posix(mode, self.creator(request, owner)) },
             Bytes::new(),
             reply,
         );
@@ -165,7 +195,7 @@ impl Filesystem for Calls {
         self.make(
             request,
             (parent, name),
-            posix(mode::DIRECTORY | permissions, owner),
+            posix(mode::DIRECTORY | permissions, self.creator(request, owner)),
             Bytes::new(),
             reply,
         );
@@ -183,7 +213,7 @@ impl Filesystem for Calls {
         self.make(
             request,
             (parent, name),
-            posix(mode::SYMLINK | 0o777, owner),
+            posix(mode::SYMLINK | 0o777, self.creator(request, owner)),
             owned(target.as_os_str()),
             reply,
         );
@@ -191,14 +221,18 @@ impl Filesystem for Calls {
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = owned(name);
+        let access = self.access(request);
         self.serve_empty(request, reply, |mount| async move {
+            access.check_removal(&mount, Ino(parent.0), &name).await?;
             mount.remove(Ino(parent.0), &name, false).await
         });
     }
 
     fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = owned(name);
+        let access = self.access(request);
         self.serve_empty(request, reply, |mount| async move {
+            access.check_removal(&mount, Ino(parent.0), &name).await?;
             mount.remove(Ino(parent.0), &name, true).await
         });
     }
@@ -218,7 +252,10 @@ impl Filesystem for Calls {
             return reply.error(Errno::EINVAL);
         }
         let (from, to) = (owned(from), owned(to));
+        let access = self.access(request);
         self.serve_empty(request, reply, |mount| async move {
+            access.check_removal(&mount, Ino(source.0), &from).await?;
+            access.check_removal(&mount, Ino(target.0), &to).await?;
             mount.rename((Ino(source.0), &from), (Ino(target.0), &to), flags.is_empty()).await
         });
     }
@@ -232,14 +269,18 @@ impl Filesystem for Calls {
         reply: ReplyEntry,
     ) {
         let name = owned(name);
+        let access = self.access(request);
         self.serve_entry(request, Repetition::Harmful, reply, |mount| async move {
+            access.check(&mount, Ino(parent.0), right::CHANGE_NAMES)?;
             mount.link(Ino(ino.0), Ino(parent.0), &name).await
         });
     }
 
     fn open(&self, request: &Request, ino: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
         let caller = caller(request);
+        let access = self.access(request);
         self.serve_by_name(request, ino, reply, |mount, reply| async move {
+            access.check(&mount, Ino(ino.0), rights_to_open(flags.0))?;
             let handle = mount.open_for(caller, Ino(ino.0), is_for_writing(flags.0)).await?;
             if reply.send(|it| it.opened(FileHandle(handle.0), open_flags(flags.0))).is_err() {
                 mount.release(handle).await?;
@@ -261,10 +302,16 @@ impl Filesystem for Calls {
         reply: ReplyCreate,
     ) {
         let name = owned(name);
+        let access = self.access(request);
+        let owners = self.owners;
+        let owner = self.creator(request, owner);
         self.serve(request, reply, |mount, reply| async move {
             let (parent, posix) = (Ino(parent.0), posix(mode, owner));
+            access.check(&mount, parent, right::CHANGE_NAMES)?;
             let existing = Existing {
-                is_allowed: move |attr: &Attr| surely_may_open(attr, owner, flags),
+                is_allowed: move |attr: &Attr| {
+                    surely_may_open(&file_attr(attr, &owners), owner, flags)
+                },
                 is_for_writing: is_for_writing(flags),
                 truncates: flags & libc::O_TRUNC != 0,
             };
@@ -274,12 +321,11 @@ impl Filesystem for Calls {
                 mount.create(parent, &name, posix).await?
             };
             let (valid_for, file) = (attr.valid_for, FileHandle(handle.0));
-            if reply
-                .send(|it| {
-                    it.created(&valid_for, &file_attr(&attr), GENERATION, file, open_flags(flags))
-                })
-                .is_err()
-            {
+            let shown = file_attr(&attr, &owners);
+            let sent = reply.send(|reply| {
+                reply.created(&valid_for, &shown, GENERATION, file, open_flags(flags))
+            });
+            if sent.is_err() {
                 mount.forget(attr.stat.ino, 1);
                 mount.release(handle).await?;
             }
@@ -389,7 +435,9 @@ impl Filesystem for Calls {
     }
 
     fn opendir(&self, request: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+        let access = self.access(request);
         self.serve(request, reply, |mount, reply| async move {
+            access.check(&mount, Ino(ino.0), right::READ)?;
             let handle = mount.open_directory(Ino(ino.0))?;
             reply.send(|it| it.opened(FileHandle(handle.0), FopenFlags::empty()))
         });
@@ -403,9 +451,10 @@ impl Filesystem for Calls {
         position: u64,
         reply: ReplyDirectoryPlus,
     ) {
+        let owners = self.owners;
         self.serve_repeatable(request, reply, |mount, reply| async move {
             let take = |name: &[u8], attr: Attr, next| {
-                let (name, file) = (OsStr::from_bytes(name), file_attr(&attr));
+                let (name, file) = (OsStr::from_bytes(name), file_attr(&attr, &owners));
                 let is_full = reply
                     .with(|it| it.add(file.ino, next, name, &attr.valid_for, &file, GENERATION));
                 is_full == Some(false)
@@ -461,7 +510,9 @@ impl Filesystem for Calls {
         }
         let (name, value) = (owned(name), Some(Bytes::copy_from_slice(value)));
         let exists = (flags != 0).then_some(flags == libc::XATTR_REPLACE);
+        let access = self.access(request);
         self.serve_empty(request, reply, |mount| async move {
+            check_xattr(&access, &mount, Ino(ino.0), &name, right::WRITE)?;
             mount.set_xattr(Ino(ino.0), name, value, exists).await
         });
     }
@@ -471,7 +522,9 @@ impl Filesystem for Calls {
             return reply.error(Errno::EOPNOTSUPP);
         }
         let name = owned(name);
+        let access = self.access(request);
         self.serve_empty(request, reply, |mount| async move {
+            check_xattr(&access, &mount, Ino(ino.0), &name, right::WRITE)?;
             mount.set_xattr(Ino(ino.0), name, None, Some(true)).await
         });
     }
@@ -488,7 +541,9 @@ impl Filesystem for Calls {
             return reply.error(Errno::EOPNOTSUPP);
         }
         let name = owned(name);
+        let access = self.access(request);
         self.serve_repeatable(request, reply, |mount, reply| async move {
+            check_xattr(&access, &mount, Ino(ino.0), &name, right::READ)?;
             let all = mount.xattrs(Ino(ino.0)).await?;
             let (_, value) = all.iter().find(|it| it.0 == name).ok_or(Refusal::NoXattr)?;
             reply.send(|it| send_sized(it, room, value))

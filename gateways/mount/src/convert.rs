@@ -2,23 +2,19 @@
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
-use std::sync::LazyLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use fuser::{
     Errno, FileAttr, FileHandle, FileType, FopenFlags, INodeNo, LockOwner, Owner, Request,
+    TimeOrNow,
 };
 use onefold_files::ErrorKind;
 use onefold_files::mount::{Lock, Nanos, Posix, Refusal, SECOND, Stat, mode};
-use onefold_mount_core::{Attr, Caller, Error, HandleId, OwnedLock};
+use onefold_mount_core::{Attr, Caller, Error, HandleId, OwnedLock, Owners, Times, User, right};
 
 /// What programs size their buffers by.
 const IO_BYTES: u32 = 128 << 10;
-
-/// The owner of what S3 has written.
-static MOUNTER: LazyLock<(u32, u32)> =
-    LazyLock::new(|| (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw()));
 
 pub(crate) fn nanos(time: SystemTime) -> Nanos {
     time.duration_since(UNIX_EPOCH)
@@ -34,8 +30,20 @@ fn time(nanos: Nanos) -> SystemTime {
         .unwrap_or(UNIX_EPOCH)
 }
 
-pub(crate) fn file_attr(attr: &Attr) -> FileAttr {
+/// What a request to set attributes does to the times.
+pub(crate) fn times(asked: [Option<TimeOrNow>; 2], truncates: bool) -> Times {
+    if truncates || asked.iter().all(Option::is_none) {
+        Times::Kept
+    } else if asked.iter().all(|time| matches!(time, Some(TimeOrNow::Now))) {
+        Times::Now
+    } else {
+        Times::Given
+    }
+}
+
+pub(crate) fn file_attr(attr: &Attr, owners: &Owners) -> FileAttr {
     let Stat { ino, posix, size, links, .. } = attr.stat;
+    let User { uid, gid } = owners.owner(&posix);
     FileAttr {
         ino: INodeNo(ino.0),
         size,
@@ -53,10 +61,10 @@ pub(crate) fn file_attr(attr: &Attr) -> FileAttr {
             libc::S_IFBLK => FileType::BlockDevice,
             _ => FileType::RegularFile,
         },
-        perm: (posix.mode & mode::PERMISSIONS) as u16,
+        perm: owners.permissions(&posix) as u16,
         nlink: links,
-        uid: posix.uid.unwrap_or(MOUNTER.0),
-        gid: posix.gid.unwrap_or(MOUNTER.1),
+        uid,
+        gid,
         rdev: posix.rdev,
         blksize: IO_BYTES,
         flags: 0,
@@ -133,9 +141,17 @@ pub(crate) fn is_for_writing(flags: i32) -> bool {
     flags & libc::O_ACCMODE != libc::O_RDONLY
 }
 
+pub(crate) fn rights_to_open(flags: i32) -> u32 {
+    match flags & libc::O_ACCMODE {
+        libc::O_RDONLY => right::READ,
+        libc::O_WRONLY => right::WRITE,
+        _ => right::READ | right::WRITE,
+    }
+}
+
 /// Whether the kernel would let a user open a file with these flags, whatever further groups that user has.
-pub(crate) fn surely_may_open(attr: &Attr, user: Owner, flags: i32) -> bool {
-    let FileAttr { uid, gid, perm, .. } = file_attr(attr);
+pub(crate) fn surely_may_open(shown: &FileAttr, user: Owner, flags: i32) -> bool {
+    let FileAttr { uid, gid, perm, .. } = *shown;
     let mode = u32::from(perm);
     let truncates = flags & libc::O_TRUNC != 0;
     // The kernel would clear these bits.
@@ -194,7 +210,8 @@ mod tests {
                 stamp: Stamp(0),
                 has_xattrs: false,
             };
-            surely_may_open(&Attr { stat, valid_for: Duration::ZERO }, Owner { uid, gid }, flags)
+            let shown = file_attr(&Attr { stat, valid_for: Duration::ZERO }, &Owners::default());
+            surely_may_open(&shown, Owner { uid, gid }, flags)
         };
         assert!(may_open(0o000, 0, 0, libc::O_RDWR));
         assert!(may_open(0o640, 1, 9, libc::O_RDWR));

@@ -20,12 +20,13 @@ use crate::Options;
 use crate::mountpoint::{DEVICE, SUBTYPE};
 
 /// The flags of mount(2), as fusermount3 spells them.
-const FLAG_NAMES: [(MountFlags, &str); 5] = [
+const FLAG_NAMES: [(MountFlags, &str); 6] = [
     (MountFlags::NOSUID, "nosuid"),
     (MountFlags::NODEV, "nodev"),
     (MountFlags::NOATIME, "noatime"),
     (MountFlags::RDONLY, "ro"),
     (MountFlags::NOEXEC, "noexec"),
+    (MountFlags::SYNCHRONOUS, "sync"),
 ];
 
 fn flags(options: &Options) -> MountFlags {
@@ -33,6 +34,7 @@ fn flags(options: &Options) -> MountFlags {
     let mut flags = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOATIME;
     flags.set(MountFlags::RDONLY, options.is_read_only);
     flags.set(MountFlags::NOEXEC, !options.allows_exec);
+    flags.set(MountFlags::SYNCHRONOUS, options.is_synchronous);
     flags
 }
 

@@ -4,14 +4,14 @@ use std::ffi::OsStr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use fuser::{Generation, INodeNo, ReplyEmpty, ReplyEntry, Request};
+use fuser::{Generation, INodeNo, Owner, ReplyEmpty, ReplyEntry, Request};
 use onefold_files::mount::{Ino, Posix, Refusal};
-use onefold_mount_core::{Attr, Error, Locker, OwnedLock};
+use onefold_mount_core::{Access, Attr, Error, Locker, OwnedLock, Owners, User, right};
 
-use crate::Mount;
 use crate::convert::{caller, file_attr, owned};
 use crate::requests::{Pending, Repetition, Reply, Requests};
 use crate::writes::Habits;
+use crate::{Mount, Options};
 
 /// No inode number is used twice.
 pub(crate) const GENERATION: Generation = Generation(0);
@@ -20,11 +20,34 @@ pub(crate) struct Calls {
     pub(crate) mount: Arc<Mount>,
     pub(crate) requests: Arc<Requests>,
     pub(crate) habits: Arc<Habits>,
+    pub(crate) owners: Owners,
+    squashed_root: Option<User>,
 }
 
 impl Calls {
-    pub(crate) fn new(mount: Arc<Mount>) -> Self {
-        Self { requests: Requests::new(mount.clone()), mount, habits: Arc::default() }
+    pub(crate) fn new(mount: Arc<Mount>, options: &Options) -> Self {
+        let Options { uid, gid, umask, squashed_root, .. } = *options;
+        let mounter = User {
+            uid: rustix::process::geteuid().as_raw(),
+            gid: rustix::process::getegid().as_raw(),
+        };
+        Self {
+            requests: Requests::new(mount.clone()),
+            mount,
+            habits: Arc::default(),
+            owners: Owners { mounter, uid, gid, umask },
+            squashed_root,
+        }
+    }
+
+    /// The owner of what a request makes.
+    pub(crate) fn creator(&self, request: &Request, caller: Owner) -> Owner {
+        self.access(request).squashed.map_or(caller, |User { uid, gid }| Owner { uid, gid })
+    }
+
+    pub(crate) fn access(&self, request: &Request) -> Access {
+        let squashed = self.squashed_root.filter(|_| request.uid() == Some(0));
+        Access { owners: self.owners, squashed }
     }
 
     /// For a call that must not be carried out twice.
@@ -98,9 +121,11 @@ impl Calls {
         F: Future<Output = Result<Attr, Error>> + Send + 'static,
     {
         let work = work(self.mount.clone());
+        let owners = self.owners;
         self.requests.start(request, repetition, reply, |mount, reply| async move {
             let attr = work.await?;
-            let sent = reply.send(|it| it.entry(&attr.valid_for, &file_attr(&attr), GENERATION));
+            let shown = file_attr(&attr, &owners);
+            let sent = reply.send(|reply| reply.entry(&attr.valid_for, &shown, GENERATION));
             sent.inspect_err(|_| mount.forget(attr.stat.ino, 1))
         });
     }
@@ -114,7 +139,12 @@ impl Calls {
         reply: ReplyEntry,
     ) {
         let (parent, name) = (Ino(at.0.0), owned(at.1));
+        let access = self.access(request);
         self.serve_entry(request, Repetition::Harmful, reply, |mount| async move {
+            access.check(&mount, parent, right::CHANGE_NAMES)?;
+            if posix.is(libc::S_IFCHR) || posix.is(libc::S_IFBLK) {
+                access.check_privilege()?;
+            }
             mount.make(parent, &name, posix, content).await
         });
     }

@@ -28,6 +28,7 @@ use std::time::Duration;
 use fuser::{Session, SessionACL};
 use onefold_files::mount::{Mounted, Refusal};
 use onefold_files::{FilePath, MountClient, RemoteFiles};
+pub use onefold_mount_core::User;
 use onefold_mount_core::{Config, Error};
 use tokio::task::JoinHandle;
 
@@ -50,6 +51,16 @@ pub struct Options {
     pub allows_others: bool,
     /// Programs may be run from it.
     pub allows_exec: bool,
+    /// Each write is durable when it returns.
+    pub is_synchronous: bool,
+    /// Shown as the owner of everything.
+    pub uid: Option<u32>,
+    /// Shown as the group of everything.
+    pub gid: Option<u32>,
+    /// Everything is shown with all permissions but these.
+    pub umask: Option<u32>,
+    /// Whom root counts as, if not as itself.
+    pub squashed_root: Option<User>,
     /// How long a call waits for the cluster.
     pub timeout: Duration,
     /// How long the mount's locks outlast its last sign of life.
@@ -99,7 +110,7 @@ pub async fn attach(files: RemoteFiles, options: Options) -> Result<Attached, Mo
         })
     })?;
 
-    let session = match connect(Calls::new(mount.clone()), &directory, &options) {
+    let session = match connect(Calls::new(mount.clone(), &options), &directory, &options) {
         Ok(session) => session,
         Err(error) => {
             // Nothing is open, and a lease that stays runs out.

@@ -13,7 +13,7 @@ use clap::{Args, value_parser};
 use onefold_client::Client;
 use onefold_files::mount::{MountInfo, Mounts};
 use onefold_files::{FilePath, RemoteFiles};
-use onefold_mount::Options;
+use onefold_mount::{Options, User};
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -23,6 +23,12 @@ use crate::output::{Format, parse_bytes, plain, print_json, print_outcome, print
 const IS_DETACHED: &str = "_ONEFOLD_DETACHED";
 
 const BUFFER_BYTES_MIN: u64 = 16 << 20;
+
+/// The user and the group `nobody`.
+const NOBODY: u32 = 65534;
+
+/// The number above it stands for no user.
+const ID_MAX: i64 = u32::MAX as i64 - 1;
 
 /// Mounts that `onefold status` names without `--all`.
 const SHOWN_MAX: usize = 10;
@@ -52,6 +58,27 @@ pub struct MountArgs {
     /// Let no program be run from it.
     #[arg(long)]
     noexec: bool,
+    /// Make each write durable before it returns.
+    #[arg(long)]
+    sync: bool,
+    /// Show this user as the owner of all files. Other mounts see the stored owners.
+    #[arg(long, value_name = "NUMBER", value_parser = value_parser!(u32).range(..=ID_MAX))]
+    uid: Option<u32>,
+    /// Show this group as that of all files.
+    #[arg(long, value_name = "NUMBER", value_parser = value_parser!(u32).range(..=ID_MAX))]
+    gid: Option<u32>,
+    /// Show all files with all permissions but these, such as 027. Only programs are executable.
+    #[arg(long, value_name = "OCTAL", value_parser = parse_umask)]
+    umask: Option<u32>,
+    /// Give root only the rights of the user --anonuid, who also owns what root creates.
+    #[arg(long)]
+    root_squash: bool,
+    /// The user that a squashed root counts as.
+    #[arg(long, default_value_t = NOBODY, value_name = "NUMBER", requires = "root_squash", value_parser = value_parser!(u32).range(1..=ID_MAX))]
+    anonuid: u32,
+    /// The group that a squashed root counts as.
+    #[arg(long, default_value_t = NOBODY, value_name = "NUMBER", requires = "root_squash", value_parser = value_parser!(u32).range(..=ID_MAX))]
+    anongid: u32,
     /// How long a call waits for the cluster before it fails with EIO.
     #[arg(long, default_value_t = 120, value_name = "SECONDS", value_parser = value_parser!(u64).range(1..=3000))]
     timeout_seconds: u64,
@@ -74,6 +101,11 @@ pub struct MountsArgs {
     /// Free the locks of this mount, and have all its calls fail until it is mounted again.
     #[arg(long, value_name = "MOUNT")]
     evict: Option<String>,
+}
+
+fn parse_umask(text: &str) -> Result<u32, String> {
+    let umask = u32::from_str_radix(text, 8).ok().filter(|umask| *umask <= 0o777);
+    umask.ok_or_else(|| "write an octal number from 0 to 777, such as 027".to_owned())
 }
 
 /// Turns `mount.onefold SOURCE DIRECTORY -o OPTION,…` into `onefold fs mount`. An option is a flag without its dashes.
@@ -134,12 +166,18 @@ pub(super) async fn run(
     }
     let (source, directory) =
         (arguments.source.to_string(), arguments.directory.display().to_string());
+    let anonymous = User { uid: arguments.anonuid, gid: arguments.anongid };
     let options = Options {
         source: arguments.source,
         directory: arguments.directory,
         is_read_only: arguments.read_only,
         allows_others: arguments.allow_other,
         allows_exec: !arguments.noexec,
+        is_synchronous: arguments.sync,
+        uid: arguments.uid,
+        gid: arguments.gid,
+        umask: arguments.umask,
+        squashed_root: arguments.root_squash.then_some(anonymous),
         timeout: Duration::from_secs(arguments.timeout_seconds),
         lease_ms: arguments.lease_seconds * 1000,
         buffer_bytes: usize::try_from(arguments.buffer_bytes)?,
@@ -262,6 +300,14 @@ pub fn print_summary(mounts: &[MountInfo], shows_all: bool) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_umask_is_octal() {
+        assert_eq!(parse_umask("0027"), Ok(0o27));
+        for text in ["", "8", "1000", "u=rwx"] {
+            assert!(parse_umask(text).is_err(), "{text}");
+        }
+    }
 
     #[test]
     fn the_options_of_fstab_become_flags() {

@@ -1,0 +1,104 @@
+//! The owners and modes that a mount shows in place of the stored ones.
+
+use onefold_files_api::mount::{Posix, Refusal, Update, mode};
+
+use crate::Result;
+
+/// Reading, writing and executing, for the owner, the group and the others.
+const ALL: u32 = 0o777;
+const OWNER_EXECUTE: u32 = 0o100;
+
+/// A user and a group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct User {
+    /// The number of the user.
+    pub uid: u32,
+    /// The number of the group.
+    pub gid: u32,
+}
+
+/// How one mount shows owners and modes. Other mounts see the stored ones.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Owners {
+    /// The owner of what has none, such as objects that S3 has written.
+    pub mounter: User,
+    /// Shown as the owner of everything.
+    pub uid: Option<u32>,
+    /// Shown as the group of everything.
+    pub gid: Option<u32>,
+    /// Everything is shown with all permissions but these. A file is executable only if its stored mode lets its owner
+    /// execute it.
+    pub umask: Option<u32>,
+}
+
+impl Owners {
+    /// The owner and the group that are shown.
+    pub fn owner(&self, stored: &Posix) -> User {
+        User {
+            uid: self.uid.or(stored.uid).unwrap_or(self.mounter.uid),
+            gid: self.gid.or(stored.gid).unwrap_or(self.mounter.gid),
+        }
+    }
+
+    /// The permissions that are shown.
+    pub fn permissions(&self, stored: &Posix) -> u32 {
+        let permissions = stored.mode & mode::PERMISSIONS;
+        let Some(umask) = self.umask.filter(|_| !stored.is(mode::SYMLINK)) else {
+            return permissions;
+        };
+        let is_executable = stored.is(mode::DIRECTORY) || permissions & OWNER_EXECUTE != 0;
+        let widest = if is_executable { ALL } else { 0o666 };
+        (permissions & !ALL) | (widest & !umask)
+    }
+
+    /// What is stored of a change. Programs set again what they were shown, which must not reach other mounts.
+    pub(crate) fn stored_update(&self, stored: &Posix, mut update: Update) -> Result<Update> {
+        for (shown, asked) in [(self.uid, &mut update.uid), (self.gid, &mut update.gid)] {
+            if shown.is_some() && asked.take().is_some_and(|asked| Some(asked) != shown) {
+                return Err(Refusal::NotPermitted.into());
+            }
+        }
+        let only_shown = self.permissions(stored) & !stored.mode;
+        update.permissions = update.permissions.map(|asked| asked & !only_shown);
+        Ok(update)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn stored(mode: u32) -> Posix {
+        Posix { mode, uid: Some(1), ..Posix::default() }
+    }
+
+    #[test]
+    fn a_given_owner_comes_before_the_stored_one_and_that_before_the_mounter() {
+        let plain = Owners { mounter: User { uid: 5, gid: 6 }, ..Owners::default() };
+        assert_eq!(plain.owner(&stored(0)), User { uid: 1, gid: 6 });
+        let given = Owners { uid: Some(7), gid: Some(8), ..plain };
+        assert_eq!(given.owner(&stored(0)), User { uid: 7, gid: 8 });
+    }
+
+    #[test]
+    fn a_umask_keeps_programs_links_and_the_sticky_bit() {
+        let owners = Owners { umask: Some(0o007), ..Owners::default() };
+        assert_eq!(owners.permissions(&stored(mode::FILE | 0o644)), 0o660);
+        assert_eq!(owners.permissions(&stored(mode::FILE | 0o700)), 0o770);
+        assert_eq!(owners.permissions(&stored(mode::DIRECTORY | 0o1000)), 0o1770);
+        assert_eq!(owners.permissions(&stored(mode::SYMLINK | 0o777)), 0o777);
+    }
+
+    #[test]
+    fn what_is_only_shown_is_not_stored() {
+        let owners = Owners { uid: Some(7), umask: Some(0), ..Owners::default() };
+        let file = stored(mode::FILE | 0o600);
+        let asked =
+            Update { permissions: Some(0o766), uid: Some(7), gid: Some(3), ..Update::default() };
+        let wanted = Update { permissions: Some(0o700), uid: None, ..asked };
+        assert_eq!(owners.stored_update(&file, asked), Ok(wanted));
+        assert_eq!(Owners::default().stored_update(&file, asked), Ok(asked));
+        let other_owner = Update { uid: Some(8), ..asked };
+        assert_eq!(owners.stored_update(&file, other_owner), Err(Refusal::NotPermitted.into()));
+    }
+}
