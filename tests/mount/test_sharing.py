@@ -227,8 +227,10 @@ class Sharing(Rig):
     def test_it_is_the_helper_of_mount(self):
         self.s3("PUT", "d/f", b"text")
         at = tempfile.mkdtemp(dir=self.folder)
-        run("mount.onefold", self.bucket + "/d", at, "-o", "ro,_netdev", executable=PROGRAM)
+        options = "rw,ro,_netdev,relatime,uid=7"
+        run("mount.onefold", self.bucket + "/d", at, "-o", options, executable=PROGRAM)
         try:
+            self.assertEqual(os.stat(at + "/f").st_uid, 7)
             self.assertEqual(run("cat", at + "/f"), b"text")
             self.assertEqual(outcome(os.unlink, at + "/f"), "EROFS")
             self.assertRaisesRegex(

@@ -14,6 +14,9 @@ process() { systemctl show --property MainPID --value onefold; }
 
 dpkg -i /onefold.deb
 ls /usr/share/man/man1/onefold-start.1.gz /usr/share/bash-completion/completions/onefold
+# Without the helper, mount(8) would pass any option.
+mount --fake -t onefold -o defaults,uid=1000 /bucket /mnt
+[[ "$(mount --fake -t onefold -o strictatime /bucket /mnt 2>&1)" = *"a mount of Onefold cannot be"* ]]
 systemd-analyze verify --man=no onefold.service
 [ "$(process)" = 0 ]
 

@@ -3,6 +3,7 @@
 mod copies;
 mod disks;
 mod folders;
+mod fstab;
 mod groups;
 pub mod home;
 mod import;

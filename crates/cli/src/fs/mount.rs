@@ -17,6 +17,7 @@ use onefold_mount::{Options, User};
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
+use super::fstab;
 use crate::output::{Format, parse_bytes, plain, print_json, print_outcome, print_rows, time};
 
 /// Tells the process that `--background` has started.
@@ -32,16 +33,6 @@ const ID_MAX: i64 = u32::MAX as i64 - 1;
 
 /// Mounts that `onefold status` names without `--all`.
 const SHOWN_MAX: usize = 10;
-
-/// Options of `/etc/fstab` that are for mount(8) itself, or that every mount has.
-const IMPLIED: [&str; 14] = [
-    "defaults", "rw", "auto", "noauto", "nofail", "_netdev", "user", "users", "nouser", "exec",
-    "nosuid", "nodev", "noatime", "async",
-];
-
-/// Options of mount(8) that no mount has.
-const REFUSED: [&str; 8] =
-    ["atime", "relatime", "strictatime", "sync", "dirsync", "suid", "dev", "remount"];
 
 #[derive(Args)]
 pub struct MountArgs {
@@ -108,43 +99,23 @@ fn parse_umask(text: &str) -> Result<u32, String> {
     umask.ok_or_else(|| "write an octal number from 0 to 777, such as 027".to_owned())
 }
 
-/// Turns `mount.onefold SOURCE DIRECTORY -o OPTION,…` into `onefold fs mount`. An option is a flag without its dashes.
-/// The guard of a mount does its work here, and ends.
+/// Turns the command line of `mount.onefold` into `onefold fs mount`. The guard of a mount does its work here, and ends.
 pub fn accept_program_name(arguments: &mut Vec<OsString>) -> anyhow::Result<()> {
     if onefold_mount::run_if_guard(arguments) {
         std::process::exit(0);
     }
-    if arguments.first().and_then(|it| Path::new(it).file_name()) != Some("mount.onefold".as_ref())
-    {
+    let Some((program, given)) = arguments.split_first() else { return Ok(()) };
+    if Path::new(program).file_name() != Some("mount.onefold".as_ref()) {
         return Ok(());
     }
-    let verb = ["onefold", "fs", "mount", "--background"].map(OsString::from);
-    let mut given = std::mem::replace(arguments, verb.into()).into_iter().skip(1);
-    while let Some(word) = given.next() {
-        if word != "-o" {
-            // They are about /etc/mtab and messages, of which there are none; autofs always adds `-s`.
-            arguments.extend(Some(word).filter(|it| it != "-n" && it != "-v" && it != "-s"));
-            continue;
-        }
-        for option in given.next().unwrap_or_default().to_string_lossy().split(',') {
-            let option = option.replace('"', "");
-            // `endpoint=HOST:PORT,HOST:PORT`
-            if option.contains(':') && !option.contains('=') {
-                arguments.push(format!("--endpoint={option}").into());
-                continue;
-            }
-            if REFUSED.contains(&&*option) {
-                bail!(
-                    "a mount of Onefold cannot be {option}; leave the option out, and unmount to change others"
-                );
-            }
-            let (name, value) = option.split_at(option.find('=').unwrap_or(option.len()));
-            if !IMPLIED.contains(&name) && !name.starts_with("x-") {
-                let name = if name == "ro" { "read-only" } else { name };
-                arguments.push(format!("--{}{value}", name.replace('_', "-")).into());
-            }
-        }
+    let line = fstab::translate(given)?;
+    for warning in &line.warnings {
+        eprintln!("warning: {warning}");
     }
+    if line.is_fake {
+        std::process::exit(0);
+    }
+    *arguments = line.arguments;
     Ok(())
 }
 
@@ -307,16 +278,5 @@ mod tests {
         for text in ["", "8", "1000", "u=rwx"] {
             assert!(parse_umask(text).is_err(), "{text}");
         }
-    }
-
-    #[test]
-    fn the_options_of_fstab_become_flags() {
-        let line = "/sbin/mount.onefold /b /mnt -n -o ro,_netdev,x-systemd.automount,allow_other,login=/a_b,endpoint=a:1,b:2";
-        let mut arguments = Vec::from_iter(line.split(' ').map(OsString::from));
-        accept_program_name(&mut arguments).unwrap();
-        let wanted = "onefold fs mount --background /b /mnt --read-only --allow-other --login=/a_b --endpoint=a:1 --endpoint=b:2";
-        assert_eq!(arguments.join(" ".as_ref()), wanted);
-        let mut refused = ["mount.onefold", "-o", "suid"].map(OsString::from).into();
-        assert!(accept_program_name(&mut refused).is_err());
     }
 }
