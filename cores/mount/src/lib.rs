@@ -8,7 +8,7 @@
 //! write     gather, upload, commit                                  lease    the mount's lease, and background work
 //! locks     `flock` and `fcntl`, here and in the cluster            pages    what the kernel has to forget
 //! retries   calls on a name that others replace meanwhile           owners   the owners and modes that are shown
-//! access    what a squashed root may do
+//! access    what a squashed root may do                             cache    which blocks the local disk keeps
 //! ```
 //!
 //! It must never acknowledge a `close` or an `fsync` whose bytes are not durable, nor write for a program whose lock
@@ -22,6 +22,7 @@
 extern crate alloc;
 
 mod access;
+mod cache;
 mod file;
 mod host;
 mod inode;
@@ -41,6 +42,7 @@ mod tree;
 mod write;
 
 pub use access::{Access, Times, right};
+pub use cache::{BlockId, CACHE_BLOCK_BYTES, CacheIndex, block_around};
 pub use host::{Cipher, Error, Host, Source};
 pub use inode::Attr;
 pub use locks::{Locker, OwnedLock};

@@ -15,18 +15,36 @@ use onefold_files::{Attributes, Extent, MountClient, MountError, StoredBytes};
 use onefold_mount_core::{Cipher, Error, Host, Source};
 use tokio::time::Instant;
 
+use crate::cache::{Cache, Remote, Version};
 use crate::convert::nanos;
 
 type Answer = Result<(Outcome, Option<Stored>), Error>;
 
 pub(crate) struct ClusterHost {
     client: MountClient,
+    cache: Option<Arc<Cache>>,
     kernel: OnceLock<Notifier>,
     began: Instant,
     answers: AtomicU64,
 }
 
-pub(crate) struct Stored(StoredBytes);
+pub(crate) struct Stored {
+    bytes: StoredBytes,
+    /// Set if they are read through the cache.
+    cached: Option<(Arc<Cache>, Version)>,
+}
+
+impl Stored {
+    fn uncached(bytes: StoredBytes) -> Self {
+        Self { bytes, cached: None }
+    }
+}
+
+impl Remote for Stored {
+    fn fetch(&self, range: Range<u64>) -> BoxFuture<'_, Result<Bytes, Error>> {
+        self.bytes.read(range).map_err(failed).boxed()
+    }
+}
 
 fn failed(error: MountError) -> Error {
     match error {
@@ -38,17 +56,24 @@ fn failed(error: MountError) -> Error {
 
 impl Source for Stored {
     fn read(&self, range: Range<u64>) -> BoxFuture<'_, Result<Bytes, Error>> {
-        self.0.read(range).map_err(failed).boxed()
+        let Some((cache, version)) = &self.cached else { return self.fetch(range) };
+        Box::pin(async move { cache.read(version, range, self).await })
     }
 
     fn extents(&self, range: Range<u64>) -> Vec<Extent> {
-        self.0.extents(range)
+        self.bytes.extents(range)
     }
 }
 
 impl ClusterHost {
-    pub(crate) fn new(client: MountClient) -> Self {
-        Self { client, kernel: OnceLock::new(), began: Instant::now(), answers: AtomicU64::new(0) }
+    pub(crate) fn new(client: MountClient, cache: Option<Cache>) -> Self {
+        Self {
+            client,
+            cache: cache.map(Arc::new),
+            kernel: OnceLock::new(),
+            began: Instant::now(),
+            answers: AtomicU64::new(0),
+        }
     }
 
     /// Is called before the first request.
@@ -59,6 +84,16 @@ impl ClusterHost {
     /// How many calls the cluster has answered.
     pub(crate) fn answers(&self) -> u64 {
         self.answers.load(Ordering::Relaxed)
+    }
+
+    fn opened(&self, outcome: &Outcome, bytes: StoredBytes) -> Stored {
+        if let Some(cache) = &self.cache
+            && let Outcome::Opened { info, rules, .. } = outcome
+            && let Some(version) = cache.version(info, bytes.content(), *rules)
+        {
+            return Stored { bytes, cached: Some((cache.clone(), version)) };
+        }
+        Stored::uncached(bytes)
     }
 
     fn counted<T>(&self, answer: Result<T, MountError>) -> Result<T, Error> {
@@ -75,7 +110,8 @@ impl Host for ClusterHost {
     fn ask(&self, question: Question) -> BoxFuture<'_, Answer> {
         Box::pin(async move {
             let (outcome, stored) = self.counted(self.client.ask(question).await)?;
-            Ok((outcome, stored.map(Stored)))
+            let stored = stored.map(|bytes| self.opened(&outcome, bytes));
+            Ok((outcome, stored))
         })
     }
 
@@ -86,10 +122,10 @@ impl Host for ClusterHost {
         sources: Vec<Arc<Stored>>,
     ) -> BoxFuture<'_, Answer> {
         Box::pin(async move {
-            let sources = sources.iter().map(|it| &it.0).collect();
+            let sources = sources.iter().map(|source| &source.bytes).collect();
             let answer = self.client.change((token, self.wall_time()), operation, sources).await;
             let (outcome, stored) = self.counted(answer)?;
-            Ok((outcome, stored.map(Stored)))
+            Ok((outcome, stored.map(Stored::uncached)))
         })
     }
 
@@ -101,7 +137,7 @@ impl Host for ClusterHost {
     ) -> BoxFuture<'_, Result<Stored, Error>> {
         Box::pin(async move {
             let stored = self.counted(self.client.store(key, bytes, is_secret).await)?;
-            Ok(Stored(stored))
+            Ok(Stored::uncached(stored))
         })
     }
 

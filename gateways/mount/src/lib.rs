@@ -9,6 +9,7 @@
 //!
 //! Internal to Onefold: this crate has no stable API.
 
+mod cache;
 mod callers;
 mod calls;
 mod convert;
@@ -32,6 +33,8 @@ pub use onefold_mount_core::User;
 use onefold_mount_core::{Config, Error};
 use tokio::task::JoinHandle;
 
+use crate::cache::Cache;
+pub use crate::cache::CacheOptions;
 use crate::dispatch::Calls;
 pub use crate::guard::run_if_guard;
 use crate::host::ClusterHost;
@@ -67,6 +70,8 @@ pub struct Options {
     pub lease_ms: u32,
     /// For gathered writes and reading ahead.
     pub buffer_bytes: usize,
+    /// For what was read.
+    pub cache: Option<CacheOptions>,
 }
 
 /// Why mounting or unmounting has failed: what, why, and what to do.
@@ -87,7 +92,7 @@ pub struct Attached {
 /// [`run_if_guard`] first.
 ///
 /// # Errors
-/// When the machine has no FUSE, the directory cannot be used, or the cluster refuses.
+/// When the machine has no FUSE, the directory or the cache cannot be used, or the cluster refuses.
 pub async fn attach(files: RemoteFiles, options: Options) -> Result<Attached, MountFailure> {
     let Options { ref source, is_read_only, lease_ms, buffer_bytes, .. } = options;
     let directory = mountpoint::prepare(&options.directory)?;
@@ -99,8 +104,12 @@ pub async fn attach(files: RemoteFiles, options: Options) -> Result<Attached, Mo
         is_read_only,
         lease_ms,
     };
-    let host =
-        ClusterHost::new(MountClient::new(files, source.bucket().to_owned(), options.timeout));
+    let cache = match &options.cache {
+        Some(cache) => Some(Cache::open(cache, &directory).await?),
+        None => None,
+    };
+    let client = MountClient::new(files, source.bucket().to_owned(), options.timeout);
+    let host = ClusterHost::new(client, cache);
     let mount = Mount::start(host, Config { mounted, buffer_bytes }).await.map_err(|error| {
         MountFailure(match error {
             Error::Refused(Refusal::NotFound) => {

@@ -13,7 +13,7 @@ use clap::{Args, value_parser};
 use onefold_client::Client;
 use onefold_files::mount::{MountInfo, Mounts};
 use onefold_files::{FilePath, RemoteFiles};
-use onefold_mount::{Options, User};
+use onefold_mount::{CacheOptions, Options, User};
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -24,6 +24,7 @@ use crate::output::{Format, parse_bytes, plain, print_json, print_outcome, print
 const IS_DETACHED: &str = "_ONEFOLD_DETACHED";
 
 const BUFFER_BYTES_MIN: u64 = 16 << 20;
+const CACHE_BYTES_MIN: u64 = 16 << 20;
 
 /// The user and the group `nobody`.
 const NOBODY: u32 = 65534;
@@ -79,6 +80,15 @@ pub struct MountArgs {
     /// Memory for gathered writes and for reading ahead: bytes, or with K, M or G.
     #[arg(long, default_value = "256M", value_name = "BYTES", value_parser = parse_bytes)]
     buffer_bytes: u64,
+    /// Keep what is read in this directory of a local disk, also for the next mount.
+    #[arg(long, value_name = "DIR")]
+    cache_dir: Option<PathBuf>,
+    /// The most that the cache takes of its disk: bytes, or with K, M, G or T.
+    #[arg(long, default_value = "10G", value_name = "BYTES", requires = "cache_dir", value_parser = parse_bytes)]
+    cache_bytes: u64,
+    /// Keep encrypted files in the cache too, as plaintext.
+    #[arg(long, requires = "cache_dir")]
+    cache_encrypted: bool,
     /// Return once it is mounted, and leave a process that ends when it is unmounted.
     #[arg(long)]
     background: bool,
@@ -132,12 +142,20 @@ pub(super) async fn run(
         arguments.buffer_bytes >= BUFFER_BYTES_MIN,
         "--buffer-bytes is too small; give at least 16M"
     );
+    ensure!(
+        arguments.cache_bytes >= CACHE_BYTES_MIN,
+        "--cache-bytes is too small; give at least 16M"
+    );
     if arguments.background && std::env::var_os(IS_DETACHED).is_none() {
         return start_detached(arguments.log_file.as_deref());
     }
     let (source, directory) =
         (arguments.source.to_string(), arguments.directory.display().to_string());
     let anonymous = User { uid: arguments.anonuid, gid: arguments.anongid };
+    let bytes_max = arguments.cache_bytes;
+    let keeps_encrypted = arguments.cache_encrypted;
+    let cache =
+        arguments.cache_dir.map(|directory| CacheOptions { directory, bytes_max, keeps_encrypted });
     let options = Options {
         source: arguments.source,
         directory: arguments.directory,
@@ -152,6 +170,7 @@ pub(super) async fn run(
         timeout: Duration::from_secs(arguments.timeout_seconds),
         lease_ms: arguments.lease_seconds * 1000,
         buffer_bytes: usize::try_from(arguments.buffer_bytes)?,
+        cache,
     };
     // Unlike other verbs it outlives the node that was named.
     let client = client.among(&client.members().await?)?;

@@ -50,6 +50,12 @@ fn mounts_keep_the_users_of_a_machine_apart() {
 
 #[test]
 #[ignore = "needs root"]
+fn a_mount_reads_again_from_its_local_disk() {
+    run_module("test_cache");
+}
+
+#[test]
+#[ignore = "needs root"]
 fn a_mount_has_the_rights_of_its_login() {
     if has_fuse() {
         let mut site = Site::new();

@@ -113,6 +113,11 @@ impl StoredBytes {
         .await
     }
 
+    /// Where all of them are.
+    pub fn content(&self) -> &Content {
+        &self.content
+    }
+
     /// Where a range of what a mount has stored lies.
     pub fn extents(&self, range: Range<u64>) -> Vec<Extent> {
         extents_in(&self.content, range)
