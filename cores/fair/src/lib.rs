@@ -5,6 +5,8 @@
 //! the busy tenants may have at work without delaying the others. Where nobody waits, `share` of
 //! `onefold-types` is enough. [`Pacer`] keeps a device free for urgent writes.
 //!
+//! [`SharedRate`] and [`Allowance`] hold a tenant to one rate on all nodes together.
+//!
 //! `docs/decisions/0076-fair-shares.md` and `0078-priorities.md` have the reasons.
 
 #![cfg_attr(not(test), no_std)]
@@ -17,6 +19,7 @@ mod pacer;
 #[cfg(any(test, feature = "std"))]
 mod pool;
 mod queue;
+mod rate;
 #[cfg(test)]
 mod tests;
 mod window;
@@ -25,4 +28,5 @@ pub use pacer::Pacer;
 #[cfg(any(test, feature = "std"))]
 pub use pool::{FairPool, Permit};
 pub use queue::{Bounds, FairQueue, Load, QueueFull, Usage, WaiterId};
+pub use rate::{Allotment, Allowance, SharedRate};
 pub use window::Window;
