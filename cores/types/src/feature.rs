@@ -77,6 +77,8 @@ pub enum Feature {
     BatchedWrites,
     /// A keyspace counts the loads that have replaced its history, so that watches notice each of them.
     CountedLoads,
+    /// Accounts have limits on their rates, and quotas over their buckets.
+    AccountLimits,
 }
 
 impl Feature {
@@ -110,6 +112,7 @@ impl Feature {
             | Self::WatchSubscriptions
             | Self::BatchedWrites
             | Self::CountedLoads
+            | Self::AccountLimits
             | Self::TaggedRecords => 4,
         }
     }

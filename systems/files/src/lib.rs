@@ -116,3 +116,6 @@ pub use onefold_files_api::settings::BucketSetting;
 pub use onefold_files_api::{content_types, posix};
 #[doc(hidden)]
 pub use remote::{MountClient, MountError, StoredBytes};
+#[cfg(feature = "node")]
+#[doc(hidden)]
+pub use {local::LedLedgers, onefold_files_namespace::FIRST_ACCOUNT};

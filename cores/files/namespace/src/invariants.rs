@@ -38,6 +38,12 @@ const READABLE: &str = "every record of the namespace can be read";
 /// When an invariant does not hold, or a record cannot be read.
 pub fn check_invariants(table: &dyn View) {
     Checker { table }.check();
+    let counted = super::accounts::count(table).expect("the buckets can be read");
+    for (account, ledger) in super::query::Query(table).ledgers().expect("the ledgers can be read")
+    {
+        let here = counted.get(&account).copied().unwrap_or_default();
+        assert_eq!(ledger.here, here, "a ledger counts the buckets of {account}");
+    }
 }
 
 struct Checker<'a> {

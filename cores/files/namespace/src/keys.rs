@@ -16,6 +16,7 @@
 //! | `N` | | [`Counters`](super::records::Counters) |
 //! | `O` | chunk | chunks that are not sealed yet |
 //! | `P` | upload, part number | [`PartRecord`](super::records::PartRecord) |
+//! | `Q` | | there are rows under `q` |
 //! | `R` | node, chunk or fragment | replicas and fragments by node |
 //! | `S` | bucket, setting | the value of a [`BucketSetting`] |
 //! | `T` | time, number | [`RemovedRecord`](super::records::RemovedRecord): removed, since when |
@@ -37,6 +38,7 @@
 //! | `m` | bucket, mount | its lease |
 //! | `n` | class | how many these are, and their bytes |
 //! | `p` | chunk, group | [`Pin`](super::pin::Pin) |
+//! | `q` | account | its [`Ledger`](super::accounts::Ledger), if it has a quota |
 //! | `r` | bucket name | in the root: its [`Route`](super::groups::Route) |
 //! | `s` | group; group, 0 | in the root: the newest route that its [summary](super::groups::SessionSummary) holds for; that summary |
 //! | `t` | bucket name | in the root: by group, the newest of the bucket's routes that the group's summary was carried over to |
@@ -54,6 +56,7 @@ use super::records::{BucketId, SharedId, UploadId, encode};
 
 pub(super) const COUNTERS: &[u8] = b"N";
 pub(super) const FENCE: &[u8] = b"F";
+pub(super) const HAS_LEDGERS: &[u8] = b"Q";
 pub(super) const GROUPS: &[u8] = b"g";
 pub(super) const GROUP_STATE: &[u8] = b"i";
 pub(super) const STORAGE: &[u8] = b"a";
@@ -81,6 +84,15 @@ pub(super) fn bucket(name: &str) -> Vec<u8> {
 /// What all buckets' keys start with.
 pub(super) fn buckets() -> Vec<u8> {
     key(b'B', &[], b"")
+}
+
+/// The name in the key of a bucket; nothing for any other key.
+pub(super) fn parse_bucket(key: &[u8]) -> Option<&str> {
+    str::from_utf8(key.strip_prefix(b"B")?).ok()
+}
+
+pub(super) fn ledger(account: &str) -> Vec<u8> {
+    key(b'q', &[], account.as_bytes())
 }
 
 pub(super) fn page(number: u64) -> Vec<u8> {
@@ -345,6 +357,12 @@ pub(super) fn null_version(bucket: BucketId, name: &str) -> Vec<u8> {
 
 pub(super) fn setting(bucket: BucketId, setting: BucketSetting) -> Vec<u8> {
     key(b'S', &[bucket.0], &[setting.number()])
+}
+
+/// The bucket in the key of the setting that names its owner; nothing for any other key.
+pub(super) fn parse_owner(key: &[u8]) -> Option<BucketId> {
+    let (bucket, setting) = key.strip_prefix(b"S")?.split_first_chunk::<8>()?;
+    (*setting == [BucketSetting::Owner.number()]).then_some(BucketId(u64::from_be_bytes(*bucket)))
 }
 
 /// What the keys of leases start with.

@@ -11,6 +11,7 @@
 //!                   ├─ snapshot second directories with the same content, by layers
 //!                   ├─ versions what was replaced and removed, settings of buckets
 //!                   ├─ uploads  multipart
+//!                   ├─ accounts quotas over all buckets of an owner
 //!                   ├─ load     copies of another cluster's buckets
 //!                   ├─ groups   routes, pins and transfers between the groups
 //!                   ├─ posix    what mounts need: inodes, links, leases, locks
@@ -34,6 +35,7 @@
 
 extern crate alloc;
 
+mod accounts;
 mod append;
 mod chores;
 mod chunks;
@@ -74,6 +76,7 @@ mod versions;
 mod walk;
 mod work;
 
+pub use accounts::{FIRST_ACCOUNT, Ledger, Ledgers, plan_ledgers};
 pub use chores::Chore;
 pub use command::{COMMAND_CHUNKS_MAX, Command, Reply, decode_answer};
 pub use compat::not_yet;

@@ -29,7 +29,7 @@ use super::posix::question_access;
 use super::state::Stop;
 use super::target::WriteTargetExt;
 use super::{
-    BucketSummary, Counters, Declined, Enrolled, Export, FileRecord, GroupState, Located,
+    BucketSummary, Counters, Declined, Enrolled, Export, FileRecord, GroupState, Ledgers, Located,
     OtherName, Page, Pin, Query, Route, Scope, Selection, SplitFiles, TransferId, Work,
 };
 
@@ -112,6 +112,8 @@ pub enum Lookup {
     PossibleAnswerers(String, Route, SessionTag),
     /// The buckets of one group, and the most parity fragments that the code of one of them has.
     SummariesAndParity,
+    /// What one group knows of the accounts that have a quota.
+    Ledgers,
 }
 
 /// What the root knows of all buckets, at one moment.
@@ -185,6 +187,7 @@ found! {
     OtherNames(Option<Vec<OtherName>>),
     GroupIds(Vec<GroupId>),
     SummariesAndParity((Vec<BucketSummary>, usize)),
+    Ledgers(Ledgers),
 }
 
 impl Found {
@@ -241,6 +244,7 @@ impl Lookup {
             | Self::NewClaims(..)
             | Self::PossibleAnswerers(..)
             | Self::SummariesAndParity
+            | Self::Ledgers
             | Self::Frozen(_) => return None,
         })
     }
@@ -335,6 +339,7 @@ impl Lookup {
                 Found::GroupIds(query.possible_answerers(bucket, route, *tag)?)
             }
             Self::SummariesAndParity => Found::SummariesAndParity(query.summaries_and_parity()?),
+            Self::Ledgers => Found::Ledgers(query.ledgers()?),
             Self::Frozen(bucket) => Found::Bucket(query.bucket(bucket)?),
         })
     }

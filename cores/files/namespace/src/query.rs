@@ -278,10 +278,12 @@ impl Query<'_> {
         self.check_room(path.0)
     }
 
-    /// Whether a bucket may hold more bytes than it does.
+    /// Whether a bucket and its account may hold more bytes than they do.
     pub fn check_room(&self, bucket: &str) -> Answer<()> {
         let BucketInfo { used, quota, .. } = self.bucket(bucket)?;
-        let Some(most) = quota.bytes.filter(|most| used.bytes >= *most) else { return Ok(()) };
+        let Some(most) = quota.bytes.filter(|most| used.bytes >= *most) else {
+            return self.check_room_of_owner(bucket);
+        };
         let reason = format!("{} bytes of {most}", used.bytes);
         Err(FilesError::QuotaExceeded { bucket: bucket.to_owned(), reason })
     }

@@ -13,6 +13,7 @@ use onefold_replica_core::{Apply, StateMachine};
 use onefold_table_core::{KEY_BYTES_MAX, Overlay, SpaceView, TableError, View};
 use onefold_types::{ClusterTime, GroupId, Term, Timestamp};
 
+use super::accounts::Cause;
 use super::command::{Command, DECLINED, Reply, encode_answer};
 use super::groups::{Access, Declined, GroupState, ROOT, SessionSummary, is_internal};
 use super::keys;
@@ -169,13 +170,16 @@ impl Change<'_> {
         Ok(())
     }
 
-    fn carry_out(&mut self, command: Command) -> Applied<Reply> {
+    /// `before` is the state without anything that the command writes.
+    fn carry_out(&mut self, command: Command, before: &dyn View) -> Applied<Reply> {
         if command.is_of_user() {
             Fence::read(&self.table)?.check()?;
         }
         self.admit(&command)?;
+        let cause = Cause::of(&command);
         let reply = self.dispatch(command)?;
         self.settle_buckets()?;
+        self.settle_accounts(before, cause)?;
         Ok(reply)
     }
 
@@ -339,7 +343,7 @@ pub fn apply_in(
         buckets: BTreeMap::new(),
         touched: Vec::new(),
     };
-    let reply = match change.carry_out(command) {
+    let reply = match change.carry_out(command, &*table) {
         Ok(reply) => reply,
         Err(Stop::Declined(why)) => return Ok(Ok(Reply::Declined(why))),
         Err(Stop::Refused(error)) => return Ok(Err(error)),

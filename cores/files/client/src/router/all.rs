@@ -33,7 +33,7 @@ const SILENT_MOUNT_MS: u64 = 3_600_000;
 
 impl Router<'_> {
     /// The groups beside the root.
-    async fn others(self) -> Result<Vec<GroupId>, FilesError> {
+    pub(super) async fn others(self) -> Result<Vec<GroupId>, FilesError> {
         let groups: Vec<Enrolled> = self.read(ROOT, Lookup::Groups).await?;
         Ok(groups.into_iter().map(|it| it.group).collect())
     }

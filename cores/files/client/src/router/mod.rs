@@ -5,6 +5,7 @@
 //! former     asks the groups that a bucket has left about a command that may be repeated
 //! all        what concerns every group: listing buckets, totals, closing the namespace
 //! pins       pins chunks for a group, and closes the pins of a chunk that is sealed
+//! quotas     tells every group what the accounts that have a quota hold in the others
 //! transfer   a command whose source is in another group
 //! moves      moves a bucket while it serves, or as it is created
 //! upkeep     on each group's leader: ends stalled transfers, gives space back
@@ -22,6 +23,7 @@ mod balance;
 mod former;
 mod moves;
 mod pins;
+mod quotas;
 mod requests;
 mod survey;
 mod transfer;

@@ -44,6 +44,7 @@ pub use self::routes::{BucketSummary, Enrolled, FORMER_MS, Located, Route};
 pub use self::summaries::SessionSummary;
 pub use self::transfers::{Arrival, Arrived, Intent, IntentKind, Prepare, TransferId};
 pub(super) use self::transfers::{INTERNAL, is_internal};
+use super::accounts::Ledgers;
 use super::command::{Command, Reply};
 use super::keys;
 use super::pin::Pin;
@@ -119,6 +120,9 @@ pub enum GroupCommand {
     Summarize,
     /// Root: a group's summary, taken after the root had given out the number `as_of`.
     KeepSummary { group: GroupId, as_of: u64, summary: SessionSummary },
+
+    /// These accounts have quotas, and hold so much in the other groups. Of format level 4.
+    SetLedgers(Ledgers),
 }
 
 /// Why a group has not carried out a command or a read. Sessions do not keep it, so the command may come again.
@@ -218,6 +222,7 @@ impl Change<'_> {
             // Sessions are not in this key space; the state machine fills it in.
             C::Summarize => return Ok(Reply::Summary(None)),
             C::KeepSummary { group, as_of, summary } => self.keep_summary(group, as_of, summary)?,
+            C::SetLedgers(ledgers) => self.set_ledgers(ledgers)?,
         }
         Ok(Reply::Done)
     }

@@ -1,6 +1,7 @@
 //! The namespace against the flat model, and its own bookkeeping after every command.
 #![allow(clippy::unwrap_used)]
 
+mod accounts;
 mod damaged_attributes;
 mod doubt;
 mod flat;
