@@ -62,6 +62,7 @@ impl Config {
             processors: self.processors,
             admission_wait: self.admission_wait,
             continuation_wait: self.continuation_wait,
+            meters: Arc::clone(&self.traffic.accounts),
         }
     }
 }

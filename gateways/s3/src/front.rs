@@ -32,6 +32,7 @@ use crate::cors::Rules;
 use crate::credentials::ConnectionAuth;
 use crate::forms::{Forms, is_form};
 use crate::health::Probe;
+use crate::meters::{Meter, RatePause};
 use crate::relaxed::join_repeated;
 use crate::response_patch::{ResponsePatch, with_references};
 use crate::traffic::Traffic;
@@ -134,7 +135,9 @@ impl Front {
         if let Some(document) = response.body().bytes().filter(|document| !document.is_empty()) {
             *response.body_mut() = Body::from(ticket.hold_answer(document));
         }
-        Ok(response.map(|body| AnswerBody { body, traffic, bucket, uncounted }))
+        let meter = ticket.meter();
+        let rate_pause = RatePause::default();
+        Ok(response.map(|body| AnswerBody { body, traffic, bucket, uncounted, meter, rate_pause }))
     }
 
     /// [`Self::handle`] behind a pointer, so that other crates do not compile all of it again.
@@ -385,6 +388,9 @@ pub(crate) struct AnswerBody {
     /// The bucket for which the request counts, and what it has yet to be told.
     bucket: Option<String>,
     uncounted: Counts,
+    /// That of the account which asked.
+    meter: Option<Arc<Meter>>,
+    rate_pause: RatePause,
 }
 
 impl AnswerBody {
@@ -410,9 +416,14 @@ impl hyper::body::Body for AnswerBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, StdError>>> {
+        if !self.body.is_end_stream() {
+            ready!(self.rate_pause.poll_over(context));
+        }
         let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
         if let Some(bytes) = frame.iter().flatten().find_map(Frame::data_ref) {
             self.traffic.sent_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+            let pause = self.meter.as_ref().map(|meter| meter.count_sent(bytes.len() as u64));
+            self.rate_pause.begin(pause.unwrap_or_default());
             self.uncounted.sent_bytes += bytes.len() as u64;
             if self.uncounted.sent_bytes > UNCOUNTED_BYTES_MAX {
                 self.count();

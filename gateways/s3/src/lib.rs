@@ -8,7 +8,7 @@
 //!     s3s        parsing, SigV4, XML                                    (a crate, behind us)
 //!       relaxed  what S3 takes and the library does not                 relaxed
 //!       access   who may do what, headers we must not ignore            access, policy, acl, credentials
-//!                each account's share of the node                       admission
+//!                each account's share of the node, and its rates        admission, meters
 //!         gateway  the operations over `onefold_files::VersionedFiles`  gateway, tags, settings
 //! expire         removes what a bucket's rules say has expired          lifecycle
 //! ```
@@ -45,6 +45,7 @@ mod health;
 pub mod import;
 mod ingest;
 mod lifecycle;
+mod meters;
 mod object_ownership;
 mod parts;
 mod policy;
@@ -65,6 +66,7 @@ pub use config::Config;
 pub use credentials::{AccessKeys, KeysUnavailable, Secret, UnusableKey};
 pub use declared::DeclaredBucket;
 pub use lifecycle::sweep::{expire, sweep};
+pub use meters::{AccountCounts, AccountMeters, RateUnit, Rates, Spending};
 pub use object_ownership::{InvalidObjectOwnership, ObjectOwnership};
 pub use onefold_authz::s3::{PolicyError, check_key_policy};
 pub use onefold_tls::StallGuard;

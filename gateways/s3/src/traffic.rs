@@ -1,5 +1,6 @@
 //! What a gateway counts. Recording is a few relaxed additions, and one short lock for the bucket.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use onefold_types::{DurationCounts, DurationHistogram};
 
 use crate::admission::AdmissionMetrics;
 use crate::busiest::BucketTraffic;
+use crate::meters::AccountMeters;
 
 /// The operations that have a histogram of their own, sorted: those on objects' data and names, and
 /// on buckets as a whole. The list is fixed, so that no client can add a time series.
@@ -55,6 +57,8 @@ pub struct Traffic {
     pub buckets: BucketTraffic,
     /// What accounts hold of the port, and wait for.
     pub admission: AdmissionMetrics,
+    /// What each account asks for, and its rates.
+    pub accounts: Arc<AccountMeters>,
 }
 
 impl Traffic {

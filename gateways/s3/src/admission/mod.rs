@@ -18,6 +18,7 @@ mod metrics;
 mod share;
 mod ticket;
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
@@ -26,6 +27,7 @@ use onefold_types::DurationHistogram;
 use parking_lot::Mutex;
 
 use crate::acl::Account;
+use crate::meters::AccountMeters;
 
 pub(crate) use memory::guarded;
 pub use metrics::{AdmissionMetrics, PoolMetrics};
@@ -69,6 +71,8 @@ pub(crate) struct Limits {
     pub(crate) processors: usize,
     pub(crate) admission_wait: Duration,
     pub(crate) continuation_wait: Duration,
+    /// Those of `traffic`.
+    pub(crate) meters: Arc<AccountMeters>,
 }
 
 /// What there is to share.
@@ -162,6 +166,7 @@ pub(crate) struct Admission {
     later_wait: Duration,
     /// New downloads of a tenant read ahead only within so much memory.
     new_read_ahead_bytes_max: usize,
+    meters: Arc<AccountMeters>,
 }
 
 /// The windows, and the width that the pools have been told.
@@ -191,6 +196,7 @@ impl Admission {
             first_wait: limits.admission_wait,
             later_wait: limits.continuation_wait,
             new_read_ahead_bytes_max: limits.body_bytes_max / 4,
+            meters: Arc::clone(&limits.meters),
         }
     }
 

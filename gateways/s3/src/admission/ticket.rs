@@ -16,6 +16,7 @@ use super::memory::{BodyMemory, guarded};
 use super::share::Share;
 use super::{Admission, Permit, PoolKind, TRANSFER_BYTES, Tenant};
 use crate::acl::Account;
+use crate::meters::Meter;
 
 /// A request with longer bodies says nothing about delays, and a longer document is charged until it is sent.
 const SMALL_BYTES_MAX: u64 = 64 << 10;
@@ -97,6 +98,8 @@ struct Inner {
     claim_bytes: usize,
     /// Set once the sender is known.
     share: OnceLock<Share>,
+    /// Set once the request is known to be within its account's rates.
+    meter: OnceLock<Arc<Meter>>,
     received_bytes: AtomicU64,
     memory: BodyMemory,
     state: Mutex<State>,
@@ -131,6 +134,7 @@ impl Ticket {
             connection,
             claim_bytes: usize::try_from(claim_bytes).unwrap_or(usize::MAX),
             share: OnceLock::new(),
+            meter: OnceLock::new(),
             received_bytes: AtomicU64::new(0),
             memory: BodyMemory::default(),
             state: Mutex::default(),
@@ -147,7 +151,7 @@ impl Ticket {
     }
 
     /// Lets the request in, for the account whose signature has been verified, or (`None`) for nobody's. Later
-    /// calls only [`resume`](Self::resume) it. An account's limits on rates would be checked here.
+    /// calls only [`resume`](Self::resume) it.
     ///
     /// # Errors
     /// `SlowDown`.
@@ -157,6 +161,12 @@ impl Ticket {
         }
         let tenant = account.cloned().map_or(Tenant::Anonymous, Tenant::Account);
         let admission = Arc::clone(&self.0.connection.admission);
+        if let Some(meter) = account.and_then(|account| admission.meters.of(account)) {
+            meter.admit()?;
+            // The fields of a form come before its signature.
+            meter.count_received(self.received_bytes());
+            self.0.meter.get_or_init(|| meter);
+        }
         let share = self.0.share.get_or_init(|| Share { admission, tenant });
         self.0.connection.count_for(share)?;
         self.occupy(share, share.admission.first_wait).await
@@ -267,9 +277,15 @@ impl Ticket {
         self.0.received_bytes.load(Ordering::Relaxed)
     }
 
-    /// Counts bytes of the body, with their framing.
-    pub(crate) fn count_received(&self, bytes: u64) {
+    /// Counts bytes of the body, with their framing. Answers how long the account's rate holds up the next ones.
+    pub(crate) fn count_received(&self, bytes: u64) -> Duration {
         self.0.received_bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.0.meter.get().map_or(Duration::ZERO, |meter| meter.count_received(bytes))
+    }
+
+    /// What counts the bytes of its answer.
+    pub(crate) fn meter(&self) -> Option<Arc<Meter>> {
+        self.0.meter.get().cloned()
     }
 
     /// Charges bytes of the body that have arrived. If this answers a wait, they go on only after it.

@@ -18,6 +18,7 @@ use super::framing::Framing;
 use super::{Fault, FaultCell};
 use crate::admission::Ticket;
 use crate::config::Config;
+use crate::meters::RatePause;
 use crate::traffic::Traffic;
 
 /// How much of a refused body is still read, so that the client gets to see the answer: a
@@ -38,6 +39,7 @@ pub(crate) struct RequestBody {
     ticket: Ticket,
     /// The wait for memory, if those frames could not be charged at once.
     charging: Option<BoxFuture<'static, S3Result<()>>>,
+    rate_pause: RatePause,
     traffic: Arc<Traffic>,
     idle_timer: IdleTimer,
     /// The client sends nothing before it has seen that we read.
@@ -62,6 +64,7 @@ impl RequestBody {
             ready: VecDeque::new(),
             ticket,
             charging: None,
+            rate_pause: RatePause::default(),
             traffic: Arc::clone(&config.traffic),
             idle_timer: IdleTimer::new(config),
             expects_continue,
@@ -77,7 +80,7 @@ impl RequestBody {
     }
 
     fn accept(&mut self, bytes: Bytes) -> Result<(), Fault> {
-        self.ticket.count_received(bytes.len() as u64);
+        self.rate_pause.begin(self.ticket.count_received(bytes.len() as u64));
         self.traffic.received_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
         if let Some(checks) = &mut self.checks {
             checks.update(&bytes);
@@ -121,6 +124,10 @@ impl Body for RequestBody {
             }
             if let Some(bytes) = self.ready.pop_front() {
                 return Poll::Ready(Some(Ok(Frame::data(bytes))));
+            }
+            if !self.is_end_stream() && self.rate_pause.poll_over(context).is_pending() {
+                self.ticket.pause();
+                return Poll::Pending;
             }
             let Some(inner) = &mut self.inner else { return Poll::Ready(None) };
             let frame = match Pin::new(inner).poll_frame(context) {

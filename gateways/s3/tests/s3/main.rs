@@ -22,6 +22,7 @@ mod multipart;
 mod objects;
 mod policies;
 mod proxies;
+mod rates;
 mod relaxed;
 mod relay;
 mod server;
