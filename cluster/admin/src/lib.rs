@@ -7,6 +7,7 @@
 //! Internal to Onefold: this crate has no stable API.
 
 mod access;
+mod accounts;
 mod backups;
 mod buckets;
 mod cluster;
@@ -32,6 +33,10 @@ pub use access::{
     AddUser, ChangeRights, Claim, Claimant, CreateUserKey, Holder, HolderInfo, InviteNode,
     ListRights, ListUsers, Redeem, RemoveGroup, RemoveUser, RightsChange, TOKEN_LIFETIME_MAX, User,
     redeem,
+};
+pub use accounts::{
+    AccountLimit, AccountLimitChanges, AccountLimits, AccountQuota, AccountUsage, GetAccountUsage,
+    SetAccountLimits, UsageByAccount,
 };
 pub use backups::{
     BackupFailure, BackupPlan, BackupSchedule, BackupSuccess, BackupTarget, GetBackupSchedule,

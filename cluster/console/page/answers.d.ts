@@ -273,6 +273,17 @@ interface BucketLoad {
   received_bytes_per_second: number;
   sent_bytes_per_second: number;
 }
+interface AccountUsage {
+  name: string;
+  buckets: number;
+  objects: number;
+  bytes: number;
+  requests: number;
+  refused_requests: number;
+  received_bytes: number;
+  sent_bytes: number;
+  limits: Record<"requests_per_second" | "bytes_per_second" | "bytes" | "objects", number | null>;
+}
 interface ClusterEvent {
   time: number;
   kind: string;
@@ -327,6 +338,7 @@ interface Calls {
   "call/node.remove": [{ node: number; force: boolean }, null];
   "call/node.invite": [Duration, string];
   "call/node.scrub_files": [null, unknown];
+  "call/s3.account_usage": [null, { accounts: AccountUsage[]; unreachable_nodes: number[] }];
   "call/files.buckets": [null, Bucket[]];
   "call/files.totals": [string, Totals];
   "call/keyspace.list": [null, Keyspace[]];

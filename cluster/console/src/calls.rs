@@ -92,6 +92,10 @@ impl Calls {
                 let state = answer.decode().map_err(Refusal::unavailable)?;
                 json(&state.with_warnings_as_counters())
             }
+            GetAccountUsage::NAME => {
+                let answer = self.ask::<GetAccountUsage>(&()).await?;
+                json(&answer.decode().map_err(Refusal::unavailable)?)
+            }
             "files.buckets" => json(&files.list_buckets().await.map_err(Refusal::unavailable)?),
             "files.totals" => {
                 let path: FilePath = parse::<String>(body)?.parse().map_err(Refusal::invalid)?;

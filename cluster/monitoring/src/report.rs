@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use onefold_accounts::Accounts;
 use onefold_admin::{
     ClusterEvent, ClusterReport, Delays, GetClusterReport, GetMemberReport, MemberReport, NodeInfo,
     ReportParts, ServiceInfo, WorkerState,
@@ -55,6 +56,8 @@ pub struct Reporter {
     pub slow: Arc<SlowWatch>,
     /// The busiest buckets.
     pub buckets: Arc<Buckets>,
+    /// The quotas of accounts.
+    pub accounts: Arc<Accounts>,
     /// What callers may share.
     pub recent: RecentReports,
 }
@@ -84,13 +87,16 @@ impl Reporter {
         let mut report = ClusterReport::default();
         let mut mounts = None;
         let mut busiest_buckets = None;
+        let mut account_quotas = None;
         tokio::join!(
             fill(true, &mut report, self.shared_report(parts.without_restricted())),
             fill(parts.mounts, &mut mounts, in_time(self.local.files.mounts())),
             fill(parts.busiest_buckets, &mut busiest_buckets, some(self.buckets.busiest())),
+            fill(parts.account_quotas, &mut account_quotas, in_time(self.accounts.quotas())),
         );
         report.mounts = mounts;
         report.busiest_buckets = busiest_buckets;
+        report.account_quotas = account_quotas.unwrap_or_default();
         report
     }
 

@@ -11,6 +11,7 @@
 #[macro_use]
 mod terminal;
 
+mod accounts;
 mod backup;
 mod bench;
 mod console;

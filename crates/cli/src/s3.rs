@@ -5,11 +5,12 @@ use std::path::PathBuf;
 
 use anyhow::bail;
 use clap::Subcommand;
-use onefold_admin::{Holder, NewAccountKey, NewS3Key, S3Account, S3KeyName};
+use onefold_admin::{Holder, NewAccountKey, NewS3Key, S3KeyName};
 use onefold_client::{Client, ClientError, RemoteCode};
 use serde::Serialize;
 use serde_json::json;
 
+use crate::accounts::{self, AccountCommand};
 use crate::output::{Format, print_json, print_outcome, print_rows};
 use crate::security::users::read_policy;
 
@@ -29,13 +30,6 @@ pub enum S3Command {
         #[arg(value_parser = ["BucketOwnerEnforced", "BucketOwnerPreferred", "ObjectWriter"])]
         ownership: Option<String>,
     },
-}
-
-/// What can be done with accounts.
-#[derive(Subcommand)]
-pub enum AccountCommand {
-    /// List the accounts with their canonical user ids and access keys.
-    List,
 }
 
 /// What can be done with access keys.
@@ -99,14 +93,7 @@ pub async fn run(command: S3Command, client: &Client, format: Format) -> anyhow:
             }
             return Ok(());
         }
-        S3Command::Account(AccountCommand::List) => {
-            let accounts = client.s3_accounts().await?;
-            let head = ["account", "canonical id", "access keys"];
-            return print_rows(format, &head, &accounts, |account| {
-                let S3Account { name, canonical_id, access_keys } = account.clone();
-                vec![name, canonical_id, access_keys.join(" ")]
-            });
-        }
+        S3Command::Account(command) => return accounts::run(command, client, format).await,
     };
     match command {
         KeyCommand::Create {

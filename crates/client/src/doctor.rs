@@ -2,11 +2,10 @@
 
 use onefold_admin::doctor::{GetSupportBundle, SupportBundle};
 use onefold_admin::{ClusterReport, GetClusterReport, ReportParts};
-use onefold_transport::Method;
 use onefold_types::NodeId;
 use onefold_types::tagged::Tagged;
 
-use crate::{CallError, Client, ClientError};
+use crate::{Client, ClientError};
 
 impl Client {
     /// How the cluster and its nodes are, as the first node gathers it that answers. It needs no majority.
@@ -27,15 +26,7 @@ impl Client {
     /// When no node answers, or that node runs 0.3.0 or earlier.
     pub async fn report(&self, parts: ReportParts) -> Result<ClusterReport, ClientError> {
         let request = Tagged::new(&parts);
-        let answer = self.ask::<GetClusterReport>(&request).await?;
-        answer.decode().map_err(|error| {
-            ClientError::Call(CallError::Protocol {
-                address: "the cluster".to_owned(),
-                method: GetClusterReport::NAME,
-                reason: error.to_string(),
-                unsent: false,
-            })
-        })
+        self.ask_tagged::<GetClusterReport, _>(&request).await
     }
 
     /// A node's settings, metrics and recent log, without secrets.

@@ -27,6 +27,7 @@
 //! Retries are safe: what a client repeats travels with a session and a sequence number and is
 //! executed once.
 
+mod accounts;
 mod compat;
 mod disks;
 mod doctor;
@@ -54,6 +55,7 @@ use onefold_kv::{Kv, RemoteKv};
 use onefold_mapreduce::{MapReduce, RemoteMapReduce};
 use onefold_tls::{Connector, Keys, Protocol};
 use onefold_transport::{AnyNode, Attempts, Class, Identity, Method, Persistence};
+use onefold_types::tagged::{Record, Tagged};
 use onefold_types::{ClusterId, GroupId, NodeId, Timestamp};
 
 pub use bytes::Bytes;
@@ -502,6 +504,23 @@ impl Client {
     /// Asks one node after the other. Everything asked this way can be asked twice.
     async fn ask<M: Method>(&self, request: &M::Request) -> Result<M::Response, ClientError> {
         self.ask_with::<M>(request, Bytes::new(), ADMIN_TIMEOUT).await
+    }
+
+    /// [`Self::ask`] for a response with tagged fields.
+    async fn ask_tagged<M, T>(&self, request: &M::Request) -> Result<T, ClientError>
+    where
+        M: Method<Response = Tagged<T>>,
+        T: Record,
+    {
+        let answer = self.ask::<M>(request).await?;
+        answer.decode().map_err(|error| {
+            ClientError::Call(CallError::Protocol {
+                address: "the cluster".to_owned(),
+                method: M::NAME,
+                reason: error.to_string(),
+                unsent: false,
+            })
+        })
     }
 
     async fn ask_with<M: Method>(

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use onefold_accounts::Accounts;
 use onefold_backup::scheduler::Scheduler;
 use onefold_disaster::{Fence, Reviver};
 use onefold_etcd::{Capacity, Options as EtcdOptions};
@@ -61,6 +62,7 @@ pub(crate) struct MonitoringParts {
     pub(crate) reporter: Arc<Reporter>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) sampler: Arc<Sampler>,
+    pub(crate) accounts: Arc<Accounts>,
 }
 
 /// What a process has before it joins its cluster.
@@ -158,6 +160,7 @@ impl Parts {
 
         status::register(&monitoring.local, &mut router);
         onefold_monitoring::disks::register(&monitoring.local, &mut router);
+        monitoring.accounts.register(self.access.for_s3(), &mut router);
         monitoring.space.register(&mut router);
         monitoring.slow.register(&mut router);
         monitoring.reporter.buckets.register(&mut router);
@@ -223,6 +226,8 @@ fn monitoring(
         inbound: inbound.clone(),
         history: Default::default(),
     });
+    let meters = sampler.s3.accounts.clone();
+    let accounts = Arc::new(Accounts::new(local.member.clone(), local.files.clone(), meters));
     let space = Arc::new(Space::new(local.clone()));
     let slow = Arc::new(SlowWatch::new(local.clone()));
     let reporter = Arc::new(Reporter {
@@ -233,6 +238,7 @@ fn monitoring(
         space: space.clone(),
         slow: slow.clone(),
         buckets: Arc::new(Buckets::new(local.member.clone(), sampler.s3.clone())),
+        accounts: accounts.clone(),
         recent: Default::default(),
     });
     let metrics = Arc::new(Metrics {
@@ -245,9 +251,10 @@ fn monitoring(
         standby: standby.clone(),
         certificate_expiry,
         s3: sampler.s3.clone(),
+        accounts: accounts.clone(),
         inbound,
     });
-    MonitoringParts { local, details, doctor, space, slow, reporter, metrics, sampler }
+    MonitoringParts { local, details, doctor, space, slow, reporter, metrics, sampler, accounts }
 }
 
 fn etcd_frontend(

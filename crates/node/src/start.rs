@@ -119,6 +119,16 @@ pub(crate) fn workers(
         fence.run(&worker).await
     });
 
+    tasks.worker("limit-watch", &monitoring.accounts, async |accounts, worker| {
+        accounts.follow_limits(&worker).await
+    });
+    tasks.worker("rate-sharing", &monitoring.accounts, async |accounts, _| {
+        accounts.share_rates().await
+    });
+    tasks.worker("quota-count", &monitoring.accounts, async |accounts, worker| {
+        accounts.count_quotas(&worker).await
+    });
+
     tasks.worker("owner-check", &monitoring.details, async |details, worker| {
         details.watch_owners(&worker).await
     });

@@ -7,6 +7,7 @@
 //!
 //! Nodes gather; nothing here reads a clock, disk or socket. `docs/doctor.md` lists the bounds.
 
+mod accounts;
 mod backups;
 mod cluster;
 mod compat;
@@ -69,6 +70,7 @@ pub fn judge_report(report: &ClusterReport) -> Vec<Finding> {
     findings.extend(redundancy::judge(report));
     findings.extend(time::judge(report));
     findings.extend(report.mounts.iter().flat_map(judge_mounts));
+    findings.extend(report.account_quotas.iter().filter_map(accounts::judge));
     findings.extend(report.standby_lags.iter().filter_map(standbys::judge));
     findings.sort_by_key(|finding| (Reverse(finding.severity), finding.check));
     findings

@@ -26,9 +26,9 @@ use serde::{Deserialize, Serialize};
 use crate::health::{Health, Visitor};
 use crate::status::leaders;
 use crate::{
-    BackupSchedule, BucketLoad, ClusterEvent, Delays, ForcedCluster, FullNodes, NodeInfo,
-    NodeStatus, Ownerless, PlacementStatus, ServiceInfo, SlowPart, StatusScope, WorkerStatus,
-    group_name,
+    AccountQuota, BackupSchedule, BucketLoad, ClusterEvent, Delays, ForcedCluster, FullNodes,
+    NodeInfo, NodeStatus, Ownerless, PlacementStatus, ServiceInfo, SlowPart, StatusScope,
+    WorkerStatus, group_name,
 };
 
 methods! {
@@ -66,6 +66,8 @@ pub struct ReportParts {
     pub mounts: bool,
     /// The buckets with the most S3 traffic. Left out for a user who may not read all buckets.
     pub busiest_buckets: bool,
+    /// How full the quotas of accounts are. Left out for a user who may not read all buckets.
+    pub account_quotas: bool,
     /// Whether a report will do that was gathered for another caller: up to 100 ms ago for each node, and at most 30 s.
     pub may_be_recent: bool,
 }
@@ -84,6 +86,7 @@ impl ReportParts {
             services: true,
             delays: true,
             mounts: true,
+            account_quotas: true,
             ..Self::default()
         }
     }
@@ -99,7 +102,7 @@ impl ReportParts {
     /// These without the parts that only a user gets who may read all buckets.
     #[must_use]
     pub fn without_restricted(self) -> Self {
-        Self { mounts: false, busiest_buckets: false, ..self }
+        Self { mounts: false, busiest_buckets: false, account_quotas: false, ..self }
     }
 
     /// How much a node's status says of the keyspaces.
@@ -165,6 +168,8 @@ pub struct ClusterReport {
     pub mounts: Option<Mounts>,
     /// The busiest buckets, the busiest first. Part `busiest_buckets`.
     pub busiest_buckets: Option<Vec<BucketLoad>>,
+    /// The accounts that have a quota, by name. Part `account_quotas`.
+    pub account_quotas: Vec<AccountQuota>,
 
     /// What only the machine knows on which somebody asks. No node fills it in.
     pub visitor: Option<Visitor>,

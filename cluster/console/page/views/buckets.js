@@ -1,6 +1,6 @@
-// The buckets.
+// The buckets, and what their accounts use.
 
-import { call, ifMay } from "../lib/api.js";
+import { call, ifMay, isAdmin } from "../lib/api.js";
 import { ask, input } from "../lib/dialog.js";
 import { fill, href } from "../lib/dom.js";
 import { bytes, moment, whole } from "../lib/format.js";
@@ -27,6 +27,49 @@ function create() {
       await s3("PUT", { bucket: value("name") });
       location.hash = href("folder", { bucket: value("name") });
     },
+  );
+}
+
+/** @param {AccountUsage} account */
+function rates({ limits }) {
+  const all = [];
+  if (limits.requests_per_second !== null) all.push(`${whole(limits.requests_per_second)} requests/s`);
+  if (limits.bytes_per_second !== null) all.push(`${bytes(limits.bytes_per_second)}/s`);
+  return all.join(", ") || muted("–");
+}
+
+/**
+ * @param {number} used
+ * @param {number | null} quota
+ * @param {(number: number) => string} format
+ */
+const ofQuota = (used, quota, format) => [format(used), quota !== null && muted(` of ${format(quota)}`)];
+
+/**
+ * Nothing where there is only one account without limits, or before an upgrade is finished.
+ * @param {AbortSignal} signal
+ */
+async function accounts(signal) {
+  const usage = await call("call/s3.account_usage", null, signal).catch(() => null);
+  const all = usage?.accounts ?? [];
+  const hasLimits = all.some((account) => Object.values(account.limits).some((limit) => limit !== null));
+  if (all.length < 2 && !hasLimits) return null;
+  return card(
+    "Accounts",
+    table(
+      [
+        ["Account", (account) => account.name],
+        ["Buckets", (account) => whole(account.buckets), "number"],
+        ["Objects", (account) => ofQuota(account.objects, account.limits.objects, whole), "number"],
+        ["Size", (account) => ofQuota(account.bytes, account.limits.bytes, bytes), "number"],
+        ["Requests", (account) => whole(account.requests), "number"],
+        ["Refused", (account) => whole(account.refused_requests), "number"],
+        ["Received", (account) => bytes(account.received_bytes), "number"],
+        ["Sent", (account) => bytes(account.sent_bytes), "number"],
+        ["Rate limits", rates, "wide"],
+      ],
+      all,
+    ),
   );
 }
 
@@ -62,9 +105,11 @@ export function showBuckets(place) {
       ),
     ),
   );
+  const readsAll = isAdmin(place.me) || place.me.role === "reader";
   fill(
     place.root,
     heading("Files", [], ifMay({ files: ["CreateBucket", "", null] }, button("New bucket", create, "primary"))),
     content.element,
+    readsAll && live(place.signal, 30, () => accounts(place.signal)).element,
   );
 }

@@ -3,6 +3,7 @@
 //! A name ends in its unit; only counters end in `_total`. Released names, types and labels never
 //! change. `docs/metrics.md` lists them all, and a test keeps that list true.
 
+mod accounts;
 mod backup;
 mod delays;
 mod disks;
@@ -25,6 +26,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use onefold_accounts::{AccountMetrics, Accounts};
 use onefold_admin::doctor::Disk;
 use onefold_admin::{
     BackupSchedule, KeyspaceUsage, Ownerless, PlacementStatus, ServiceReport, SlowPart,
@@ -69,6 +71,8 @@ pub struct Metrics {
     pub certificate_expiry: CertificateExpiry,
     /// Its S3 requests.
     pub s3: Arc<Traffic>,
+    /// What accounts use, and may use.
+    pub accounts: Arc<Accounts>,
     /// Its peer port.
     pub inbound: Arc<TransportStatus>,
 }
@@ -113,6 +117,7 @@ impl Metrics {
             mounts: files.mount_metrics(),
             file_durations: files.durations(),
             s3: Arc::clone(&self.s3),
+            accounts: self.accounts.metrics(),
             services: services.as_ref().map(ServicesNode::running).unwrap_or_default(),
             service_durations: services
                 .as_ref()
@@ -162,6 +167,7 @@ struct Reading {
     mounts: MountMetrics,
     file_durations: FilesDurations,
     s3: Arc<Traffic>,
+    accounts: AccountMetrics,
     /// The services that this node is the primary of.
     services: Vec<(String, ServiceReport)>,
     /// The services whose port is open on this node.
@@ -221,6 +227,7 @@ fn collect(reading: &Reading) -> Scrape {
     disks::collect(scope, &reading.chunk_disks);
     delays::collect(scope, &reading.slow, &reading.probes, reading.is_rebalancing_paused);
     s3::collect(scope, &reading.s3);
+    accounts::collect(scope, &reading.accounts);
     services::collect(scope, &reading.services, reading.compilations);
     services::collect_requests(scope, &reading.service_durations);
     if let Some(schedule) = &reading.backups {

@@ -22,6 +22,19 @@ fn usage(group: GroupId) -> KeyspaceUsage {
     }
 }
 
+fn accounts_with_all_limits() -> AccountMetrics {
+    let anna = onefold_s3::Account::named("anna").unwrap();
+    let mut limits = onefold_admin::AccountLimits::default();
+    for limit in onefold_admin::AccountLimit::ALL {
+        limits.set(*limit, Some(1));
+    }
+    AccountMetrics {
+        counts: vec![(anna.clone(), Default::default())],
+        limits: vec![(anna.clone(), limits)],
+        stored: vec![(anna, Default::default())],
+    }
+}
+
 /// A node on which every number exists.
 fn reading() -> Reading {
     let progress = MemberProgress {
@@ -93,6 +106,7 @@ fn reading() -> Reading {
         services: vec![("bank".to_owned(), ServiceReport::default())],
 file_durations: FilesDurations::default(),
 s3: Arc::default(),
+        accounts: accounts_with_all_limits(),
 service_durations: vec![("bank".to_owned(), DurationCounts::default())],
         compilations: 1,
         backups: Some(BackupSchedule::default()),
@@ -144,6 +158,12 @@ fn the_name_of_a_service_is_escaped() {
     let page = render(&Reading { services, ..reading() });
     let line = r#"onefold_service_events{node="1",service="a\"b\\c\n"} 0"#;
     assert!(page.lines().any(|found| found == line), "{page}");
+}
+
+#[test]
+fn the_name_of_an_account_is_not_shown() {
+    let page = render(&reading());
+    assert!(page.contains("onefold_account_quota_bytes{") && !page.contains("anna"), "{page}");
 }
 
 /// Name, type and help of each family.

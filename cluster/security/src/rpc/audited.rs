@@ -90,6 +90,7 @@ pub(super) fn describe(control: &AccessControl, call: &PendingCall) -> Option<Au
         CreateUserKey((user, new)) => (user, new.access_key),
         RemoveS3Key(access_key) => access_key,
         SetObjectOwnership(name) => name?,
+        SetAccountLimits((account, changes)) => (!changes.is_empty()).then_some((account, changes))?,
         Call((request, _)) => is_about_bucket(&request).then_some(request)?,
         SubmitMethod(job) => (job.spec.name, job.spec.output),
         SubmitJobMethod(submission) => submission.decode().map(|sent| (sent.job.name, sent.job.output)).ok()?,

@@ -1,7 +1,8 @@
 //! Calls on the cluster as a whole. The declared action decides whether they are made.
 
 use onefold_admin::{
-    GetBusiestBuckets, GetClusterReport, OpenConsole, ReportParts, SetBackupSchedule,
+    GetAccountUsage, GetBusiestBuckets, GetClusterReport, OpenConsole, ReportParts,
+    SetBackupSchedule,
 };
 use onefold_authz::{Action, Resource};
 use onefold_files::methods::ListMounts;
@@ -20,6 +21,9 @@ impl UserCall<'_> {
 
     pub(super) async fn on_cluster(&self, mut call: PendingCall) -> Answer {
         self.require_on(Resource::Cluster)?;
+        if call.method == GetAccountUsage::ID {
+            self.require(Action::Read, Resource::AllBuckets)?;
+        }
         // Not a denial, which would be audited: `onefold status` and the console ask these for every operator.
         if call.method == GetClusterReport::ID && !self.reads_all_buckets() {
             let asked = ReportParts::of_request(&call.request::<GetClusterReport>()?)?;

@@ -3,6 +3,7 @@
 // Nothing of a test can be reached from outside it.
 #![allow(unreachable_pub)]
 
+mod account_limits;
 mod aws;
 mod backups;
 mod bad_input;

@@ -1,0 +1,87 @@
+//! The limits of S3 accounts over a whole cluster, and what the accounts use.
+//!
+//! ```text
+//! limits   the records in the system keyspace, and this node's copy of them
+//! rates    takes what this node has spent of a rate to the node that divides it
+//! quotas   has the groups of the namespace told what an account holds in the others
+//! usage    what each account stores and has asked for
+//! ```
+//!
+//! The S3 gateway refuses what is beyond a rate, and the namespace what is beyond a quota. No request ever waits for
+//! this crate, and it sends nothing while no account with a limit is active.
+//! `docs/decisions/0077-limits-of-accounts.md` has the reasons.
+//!
+//! Internal to Onefold: this crate has no stable API.
+
+mod limits;
+mod quotas;
+mod rates;
+mod usage;
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use onefold_admin::{GetAccountUsage, SetAccountLimits};
+use onefold_files::LocalFiles;
+use onefold_membership::Membership;
+use onefold_s3::{AccessKeys, AccountMeters};
+use onefold_transport::{RemoteCode, RemoteError, Router};
+use onefold_types::tagged::Tagged;
+use tokio::sync::watch;
+
+pub use usage::AccountMetrics;
+
+/// The accounts of a cluster, as one node limits and counts them.
+pub struct Accounts {
+    member: Arc<Membership>,
+    files: LocalFiles,
+    meters: Arc<AccountMeters>,
+    /// Nothing until they have been read.
+    limits: watch::Sender<Option<Arc<limits::Limits>>>,
+    /// The rates that this node divides.
+    divided: rates::DividedRates,
+    /// Whether the leader of another group has asked for a round over the ledgers.
+    is_round_wanted: AtomicBool,
+}
+
+impl Accounts {
+    /// `meters` are those of this node's S3 gateway.
+    pub fn new(member: Arc<Membership>, files: LocalFiles, meters: Arc<AccountMeters>) -> Self {
+        Self {
+            member,
+            files,
+            meters,
+            limits: watch::Sender::new(None),
+            divided: rates::DividedRates::new(),
+            is_round_wanted: AtomicBool::new(false),
+        }
+    }
+
+    /// Enters the methods into the node's router. `keys` says which accounts there are.
+    pub fn register(self: &Arc<Self>, keys: Arc<dyn AccessKeys>, router: &mut Router) {
+        let service = Service { accounts: self.clone(), keys };
+        router.answer(SetAccountLimits, &service, async |service, (name, changes)| {
+            let limits = service.accounts.change_limits(&*service.keys, &name, changes).await?;
+            Ok(Tagged::new(&limits))
+        });
+        router.answer(GetAccountUsage, &service, async |service, ()| {
+            let usage = service.accounts.usage(&*service.keys).await?;
+            Ok(Tagged::new(&usage))
+        });
+        quotas::register(self, router);
+        rates::register(self, router);
+        usage::register(self, router);
+    }
+}
+
+/// What the calls of users need.
+#[derive(Clone)]
+struct Service {
+    accounts: Arc<Accounts>,
+    keys: Arc<dyn AccessKeys>,
+}
+
+fn unavailable(error: impl Display) -> RemoteError {
+    RemoteError::new(RemoteCode::Unavailable, error.to_string())
+}

@@ -1,0 +1,211 @@
+//! The limits as the system keyspace has them, and this node's copy.
+//!
+//! Each limit is a key of its own, `s3/limits/ACCOUNT/LIMIT`, whose value is a decimal number. So two changes of
+//! different limits never undo each other. Images carry all that is below `s3/`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use onefold_admin::{AccountLimit, AccountLimitChanges, AccountLimits};
+use onefold_files::Quota;
+use onefold_kv::{
+    DeleteRangeRequest, Kv, KvError, Operation, PutRequest, RangeRequest, TxnRequest, WatchRequest,
+};
+use onefold_s3::{AccessKeys, Account, RateUnit, Rates};
+use onefold_transport::{RemoteCode, RemoteError};
+use onefold_types::{Feature, Revision};
+use onefold_worker::Worker;
+
+use crate::{Accounts, unavailable};
+
+const PREFIX: &str = "s3/limits/";
+
+/// Every node has the limits of all accounts in memory, and every group of the namespace their quotas.
+pub(crate) const LIMITED_ACCOUNTS_MAX: usize = 1000;
+
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// The limits of all accounts that have any, at one revision.
+pub(crate) struct Limits {
+    revision: Revision,
+    pub(crate) by_account: BTreeMap<Account, AccountLimits>,
+    /// By the account's name.
+    pub(crate) quotas: BTreeMap<String, Quota>,
+}
+
+impl Limits {
+    fn new(revision: Revision, by_account: BTreeMap<Account, AccountLimits>) -> Self {
+        let mut quotas = BTreeMap::new();
+        for (account, limits) in &by_account {
+            if let Some(quota) = limits.quota() {
+                quotas.insert(account.name().to_owned(), quota);
+            }
+        }
+        Self { revision, by_account, quotas }
+    }
+
+    fn rates(&self) -> BTreeMap<Account, Rates> {
+        let mut all = BTreeMap::new();
+        for (account, limits) in &self.by_account {
+            let mut rates = Rates::new();
+            rates.extend(limits.requests_per_second.map(|rate| (RateUnit::Requests, rate)));
+            rates.extend(limits.bytes_per_second.map(|rate| (RateUnit::Bytes, rate)));
+            all.insert(account.clone(), rates);
+        }
+        all
+    }
+}
+
+impl Accounts {
+    /// Keeps this node's copy of the limits current. Never ends.
+    pub async fn follow_limits(&self, worker: &Worker) {
+        loop {
+            if let Err(error) = self.load_until_changed(worker).await {
+                worker.fail(&error);
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+
+    async fn load_until_changed(&self, worker: &Worker) -> Result<(), KvError> {
+        let from_revision = self.load_limits(true).await?.revision.next();
+        let request = WatchRequest { from_revision, ..WatchRequest::prefix(PREFIX) };
+        let mut watcher = self.member.system.watch(request).await?;
+        worker.recover();
+        watcher.next().await.map(drop)
+    }
+
+    /// This node's copy; nothing until it has been read.
+    pub(crate) fn known_limits(&self) -> Option<Arc<Limits>> {
+        self.limits.borrow().clone()
+    }
+
+    /// Reads the limits: from the nearest replica, or with every change that was acknowledged. They become this
+    /// node's copy, unless that is newer.
+    pub(crate) async fn load_limits(&self, serializable: bool) -> Result<Arc<Limits>, KvError> {
+        let request = RangeRequest { serializable, ..RangeRequest::prefix(PREFIX) };
+        let found = self.member.system.range(request).await?;
+        let mut by_account = BTreeMap::<Account, AccountLimits>::new();
+        for record in &found.kvs {
+            let Some((account, limit, value)) = parse(&record.key, &record.value) else {
+                let key = String::from_utf8_lossy(&record.key);
+                tracing::warn!(%key, "this limit of an account cannot be read, and does not hold");
+                continue;
+            };
+            by_account.entry(account).or_default().set(limit, Some(value));
+        }
+        let loaded = Arc::new(Limits::new(found.header.revision, by_account));
+        self.limits.send_if_modified(|known| {
+            let is_newer = known.as_ref().is_none_or(|known| known.revision < loaded.revision);
+            if is_newer {
+                self.meters.set_rates(&loaded.rates());
+                *known = Some(loaded.clone());
+            }
+            is_newer
+        });
+        Ok(loaded)
+    }
+
+    /// Changes some limits of an account, and answers all that it has then. Every group of the namespace has been
+    /// told its quota when this returns.
+    pub(crate) async fn change_limits(
+        &self,
+        keys: &dyn AccessKeys,
+        name: &str,
+        changes: AccountLimitChanges,
+    ) -> Result<AccountLimits, RemoteError> {
+        self.member.level.require(Feature::AccountLimits, "limiting an account").await?;
+        let account = Account::named(name).map_err(|error| invalid(error.to_string()))?;
+        let before = self.load_limits(false).await.map_err(unavailable)?;
+        let with_keys = keys.accounts().await.map_err(unavailable)?;
+        check(&before, &with_keys, &account, &changes)?;
+        if changes.is_empty() {
+            return Ok(before.by_account.get(&account).copied().unwrap_or_default());
+        }
+
+        self.member.system.txn(transaction(&account, changes)).await.map_err(unavailable)?;
+        let after = self.load_limits(false).await.map_err(unavailable)?;
+        if after.quotas.contains_key(name) || before.quotas.contains_key(name) {
+            // In the first round each group counts a new account, and in the second it hears of the others' counts.
+            for _ in 0..2 {
+                self.files.update_ledgers(&after.quotas).await.map_err(|error| {
+                    unavailable(format!(
+                        "the limits are stored, but the quota does not yet hold for every bucket: {error}"
+                    ))
+                })?;
+            }
+        }
+        Ok(after.by_account.get(&account).copied().unwrap_or_default())
+    }
+}
+
+fn check(
+    limits: &Limits,
+    with_keys: &[Account],
+    account: &Account,
+    changes: &AccountLimitChanges,
+) -> Result<(), RemoteError> {
+    let is_zero = |limit: AccountLimit| changes.get(&limit) == Some(&Some(0));
+    if is_zero(AccountLimit::RequestsPerSecond) || is_zero(AccountLimit::BytesPerSecond) {
+        let reason = "a rate must be at least 1; to lock an account out, remove its access keys";
+        return Err(invalid(reason.to_owned()));
+    }
+    if limits.by_account.contains_key(account) {
+        return Ok(());
+    }
+    if !with_keys.contains(account) {
+        return Err(invalid(format!(
+            "there is no account {:?}; `onefold s3 account list` shows them",
+            account.name()
+        )));
+    }
+    if limits.by_account.len() >= LIMITED_ACCOUNTS_MAX && changes.values().any(Option::is_some) {
+        return Err(invalid(format!(
+            "{LIMITED_ACCOUNTS_MAX} accounts have limits, and no more can; lift those of another one"
+        )));
+    }
+    Ok(())
+}
+
+fn transaction(account: &Account, changes: AccountLimitChanges) -> TxnRequest {
+    let mut success = Vec::new();
+    for (limit, value) in changes {
+        let key = format!("{PREFIX}{}/{}", account.name(), limit.name());
+        success.push(match value {
+            Some(value) => Operation::Put(PutRequest::new(key, value.to_string())),
+            None => Operation::DeleteRange(DeleteRangeRequest::key(key)),
+        });
+    }
+    TxnRequest { success, ..TxnRequest::default() }
+}
+
+fn parse(key: &[u8], value: &[u8]) -> Option<(Account, AccountLimit, u64)> {
+    let (account, name) = str::from_utf8(key).ok()?.strip_prefix(PREFIX)?.split_once('/')?;
+    let limit = AccountLimit::ALL.iter().find(|limit| limit.name() == name)?;
+    let value = str::from_utf8(value).ok()?.parse().ok()?;
+    Some((Account::named(account).ok()?, *limit, value))
+}
+
+fn invalid(reason: String) -> RemoteError {
+    RemoteError::new(RemoteCode::Invalid, reason)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_form_of_a_limit_stays() {
+        let anna = Account::named("anna").unwrap();
+        let stored = parse(b"s3/limits/anna/bytes_per_second", b"1024");
+        assert_eq!(stored, Some((anna, AccountLimit::BytesPerSecond, 1024)));
+        assert_eq!(parse(b"s3/limits/anna/of_a_later_release", b"1"), None);
+        assert_eq!(parse(b"s3/limits/anna/bytes", b"-1"), None);
+    }
+
+    #[test]
+    fn the_namespace_and_the_gateway_mean_the_same_first_account() {
+        assert_eq!(Account::default().name(), onefold_files::FIRST_ACCOUNT);
+    }
+}

@@ -1,0 +1,150 @@
+//! `onefold s3 account`: the accounts, their limits, and what they use.
+
+use anyhow::ensure;
+use clap::{Args, Subcommand};
+use onefold_admin::{AccountLimit, AccountLimitChanges, AccountUsage, S3Account};
+use onefold_client::Client;
+
+use crate::output::{Format, bytes, parse_bytes, print_outcome, print_rows};
+
+/// What can be done with accounts.
+#[derive(Subcommand)]
+pub enum AccountCommand {
+    /// List the accounts with their canonical user ids and access keys.
+    List,
+    /// Show or set what an account may use of the whole cluster. A limit that is not named stays as it is.
+    Limit(LimitArgs),
+    /// Show what the accounts store, and what they have asked of the S3 ports since each node started.
+    Usage {
+        /// Only this account.
+        account: Option<String>,
+    },
+}
+
+/// The limits to change.
+#[derive(Args)]
+pub struct LimitArgs {
+    /// The account.
+    account: String,
+    /// Most S3 requests in a second, or `none`.
+    #[arg(long, value_name = "NUMBER", value_parser = parse_count)]
+    requests_per_second: Option<Bound>,
+    /// Most bytes that it uploads and downloads by S3 in a second: a number, with K, M, G or T, or `none`.
+    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+    bytes_per_second: Option<Bound>,
+    /// Most bytes in all its buckets: a number, with K, M, G or T, or `none`.
+    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+    bytes: Option<Bound>,
+    /// Most objects in all its buckets, all versions counted, or `none`.
+    #[arg(long, value_name = "NUMBER", value_parser = parse_count)]
+    objects: Option<Bound>,
+    /// Lift all its limits.
+    #[arg(long, conflicts_with_all = ["requests_per_second", "bytes_per_second", "bytes", "objects"])]
+    none: bool,
+}
+
+/// The value of a flag: a number, or that there is no limit.
+#[derive(Clone, Copy)]
+struct Bound(Option<u64>);
+
+fn parse_count(text: &str) -> Result<Bound, String> {
+    if text == "none" {
+        return Ok(Bound(None));
+    }
+    let count = text.parse::<u64>().map_err(|_| "write a whole number, or none".to_owned())?;
+    Ok(Bound(Some(count)))
+}
+
+fn parse_size(text: &str) -> Result<Bound, String> {
+    if text == "none" {
+        return Ok(Bound(None));
+    }
+    Ok(Bound(Some(parse_bytes(text)?)))
+}
+
+impl LimitArgs {
+    fn changes(&self) -> AccountLimitChanges {
+        let mut changes = AccountLimitChanges::new();
+        for (limit, flag) in [
+            (AccountLimit::RequestsPerSecond, self.requests_per_second),
+            (AccountLimit::BytesPerSecond, self.bytes_per_second),
+            (AccountLimit::Bytes, self.bytes),
+            (AccountLimit::Objects, self.objects),
+        ] {
+            if let Some(Bound(value)) = flag {
+                changes.insert(limit, value);
+            } else if self.none {
+                changes.insert(limit, None);
+            }
+        }
+        changes
+    }
+}
+
+/// Runs the verb.
+pub async fn run(command: AccountCommand, client: &Client, format: Format) -> anyhow::Result<()> {
+    match command {
+        AccountCommand::List => list(client, format).await,
+        AccountCommand::Limit(arguments) => limit(&arguments, client, format).await,
+        AccountCommand::Usage { account } => usage(account.as_deref(), client, format).await,
+    }
+}
+
+async fn list(client: &Client, format: Format) -> anyhow::Result<()> {
+    let accounts = client.s3_accounts().await?;
+    let head = ["account", "canonical id", "access keys"];
+    print_rows(format, &head, &accounts, |account| {
+        let S3Account { name, canonical_id, access_keys } = account.clone();
+        vec![name, canonical_id, access_keys.join(" ")]
+    })
+}
+
+async fn limit(arguments: &LimitArgs, client: &Client, format: Format) -> anyhow::Result<()> {
+    let limits = client.limit_account(&arguments.account, arguments.changes()).await?;
+    let line = |what: &str, limit: Option<String>| {
+        format!("{what:<17}  {}", limit.as_deref().unwrap_or("no limit"))
+    };
+    let lines = [
+        line("requests a second", limits.requests_per_second.map(count)),
+        line("bytes a second", limits.bytes_per_second.map(bytes)),
+        line("bytes", limits.bytes.map(bytes)),
+        line("objects", limits.objects.map(count)),
+    ];
+    print_outcome(format, &limits, &lines.join("\n"))
+}
+
+async fn usage(only: Option<&str>, client: &Client, format: Format) -> anyhow::Result<()> {
+    let mut usage = client.account_usage().await?;
+    if let Some(name) = only {
+        usage.accounts.retain(|account| account.name == name);
+        ensure!(
+            !usage.accounts.is_empty(),
+            "there is no account {name:?}; `onefold s3 account list` shows them"
+        );
+    }
+    for node in &usage.unreachable_nodes {
+        eprintln!(
+            "warning: node {node} does not answer, so the requests that it served are missing"
+        );
+    }
+    let head = ["account", "buckets", "objects", "size", "requests", "refused", "received", "sent"];
+    print_rows(format, &head, &usage.accounts, usage_row)
+}
+
+fn usage_row(usage: &AccountUsage) -> Vec<String> {
+    let of = |quota: Option<String>| quota.map_or_else(String::new, |quota| format!(" of {quota}"));
+    vec![
+        usage.name.clone(),
+        count(usage.buckets),
+        format!("{}{}", usage.objects, of(usage.limits.objects.map(count))),
+        format!("{}{}", bytes(usage.bytes), of(usage.limits.bytes.map(bytes))),
+        count(usage.requests),
+        count(usage.refused_requests),
+        bytes(usage.received_bytes),
+        bytes(usage.sent_bytes),
+    ]
+}
+
+fn count(number: u64) -> String {
+    number.to_string()
+}
