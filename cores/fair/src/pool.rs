@@ -183,7 +183,7 @@ mod tests {
     }
 
     fn pool(capacity: usize) -> FairPool<char> {
-        FairPool::new(Bounds { capacity, held_per_free: usize::MAX, waiters_max: 2 })
+        FairPool::new(Bounds { capacity, held_per_free: usize::MAX, kept: 0, waiters_max: 2 })
     }
 
     #[test]

@@ -4,6 +4,9 @@ use alloc::collections::BTreeMap;
 
 use thiserror::Error;
 
+/// [`Bounds::kept`] is enough for so many tenants.
+const GUARANTEED_TENANTS: usize = 12;
+
 /// The size of a resource, in a unit of the caller's choice.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
@@ -12,6 +15,9 @@ pub struct Bounds {
     /// A tenant gets more only while it holds at most so many times what then stays free: with 3, one alone
     /// gets three quarters. Above `capacity`, nothing is kept free. Never 0.
     pub held_per_free: usize,
+    /// So much is only for tenants that hold nothing, or stay within a twelfth of it. Without it, what is free
+    /// shrinks by the same factor with each greedy tenant.
+    pub kept: usize,
     /// Most waiters of one tenant.
     pub waiters_max: usize,
 }
@@ -66,7 +72,7 @@ impl Load {
 /// - The tenant that holds least goes first, and those that hold the same take turns. One whose next waiter
 ///   does not fit holds up no other tenant.
 /// - Nothing is ever taken back. So each tenant leaves a part free for those who come later
-///   ([`Bounds::held_per_free`]); one that holds nothing may take all that is free.
+///   ([`Bounds::held_per_free`], [`Bounds::kept`]); one that holds nothing may take all that is free.
 ///
 /// After each change the caller takes all that [`grant`](Self::grant) has. Only tenants that hold something or
 /// wait take memory, and a grant looks at each of them.
@@ -232,7 +238,10 @@ impl<K: Clone + Ord> FairQueue<K> {
     fn fits(&self, own: usize, amount: usize) -> bool {
         let free = self.bounds.capacity - self.held;
         let Some(left_free) = free.checked_sub(amount) else { return false };
-        own < self.ceiling && left_free >= own / self.bounds.held_per_free
+        let Bounds { held_per_free, kept, .. } = self.bounds;
+        let is_guaranteed = own == 0 || own + amount <= kept / GUARANTEED_TENANTS;
+        let must_stay_free = if is_guaranteed { 0 } else { kept.max(own / held_per_free) };
+        own < self.ceiling && left_free >= must_stay_free
     }
 
     fn forget_if_idle(&mut self, tenant: &K) {

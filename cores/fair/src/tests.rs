@@ -7,7 +7,7 @@ use super::{Bounds, FairQueue, Load, QueueFull, Usage, WaiterId};
 const TENANTS: usize = 5;
 
 fn queue(capacity: usize, held_per_free: usize) -> FairQueue<usize> {
-    FairQueue::new(Bounds { capacity, held_per_free, waiters_max: 1000 })
+    FairQueue::new(Bounds { capacity, held_per_free, kept: 0, waiters_max: 1000 })
 }
 
 /// Takes one unit after the other, and answers how many it got.
@@ -26,6 +26,15 @@ fn each_tenant_leaves_room_for_the_next() {
     assert_eq!(taken, [384, 96, 24]);
     assert!(queue.try_take(&3, 8), "one that holds nothing may take all that is free");
     assert!(!queue.try_take(&4, 1));
+}
+
+#[test]
+fn what_is_kept_gives_twelve_more_tenants_a_few_each() {
+    let bounds = Bounds { capacity: 384, held_per_free: 3, kept: 48, waiters_max: 0 };
+    let mut queue = FairQueue::new(bounds);
+    let taken = Vec::from_iter((0..14).map(|tenant| take_all(&mut queue, tenant)));
+    assert_eq!(taken[..2], [288, 48]);
+    assert_eq!(taken[2..], [4; 12]);
 }
 
 #[test]
@@ -125,7 +134,10 @@ impl Model {
 
     fn fits(&self, tenant: usize, amount: usize) -> bool {
         let own = self.held_by(tenant);
-        let kept_free = own / self.bounds.held_per_free;
+        let mut kept_free = self.bounds.kept.max(own / self.bounds.held_per_free);
+        if own == 0 || 12 * (own + amount) <= self.bounds.kept {
+            kept_free = 0;
+        }
         let is_below_ceiling = own == 0 || self.ceiling.is_none_or(|ceiling| own < ceiling);
         is_below_ceiling && self.held() + amount + kept_free <= self.bounds.capacity
     }
@@ -208,6 +220,7 @@ fn run_model(seed: u64) -> usize {
     let bounds = Bounds {
         capacity: 1 + random.below(60),
         held_per_free: [1, 3, 7, usize::MAX][random.below(4)],
+        kept: [0, random.below(40)][random.below(2)],
         waiters_max: random.below(12),
     };
     let amount_max = 1 + random.below(bounds.capacity);

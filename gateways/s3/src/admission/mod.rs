@@ -117,7 +117,15 @@ impl PoolKind {
             Self::Processors => (limits.processors.max(1), usize::MAX),
             Self::BlockReads => (BLOCK_READS_MAX, 7),
         };
-        Bounds { capacity, held_per_free, waiters_max: limits.connections_max }
+        // Half of what an account alone leaves. The reserve is taken in whole claims, and so needs more.
+        let kept = match self {
+            Self::Connections | Self::LargeUploads | Self::Memory => {
+                capacity / (held_per_free + 1) / 2
+            }
+            Self::Reserve => capacity / 2,
+            Self::Requests | Self::Processors | Self::BlockReads => 0,
+        };
+        Bounds { capacity, held_per_free, kept, waiters_max: limits.connections_max }
     }
 
     /// The value of the label `pool`.

@@ -128,6 +128,35 @@ async fn downloads_of_one_account_leave_memory_and_turns_to_another() {
 }
 
 #[tokio::test]
+async fn five_accounts_that_take_all_they_can_leave_a_sixth_its_large_uploads() {
+    let admission = admission_for(&patient());
+    let amounts = [
+        (PoolKind::Connections, 1),
+        (PoolKind::LargeUploads, 1),
+        (PoolKind::Memory, 1 << 20),
+        (PoolKind::Reserve, 12 << 20),
+    ];
+    let mut permits = Vec::new();
+    for account in ["one", "two", "three", "four", "five"] {
+        let greedy = entered(&admission, account, 0).await;
+        let greedy = greedy.share().unwrap();
+        for (kind, amount) in amounts {
+            permits.extend(std::iter::from_fn(|| greedy.try_take(kind, amount)));
+        }
+    }
+
+    let mut uploads = Vec::new();
+    for _ in 0..4 {
+        let upload = entered(&admission, "anna", TRANSFER_BYTES).await;
+        upload.begin_large_upload().await.unwrap();
+        assert!(upload.charge(1 << 20).is_none());
+        uploads.push(upload);
+    }
+    let quiet = uploads[0].share().unwrap();
+    assert!(quiet.try_take(PoolKind::Reserve, 12 << 20).is_some());
+}
+
+#[tokio::test]
 async fn a_document_that_waits_for_its_client_keeps_memory_or_else_a_place() {
     let admission = admission_for(&Config { body_bytes_max: 200_000, ..patient() });
     let mut documents = Vec::new();
