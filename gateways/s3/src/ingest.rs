@@ -3,10 +3,11 @@
 
 use std::time::{Duration, Instant};
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use onefold_disk::{DirectBuffer, INCOMING_BUFFERS};
-use onefold_files::FileWriter;
+use onefold_files::{FileInfo, FileWriter, FilesError, FinishOptions};
 use s3s::dto::StreamingBlob;
 use s3s::{S3Result, TrailingHeaders};
 
@@ -34,6 +35,11 @@ pub(crate) struct Ingest {
 }
 
 impl Ingest {
+    /// The same writer, for the ciphertext of this body: its pieces are charged like those of the body itself.
+    pub(crate) fn charging(&self, writer: Box<dyn FileWriter>) -> Box<dyn FileWriter> {
+        Box::new(Charging { writer, ticket: self.ticket.clone() })
+    }
+
     /// Writes the body, and answers the writer, still to be finished, with the checksum that the
     /// bytes have. After an error, and when this future is dropped because
     /// the client is gone, the writer is dropped, and nothing will be visible.
@@ -84,6 +90,35 @@ async fn write_piece(
     };
     let written = writer.write(piece).await;
     written.map_err(|error| errors::from_files(&error))
+}
+
+/// Charges the pieces on their way to a writer.
+struct Charging {
+    writer: Box<dyn FileWriter>,
+    ticket: Ticket,
+}
+
+#[async_trait]
+impl FileWriter for Charging {
+    async fn write(&mut self, mut bytes: Bytes) -> Result<(), FilesError> {
+        // The plaintext of a shorter piece stays charged until the request ends.
+        if bytes.len() >= PIECE_BYTES {
+            bytes = self.ticket.hand_over_copy(bytes);
+        }
+        self.writer.write(bytes).await
+    }
+
+    async fn finish(self: Box<Self>, options: FinishOptions) -> Result<FileInfo, FilesError> {
+        self.writer.finish(options).await
+    }
+
+    fn skip_md5(&mut self) {
+        self.writer.skip_md5();
+    }
+
+    async fn abort(self: Box<Self>) {
+        self.writer.abort().await;
+    }
 }
 
 /// The body in pieces of exactly [`PIECE_BYTES`], which the writer passes on without a copy; the last one is shorter.

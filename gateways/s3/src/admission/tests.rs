@@ -91,6 +91,23 @@ async fn a_piece_is_charged_until_storage_drops_it() {
 }
 
 #[tokio::test]
+async fn ciphertext_is_charged_and_holds_up_the_body_when_memory_is_short() {
+    let admission = admission_for(&Config { body_bytes_max: 4000, ..patient() });
+    let ticket = entered(&admission, "anna", 1000).await;
+    assert!(ticket.charge(1000).is_none());
+    let plaintext = ticket.hand_over(Bytes::from(vec![1; 1000]));
+    let first = ticket.hand_over_copy(Bytes::from(vec![2; 1000]));
+    assert_eq!(held(&admission, PoolKind::Memory), 2000);
+    let second = ticket.hand_over_copy(Bytes::from(vec![3; 1000]));
+    assert!(ticket.charge(1).is_some());
+    drop(plaintext);
+    drop(first);
+    assert_eq!(held(&admission, PoolKind::Memory), 1001);
+    drop(second);
+    assert_eq!(held(&admission, PoolKind::Memory), 1);
+}
+
+#[tokio::test]
 async fn a_reservation_is_given_back_as_soon_as_there_is_memory_again() {
     let admission = admission_for(&Config { body_bytes_max: 4000, ..patient() });
     let large = entered(&admission, "anna", 3000).await;

@@ -309,6 +309,14 @@ impl Ticket {
         self.0.memory.hand_over(piece)
     }
 
+    /// A copy that was made of a piece, charged until its last clone is dropped. It exists already, so where there is
+    /// no memory for it, the body's next bytes wait for both.
+    pub(crate) fn hand_over_copy(&self, copy: Bytes) -> Bytes {
+        let Some(share) = self.0.share.get() else { return copy };
+        self.0.memory.receive(share, copy.len());
+        self.hand_over(copy)
+    }
+
     /// Tells the window of a request that has succeeded. Anonymous ones have no say: they could hold accounts back.
     pub(crate) fn observe(&self, answer_bytes: u64) {
         let Some(share) = self.0.share.get() else { return };

@@ -65,7 +65,11 @@ pub(super) async fn put_object(
             gateway.files.append_large(&input.bucket, &input.key, options, offset).await
         }
     };
-    let writer = encrypting(key, writer.map_err(|error| from_files(&error))?, WHOLE, expected_md5);
+    let mut writer = writer.map_err(|error| from_files(&error))?;
+    if key.is_some() {
+        writer = ingest.charging(writer);
+    }
+    let writer = encrypting(key, writer, WHOLE, expected_md5);
     let lock = async {
         // Who asks for nothing gets the bucket's retention from the namespace, without a question.
         let is_asked = asked.is_given();
@@ -140,7 +144,11 @@ pub(super) async fn upload_part(
         .files
         .upload_part(&input.bucket, &input.key, upload_id::stored(&input.upload_id), number)
         .await;
-    let writer = encrypting(key, writer.map_err(|error| from_files(&error))?, number, expected_md5);
+    let mut writer = writer.map_err(|error| from_files(&error))?;
+    if key.is_some() {
+        writer = ingest.charging(writer);
+    }
+    let writer = encrypting(key, writer, number, expected_md5);
     let (writer, checksum) = ingest.store(writer).await?;
     let finish = FinishOptions {
         expected_md5,
