@@ -10,6 +10,7 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use super::Relay;
+use super::calls::CallSlots;
 use super::route::{Holders, Route, Routes};
 use super::subscription::{Subscription, Subscriptions};
 use crate::{LocalKv, Standing};
@@ -19,6 +20,7 @@ use crate::{LocalKv, Standing};
 pub struct Keyspaces {
     routes: Routes,
     relays: Arc<RwLock<BTreeMap<GroupId, Arc<Relay>>>>,
+    slots: CallSlots,
     subscriptions: Arc<Subscriptions>,
 }
 
@@ -144,7 +146,7 @@ impl Keyspaces {
         if let Some(relay) = relays.get(&group).filter(|relay| relay.follows(route)) {
             return relay.clone();
         }
-        let relay = Arc::new(Relay::new(group, peers.clone(), route.clone()));
+        let relay = Arc::new(Relay::new(group, peers.clone(), route.clone(), self.slots.clone()));
         relays.insert(group, relay.clone());
         relay
     }

@@ -5,6 +5,7 @@
 //! reads     weak reads that are never older than what the node has told
 //! large     answers that do not fit into a frame
 //! tour      one call on its way from holder to holder
+//! slots     how many calls a keyspace may have at one holder
 //! ranking   which holder is asked
 //! probe     what the holders say of themselves, for the ranking
 //! compat    holders of release 0.3.0
@@ -16,6 +17,7 @@ mod large;
 mod probe;
 mod ranking;
 mod reads;
+mod slots;
 #[cfg(test)]
 mod tests;
 mod tour;
@@ -35,6 +37,7 @@ pub(super) use self::compat::if_served;
 pub(crate) use self::kv::RelayKv;
 use self::probe::{Probe, Prober};
 use self::ranking::{Choice, Ranking};
+pub(super) use self::slots::CallSlots;
 use self::tour::Attempt;
 pub(super) use self::tour::LONG_ATTEMPT_TIMEOUT;
 use super::route::{Route, Routes};
@@ -65,6 +68,7 @@ pub(crate) struct Relay {
     seen: AtomicU64,
     sessions: Sessions,
     commands: Semaphore,
+    slots: CallSlots,
 }
 
 struct State {
@@ -97,7 +101,12 @@ fn barrier(group: GroupId) -> At<RangeRequest> {
 }
 
 impl Relay {
-    pub(super) fn new(group: GroupId, peers: Peers, route: watch::Receiver<Route>) -> Self {
+    pub(super) fn new(
+        group: GroupId,
+        peers: Peers,
+        route: watch::Receiver<Route>,
+        slots: CallSlots,
+    ) -> Self {
         let remote = RemoteKv::new(peers.clone(), group, Vec::new());
         let relay = Self {
             group,
@@ -107,6 +116,7 @@ impl Relay {
             seen: AtomicU64::new(0),
             sessions: Sessions::new(SESSION_COMMANDS_MAX),
             commands: Semaphore::new(COMMANDS_MAX),
+            slots,
         };
         relay.follow_route(&mut relay.state.lock());
         relay
@@ -196,6 +206,7 @@ impl Relay {
             let reason = format!("the address of node {} is not known", attempt.node);
             return Err(KvError::Unavailable { reason });
         };
+        let _slot = self.slots.take(attempt.node, self.group, attempt.time_left()).await?;
         let timeout = attempt.time_left();
         let call =
             self.peers.call_address::<M>(&address, Class::Call, request, Bytes::new(), timeout);
