@@ -149,4 +149,12 @@ impl Membership {
     pub fn others(&self) -> Vec<NodeId> {
         self.registry.get().members().map(|it| it.id).filter(|id| *id != self.id).collect()
     }
+
+    /// Up to `count` members that follow this node by number; the first one follows the last.
+    pub fn next_by_number(&self, count: usize) -> Vec<NodeId> {
+        let mut nodes = self.others();
+        nodes.sort_unstable_by_key(|node| (*node < self.id, *node));
+        nodes.truncate(count);
+        nodes
+    }
 }

@@ -11,6 +11,7 @@
 //! doctor, machine   this node's machine, and whether the cluster takes writes
 //! details           background workers, a forced cluster, work without an owner
 //! slow              whether this node or one of its disks is slow
+//! neighbours        whether a busy S3 account delays the clients of other nodes
 //! disks             passes the calls of `onefold disk` to the files of the node that they name
 //! space             whether data directories are full; fills the reserve of this one
 //! status            this node's ports and replicas, also for placement
@@ -31,6 +32,7 @@ pub mod http;
 pub mod lifecycle;
 pub mod machine;
 pub mod metrics;
+pub mod neighbours;
 pub mod not_ready;
 mod recent;
 pub mod report;

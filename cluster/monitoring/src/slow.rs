@@ -169,9 +169,7 @@ impl SlowWatch {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             ticks.tick().await;
-            let mut watched = member.others();
-            watched.sort_unstable_by_key(|node| (*node < member.id, *node));
-            watched.truncate(WATCHED);
+            let watched = member.next_by_number(WATCHED);
             let answers = join_all(watched.iter().map(|node| self.compare(*node))).await;
             let mut state = self.state.lock();
             state.nodes.retain(|node, _| watched.contains(node));

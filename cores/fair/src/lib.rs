@@ -20,6 +20,7 @@ mod pacer;
 mod pool;
 mod queue;
 mod rate;
+mod samples;
 #[cfg(test)]
 mod tests;
 mod window;
@@ -29,4 +30,5 @@ pub use pacer::Pacer;
 pub use pool::{FairPool, Permit};
 pub use queue::{Bounds, FairQueue, Load, QueueFull, Usage, WaiterId};
 pub use rate::{Allotment, Allowance, SharedRate};
+pub use samples::{LatestSamples, Sample};
 pub use window::Window;

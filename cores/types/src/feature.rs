@@ -73,6 +73,8 @@ pub enum Feature {
     FurtherSettings,
     /// A node without a replica of a keyspace feeds all its watches from one subscription.
     WatchSubscriptions,
+    /// A node with a busy S3 account asks other nodes how long their clients' requests take.
+    NeighbourDelays,
     /// Puts, deletions and transactions of several clients share a log entry.
     BatchedWrites,
     /// A keyspace counts the loads that have replaced its history, so that watches notice each of them.
@@ -110,6 +112,7 @@ impl Feature {
             | Self::CopyOntoItself
             | Self::FurtherSettings
             | Self::WatchSubscriptions
+            | Self::NeighbourDelays
             | Self::BatchedWrites
             | Self::CountedLoads
             | Self::AccountLimits

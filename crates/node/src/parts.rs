@@ -166,6 +166,7 @@ impl Parts {
         monitoring.reporter.buckets.register(&mut router);
         monitoring.reporter.register(&mut router);
         onefold_monitoring::compat::register(&monitoring.reporter, &mut router);
+        onefold_monitoring::neighbours::register(&monitoring.sampler.s3, &mut router);
         history::register(&monitoring.sampler, &mut router);
         let settings = settings::for_bundle(config, *open_files, security.ports.peer.is_some());
         onefold_monitoring::bundle::register(&monitoring.metrics, settings, &mut router);

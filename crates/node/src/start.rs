@@ -136,6 +136,10 @@ pub(crate) fn workers(
         .worker("space-watch", &monitoring.space, async |space, worker| space.watch(&worker).await);
     tasks.worker("disk-sampler", &monitoring.doctor, async |doctor, _| doctor.sample_disk().await);
     tasks.worker("slow-watch", &monitoring.slow, async |slow, _| slow.run().await);
+    let state = (member.clone(), monitoring.sampler.s3.clone());
+    tasks.worker("neighbour-watch", &state, async |(member, traffic), _| {
+        onefold_monitoring::neighbours::watch(&member, &traffic).await
+    });
     tasks.worker("chart-sampler", &monitoring.sampler, |sampler, _| history::sample(sampler));
 }
 

@@ -1,17 +1,18 @@
 //! The pools as the metrics show them. No account is named.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use onefold_fair::Usage;
-use onefold_types::DurationCounts;
+use onefold_types::{DurationCounts, NodeId};
+use tokio::sync::SetOnce;
 
-use super::{Admission, PoolKind};
+use super::{Admission, LatestRequests, PoolKind};
 
 /// The admission of an S3 port. All numbers are 0 until the port serves.
 #[derive(Debug, Default)]
-pub struct AdmissionMetrics(OnceLock<Arc<Admission>>);
+pub struct AdmissionMetrics(SetOnce<Arc<Admission>>);
 
 /// One of the pools that accounts share.
 #[derive(Clone, Debug, Default)]
@@ -29,7 +30,7 @@ pub struct PoolMetrics {
 impl AdmissionMetrics {
     /// Shows this one from now on, unless it shows another.
     pub(crate) fn show(&self, admission: &Arc<Admission>) {
-        self.0.get_or_init(|| Arc::clone(admission));
+        let _ = self.0.set(Arc::clone(admission));
     }
 
     /// Every pool, always in the same order.
@@ -54,16 +55,37 @@ impl AdmissionMetrics {
         self.0.get()?.apply_window()
     }
 
-    /// The width that the etcd port alone calls for.
+    /// The width that the etcd ports alone call for, here and at the neighbours.
     pub fn window_for_coordination(&self) -> Option<usize> {
         let admission = self.0.get()?;
-        admission.throttle.lock().for_coordination.width(admission.started.elapsed())
+        let now = admission.started.elapsed();
+        let throttle = admission.throttle.lock();
+        let widths =
+            [throttle.for_coordination.width(now), throttle.neighbours.for_coordination.width(now)];
+        widths.into_iter().flatten().min()
     }
 
     /// Takes in how long a write at the node's etcd port took. Busy accounts are held back while these are slow.
     pub fn observe_coordination(&self, duration: Duration) {
         if let Some(admission) = self.0.get() {
             admission.observe_coordination(duration);
+        }
+    }
+
+    /// Returns once an account has so many requests at work that it could be held back. Only one task may wait here.
+    pub async fn until_busy(&self) {
+        self.0.wait().await.until_busy().await;
+    }
+
+    /// What this node answers a neighbour that has such an account.
+    pub fn latest_requests(&self) -> LatestRequests {
+        self.0.get().map(|admission| admission.latest_requests()).unwrap_or_default()
+    }
+
+    /// Takes in one round of the neighbours' answers. Busy accounts are held back while the requests there are slow.
+    pub fn observe_neighbours(&self, answers: &[(NodeId, LatestRequests)]) {
+        if let Some(admission) = self.0.get() {
+            admission.observe_neighbours(answers);
         }
     }
 }

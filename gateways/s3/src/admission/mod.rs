@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! Admission    the pools of one listener, and the window on its requests    mod
+//!   neighbours the windows for the clients of other nodes                   neighbours
 //!   Share      one tenant's access to them                                  share
 //!   Ticket     what one request holds, from its signature to its answer     ticket
 //!     memory   the bytes of its body                                        memory
@@ -15,6 +16,7 @@
 mod heavy;
 mod memory;
 mod metrics;
+mod neighbours;
 mod share;
 mod ticket;
 
@@ -22,15 +24,18 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
-use onefold_fair::{Bounds, FairPool, Load, Window};
+use onefold_fair::{Bounds, FairPool, Load, Sample, Window};
 use onefold_types::DurationHistogram;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use crate::acl::Account;
 use crate::meters::AccountMeters;
 
 pub(crate) use memory::guarded;
 pub use metrics::{AdmissionMetrics, PoolMetrics};
+use neighbours::Neighbours;
+pub use neighbours::{LatestRequests, NEIGHBOUR_INTERVAL};
 pub(crate) use share::{Pace, Share};
 pub(crate) use ticket::{Connection, Ticket, Work};
 
@@ -166,6 +171,10 @@ pub(crate) struct Admission {
     /// One for each of [`PoolKind::ALL`].
     pools: [Pool; PoolKind::ALL.len()],
     throttle: Mutex<Throttle>,
+    /// No window is narrower.
+    narrowest: usize,
+    /// Told when a tenant has that many requests at work.
+    became_busy: Notify,
     /// What the window counts its times from.
     started: Instant,
     /// [`Limits::admission_wait`].
@@ -183,6 +192,7 @@ struct Throttle {
     window: Window<(Tenant, Work)>,
     /// Its own, so that quick writes at the etcd port do not open the other one against a delayed account.
     for_coordination: Window<()>,
+    neighbours: Neighbours,
     width: Option<usize>,
 }
 
@@ -197,9 +207,12 @@ impl Admission {
         let window = Window::new(narrowest, limits.requests_max);
         let for_coordination =
             Window::new(narrowest, limits.requests_max).tolerating(COORDINATION_DELAYED_PERCENT);
+        let neighbours = Neighbours::new(narrowest, limits.requests_max);
         Self {
             pools,
-            throttle: Mutex::new(Throttle { window, for_coordination, width: None }),
+            throttle: Mutex::new(Throttle { window, for_coordination, neighbours, width: None }),
+            narrowest,
+            became_busy: Notify::new(),
             started: Instant::now(),
             first_wait: limits.admission_wait,
             later_wait: limits.continuation_wait,
@@ -212,29 +225,45 @@ impl Admission {
         &self.pools[kind as usize]
     }
 
+    /// The requests at work of the tenant that has most.
+    fn most_at_work(&self) -> usize {
+        self.pool(PoolKind::Requests).shares.usage().held_by_busiest
+    }
+
     /// Tells the window how long a small request of an account was at work.
     fn observe(&self, tenant: Tenant, work: Work, duration: Duration, load: Load) {
         let now = self.started.elapsed();
-        self.throttle.lock().window.observe(now, (tenant, work), duration, load);
+        let kind = (tenant, work);
+        let mut throttle = self.throttle.lock();
+        throttle.neighbours.latest.record(now, kind.clone(), Sample { duration, own: load.own });
+        throttle.window.observe(now, kind, duration, load);
+        drop(throttle);
         self.apply_window();
     }
 
     /// Tells its window how long a write at the node's etcd port took.
     fn observe_coordination(&self, duration: Duration) {
-        let busiest_other = self.pool(PoolKind::Requests).shares.usage().held_by_busiest;
         // However many such writes there are, they go first.
-        let load = Load { own: 1, busiest_other };
+        let load = Load { own: 1, busiest_other: self.most_at_work() };
         let now = self.started.elapsed();
-        self.throttle.lock().for_coordination.observe(now, (), duration, load);
+        let mut throttle = self.throttle.lock();
+        throttle.neighbours.latest_coordination.record(now, (), Sample { duration, own: load.own });
+        throttle.for_coordination.observe(now, (), duration, load);
+        drop(throttle);
         self.apply_window();
     }
 
-    /// Gives the pools the narrower window's width, and answers it. No timer calls this: a width that is out of
+    /// Gives the pools the narrowest window's width, and answers it. No timer calls this: a width that is out of
     /// date matters only to those who ask for a place.
     fn apply_window(&self) -> Option<usize> {
         let now = self.started.elapsed();
         let mut throttle = self.throttle.lock();
-        let widths = [throttle.window.width(now), throttle.for_coordination.width(now)];
+        let widths = [
+            throttle.window.width(now),
+            throttle.for_coordination.width(now),
+            throttle.neighbours.window.width(now),
+            throttle.neighbours.for_coordination.width(now),
+        ];
         let width = widths.into_iter().flatten().min();
         if throttle.width != width {
             throttle.width = width;

@@ -210,12 +210,12 @@ impl Ticket {
             return Ok(place.permit);
         }
         let share = self.share()?;
-        take_place(share, share.admission.later_wait).await
+        let place = take_place(share, share.admission.later_wait).await?;
+        Ok(place.permit)
     }
 
     async fn occupy(&self, share: &Share, wait: Duration) -> S3Result<()> {
-        let permit = take_place(share, wait).await?;
-        let place = Place { permit, since: Instant::now(), load: share.load(PoolKind::Requests) };
+        let place = take_place(share, wait).await?;
         self.0.state.lock().place = Some(place);
         Ok(())
     }
@@ -347,7 +347,12 @@ impl Ticket {
     }
 }
 
-async fn take_place(share: &Share, wait: Duration) -> S3Result<Permit> {
+async fn take_place(share: &Share, wait: Duration) -> S3Result<Place> {
     share.admission.apply_window();
-    share.take_one(PoolKind::Requests, wait).await
+    let permit = share.take_one(PoolKind::Requests, wait).await?;
+    let load = share.load(PoolKind::Requests);
+    if load.own >= share.admission.narrowest {
+        share.admission.became_busy.notify_one();
+    }
+    Ok(Place { permit, since: Instant::now(), load })
 }
