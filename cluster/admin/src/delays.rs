@@ -1,4 +1,5 @@
-//! What holds a cluster up: slow disks and nodes, repairs that wait, and rebalancing that is paused.
+//! What holds a cluster up: slow disks and nodes, repairs that wait, rebalancing that is paused, and S3 accounts
+//! that are held back.
 
 use onefold_files::repairs::WaitingChunks;
 use onefold_transport::methods;
@@ -21,6 +22,27 @@ pub struct Delays {
     pub waiting: Vec<WaitingChunks>,
     /// Whether an operator has paused rebalancing.
     pub is_rebalancing_paused: bool,
+    /// The S3 ports at which an account is held back or refused.
+    pub s3_contention: Vec<S3Contention>,
+}
+
+/// An S3 port at which an account gets less than it asks for. No account is named, since every reader sees this.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct S3Contention {
+    /// Its node.
+    pub node: NodeId,
+    /// Most requests that one account may have at work, if one is held back at that number.
+    pub window: Option<u64>,
+    /// Whether that is for the sake of quieter accounts.
+    pub is_for_accounts: bool,
+    /// Whether it is for the sake of writes at an etcd port.
+    pub is_for_etcd: bool,
+    /// Whether some of those clients are at other nodes.
+    pub is_for_other_nodes: bool,
+    /// The pools for lack of which a request got `SlowDown` within the last minute, as the metrics name them.
+    pub refusing_pools: Vec<String>,
 }
 
 /// A disk or a whole node that is slow.

@@ -52,7 +52,7 @@ pub use compat::{
     StatusDetails,
 };
 pub use console::{ConsoleLink, OpenConsole};
-pub use delays::{Delays, PauseRebalancing, SlowCause, SlowPart};
+pub use delays::{Delays, PauseRebalancing, S3Contention, SlowCause, SlowPart};
 pub use details::{ForcedCluster, Ownerless};
 pub use disks::{AddDisk, DiskName, DrainDisk, GetDisks, RemoveDisk, TakeOverDisk};
 pub use keys::{

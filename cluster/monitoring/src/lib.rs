@@ -8,6 +8,7 @@
 //! report            gathers the status from all below; `recent` shares one among the console's pages
 //! compat            the status calls of releases up to 0.3.0: their answers, and asking such a node
 //! buckets           the busiest buckets
+//! contention        whether the S3 port holds back or refuses an account
 //! doctor, machine   this node's machine, and whether the cluster takes writes
 //! details           background workers, a forced cluster, work without an owner
 //! slow              whether this node or one of its disks is slow
@@ -24,6 +25,7 @@
 pub mod buckets;
 pub mod bundle;
 pub mod compat;
+mod contention;
 pub mod details;
 pub mod disks;
 pub mod doctor;

@@ -17,6 +17,7 @@ use onefold_membership::fan_out::ask_each;
 use onefold_membership::placement::{LocalNode, Placement, events, nodes, rebalancing};
 use onefold_node_core::placement::World;
 use onefold_node_core::registry::Registry;
+use onefold_s3::Traffic;
 use onefold_transport::{Peers, RemoteCode, RemoteError, Router};
 use onefold_types::NodeId;
 use onefold_types::tagged::Tagged;
@@ -25,6 +26,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::buckets::Buckets;
 use crate::compat::report_of_older;
+use crate::contention;
 use crate::details::Details;
 use crate::doctor::Doctor;
 use crate::machine::clock_ms;
@@ -52,6 +54,8 @@ pub struct Reporter {
     pub doctor: Arc<Doctor>,
     /// Which data directories are full.
     pub space: Arc<Space>,
+    /// Its S3 port.
+    pub s3: Arc<Traffic>,
     /// What is slow on this node.
     pub slow: Arc<SlowWatch>,
     /// The busiest buckets.
@@ -182,6 +186,7 @@ impl Reporter {
         }
         if parts.delays {
             report.slow = self.slow.slow_parts();
+            report.s3_contention = contention::of_s3_port(report.node, &self.s3);
             report.waiting = waiting.unwrap_or_default();
         }
         report
@@ -278,6 +283,7 @@ fn delays(members: &[MemberReport], is_rebalancing_paused: bool) -> Delays {
     delays.is_rebalancing_paused = is_rebalancing_paused;
     for member in members {
         delays.slow.extend_from_slice(&member.slow);
+        delays.s3_contention.extend(member.s3_contention.clone());
         // Around an election, two nodes may answer as the leader of the files.
         if delays.waiting.is_empty() {
             delays.waiting.clone_from(&member.waiting);

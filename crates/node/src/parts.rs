@@ -236,6 +236,7 @@ fn monitoring(
         placement: placement.clone(),
         details: details.clone(),
         doctor: doctor.clone(),
+        s3: sampler.s3.clone(),
         space: space.clone(),
         slow: slow.clone(),
         buckets: Arc::new(Buckets::new(local.member.clone(), sampler.s3.clone())),

@@ -60,7 +60,7 @@ mod verified;
 
 pub use access::bucket_rules;
 pub use acl::{Account, InvalidAccount};
-pub use admission::{AdmissionMetrics, LatestRequests, NEIGHBOUR_INTERVAL, PoolMetrics};
+pub use admission::{AdmissionMetrics, HeldBack, LatestRequests, NEIGHBOUR_INTERVAL, PoolMetrics};
 pub use busiest::{BucketRates, BucketTraffic};
 pub use config::Config;
 pub use credentials::{AccessKeys, KeysUnavailable, Secret, UnusableKey};

@@ -150,6 +150,34 @@ fn the_doctor_judges_all_parts_of_a_report_and_the_status_only_what_does_not_wor
 }
 
 #[test]
+fn accounts_that_are_held_back_or_refused_get_one_note_each_for_all_nodes() {
+    let port = |node| crate::S3Contention { node: NodeId(node), ..Default::default() };
+    let mut ports = vec![port(1), port(2), port(3)];
+    ports[0].window = Some(16);
+    ports[0].is_for_etcd = true;
+    ports[1].window = Some(4);
+    ports[1].is_for_accounts = true;
+    ports[1].is_for_other_nodes = true;
+    ports[1].refusing_pools = vec!["requests".to_owned()];
+    ports[2].refusing_pools = vec!["large_uploads".to_owned(), "requests".to_owned()];
+    let mut report = ClusterReport::from(healthy(3));
+    report.delays = Some(Delays { s3_contention: ports, ..Delays::default() });
+
+    let findings = judge_report(&report);
+    assert!(findings.iter().all(|finding| finding.severity == Note));
+    assert_eq!(
+        Vec::from_iter(findings.iter().map(|finding| finding.problem.as_str())),
+        [
+            "a busy S3 account is held back at nodes 1, 2, to as few as 4 requests at once, for the \
+             sake of quieter accounts and etcd writes, some of them at other nodes",
+            "S3 requests got SlowDown at nodes 2, 3 within the last minute, because an account's \
+             share was in use: large_uploads, requests",
+        ]
+    );
+    assert_eq!(troubles(&report), []);
+}
+
+#[test]
 fn released_facts_come_out_of_a_report_as_they_went_in() {
     let mut facts = healthy(3);
     stop(&mut facts, 3);

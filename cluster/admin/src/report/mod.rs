@@ -56,7 +56,7 @@ pub struct ReportParts {
     pub health: bool,
     /// The services.
     pub services: bool,
-    /// What is slow, what repairs wait for, and whether rebalancing is paused.
+    /// What is slow, what repairs wait for, whether rebalancing is paused, and where S3 accounts are held back.
     pub delays: bool,
     /// What the controller saw in its last round.
     pub placement: bool,
@@ -236,6 +236,8 @@ pub struct MemberReport {
     pub slow: Vec<SlowPart>,
     /// What the under-replicated chunks wait for, if it leads the files. Part `delays`.
     pub waiting: Vec<WaitingChunks>,
+    /// Whether its S3 port holds back or refuses an account. Part `delays`.
+    pub s3_contention: Option<crate::S3Contention>,
 }
 
 impl Record for MemberReport {

@@ -27,6 +27,19 @@ pub struct PoolMetrics {
     pub refused_total: u64,
 }
 
+/// An account that has reached a window, and whose requests have narrowed it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HeldBack {
+    /// Most requests that it may have at work.
+    pub window: usize,
+    /// Those of quieter accounts.
+    pub is_for_accounts: bool,
+    /// Writes at an etcd port.
+    pub is_for_etcd: bool,
+    /// Whether some of these requests are at other nodes.
+    pub is_for_other_nodes: bool,
+}
+
 impl AdmissionMetrics {
     /// Shows this one from now on, unless it shows another.
     pub(crate) fn show(&self, admission: &Arc<Admission>) {
@@ -63,6 +76,39 @@ impl AdmissionMetrics {
         let widths =
             [throttle.for_coordination.width(now), throttle.neighbours.for_coordination.width(now)];
         widths.into_iter().flatten().min()
+    }
+
+    /// Why an account is held back now, if one is.
+    pub fn held_back(&self) -> Option<HeldBack> {
+        let admission = self.0.get()?;
+        let at_work = admission.most_at_work();
+        let now = admission.started.elapsed();
+        let throttle = admission.throttle.lock();
+        let reached = |width: Option<usize>| width.filter(|width| *width <= at_work);
+        let accounts = reached(throttle.window.width(now));
+        let etcd = reached(throttle.for_coordination.width(now));
+        let remote_accounts = reached(throttle.neighbours.window.width(now));
+        let remote_etcd = reached(throttle.neighbours.for_coordination.width(now));
+        let window = [accounts, etcd, remote_accounts, remote_etcd].into_iter().flatten().min()?;
+        Some(HeldBack {
+            window,
+            is_for_accounts: accounts.or(remote_accounts).is_some(),
+            is_for_etcd: etcd.or(remote_etcd).is_some(),
+            is_for_other_nodes: remote_accounts.or(remote_etcd).is_some(),
+        })
+    }
+
+    /// The [names](PoolMetrics::name) of the pools for lack of which a request was refused within this time.
+    pub fn refusing_pools(&self, within: Duration) -> Vec<&'static str> {
+        let Some(admission) = self.0.get() else { return Vec::new() };
+        let mut names = Vec::new();
+        for kind in PoolKind::ALL {
+            let refused_at = *admission.pool(kind).refused_at.lock();
+            if refused_at.is_some_and(|at| at.elapsed() < within) {
+                names.push(kind.label());
+            }
+        }
+        names
     }
 
     /// Takes in how long a write at the node's etcd port took. Busy accounts are held back while these are slow.

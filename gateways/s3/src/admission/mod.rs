@@ -33,7 +33,7 @@ use crate::acl::Account;
 use crate::meters::AccountMeters;
 
 pub(crate) use memory::guarded;
-pub use metrics::{AdmissionMetrics, PoolMetrics};
+pub use metrics::{AdmissionMetrics, HeldBack, PoolMetrics};
 use neighbours::Neighbours;
 pub use neighbours::{LatestRequests, NEIGHBOUR_INTERVAL};
 pub(crate) use share::{Pace, Share};
@@ -163,6 +163,7 @@ struct Pool {
     shares: FairPool<Tenant>,
     waits: DurationHistogram,
     refused_total: AtomicU64,
+    refused_at: Mutex<Option<Instant>>,
 }
 
 /// What the requests of one listener share.
@@ -202,6 +203,7 @@ impl Admission {
             shares: FairPool::new(kind.bounds(limits)),
             waits: DurationHistogram::default(),
             refused_total: AtomicU64::new(0),
+            refused_at: Mutex::new(None),
         });
         let narrowest = (2 * limits.processors).clamp(WINDOW_MIN, NARROWEST_WINDOW_MAX);
         let window = Window::new(narrowest, limits.requests_max);

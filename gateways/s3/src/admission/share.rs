@@ -110,7 +110,9 @@ impl Share {
 
     /// Counts a refusal, and answers what the client is told.
     pub(super) fn refuse(&self, kind: PoolKind) -> S3Error {
-        self.admission.pool(kind).refused_total.fetch_add(1, Ordering::Relaxed);
+        let pool = self.admission.pool(kind);
+        pool.refused_total.fetch_add(1, Ordering::Relaxed);
+        *pool.refused_at.lock() = Some(Instant::now());
         let subject = kind.subject();
         s3_error!(
             SlowDown,

@@ -10,7 +10,9 @@ use futures::poll;
 use tokio::task::yield_now;
 
 use super::heavy::Forecast;
-use super::{Admission, Connection, Pace, PoolKind, TRANSFER_BYTES, Ticket, Work};
+use super::{
+    Admission, AdmissionMetrics, Connection, HeldBack, Pace, PoolKind, TRANSFER_BYTES, Ticket, Work,
+};
 use crate::acl::Account;
 use crate::config::Config;
 
@@ -223,6 +225,30 @@ async fn slow_writes_at_the_etcd_port_narrow_the_window_and_quick_ones_widen_it(
     assert_eq!(admission.apply_window(), Some(25));
     let greedy = pin!(entered(&admission, "otto", 0));
     assert!(poll!(greedy).is_pending());
+}
+
+#[tokio::test]
+async fn an_operator_is_told_for_whom_an_account_is_held_back_and_what_it_lacks() {
+    let admission = admission_for(&patient());
+    let metrics = AdmissionMetrics::default();
+    metrics.show(&admission);
+    let at_work = join_all((0..40).map(|_| entered(&admission, "otto", 0))).await;
+    assert_eq!(metrics.held_back(), None);
+    assert!(metrics.refusing_pools(LONG).is_empty());
+
+    metrics.observe_coordination(Duration::from_millis(10));
+    let for_etcd = HeldBack {
+        window: 20,
+        is_for_accounts: false,
+        is_for_etcd: true,
+        is_for_other_nodes: false,
+    };
+    assert_eq!(metrics.held_back(), Some(for_etcd));
+    at_work[0].share().unwrap().refuse(PoolKind::LargeUploads);
+    assert_eq!(metrics.refusing_pools(LONG), ["large_uploads"]);
+    assert!(metrics.refusing_pools(Duration::ZERO).is_empty());
+    drop(at_work);
+    assert_eq!(metrics.held_back(), None, "nobody reaches the window");
 }
 
 /// The only thread of the runtime has to be free for the task that ends the computing.
