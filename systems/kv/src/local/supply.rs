@@ -161,10 +161,6 @@ impl LocalKv {
         Feed { shared: self.inner.shared.clone() }
     }
 
-    fn knows_leader(&self) -> bool {
-        self.inner.leadership.borrow().leader.is_some()
-    }
-
     fn refuse_lost_state(&self) -> Result<(), KvError> {
         if self.inner.group.status().is_state_lost {
             return Err(from_read(ReadError::StateLost { group: self.group() }));
