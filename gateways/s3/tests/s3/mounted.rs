@@ -1,7 +1,7 @@
 //! Files that mounts have written.
 
 use onefold_files::mount::mode;
-use onefold_files::{CreateOptions, FileSystem, FinishOptions, posix};
+use onefold_files::{CreateOptions, FinishOptions, posix};
 
 use crate::client::Request;
 use crate::server::Server;
