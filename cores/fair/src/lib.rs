@@ -8,6 +8,8 @@
 //! [`SharedRate`] and [`Allowance`] hold a tenant to one rate on all nodes together.
 //!
 //! `docs/decisions/0076-fair-shares.md` and `0078-priorities.md` have the reasons.
+//!
+//! Internal to Onefold: this crate has no stable API.
 
 #![cfg_attr(not(test), no_std)]
 
