@@ -5,7 +5,7 @@ use crate::machines::Machines;
 use crate::plan::Fault;
 
 const HOUR_SECONDS: i64 = 60 * 60;
-pub const DAY_SECONDS: i64 = 24 * HOUR_SECONDS;
+const DAY_SECONDS: i64 = 24 * HOUR_SECONDS;
 
 /// By how much a clock is wrong. Most errors reach beyond every lock and rule of the workloads.
 pub const ERRORS_SECONDS: [i64; 6] = [

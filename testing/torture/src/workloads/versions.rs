@@ -22,7 +22,6 @@ use tokio::time::Instant;
 use super::probe::at_each;
 use super::s3_client::{Refused, S3Client, S3User};
 use super::{Caller, Callers, System, Workload, add_user, change_bucket_soon, payload};
-use crate::clock_faults::DAY_SECONDS;
 use crate::cluster::{Node, TIMEOUT};
 use crate::findings::Findings;
 use crate::run::{Round, Run};
@@ -32,7 +31,7 @@ const CLIENTS: usize = 2;
 const KEYS: u32 = 6;
 const REST_MAX: Duration = Duration::from_millis(400);
 const OBJECT_BYTES: Range<usize> = 8..12 << 10;
-const LOCK_TIME: SignedDuration = SignedDuration::from_secs(300 * DAY_SECONDS);
+const LOCK_TIME: SignedDuration = SignedDuration::from_hours(300 * 24);
 
 /// The object that is expired by the next sweep.
 const OVERDUE: &str = "overdue";
