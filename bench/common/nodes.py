@@ -124,6 +124,19 @@ class Cluster:
 
         wait_until("no replica moves", is_at_rest, pause_seconds=2)
 
+    def await_spread_leaders(self) -> None:
+        """Waits until the controller has no reason to move a leadership, if all nodes are voters."""
+
+        def are_spread() -> bool:
+            placement = self.placement()
+            if not placement:
+                return False
+            leaders = [group["leader"] for group in placement["groups"]]
+            counts = [leaders.count(node.id) for node in self.nodes]
+            return sum(counts) == len(leaders) and max(counts) - min(counts) < 2
+
+        wait_until("leaderships are spread", are_spread, pause_seconds=1)
+
     def kill(self, node: Node) -> None:
         self.run("dev", "node", "kill", str(node.id), f"--data-dir={self.folder}")
         self.nodes.remove(node)

@@ -21,6 +21,8 @@ from nodes import Cluster, Node, Setup, running
 QUIET = "quiet"
 CONTENT = bytes(1000)
 PAUSE_SECONDS = 0.02
+# For so long a node keeps room for quiet clients that have gone.
+FORGETTING_SECONDS = 2
 REQUESTS = ["get", "put", "etcd put"]
 # Large uploads are last, since they leave work behind for the disk.
 LOADS = ["listers=64", "writers=256", "slow=130", "slow=4000", "sort=64", "large=16"]
@@ -106,14 +108,15 @@ def prepare(cluster: Cluster, node: Node, loads: list[Load]) -> None:
         if not has_bucket or not ask(node, connection, "PUT", f"/{QUIET}/read", CONTENT):
             raise SystemExit("the quiet account cannot store an object")
     greedy.prepare(node.s3, loads)
-    # A new cluster still spreads its leaderships.
-    cluster.settle()
+    # A planned move would count as a lost election.
+    cluster.await_spread_leaders()
 
 
 def measure(cluster: Cluster, node: Node, load: Load, seconds: float) -> Turn:
     idle = probe(node, seconds)
     if idle.failed:
         raise SystemExit(f"{idle.failed} requests have failed without any load")
+    time.sleep(FORGETTING_SECONDS)
     with (
         counting_losses(node, cluster.nodes) as losses,
         greedy.running_load(load, cluster, node, [seconds, seconds]) as next_phase,
