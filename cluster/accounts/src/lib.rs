@@ -30,6 +30,7 @@ use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::tagged::Tagged;
 use tokio::sync::watch;
 
+pub use limits::enforce_loaded_quotas;
 pub use usage::AccountMetrics;
 
 /// The accounts of a cluster, as one node limits and counts them.

@@ -8,10 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_admin::{AccountLimit, AccountLimitChanges, AccountLimits};
-use onefold_files::Quota;
+use onefold_files::{FilesError, LocalFiles, Quota};
 use onefold_kv::{
     DeleteRangeRequest, Kv, KvError, Operation, PutRequest, RangeRequest, TxnRequest, WatchRequest,
 };
+use onefold_membership::Membership;
 use onefold_s3::{AccessKeys, Account, RateUnit, Rates};
 use onefold_transport::{RemoteCode, RemoteError};
 use onefold_types::{Feature, Revision};
@@ -35,6 +36,30 @@ pub(crate) struct Limits {
 }
 
 impl Limits {
+    async fn read(member: &Membership, serializable: bool) -> Result<Self, KvError> {
+        let request = RangeRequest { serializable, ..RangeRequest::prefix(PREFIX) };
+        let found = member.system.range(request).await?;
+        let mut by_account = BTreeMap::<Account, AccountLimits>::new();
+        for record in &found.kvs {
+            let Some((account, limit, value)) = parse(&record.key, &record.value) else {
+                let key = String::from_utf8_lossy(&record.key);
+                tracing::warn!(%key, "this limit of an account cannot be read, and does not hold");
+                continue;
+            };
+            by_account.entry(account).or_default().set(limit, Some(value));
+        }
+        Ok(Self::new(found.header.revision, by_account))
+    }
+
+    /// Returns when the quotas hold in every group of the namespace.
+    async fn enforce_quotas(&self, files: &LocalFiles) -> Result<(), FilesError> {
+        // In the first round each group counts a new account, and in the second it hears of the others' counts.
+        for _ in 0..2 {
+            files.update_ledgers(&self.quotas).await?;
+        }
+        Ok(())
+    }
+
     fn new(revision: Revision, by_account: BTreeMap<Account, AccountLimits>) -> Self {
         let mut quotas = BTreeMap::new();
         for (account, limits) in &by_account {
@@ -55,6 +80,22 @@ impl Limits {
         }
         all
     }
+}
+
+/// Tells every group of the namespace the quotas that a load has brought, so that they hold for its first client.
+/// The cluster must have [`Feature::AccountLimits`].
+///
+/// # Errors
+/// When the system keyspace or a group does not answer.
+pub async fn enforce_loaded_quotas(
+    member: &Membership,
+    files: &LocalFiles,
+) -> Result<(), RemoteError> {
+    let limits = Limits::read(member, false).await.map_err(unavailable)?;
+    if limits.quotas.is_empty() {
+        return Ok(());
+    }
+    limits.enforce_quotas(files).await.map_err(unavailable)
 }
 
 impl Accounts {
@@ -84,18 +125,7 @@ impl Accounts {
     /// Reads the limits: from the nearest replica, or with every change that was acknowledged. They become this
     /// node's copy, unless that is newer.
     pub(crate) async fn load_limits(&self, serializable: bool) -> Result<Arc<Limits>, KvError> {
-        let request = RangeRequest { serializable, ..RangeRequest::prefix(PREFIX) };
-        let found = self.member.system.range(request).await?;
-        let mut by_account = BTreeMap::<Account, AccountLimits>::new();
-        for record in &found.kvs {
-            let Some((account, limit, value)) = parse(&record.key, &record.value) else {
-                let key = String::from_utf8_lossy(&record.key);
-                tracing::warn!(%key, "this limit of an account cannot be read, and does not hold");
-                continue;
-            };
-            by_account.entry(account).or_default().set(limit, Some(value));
-        }
-        let loaded = Arc::new(Limits::new(found.header.revision, by_account));
+        let loaded = Arc::new(Limits::read(&self.member, serializable).await?);
         self.limits.send_if_modified(|known| {
             let is_newer = known.as_ref().is_none_or(|known| known.revision < loaded.revision);
             if is_newer {
@@ -127,14 +157,11 @@ impl Accounts {
         self.member.system.txn(transaction(&account, changes)).await.map_err(unavailable)?;
         let after = self.load_limits(false).await.map_err(unavailable)?;
         if after.quotas.contains_key(name) || before.quotas.contains_key(name) {
-            // In the first round each group counts a new account, and in the second it hears of the others' counts.
-            for _ in 0..2 {
-                self.files.update_ledgers(&after.quotas).await.map_err(|error| {
-                    unavailable(format!(
-                        "the limits are stored, but the quota does not yet hold for every bucket: {error}"
-                    ))
-                })?;
-            }
+            after.enforce_quotas(&self.files).await.map_err(|error| {
+                unavailable(format!(
+                    "the limits are stored, but the quota does not yet hold for every bucket: {error}"
+                ))
+            })?;
         }
         Ok(after.by_account.get(&account).copied().unwrap_or_default())
     }

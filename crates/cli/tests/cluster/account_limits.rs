@@ -50,6 +50,11 @@ fn assert_status(answer: &str, status: u16) {
     assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{answer}");
 }
 
+fn create_anna(cluster: &LocalCluster) {
+    let key = ["--account", "anna", "--access-key", "anna", "--secret-key", "anna-secret"];
+    cluster.must(&[&["s3", "key", "create"][..], &key[..]].concat());
+}
+
 fn limit(cluster: &LocalCluster, flags: &[&str]) {
     cluster.must(&[&["s3", "account", "limit", "anna"], flags].concat());
 }
@@ -66,6 +71,28 @@ fn usage(cluster: &LocalCluster) -> Value {
 }
 
 #[test]
+fn a_restored_quota_holds_for_the_first_write() {
+    let Some(curl) = onefold_untested::program("/usr/bin/curl") else { return };
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let backup = folder.path().join("backup");
+    let backup = backup.to_str().expect("a path in UTF-8");
+    let first = LocalCluster::start(&folder.path().join("first"), 1);
+    create_anna(&first);
+    let anna = Anna { curl, ports: vec![first.nodes[0].s3.clone()] };
+    assert_status(&anna.put(0, "/two", 0), 200);
+    assert_status(&anna.put(0, "/two/kept", OBJECT_BYTES), 200);
+    limit(&first, &["--bytes", "700"]);
+    first.must(&["backup", "create", backup]);
+
+    let second = LocalCluster::start(&folder.path().join("second"), 1);
+    let anna = Anna { ports: vec![second.nodes[0].s3.clone()], ..anna };
+    second.must(&["backup", "restore", backup]);
+    let copy = refusal(&second, &["fs", "cp", "/two/kept", "/two/copy"]);
+    assert!(copy.contains("1200 bytes of 700"), "{copy}");
+    assert!(anna.is_full(0));
+}
+
+#[test]
 fn limits_hold_over_nodes_groups_and_a_restart() {
     let Some(curl) = onefold_untested::program("/usr/bin/curl") else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -73,8 +100,7 @@ fn limits_hold_over_nodes_groups_and_a_restart() {
     let anna = Anna { curl, ports: cluster.nodes.iter().map(|node| node.s3.clone()).collect() };
     let unknown = refusal(&cluster, &["s3", "account", "limit", "anna", "--bytes", "1K"]);
     assert!(unknown.contains("there is no account"), "{unknown}");
-    let key = ["--account", "anna", "--access-key", "anna", "--secret-key", "anna-secret"];
-    cluster.must(&[&["s3", "key", "create"][..], &key[..]].concat());
+    create_anna(&cluster);
     cluster.must(&["rebalance", "pause"]);
     for (bucket, group) in [("/one", "files/1"), ("/two", "files/2")] {
         assert_status(&anna.put(0, bucket, 0), 200);

@@ -6,7 +6,9 @@ use std::time::Duration;
 use crate::methods::Apply;
 use crate::{DEFAULT_KEYSPACE, Step};
 use bytes::Bytes;
+use onefold_accounts::enforce_loaded_quotas;
 use onefold_admin::{KeyspaceState, LimitsChange, NewKeyspace};
+use onefold_files::image::LoadStep as FilesStep;
 use onefold_kv::{Load, LoadStep, LocalKv, StoreImage};
 use onefold_membership::placement::keyspaces;
 use onefold_node_core::catalog::change;
@@ -43,20 +45,22 @@ async fn load_into(
     load: Load,
     tag: SessionTag,
 ) -> Result<bool, RemoteError> {
-    if matches!(load.step, LoadStep::End { .. }) && counts_loads(server).await? {
+    if matches!(load.step, LoadStep::End { .. })
+        && has_feature(server, Feature::CountedLoads).await?
+    {
         return kv.load_counted(load, tag).await.map_err(from_kv);
     }
     kv.load(load, tag).await.map_err(from_kv)
 }
 
-/// Fails if the level cannot be learned, since watches would miss a load that is not counted.
-async fn counts_loads(server: &ImageServer) -> Result<bool, RemoteError> {
+/// Fails if the level cannot be learned, since a load must leave out nothing that the cluster relies on.
+async fn has_feature(server: &ImageServer, feature: Feature) -> Result<bool, RemoteError> {
     let level = &server.member.level;
-    if level.has(Feature::CountedLoads) {
+    if level.has(feature) {
         return Ok(true);
     }
     let current = Box::pin(level.current(false)).await?;
-    Ok(Feature::CountedLoads.is_in(current))
+    Ok(feature.is_in(current))
 }
 
 async fn apply(
@@ -73,6 +77,10 @@ async fn apply(
         }
         Step::Keys(name, step) => return keys(server, &name, Load { epoch, step }, tag).await,
         Step::Files(steps) => {
+            let opens = steps.iter().any(|step| matches!(step, FilesStep::Open));
+            if opens && has_feature(server, Feature::AccountLimits).await? {
+                enforce_loaded_quotas(&server.member, &server.files).await?;
+            }
             server
                 .files
                 .load(onefold_files::image::Load { epoch, steps }, tag)
