@@ -191,9 +191,9 @@ pub enum FilesError {
         /// Which lock, and until when.
         reason: String,
     },
-    /// The bucket would hold more than its quota allows.
+    /// The bucket would hold more than its quota or that of its account allows.
     #[error(
-        "the quota of the bucket {bucket:?} is reached: it would hold {reason}; remove files or raise it"
+        "a quota is reached: the bucket {bucket:?} would hold {reason}; remove files or raise that quota"
     )]
     QuotaExceeded {
         /// The bucket.

@@ -241,7 +241,7 @@ impl Query<'_> {
         let Some(ledger) = get_ledger(self.0, &account)? else { return Ok(()) };
         let bytes = ledger.used().bytes;
         let Some(most) = ledger.quota.bytes.filter(|most| bytes >= *most) else { return Ok(()) };
-        Err(exceeded(bucket.to_owned(), &account, &format!("{bytes} bytes of {most}")))
+        Err(exceeded(bucket.to_owned(), &account, &format!("more than {bytes} bytes of {most}")))
     }
 }
 
@@ -279,7 +279,9 @@ fn owner(view: &dyn View, bucket: BucketId) -> Result<String, TableError> {
 }
 
 fn exceeded(bucket: String, account: &str, excess: &str) -> FilesError {
-    let reason = format!("{excess} together with the other buckets of the account {account:?}");
+    let reason = format!(
+        "{excess} together with the other buckets of the account {account:?}, whose quota `onefold s3 account limit` sets"
+    );
     FilesError::QuotaExceeded { bucket, reason }
 }
 

@@ -87,8 +87,8 @@ pub enum KvError {
     },
     /// The answer would be too large to travel in one piece. Nothing was written.
     #[error(
-        "the answer would have too many bytes; nothing was written: limit its ranges, leave \
-         previous values out, or read in parts"
+        "the answer would have too many bytes; nothing was changed: limit its ranges, leave \
+         previous values out, or read in parts, in the order of the keys"
     )]
     AnswerTooLarge,
     /// A deletion covers more than [`DELETION_BYTES_MAX`] or [`DELETION_VALUES_BYTES_MAX`]. Nothing was
