@@ -12,6 +12,7 @@ use onefold_membership::Membership;
 use onefold_s3::{LatestRequests, NEIGHBOUR_INTERVAL, Traffic};
 use onefold_transport::{Router, methods};
 use onefold_types::{Feature, NodeId};
+use onefold_worker::Demand;
 
 const NEIGHBOURS_MAX: usize = 8;
 
@@ -31,12 +32,16 @@ pub fn register(traffic: &Arc<Traffic>, router: &mut Router) {
 }
 
 /// Gives this node's S3 port the answers of its neighbours. Never ends.
-pub async fn watch(member: &Membership, traffic: &Traffic) {
+pub async fn watch(member: &Membership, traffic: &Traffic, coordination: &Demand) {
     loop {
         traffic.admission.until_busy().await;
         if member.level.has(Feature::NeighbourDelays) {
             let answers = ask_neighbours(member).await;
             traffic.admission.observe_neighbours(&answers);
+            // This node may lead or follow in the keyspace that is written there.
+            if answers.iter().any(|(_, answer)| answer.has_etcd_write()) {
+                coordination.note();
+            }
         }
         tokio::time::sleep(NEIGHBOUR_INTERVAL).await;
     }

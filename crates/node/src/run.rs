@@ -135,10 +135,9 @@ async fn serve(
     let (identity, close_peer_port) = (parts.joined.identity.clone(), CancellationToken::new());
     let mut peer_port =
         tokio::spawn(server.serve(identity, router.clone(), close_peer_port.clone()));
-    let data = &process.runtimes.data;
-    data.hosting(|| start::console(&parts, console, router, &mut tasks));
+    process.runtimes.data.hosting(|| start::console(&parts, console, router, &mut tasks));
     start::etcd(process, &parts, listeners.etcd, &mut tasks);
-    data.hosting(|| start::s3(process, &parts, listeners.s3, &mut tasks));
+    start::s3(process, &parts, listeners.s3, &mut tasks);
     start::services(process, &parts, &mut tasks);
     start::workers(process, &parts, &mut tasks);
     lifecycle.set(Phase::Serving(parts.monitoring.metrics.clone()));

@@ -19,6 +19,7 @@ use onefold_services::{Listening, ServicesNode};
 use onefold_tls::Listener;
 use onefold_transport::Router;
 use onefold_types::address;
+use onefold_worker::Yielding;
 
 use crate::config::NodeConfig;
 use crate::parts::{Parts, Process};
@@ -136,9 +137,9 @@ pub(crate) fn workers(
         .worker("space-watch", &monitoring.space, async |space, worker| space.watch(&worker).await);
     tasks.worker("disk-sampler", &monitoring.doctor, async |doctor, _| doctor.sample_disk().await);
     tasks.worker("slow-watch", &monitoring.slow, async |slow, _| slow.run().await);
-    let state = (member.clone(), monitoring.sampler.s3.clone());
-    tasks.worker("neighbour-watch", &state, async |(member, traffic), _| {
-        onefold_monitoring::neighbours::watch(&member, &traffic).await
+    let state = (member.clone(), monitoring.sampler.clone());
+    tasks.worker("neighbour-watch", &state, async |(member, sampler), _| {
+        onefold_monitoring::neighbours::watch(&member, &sampler.s3, sampler.etcd.demand()).await
     });
     tasks.worker("chart-sampler", &monitoring.sampler, |sampler, _| history::sample(sampler));
 }
@@ -165,7 +166,10 @@ pub(crate) fn etcd(process: &Process, parts: &Parts, listener: Listener, tasks: 
 /// Starts the S3 port, and the expiry of objects by their buckets' lifecycle rules.
 pub(crate) fn s3(process: &Process, parts: &Parts, listener: Listener, tasks: &mut Tasks) {
     let (files, keys) = (parts.systems.files.files(), parts.access.for_s3());
+    let etcd = &parts.monitoring.sampler.etcd;
+    let data = &process.runtimes.data;
     let config = onefold_s3::Config {
+        yielding: Some(Yielding { demand: etcd.demand().clone(), lower: data.handle().clone() }),
         domain: process.config.s3_domain.clone(),
         trusted_proxies: process.config.trusted_proxies.clone(),
         connections_max: process.open_files.s3,
@@ -173,7 +177,6 @@ pub(crate) fn s3(process: &Process, parts: &Parts, listener: Listener, tasks: &m
         ..Default::default()
     };
     let traffic = config.traffic.clone();
-    let etcd = &parts.monitoring.sampler.etcd;
     etcd.sample_writes(move |duration| traffic.admission.observe_coordination(duration));
     let for_gateway = files.for_gateway();
     tasks.for_clients("the S3 port", |until| {
@@ -182,8 +185,10 @@ pub(crate) fn s3(process: &Process, parts: &Parts, listener: Listener, tasks: &m
     let leader = files.clone();
     let is_due = move || leader.leads_open_namespace();
     let worker = tasks.new_worker("object-expiry");
-    tasks.stopping_itself("the removal of what expired", |stop| {
-        onefold_s3::expire(Arc::new(files), is_due, worker, stop).map(Ok)
+    data.hosting(|| {
+        tasks.stopping_itself("the removal of what expired", |stop| {
+            onefold_s3::expire(Arc::new(files), is_due, worker, stop).map(Ok)
+        });
     });
 }
 

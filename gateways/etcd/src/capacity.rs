@@ -5,6 +5,7 @@ use std::time::Duration;
 
 pub(crate) use onefold_types::share::{Pool, Share, Taken};
 use onefold_types::{DurationCounts, DurationHistogram};
+use onefold_worker::Demand;
 use tokio::sync::Semaphore;
 
 use crate::write_sampler::WriteSampler;
@@ -35,6 +36,7 @@ pub struct Capacity {
     pub(crate) connections: Arc<Semaphore>,
     pub(crate) durations: Arc<DurationHistogram>,
     pub(crate) writes: Arc<WriteSampler>,
+    pub(crate) demand: Arc<Demand>,
 }
 
 impl Default for Capacity {
@@ -55,7 +57,13 @@ impl Capacity {
             range_streams: Pool::new(RANGE_STREAMS_MAX),
             durations: Arc::default(),
             writes: Arc::default(),
+            demand: Arc::default(),
         }
+    }
+
+    /// Whether clients have read or written keys lately.
+    pub fn demand(&self) -> &Arc<Demand> {
+        &self.demand
     }
 
     /// Tells `observer` how long successful puts and writing transactions take, up to 50 times a second. It runs

@@ -4,6 +4,8 @@ use std::num::NonZero;
 use std::sync::Arc;
 use std::time::Duration;
 
+use onefold_worker::Yielding;
+
 use crate::admission::Limits;
 use crate::proxies::TrustedProxies;
 use crate::traffic::Traffic;
@@ -50,6 +52,8 @@ pub struct Config {
     pub shutdown_grace: Duration,
     /// Where requests are counted.
     pub traffic: Arc<Traffic>,
+    /// Where connections are served while more urgent work needs the listener's runtime.
+    pub yielding: Option<Yielding>,
 }
 
 impl Config {
@@ -86,6 +90,7 @@ impl Default for Config {
             xml_bytes_max: 4 << 20,
             shutdown_grace: Duration::from_secs(10),
             traffic: Arc::default(),
+            yielding: None,
         }
     }
 }

@@ -73,10 +73,17 @@ async fn accept_all(
             () = shutdown.cancelled() => break,
         };
         let Some((stream, peer, place)) = accepted else { continue };
+        let yielding = listening.shared.config.yielding.clone();
         let (listening, shutdown) = (Arc::clone(&listening), shutdown.clone());
-        connections.spawn(async move {
+        let connection = Box::pin(async move {
             listening.connection(stream, peer, shutdown).await;
             drop(place);
+        });
+        connections.spawn(async move {
+            match yielding {
+                Some(yielding) => yielding.run(connection).await,
+                None => connection.await,
+            }
         });
         while connections.try_join_next().is_some() {}
     }

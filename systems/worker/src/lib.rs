@@ -9,6 +9,7 @@
 mod blocking;
 mod priority;
 mod task;
+mod yielding;
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use parking_lot::Mutex;
 pub use self::blocking::{blocking, try_blocking};
 pub use self::priority::{Priority, PriorityRuntime};
 pub use self::task::{boxed, spawn};
+pub use self::yielding::{Demand, Yielding};
 
 /// Characters of an error message that are kept.
 const MESSAGE_CHARS_MAX: usize = 400;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use onefold_types::DurationHistogram;
+use onefold_worker::Demand;
 
 use crate::capacity::Capacity;
 use crate::write_sampler::WriteSampler;
@@ -22,6 +23,8 @@ pub(crate) struct Metrics {
     durations_of_node: Arc<DurationHistogram>,
     /// Shared with them too.
     pub(crate) writes: Arc<WriteSampler>,
+    /// Shared with them too.
+    pub(crate) demand: Arc<Demand>,
     /// Bytes read from the connections of clients.
     pub(crate) received_bytes: Counter,
     /// Bytes written to them.
@@ -39,6 +42,7 @@ impl Metrics {
         Self {
             durations_of_node: Arc::clone(&capacity.durations),
             writes: Arc::clone(&capacity.writes),
+            demand: Arc::clone(&capacity.demand),
             ..Self::default()
         }
     }

@@ -17,6 +17,7 @@ use crate::services::range_stream::range_stream;
 #[async_trait]
 impl Kv for Gateway {
     async fn range(&self, request: Request<RangeRequest>) -> Reply<RangeResponse> {
+        self.metrics.demand.note();
         let call = self.admit(request).await?;
         let request = convert::range_request(call.request)?;
         let response = call.kv.range(request).await.map_err(status)?;
@@ -34,6 +35,7 @@ impl Kv for Gateway {
     }
 
     async fn put(&self, request: Request<PutRequest>) -> Reply<PutResponse> {
+        self.metrics.demand.note();
         let call = self.admit(request).await?;
         let sample = self.metrics.writes.begin();
         let response = call.kv.put(convert::put_request(call.request)).await.map_err(status)?;
@@ -48,6 +50,7 @@ impl Kv for Gateway {
         &self,
         request: Request<DeleteRangeRequest>,
     ) -> Reply<DeleteRangeResponse> {
+        self.metrics.demand.note();
         let call = self.admit(request).await?;
         let request = convert::delete_request(call.request);
         let response = call.kv.delete_range(request).await.map_err(status)?;
@@ -56,6 +59,7 @@ impl Kv for Gateway {
     }
 
     async fn txn(&self, request: Request<TxnRequest>) -> Reply<TxnResponse> {
+        self.metrics.demand.note();
         let mut call = self.admit(request).await?;
         let request = convert::txn_request(std::mem::take(&mut call.request))?;
         let is_write = !request.is_read_only();

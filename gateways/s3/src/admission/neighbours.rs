@@ -25,6 +25,13 @@ pub struct LatestRequests {
     of_accounts: Vec<AccountRequest>,
 }
 
+impl LatestRequests {
+    /// Whether a client writes at that node's etcd port.
+    pub fn has_etcd_write(&self) -> bool {
+        self.etcd_write.is_some()
+    }
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 struct AccountRequest {
     account: String,
