@@ -29,6 +29,8 @@ KUBELETS = 32
 # Before the renewals of a phase begin. The threads connect meanwhile, and the loads rise.
 LEAD_SECONDS = 2
 MIB = 1 << 20
+# Nodes refuse to start with less.
+COPY_BYTES_PER_SECOND_MIN = MIB
 REPAIRED_BUCKET = "/repaired"
 # Objects that are written side by side get chunks of their own, so that repair has many small steps.
 STORING_CLIENTS = 32
@@ -216,6 +218,7 @@ def main() -> None:
     # The victim has its share of three copies. The others take just so much that repair outlasts the phase.
     lost_bytes = 3 * given.stored_mib * MIB / NODES
     copy_rate = round(lost_bytes / (NODES - 1) / (1.25 * given.seconds))
+    copy_rate = max(copy_rate, COPY_BYTES_PER_SECOND_MIN)
     setup = Setup(given.program, given.data_dir, given.base_port, yields_to_clients=False)
     with running(setup, NODES, ONEFOLD_COPY_BYTES_PER_SECOND=str(copy_rate)) as cluster:
         measure(cluster, given)
