@@ -76,7 +76,7 @@ fn a_restored_quota_holds_for_the_first_write() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let backup = folder.path().join("backup");
     let backup = backup.to_str().expect("a path in UTF-8");
-    let first = LocalCluster::start(&folder.path().join("first"), 1);
+    let first = LocalCluster::start(folder.path(), 1);
     create_anna(&first);
     let anna = Anna { curl, ports: vec![first.nodes[0].s3.clone()] };
     assert_status(&anna.put(0, "/two", 0), 200);
@@ -84,7 +84,8 @@ fn a_restored_quota_holds_for_the_first_write() {
     limit(&first, &["--bytes", "700"]);
     first.must(&["backup", "create", backup]);
 
-    let second = LocalCluster::start(&folder.path().join("second"), 1);
+    let second_folder = tempfile::tempdir().expect("a temporary folder");
+    let second = LocalCluster::start(second_folder.path(), 1);
     let anna = Anna { ports: vec![second.nodes[0].s3.clone()], ..anna };
     second.must(&["backup", "restore", backup]);
     let copy = refusal(&second, &["fs", "cp", "/two/kept", "/two/copy"]);

@@ -182,7 +182,7 @@ async fn a_shutdown_lets_open_requests_end() {
     let mut go_on = [0; 25];
     open.read_exact(&mut go_on).await.unwrap();
     assert_eq!(&go_on, b"HTTP/1.1 100 Continue\r\n\r\n");
-    drop(server);
+    server.shut_down();
     while TcpStream::connect(address).await.is_ok() {
         tokio::task::yield_now().await;
     }

@@ -55,13 +55,18 @@ impl AccessKeys for Keys {
 pub(crate) struct Server {
     pub(crate) address: SocketAddr,
     pub(crate) files: Arc<dyn VersionedFiles>,
-    _shutdown: DropGuard,
+    shutdown: DropGuard,
     _nodes: Option<Nodes>,
 }
 
 impl Server {
     pub(crate) async fn start() -> Self {
         Self::start_with(Config::default()).await
+    }
+
+    /// Shuts the gateway down, and leaves the nodes behind it running.
+    pub(crate) fn shut_down(&self) {
+        self.shutdown.token().cancel();
     }
 
     pub(crate) async fn start_with_bucket() -> (Self, Client) {
@@ -79,7 +84,7 @@ impl Server {
         let files = nodes.as_ref().map_or_else(in_memory, Nodes::files);
         let served = nodes.as_ref().map_or_else(|| Arc::clone(&files), Nodes::for_gateway);
         tokio::spawn(serve(listener.into(), served, Arc::new(Keys), config, shutdown.clone()));
-        Self { address, files, _shutdown: shutdown.drop_guard(), _nodes: nodes }
+        Self { address, files, shutdown: shutdown.drop_guard(), _nodes: nodes }
     }
 
     pub(crate) fn client(&self) -> Client {
