@@ -81,6 +81,12 @@ pub enum Feature {
     CountedLoads,
     /// Accounts have limits on their rates, and quotas over their buckets.
     AccountLimits,
+    /// Folders have quotas.
+    FolderQuotas,
+    /// A put can ask for a mode, and keeps the mode and the owner of the file that it replaces.
+    ModesOfPuts,
+    /// The command that removes what has expired spares the marker of a directory that is in use.
+    Expiry,
 }
 
 impl Feature {
@@ -116,6 +122,9 @@ impl Feature {
             | Self::BatchedWrites
             | Self::CountedLoads
             | Self::AccountLimits
+            | Self::FolderQuotas
+            | Self::ModesOfPuts
+            | Self::Expiry
             | Self::TaggedRecords => 4,
         }
     }

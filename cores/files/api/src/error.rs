@@ -191,7 +191,7 @@ pub enum FilesError {
         /// Which lock, and until when.
         reason: String,
     },
-    /// The bucket would hold more than its quota or that of its account allows.
+    /// The bucket would hold more than its own quota allows, or that of its account or of a folder.
     #[error(
         "a quota is reached: the bucket {bucket:?} would hold {reason}; remove files or raise that quota"
     )]

@@ -31,6 +31,7 @@ pub mod mount;
 mod path;
 #[doc(hidden)]
 pub mod posix;
+mod quotas;
 pub mod repairs;
 pub mod request;
 #[doc(hidden)]
@@ -50,6 +51,7 @@ pub use info::{
 };
 pub use metrics::FilesMetrics;
 pub use path::{FilePath, validate_bucket_name, validate_key};
+pub use quotas::FolderQuota;
 pub use versions::{
     HeaderChanges, RemoveCondition, RemoveTarget, Removed, VERSION_HEADER, Version, VersionEntry,
     VersionPage, Versioning, VersionsRequest,

@@ -380,7 +380,7 @@ pub enum Question {
     Xattrs(Target),
     /// Where below `folder` the last of `path` is now, after it or a directory above it was renamed.
     Locate { folder: String, path: Vec<(String, Ino)>, salt: u64 },
-    /// The quota of the bucket, for whoever may list this folder.
+    /// The quota that bounds this folder, for whoever may list it.
     Space(String),
 }
 
@@ -472,6 +472,6 @@ pub enum Outcome {
     Opened { stat: Stat, rules: Rules, info: FileInfo, content: Content },
     /// Names and values.
     Xattrs(Vec<(Bytes, Bytes)>),
-    /// What the bucket holds, and may hold.
+    /// What the bucket, or the nearest folder with a quota, holds and may hold.
     Space(Totals, Quota),
 }

@@ -17,6 +17,9 @@ pub const MARK: &str = "+0";
 /// Followed by the name of an extended attribute. Name and value are in hexadecimal.
 pub const XATTR_HEADERS: &str = "x-onefold-xattr-";
 
+/// The mode of a file that has none of its own.
+pub const DEFAULT_MODE: u32 = mode::FILE | 0o644;
+
 /// A file whose mode is damaged may have been private.
 const DAMAGED_MODE: u32 = mode::FILE | 0o600;
 
@@ -54,6 +57,48 @@ pub fn inode_headers(attributes: &Attributes) -> impl Iterator<Item = (String, S
     let is_of_inode = |name: &str| name == POSIX_HEADER || name.starts_with(XATTR_HEADERS);
     let headers = attributes.headers.iter().filter(move |(name, _)| is_of_inode(name));
     headers.map(|(name, value)| (name.clone(), value.clone()))
+}
+
+/// Holds a [`WantedMode`]. The name lacks the `x-` of reserved headers, since whoever may write a file may set its mode.
+const WANTED_MODE_HEADER: &str = "onefold-mode";
+
+/// The kind and the permissions that a put asks for. From level 4 on, the namespace makes a [`POSIX_HEADER`] of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WantedMode {
+    /// Those of a new regular file. A file that is replaced keeps its own, but group and others lose their
+    /// permissions unless this mode lets them read.
+    Initial(u32),
+    /// Those of a regular file, a symbolic link or a directory's marker, whatever it replaces.
+    Exact(u32),
+}
+
+impl WantedMode {
+    /// What these attributes ask for.
+    pub fn of(attributes: &Attributes) -> Option<Self> {
+        let (word, mode) = attributes.headers.get(WANTED_MODE_HEADER)?.split_once(' ')?;
+        let mode = u32::from_str_radix(mode, 8).ok()?;
+        match word {
+            "initial" => Some(Self::Initial(mode)),
+            "exact" => Some(Self::Exact(mode)),
+            _ => None,
+        }
+    }
+
+    /// The same, after which they ask for nothing.
+    pub fn take(attributes: &mut Attributes) -> Option<Self> {
+        let wanted = Self::of(attributes)?;
+        attributes.headers.remove(WANTED_MODE_HEADER);
+        Some(wanted)
+    }
+
+    /// Has these attributes ask for it.
+    pub fn store(self, attributes: &mut Attributes) {
+        let text = match self {
+            Self::Initial(mode) => format!("initial {mode:o}"),
+            Self::Exact(mode) => format!("exact {mode:o}"),
+        };
+        attributes.headers.insert(WANTED_MODE_HEADER.into(), text);
+    }
 }
 
 /// The attributes of a file with this mode and no owner, for tests that have no mount.

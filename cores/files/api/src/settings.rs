@@ -36,6 +36,8 @@ pub enum BucketSetting {
     TopDirectory,
     /// What tells the successors of its writers how far those came.
     Guards,
+    /// The quotas of its folders.
+    FolderQuotas,
 }
 
 impl BucketSetting {
@@ -53,12 +55,13 @@ impl BucketSetting {
             | Self::Grants
             | Self::Encryption => None,
             Self::Storage | Self::TopDirectory | Self::Guards => Some(Feature::FurtherSettings),
+            Self::FolderQuotas => Some(Feature::FolderQuotas),
         }
     }
 
     /// Whether the namespace keeps it as the bytes that it is given. It makes the others by itself, from typed
     /// commands.
     pub const fn is_document(self) -> bool {
-        !matches!(self, Self::Storage | Self::TopDirectory | Self::Guards)
+        !matches!(self, Self::Storage | Self::TopDirectory | Self::Guards | Self::FolderQuotas)
     }
 }
