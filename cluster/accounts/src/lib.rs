@@ -3,12 +3,12 @@
 //! ```text
 //! limits   the records in the system keyspace, and this node's copy of them
 //! rates    takes what this node has spent of a rate to the node that divides it
-//! quotas   has the groups of the namespace told what an account holds in the others
+//! quotas   has the room of an account divided between the groups of the namespace
 //! usage    what each account stores and has asked for
 //! ```
 //!
-//! The S3 gateway refuses what is beyond a rate, and the namespace what is beyond a quota. No request ever waits for
-//! this crate, and it sends nothing while no account with a limit is active.
+//! The S3 gateway refuses what is beyond a rate, and the namespace what is beyond a quota. Only a write that lacks an
+//! allowance waits for this crate. It sends nothing while no account with a limit is active.
 //! `docs/decisions/0077-limits-of-accounts.md` has the reasons.
 //!
 //! Internal to Onefold: this crate has no stable API.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_admin::{AccountLimit, AccountLimitChanges, AccountLimits};
-use onefold_files::{FilesError, LocalFiles, Quota};
+use onefold_files::{LocalFiles, Quota};
 use onefold_kv::{
     DeleteRangeRequest, Kv, KvError, Operation, PutRequest, RangeRequest, TxnRequest, WatchRequest,
 };
@@ -24,6 +24,9 @@ const PREFIX: &str = "s3/limits/";
 
 /// Every node has the limits of all accounts in memory, and every group of the namespace their quotas.
 pub(crate) const LIMITED_ACCOUNTS_MAX: usize = 1000;
+
+/// How often a change of a quota is brought to the groups, where rounds of other nodes come between.
+const ROUNDS_MAX: usize = 16;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
@@ -49,15 +52,6 @@ impl Limits {
             by_account.entry(account).or_default().set(limit, Some(value));
         }
         Ok(Self::new(found.header.revision, by_account))
-    }
-
-    /// Returns when the quotas hold in every group of the namespace.
-    async fn enforce_quotas(&self, files: &LocalFiles) -> Result<(), FilesError> {
-        // In the first round each group counts a new account, and in the second it hears of the others' counts.
-        for _ in 0..2 {
-            files.update_ledgers(&self.quotas).await?;
-        }
-        Ok(())
     }
 
     fn new(revision: Revision, by_account: BTreeMap<Account, AccountLimits>) -> Self {
@@ -95,7 +89,21 @@ pub async fn enforce_loaded_quotas(
     if limits.quotas.is_empty() {
         return Ok(());
     }
-    limits.enforce_quotas(files).await.map_err(unavailable)
+    enforce_quotas(member, files).await
+}
+
+/// Returns when the quotas that are stored now hold in every group of the namespace.
+async fn enforce_quotas(member: &Membership, files: &LocalFiles) -> Result<(), RemoteError> {
+    for _ in 0..ROUNDS_MAX {
+        let known = files.all_ledgers().await.map_err(unavailable)?;
+        let quotas = Limits::read(member, false).await.map_err(unavailable)?.quotas;
+        files.update_ledgers(&known, &quotas).await.map_err(unavailable)?;
+        let told = files.all_ledgers().await.map_err(unavailable)?;
+        if told.is_complete && told.have(&quotas) {
+            return Ok(());
+        }
+    }
+    Err(unavailable("other changes of quotas are under way"))
 }
 
 impl Accounts {
@@ -157,9 +165,10 @@ impl Accounts {
         self.member.system.txn(transaction(&account, changes)).await.map_err(unavailable)?;
         let after = self.load_limits(false).await.map_err(unavailable)?;
         if after.quotas.contains_key(name) || before.quotas.contains_key(name) {
-            after.enforce_quotas(&self.files).await.map_err(|error| {
+            enforce_quotas(&self.member, &self.files).await.map_err(|error| {
                 unavailable(format!(
-                    "the limits are stored, but the quota does not yet hold for every bucket: {error}"
+                    "the limits are stored, but the quota does not yet hold for every bucket: {}",
+                    error.message
                 ))
             })?;
         }

@@ -37,7 +37,7 @@ pub(crate) fn register(accounts: &Arc<Accounts>, router: &mut Router) {
 }
 
 impl Accounts {
-    /// Has the groups of the namespace told the quotas, and what the accounts hold in the other groups. Never ends.
+    /// Keeps the quotas divided between the groups of the namespace. Never ends.
     pub async fn count_quotas(&self, worker: &Worker) {
         let mut limits = self.limits.subscribe();
         let mut shared = LedLedgers::default();
@@ -77,9 +77,10 @@ impl Accounts {
     }
 
     async fn make_round(&self) -> Result<(), RemoteError> {
+        let known = self.files.all_ledgers().await.map_err(unavailable)?;
         // This node's copy could lack a quota that has just been acknowledged, and the round would lift it.
         let limits = self.load_limits(false).await.map_err(unavailable)?;
-        self.files.update_ledgers(&limits.quotas).await.map_err(unavailable)
+        self.files.update_ledgers(&known, &limits.quotas).await.map_err(unavailable)
     }
 
     async fn ask_for_round(&self) -> Result<(), RemoteError> {

@@ -1,7 +1,7 @@
 //! Quotas over all buckets of an account (`docs/decisions/0077-limits-of-accounts.md`).
 //!
 //! Each group keeps a [`Ledger`] for each account that has a quota. It counts its own buckets with every command, and
-//! is told from time to time what the account has in the other groups.
+//! lets them grow only by its allowance. `allowances` divides the account's room between the groups.
 
 use alloc::borrow::ToOwned;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -13,11 +13,10 @@ use onefold_files_api::image::HIDDEN;
 use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::{FilesError, Quota, Totals};
 use onefold_table_core::{KeyRange, Order, TableError, View};
-use onefold_types::GroupId;
 use serde::{Deserialize, Serialize};
 
 use super::command::Command;
-use super::groups::GroupCommand;
+use super::groups::{Declined, GroupCommand};
 use super::keys;
 use super::query::Query;
 use super::records::{BucketId, BucketRecord, decode, encode};
@@ -36,6 +35,33 @@ pub struct Ledger {
     pub here: Totals,
     /// What those in the other groups held when they were last counted.
     pub elsewhere: Totals,
+    /// By how much its buckets in this group may grow. It is 0 where the quota has no bound.
+    pub allowance: Totals,
+    /// The largest growth that waits for a greater allowance.
+    pub(super) wanted: Totals,
+    /// Names the last round that has begun here.
+    pub(super) round: u64,
+    /// What that round has taken from the allowance.
+    pub(super) released: Totals,
+    /// The most that `here` and `allowance` have been together since it began. So the round does not miss a bucket
+    /// that moves while it reads the groups.
+    pub(super) peak: Totals,
+}
+
+/// A change of one ledger. The order of variants and fields is the format of the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "fields are described with their variants")]
+pub enum LedgerStep {
+    /// Begins `round`, if the last one is still `after`; without `after`, if there is no ledger yet.
+    Begin { after: Option<u64>, round: u64, quota: Quota, allowance_max: Totals },
+    /// Raises the allowance, unless another round has begun.
+    Grant { round: u64, amount: Totals },
+    /// The other groups hold so much.
+    Count(Totals),
+    /// A command waits to grow by so much.
+    Want(Totals),
+    /// The account has no quota any more, if the last round is still `after`.
+    Close { after: u64 },
 }
 
 /// The ledgers of one group, by account.
@@ -57,40 +83,56 @@ impl Ledger {
         excess(used.bytes, before.bytes, self.quota.bytes, "bytes")
             .or_else(|| excess(used.files, before.files, self.quota.files, "files"))
     }
-}
 
-/// The commands that give each group these quotas, and what the accounts hold in the other groups. A group that has
-/// both gets none.
-///
-/// Unless the answers are those of all groups, the sums are too low, and none that a group has is lowered.
-pub fn plan_ledgers(
-    quotas: &BTreeMap<String, Quota>,
-    answers: &BTreeMap<GroupId, Ledgers>,
-    are_complete: bool,
-) -> Vec<(GroupId, Command)> {
-    let mut sums = BTreeMap::<&str, Totals>::new();
-    for (account, ledger) in answers.values().flatten() {
-        let sum = sums.entry(account.as_str()).or_default();
-        *sum = plus(*sum, ledger.here);
-    }
-    let mut commands = Vec::new();
-    for (group, ledgers) in answers {
-        let mut wanted = Ledgers::new();
-        for (account, &quota) in quotas {
-            let known = ledgers.get(account).copied().unwrap_or_default();
-            let sum = sums.get(account.as_str()).copied().unwrap_or_default();
-            let mut elsewhere = minus(sum, known.here);
-            if !are_complete {
-                elsewhere.files = elsewhere.files.max(known.elsewhere.files);
-                elsewhere.bytes = elsewhere.bytes.max(known.elsewhere.bytes);
+    /// The ledger after a step; none if that closes it.
+    fn after(mut self, step: LedgerStep) -> Option<Self> {
+        match step {
+            LedgerStep::Begin { after, round, quota, allowance_max }
+                if after == Some(self.round) =>
+            {
+                // What was allowed under a greater quota is void.
+                let valid = |allowance, old, new| if new < old { 0 } else { allowance };
+                let old = bounds(self.quota);
+                let new = bounds(quota);
+                let former = Totals {
+                    files: valid(self.allowance.files, old.files, new.files),
+                    bytes: valid(self.allowance.bytes, old.bytes, new.bytes),
+                };
+                self.allowance = least(former, allowance_max);
+                self.released = minus(former, self.allowance);
+                self.peak = plus(self.here, self.allowance);
+                self.round = round;
+                self.quota = quota;
             }
-            wanted.insert(account.clone(), Ledger { quota, here: known.here, elsewhere });
+            LedgerStep::Grant { round, amount } if round == self.round => {
+                self.allowance = plus(self.allowance, amount);
+                self.wanted = Totals::default();
+            }
+            LedgerStep::Count(elsewhere) => self.elsewhere = elsewhere,
+            LedgerStep::Want(growth) if !fits(growth, self.allowance) => {
+                self.wanted = greatest(self.wanted, growth);
+            }
+            LedgerStep::Close { after } if after == self.round => return None,
+            _ => {}
         }
-        if wanted != *ledgers {
-            commands.push((*group, Command::from(GroupCommand::SetLedgers(wanted))));
+        Some(self)
+    }
+
+    /// The part of an amount that the quota bounds.
+    fn bounded(&self, amount: Totals) -> Totals {
+        Totals {
+            files: self.quota.files.map_or(0, |_| amount.files),
+            bytes: self.quota.bytes.map_or(0, |_| amount.bytes),
         }
     }
-    commands
+
+    /// Charges the allowance for a change that `here` already has.
+    fn spend(&mut self, growth: Totals, freed: Totals) {
+        let left = minus(self.allowance, growth);
+        // Beyond its quota, an account gets no room by deleting.
+        let room = minus(bounds(self.quota), self.used());
+        self.allowance = greatest(left, least(plus(left, freed), room));
+    }
 }
 
 /// What it means for a quota that a command changes how much an account has in the group.
@@ -125,28 +167,36 @@ struct Difference {
 }
 
 impl Change<'_> {
-    /// Takes over quotas and `elsewhere`, and forgets the accounts that are not named. The group counts `here` itself.
-    pub(super) fn set_ledgers(&mut self, wanted: Ledgers) -> Applied<()> {
-        let known = all_ledgers(&self.table)?;
-        let has_new = wanted.keys().any(|account| !known.contains_key(account));
-        let counted = if has_new { count(&self.table)? } else { BTreeMap::new() };
-        for account in known.keys().filter(|account| !wanted.contains_key(*account)) {
-            self.table.delete(keys::ledger(account));
-        }
-        if wanted.is_empty() {
-            self.table.delete(keys::HAS_LEDGERS);
-        } else if known.is_empty() {
-            self.table.put(keys::HAS_LEDGERS, Vec::new());
-        }
-        for (account, mut ledger) in wanted {
-            let former = known.get(&account);
-            let here = former.map(|former| former.here).or(counted.get(&account).copied());
-            ledger.here = here.unwrap_or_default();
-            if former != Some(&ledger) {
-                self.table.put(keys::ledger(&account), encode(&ledger));
+    /// Takes these steps in the ledgers of their accounts. The group counts a new account's buckets itself.
+    pub(super) fn update_ledgers(&mut self, steps: Vec<(String, LedgerStep)>) -> Applied<()> {
+        let mut has_new = false;
+        let mut has_closed = false;
+        for (account, step) in steps {
+            if let Some(former) = get_ledger(&self.table, &account)? {
+                if let Some(ledger) = former.after(step) {
+                    self.put_ledger(&account, ledger);
+                } else {
+                    self.table.delete(keys::ledger(&account));
+                    has_closed = true;
+                }
+            } else if let LedgerStep::Begin { after: None, round, quota, .. } = step {
+                self.put_ledger(&account, Ledger { quota, round, ..Ledger::default() });
+                has_new = true;
             }
         }
+        if has_new {
+            self.table.put(keys::HAS_LEDGERS, Vec::new());
+            self.recount()?;
+        }
+        if has_closed && all_ledgers(&self.table)?.is_empty() {
+            self.table.delete(keys::HAS_LEDGERS);
+        }
         Ok(())
+    }
+
+    fn put_ledger(&mut self, account: &str, mut ledger: Ledger) {
+        ledger.peak = greatest(ledger.peak, plus(ledger.here, ledger.allowance));
+        self.table.put(keys::ledger(account), encode(&ledger));
     }
 
     /// Enters into the ledgers what the command has done, unless that takes an account further beyond its quota.
@@ -197,16 +247,21 @@ impl Change<'_> {
         let Some(mut ledger) = get_ledger(&self.table, account)? else { return Ok(()) };
         let used_before = ledger.used();
         ledger.here = minus(plus(ledger.here, difference.after), difference.before);
+        let growth = ledger.bounded(minus(difference.after, difference.before));
+        if cause == Cause::Files && !self.ignores_quota {
+            if let Some(excess) = ledger.excess_since(used_before) {
+                return Err(exceeded(difference.grown_bucket, account, &excess).into());
+            }
+            if !fits(growth, ledger.allowance) {
+                return Err(Declined::NoAllowance { account: account.to_owned(), growth }.into());
+            }
+        }
         if cause == Cause::Transfer {
             ledger.elsewhere = minus(used_before, ledger.here);
+        } else {
+            ledger.spend(growth, minus(difference.before, difference.after));
         }
-        if cause == Cause::Files
-            && !self.ignores_quota
-            && let Some(excess) = ledger.excess_since(used_before)
-        {
-            return Err(exceeded(difference.grown_bucket, account, &excess).into());
-        }
-        self.table.put(keys::ledger(account), encode(&ledger));
+        self.put_ledger(account, ledger);
         Ok(())
     }
 
@@ -215,7 +270,7 @@ impl Change<'_> {
         for (account, ledger) in all_ledgers(&self.table)? {
             let here = counted.get(&account).copied().unwrap_or_default();
             if here != ledger.here {
-                self.table.put(keys::ledger(&account), encode(&Ledger { here, ..ledger }));
+                self.put_ledger(&account, Ledger { here, ..ledger });
             }
         }
         Ok(())
@@ -286,16 +341,33 @@ fn exceeded(bucket: String, account: &str, excess: &str) -> FilesError {
 }
 
 /// Each group's totals fit into 64 bits, but those of many groups need not.
-fn plus(totals: Totals, more: Totals) -> Totals {
+pub(super) fn plus(totals: Totals, more: Totals) -> Totals {
     Totals {
         files: totals.files.saturating_add(more.files),
         bytes: totals.bytes.saturating_add(more.bytes),
     }
 }
 
-fn minus(totals: Totals, less: Totals) -> Totals {
+pub(super) fn minus(totals: Totals, less: Totals) -> Totals {
     Totals {
         files: totals.files.saturating_sub(less.files),
         bytes: totals.bytes.saturating_sub(less.bytes),
     }
+}
+
+pub(super) fn least(one: Totals, other: Totals) -> Totals {
+    Totals { files: one.files.min(other.files), bytes: one.bytes.min(other.bytes) }
+}
+
+pub(super) fn greatest(one: Totals, other: Totals) -> Totals {
+    Totals { files: one.files.max(other.files), bytes: one.bytes.max(other.bytes) }
+}
+
+pub(super) fn fits(amount: Totals, room: Totals) -> bool {
+    amount.files <= room.files && amount.bytes <= room.bytes
+}
+
+/// What there is to divide of a quota: nothing where it has no bound.
+pub(super) fn bounds(quota: Quota) -> Totals {
+    Totals { files: quota.files.unwrap_or(0), bytes: quota.bytes.unwrap_or(0) }
 }

@@ -11,7 +11,7 @@
 //!                   ├─ snapshot second directories with the same content, by layers
 //!                   ├─ versions what was replaced and removed, settings of buckets
 //!                   ├─ uploads  multipart
-//!                   ├─ accounts quotas over all buckets of an owner
+//!                   ├─ accounts quotas over all buckets of an owner; `allowances` divides them
 //!                   ├─ load     copies of another cluster's buckets
 //!                   ├─ groups   routes, pins and transfers between the groups
 //!                   ├─ posix    what mounts need: inodes, links, leases, locks
@@ -36,6 +36,7 @@
 extern crate alloc;
 
 mod accounts;
+mod allowances;
 mod append;
 mod chores;
 mod chunks;
@@ -76,7 +77,8 @@ mod versions;
 mod walk;
 mod work;
 
-pub use accounts::{FIRST_ACCOUNT, Ledger, Ledgers, plan_ledgers};
+pub use accounts::{FIRST_ACCOUNT, Ledger, LedgerStep, Ledgers};
+pub use allowances::{AllLedgers, LedgerPlan};
 pub use chores::Chore;
 pub use command::{COMMAND_CHUNKS_MAX, Command, Reply, decode_answer};
 pub use compat::not_yet;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use onefold_files_namespace::{Ledgers, Lookup, Query, ROOT};
+use onefold_files_namespace::{AllLedgers, Ledgers, Lookup, Query, ROOT};
 use onefold_types::{Feature, GroupId};
 
 use super::LocalFiles;
@@ -11,7 +11,7 @@ use crate::api::{FilesError, Quota};
 /// What the groups that a node leads know of quotas. When it changes, the other groups may have to be told.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct LedLedgers {
-    by_group: BTreeMap<GroupId, Ledgers>,
+    ledgers: AllLedgers,
     /// On the root's leader: the other groups. What one that is given up has held counts no more.
     others: Vec<GroupId>,
 }
@@ -19,19 +19,17 @@ pub struct LedLedgers {
 impl LedLedgers {
     /// Whether the node leads any group.
     pub fn leads_any(&self) -> bool {
-        !self.by_group.is_empty()
+        !self.ledgers.by_group.is_empty()
     }
 
     /// Those of the root, if the node leads it.
     pub fn of_root(&self) -> Option<&Ledgers> {
-        self.by_group.get(&ROOT)
+        self.ledgers.by_group.get(&ROOT)
     }
 
     /// Whether each of the groups has these quotas and no others.
     pub fn have(&self, quotas: &BTreeMap<String, Quota>) -> bool {
-        self.by_group.values().all(|ledgers| {
-            ledgers.iter().map(|(account, ledger)| (account, &ledger.quota)).eq(quotas)
-        })
+        self.ledgers.have(quotas)
     }
 }
 
@@ -44,7 +42,7 @@ impl LocalFiles {
         let mut led = LedLedgers::default();
         for (access, replica) in self.groups().led() {
             let view = replica.view();
-            led.by_group.insert(access.id(), Query(&view).ledgers()?);
+            led.ledgers.by_group.insert(access.id(), Query(&view).ledgers()?);
             if access.id() == ROOT {
                 led.others = Query(&view).groups()?.iter().map(|other| other.group).collect();
             }
@@ -61,12 +59,24 @@ impl LocalFiles {
         self.commands.router().read(ROOT, Lookup::Ledgers).await
     }
 
-    /// Tells every group these quotas, by account, and what the other groups have counted.
+    /// The ledgers of all groups that answer.
     ///
     /// # Errors
-    /// When a group does not answer, or the cluster's level is too low.
-    pub async fn update_ledgers(&self, quotas: &BTreeMap<String, Quota>) -> Result<(), FilesError> {
+    /// When the root does not answer, or the cluster's level is too low.
+    pub async fn all_ledgers(&self) -> Result<AllLedgers, FilesError> {
         self.groups().require(Feature::AccountLimits, "the quota of an account").await?;
-        self.commands.router().update_ledgers(quotas).await
+        self.commands.router().all_ledgers().await
+    }
+
+    /// Divides these quotas, by account, between the groups. They must have been read after `known`.
+    ///
+    /// # Errors
+    /// When a group does not answer.
+    pub async fn update_ledgers(
+        &self,
+        known: &AllLedgers,
+        quotas: &BTreeMap<String, Quota>,
+    ) -> Result<(), FilesError> {
+        self.commands.router().update_ledgers(known, quotas).await
     }
 }

@@ -5,7 +5,7 @@
 //! former     asks the groups that a bucket has left about a command that may be repeated
 //! all        what concerns every group: listing buckets, totals, closing the namespace
 //! pins       pins chunks for a group, and closes the pins of a chunk that is sealed
-//! quotas     tells every group what the accounts that have a quota hold in the others
+//! quotas     divides the quotas of accounts between the groups
 //! transfer   a command whose source is in another group
 //! moves      moves a bucket while it serves, or as it is created
 //! upkeep     on each group's leader: ends stalled transfers, gives space back
@@ -149,6 +149,10 @@ impl From<Setback> for FilesError {
                 format!("the bucket {bucket:?} has just moved")
             }
             Setback::Declined(Declined::Unpinned) => "chunks could not be pinned in time".into(),
+            Setback::Declined(Declined::NoAllowance { account, .. }) => format!(
+                "the rest of the quota of the account {account:?} is reserved by a group of the namespace that \
+                 does not answer; `onefold status` shows it"
+            ),
         };
         Self::Unavailable { reason }
     }

@@ -90,8 +90,10 @@ impl Router<'_> {
     }
 
     async fn open_move(self, source: GroupId, target: GroupId) -> Result<TransferId, FilesError> {
-        let open =
-            async { Ok(self.number(target, GroupCommand::Open { source, is_move: true }).await?) };
+        let open = async {
+            self.copy_quotas(source, target).await?;
+            Ok(self.number(target, GroupCommand::Open { source, is_move: true }).await?)
+        };
         Ok(TransferId { target, number: self.glance(target, open).await.map_err(not_carried_out)? })
     }
 

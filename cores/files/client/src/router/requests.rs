@@ -182,6 +182,9 @@ impl Router<'_> {
                 Err(Setback::Declined(why)) => why,
             };
             is_in_doubt |= !matches!(why, Declined::Missing(_));
+            if let Declined::NoAllowance { account, growth } = &why {
+                Box::pin(self.wait_for_allowance(route.group, account, *growth)).await;
+            }
             if let Declined::Missing(missing) = &why {
                 let stale = source.as_ref().filter(|_| missing != bucket).unwrap_or(&route);
                 Box::pin(self.follow(missing, stale)).await?;

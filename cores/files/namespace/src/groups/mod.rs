@@ -44,7 +44,7 @@ pub use self::routes::{BucketSummary, Enrolled, FORMER_MS, Located, Route};
 pub use self::summaries::SessionSummary;
 pub use self::transfers::{Arrival, Arrived, Intent, IntentKind, Prepare, TransferId};
 pub(super) use self::transfers::{INTERNAL, is_internal};
-use super::accounts::Ledgers;
+use super::accounts::LedgerStep;
 use super::command::{Command, Reply};
 use super::keys;
 use super::pin::Pin;
@@ -121,8 +121,8 @@ pub enum GroupCommand {
     /// Root: a group's summary, taken after the root had given out the number `as_of`.
     KeepSummary { group: GroupId, as_of: u64, summary: SessionSummary },
 
-    /// These accounts have quotas, and hold so much in the other groups. Of format level 4.
-    SetLedgers(Ledgers),
+    /// Changes the ledgers of these accounts. Of format level 4.
+    UpdateLedgers(Vec<(String, LedgerStep)>),
 }
 
 /// Why a group has not carried out a command or a read. Sessions do not keep it, so the command may come again.
@@ -134,6 +134,13 @@ pub enum Declined {
     Busy(String),
     /// The command's [chunks](Command::chunks) have to be pinned first.
     Unpinned,
+    /// The quota of an account may have room, but other groups hold it. Of format level 4.
+    NoAllowance {
+        /// The owner of the bucket.
+        account: String,
+        /// The allowance that the command needs.
+        growth: Totals,
+    },
 }
 
 /// What a group has under way with others. Every command reads it, so it is one small row, and none while all of
@@ -222,7 +229,7 @@ impl Change<'_> {
             // Sessions are not in this key space; the state machine fills it in.
             C::Summarize => return Ok(Reply::Summary(None)),
             C::KeepSummary { group, as_of, summary } => self.keep_summary(group, as_of, summary)?,
-            C::SetLedgers(ledgers) => self.set_ledgers(ledgers)?,
+            C::UpdateLedgers(steps) => self.update_ledgers(steps)?,
         }
         Ok(Reply::Done)
     }
