@@ -70,6 +70,12 @@ pub enum Guarantee {
     Authorized,
     /// A backup or a standby holds the cluster as it was at one moment.
     Copied,
+    /// The lock of a file has one holder at a time, who sees what the last one wrote.
+    Exclusive,
+    /// The lock of a file ends with its holder.
+    LockFreed,
+    /// A mount, and a process that uses one, end when they are killed.
+    Killable,
 }
 
 impl Guarantee {
@@ -107,6 +113,9 @@ impl Guarantee {
             Self::Locked => "locks hold",
             Self::Authorized => "users do only what they may",
             Self::Copied => "a copy holds the cluster of one moment",
+            Self::Exclusive => "a file's lock has one holder",
+            Self::LockFreed => "a file's lock ends with its holder",
+            Self::Killable => "a killed process ends",
         }
     }
 }

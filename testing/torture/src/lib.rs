@@ -30,6 +30,7 @@ mod certificates;
 mod client_faults;
 mod clock_faults;
 mod cluster;
+mod compiler;
 mod disk_faults;
 mod disks;
 mod etcd;
@@ -95,7 +96,8 @@ pub fn run(settings: Settings) -> BoxFuture<'static, anyhow::Result<Report>> {
 
 async fn run_in_folder(settings: Settings) -> anyhow::Result<Report> {
     let Selection { systems, faults, left_out } = settings.select(Abilities::find(&settings)?)?;
-    if faults.iter().any(|fault| fault.needs_file_systems()) || settings.disks > 0 {
+    let has_disks = faults.iter().any(|fault| fault.needs_file_systems()) || settings.disks > 0;
+    if has_disks || systems.contains(&System::Mounts) {
         disks::enter_own_mounts()?;
     }
     for sentence in left_out {

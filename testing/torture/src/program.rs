@@ -1,4 +1,4 @@
-//! Runs commands of the nodes' program, for what only its command line does: backups and standbys.
+//! Runs commands of the nodes' program, for what only its command line does: backups, standbys and mounts.
 
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -23,9 +23,8 @@ pub struct Program {
 }
 
 impl Program {
-    /// Returns what the command prints as JSON. Fails with its message unless its exit code is 0.
-    pub async fn run(&self, words: &[&str]) -> anyhow::Result<Value> {
-        let mut command = Command::new(&self.path);
+    /// Gives a command of the program all that comes before its verb.
+    pub fn configure(&self, command: &mut Command) {
         // The user's variables may name other clusters, keys and targets.
         let kept = std::env::vars_os().filter(|(name, _)| name == "PATH" || name == "TMPDIR");
         command.env_clear().envs(kept).env("XDG_CONFIG_HOME", &self.config_home);
@@ -33,7 +32,14 @@ impl Program {
         if let Some(login) = &self.login {
             command.arg("--login").arg(login);
         }
-        command.args(words).stdin(Stdio::null()).kill_on_drop(true);
+        command.stdin(Stdio::null()).kill_on_drop(true);
+    }
+
+    /// Returns what the command prints as JSON. Fails with its message unless its exit code is 0.
+    pub async fn run(&self, words: &[&str]) -> anyhow::Result<Value> {
+        let mut command = Command::new(&self.path);
+        self.configure(&mut command);
+        command.args(words);
         let name = format!("`onefold {}`", words.join(" "));
         let output = timeout(CHANGE_TIMEOUT, command.output()).await;
         let output = output.with_context(|| format!("{name} does not end"))??;

@@ -1,7 +1,7 @@
 //! What a run is asked to do, and which systems and faults follow from that.
 
 use std::fmt::Display;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use clap::ValueEnum;
@@ -10,7 +10,7 @@ use onefold_local::NODES_DEFAULT;
 use crate::plan::{Fault, Lane};
 use crate::releases::Release;
 use crate::system::System;
-use crate::{disks, interposer};
+use crate::{compiler, disks};
 
 /// Most nodes at once: each ordered pair of them has a relay.
 const NODES_MAX: usize = 16;
@@ -76,6 +76,7 @@ pub struct Settings {
 #[derive(Clone, Copy)]
 pub struct Abilities {
     can_mount: bool,
+    has_fuse: bool,
     can_compile: bool,
     is_hardened: bool,
 }
@@ -90,7 +91,8 @@ impl Abilities {
         }
         Ok(Self {
             can_mount: disks::can_mount(),
-            can_compile: interposer::can_compile(),
+            has_fuse: rustix::process::geteuid().is_root() && Path::new("/dev/fuse").exists(),
+            can_compile: compiler::can_compile(),
             is_hardened,
         })
     }
@@ -186,6 +188,14 @@ impl Settings {
             system != System::Jobs || !self.all_workloads || !self.faults.contains(&Fault::FillAll),
             JOBS_NEED_ROOM
         );
+        if system == System::Mounts {
+            ensure!(
+                machine.has_fuse && machine.can_compile,
+                "mounts need root, /dev/fuse and the C compiler cc; provide them, or give other --workloads"
+            );
+            // Whoever names it wants to see what the older mount does.
+            machine.check_release(system, !self.workloads.contains(&system))?;
+        }
         machine.check_release(system, HARDENED_SYSTEMS.contains(&system))
     }
 
@@ -279,7 +289,8 @@ fn is_survived(fault: Fault, systems: &[System]) -> bool {
 mod tests {
     use super::*;
 
-    const ABLE: Abilities = Abilities { can_mount: true, can_compile: true, is_hardened: true };
+    const ABLE: Abilities =
+        Abilities { can_mount: true, has_fuse: true, can_compile: true, is_hardened: true };
 
     fn everything() -> Settings {
         Settings { nodes: 3, all_faults: true, all_workloads: true, ..Settings::default() }

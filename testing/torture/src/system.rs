@@ -36,6 +36,8 @@ pub enum System {
     Timers,
     /// Backups, which are verified and restored.
     Backups,
+    /// Two mounts and an S3 client on the same files, while callers and mounts are killed. Needs root.
+    Mounts,
     /// A standby of one node, which takes the place of the cluster in the end.
     Standby,
 }
@@ -59,7 +61,7 @@ impl System {
         match self {
             Self::Kv => &[Victim::Leader],
             Self::Keyspace => &[Victim::KeyspaceLeader],
-            Self::S3 | Self::Appends | Self::Versions => &[Victim::FilesLeader],
+            Self::S3 | Self::Appends | Self::Versions | Self::Mounts => &[Victim::FilesLeader],
             Self::Jobs | Self::Rights => &[Victim::SystemLeader],
             Self::Backups | Self::Standby => &[Victim::FilesLeader, Victim::SystemLeader],
             Self::Pair | Self::Durable | Self::Orders | Self::Timers => {

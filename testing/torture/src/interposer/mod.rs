@@ -12,7 +12,8 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use parking_lot::Mutex;
-use tokio::process::Command;
+
+use crate::compiler;
 
 const SOURCE: &str = include_str!("interposer.c");
 
@@ -38,25 +39,10 @@ impl Field {
 /// `PATH_MAX` of Linux.
 const PATH_BYTES_MAX: u64 = 4096;
 
-/// Whether there is a compiler for the library.
-pub fn can_compile() -> bool {
-    let output = std::process::Command::new("cc").arg("--version").output();
-    output.is_ok_and(|output| output.status.success())
-}
-
 /// Compiles the library into a folder, and returns its path.
 pub async fn compile(folder: &Path) -> anyhow::Result<PathBuf> {
-    let source = folder.join("interposer.c");
     let library = folder.join("interposer.so");
-    std::fs::write(&source, SOURCE)
-        .with_context(|| format!("cannot write {}", source.display()))?;
-    let mut compiler = Command::new("cc");
-    compiler.args(["-O2", "-shared", "-fPIC", "-o"]).args([&library, &source]).arg("-ldl");
-    let output = compiler.output().await.context(
-        "faults of clocks and syncs need the C compiler cc; install it, or choose other --faults",
-    )?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "cc cannot compile {}: {}", source.display(), said.trim());
+    compiler::compile(SOURCE, &library, &["-O2", "-shared", "-fPIC", "-ldl"]).await?;
     Ok(library)
 }
 
@@ -160,6 +146,8 @@ impl Controls {
 
 #[cfg(test)]
 mod tests {
+    use tokio::process::Command;
+
     use super::*;
 
     const DAY_SECONDS: i64 = 24 * 60 * 60;

@@ -3,6 +3,7 @@
 mod backups;
 mod jobs;
 mod kv;
+mod mounts;
 pub mod neighbour;
 mod objects;
 mod orders;
@@ -89,6 +90,7 @@ pub async fn prepare(system: System, run: &Run) -> anyhow::Result<Box<dyn Worklo
         System::Orders => Box::new(orders::Orders::prepare(run).await?),
         System::Timers => Box::new(timers::Timers::prepare(run).await?),
         System::Backups => Box::new(backups::Backups::prepare(run).await?),
+        System::Mounts => Box::new(mounts::Mounts::prepare(run).await?),
         System::Standby => Box::new(standby::Standby::prepare(run).await?),
     })
 }

@@ -33,7 +33,7 @@ where
 
 /// Tries until an attempt works. One that hangs does not hold up the next, and may still succeed: so the
 /// time that this takes is the system's, and not that of a client's timeout.
-async fn hedged<F>(deadline: Instant, attempt: impl Fn() -> F) -> anyhow::Result<()>
+pub async fn hedged<F>(deadline: Instant, attempt: impl Fn() -> F) -> anyhow::Result<()>
 where
     F: Future<Output = anyhow::Result<()>>,
 {

@@ -209,6 +209,14 @@ impl S3Client {
         success(self.send(Method::Put, key, &[], content).await?).map(drop)
     }
 
+    /// Replaces the metadata of an object, and keeps its bytes.
+    pub async fn copy_onto_itself(&mut self, key: &str) -> anyhow::Result<()> {
+        let source = format!("/{}/{key}", self.bucket);
+        let headers =
+            [("x-amz-copy-source", source.as_str()), ("x-amz-metadata-directive", "REPLACE")];
+        success(self.send_with(Method::Put, key, &[], &headers, Bytes::new()).await?).map(drop)
+    }
+
     /// Sends an object of 8 MB over a quarter of an hour, and reads no answer. Fails when the node hangs up.
     pub async fn put_slowly(&mut self, key: &str) -> anyhow::Result<()> {
         let target = self.signed_target(Method::Put, key, &[], &[])?;
