@@ -40,6 +40,8 @@ pub enum System {
     Mounts,
     /// A standby of one node, which takes the place of the cluster in the end.
     Standby,
+    /// An account that keeps its quota full.
+    Quotas,
 }
 
 impl System {
@@ -63,7 +65,9 @@ impl System {
             Self::Keyspace => &[Victim::KeyspaceLeader],
             Self::S3 | Self::Appends | Self::Versions | Self::Mounts => &[Victim::FilesLeader],
             Self::Jobs | Self::Rights => &[Victim::SystemLeader],
-            Self::Backups | Self::Standby => &[Victim::FilesLeader, Victim::SystemLeader],
+            Self::Backups | Self::Standby | Self::Quotas => {
+                &[Victim::FilesLeader, Victim::SystemLeader]
+            }
             Self::Pair | Self::Durable | Self::Orders | Self::Timers => {
                 &[Victim::Primary, Victim::Primary, Victim::Backup, Victim::SystemLeader]
             }

@@ -9,6 +9,7 @@ mod objects;
 mod orders;
 pub mod payload;
 pub mod probe;
+mod quotas;
 mod records;
 mod rights;
 pub mod s3_client;
@@ -92,6 +93,7 @@ pub async fn prepare(system: System, run: &Run) -> anyhow::Result<Box<dyn Worklo
         System::Backups => Box::new(backups::Backups::prepare(run).await?),
         System::Mounts => Box::new(mounts::Mounts::prepare(run).await?),
         System::Standby => Box::new(standby::Standby::prepare(run).await?),
+        System::Quotas => Box::new(quotas::Quotas::prepare(run).await?),
     })
 }
 
