@@ -12,7 +12,7 @@ use onefold_files_api::mount::{Rules, Stamp, Stat, Update};
 
 use crate::ranges::{Ranges, Span};
 use crate::sync::{Charge, Promise};
-use crate::{Error, Host};
+use crate::{Error, Host, Original};
 
 /// What a write counts beside its bytes. This also bounds the ranges of one commit.
 const SPAN_BYTES: usize = 512;
@@ -61,9 +61,11 @@ pub(crate) struct Dirty<H: Host> {
     /// As in an `Edit`.
     pub(crate) cut: Option<u64>,
     pub(crate) size_min: u64,
-    /// Uploads and holes. None ends among the bytes that a record may hold.
+    /// Uploads, holes and bytes of other files. None ends among the bytes that a record may hold.
     pub(crate) stored: Ranges<Data<H>>,
-    /// Lies over those.
+    /// How many extents those of other files have.
+    pub(crate) shared_extents: usize,
+    /// Lies over `stored`.
     pub(crate) memory: Ranges<Bytes>,
     /// Goes wherever the file ends when it is committed. Its offsets count from there, and it has no gaps.
     pub(crate) appended_stored: Ranges<Data<H>>,
@@ -86,6 +88,7 @@ impl<H: Host> Dirty<H> {
             cut: None,
             size_min: 0,
             stored,
+            shared_extents: 0,
             memory,
             appended_stored: Ranges::new(),
             appended,
@@ -137,6 +140,19 @@ impl<H: Host> Dirty<H> {
         self.charge.add(bytes.len() + SPAN_BYTES);
         self.size_min = self.size_min.max(offset + bytes.len() as u64);
         self.memory.insert(Span::new(offset, bytes.len() as u64, bytes));
+    }
+
+    /// Takes a range of another file, which lies in so many extents.
+    pub(crate) fn share(&mut self, span: Span<Data<H>>, extents: usize) {
+        self.size_min = self.size_min.max(span.end);
+        self.shared_extents += extents;
+        self.memory.remove(span.start..span.end);
+        self.stored.insert(span);
+    }
+
+    /// How large its commit is, beside the bytes in memory.
+    pub(crate) fn stored_ranges(&self) -> usize {
+        self.stored.len() + self.appended_stored.len() + self.shared_extents
     }
 
     pub(crate) fn truncate(&mut self, size: u64) {
@@ -196,6 +212,8 @@ pub(crate) struct File<H: Host> {
     pub(crate) dirty: Option<Dirty<H>>,
     /// Of the whole file, as long as it is written from its start to its end.
     pub(crate) md5: Option<Md5>,
+    /// The file whose first bytes it has, as long as it is copied from its start to its end.
+    pub(crate) prefix_of: Option<Original>,
     /// It is empty because those who have it open made it so.
     pub(crate) is_new: bool,
     /// How often dirty bytes were lost, and why last.
@@ -218,6 +236,7 @@ impl<H: Host> File<H> {
             commits: 0,
             dirty: None,
             md5: (stat.size == 0).then(Md5::new),
+            prefix_of: None,
             is_new: false,
             losses: 0,
             loss: None,
@@ -228,12 +247,22 @@ impl<H: Host> File<H> {
     pub(crate) fn note_foreign_change(&mut self) {
         self.is_new = false;
         self.is_shared = true;
+        self.prefix_of = None;
         self.md5.take_if(|_| self.dirty.as_ref().is_none_or(|dirty| dirty.cut != Some(0)));
     }
 
     pub(crate) fn size(&self) -> u64 {
         let dirty = self.dirty.as_ref();
         dirty.map_or(self.clean_size, |it| it.end(self.clean_size) + it.appended_bytes())
+    }
+
+    /// The MD5 of all its bytes, if that is known.
+    pub(crate) fn digest(&self) -> Option<[u8; 16]> {
+        if let Some(md5) = &self.md5 {
+            return Some(md5.clone().finalize().into());
+        }
+        let original = self.prefix_of?;
+        (original.size == self.size()).then_some(original.md5)
     }
 
     /// Whether a range reaches appended bytes, whose offset is not known until they are committed.

@@ -61,8 +61,22 @@ pub trait Source: Send + Sync + 'static {
     /// All the bytes of a range.
     fn read(&self, range: Range<u64>) -> BoxFuture<'_, Result<Bytes>>;
 
-    /// Where a range of what was [stored](Host::store) lies.
+    /// Where a range lies, but for those bytes at its start that came with a file's record.
     fn extents(&self, range: Range<u64>) -> Vec<Extent>;
+
+    /// The file that these are all bytes of, if its ETag is its MD5.
+    fn original(&self) -> Option<Original> {
+        None
+    }
+}
+
+/// A file whose ETag a whole copy gets without reading it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Original {
+    /// Its bytes.
+    pub size: u64,
+    /// Their digest.
+    pub md5: [u8; 16],
 }
 
 /// Encrypts bytes that lie at an offset of a file.

@@ -197,6 +197,7 @@ impl<H: Host> State<H> {
             && file.dirty.take().is_some()
         {
             (file.md5, file.losses, file.loss) = (None, file.losses + 1, Some(error.clone()));
+            file.prefix_of = None;
             self.pages.note_change(0);
         }
     }

@@ -9,6 +9,7 @@
 //! locks     `flock` and `fcntl`, here and in the cluster            pages    what the kernel has to forget
 //! retries   calls on a name that others replace meanwhile           owners   the owners and modes that are shown
 //! access    what a squashed root may do                             cache    which blocks the local disk keeps
+//! copy      ranges that files share
 //! ```
 //!
 //! It must never acknowledge a `close` or an `fsync` whose bytes are not durable, nor write for a program whose lock
@@ -23,6 +24,7 @@ extern crate alloc;
 
 mod access;
 mod cache;
+mod copy;
 mod file;
 mod host;
 mod inode;
@@ -43,7 +45,8 @@ mod write;
 
 pub use access::{Access, Times, right};
 pub use cache::{BlockId, CACHE_BLOCK_BYTES, CacheIndex, block_around};
-pub use host::{Cipher, Error, Host, Source};
+pub use copy::Position;
+pub use host::{Cipher, Error, Host, Original, Source};
 pub use inode::Attr;
 pub use locks::{Locker, OwnedLock};
 pub use mount::{Config, HandleId, Mount};

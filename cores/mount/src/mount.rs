@@ -92,9 +92,11 @@ impl<H: Host> Mount<H> {
         &self.host
     }
 
-    /// What the bucket holds, and may hold.
-    pub async fn space(&self) -> Result<(Totals, Quota)> {
-        match self.ask(Question::Space(self.mounted.folder.clone())).await?.0 {
+    /// What the nearest folder with a quota holds and may hold, from an inode upwards; or else the bucket.
+    pub async fn space(&self, ino: Ino) -> Result<(Totals, Quota)> {
+        let mut folder = self.target(&*self.inode(ino)?).key;
+        folder.truncate(folder.rfind('/').map_or(0, |slash| slash + 1));
+        match self.ask(Question::Space(folder)).await?.0 {
             Outcome::Space(used, quota) => Ok((used, quota)),
             _ => Err(Error::unexpected()),
         }

@@ -27,6 +27,14 @@ impl<T: Clone> Span<T> {
         self.skip..self.skip + self.length()
     }
 
+    /// Splits off its first bytes.
+    pub(crate) fn take_front(&mut self, length: u64) -> Self {
+        let front = Self { end: self.start + length, ..self.clone() };
+        self.start += length;
+        self.skip += length;
+        front
+    }
+
     fn clipped(&self, range: &Range<u64>) -> Option<Self> {
         let (start, end) = (self.start.max(range.start), self.end.min(range.end));
         (start < end).then(|| Self {

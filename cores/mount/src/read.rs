@@ -89,7 +89,10 @@ fn joined(mut parts: Vec<Bytes>) -> Bytes {
     if parts.len() == 1 { parts.remove(0) } else { parts.concat().into() }
 }
 
-async fn fetch_span<H: Host>(span: Span<Data<H>>, handle: Option<&Handle<H>>) -> Result<Bytes> {
+pub(crate) async fn fetch_span<H: Host>(
+    span: Span<Data<H>>,
+    handle: Option<&Handle<H>>,
+) -> Result<Bytes> {
     let (mut range, mut parts) = (span.inner(), Vec::new());
     let stored = match &span.data {
         Data::Zeros => return Ok(vec![0; span.length() as usize].into()),
@@ -235,14 +238,22 @@ impl<H: Host> Mount<H> {
         Ok((inode.attr(self.host.now()), self.add_handle(&inode, true)?))
     }
 
-    /// pread(2).
-    pub async fn read(&self, handle: HandleId, offset: u64, length: u32) -> Result<Bytes> {
-        let (handle, epoch) = (self.handle(handle)?, self.epoch());
-        let (inode, range) = (&handle.inode, offset..offset.saturating_add(length.into()));
+    /// A handle, unless the lease has ended under which its file was locked.
+    pub(crate) fn readable(&self, handle: HandleId) -> Result<Arc<Handle<H>>> {
+        let handle = self.handle(handle)?;
+        let epoch = self.epoch();
         self.lease.lock().check_not_evicted()?;
-        if inode.with(|it| it.locks.are_lost(epoch)) {
+        if handle.inode.with(|state| state.locks.are_lost(epoch)) {
             return Err(Refusal::LeaseEnded.into());
         }
+        Ok(handle)
+    }
+
+    /// pread(2).
+    pub async fn read(&self, handle: HandleId, offset: u64, length: u32) -> Result<Bytes> {
+        let handle = self.readable(handle)?;
+        let inode = &handle.inode;
+        let range = offset..offset.saturating_add(length.into());
         let plan = self.plan_read(inode, &range).await?;
         self.read_ahead(&handle, &range)?;
         match fetch_plan(plan, Some(&handle)).await {
@@ -255,7 +266,7 @@ impl<H: Host> Mount<H> {
 
     /// Appended bytes are committed before they are read. Another mount's may come before them, and the reader
     /// would miss those and get these twice.
-    async fn plan_read(&self, inode: &Inode<H>, range: &Range<u64>) -> Result<Plan<H>> {
+    pub(crate) async fn plan_read(&self, inode: &Inode<H>, range: &Range<u64>) -> Result<Plan<H>> {
         if let Some(plan) = inode.with(|state| state.plan_read(range)) {
             return Ok(plan);
         }

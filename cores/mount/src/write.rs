@@ -40,16 +40,16 @@ const CLEAN_SPANS_MAX: usize = 8192;
 const REWRITES_MAX: usize = 16;
 
 /// Writes among these first bytes stay in memory until the commit, since the file's record may have to take them.
-const HEAD_BYTES: u64 = INLINE_BYTES_MAX as u64;
+pub(crate) const HEAD_BYTES: u64 = INLINE_BYTES_MAX as u64;
 
-fn check_size(size: u64) -> Result<()> {
+pub(crate) fn check_size(size: u64) -> Result<()> {
     if size <= FILE_BYTES_MAX { Ok(()) } else { Err(Error::TooLarge) }
 }
 
 impl<H: Host> Handle<H> {
     /// Fails if dirty bytes were lost since its last `fsync`. Only that clears the error, since any child process
     /// that closes its copy of a descriptor would otherwise swallow it.
-    fn check_losses(&self, clears: bool) -> Result<()> {
+    pub(crate) fn check_losses(&self, clears: bool) -> Result<()> {
         let (losses, loss) = self.inode.with_file(|it| (it.losses, it.loss.clone()))?;
         let seen = if clears {
             self.losses_seen.swap(losses, Relaxed)
@@ -72,7 +72,7 @@ struct Commit<H: Host> {
 
 impl<H: Host> Mount<H> {
     /// Changes the dirty bytes of a file. `work` also gets the file's size before, its running MD5, and its pages.
-    fn edit(
+    pub(crate) fn edit(
         &self,
         inode: &Inode<H>,
         epoch: u64,
@@ -82,6 +82,7 @@ impl<H: Host> Mount<H> {
         let state = &mut *inode.state.lock();
         let file = state.file.as_deref_mut().ok_or(Error::BadHandle)?;
         let size = file.size();
+        file.prefix_of = None;
         let dirty =
             file.dirty.get_or_insert_with(|| Dirty::new(epoch, since, self.write_budget.charge(0)));
         (dirty.update.mtime, dirty.update.ctime) = (time, time);
@@ -90,7 +91,7 @@ impl<H: Host> Mount<H> {
     }
 
     /// Appended bytes have no offset until they are committed, so nothing can be put over or behind them before.
-    async fn place_appended(&self, inode: &Inode<H>, turn: &Turn<'_, H>) -> Result<()> {
+    pub(crate) async fn place_appended(&self, inode: &Inode<H>, turn: &Turn<'_, H>) -> Result<()> {
         match inode.with(|it| it.dirty().is_some_and(|dirty| dirty.appended_bytes() > 0)) {
             true => self.commit(inode, turn).await,
             false => Ok(()),
@@ -191,7 +192,11 @@ impl<H: Host> Mount<H> {
     }
 
     /// Keeps what a file has in memory within bounds.
-    async fn relieve(self: &Arc<Self>, inode: &Inode<H>, turn: &Turn<'_, H>) -> Result<()> {
+    pub(crate) async fn relieve(
+        self: &Arc<Self>,
+        inode: &Inode<H>,
+        turn: &Turn<'_, H>,
+    ) -> Result<()> {
         let measure = |of: fn(&Dirty<H>) -> usize| inode.with(|it| it.dirty().map_or(0, of));
         let is_full = measure(|it| it.charge.bytes) >= UPLOAD_BYTES || self.write_budget.is_spent();
         if is_full && !self.upload_appended(inode, self.target(inode).key)? {
@@ -203,7 +208,7 @@ impl<H: Host> Mount<H> {
         {
             upload.get().await.inspect_err(|error| inode.with(|it| it.lose_dirty(error)))?;
         }
-        match measure(|dirty| dirty.stored.len() + dirty.appended_stored.len()) {
+        match measure(Dirty::stored_ranges) {
             ..STORED_SPANS_MAX => Ok(()),
             STORED_SPANS_MAX..REMOVED_SPANS_MAX => self.commit(inode, turn).await,
             _ => {
@@ -451,7 +456,7 @@ fn begin_commit<H: Host>(inode: &Inode<H>) -> Result<Option<Commit<H>>> {
         return Err(Error::Removed);
     }
     let Dirty { epoch, update, cut, size_min, .. } = *dirty;
-    let md5 = file.md5.clone().map(|md5| md5.finalize().into());
+    let md5 = file.digest();
     let edit = Edit {
         base: file.clean_stamp,
         cut,
@@ -495,7 +500,9 @@ impl<H: Host> Commit<H> {
                 Data::Stored(upload) => {
                     let source = upload.get().await?;
                     piece.extents = source.extents(span.inner());
-                    self.sources.push(source);
+                    if !self.sources.iter().rev().any(|known| Arc::ptr_eq(known, &source)) {
+                        self.sources.push(source);
+                    }
                 }
             }
             self.edit.pieces.push(piece);

@@ -9,13 +9,15 @@ use std::time::SystemTime;
 
 use bytes::Bytes;
 use fuser::{
-    BsdFileFlags, Errno, FileHandle, Filesystem, FopenFlags, INodeNo, InitFlags, KernelConfig,
-    LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
-    ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyLock, ReplyOpen, ReplyStatfs, ReplyWrite,
-    ReplyXattr, Request, RequestId, TimeOrNow, WriteFlags,
+    BsdFileFlags, CopyFileRangeFlags, Errno, FileHandle, Filesystem, FopenFlags, INodeNo,
+    InitFlags, KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate,
+    ReplyData, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyLock, ReplyOpen, ReplyStatfs,
+    ReplyWrite, ReplyXattr, Request, RequestId, TimeOrNow, WriteFlags,
 };
 use onefold_files::mount::{Ino, Posix, Refusal, Update, mode};
-use onefold_mount_core::{Access, Attr, Error, Existing, HandleId, NAME_BYTES_MAX, right};
+use onefold_mount_core::{
+    Access, Attr, Error, Existing, HandleId, NAME_BYTES_MAX, Position, right,
+};
 
 use crate::Mount;
 use crate::convert::{
@@ -279,10 +281,13 @@ impl Filesystem for Calls {
     fn open(&self, request: &Request, ino: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
         let caller = caller(request);
         let access = self.access(request);
+        let copies = self.copies.clone();
         self.serve_by_name(request, ino, reply, |mount, reply| async move {
             access.check(&mount, Ino(ino.0), rights_to_open(flags.0))?;
             let handle = mount.open_for(caller, Ino(ino.0), is_for_writing(flags.0)).await?;
+            copies.note_open(handle, flags.0);
             if reply.send(|it| it.opened(FileHandle(handle.0), open_flags(flags.0))).is_err() {
+                copies.forget(handle);
                 mount.release(handle).await?;
             }
             Ok(())
@@ -305,6 +310,7 @@ impl Filesystem for Calls {
         let access = self.access(request);
         let owners = self.owners;
         let owner = self.creator(request, owner);
+        let copies = self.copies.clone();
         self.serve(request, reply, |mount, reply| async move {
             let (parent, posix) = (Ino(parent.0), posix(mode, owner));
             access.check(&mount, parent, right::CHANGE_NAMES)?;
@@ -320,12 +326,14 @@ impl Filesystem for Calls {
             } else {
                 mount.create(parent, &name, posix).await?
             };
+            copies.note_open(handle, flags);
             let (valid_for, file) = (attr.valid_for, FileHandle(handle.0));
             let shown = file_attr(&attr, &owners);
             let sent = reply.send(|reply| {
                 reply.created(&valid_for, &shown, GENERATION, file, open_flags(flags))
             });
             if sent.is_err() {
+                copies.forget(handle);
                 mount.forget(attr.stat.ino, 1);
                 mount.release(handle).await?;
             }
@@ -375,6 +383,25 @@ impl Filesystem for Calls {
         self.serve(request, reply, |mount, reply| write.serve(mount, self.habits.clone(), reply));
     }
 
+    fn copy_file_range(
+        &self,
+        request: &Request,
+        _: INodeNo,
+        source: FileHandle,
+        source_offset: u64,
+        _: INodeNo,
+        target: FileHandle,
+        target_offset: u64,
+        length: u64,
+        _: CopyFileRangeFlags,
+        reply: ReplyWrite,
+    ) {
+        let from = Position { handle: HandleId(source.0), offset: source_offset };
+        let to = Position { handle: HandleId(target.0), offset: target_offset };
+        let copies = self.copies.clone();
+        self.serve(request, reply, |mount, reply| copies.serve(mount, from, to, length, reply));
+    }
+
     fn fallocate(
         &self,
         request: &Request,
@@ -419,6 +446,7 @@ impl Filesystem for Calls {
         reply: ReplyEmpty,
     ) {
         self.habits.forget(HandleId(handle.0));
+        self.copies.forget(HandleId(handle.0));
         self.serve_empty(
             request,
             reply,
@@ -481,9 +509,9 @@ impl Filesystem for Calls {
         reply.ok();
     }
 
-    fn statfs(&self, request: &Request, _: INodeNo, reply: ReplyStatfs) {
+    fn statfs(&self, request: &Request, ino: INodeNo, reply: ReplyStatfs) {
         self.serve_repeatable(request, reply, |mount, reply| async move {
-            let (used, quota) = mount.space().await?;
+            let (used, quota) = mount.space(Ino(ino.0)).await?;
             let bytes = quota.bytes.unwrap_or(used.bytes + UNBOUNDED_BYTES);
             let files = quota.files.unwrap_or(used.files + UNBOUNDED_FILES);
             let (free, free_files) =

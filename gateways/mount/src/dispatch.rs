@@ -9,6 +9,7 @@ use onefold_files::mount::{Ino, Posix, Refusal};
 use onefold_mount_core::{Access, Attr, Error, Locker, OwnedLock, Owners, User, right};
 
 use crate::convert::{caller, file_attr, owned};
+use crate::copies::Copies;
 use crate::requests::{Pending, Repetition, Reply, Requests};
 use crate::writes::Habits;
 use crate::{Mount, Options};
@@ -20,6 +21,7 @@ pub(crate) struct Calls {
     pub(crate) mount: Arc<Mount>,
     pub(crate) requests: Arc<Requests>,
     pub(crate) habits: Arc<Habits>,
+    pub(crate) copies: Arc<Copies>,
     pub(crate) owners: Owners,
     squashed_root: Option<User>,
 }
@@ -35,6 +37,7 @@ impl Calls {
             requests: Requests::new(mount.clone()),
             mount,
             habits: Arc::default(),
+            copies: Copies::new(options.is_synchronous),
             owners: Owners { mounter, uid, gid, umask },
             squashed_root,
         }

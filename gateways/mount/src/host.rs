@@ -11,8 +11,8 @@ use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
 use onefold_files::encryption::FileKey;
 use onefold_files::mount::{Ino, Nanos, Operation, Outcome, Question, Token};
-use onefold_files::{Attributes, Extent, MountClient, MountError, StoredBytes};
-use onefold_mount_core::{Cipher, Error, Host, Source};
+use onefold_files::{Attributes, Extent, MountClient, MountError, StoredBytes, etag};
+use onefold_mount_core::{Cipher, Error, Host, Original, Source};
 use tokio::time::Instant;
 
 use crate::cache::{Cache, Remote, Version};
@@ -32,11 +32,12 @@ pub(crate) struct Stored {
     bytes: StoredBytes,
     /// Set if they are read through the cache.
     cached: Option<(Arc<Cache>, Version)>,
+    original: Option<Original>,
 }
 
 impl Stored {
     fn uncached(bytes: StoredBytes) -> Self {
-        Self { bytes, cached: None }
+        Self { bytes, cached: None, original: None }
     }
 }
 
@@ -63,6 +64,10 @@ impl Source for Stored {
     fn extents(&self, range: Range<u64>) -> Vec<Extent> {
         self.bytes.extents(range)
     }
+
+    fn original(&self) -> Option<Original> {
+        self.original
+    }
 }
 
 impl ClusterHost {
@@ -87,13 +92,12 @@ impl ClusterHost {
     }
 
     fn opened(&self, outcome: &Outcome, bytes: StoredBytes) -> Stored {
-        if let Some(cache) = &self.cache
-            && let Outcome::Opened { info, rules, .. } = outcome
-            && let Some(version) = cache.version(info, bytes.content(), *rules)
-        {
-            return Stored { bytes, cached: Some((cache.clone(), version)) };
-        }
-        Stored::uncached(bytes)
+        let Outcome::Opened { info, rules, .. } = outcome else { return Stored::uncached(bytes) };
+        let cache = self.cache.clone();
+        let version = cache.as_ref().and_then(|cache| cache.version(info, bytes.content(), *rules));
+        let md5 = etag::from_hexadecimal(&info.etag);
+        let original = md5.map(|md5| Original { size: info.size, md5 });
+        Stored { bytes, cached: cache.zip(version), original }
     }
 
     fn counted<T>(&self, answer: Result<T, MountError>) -> Result<T, Error> {

@@ -13,6 +13,7 @@ mod cache;
 mod callers;
 mod calls;
 mod convert;
+mod copies;
 mod device;
 mod dispatch;
 mod guard;

@@ -22,11 +22,18 @@ pub(crate) fn class(bytes: usize) -> Class {
     if bytes <= SMALL_BODY_BYTES { Class::Call } else { Class::Bulk }
 }
 
-/// Where a range of a content lies that has no bytes in its record.
+/// Where a range of a content lies, but for the bytes that are in its record.
 pub(crate) fn extents_in(content: &Arc<Content>, range: Range<u64>) -> Vec<Extent> {
     let mut part = Content::default();
     for piece in pieces(content.clone(), range).1 {
-        part.push(piece);
+        if let Some(hole) =
+            part.extents.last_mut().filter(|last| last.is_zeros() && piece.is_zeros())
+            && let Some(length) = hole.length.checked_add(piece.length)
+        {
+            hole.length = length;
+        } else {
+            part.push(piece);
+        }
     }
     part.extents
 }

@@ -118,7 +118,7 @@ impl StoredBytes {
         &self.content
     }
 
-    /// Where a range of what a mount has stored lies.
+    /// Where a range lies, but for the bytes that came with the record.
     pub fn extents(&self, range: Range<u64>) -> Vec<Extent> {
         extents_in(&self.content, range)
     }
