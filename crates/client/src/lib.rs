@@ -34,6 +34,7 @@ mod doctor;
 mod logins;
 mod owners;
 mod placement;
+mod quotas;
 mod services;
 mod storage;
 

@@ -110,6 +110,13 @@ impl Commands {
             {
                 return self.run(&copy).await;
             }
+            if let Command::Expire { bucket, targets } = command
+                && !self.groups().confirm(Feature::Expiry).await?
+            {
+                let former =
+                    Command::RemoveVersions { bucket: bucket.clone(), targets: targets.clone() };
+                return self.run(&former).await;
+            }
             if let Some(swap) = &self.swap {
                 let swap = GuardSwap::clone(swap);
                 return self

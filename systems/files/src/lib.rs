@@ -64,6 +64,8 @@ mod sessions;
 #[cfg(feature = "node")]
 mod slow;
 mod streams;
+#[doc(hidden)]
+pub mod symlinks;
 #[cfg(feature = "node")]
 pub mod testing;
 #[cfg(feature = "node")]
@@ -76,13 +78,13 @@ pub use onefold_files_api::{etag, repairs, storage};
 pub use api::{
     AppendRequest, Appended, Attributes, BucketInfo, ByteStream, Condition, CopyOptions,
     CreateOptions, DiskInfo, DiskState, ErrorKind, FileInfo, FilePath, FileReader, FileSystem,
-    FileWriter, FilesError, FilesMetrics, FinishOptions, HeaderChanges, ListEntry, ListPage,
-    ListRequest, NamespaceGroupInfo, NativeFiles, PartInfo, PartPage, PlacedBucket, Quota,
-    RangeSource, RecordPage, Removal, RemoveCondition, RemoveTarget, Removed, RemovedInfo, Request,
-    Response, Scrub, ServerUsage, Setting, Split, SplitPage, SplitRequest, Totals, UploadInfo,
-    UploadPage, Usage, VERSION_HEADER, Version, VersionEntry, VersionPage, VersionedFiles,
-    Versioning, VersionsRequest, WriteTarget, image, import, limits, lock, validate_bucket_name,
-    validate_key,
+    FileWriter, FilesError, FilesMetrics, FinishOptions, FolderQuota, HeaderChanges, ListEntry,
+    ListPage, ListRequest, NamespaceGroupInfo, NativeFiles, PartInfo, PartPage, PlacedBucket,
+    Quota, RangeSource, RecordPage, Removal, RemoveCondition, RemoveTarget, Removed, RemovedInfo,
+    Request, Response, Scrub, ServerUsage, Setting, Split, SplitPage, SplitRequest, Totals,
+    UploadInfo, UploadPage, Usage, VERSION_HEADER, Version, VersionEntry, VersionPage,
+    VersionedFiles, Versioning, VersionsRequest, WriteTarget, image, import, limits, lock,
+    validate_bucket_name, validate_key,
 };
 #[cfg(feature = "node")]
 pub use chunk::{ChunkError, DiskLatency, Disks, StoreError, StoredChunks};

@@ -109,6 +109,18 @@ impl<F: Hosted> VersionedFiles for F {
         }
     }
 
+    async fn expire_versions(
+        &self,
+        bucket: &str,
+        targets: &[RemoveTarget],
+    ) -> Result<Vec<Result<Removed, FilesError>>, FilesError> {
+        let command = Command::Expire { bucket: bucket.to_owned(), targets: targets.to_vec() };
+        match self.run(command).await? {
+            Reply::RemovedVersions(removed) => Ok(removed),
+            other => Err(other.unexpected()),
+        }
+    }
+
     async fn copy_version(
         &self,
         from: &FilePath,

@@ -27,8 +27,8 @@ const EXPORTED: [&str; 13] = [
     "systems/mapreduce/src/api",
 ];
 
-/// This lies among them, and is internal: the protocol of mounts.
-const NOT_EXPORTED: [&str; 1] = ["cores/files/api/src/mount"];
+/// These lie among them, and are internal: the protocol of mounts, and the headers that hold modes.
+const NOT_EXPORTED: [&str; 2] = ["cores/files/api/src/mount", "cores/files/api/src/posix"];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use onefold_admin::doctor::GetSupportBundle;
 use onefold_admin::*;
 use onefold_files::Request;
-use onefold_files::methods::{Call, EvictMount, MoveBucket, SetStorage};
+use onefold_files::methods::{Call, EvictMount, MoveBucket, SetFolderQuota, SetStorage};
 use onefold_image::methods::{Claim as ClaimLoad, Take};
 use onefold_import::methods::{BeginImport, ImportSetting, SettingOutcome};
 use onefold_kv::methods::{ChangeAuth, Import, KeyspaceRequest};
@@ -69,6 +69,7 @@ pub(super) fn describe(control: &AccessControl, call: &PendingCall) -> Option<Au
         ScrubFiles(()) => (),
         MoveBucket((bucket, group)) => (bucket, group.to_string()),
         SetStorage((bucket, storage)) => (bucket, storage.to_string()),
+        SetFolderQuota((folder, quota)) => (folder.to_string(), quota),
         EvictMount((bucket, mount)) => (bucket, mount.to_string()),
         GiveUpNamespaceGroup(group) => group.to_string(),
         SetBackupSchedule(plan) => plan.target.to_string(),

@@ -115,6 +115,12 @@ impl UserCall<'_> {
                 let bucket = call.request::<GetStorage>()?;
                 self.require_files(Needed::OnBucket(s3::Action::LIST_BUCKET, &bucket, "")).await?;
             }
+            ListFolderQuotas::ID => {
+                let folder = call.request::<ListFolderQuotas>()?;
+                let listing =
+                    Needed::OnBucket(s3::Action::LIST_BUCKET, folder.bucket(), folder.key());
+                self.require_files(listing).await?;
+            }
             ResumeWriter::ID => {
                 let ResumeCall { target, checkpoint, .. } = call.request::<ResumeWriter>()?;
                 self.require_target(&target).await?;

@@ -285,6 +285,16 @@ pub enum Command {
         version: Option<Version>,
         options: CopyOptions,
     },
+    /// A quota without bounds lifts the one that the folder has. Of format level 4.
+    SetFolderQuota {
+        folder: FilePath,
+        quota: Quota,
+    },
+    /// As `RemoveVersions`, but leaves out the markers that hold the modes of directories in use. Of format level 4.
+    Expire {
+        bucket: String,
+        targets: Vec<RemoveTarget>,
+    },
 }
 
 /// What a command answers when it was carried out.

@@ -227,7 +227,7 @@ impl Change<'_> {
         self.lock_by_default(bucket, &mut attributes)?;
         self.reference(&content)?;
         let info = FileInfo { size: content.size(), etag, modified: self.time, attributes };
-        Ok(Reply::File(self.place(bucket, key, FileRecord::new(info, content))?))
+        Ok(Reply::File(self.place_put(bucket, key, FileRecord::new(info, content))?))
     }
 
     pub(super) fn check_target(
@@ -244,7 +244,19 @@ impl Change<'_> {
 
     /// Removes the file in whose place another one comes.
     pub(super) fn drop_replaced(&mut self, bucket: &str, key: &str) -> Applied<()> {
-        if self.drop_file(bucket, key, self.replaced)? && self.replaced == Removal::Undoable {
+        let Some(file) = self.take_file(bucket, key)? else { return Ok(()) };
+        self.dispose_replaced(bucket, key, file)
+    }
+
+    /// The same for one that was taken out of the tree already.
+    pub(super) fn dispose_replaced(
+        &mut self,
+        bucket: &str,
+        key: &str,
+        file: FileRecord,
+    ) -> Applied<()> {
+        self.dispose(bucket, key, file, self.replaced)?;
+        if self.replaced == Removal::Undoable {
             self.trim_removed(bucket, key)?;
         }
         Ok(())
@@ -253,11 +265,21 @@ impl Change<'_> {
     /// Removes the file in the tree; says whether there was one.
     pub(super) fn drop_file(&mut self, bucket: &str, key: &str, removal: Removal) -> Applied<bool> {
         let Some(file) = self.take_file(bucket, key)? else { return Ok(false) };
-        match removal {
-            Removal::Undoable => self.keep_removed(bucket, key, RemovedEntry::File(file))?,
-            Removal::Final => self.give_up_file(&file)?,
-        }
+        self.dispose(bucket, key, file, removal)?;
         Ok(true)
+    }
+
+    fn dispose(
+        &mut self,
+        bucket: &str,
+        key: &str,
+        file: FileRecord,
+        removal: Removal,
+    ) -> Applied<()> {
+        match removal {
+            Removal::Undoable => self.keep_removed(bucket, key, RemovedEntry::File(file)),
+            Removal::Final => self.give_up_file(&file),
+        }
     }
 
     pub(super) fn make_directory(
@@ -405,7 +427,7 @@ impl Change<'_> {
         options: CopyOptions,
     ) -> Applied<Reply> {
         let file = self.copied(from, version, to, options)?;
-        Ok(Reply::File(self.place(to.bucket(), to.key(), file)?))
+        Ok(Reply::File(self.place_put(to.bucket(), to.key(), file)?))
     }
 
     /// The record of a copy, whose content is referenced.

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! Request ─▶ work               a Command, or a question for query
-//! Command ─▶ apply ─┬─ tree     directories and their entries
+//! Command ─▶ apply ─┬─ tree     directories and their entries; `folder_quotas` bounds their totals
 //!                   ├─ files    put, remove, rename, copy
 //!                   ├─ replace  a folder in the place of another one
 //!                   ├─ append   records at the end of files, ranges written anew
@@ -43,6 +43,7 @@ mod chunks;
 mod command;
 mod compat;
 mod files;
+mod folder_quotas;
 mod groups;
 mod growth;
 mod guards;

@@ -16,7 +16,7 @@ use onefold_files_api::request::{Request, Response, WriteTarget};
 use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::storage::{FilesPage, Storage};
 use onefold_files_api::{
-    BucketInfo, FilePath, FilesError, SplitRequest, Version, VersionPage, Versioning,
+    BucketInfo, FilePath, FilesError, FolderQuota, SplitRequest, Version, VersionPage, Versioning,
     VersionsRequest,
 };
 use onefold_files_layout::{ChunkRecord, Layout, Wanted};
@@ -114,6 +114,8 @@ pub enum Lookup {
     SummariesAndParity,
     /// What one group knows of the accounts that have a quota.
     Ledgers,
+    /// The quotas of a folder, of those above it, and of those below it.
+    FolderQuotas(FilePath),
 }
 
 /// What the root knows of all buckets, at one moment.
@@ -188,6 +190,7 @@ found! {
     GroupIds(Vec<GroupId>),
     SummariesAndParity((Vec<BucketSummary>, usize)),
     Ledgers(Ledgers),
+    FolderQuotas(Vec<FolderQuota>),
 }
 
 impl Found {
@@ -225,6 +228,7 @@ impl Lookup {
             }
             Self::Mount(bucket, question) => question_access(bucket, question),
             Self::OtherNames(bucket, file) => Access::key(bucket, &file.key),
+            Self::FolderQuotas(folder) => Access::path(folder),
             Self::Buckets(_)
             | Self::Mounts(_)
             | Self::Chunk(_)
@@ -340,6 +344,7 @@ impl Lookup {
             }
             Self::SummariesAndParity => Found::SummariesAndParity(query.summaries_and_parity()?),
             Self::Ledgers => Found::Ledgers(query.ledgers()?),
+            Self::FolderQuotas(folder) => Found::FolderQuotas(query.folder_quotas(folder)?),
             Self::Frozen(bucket) => Found::Bucket(query.bucket(bucket)?),
         })
     }

@@ -11,7 +11,6 @@ use onefold_files_api::content::Content;
 use onefold_files_api::{CreateOptions, FileInfo, Quota, Totals, Versioning};
 use onefold_table_core::TableError;
 use onefold_types::{Timestamp, serialize_after};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// The format of all values that this version writes. No released version wrote an older one.
@@ -239,7 +238,7 @@ fn body<'a>(what: &str, bytes: &'a [u8]) -> Result<&'a [u8], TableError> {
     }
 }
 
-pub(crate) fn decode<T: DeserializeOwned>(what: &str, bytes: &[u8]) -> Result<T, TableError> {
+pub(crate) fn decode<'a, T: Deserialize<'a>>(what: &str, bytes: &'a [u8]) -> Result<T, TableError> {
     postcard::from_bytes(body(what, bytes)?).map_err(|error| corrupt(what, error))
 }
 

@@ -8,13 +8,14 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use onefold_files_api::mount::{Outcome, Refusal};
-use onefold_files_api::{FilesError, Removal, Totals};
+use onefold_files_api::{FilesError, Quota, Removal, Totals};
 use onefold_replica_core::{Apply, StateMachine};
 use onefold_table_core::{KEY_BYTES_MAX, Overlay, SpaceView, TableError, View};
 use onefold_types::{ClusterTime, GroupId, Term, Timestamp};
 
 use super::accounts::Cause;
 use super::command::{Command, DECLINED, Reply, encode_answer};
+use super::folder_quotas::Growth;
 use super::groups::{Access, Declined, GroupState, ROOT, SessionSummary, is_internal};
 use super::keys;
 use super::load::Fence;
@@ -64,6 +65,16 @@ impl From<TableError> for Stop {
 
 pub(super) type Applied<T> = Result<T, Stop>;
 
+/// The bound of a quota that is broken, if more of that is `used` than `before`.
+pub(super) fn excess(quota: Quota, before: Totals, used: Totals) -> Option<String> {
+    let excess = |now: u64, before: u64, most: Option<u64>, unit: &str| {
+        let most = most.filter(|most| now > *most && now > before)?;
+        Some(format!("{now} {unit} of {most}"))
+    };
+    excess(used.bytes, before.bytes, quota.bytes, "bytes")
+        .or_else(|| excess(used.files, before.files, quota.files, "files"))
+}
+
 /// One command being applied: its writes stay apart until it has succeeded.
 pub(super) struct Change<'a> {
     pub(super) group: GroupId,
@@ -82,6 +93,8 @@ pub(super) struct Change<'a> {
     buckets: BTreeMap<String, (BucketRecord, Totals)>,
     /// Buckets whose content it changes, which need a new stamp even if their record stays.
     pub(super) touched: Vec<String>,
+    /// By bucket, for the quotas of folders.
+    pub(super) growth: BTreeMap<String, Growth>,
 }
 
 impl Change<'_> {
@@ -147,14 +160,7 @@ impl Change<'_> {
         }
         for (name, (record, before)) in core::mem::take(&mut self.buckets) {
             let used = record.used();
-            let exceeds = |now: u64, before: u64, most: Option<u64>| {
-                most.filter(|most| now > *most && now > before)
-            };
-            let broken = match exceeds(used.bytes, before.bytes, record.quota.bytes) {
-                Some(most) => Some(format!("{} bytes of {most}", used.bytes)),
-                None => exceeds(used.files, before.files, record.quota.files)
-                    .map(|most| format!("{} files of {most}", used.files)),
-            };
+            let broken = excess(record.quota, before, used);
             if let Some(reason) = broken.filter(|_| !self.ignores_quota && !is_internal(&name)) {
                 // Files that have been renamed into another group may still be counted here.
                 Access::prefix(&name, "").check((self.group, &self.state), &self.table)?;
@@ -177,8 +183,12 @@ impl Change<'_> {
         }
         self.admit(&command)?;
         let cause = Cause::of(&command);
+        let heeds_folder_quotas = command.heeds_folder_quotas();
         let reply = self.dispatch(command)?;
         self.settle_buckets()?;
+        if heeds_folder_quotas {
+            self.check_folder_quotas(before)?;
+        }
         self.settle_accounts(before, cause)?;
         Ok(reply)
     }
@@ -248,6 +258,7 @@ impl Change<'_> {
                 self.change_bucket(&bucket)?.quota = quota;
                 Ok(Reply::Done)
             }
+            Command::SetFolderQuota { folder, quota } => self.set_folder_quota(&folder, quota),
             Command::Restore { path, to } => self.restore(path.bucket(), path.key(), to.as_deref()),
             Command::Exchange(path) => self.exchange(path.bucket(), path.key()),
             Command::Keeping(command) => {
@@ -288,6 +299,7 @@ impl Change<'_> {
                 self.set_setting(&bucket, setting, value)
             }
             Command::RemoveVersions { bucket, targets } => self.remove_versions(&bucket, &targets),
+            Command::Expire { bucket, targets } => self.expire(&bucket, targets),
             Command::ChangeHeaders { bucket, key, version, expected, changes } => {
                 self.change_headers((&bucket, &key), version, &expected, changes)
             }
@@ -342,6 +354,7 @@ pub fn apply_in(
         ignores_quota: false,
         buckets: BTreeMap::new(),
         touched: Vec::new(),
+        growth: BTreeMap::new(),
     };
     let reply = match change.carry_out(command, &*table) {
         Ok(reply) => reply,

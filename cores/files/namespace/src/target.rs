@@ -51,7 +51,9 @@ impl WriteTargetExt for WriteTarget {
     fn check(&self, query: &Query<'_>) -> Result<(), FilesError> {
         match self {
             Self::File { bucket, key, options } => {
-                if let Err(full) = query.check_room(bucket)
+                let room =
+                    query.check_room(bucket).and_then(|()| query.check_room_above(bucket, key));
+                if let Err(full) = room
                     && query.find_file(bucket, key)?.is_none()
                 {
                     return Err(full);
@@ -59,7 +61,11 @@ impl WriteTargetExt for WriteTarget {
                 query.check_target((bucket, key), &options.condition)
             }
             Self::Part { bucket, key, upload, number } => {
-                query.check_part((bucket, key, upload), *number)
+                query.check_part((bucket, key, upload), *number)?;
+                match query.check_room_above(bucket, key) {
+                    Err(_) if query.find_file(bucket, key)?.is_some() => Ok(()),
+                    room => room,
+                }
             }
             Self::Record { bucket, key, offset, .. } => {
                 let size = query.find_file(bucket, key)?.map_or(0, |file| file.info.size);

@@ -195,6 +195,9 @@ impl Change<'_> {
         more: Totals,
     ) -> Applied<()> {
         let DirectoryPath { bucket, names, mut steps } = way;
+        if more.bytes > less.bytes || more.files > less.files {
+            self.note_growth(bucket, names);
+        }
         while let Some((mut directory, is_new)) = steps.pop() {
             directory.totals = directory.totals + more - less;
             let is_empty = directory.totals.files == 0;
@@ -342,6 +345,7 @@ impl Change<'_> {
         key: &str,
         directory: Directory,
     ) -> Applied<()> {
+        self.note_tree(bucket, key);
         let (names, _) = components(key);
         let Some((name, above)) = names.split_last() else {
             self.merge_later(&directory, bucket, "")?;

@@ -158,7 +158,7 @@ impl Change<'_> {
         }
         self.forget_upload(path, id)?;
         let info = FileInfo { size: content.size(), etag, modified: self.time, attributes };
-        Ok(Reply::File(self.place(bucket, key, FileRecord::new(info, content))?))
+        Ok(Reply::File(self.place_put(bucket, key, FileRecord::new(info, content))?))
     }
 
     /// Splits an upload's parts into those that were chosen, in order, and the others.

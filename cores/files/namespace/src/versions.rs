@@ -234,9 +234,20 @@ impl Change<'_> {
         &mut self,
         bucket: &str,
         key: &str,
-        mut file: FileRecord,
+        file: FileRecord,
     ) -> Applied<FileInfo> {
         let version = self.make_room(bucket, key)?;
+        self.enter_as(version, bucket, key, file)
+    }
+
+    /// Enters a file where none is, with the version that its bucket gives it.
+    pub(super) fn enter_as(
+        &mut self,
+        version: Option<Version>,
+        bucket: &str,
+        key: &str,
+        mut file: FileRecord,
+    ) -> Applied<FileInfo> {
         let headers = &mut file.info.attributes.headers;
         match version {
             Some(version) => headers.insert(VERSION_HEADER.to_owned(), version.to_string()),

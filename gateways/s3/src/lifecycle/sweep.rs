@@ -212,11 +212,12 @@ impl Bucket<'_> {
         if targets.is_empty() {
             return Ok(0);
         }
-        let removed = self.files.remove_versions(self.name, &targets).await?;
+        let removed = self.files.expire_versions(self.name, &targets).await?;
         Ok(removed.iter().flatten().filter(|removed| removed.existed).count() as u64)
     }
 
-    /// Whether it is the marker that holds the mode and the owner of a directory that is not empty.
+    /// Whether it is the marker that holds the mode and the owner of a directory that is not empty. The removal
+    /// checks that again, but only from level 4 on.
     async fn is_directory_in_use(&self, target: &RemoveTarget) -> Result<bool, FilesError> {
         if target.version.is_some() || !target.key.ends_with('/') {
             return Ok(false);

@@ -213,6 +213,17 @@ pub trait VersionedFiles: FileSystem {
         value: Option<Bytes>,
     ) -> Result<(), FilesError>;
 
+    /// As [`remove_versions`](Self::remove_versions), for lifecycle rules. From level 4 on it leaves out the marker
+    /// that holds the mode of a directory with entries, and has no answer for that.
+    #[doc(hidden)]
+    async fn expire_versions(
+        &self,
+        bucket: &str,
+        targets: &[RemoveTarget],
+    ) -> Result<Vec<Result<Removed, FilesError>>, FilesError> {
+        self.remove_versions(bucket, targets).await
+    }
+
     /// As [`setting`](Self::setting), also for those that [`Setting`] lacks.
     #[doc(hidden)]
     async fn bucket_setting(

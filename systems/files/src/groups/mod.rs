@@ -278,6 +278,9 @@ impl NamespaceGroups {
         if let Some(feature) = command.feature_of_settings() {
             self.require(feature, "this setting of a bucket").await?;
         }
+        if let Some((feature, what)) = command.further_feature() {
+            self.require(feature, what).await?;
+        }
         match self.level().await? {
             1 => Ok(command.clone().into_former()?.encode()),
             _ => Ok(command.encode()),

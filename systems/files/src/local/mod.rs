@@ -3,6 +3,7 @@
 mod compact;
 mod delays;
 mod files;
+mod folder_quotas;
 mod guards;
 mod image;
 mod in_place;

@@ -208,6 +208,7 @@ impl FilesNode {
         self.files.leader.register(router);
         self.files.commands.groups().register(router);
         self.files.register_storage(router);
+        self.files.register_folder_quotas(router);
         self.remote.register(router);
         MountService::new(self.files.clone()).register(router);
     }

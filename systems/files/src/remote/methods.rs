@@ -1,4 +1,5 @@
-//! The calls of a client of the file system. Numbers 158 to 175. Those of mounts have 200 to 204.
+//! The calls of a client of the file system. Numbers 158 to 175. Those of mounts have 200 to 204, and quotas of folders
+//! 205 and 206.
 
 use bytes::Bytes;
 use onefold_transport::methods;
@@ -6,8 +7,8 @@ use onefold_types::GroupId;
 use serde::{Deserialize, Serialize};
 
 use crate::api::{
-    AppendRequest, Appended, FileInfo, FilePath, FilesError, FinishOptions, NamespaceGroupInfo,
-    Request, Response, WriteTarget,
+    AppendRequest, Appended, FileInfo, FilePath, FilesError, FinishOptions, FolderQuota,
+    NamespaceGroupInfo, Quota, Request, Response, WriteTarget,
 };
 use crate::content::{Content, Extent};
 use crate::image::BucketPlace;
@@ -180,4 +181,11 @@ methods! {
     203 pub ListMounts "files.list_mounts" () => Result<Mounts, FilesError>, Monitor on Cluster;
     /// Ends the lease of a mount of this bucket for good.
     204 pub EvictMount "files.evict_mount" (String, MountId) => Result<(), FilesError>, Administer on Cluster;
+}
+
+methods! {
+    /// The quotas of a folder, of those above it, and of those below it.
+    205 pub ListFolderQuotas "files.folder_quotas" FilePath => Result<Vec<FolderQuota>, FilesError>, Read on Files;
+    /// Bounds what a folder may hold.
+    206 pub SetFolderQuota "files.set_folder_quota" (FilePath, Quota) => Result<(), FilesError>, Administer on Cluster;
 }

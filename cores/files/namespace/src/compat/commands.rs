@@ -3,6 +3,8 @@
 use alloc::format;
 
 use onefold_files_api::FilesError;
+use onefold_files_api::image::LoadStep;
+use onefold_files_api::posix::WantedMode;
 use onefold_files_api::settings::BucketSetting;
 use onefold_types::Feature;
 
@@ -26,6 +28,22 @@ impl Command {
             | Self::Group(GroupCommand::Create { settings, .. }) => {
                 let features = settings.iter().filter_map(|(setting, _)| setting.feature());
                 features.max_by_key(|feature| feature.level())
+            }
+            _ => None,
+        }
+    }
+
+    /// What else the level must have for it to be heeded, and the words for that in a refusal.
+    pub fn further_feature(&self) -> Option<(Feature, &'static str)> {
+        const QUOTAS: (Feature, &str) = (Feature::FolderQuotas, "keeping quotas of folders");
+        match self {
+            Self::Keeping(command) => command.further_feature(),
+            Self::SetFolderQuota { .. } => Some(QUOTAS),
+            Self::Load(load) => load.steps.iter().any(has_folder_quotas).then_some(QUOTAS),
+            Self::PutFile { options, .. } => {
+                let is_exact =
+                    matches!(WantedMode::of(&options.attributes), Some(WantedMode::Exact(_)));
+                is_exact.then_some((Feature::ModesOfPuts, "storing modes and links"))
             }
             _ => None,
         }
@@ -68,6 +86,11 @@ impl Command {
         }
         Ok(self)
     }
+}
+
+fn has_folder_quotas(step: &LoadStep) -> bool {
+    let LoadStep::Settings(_, settings) = step else { return false };
+    settings.iter().any(|(number, _)| *number == BucketSetting::FolderQuotas.number())
 }
 
 /// The number of `Command::Decision`.

@@ -7,9 +7,13 @@ pub use commands::not_yet;
 use super::state::Change;
 
 impl Change<'_> {
-    /// Whether this command may tell a damaged header from an absent one, which replicas of 0.3.0 do not. Its time
-    /// says whether it is of level 4.
-    pub(crate) fn sees_damage(&self) -> bool {
+    /// Whether this command is of level 4, which its time says.
+    pub(crate) fn is_at_level_4(&self) -> bool {
         self.cluster_time.is_reversible
+    }
+
+    /// Whether this command may tell a damaged header from an absent one, which replicas of 0.3.0 do not.
+    pub(crate) fn sees_damage(&self) -> bool {
+        self.is_at_level_4()
     }
 }

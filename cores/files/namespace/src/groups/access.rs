@@ -202,7 +202,7 @@ impl Command {
                 let keys = keys.iter().map(|key| Access::key(bucket, key).write());
                 [Access::settings(bucket)].into_iter().chain(keys).collect()
             }
-            Self::RemoveVersions { bucket, targets } => {
+            Self::RemoveVersions { bucket, targets } | Self::Expire { bucket, targets } => {
                 let keys = targets.iter().map(|it| Access::key(bucket, &it.key).write());
                 [Access::settings(bucket)].into_iter().chain(keys).collect()
             }
@@ -237,6 +237,9 @@ impl Command {
             }
             Self::SetVersioning { bucket, .. } => {
                 vec![Access::settings(bucket).write(), Access::prefix(bucket, "").exclusive()]
+            }
+            Self::SetFolderQuota { folder, .. } => {
+                vec![Access::settings(folder.bucket()).write(), Access::path(folder).exclusive()]
             }
             Self::DeleteBucket { bucket } => vec![Access::prefix(bucket, "").exclusive()],
             Self::Load(load) => {

@@ -6,6 +6,7 @@
 use alloc::borrow::ToOwned;
 use alloc::format;
 use alloc::string::String;
+use alloc::vec;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -209,6 +210,10 @@ impl Exporter<'_> {
                 Phase::Start => {
                     if is_all {
                         self.push(Step::Clear(scope.clone()));
+                    } else if let Scope::Prefix(folder) = scope
+                        && let Some(quotas) = self.query.quotas_within(self.bucket.id, folder)?
+                    {
+                        self.push(Step::Entry(false, BucketEntry::Settings(vec![quotas]), None));
                     }
                     Phase::Files(None)
                 }

@@ -10,6 +10,7 @@
 //! leases    mounts and their locks
 //! reads     the answers to questions
 //! others    what the commands of S3 and `onefold fs` do to inode numbers
+//! puts      the mode and the owner of a file that they write as a whole
 //! compat    attributes as release 0.3.0 reads them
 //! ```
 //!
@@ -23,6 +24,7 @@ mod leases;
 mod names;
 mod nodes;
 mod others;
+mod puts;
 mod reads;
 mod separate;
 mod splice;

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use onefold_files_api::limits::INLINE_BYTES_MAX;
 use onefold_files_api::mount::{Nanos, Outcome, Place, Posix, Refusal, Rules, Stat, Target, mode};
-use onefold_files_api::{Attributes, Removal, Versioning, lock};
+use onefold_files_api::{Attributes, FilePath, Removal, Versioning, lock};
 
 use super::header::{Header, History, set_metadata_time};
 use super::nodes::{Node, hash};
@@ -243,6 +243,10 @@ impl Change<'_> {
         }
         let replaced = target.same.map(|it| self.unlink(bucket, &it, true, now)).transpose()?;
         self.move_entry(bucket, &node, &key)?;
+        self.carry_quotas(
+            &FilePath::existing(bucket, &node.key),
+            &FilePath::existing(bucket, &key),
+        )?;
         if node.directory.is_some() || node.header.history == History::Linked {
             self.fix_path(bucket, &to.directory.key)?;
         }

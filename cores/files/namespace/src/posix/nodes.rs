@@ -13,6 +13,7 @@ use alloc::vec::Vec;
 use md5::{Digest, Md5};
 use onefold_files_api::content::Content;
 use onefold_files_api::mount::{Ino, Nanos, Posix, Refusal, Rules, Stamp, Stat, Target, mode};
+use onefold_files_api::posix::DEFAULT_MODE;
 use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::{Attributes, FileInfo, Versioning, etag};
 use onefold_table_core::{TableError, View};
@@ -42,8 +43,7 @@ pub(super) fn file_header(info: &FileInfo, stored: Option<Header>) -> Header {
     stored.unwrap_or_else(|| {
         let ctime = nanos(info.modified);
         let mtime = metadata_time(&info.attributes).unwrap_or(ctime);
-        let posix =
-            Posix { mode: mode::FILE | 0o644, atime: mtime, mtime, ctime, ..Posix::default() };
+        let posix = Posix { mode: DEFAULT_MODE, atime: mtime, mtime, ctime, ..Posix::default() };
         Header { salt: hash(info.modified.0, &info.etag), posix, ..Header::default() }
     })
 }

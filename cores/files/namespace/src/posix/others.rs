@@ -4,8 +4,12 @@
 //! Where a mount has never been, nothing here writes a row. So until format level 3
 //! replicas of the last release come to the same state.
 
-use onefold_files_api::posix::refuse_symlink;
-use onefold_files_api::{Attributes, CopyOptions, FileInfo, FilePath, Version, Versioning};
+use alloc::vec::Vec;
+
+use onefold_files_api::posix::{mode_of, refuse_symlink};
+use onefold_files_api::{
+    Attributes, CopyOptions, FileInfo, FilePath, RemoveTarget, Version, Versioning,
+};
 
 use super::compat::header_or_remains;
 use super::header::{
@@ -63,7 +67,20 @@ impl Change<'_> {
         Ok(file.and_then(|file| header_or_remains(&file.info.attributes)))
     }
 
-    /// Carries out a command that moves a file or a folder, so that mounts can follow it.
+    /// Whether something stays the same inode when it is renamed within its bucket.
+    fn keeps_number(&self, path: &FilePath) -> Applied<bool> {
+        if self.is_mounted(path.bucket())? {
+            return Ok(true);
+        }
+        let Some(header) = self.header_at(path.bucket(), path.key())? else { return Ok(false) };
+        if !self.is_at_level_4() || header.history != History::Created {
+            return Ok(true);
+        }
+        // Puts have headers too, and only mounts sweep hints. So none is added unless hard links may need it.
+        Ok(path.is_directory() && self.has_hints(path.bucket())?)
+    }
+
+    /// Carries out a command that moves a file or a folder, so that mounts and quotas follow it.
     pub(crate) fn moving(
         &mut self,
         (from, to): (&FilePath, &FilePath),
@@ -72,15 +89,16 @@ impl Change<'_> {
         let bucket = to.bucket();
         if from.bucket() != bucket {
             let reply = command(self)?;
+            self.carry_quotas(from, to)?;
             return self.renumber_at(bucket, to.key()).map(|()| reply);
         }
-        let is_followed = from != to
-            && (self.is_mounted(bucket)? || self.header_at(bucket, from.key())?.is_some());
+        let is_followed = from != to && self.keeps_number(from)?;
         let before = if is_followed { self.tree(bucket)?.at(from.key())? } else { None };
         if let Some(node) = &before {
             node.check_sound()?;
         }
         let reply = command(self)?;
+        self.carry_quotas(from, to)?;
         let has_versions = self.bucket(bucket)?.versioning != Versioning::Never;
         // No quota refuses a rename for the marker that its folder may get.
         self.ignores_quota |= !has_versions;
@@ -157,6 +175,26 @@ impl Change<'_> {
             self.renumber(&mut info.attributes);
         }
         Ok(())
+    }
+
+    /// Removes what has expired, but for the markers that hold the mode and the owner of a directory with entries.
+    pub(crate) fn expire(&mut self, bucket: &str, expired: Vec<RemoveTarget>) -> Applied<Reply> {
+        let mut targets = Vec::with_capacity(expired.len());
+        for target in expired {
+            if target.version.is_some() || !self.is_marker_in_use(bucket, &target.key)? {
+                targets.push(target);
+            }
+        }
+        self.remove_versions(bucket, &targets)
+    }
+
+    fn is_marker_in_use(&self, bucket: &str, key: &str) -> Applied<bool> {
+        if !key.ends_with('/') {
+            return Ok(false);
+        }
+        let Some(node) = self.tree(bucket)?.at(key)? else { return Ok(false) };
+        let has_mode = node.info.is_some_and(|marker| mode_of(&marker.attributes).is_some());
+        Ok(has_mode && node.directory.is_some_and(|directory| directory.totals.files > 1))
     }
 
     /// Enters a file from an image or from another group, with the hints that led to it there.

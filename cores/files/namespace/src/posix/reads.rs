@@ -14,6 +14,7 @@ use super::header::{damaged_header, former_number, xattrs};
 use super::names::KEY_BYTES_MAX;
 use super::nodes::{Node, Tree};
 use super::require;
+use crate::folder_quotas::space;
 use crate::layers::Entries;
 use crate::query::{Query, text};
 use crate::records::FileRecord;
@@ -70,7 +71,10 @@ impl Tree<'_> {
                 Outcome::Xattrs(xattrs(&attributes.unwrap_or_default()))
             }
             Question::Locate { folder, path, salt } => self.locate(folder, path, *salt)?,
-            Question::Space(_) => Outcome::Space(self.bucket.used(), self.bucket.quota),
+            Question::Space(folder) => {
+                let (used, quota) = space(self.view, &self.bucket, folder)?;
+                Outcome::Space(used, quota)
+            }
         })
     }
 
