@@ -6,12 +6,12 @@ use std::path::Path;
 use anyhow::{Context, anyhow, bail, ensure};
 use futures::TryStreamExt;
 use onefold_files::posix::is_symlink;
+use onefold_files::symlinks::Followed;
 use onefold_files::{Condition, CopyOptions, ErrorKind, FilePath, FilesError};
 
 use super::paths::{Target, as_folder, expand_all, file_exists, folder_exists, is_literal};
 use super::{Files, Native, uri};
-use crate::transfer::links::{self, Followed};
-use crate::transfer::{self, Failures, Found, Pair, Times};
+use crate::transfer::{self, Failures, Fidelity, Found, Pair, Times, links};
 
 /// The arguments before the last one, and that.
 fn sources_and_target<T>(paths: &[T]) -> anyhow::Result<(&[T], &T)> {
@@ -48,13 +48,19 @@ pub(super) async fn explain_if_folder<T>(
     }
 }
 
-pub(super) async fn put(files: &Files, paths: &[OsString], recursive: bool) -> anyhow::Result<()> {
+pub(super) async fn put(
+    files: &Files,
+    paths: &[OsString],
+    recursive: bool,
+    fidelity: Fidelity,
+) -> anyhow::Result<()> {
     let (sources, target) = sources_and_target(paths)?;
     let target = Target::find(files, uri::without_scheme(&text(target)?), sources.len()).await?;
-    let mut all = Found::default();
+    let mut all = Found { fidelity, ..Found::default() };
     for source in sources {
         if source == "-" {
             ensure!(!target.is_folder(), "standard input has no name; give the target one");
+            ensure!(fidelity == Fidelity::Plain, "standard input has no mode; leave out --archive");
             transfer::upload(files, tokio::io::stdin(), &target.file("")?).await?;
         } else if let Err(error) =
             find_local(Path::new(source), sources.len(), &target, recursive, &mut all)
@@ -74,7 +80,7 @@ fn find_local(
     all: &mut Found,
 ) -> anyhow::Result<()> {
     let shown = local.display();
-    let kind = std::fs::metadata(local).with_context(|| format!("cannot read {shown}"))?;
+    let kind = all.fidelity.metadata(local).with_context(|| format!("cannot read {shown}"))?;
     let name = || {
         // `..` has a name too, and `/` has none.
         let whole = std::fs::canonicalize(local).unwrap_or_default();
@@ -83,8 +89,7 @@ fn find_local(
     };
     if !kind.is_dir() {
         let remote = if target.is_folder() { target.file(&name()?)? } else { target.file("")? };
-        all.files.push(Pair { local: local.to_owned(), remote, bytes: kind.len() });
-        return Ok(());
+        return all.add(local, remote, kind);
     }
     ensure!(recursive, "{shown} is a folder; store it with -r");
     // Several folders keep their names, so that their files don't replace each other.
@@ -92,9 +97,10 @@ fn find_local(
         1 => target.content()?,
         _ => target.folder(&name()?, sources)?,
     };
-    let found = transfer::find_below(local, &below)?;
+    let found = transfer::find_below(local, &below, all.fidelity)?;
     all.files.extend(found.files);
     all.empty.extend(found.empty);
+    all.archived.extend(found.archived);
     all.failures.join(found.failures);
     Ok(())
 }
@@ -192,7 +198,9 @@ pub(super) async fn copy(
     let typed = || paths.iter().map(OsString::from).collect::<Vec<_>>();
     match (sources.iter().filter(|source| is_local(source)).count(), is_local(target)) {
         (0, true) => return get(files, &typed(), recursive).await,
-        (local, false) if local == sources.len() => return put(files, &typed(), recursive).await,
+        (local, false) if local == sources.len() => {
+            return put(files, &typed(), recursive, Fidelity::Plain).await;
+        }
         _ => {}
     }
     let sources = expand_all(files, sources).await?;

@@ -1,7 +1,7 @@
-//! Snapshots of folders, what was removed, quotas.
+//! Snapshots of folders, and what was removed.
 
 use anyhow::ensure;
-use onefold_files::{CopyOptions, FilePath, FilesError, Quota, RemovedInfo, Totals};
+use onefold_files::{CopyOptions, FilePath, FilesError, RemovedInfo, Totals};
 use serde::Serialize;
 
 use super::paths::{Target, as_folder};
@@ -145,42 +145,4 @@ async fn undelete_below(files: &Native, folder: &FilePath) -> anyhow::Result<Tot
     }
     ensure!(sum.files > 0, "nothing that was removed below {folder} can be brought back");
     Ok(sum)
-}
-
-#[derive(Serialize)]
-struct Row {
-    bucket: String,
-    used: Totals,
-    quota: Quota,
-}
-
-pub(super) async fn quota(
-    files: &Native,
-    bucket: &str,
-    asked: Quota,
-    is_none: bool,
-    format: Format,
-) -> anyhow::Result<()> {
-    let path: FilePath = bucket.parse()?;
-    ensure!(path.is_bucket(), "{path} is no bucket; quotas are for buckets");
-    let info = files.head_bucket(path.bucket()).await?;
-    if is_none {
-        return Ok(files.set_quota(path.bucket(), Quota::default()).await?);
-    }
-    if asked != Quota::default() {
-        // What is not named stays as it is.
-        let quota = Quota {
-            files: asked.files.or(info.quota.files),
-            bytes: asked.bytes.or(info.quota.bytes),
-        };
-        return Ok(files.set_quota(path.bucket(), quota).await?);
-    }
-    let row = Row { bucket: info.name, used: info.used, quota: info.quota };
-    if format == Format::Json {
-        return print_json(&row);
-    }
-    let of = |quota: Option<String>| quota.map_or_else(String::new, |quota| format!(" of {quota}"));
-    println!("bytes  {}{}", bytes(row.used.bytes), of(row.quota.bytes.map(bytes)));
-    println!("files  {}{}", row.used.files, of(row.quota.files.map(|files| files.to_string())));
-    Ok(())
 }

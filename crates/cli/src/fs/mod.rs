@@ -10,6 +10,7 @@ mod import;
 mod list;
 pub mod mount;
 mod paths;
+mod quotas;
 mod records;
 mod remove;
 pub mod shell;
@@ -27,6 +28,7 @@ use onefold_client::Client;
 use onefold_files::{FilePath, FileSystem, FilesError, NativeFiles, Quota, Removal};
 
 use crate::output::{Format, parse_bytes};
+use crate::transfer::Fidelity;
 
 /// `-f`, as people type it who know other programs: what is there is replaced without it too.
 fn force() -> Arg {
@@ -62,6 +64,9 @@ pub enum FsCommand {
         /// Store whole folders, and what links in them lead to.
         #[arg(short, short_alias = 'R', long)]
         recursive: bool,
+        /// As -r, but store links as links, and give files and folders exactly their local modes.
+        #[arg(short, long)]
+        archive: bool,
     },
     /// Fetch files or folders.
     #[command(arg(force()))]
@@ -178,14 +183,14 @@ pub enum FsCommand {
         #[arg(short, short_alias = 'R', long)]
         recursive: bool,
     },
-    /// Show or set what a bucket may hold.
+    /// Show or set what a bucket or a folder may hold.
     Quota {
-        /// /BUCKET
-        bucket: String,
+        /// /BUCKET or /BUCKET/FOLDER
+        path: String,
         /// Most bytes: a number, or with K, M, G or T.
         #[arg(long, value_parser = parse_bytes)]
         bytes: Option<u64>,
-        /// Most files, all versions counted.
+        /// Most files. A bucket counts all their versions.
         #[arg(long)]
         files: Option<u64>,
         /// No bounds any more.
@@ -279,7 +284,7 @@ impl FsCommand {
             | Self::Truncate { path, .. }
             | Self::Undelete { path, .. }
             | Self::Storage { bucket: Some(path), .. }
-            | Self::Quota { bucket: path, .. } => (vec![path], 0),
+            | Self::Quota { path, .. } => (vec![path], 0),
             Self::Snapshot { source, target } => (vec![source, target], 1),
             _ => (Vec::new(), 0),
         }
@@ -337,10 +342,13 @@ pub async fn run(mut command: FsCommand, client: &Client, format: Format) -> any
         FsCommand::Undelete { path, to, recursive } => {
             folders::undelete(&native, &path, to.as_deref(), recursive, format).await
         }
-        FsCommand::Quota { bucket, bytes, files, none } => {
-            folders::quota(&native, &bucket, Quota { files, bytes }, none, format).await
+        FsCommand::Quota { path, bytes, files, none } => {
+            quotas::run(client, &path, Quota { files, bytes }, none, format).await
         }
-        FsCommand::Put { paths, recursive } => copies::put(&files, &paths, recursive).await,
+        FsCommand::Put { paths, recursive, archive } => {
+            let fidelity = if archive { Fidelity::Archive } else { Fidelity::Plain };
+            copies::put(&files, &paths, recursive || archive, fidelity).await
+        }
         FsCommand::Get { paths, recursive } => {
             interruptible(copies::get(&files, &paths, recursive)).await
         }

@@ -7,7 +7,7 @@ use anyhow::{Context, bail, ensure};
 use bytes::{Bytes, BytesMut};
 use futures::TryStreamExt;
 use onefold_files::limits::{APPEND_BYTES_MAX, APPEND_RECORDS_MAX};
-use onefold_files::posix::refuse_symlink;
+use onefold_files::posix::is_symlink;
 use onefold_files::{AppendRequest, Appended, Condition, CreateOptions, FilePath, FilesError};
 use onefold_worker::spawn;
 use serde::Serialize;
@@ -16,6 +16,7 @@ use tokio::sync::mpsc;
 
 use super::{Files, Native};
 use crate::output::{Format, print_json};
+use crate::transfer::links;
 
 /// Lines that were read and wait for the append before them.
 const LINES_WAITING: usize = APPEND_RECORDS_MAX;
@@ -189,10 +190,13 @@ pub(super) async fn tail(
     start: Start,
     follow: bool,
 ) -> anyhow::Result<()> {
-    let path: FilePath = path.parse()?;
+    let mut path: FilePath = path.parse()?;
     ensure!(!path.is_directory(), "{path} is a folder; name a file in it");
     let info = files.stat(path.bucket(), path.key()).await?;
-    refuse_symlink(path.bucket(), path.key(), &info.attributes)?;
+    if is_symlink(&info.attributes) {
+        let plain: Files = files.clone();
+        path = links::follow_to_file(&plain, &path).await?;
+    }
     let from = if let Start::Record(from) = start { from } else { u64::MAX };
     let page = files.records(&path, from, 1).await?;
     let mut at = match start {
@@ -232,6 +236,7 @@ pub(super) async fn tail(
             }
             Err(error) => return Err(error.into()),
         };
+        ensure!(!is_symlink(&reader.info().attributes), "{path} has become a link; run this again");
         let before = std::mem::replace(&mut identity, now);
         if before != 0 && before != now {
             eprintln!("{path} is another file now; going on at its beginning");

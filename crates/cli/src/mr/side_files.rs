@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, ensure};
+use onefold_files::posix::is_symlink;
 use onefold_files::{FilePath, FileSystem, Removal};
 use onefold_mapreduce::limits::SHIPPED_BYTES_MAX;
 use onefold_mapreduce::{JobDefinition, JobSettings, ShippedFile, local_etag};
@@ -187,8 +188,12 @@ impl SideFiles {
             };
             let mut stored = uri::without_scheme(path.to_str().with_context(missing)?).to_owned();
             uri::mend_slashes(files, &mut stored).await;
-            let stored = stored.parse::<FilePath>().ok().with_context(missing)?;
-            let info = files.stat(stored.bucket(), stored.key()).await.with_context(missing)?;
+            let mut stored = stored.parse::<FilePath>().ok().with_context(missing)?;
+            let mut info = files.stat(stored.bucket(), stored.key()).await.with_context(missing)?;
+            if is_symlink(&info.attributes) {
+                stored = transfer::links::follow_to_file(files, &stored).await?;
+                info = files.stat(stored.bucket(), stored.key()).await.with_context(missing)?;
+            }
             spec.add_side_file(&name, &stored.to_string(), &info.etag);
         }
         if here.is_empty() {

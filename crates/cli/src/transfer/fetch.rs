@@ -10,11 +10,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Context, anyhow, bail, ensure};
 use futures::TryStreamExt;
 use onefold_files::posix::mode_of;
+use onefold_files::symlinks::LINKS_MAX;
 use onefold_files::{FileInfo, FilePath, FileReader, FileSystem, has_appended};
 use tempfile::NamedTempFile;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
-use super::links::{self, Entry, LINKS_MAX};
+use super::links::{self, Entry};
 use super::upload::MODIFIED;
 use super::{Failures, Meter, Pair, all, check_distinct};
 

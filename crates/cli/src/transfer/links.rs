@@ -1,95 +1,40 @@
-//! Symbolic links that mounts have made. Here they count as what they lead to, as local ones do on the way in.
+//! Symbolic links in the cluster. Here they count as what they lead to, as local ones do on the way in.
 //!
 //! None becomes a local link: a later download would write through it, to wherever its maker chose.
 
-use std::collections::VecDeque;
+use std::future::ready;
 use std::sync::Arc;
 
 use anyhow::{anyhow, bail, ensure};
 use futures::TryStreamExt;
 use onefold_files::mount::mode;
 use onefold_files::posix::{is_symlink, kind_of};
-use onefold_files::{FileInfo, FilePath, FileReader, FileSystem, FilesError, ListRequest};
+use onefold_files::symlinks::{self, Followed, LinkError};
+use onefold_files::{FileInfo, FilePath, FileReader, FileSystem};
 
 use super::{Failures, keys_below};
-
-/// Most links on the way to one file; as many as Linux follows.
-pub(super) const LINKS_MAX: usize = 40;
 
 /// Most links to folders that one walk follows. A few that lead into each other's folders make a vast tree.
 const FOLDER_LINKS_MAX: usize = 10_000;
 
-/// What a link leads to.
-pub enum Followed {
-    File(FilePath, FileInfo),
-    Folder(FilePath),
-}
-
-/// Follows a link within its bucket, with the rights of the user.
+/// Follows a link within its bucket. The cluster checks the user's rights with each call.
 pub async fn follow(files: &Arc<dyn FileSystem>, link: &FilePath) -> anyhow::Result<Followed> {
-    resolve(files, link).await.map_err(|error| {
-        if error.downcast_ref().is_some_and(FilesError::is_retryable) {
-            return error;
-        }
+    symlinks::follow(&**files, link, |_| ready(Ok(()))).await.map_err(|error| match error {
+        LinkError::Files(error) if error.is_retryable() => error.into(),
         // As text: a right that is missing at one link's end does not end a whole transfer.
-        anyhow!("{link} is a link that cannot be followed: {error:#}")
+        error => anyhow!("{link} is a link that cannot be followed: {error}"),
     })
 }
 
-/// Goes name by name, as path_resolution(7) describes it.
-async fn resolve(files: &Arc<dyn FileSystem>, link: &FilePath) -> anyhow::Result<Followed> {
-    let bucket = link.bucket();
-    let mut passed: Vec<String> = link.key().split('/').map(str::to_owned).collect();
-    let mut ahead: VecDeque<String> = passed.pop().into_iter().collect();
-    let mut links: usize = 0;
-    while let Some(name) = ahead.pop_front() {
-        if name.is_empty() || name == "." {
-            continue;
-        }
-        if name == ".." {
-            ensure!(passed.pop().is_some(), "it leads out of its bucket");
-            continue;
-        }
-        passed.push(name);
-        let key = passed.join("/");
-        let info = match files.stat(bucket, &key).await {
-            Ok(info) => info,
-            Err(FilesError::NoSuchKey { .. }) => continue,
-            // Who may read what is in a folder need not have the right to a file of its name.
-            Err(error) if !ahead.is_empty() && !error.is_retryable() => continue,
-            Err(error) => return Err(error.into()),
-        };
-        if is_symlink(&info.attributes) {
-            links += 1;
-            ensure!(links <= LINKS_MAX, "too many links lead to each other");
-            let target = read_link(files, bucket, &key).await?;
-            ensure!(!target.starts_with('/'), "{target:?} is a path of some machine");
-            passed.pop();
-            for next in target.rsplit('/') {
-                ahead.push_front(next.to_owned());
-            }
-        } else if ahead.is_empty() {
-            return Ok(Followed::File(FilePath::existing(bucket, &key), info));
-        }
+/// The file that a link leads to.
+pub async fn follow_to_file(
+    files: &Arc<dyn FileSystem>,
+    link: &FilePath,
+) -> anyhow::Result<FilePath> {
+    match follow(files, link).await? {
+        Followed::File(file, _) => Ok(file),
+        Followed::Folder(folder) => bail!("{link} is a link to the folder {folder}"),
     }
-    passed.push(String::new());
-    let folder = FilePath::new(bucket, &passed.join("/"))?;
-    let request = ListRequest {
-        bucket: bucket.to_owned(),
-        prefix: folder.key().to_owned(),
-        limit: 1,
-        ..ListRequest::default()
-    };
-    let page = files.list(request).await?;
-    ensure!(!page.entries.is_empty(), "it leads nowhere");
-    Ok(Followed::Folder(folder))
-}
-
-async fn read_link(files: &Arc<dyn FileSystem>, bucket: &str, key: &str) -> anyhow::Result<String> {
-    let reader = files.open(bucket, key).await?;
-    let bytes_max = onefold_files::limits::INLINE_BYTES_MAX as u64;
-    let bytes = reader.read_bytes(0..bytes_max).await?;
-    String::from_utf8(bytes.to_vec()).map_err(|_| anyhow!("its target is not UTF-8"))
 }
 
 /// Opens a file, or the one that a link leads to.
@@ -98,10 +43,8 @@ pub async fn open(files: &Arc<dyn FileSystem>, path: &FilePath) -> anyhow::Resul
     if !is_symlink(&reader.info().attributes) {
         return Ok(reader);
     }
-    match follow(files, path).await? {
-        Followed::File(file, _) => Ok(files.open(file.bucket(), file.key()).await?),
-        Followed::Folder(folder) => bail!("{path} is a link to the folder {folder}"),
-    }
+    let file = follow_to_file(files, path).await?;
+    Ok(files.open(file.bucket(), file.key()).await?)
 }
 
 /// A regular file or the marker of a folder.

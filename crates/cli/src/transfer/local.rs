@@ -1,5 +1,7 @@
 //! What is below a local folder.
 
+use std::fs::Metadata;
+use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
@@ -7,6 +9,34 @@ use anyhow::{Context, anyhow, bail};
 use onefold_files::FilePath;
 
 use super::{Failures, Pair};
+
+/// How much of local files is stored beside their bytes and times.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub enum Fidelity {
+    /// As with `cp -rL`: links count as what they lead to, and a mode is that of a new file.
+    #[default]
+    Plain,
+    /// As with `cp -a`: links stay links, and files and folders get their modes.
+    Archive,
+}
+
+impl Fidelity {
+    /// That of a link itself, or of what it leads to.
+    pub fn metadata(self, path: &Path) -> std::io::Result<Metadata> {
+        match self {
+            Self::Plain => std::fs::metadata(path),
+            Self::Archive => std::fs::symlink_metadata(path),
+        }
+    }
+}
+
+/// A folder or a link that is stored with its mode.
+pub struct Archived {
+    pub remote: FilePath,
+    pub metadata: Metadata,
+    /// What a link leads to; empty for a folder.
+    pub target: Vec<u8>,
+}
 
 /// What a local folder holds.
 #[derive(Default)]
@@ -17,6 +47,32 @@ pub struct Found {
     pub empty: Vec<FilePath>,
     /// What cannot be stored.
     pub failures: Failures,
+    /// How it is stored.
+    pub fidelity: Fidelity,
+    /// Only of an archive: its folders and links.
+    pub archived: Vec<Archived>,
+}
+
+impl Found {
+    /// Adds a file or a link, or the mode of a folder.
+    pub fn add(
+        &mut self,
+        local: &Path,
+        remote: FilePath,
+        metadata: Metadata,
+    ) -> anyhow::Result<()> {
+        if metadata.is_symlink() {
+            let target = std::fs::read_link(local);
+            let target = target.with_context(|| format!("cannot read {}", local.display()))?;
+            let target = target.into_os_string().into_vec();
+            self.archived.push(Archived { remote, metadata, target });
+        } else if !metadata.is_dir() {
+            self.files.push(Pair { local: local.to_owned(), remote, bytes: metadata.len() });
+        } else if self.fidelity == Fidelity::Archive && !remote.is_bucket() {
+            self.archived.push(Archived { remote, metadata, target: Vec::new() });
+        }
+        Ok(())
+    }
 }
 
 /// A folder that is being looked through.
@@ -28,14 +84,15 @@ struct Folder {
     way: Vec<(u64, u64)>,
 }
 
-/// Every file below a local folder with its place below `target`. Links count as what they lead to.
-pub fn find_below(folder: &Path, target: &FilePath) -> anyhow::Result<Found> {
-    let mut found = Found::default();
-    let identity = |folder: &Path| {
-        let of_it = std::fs::metadata(folder)?;
-        std::io::Result::Ok((of_it.dev(), of_it.ino()))
-    };
-    let start = identity(folder).with_context(|| format!("cannot read {}", folder.display()))?;
+/// Every file below a local folder with its place below `target`.
+pub fn find_below(folder: &Path, target: &FilePath, fidelity: Fidelity) -> anyhow::Result<Found> {
+    let mut found = Found { fidelity, ..Found::default() };
+    let top =
+        std::fs::metadata(folder).with_context(|| format!("cannot read {}", folder.display()))?;
+    let start = (top.dev(), top.ino());
+    if top.is_dir() {
+        found.add(folder, target.clone(), top)?;
+    }
     let first = Folder { path: folder.to_owned(), key: String::new(), way: vec![start] };
     let mut folders = vec![first];
     while let Some(Folder { path, key, way }) = folders.pop() {
@@ -48,7 +105,7 @@ pub fn find_below(folder: &Path, target: &FilePath) -> anyhow::Result<Found> {
                 continue;
             }
         };
-        if entries.is_empty() {
+        if entries.is_empty() && fidelity == Fidelity::Plain {
             let place = if key.is_empty() { Ok(target.clone()) } else { target.join(&key) };
             match place {
                 Ok(place) if place.is_bucket() => {}
@@ -59,19 +116,19 @@ pub fn find_below(folder: &Path, target: &FilePath) -> anyhow::Result<Found> {
         for entry in entries {
             let inside = entry.path();
             let outcome = (|| {
-                let (name, metadata) = name_and_metadata(&inside)?;
+                let (name, metadata) = name_and_metadata(&inside, fidelity)?;
                 let key = format!("{key}{name}");
-                if metadata.is_file() {
-                    let remote = target.join(&key)?;
-                    found.files.push(Pair { remote, local: inside.clone(), bytes: metadata.len() });
-                    return Ok(());
+                if !metadata.is_dir() {
+                    return found.add(&inside, target.join(&key)?, metadata);
                 }
                 let own = (metadata.dev(), metadata.ino());
                 if way.contains(&own) {
                     bail!("{} leads back to a folder that it lies in", inside.display());
                 }
                 let way = [&way[..], &[own]].concat();
-                folders.push(Folder { path: inside.clone(), key: format!("{key}/"), way });
+                let key = format!("{key}/");
+                found.add(&inside, target.join(&key)?, metadata)?;
+                folders.push(Folder { path: inside.clone(), key, way });
                 Ok(())
             })();
             if let Err(error) = outcome {
@@ -84,14 +141,14 @@ pub fn find_below(folder: &Path, target: &FilePath) -> anyhow::Result<Found> {
 }
 
 /// The name of a file or a folder, and what is behind it.
-fn name_and_metadata(path: &Path) -> anyhow::Result<(String, std::fs::Metadata)> {
+fn name_and_metadata(path: &Path, fidelity: Fidelity) -> anyhow::Result<(String, Metadata)> {
     let shown = path.display();
-    let metadata = std::fs::metadata(path).map_err(|error| match path.is_symlink() {
+    let metadata = fidelity.metadata(path).map_err(|error| match path.is_symlink() {
         true => anyhow!("{shown} is a link that leads nowhere: {error}"),
         false => anyhow!("cannot read {shown}: {error}"),
     })?;
     let kind = metadata.file_type();
-    if !kind.is_file() && !kind.is_dir() {
+    if !kind.is_file() && !kind.is_dir() && !kind.is_symlink() {
         let what = match () {
             () if kind.is_fifo() => "a named pipe",
             () if kind.is_socket() => "a socket",
@@ -109,7 +166,7 @@ fn name_and_metadata(path: &Path) -> anyhow::Result<(String, std::fs::Metadata)>
 
 /// Every file below a local folder with its place below `target`. What cannot be read is named and left out.
 pub fn pairs_below(folder: &Path, target: &FilePath) -> anyhow::Result<Vec<Pair>> {
-    let found = find_below(folder, target)?;
+    let found = find_below(folder, target, Fidelity::Plain)?;
     if let Err(error) = found.failures.end() {
         eprintln!("left out: {error:#}");
     }
@@ -134,7 +191,7 @@ mod tests {
         std::fs::write(elsewhere.join("100%\nz"), "").unwrap();
         symlink("../elsewhere", inside.join("link")).unwrap();
         let target = "/data/in/".parse().unwrap();
-        let found = find_below(&inside, &target).unwrap();
+        let found = find_below(&inside, &target, Fidelity::Plain).unwrap();
         let remotes: Vec<_> = found.files.iter().map(|pair| pair.remote.to_string()).collect();
         assert_eq!(remotes, ["/data/in/a/b/c.txt", "/data/in/link/100%\nz"]);
         assert_eq!(found.files[0].bytes, 3);
@@ -143,7 +200,7 @@ mod tests {
 
         symlink("nowhere", inside.join("dangling")).unwrap();
         symlink("..", inside.join("a/round")).unwrap();
-        let found = find_below(&inside, &target).unwrap();
+        let found = find_below(&inside, &target, Fidelity::Plain).unwrap();
         assert_eq!(found.files.len(), 2, "the others are found");
         assert!(found.failures.end().is_err());
     }

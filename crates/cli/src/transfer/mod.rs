@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 pub use fetch::{
     Times, download, fetch_pairs, has_modified, local_name, make_folder, modified, pairs_in,
 };
-pub use local::{Found, find_below, pairs_below};
+pub use local::{Fidelity, Found, find_below, pairs_below};
 pub use upload::{upload, upload_all, upload_found, upload_until};
 
 use crate::output::{Progress, Unit};

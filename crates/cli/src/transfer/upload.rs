@@ -1,17 +1,23 @@
 //! From here into the cluster.
 
+use std::fs::Metadata;
+use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::{Context, ensure};
 use bytes::BytesMut;
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use onefold_files::mount::mode;
+use onefold_files::posix::{DEFAULT_MODE, WantedMode, mode_of};
 use onefold_files::{
-    Condition, CreateOptions, ErrorKind, FileInfo, FilePath, FileSystem, FilesError, FinishOptions,
-    content_types,
+    Attributes, Condition, CreateOptions, ErrorKind, FileInfo, FilePath, FileSystem, FilesError,
+    FinishOptions, content_types,
 };
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-use super::{BUFFER_BYTES, Failures, Found, Meter, Pair, all, check_distinct};
+use super::local::Archived;
+use super::{BUFFER_BYTES, Failures, Fidelity, Found, Meter, PARALLEL, Pair, all, check_distinct};
 
 /// How long a file is tried again after it last got further than before.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -20,6 +26,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// The metadata that says when a file was changed before it was stored: seconds since 1970, as rclone
 /// writes and reads them.
 pub const MODIFIED: &str = "mtime";
+
+/// What a new file keeps of its local permissions, as under the usual umask.
+const INITIAL_PERMISSIONS: u32 = 0o755;
 
 /// Stores many local files, and goes on with the others where one cannot be stored.
 pub async fn upload_all(files: &Arc<dyn FileSystem>, pairs: Vec<Pair>) -> anyhow::Result<()> {
@@ -40,7 +49,7 @@ pub async fn upload_until(
         begun += usize::from(is_in_time);
         is_in_time
     });
-    let uploads = in_time.map(|pair| upload_file(files, pair, &meter));
+    let uploads = in_time.map(|pair| upload_file(files, pair, Fidelity::Plain, &meter));
     let outcome = all(uploads, Failures::default()).await;
     meter.finish();
     outcome?;
@@ -49,23 +58,56 @@ pub async fn upload_until(
 
 /// Stores what was found in local folders, and fails in the end if something could not be.
 pub async fn upload_found(files: &Arc<dyn FileSystem>, found: Found) -> anyhow::Result<()> {
-    let Found { files: pairs, empty, mut failures } = found;
+    let Found { files: pairs, empty, mut failures, fidelity, archived } = found;
     check_distinct(pairs.iter().map(|pair| (pair.local.display(), &pair.remote)))?;
+    // Folders first, so that no file lies open in one that is to be private.
+    let uploads = stream::iter(&archived).map(|archived| upload_archived(files, archived).boxed());
+    uploads.boxed().buffered(PARALLEL).try_collect::<()>().await?;
     for folder in empty {
         if let Err(error) = files.make_directory(folder.bucket(), folder.key()).await {
             failures.note(error.into())?;
         }
     }
     let meter = Meter::new("storing", pairs.iter().map(|pair| pair.bytes).sum());
-    let outcome = all(pairs.iter().map(|pair| upload_file(files, pair, &meter)), failures).await;
+    let outcome =
+        all(pairs.iter().map(|pair| upload_file(files, pair, fidelity, &meter)), failures).await;
     meter.finish();
     outcome
+}
+
+async fn upload_archived(files: &Arc<dyn FileSystem>, archived: &Archived) -> anyhow::Result<()> {
+    let Archived { remote, metadata, target } = archived;
+    let attributes = attributes_of(metadata, Fidelity::Archive);
+    let stored = store(files, target.as_slice(), remote, attributes, |_| {}).await;
+    stored.map(drop).with_context(|| format!("cannot store {remote}"))
+}
+
+/// The time and the mode that something local gets in the cluster. Those of a pipe say nothing about its bytes.
+fn attributes_of(metadata: &Metadata, fidelity: Fidelity) -> Attributes {
+    let mut attributes = Attributes::default();
+    if !metadata.is_file() && !metadata.is_dir() && !metadata.is_symlink() {
+        return attributes;
+    }
+    if let Ok(modified) = metadata.modified()
+        && let Ok(since) = modified.duration_since(UNIX_EPOCH)
+    {
+        let seconds = format!("{}.{:09}", since.as_secs(), since.subsec_nanos());
+        attributes.metadata.insert(MODIFIED.to_owned(), seconds);
+    }
+    let initial = metadata.mode() & (mode::KIND | INITIAL_PERMISSIONS);
+    if fidelity == Fidelity::Archive {
+        WantedMode::Exact(metadata.mode()).store(&mut attributes);
+    } else if initial != DEFAULT_MODE {
+        WantedMode::Initial(initial).store(&mut attributes);
+    }
+    attributes
 }
 
 /// Stores a local file, once more from its start when what was stored of it is lost on the way.
 async fn upload_file(
     files: &Arc<dyn FileSystem>,
     pair: &Pair,
+    fidelity: Fidelity,
     meter: &Meter,
 ) -> anyhow::Result<()> {
     let (mut give_up, mut sent_max) = (Instant::now() + TIMEOUT, 0);
@@ -74,7 +116,7 @@ async fn upload_file(
         let cannot_read = || format!("cannot read {shown}");
         let source = tokio::fs::File::open(&pair.local).await.with_context(cannot_read)?;
         let metadata = source.metadata().await.with_context(cannot_read)?;
-        let modified = metadata.modified().ok().filter(|_| metadata.is_file());
+        let attributes = attributes_of(&metadata, fidelity);
         let mut sent = 0;
         let counted = |bytes| {
             sent += bytes;
@@ -83,7 +125,7 @@ async fn upload_file(
             }
             meter.add(bytes);
         };
-        match write(files, source, &pair.remote, modified, counted).await {
+        match write(files, source, &pair.remote, attributes, counted).await {
             Ok(_) => return Ok(()),
             // What a pipe has given it does not give again.
             Err(error)
@@ -111,25 +153,34 @@ pub async fn upload(
     target: &FilePath,
 ) -> anyhow::Result<FileInfo> {
     let meter = Meter::new("storing", 0);
-    let stored = write(files, source, target, None, |bytes| meter.add(bytes)).await;
+    let stored =
+        write(files, source, target, Attributes::default(), |bytes| meter.add(bytes)).await;
     meter.finish();
     stored
 }
 
 async fn write(
     files: &Arc<dyn FileSystem>,
-    mut source: impl AsyncRead + Unpin,
+    source: impl AsyncRead + Unpin,
     target: &FilePath,
-    modified: Option<SystemTime>,
-    mut counted: impl FnMut(u64),
+    mut attributes: Attributes,
+    counted: impl FnMut(u64),
 ) -> anyhow::Result<FileInfo> {
     ensure!(!target.is_directory(), "{target} names a folder; give the file a name");
-    let mut options = CreateOptions { condition: Condition::InTree, ..CreateOptions::default() };
-    options.attributes.content_type = content_types::by_extension(target.key()).map(str::to_owned);
-    if let Some(since) = modified.and_then(|modified| modified.duration_since(UNIX_EPOCH).ok()) {
-        let seconds = format!("{}.{:09}", since.as_secs(), since.subsec_nanos());
-        options.attributes.metadata.insert(MODIFIED.to_owned(), seconds);
-    }
+    attributes.content_type = content_types::by_extension(target.key()).map(str::to_owned);
+    store(files, source, target, attributes, counted).await
+}
+
+/// Stores a file, a link or the marker of a folder.
+async fn store(
+    files: &Arc<dyn FileSystem>,
+    mut source: impl AsyncRead + Unpin,
+    target: &FilePath,
+    attributes: Attributes,
+    mut counted: impl FnMut(u64),
+) -> anyhow::Result<FileInfo> {
+    let needs_mode = matches!(WantedMode::of(&attributes), Some(WantedMode::Exact(_)));
+    let options = CreateOptions { attributes, condition: Condition::InTree };
     let mut writer = files.create(target.bucket(), target.key(), options).await?;
     let mut buffer = BytesMut::new();
     loop {
@@ -141,7 +192,12 @@ async fn write(
         writer.write(buffer.split().freeze()).await?;
         counted(bytes as u64);
     }
-    Ok(writer.finish(FinishOptions::default()).await?)
+    let stored = writer.finish(FinishOptions::default()).await?;
+    ensure!(
+        !needs_mode || mode_of(&stored.attributes).is_some(),
+        "the cluster has stored it as a plain file; finish its upgrade, and store it again"
+    );
+    Ok(stored)
 }
 
 #[cfg(test)]

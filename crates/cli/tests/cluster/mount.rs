@@ -56,6 +56,18 @@ fn a_mount_reads_again_from_its_local_disk() {
 
 #[test]
 #[ignore = "needs root"]
+fn copies_share_bytes_and_puts_keep_modes() {
+    run_module("test_copies");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn the_quota_of_a_folder_binds_every_writer() {
+    run_module("test_quotas");
+}
+
+#[test]
+#[ignore = "needs root"]
 fn a_mount_has_the_rights_of_its_login() {
     if has_fuse() {
         let mut site = Site::new();
@@ -63,6 +75,7 @@ fn a_mount_has_the_rights_of_its_login() {
         site.until("grep 'is ready' n1.log");
         site.must(include_str!("../../../../tests/mount/rights.sh"));
         site.must(include_str!("../../../../tests/mount/links.sh"));
+        site.must(include_str!("../../../../tests/mount/members.sh"));
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::StreamExt;
-use onefold_authz::{Action, Agent, Authorizer, Request, Resource};
+use onefold_authz::{Action, Agent, Authorizer, Denial, Request, Resource};
 use onefold_files::posix::refuse_symlink;
 use onefold_files::{
     CreateOptions, ErrorKind, FilePath, FileReader, FileSystem, FileWriter, FilesError,
@@ -42,11 +42,30 @@ pub(crate) struct ClusterFiles {
     ahead: Mutex<Ahead>,
 }
 
-/// Who decides what the commands of a job may read.
+/// Who decides what a job may read beside its input paths.
 pub(crate) struct Rights {
     pub(crate) authorizer: Arc<dyn Authorizer>,
     pub(crate) job: JobId,
     pub(crate) spec: Arc<JobDefinition>,
+}
+
+impl Rights {
+    pub(crate) async fn authorize_read(&self, resource: Resource<'_>) -> Result<(), Denial> {
+        let principal = match (&self.spec.owner, &self.spec.user) {
+            // A plain cluster knows neither users nor rights.
+            (None, None) => return Ok(()),
+            // A node of release 0.2.0 records the user, and leaves the owner as its caller wrote it.
+            (Some(owner), Some(user)) if owner.name == *user => owner,
+            _ => {
+                let reason = "the job has no owner; submit it to an upgraded node";
+                return Err(Denial::Denied(reason.to_owned()));
+            }
+        };
+        let job = self.job.to_string();
+        let request =
+            Request { principal, agent: Agent::Job(&job), action: Action::Read, resource };
+        self.authorizer.authorize(request).await
+    }
 }
 
 /// Ranges that will be read in this order. Their files are opened in batches, since the leader of the
@@ -128,21 +147,10 @@ impl TaskFiles for ClusterFiles {
     }
 
     fn authorize_read(&self, path: &str) -> Result<(), TaskError> {
-        let Some(Rights { authorizer, job, spec }) = &self.rights else { return Ok(()) };
-        let principal = match (&spec.owner, &spec.user) {
-            // A plain cluster knows neither users nor rights.
-            (None, None) => return Ok(()),
-            // A node of release 0.2.0 records the user, and leaves the owner as its caller wrote it.
-            (Some(owner), Some(user)) if owner.name == *user => owner,
-            _ => {
-                return Err(TaskError::user("the job has no owner; submit it to an upgraded node"));
-            }
-        };
-        let (path, job) = (path.parse::<FilePath>()?, job.to_string());
+        let Some(rights) = &self.rights else { return Ok(()) };
+        let path: FilePath = path.parse()?;
         let resource = Resource::File { bucket: path.bucket(), key: path.key() };
-        let request =
-            Request { principal, agent: Agent::Job(&job), action: Action::Read, resource };
-        let decision = self.runtime.block_on(authorizer.authorize(request));
+        let decision = self.runtime.block_on(rights.authorize_read(resource));
         decision.map_err(|denial| TaskError::user(denial.to_string()))
     }
 

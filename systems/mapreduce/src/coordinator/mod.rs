@@ -21,6 +21,7 @@ mod context;
 mod election;
 mod handed;
 mod level;
+mod links;
 mod observer;
 mod output;
 mod plan;

@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use futures::StreamExt;
 use onefold_files::{CopyOptions, FileSystem, FilesError, Split, SplitRequest, has_appended};
 
+use super::links::{LinkFollower, Reach};
 use super::output::OutputFolder;
-use super::select::{find_files, notes};
+use super::select::{find_files, survey};
 use crate::api::{FileRange, JobDefinition, MapReduceError, Warnings};
+use crate::attempt::Rights;
 use crate::input::{MapInput, SplitPlanner, is_read_whole};
 
 /// Files that are split in one request.
@@ -38,6 +40,7 @@ impl<'a> Input<'a> {
         files: &dyn FileSystem,
         spec: &'a JobDefinition,
         output: &OutputFolder,
+        rights: Option<Rights>,
         slots: usize,
     ) -> Result<Self, MapReduceError> {
         let mut input = Self {
@@ -46,35 +49,48 @@ impl<'a> Input<'a> {
             growing: BTreeMap::new(),
             notes: Warnings::default(),
         };
-        let mut growing = BTreeMap::new();
         let mut selections = Vec::new();
         for path in &spec.input {
-            let selection = find_files(files, path, output).await?;
+            selections.push(find_files(files, path, output).await?);
+        }
+        let links = survey(files, &selections, spec, output, &mut input.notes).await?;
+        let follower = LinkFollower { files, spec, output, rights };
+        for (selection, links) in selections.into_iter().zip(links) {
+            let reach = follower.reach(selection, links, &mut input.notes).await?;
+            input.add_reach(files, &reach, output).await?;
+        }
+        Ok(input)
+    }
+
+    /// Adds all that one input path leads to, and sets aside the files that grow.
+    async fn add_reach(
+        &mut self,
+        files: &dyn FileSystem,
+        reach: &Reach,
+        output: &OutputFolder,
+    ) -> Result<(), MapReduceError> {
+        let mut growing = std::mem::take(&mut self.growing);
+        for (number, selection) in reach.selections.iter().enumerate() {
             let request = SplitRequest {
                 bucket: selection.bucket.clone(),
                 prefix: selection.prefix.clone(),
                 exact: selection.is_file(),
-                ..input.request()
+                ..self.request()
             };
-            let is_input = |split: &Split| {
-                let key = split.file.key();
-                selection.selects(key) && !output.holds(&selection.bucket, key)
+            let times = |file: &[Split]| {
+                let key = file[0].file.key();
+                let is_input = reach.reads(number, key) && !output.holds(&selection.bucket, key);
+                let grows = is_input && has_appended(&file[0].etag);
+                if grows {
+                    let new = || Growing { splits: file.to_vec(), times: 0 };
+                    growing.entry(file[0].file.to_string()).or_insert_with(new).times += 1;
+                }
+                usize::from(is_input && !grows)
             };
-            input
-                .add_all(files, request, |file| {
-                    let grows = is_input(&file[0]) && has_appended(&file[0].etag);
-                    if grows {
-                        let new = || Growing { splits: file.to_vec(), times: 0 };
-                        growing.entry(file[0].file.to_string()).or_insert_with(new).times += 1;
-                    }
-                    usize::from(is_input(&file[0]) && !grows)
-                })
-                .await?;
-            selections.push(selection);
+            self.add_all(files, request, times).await?;
         }
-        input.growing = growing;
-        input.notes = notes(files, &selections, spec, output).await?;
-        Ok(input)
+        self.growing = growing;
+        Ok(())
     }
 
     /// The splits, of files as they are now: of those that grow, the job reads a copy in its own folder,

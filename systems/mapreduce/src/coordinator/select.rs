@@ -10,6 +10,9 @@ use crate::input::pattern::{Pattern, is_hidden, leads_through_hidden};
 /// Names in one look at a folder.
 const PAGE_FILES: usize = 1000;
 
+/// Most symbolic links that one input path leads to. Each costs several reads of the namespace.
+const INPUT_LINKS_MAX: usize = 10_000;
+
 /// What an input path means.
 #[derive(Clone, Debug)]
 pub(crate) struct Selection {
@@ -30,6 +33,12 @@ enum Kind {
 }
 
 impl Selection {
+    /// The file or the folder of exactly this name.
+    pub(super) fn exactly(path: &FilePath) -> Self {
+        let kind = if path.is_directory() { Kind::Folder } else { Kind::File };
+        Self { bucket: path.bucket().to_owned(), prefix: path.key().to_owned(), kind }
+    }
+
     /// Whether it is one file.
     pub(super) fn is_file(&self) -> bool {
         matches!(self.kind, Kind::File)
@@ -62,21 +71,6 @@ impl Selection {
         (name.ends_with('/') || !is_bookkeeping(name, entry.info.size)).then(|| &key[..end])
     }
 
-    /// The rights of a job are checked for its input paths, so it follows no link out of them.
-    fn refuse_link(&self, entry: &ListEntry, output: &OutputFolder) -> Result<(), MapReduceError> {
-        let key = entry.key.as_str();
-        if !is_symlink(&entry.info.attributes)
-            || !self.selects(key)
-            || output.holds(&self.bucket, key)
-        {
-            return Ok(());
-        }
-        Err(MapReduceError::invalid(format!(
-            "its input /{}/{key} is a symbolic link; name what that leads to, or a pattern that leaves it out",
-            self.bucket
-        )))
-    }
-
     fn listing(&self) -> ListRequest {
         ListRequest {
             bucket: self.bucket.clone(),
@@ -92,8 +86,8 @@ impl Selection {
 /// wildcards, all that matches and what is below. What lies in the job's own output is never meant.
 ///
 /// # Errors
-/// When there is no such file or folder, when all data in it is left out, when the path leads into
-/// the output, or when the first file is a symbolic link.
+/// When there is no such file or folder, when all data in it is left out, or when the path leads into
+/// the output.
 pub(crate) async fn find_files(
     files: &dyn FileSystem,
     input: &str,
@@ -111,7 +105,6 @@ pub(crate) async fn find_files(
     loop {
         let page = files.list(request.clone()).await?;
         for entry in &page.entries {
-            selection.refuse_link(entry, output)?;
             let is_marker = entry.key.ends_with('/') && entry.info.size == 0;
             if output.holds(&selection.bucket, &entry.key) {
                 left_out = Some("has nothing but what lies in its output; write somewhere else");
@@ -134,18 +127,20 @@ pub(crate) async fn find_files(
     }
 }
 
-/// Notes what the input paths of a job lead to and it does not read, or reads more than once.
+/// Notes what the input paths of a job lead to and it does not read, or reads more than once. Answers the
+/// keys of the symbolic links in each selection.
 ///
 /// # Errors
-/// When any of its files is a symbolic link.
-pub(super) async fn notes(
+/// When one has too many links.
+pub(super) async fn survey(
     files: &dyn FileSystem,
     selections: &[Selection],
     spec: &JobDefinition,
     output: &OutputFolder,
-) -> Result<Warnings, MapReduceError> {
+    notes: &mut Warnings,
+) -> Result<Vec<Vec<String>>, MapReduceError> {
     let staged: Vec<FilePath> = spec.staged_folders().collect();
-    let mut notes = Warnings::default();
+    let mut links = vec![Vec::new(); selections.len()];
     for (at, selection) in selections.iter().enumerate() {
         let bucket = selection.bucket.as_str();
         let any_means = |selections: &[Selection], key: &str| {
@@ -172,12 +167,16 @@ pub(super) async fn notes(
         loop {
             let page = files.list(request.clone()).await?;
             for entry in &page.entries {
-                selection.refuse_link(entry, output)?;
+                let is_meant = selection.selects(&entry.key) && !output.holds(bucket, &entry.key);
+                if is_meant && is_symlink(&entry.info.attributes) {
+                    links[at].push(entry.key.clone());
+                }
             }
+            check_link_count(links[at].len())?;
             for noted in page.entries.iter().filter_map(note_of) {
                 // The files of a folder follow each other, and it is noted once.
                 if last.as_ref() != Some(&noted) {
-                    noted.0.add(&mut notes, &noted.1);
+                    noted.0.add(notes, &noted.1);
                     last = Some(noted);
                 }
             }
@@ -187,7 +186,16 @@ pub(super) async fn notes(
             }
         }
     }
-    Ok(notes)
+    Ok(links)
+}
+
+pub(super) fn check_link_count(links: usize) -> Result<(), MapReduceError> {
+    if links <= INPUT_LINKS_MAX {
+        return Ok(());
+    }
+    Err(MapReduceError::invalid(format!(
+        "an input path leads to over {INPUT_LINKS_MAX} symbolic links; name what they lead to"
+    )))
 }
 
 async fn select(files: &dyn FileSystem, input: &str) -> Result<Selection, MapReduceError> {

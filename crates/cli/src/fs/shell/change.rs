@@ -11,6 +11,7 @@ use crate::fs::paths::{Target, has_wildcards};
 use crate::fs::remove::{RemoveOptions, remove_path};
 use crate::fs::{copies, ensure_bucket, mkdir, records, uri};
 use crate::transfer;
+use crate::transfer::Fidelity;
 
 impl Shell<'_> {
     pub(super) async fn make_folder(&self, typed: &str) -> anyhow::Result<()> {
@@ -66,7 +67,8 @@ impl Shell<'_> {
             "`{}': Is a directory",
             self.call.operand
         );
-        copies::put(&self.files, &[source.into(), place.to_string().into()], true).await?;
+        copies::put(&self.files, &[source.into(), place.to_string().into()], true, Fidelity::Plain)
+            .await?;
         if self.call.typed != "moveFromLocal" {
             return Ok(());
         }

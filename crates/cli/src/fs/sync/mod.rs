@@ -285,8 +285,8 @@ async fn copy(
             };
             let pairs = changed.iter().map(pair).collect::<Result<_, _>>()?;
             let empty = folders.iter().map(|name| to.join(name)).collect::<Result<_, _>>()?;
-            transfer::upload_found(files, Found { files: pairs, empty, failures: from.failures })
-                .await
+            let found = Found { files: pairs, empty, failures: from.failures, ..Found::default() };
+            transfer::upload_found(files, found).await
         }
         (Side::Remote(folder), Side::Local(to)) => {
             let made = transfer::make_folder(to, from.folder_modes.get("").copied());

@@ -11,7 +11,7 @@ use super::{Item, Tree};
 use crate::fs::Files;
 use crate::fs::paths::{as_folder, file_exists};
 use crate::transfer::links::{self, Entry};
-use crate::transfer::{self, Failures, Found, Pair};
+use crate::transfer::{self, Failures, Fidelity, Found, Pair};
 
 /// A folder.
 pub(super) enum Side {
@@ -147,7 +147,8 @@ impl Side {
                 }
             }
             (Self::Local(folder), Self::Remote(place)) if folder.exists() => {
-                let Found { files, empty, failures } = transfer::find_below(folder, place)?;
+                let Found { files, empty, failures, .. } =
+                    transfer::find_below(folder, place, Fidelity::Plain)?;
                 let name = |path: &FilePath| path.key()[place.key().len()..].to_owned();
                 tree.folders = empty.iter().map(name).collect();
                 let item = |Pair { local: path, remote, bytes }| {

@@ -35,7 +35,7 @@ const CLIENTS: &str = r#"
     finds_no() { if "${@:2}" 2>said; then return 1; fi; cat said; grep -q "no $1" said; };"#;
 
 const SET_UP: &str = r#"
-    onefold fs mkdir /data; echo a b >text; onefold fs put text /data/a; onefold kv put a 1
+    onefold fs mkdir /data; echo a b >text; onefold fs put text /data/a; onefold fs mkdir /data/d; onefold kv put a 1
     for who in admin operator reader client member grantee revoked; do
         role=$who; [ $who != grantee ] || role=member; [ $who != revoked ] || role=admin
         onefold user add $who --role $role | onefold --login $who login
@@ -78,6 +78,8 @@ const TABLE: &[(&str, &str)] = &[
     ("peer user logins member", "A---M----"),
     ("peer kv get a", "A-RC-G---"),
     ("peer kv put a 1", "A--C-G---"),
+    ("peer fs quota /data/d --files 9", "A--------"),
+    ("peer fs quota /data/d", "A-R--G---"),
     ("peer fs cat /data/a", "A-R--G---"),
     ("peer fs cp /data/a /data/$who", "A----G---"),
     ("finds_no service peer service logs shop", "A-R--G---"),

@@ -7,6 +7,7 @@ use super::{Done, RETRY_PAUSE};
 use crate::api::limits::REDUCE_TASKS_MAX;
 use crate::api::{JobDefinition, JobId, JobState, MapReduceError};
 use crate::attempt::ClusterFiles;
+use crate::attempt::Rights;
 use crate::compat::{Form, is_configured};
 use crate::coordinator::context::Context;
 use crate::coordinator::handed::HandedJob;
@@ -158,7 +159,13 @@ impl Prepare {
             return Err(MapReduceError::Invalid { reason }.into());
         }
         let files = self.context.files.as_ref();
-        let mut input = Input::find(files, &spec, &output, self.slots).await?;
+        let authorizer = self.context.authorizer.clone();
+        let rights = authorizer.map(|authorizer| Rights {
+            authorizer,
+            job: self.job,
+            spec: spec.clone().into(),
+        });
+        let mut input = Input::find(files, &spec, &output, rights, self.slots).await?;
         status.warnings = std::mem::take(&mut input.notes);
         let replaces = self.must_replace(&spec, &output).await?;
         if replaces {

@@ -69,21 +69,42 @@ async fn a_reducer_runs_without_input_only_if_no_node_has_any() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_target_of_a_symbolic_link_is_never_taken_for_data() {
+async fn links_are_followed_within_their_bucket_and_nothing_is_read_twice() {
     let cluster = Cluster::start(1).await;
     cluster.put("in/a", "apple\n").await;
-    let attributes = posix::example(mode::SYMLINK | 0o777);
-    let options = CreateOptions { attributes, ..CreateOptions::default() };
-    let mut writer = cluster.files.create("books", "in/latest", options).await.expect("a writer");
-    writer.write("a".into()).await.expect("written");
-    writer.finish(FinishOptions::default()).await.expect("a link");
-    let reading = |path: &str| JobSpec { input: vec![path.to_owned()], ..spec(Program::WordCount) };
-    let reason = "/books/in/latest is a symbolic link";
+    cluster.put("days/b", "banana\n").await;
+    for (key, target) in [
+        ("in/latest", "a"),
+        ("in/b", "../days/b"),
+        ("in/days", "../days"),
+        ("in/dangling", "absent"),
+        ("days/back", "../in"),
+        ("other/absolute", "/books/in/a"),
+    ] {
+        let attributes = posix::example(mode::SYMLINK | 0o777);
+        let options = CreateOptions { attributes, ..CreateOptions::default() };
+        let mut writer = cluster.files.create("books", key, options).await.expect("a writer");
+        writer.write(target.into()).await.expect("written");
+        writer.finish(FinishOptions::default()).await.expect("a link");
+    }
+    let reading = |path: &str| JobSpec {
+        input: vec![path.to_owned()],
+        overwrite: true,
+        ..spec(Program::WordCount)
+    };
 
-    let named = cluster.client().submit(reading("/books/in/latest")).await;
-    assert!(named.is_err_and(|error| error.to_string().contains(reason)));
-    let job = cluster.client().submit(reading("/books/in")).await.expect("accepted");
-    let status = cluster.wait(job).await;
-    assert!(format!("{:?}", status.error).contains(reason), "{status:?}");
+    cluster.succeed(reading("/books/in/latest")).await;
+    assert_eq!(cluster.output().await, ["apple\t1"]);
+    let status = cluster.succeed(reading("/books/in")).await;
+    assert_eq!(cluster.output().await, ["apple\t1", "banana\t1"]);
+    assert!(warnings(&status).concat().contains("/books/in/dangling"), "{status:?}");
+
+    for (path, reason) in
+        [("/books/in/dangling", "leads nowhere"), ("/books/other", "of some machine")]
+    {
+        let job = cluster.client().submit(reading(path)).await.expect("accepted");
+        let status = cluster.wait(job).await;
+        assert!(format!("{:?}", status.error).contains(reason), "{status:?}");
+    }
     cluster.stop().await;
 }

@@ -1,0 +1,85 @@
+"""Quotas of folders, for every writer and wherever the folder goes."""
+
+import os
+import subprocess
+
+from rig import BASE_PORT, PROGRAM, Rig, outcome, run, until
+
+MIB = 1 << 20
+
+
+class Quotas(Rig):
+    def setUp(self) -> None:
+        super().setUp()
+        (self.a / "home/ann").mkdir(parents=True)
+        (self.a / "home/ann/f").write_bytes(bytes(MIB - 4096))
+        (self.a / "words").write_text(" ".join(f"w{number}" for number in range(5000)))
+        self.ann = self.bucket + "/home/ann"
+        self.fs("quota", self.ann, "--bytes=1M")
+
+    def refused(self, *command: str) -> None:
+        done = subprocess.run([PROGRAM, *command], capture_output=True, input=bytes(4097))
+        self.assertNotEqual(done.returncode, 0, command)
+        self.assertIn(b"a quota is reached", done.stderr)
+
+    def bounded(self, bucket: str, *flags: str) -> list[str]:
+        return [row["folder"] for row in self.json("fs", "quota", bucket, *flags)["folders"]]
+
+    def test_every_writer_is_refused(self) -> None:
+        words = self.bucket + "/words"
+        self.assertEqual(outcome((self.b / "home/ann/g").write_bytes, bytes(4097)), "EDQUOT")
+        for call in [os.rename, os.link]:
+            self.assertEqual(outcome(call, self.b / "words", self.b / "home/ann/w"), "EDQUOT")
+        with self.assertRaisesRegex(AssertionError, "QuotaExceeded"):
+            self.s3("PUT", "home/ann/h", bytes(4097))
+        self.refused("fs", "put", "-", self.ann + "/h")
+        self.refused("fs", "append", self.ann + "/f")
+        self.refused("fs", "mv", words, self.ann)
+        self.refused("mr", "run", "sort", words, self.ann + "/out")
+        self.fs("quota", self.ann, "--none")
+        self.fs("mv", words, self.ann)
+
+    def test_it_stays_with_the_output_of_a_job(self) -> None:
+        self.fs("quota", self.ann, "--bytes=2M")
+        run(PROGRAM, "mr", "run", "sort", "--overwrite", self.bucket + "/words", self.ann)
+        self.assertEqual(self.bounded(self.bucket), ["home/ann/"])
+
+    def test_df_and_the_command_show_it(self) -> None:
+        self.fs("quota", self.ann, "--files=10")
+        for at in [self.mount(source=self.ann), self.a / "home/ann/f"]:
+            space = os.statvfs(at)
+            self.assertEqual((space.f_blocks, space.f_bavail, space.f_ffree), (256, 1, 8))
+        self.assertGreater(os.statvfs(self.a).f_blocks, MIB)
+        self.assertEqual(self.json("fs", "quota", self.ann)["quota"], {"bytes": MIB, "files": 10})
+
+    def test_renames_moves_and_backups_carry_it(self) -> None:
+        os.rename(self.a / "home", self.a / "users")
+        self.fs("mkdir", "/far")
+        former = self.group()["name"]
+        other = "files" if former != "files" else "files/1"
+        self.fs("groups", "--move", "/far", "--to", former)
+        self.fs("groups", "--move", self.bucket, "--to", other)
+        self.assertEqual(self.bounded(self.bucket), ["users/ann/"])
+
+        self.fs("snapshot", self.bucket + "/users", "/far/copy")
+        self.fs("mv", self.bucket + "/users", "/far/people")
+        self.assertEqual(self.bounded(self.bucket), [])
+        self.assertEqual(self.bounded("/far"), ["people/ann/"])
+        self.refused("fs", "mv", self.bucket + "/words", "/far/people/ann")
+
+        backups = self.folder / "backups"
+        run(PROGRAM, "backup", "create", backups)
+        run(PROGRAM, "backup", "restore", backups, "--path", "/far", "--to", "rescued")
+        self.refused("fs", "put", "-", "/rescued/people/ann/h")
+
+
+class Standby(Rig):
+    def test_it_has_the_quotas_of_its_primary(self) -> None:
+        self.start(self.folder / "standby", BASE_PORT + 50, 1)
+        there = f"--endpoint=127.0.0.1:{BASE_PORT + 50}"
+        self.s3("PUT", "d/f", bytes(100))
+        run(PROGRAM, "standby", "follow", there, "--from", self.nodes()[0]["peer"])
+        until(lambda: self.bucket[1:].encode() in self.fs("ls", there))
+        self.fs("quota", self.bucket + "/d", "--bytes=10")
+        run(PROGRAM, "standby", "switch", there)
+        self.assertEqual(outcome((self.mount(there) / "d/g").write_bytes, b"1"), "EDQUOT")
