@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use crate::rows::{HeldValue, Rows};
 use crate::view::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use crate::{TableError, range::joined};
 
@@ -40,34 +41,43 @@ impl Operation {
             Self::Delete { key } => key.len(),
         }
     }
-
-    fn under(self, prefix: &[u8]) -> Self {
-        if prefix.is_empty() {
-            return self;
-        }
-        match self {
-            Self::Put { key, value } => Self::Put { key: joined(prefix, &key), value },
-            Self::Delete { key } => Self::Delete { key: joined(prefix, &key) },
-        }
-    }
 }
 
 /// Writes that take effect together, in order.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Batch {
     parts: Vec<Part>,
     len: usize,
     bytes: usize,
 }
 
+impl PartialEq for Batch {
+    fn eq(&self, other: &Self) -> bool {
+        self.operations().eq(other.operations())
+    }
+}
+
+impl Eq for Batch {}
+
 /// Writes whose keys all lie under the same prefix. It is put in front of them once, where they are
 /// written, however many spaces are around them.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Part {
     /// What stands before each key.
     pub prefix: Bytes,
     /// The writes, in their order.
-    pub operations: Vec<Operation>,
+    pub rows: Rows,
+}
+
+impl Part {
+    fn operation(&self, position: usize) -> Operation {
+        let (key, value) = self.rows.get(position);
+        let key = joined(&self.prefix, key);
+        match value {
+            Some(value) => Operation::Put { key, value: value.to_bytes() },
+            None => Operation::Delete { key },
+        }
+    }
 }
 
 impl Batch {
@@ -76,24 +86,23 @@ impl Batch {
         Self { parts: Vec::new(), len: 0, bytes: 0 }
     }
 
-    /// A batch of these writes.
-    pub(crate) fn of(operations: Vec<Operation>) -> Self {
-        if operations.is_empty() {
+    /// A batch of these writes, whose keys and values have so many bytes.
+    pub(crate) fn of(rows: Rows, bytes: usize) -> Self {
+        let len = rows.writes.len();
+        if len == 0 {
             return Self::new();
         }
-        let len = operations.len();
-        let bytes = operations.iter().map(Operation::bytes).sum();
-        Self { parts: vec![Part { prefix: Bytes::new(), operations }], len, bytes }
+        Self { parts: vec![Part { prefix: Bytes::new(), rows }], len, bytes }
     }
 
     /// Sets the value of a key.
     pub fn put(&mut self, key: impl Into<Bytes>, value: impl Into<Bytes>) {
-        self.push(Operation::Put { key: key.into(), value: value.into() });
+        self.push(&key.into(), Some(value.into()));
     }
 
     /// Removes a key, if it exists. A range is deleted by its owner, in steps of bounded size.
     pub fn delete(&mut self, key: impl Into<Bytes>) {
-        self.push(Operation::Delete { key: key.into() });
+        self.push(&key.into(), None);
     }
 
     /// Adds the writes of another batch after those of this one.
@@ -105,16 +114,15 @@ impl Batch {
 
     /// The writes, in order, each with its whole key.
     pub fn operations(&self) -> impl Iterator<Item = Operation> + '_ {
-        self.parts.iter().flat_map(|part| {
-            let whole = |operation: &Operation| operation.clone().under(&part.prefix);
-            part.operations.iter().map(whole)
-        })
+        self.parts
+            .iter()
+            .flat_map(|part| (0..part.rows.writes.len()).map(|position| part.operation(position)))
     }
 
     /// The writes, in order, by value.
     pub fn into_operations(self) -> impl Iterator<Item = Operation> {
-        self.parts.into_iter().flat_map(|Part { prefix, operations }| {
-            operations.into_iter().map(move |operation| operation.under(&prefix))
+        self.parts.into_iter().flat_map(|part| {
+            (0..part.rows.writes.len()).map(move |position| part.operation(position))
         })
     }
 
@@ -135,8 +143,8 @@ impl Batch {
 
     /// How many of its writes delete.
     pub fn deletions(&self) -> usize {
-        let operations = self.parts.iter().flat_map(|part| &part.operations);
-        operations.filter(|operation| matches!(operation, Operation::Delete { .. })).count()
+        let writes = self.parts.iter().flat_map(|part| &part.rows.writes);
+        writes.filter(|(_, value)| value.is_none()).count()
     }
 
     /// Bytes of all its keys and values.
@@ -154,27 +162,25 @@ impl Batch {
         self
     }
 
-    fn push(&mut self, operation: Operation) {
+    fn push(&mut self, key: &[u8], value: Option<Bytes>) {
         self.len += 1;
-        self.bytes += operation.bytes();
-        match self.parts.last_mut() {
-            Some(part) if part.prefix.is_empty() => part.operations.push(operation),
-            _ => self.parts.push(Part { prefix: Bytes::new(), operations: vec![operation] }),
-        }
+        self.bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
+        let mut part = self.parts.pop_if(|part| part.prefix.is_empty()).unwrap_or_default();
+        part.rows.push(key, value);
+        self.parts.push(part);
     }
 
     /// Refuses keys and values that a table can't hold.
     pub fn check_sizes(&self) -> Result<(), TableError> {
-        for Part { prefix, operations } in &self.parts {
-            for operation in operations {
-                let key_bytes = prefix.len() + operation.key().len();
+        for Part { prefix, rows } in &self.parts {
+            for (key, value) in &rows.writes {
+                let key_bytes = prefix.len() + key.len();
                 if key_bytes > KEY_BYTES_MAX {
                     return Err(TableError::KeyTooLong { bytes: key_bytes });
                 }
-                if let Operation::Put { value, .. } = operation
-                    && value.len() > VALUE_BYTES_MAX
-                {
-                    return Err(TableError::ValueTooLong { bytes: value.len() });
+                let value_bytes = value.as_ref().map_or(0, HeldValue::len);
+                if value_bytes > VALUE_BYTES_MAX {
+                    return Err(TableError::ValueTooLong { bytes: value_bytes });
                 }
             }
         }

@@ -30,6 +30,7 @@ mod error;
 mod memory;
 mod overlay;
 mod range;
+mod rows;
 mod space;
 mod view;
 
@@ -39,5 +40,6 @@ pub use error::{TABLE_FORMAT, TableError};
 pub use memory::MemoryTable;
 pub use overlay::Overlay;
 pub use range::{KeyRange, Order, joined, with_joined};
+pub use rows::{Rows, ValueRef};
 pub use space::{Space, SpaceView};
 pub use view::{KEY_BYTES_MAX, Scan, Table, VALUE_BYTES_MAX, View};

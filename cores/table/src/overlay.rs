@@ -3,22 +3,36 @@
 use alloc::boxed::Box;
 use alloc::collections::{BTreeSet, btree_set};
 use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::hash::BuildHasher;
 use core::iter::Peekable;
-use core::ops::Bound;
+use core::ops::{Bound, Range};
 
 use bytes::Bytes;
+use foldhash::fast::RandomState;
 use indexmap::IndexMap;
+use indexmap::map::raw_entry_v1::{RawEntryApiV1, RawEntryMut};
 use spin::{Mutex, Once};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::{Batch, KeyRange, Operation, Order, Scan, TableError, View};
+use crate::rows::{HeldValue, Rows, append, append_with};
+use crate::{Batch, KeyRange, Order, Scan, TableError, View};
+
+/// Bytes of the arena for each change that is expected.
+const CHANGE_BYTES_EXPECTED: usize = 192;
+
+/// Beyond this the arena grows only as it is filled.
+const RESERVED_BYTES_MAX: usize = 60 << 10;
 
 /// Buffered writes over a view: reads through the overlay see them. Memory grows with what is
 /// written; the owner watches [`Overlay::bytes`] and commits in time.
 pub struct Overlay<'a> {
     base: Base<'a>,
-    /// In the order of first changes; `None` for a key that is deleted.
-    changes: IndexMap<Bytes, Option<Bytes>, foldhash::fast::RandomState>,
+    /// Keys, and the values that were encoded in place.
+    arena: Vec<u8>,
+    /// By where their keys are in the arena, in the order of first changes; `None` for a key that is deleted.
+    changes: IndexMap<Range<usize>, Option<HeldValue>, ()>,
+    hasher: RandomState,
     /// Their keys in order, since the last scan that no change followed.
     sorted: Once<BTreeSet<Bytes>>,
     /// The order as an earlier scan needed it, of the first so many changes: the next scan goes on from
@@ -62,7 +76,9 @@ impl<'a> Overlay<'a> {
     fn over(base: Base<'a>) -> Self {
         Self {
             base,
+            arena: Vec::new(),
             changes: IndexMap::default(),
+            hasher: RandomState::default(),
             sorted: Once::new(),
             sorted_before: Mutex::default(),
             bytes: 0,
@@ -84,17 +100,40 @@ impl<'a> Overlay<'a> {
 
     /// Sets the value of a key.
     pub fn put(&mut self, key: impl Into<Bytes>, value: impl Into<Bytes>) {
-        self.change(key.into(), Some(value.into()));
+        let key = append(&mut self.arena, &key.into());
+        self.change(key, Some(HeldValue::Shared(value.into())));
+    }
+
+    /// As [`put`](Self::put), without an allocation: each function only appends its bytes. For small values,
+    /// since they are copied when they are read.
+    #[inline]
+    pub fn put_with(&mut self, key: impl FnOnce(&mut Vec<u8>), value: impl FnOnce(&mut Vec<u8>)) {
+        let value = append_with(&mut self.arena, value);
+        let key = append_with(&mut self.arena, key);
+        self.change(key, Some(HeldValue::InArena(value)));
     }
 
     /// Removes a key, if it exists.
     pub fn delete(&mut self, key: impl Into<Bytes>) {
-        self.change(key.into(), None);
+        let key = append(&mut self.arena, &key.into());
+        self.change(key, None);
+    }
+
+    /// Makes the changes of another overlay.
+    pub fn extend(&mut self, changes: Rows) {
+        for (key, mut value) in changes.writes {
+            if let Some(HeldValue::InArena(range)) = &mut value {
+                *range = append(&mut self.arena, &changes.arena[range.clone()]);
+            }
+            let key = append(&mut self.arena, &changes.arena[key]);
+            self.change(key, value);
+        }
     }
 
     /// Makes room for so many changes more, which is cheaper at once than bit by bit.
     pub fn reserve(&mut self, changes: usize) {
         self.changes.reserve(changes);
+        self.arena.reserve(RESERVED_BYTES_MAX.min(changes * CHANGE_BYTES_EXPECTED));
     }
 
     /// Bytes of the keys and values that are buffered.
@@ -115,22 +154,19 @@ impl<'a> Overlay<'a> {
     /// The changes as one batch, each key with `prefix` in front, in the order in which the keys
     /// were changed first.
     pub fn into_batch(self, prefix: &[u8]) -> Batch {
-        let operations = self.changes.into_iter().map(|(key, value)| match value {
-            Some(value) => Operation::Put { key, value },
-            None => Operation::Delete { key },
-        });
-        Batch::of(operations.collect()).under(prefix)
+        let bytes = self.bytes;
+        Batch::of(self.into_changes(), bytes).under(prefix)
     }
 
-    /// The changes, in the order in which the keys were changed first, to [`extend`](Extend) another
+    /// The changes, in the order in which the keys were changed first, to [`extend`](Self::extend) another
     /// overlay with.
-    pub fn into_changes(self) -> impl Iterator<Item = (Bytes, Option<Bytes>)> + use<> {
-        self.changes.into_iter()
+    pub fn into_changes(self) -> Rows {
+        Rows { arena: self.arena, writes: self.changes.into_iter().collect() }
     }
 
     /// The keys that are changed, in the order in which they were changed first.
-    pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
-        self.changes.keys()
+    pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.changes.keys().map(|key| &self.arena[key.clone()])
     }
 
     /// Checks the count of bytes and the order of keys against the changes. Looks at all of them, so
@@ -140,17 +176,18 @@ impl<'a> Overlay<'a> {
     /// When an invariant does not hold.
     pub fn check_invariants(&self) {
         let sizes = self.changes.iter();
-        let sizes = sizes.map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len));
+        let sizes = sizes.map(|(key, value)| key.len() + value.as_ref().map_or(0, HeldValue::len));
         assert_eq!(self.bytes, sizes.sum::<usize>(), "the count of bytes equals the changes");
-        let is_sorted = |key| self.sorted().contains(key);
-        assert!(self.changes.keys().all(is_sorted), "a scan sees every changed key");
+        let is_sorted = |key: &[u8]| self.sorted().contains(key);
+        assert!(self.keys().all(is_sorted), "a scan sees every changed key");
     }
 
     fn sorted(&self) -> &BTreeSet<Bytes> {
         self.sorted.call_once(|| {
             let mut before = self.sorted_before.lock();
             let mut sorted = core::mem::take(&mut *before);
-            let fresh = self.changes.keys().skip(sorted.len()).cloned();
+            let fresh = self.changes[sorted.len()..].keys();
+            let fresh = fresh.map(|key| Bytes::copy_from_slice(&self.arena[key.clone()]));
             if sorted.is_empty() {
                 // Many at once are sorted faster than one by one.
                 return fresh.collect();
@@ -161,42 +198,55 @@ impl<'a> Overlay<'a> {
         })
     }
 
-    fn change(&mut self, key: Bytes, value: Option<Bytes>) {
+    /// The new value of a key, if that is changed.
+    fn changed(&self, key: &[u8]) -> Option<Option<Bytes>> {
+        let is_wanted = |other: &Range<usize>| self.arena[other.clone()] == *key;
+        let (_, value) =
+            self.changes.raw_entry_v1().from_hash(self.hasher.hash_one(key), is_wanted)?;
+        Some(value.as_ref().map(|value| value.resolve(&self.arena).to_bytes()))
+    }
+
+    /// Changes the key that lies at the end of the arena.
+    fn change(&mut self, key_at: Range<usize>, value: Option<HeldValue>) {
+        let key = &self.arena[key_at.clone()];
         if let Some(hash) = &mut self.hash {
             *hash = match &value {
                 Some(value) => {
-                    let of_key = xxh3_64_with_seed(&key, hash.wrapping_add(HASH_PUT));
-                    xxh3_64_with_seed(value, of_key)
+                    let of_key = xxh3_64_with_seed(key, hash.wrapping_add(HASH_PUT));
+                    xxh3_64_with_seed(value.resolve(&self.arena).as_slice(), of_key)
                 }
-                None => xxh3_64_with_seed(&key, hash.wrapping_add(HASH_DELETE)),
+                None => xxh3_64_with_seed(key, hash.wrapping_add(HASH_DELETE)),
             };
         }
-        let key_bytes = key.len();
-        self.bytes += key_bytes + value.as_ref().map_or(0, Bytes::len);
+        self.bytes += value.as_ref().map_or(0, HeldValue::len);
         if let Some(sorted) = core::mem::take(&mut self.sorted).try_into_inner() {
             *self.sorted_before.get_mut() = sorted;
         }
-        if let Some(before) = self.changes.insert(key, value) {
-            self.bytes -= key_bytes + before.as_ref().map_or(0, Bytes::len);
-        }
-    }
-}
-
-impl Extend<(Bytes, Option<Bytes>)> for Overlay<'_> {
-    /// Makes changes: `None` deletes a key.
-    fn extend<T: IntoIterator<Item = (Bytes, Option<Bytes>)>>(&mut self, changes: T) {
-        for (key, value) in changes {
-            self.change(key, value);
+        let hash = self.hasher.hash_one(key);
+        let is_same = |other: &Range<usize>| self.arena[other.clone()] == *key;
+        match self.changes.raw_entry_mut_v1().from_hash(hash, is_same) {
+            RawEntryMut::Occupied(mut entry) => {
+                self.bytes -= entry.insert(value).as_ref().map_or(0, HeldValue::len);
+                self.arena.truncate(key_at.start);
+            }
+            RawEntryMut::Vacant(entry) => {
+                self.bytes += key.len();
+                entry.insert_hashed_nocheck(hash, key_at, value);
+            }
         }
     }
 }
 
 impl View for Overlay<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableError> {
-        match self.changes.get(key) {
-            Some(value) => Ok(value.clone()),
+        match self.changed(key) {
+            Some(value) => Ok(value),
             None => self.base.view().get(key),
         }
+    }
+
+    fn prefetch(&self, prefix: &[u8], keys: &[&[u8]]) {
+        self.base.view().prefetch(prefix, keys);
     }
 
     fn scan(&self, range: KeyRange, order: Order) -> Scan<'_> {
@@ -264,8 +314,8 @@ impl Iterator for MergedScan<'_> {
                 None => {}
             }
             self.changed.next();
-            if let Some(Some(value)) = self.overlay.changes.get(changed) {
-                return Some(Ok((changed.clone(), value.clone())));
+            if let Some(Some(value)) = self.overlay.changed(changed) {
+                return Some(Ok((changed.clone(), value)));
             }
         }
     }
@@ -308,6 +358,25 @@ mod tests {
         ];
         let distinct: alloc::collections::BTreeSet<_> = hashes.iter().collect();
         assert_eq!(distinct.len(), hashes.len());
+    }
+
+    #[test]
+    fn a_value_that_is_encoded_in_place_is_like_any_other() {
+        let table = MemoryTable::new();
+        let mut scratch = Overlay::new(&table);
+        scratch.put_with(|key| key.push(b'a'), |value| value.extend(b"first"));
+        scratch.put_with(|key| key.push(b'a'), |value| value.push(b'1'));
+        scratch.delete("b");
+        let mut encoded = Overlay::hashing(&table);
+        encoded.extend(scratch.into_changes());
+        encoded.check_invariants();
+        assert_eq!(encoded.get(b"a").unwrap().unwrap(), "1");
+
+        let mut plain = Overlay::hashing(&table);
+        plain.put("a", "1");
+        plain.delete("b");
+        assert_eq!(encoded.take_hash(), plain.take_hash());
+        assert_eq!(encoded.into_batch(b"p"), plain.into_batch(b"p"));
     }
 
     #[test]

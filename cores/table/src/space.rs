@@ -57,6 +57,10 @@ impl View for Space {
         with_joined(&self.prefix, key, |whole| self.table.get(whole))
     }
 
+    fn prefetch(&self, prefix: &[u8], keys: &[&[u8]]) {
+        with_joined(&self.prefix, prefix, |whole| self.table.prefetch(whole, keys));
+    }
+
     fn scan(&self, range: KeyRange, order: Order) -> Scan<'_> {
         scan_under(&*self.table, &self.prefix, range, order)
     }

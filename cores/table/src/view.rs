@@ -26,6 +26,11 @@ pub trait View: Send + Sync {
     /// When the table can't be read or is damaged.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableError>;
 
+    /// A hint that these keys, each under the prefix, are read next. It changes no result.
+    fn prefetch(&self, prefix: &[u8], keys: &[&[u8]]) {
+        let _ = (prefix, keys);
+    }
+
     /// The pairs within a range. A scan shows one consistent state: batches that are written while
     /// it runs are not in it.
     fn scan(&self, range: KeyRange, order: Order) -> Scan<'_>;

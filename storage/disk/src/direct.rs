@@ -138,12 +138,14 @@ impl DirectBuffer {
 impl Deref for DirectBuffer {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
         self.part.as_ref().expect("only dropping takes it").bytes()
     }
 }
 
 impl DerefMut for DirectBuffer {
+    #[inline]
     fn deref_mut(&mut self) -> &mut [u8] {
         self.part.as_mut().expect("only dropping takes it").bytes_mut()
     }

@@ -32,10 +32,12 @@ self_cell!(
 pub(crate) struct Part(Claim);
 
 impl Part {
+    #[inline]
     pub(crate) fn bytes(&self) -> &[u8] {
         self.0.borrow_dependent()
     }
 
+    #[inline]
     pub(crate) fn bytes_mut(&mut self) -> &mut [u8] {
         self.0.with_dependent_mut(|_, bytes| &mut **bytes)
     }

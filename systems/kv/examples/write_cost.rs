@@ -13,16 +13,20 @@ use std::path::Path;
 use std::sync::Arc;
 
 use onefold_kv::{
-    Compare, CompareResult, CompareTarget, Feed, KvStore, Operation, PutRequest, RangeRequest,
-    TxnRequest,
+    Caller, Compare, CompareResult, CompareTarget, Feed, KvStore, Operation, PutRequest,
+    RangeRequest, TxnRequest,
 };
-use onefold_kv_core::store::Change;
+use onefold_kv_core::store::{Change, WriteBatch, WriteRequest};
 use onefold_kv_core::watch::SharedHub;
 use onefold_raft::{Entry, Membership, Payload};
 use onefold_replica::state::{Generations, GroupState, seal_command};
 use onefold_replica::{Limits, SessionTag};
 use onefold_table::{FjallTable, Space, TableOptions};
 use onefold_types::{GroupId, LogIndex, NodeId, SessionId, Term, Timestamp};
+
+/// That of the program.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const KEYS: u64 = 100_000;
 
@@ -36,16 +40,24 @@ const UNDER_WAY: u64 = 64;
 #[derive(Clone, Copy)]
 struct Workload {
     value_bytes: usize,
+    /// Writes in an entry of the log.
+    batched: u64,
     is_compared: bool,
     is_watched: bool,
     has_sessions: bool,
 }
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let put =
-        Workload { value_bytes: 256, is_compared: false, is_watched: false, has_sessions: false };
+    let put = Workload {
+        value_bytes: 256,
+        batched: 32,
+        is_compared: false,
+        is_watched: false,
+        has_sessions: false,
+    };
     let compared = Workload { value_bytes: 600, is_compared: true, ..put };
     measure("put", put)?;
+    measure("put, not batched", Workload { batched: 1, ..put })?;
     measure("put in a session", Workload { has_sessions: true, ..put })?;
     measure("compare-and-put", compared)?;
     measure("compare-and-put, watched", Workload { is_watched: true, ..compared })
@@ -62,7 +74,7 @@ fn measure(name: &str, workload: Workload) -> Result<(), Box<dyn Error>> {
     let round_bytes_max = Limits::default().apply_round_bytes_max;
 
     let mut first = entries(workload)?;
-    let mut measured = first.split_off(KEYS as usize);
+    let mut measured = first.split_off((KEYS / workload.batched) as usize);
     while !first.is_empty() {
         state.apply(&mut first, round_bytes_max)?;
     }
@@ -91,16 +103,27 @@ fn entries(workload: Workload) -> Result<VecDeque<Entry>, Box<dyn Error>> {
         random >> 32
     };
     let mut entries = VecDeque::new();
-    for index in 1..=KEYS + WRITES {
-        let number = if index <= KEYS { index - 1 } else { draw() % KEYS };
+    let mut writes = Vec::new();
+    for count in 1..=KEYS + WRITES {
+        let number = if count <= KEYS { count - 1 } else { draw() % KEYS };
         let value: Vec<u8> = (0..workload.value_bytes).map(|_| draw() as u8).collect();
         let put = PutRequest::new(format!("{number:08}"), value);
-        let mod_revision = std::mem::replace(&mut mod_revisions[number as usize], index as i64 + 1);
-        let command = if workload.is_compared {
-            compare_and_put(put, mod_revision).encode()
+        let mod_revision = std::mem::replace(&mut mod_revisions[number as usize], count as i64 + 1);
+        let write = if workload.is_compared {
+            WriteRequest::Txn(compare_and_put(put, mod_revision))
         } else {
-            put.encode()
+            WriteRequest::Put(put)
         };
+        writes.push((Caller::Trusted, write));
+        if !count.is_multiple_of(workload.batched) {
+            continue;
+        }
+        let command = match &writes[..] {
+            [(_, WriteRequest::Put(alone))] => alone.clone().encode(),
+            _ => WriteBatch(writes.clone()).encode(),
+        };
+        writes.clear();
+        let index = count / workload.batched;
         let sequence = index / SESSIONS + 1;
         let acknowledged_below = sequence.saturating_sub(UNDER_WAY);
         let tag = SessionTag { session: SessionId(index % SESSIONS), sequence, acknowledged_below };

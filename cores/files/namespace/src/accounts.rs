@@ -208,7 +208,7 @@ impl Change<'_> {
         }
         let mut differences = BTreeMap::<String, Difference>::new();
         let mut compared = BTreeSet::<BucketId>::new();
-        for bucket in self.table.keys().filter_map(|key| keys::parse_bucket(key)) {
+        for bucket in self.table.keys().filter_map(keys::parse_bucket) {
             let former = get_any_bucket(before, bucket)?;
             let present = get_any_bucket(&self.table, bucket)?;
             compared.extend(former.iter().chain(&present).map(|record| record.id));
@@ -228,7 +228,7 @@ impl Change<'_> {
                 }
             }
         }
-        let owners = self.table.keys().filter_map(|key| keys::parse_owner(key));
+        let owners = self.table.keys().filter_map(keys::parse_owner);
         let with_new_owner = BTreeSet::from_iter(owners);
         for (account, difference) in differences {
             self.charge(&account, difference, cause)?;

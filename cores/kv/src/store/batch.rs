@@ -58,6 +58,15 @@ impl WriteRequest {
         (bytes <= BATCHED_WRITE_BYTES_MAX).then_some(bytes)
     }
 
+    /// The key that it reads first, as far as that is known without the store.
+    pub(super) fn first_key(&self) -> Option<&[u8]> {
+        match self {
+            Self::Put(request) => Some(&request.key),
+            Self::DeleteRange(request) => Some(&request.key),
+            Self::Txn(request) => Some(&request.compare.first()?.key),
+        }
+    }
+
     fn may_grow(&self) -> bool {
         match self {
             Self::Put(request) => request.may_grow(),

@@ -64,7 +64,7 @@ pub(crate) fn txn(request: &TxnRequest) -> Result<(), KvError> {
 
 /// Refuses a branch that may write a key twice.
 fn written_once(branch: &[Operation]) -> Result<(), KvError> {
-    if matches!(branch, [Operation::Put(_)]) {
+    if matches!(branch, [] | [Operation::Put(_) | Operation::Range(_)]) {
         return Ok(());
     }
     Writes::default().branch(branch)

@@ -67,7 +67,7 @@ pub(crate) fn sweep(
             // The next sweep comes by again, and is not to count the version again.
             let previous = Some(Superseded { bytes: 0, is_apart: false, ..previous });
             let swept = Logged { previous, ..logged.clone() };
-            table.put(keys::event(*id), stored::encode_logged(&swept));
+            stored::put_logged(table, *id, &swept);
         }
     }
     state.usage.settle();

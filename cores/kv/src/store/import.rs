@@ -254,7 +254,7 @@ impl Import {
             table.delete(keys::lease_key(previous.head().lease, &kv.key));
             table.delete(keys::current(&kv.key));
         }
-        let written = (!record.is_deletion).then(|| versions::write(table, kv));
+        let written = (!record.is_deletion).then(|| versions::write(table, kv.clone()));
         if written.is_some() && kv.lease.is_some() && lease::ttl_seconds(table, kv.lease)?.is_some()
         {
             table.put(keys::lease_key(kv.lease, &kv.key), Bytes::new());
@@ -263,10 +263,7 @@ impl Import {
         if at.0 >= self.begin.compacted {
             let previous = previous.as_ref().filter(|_| !is_past).map(Superseded::of);
             let logged = Logged { kind, previous, key: kv.key.clone() };
-            table.put(
-                keys::event(EventId { revision: at.0, sub: at.1 }),
-                stored::encode_logged(&logged),
-            );
+            stored::put_logged(table, EventId { revision: at.0, sub: at.1 }, &logged);
             usage.history_bytes += stored::logged_bytes(&kv.key);
         }
         self.last = at;

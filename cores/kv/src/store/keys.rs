@@ -22,6 +22,7 @@
 //! 00`.
 
 use alloc::string::String;
+use alloc::vec::Vec;
 use core::ops::Bound;
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -85,7 +86,13 @@ pub(crate) struct EventId {
 
 /// The current version of a key.
 pub(crate) fn current(key: &[u8]) -> Bytes {
-    tagged(CURRENT, key)
+    encoded(CURRENT_BYTES + key.len(), |out| append_current(out, key))
+}
+
+/// Appends what [`current`] makes.
+pub(crate) fn append_current(out: &mut Vec<u8>, key: &[u8]) {
+    out.push(CURRENT);
+    out.extend_from_slice(key);
 }
 
 /// The current versions of a span of keys.
@@ -106,9 +113,13 @@ pub(crate) fn current_key(stored: &Bytes) -> Bytes {
 
 /// The version of `key` that `revision` wrote and a later one superseded.
 pub(crate) fn old(key: &[u8], revision: Revision) -> Bytes {
-    let mut stored = escaped(key);
-    stored.put_u64(!revision.get());
-    stored.freeze()
+    encoded(old_bytes(key), |out| append_old(out, key, revision))
+}
+
+/// Appends what [`old`] makes.
+pub(crate) fn append_old(out: &mut Vec<u8>, key: &[u8], revision: Revision) {
+    append_escaped(out, key);
+    out.put_u64(!revision.get());
 }
 
 /// Bytes of a key made by [`old`].
@@ -119,7 +130,7 @@ pub(crate) fn old_bytes(key: &[u8]) -> usize {
 
 /// The superseded versions of a key that `newest` or an earlier revision wrote, newest first.
 pub(crate) fn old_of_key(key: &[u8], newest: Revision) -> KeyRange {
-    let prefix = escaped(key).freeze();
+    let prefix = escaped(key);
     KeyRange { start: Bound::Included(old(key, newest)), end: KeyRange::prefix(&prefix).end }
 }
 
@@ -127,12 +138,12 @@ pub(crate) fn old_of_key(key: &[u8], newest: Revision) -> KeyRange {
 pub(crate) fn old_range(span: &KeySpan) -> KeyRange {
     let range = span.to_range();
     let start = match range.start {
-        Bound::Included(key) | Bound::Excluded(key) => escaped(&key).freeze(),
+        Bound::Included(key) | Bound::Excluded(key) => escaped(&key),
         Bound::Unbounded => Bytes::from_static(&[OLD]),
     };
     let end = match range.end {
         Bound::Included(key) => KeyRange::prefix(&escaped(&key)).end,
-        Bound::Excluded(key) => Bound::Excluded(escaped(&key).freeze()),
+        Bound::Excluded(key) => Bound::Excluded(escaped(&key)),
         Bound::Unbounded => Bound::Excluded(Bytes::from_static(&[OLD + 1])),
     };
     KeyRange { start: Bound::Included(start), end }
@@ -184,11 +195,14 @@ pub(crate) fn value(revision: Revision, key: &[u8]) -> Bytes {
 
 /// An event.
 pub(crate) fn event(id: EventId) -> Bytes {
-    let mut stored = BytesMut::with_capacity(EVENT_BYTES);
-    stored.put_u8(EVENT);
-    stored.put_u64(id.revision.get());
-    stored.put_u32(id.sub);
-    stored.freeze()
+    encoded(EVENT_BYTES, |out| append_event(out, id))
+}
+
+/// Appends what [`event`] makes.
+pub(crate) fn append_event(out: &mut Vec<u8>, id: EventId) {
+    out.push(EVENT);
+    out.put_u64(id.revision.get());
+    out.put_u32(id.sub);
 }
 
 /// The events from one on, through all of the last revision.
@@ -314,21 +328,29 @@ fn tagged_range(tag: u8, start: Bound<Bytes>, end: Bound<Bytes>) -> KeyRange {
     }
 }
 
-/// `o`, the escaped key and its end; with room for a revision and no more, or freezing it would allocate again.
-fn escaped(key: &[u8]) -> BytesMut {
-    let mut stored = BytesMut::with_capacity(old_bytes(key));
-    stored.put_u8(OLD);
+fn encoded(length: usize, append: impl FnOnce(&mut Vec<u8>)) -> Bytes {
+    let mut stored = Vec::with_capacity(length);
+    append(&mut stored);
+    stored.into()
+}
+
+/// `o`, the escaped key and its end.
+fn escaped(key: &[u8]) -> Bytes {
+    encoded(old_bytes(key) - size_of::<Revision>(), |out| append_escaped(out, key))
+}
+
+fn append_escaped(out: &mut Vec<u8>, key: &[u8]) {
+    out.push(OLD);
     for part in key.split_inclusive(|byte| *byte == 0) {
         match part.split_last() {
             Some((0, before)) => {
-                stored.put_slice(before);
-                stored.put_slice(&ESCAPED_ZERO);
+                out.put_slice(before);
+                out.put_slice(&ESCAPED_ZERO);
             }
-            _ => stored.put_slice(part),
+            _ => out.put_slice(part),
         }
     }
-    stored.put_slice(&ESCAPED_END);
-    stored
+    out.put_slice(&ESCAPED_END);
 }
 
 #[cfg(test)]

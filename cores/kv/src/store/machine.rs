@@ -35,6 +35,9 @@ use crate::{
 /// write, on every node, in less time than a request may take. Few in tests, so that some reach it.
 const REVOKED_KEYS_MAX: usize = if cfg!(test) { 20 } else { 100_000 };
 
+/// A put writes its version, the one before, an event, and perhaps a large value.
+const ROWS_PER_WRITE: usize = 4;
+
 /// The key-value store as a replicated state machine.
 pub struct KvStore {
     observer: Box<dyn Observer>,
@@ -105,6 +108,10 @@ impl KvStore {
         context: &mut Apply<'_, '_>,
         writes: Vec<(Caller, WriteRequest)>,
     ) -> Result<Answer, TableError> {
+        let first_keys = Vec::from_iter(writes.iter().filter_map(|(_, write)| write.first_key()));
+        context.table.prefetch(&[keys::CURRENT], &first_keys);
+        context.table.reserve(ROWS_PER_WRITE * writes.len());
+        self.round.revisions.reserve(writes.len());
         let mut outcomes = Vec::with_capacity(writes.len());
         let mut bytes = 0;
         for (caller, write) in writes {
@@ -152,7 +159,7 @@ impl KvStore {
             return Err(KvError::Importing.into());
         }
         match command {
-            Command::Put(request) => self.put(table, &request),
+            Command::Put(request) => self.put(table, request),
             Command::DeleteRange(request) => self.delete_range(table, &request),
             Command::Txn(request) => self.txn(table, &request),
             Command::Compact(revision) => {
@@ -280,9 +287,9 @@ impl KvStore {
         Ok(Answer::Import(ImportResponse { header: self.header(), progress, is_open }))
     }
 
-    fn put(&mut self, table: &mut Overlay<'_>, request: &PutRequest) -> Result<Answer, StoreError> {
-        check::put(request)?;
-        txn::check_put(table, request)?;
+    fn put(&mut self, table: &mut Overlay<'_>, request: PutRequest) -> Result<Answer, StoreError> {
+        check::put(&request)?;
+        txn::check_put(table, &request)?;
         self.admit(table, growth_of_put(&request.key, &request.value))?;
         let mut writer = self.writer(table);
         let response = writer.put(request)?;
@@ -428,7 +435,10 @@ impl KvStore {
     }
 
     pub(super) fn save(&self, table: &mut Overlay<'_>) {
-        table.put(keys::STATE, self.state.encode(self.import.as_ref()));
+        table.put_with(
+            |out| out.extend_from_slice(keys::STATE),
+            |out| self.state.encode(out, self.import.as_ref()),
+        );
     }
 
     pub(super) fn position(&self) -> Position {

@@ -118,8 +118,8 @@ impl State {
         read.map_err(|_| damaged("the store's state"))
     }
 
-    /// The record of this state, and of the import that fills the store.
-    pub(crate) fn encode(&self, import: Option<&Import>) -> Vec<u8> {
+    /// Appends the record of this state, and of the import that fills the store.
+    pub(crate) fn encode(&self, out: &mut Vec<u8>, import: Option<&Import>) {
         // On the stack, since every revision writes it.
         let mut room = [0; RECORD_BYTES_MAX];
         let encoded = match (self.enforced, import) {
@@ -131,7 +131,7 @@ impl State {
                 postcard::to_slice(&(FORMAT_IMPORTING, self, import), &mut room)
             }
         };
-        encoded.expect("the record has a bounded size").to_vec()
+        out.extend_from_slice(encoded.expect("the record has a bounded size"));
     }
 
     /// Where the sweep of the event log goes on.

@@ -2,12 +2,13 @@
 
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use onefold_table_core::{TableError, View};
+use onefold_table_core::{Overlay, TableError, View};
 use onefold_types::Revision;
 
-use super::keys;
+use super::keys::{self, EventId};
 use crate::{EventKind, KeyValue, LeaseId};
 
 /// Bytes in front of the value in the record of a version, current or superseded.
@@ -44,7 +45,7 @@ pub(crate) fn corrupt(reason: String) -> TableError {
 /// wanted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Version {
-    /// Without a value that lies apart.
+    /// Lacks a value that lies apart, if the version was read from its record.
     head: KeyValue,
     /// Bytes of the value, if it lies apart.
     apart: Option<u32>,
@@ -52,12 +53,15 @@ pub(crate) struct Version {
 
 impl Version {
     /// How a version is to be stored.
-    pub(crate) fn of(kv: &KeyValue) -> Self {
-        if kv.value.len() <= VALUE_WITHIN_BYTES_MAX {
-            return Self { head: kv.clone(), apart: None };
-        }
+    pub(crate) fn of(kv: KeyValue) -> Self {
         let bytes = u32::try_from(kv.value.len()).expect("a request of 4 GiB is never proposed");
-        Self { head: KeyValue { value: Bytes::new(), ..kv.clone() }, apart: Some(bytes) }
+        let apart = (kv.value.len() > VALUE_WITHIN_BYTES_MAX).then_some(bytes);
+        Self { head: kv, apart }
+    }
+
+    /// What [`of`](Self::of) was given.
+    pub(crate) fn into_head(self) -> KeyValue {
+        self.head
     }
 
     /// All but the value, which may be there or not.
@@ -118,24 +122,25 @@ impl Version {
     }
 
     /// `create`, `mod`, `version`, `lease`, value or how many bytes it has.
-    pub(crate) fn encode_current(&self) -> Bytes {
-        self.encode([self.head.create_revision, self.head.mod_revision])
+    pub(crate) fn encode_current(&self, out: &mut Vec<u8>) {
+        self.encode(out, [self.head.create_revision, self.head.mod_revision]);
     }
 
     /// `end`, `create`, `version`, `lease`, value or how many bytes it has.
-    pub(crate) fn encode_old(&self, end: Revision) -> Bytes {
-        self.encode([end, self.head.create_revision])
+    pub(crate) fn encode_old(&self, out: &mut Vec<u8>, end: Revision) {
+        self.encode(out, [end, self.head.create_revision]);
     }
 
-    fn encode(&self, revisions: [Revision; 2]) -> Bytes {
-        let value = self.apart.map(u32::to_be_bytes);
-        let value = value.as_ref().map_or(&self.head.value[..], |bytes| bytes);
-        let mut stored = BytesMut::with_capacity(VERSION_HEAD_BYTES + value.len());
-        revisions.into_iter().for_each(|revision| stored.put_u64(revision.get()));
-        stored.put_u64(self.head.version | if self.is_apart() { APART } else { 0 });
-        stored.put_i64(self.head.lease.0);
-        stored.put_slice(value);
-        stored.freeze()
+    fn encode(&self, out: &mut Vec<u8>, revisions: [Revision; 2]) {
+        for revision in revisions {
+            out.put_u64(revision.get());
+        }
+        out.put_u64(self.head.version | if self.is_apart() { APART } else { 0 });
+        out.put_i64(self.head.lease.0);
+        match self.apart {
+            Some(value_bytes) => out.put_u32(value_bytes),
+            None => out.put_slice(&self.head.value),
+        }
     }
 
     /// Reads what [`encode_current`](Self::encode_current) wrote. A value is a slice of `stored`.
@@ -219,20 +224,21 @@ impl Superseded {
     }
 }
 
-/// Kind, revision of the version before (0 for none), its bytes, key.
-pub(crate) fn encode_logged(logged: &Logged) -> Bytes {
-    let mut stored = BytesMut::with_capacity(LOGGED_HEAD_BYTES + logged.key.len());
+/// Writes an event: kind, revision of the version before (0 for none), its bytes, key.
+pub(crate) fn put_logged(table: &mut Overlay<'_>, id: EventId, logged: &Logged) {
     let previous = logged.previous.as_ref();
     let deletes = if logged.kind == EventKind::Delete { DELETE } else { 0 };
     let apart = if previous.is_some_and(|it| it.is_apart) { PREVIOUS_APART } else { 0 };
-    stored.put_u8(deletes | apart);
-    stored.put_u64(previous.map_or(0, |it| it.revision.get()));
-    stored.put_u32(previous.map_or(0, |it| it.bytes));
-    stored.put_slice(&logged.key);
-    stored.freeze()
+    let encode = |out: &mut Vec<u8>| {
+        out.push(deletes | apart);
+        out.put_u64(previous.map_or(0, |it| it.revision.get()));
+        out.put_u32(previous.map_or(0, |it| it.bytes));
+        out.put_slice(&logged.key);
+    };
+    table.put_with(|out| keys::append_event(out, id), encode);
 }
 
-/// Reads what [`encode_logged`] wrote.
+/// Reads what [`put_logged`] wrote.
 pub(crate) fn decode_logged(mut stored: Bytes) -> Result<Logged, TableError> {
     if stored.len() < LOGGED_HEAD_BYTES || stored[0] > DELETE | PREVIOUS_APART {
         return Err(damaged("an event"));

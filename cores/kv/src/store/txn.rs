@@ -120,7 +120,7 @@ pub(crate) fn run(
     for operation in branch(request, plan.succeeded) {
         responses.push(match operation {
             Operation::Range(request) => OperationResponse::Range(writer.range(request)?),
-            Operation::Put(request) => OperationResponse::Put(writer.put(request)?),
+            Operation::Put(request) => OperationResponse::Put(writer.put(request.clone())?),
             Operation::DeleteRange(request) => {
                 OperationResponse::DeleteRange(writer.delete_range(request)?)
             }
@@ -138,9 +138,9 @@ pub(crate) fn run_only_put(
 ) -> Result<TxnResponse, StoreError> {
     let Plan { succeeded, compared, .. } = plan;
     let response = if let Some(compared) = compared.filter(|compared| compared.key == put.key) {
-        writer.put_over(put, compared.version)?
+        writer.put_over(put.clone(), compared.version)?
     } else {
-        writer.put(put)?
+        writer.put(put.clone())?
     };
     let responses = vec![OperationResponse::Put(response)];
     Ok(TxnResponse { header: writer.header(), succeeded, responses })

@@ -25,9 +25,10 @@ pub(crate) fn current(view: &dyn View, key: &Bytes) -> Result<Option<Version>, T
 }
 
 /// Writes the current version of a key.
-pub(crate) fn write(table: &mut Overlay<'_>, kv: &KeyValue) -> Version {
+pub(crate) fn write(table: &mut Overlay<'_>, kv: KeyValue) -> Version {
     let version = Version::of(kv);
-    table.put(keys::current(&kv.key), version.encode_current());
+    let kv = version.head();
+    table.put_with(|out| keys::append_current(out, &kv.key), |out| version.encode_current(out));
     if version.is_apart() {
         table.put(keys::value(kv.mod_revision, &kv.key), kv.value.clone());
     }
@@ -37,7 +38,10 @@ pub(crate) fn write(table: &mut Overlay<'_>, kv: &KeyValue) -> Version {
 /// Writes a version to the history, which `end` supersedes. A large value stays where it is.
 pub(crate) fn supersede(table: &mut Overlay<'_>, version: &Version, end: Revision) {
     let head = version.head();
-    table.put(keys::old(&head.key, head.mod_revision), version.encode_old(end));
+    table.put_with(
+        |out| keys::append_old(out, &head.key, head.mod_revision),
+        |out| version.encode_old(out, end),
+    );
 }
 
 /// No versions.

@@ -144,7 +144,7 @@ impl<'t, 'v> Writer<'t, 'v> {
     }
 
     /// Writes one key.
-    pub(crate) fn put(&mut self, request: &PutRequest) -> Result<PutResponse, StoreError> {
+    pub(crate) fn put(&mut self, request: PutRequest) -> Result<PutResponse, StoreError> {
         let previous = versions::current(&*self.table, &request.key)?;
         self.put_over(request, previous)
     }
@@ -152,7 +152,7 @@ impl<'t, 'v> Writer<'t, 'v> {
     /// Writes a key whose current version the caller has read. A refusal comes before the first change.
     pub(crate) fn put_over(
         &mut self,
-        request: &PutRequest,
+        request: PutRequest,
         previous: Option<Version>,
     ) -> Result<PutResponse, StoreError> {
         if previous.is_none() && (request.ignore_value || request.ignore_lease) {
@@ -162,12 +162,12 @@ impl<'t, 'v> Writer<'t, 'v> {
         let head = previous.as_ref().map(Version::head);
         let value = match &previous {
             Some(previous) if request.ignore_value => previous.whole(&*self.table)?.value,
-            _ => request.value.clone(),
+            _ => request.value,
         };
         let lease = head.filter(|_| request.ignore_lease).map_or(request.lease, |kv| kv.lease);
         let revision = self.revision();
         let kv = KeyValue {
-            key: request.key.clone(),
+            key: request.key,
             create_revision: head.map_or(revision, |kv| kv.create_revision),
             mod_revision: revision,
             version: head.map_or(0, |kv| kv.version) + 1,
@@ -181,8 +181,9 @@ impl<'t, 'v> Writer<'t, 'v> {
             prev_kv = Some(previous);
         }
         self.attach(&kv.key, head.map_or(LeaseId::NONE, |kv| kv.lease), lease);
-        let version = versions::write(self.table, &kv);
-        self.log(EventKind::Put, kv, Some(&version), previous)?;
+        let version = versions::write(self.table, kv);
+        self.written.usage.count(&version.head().key, Some(&version), previous.as_ref());
+        self.log(EventKind::Put, version.into_head(), previous)?;
         Ok(PutResponse { header: self.header(), prev_kv })
     }
 
@@ -232,8 +233,9 @@ impl<'t, 'v> Writer<'t, 'v> {
         let KeyValue { key, lease, .. } = version.head().clone();
         self.attach(&key, lease, LeaseId::NONE);
         self.table.delete(keys::current(&key));
+        self.written.usage.count(&key, None, Some(&version));
         let gone = KeyValue { key, mod_revision: self.revision(), ..KeyValue::default() };
-        self.log(EventKind::Delete, gone, None, Some(version))
+        self.log(EventKind::Delete, gone, Some(version))
     }
 
     fn attach(&mut self, key: &Bytes, before: LeaseId, after: LeaseId) {
@@ -253,7 +255,6 @@ impl<'t, 'v> Writer<'t, 'v> {
         &mut self,
         kind: EventKind,
         kv: KeyValue,
-        written: Option<&Version>,
         previous: Option<Version>,
     ) -> Result<(), TableError> {
         let events = self.written.events.len();
@@ -264,8 +265,7 @@ impl<'t, 'v> Writer<'t, 'v> {
         }
         let superseded = previous.as_ref().map(Superseded::of);
         let logged = Logged { kind, previous: superseded, key: kv.key.clone() };
-        self.table.put(keys::event(id), stored::encode_logged(&logged));
-        self.written.usage.count(&kv.key, written, previous.as_ref());
+        stored::put_logged(self.table, id, &logged);
         let prev_kv = previous.map(|previous| self.previous_of_event(previous)).transpose()?;
         if events == 0 {
             // Most revisions have one event, and a first push would make room for four.
@@ -321,7 +321,7 @@ mod tests {
         let mut writer = Writer::new(&mut table, &state);
         for key in ["a", "b", "c"] {
             let put = PutRequest { lease: LeaseId(7), ..PutRequest::new(key, "") };
-            writer.put(&put).expect("memory does not fail");
+            writer.put(put).expect("memory does not fail");
         }
         let state = State { usage: writer.finish().usage, ..state };
         let mut writer = Writer::new(&mut table, &state);
@@ -334,7 +334,7 @@ mod tests {
     fn a_deletion_takes_no_more_than_there_is_room_for() {
         let versions = |count| -> Versions<'static> {
             let value = Bytes::from_static(&[0; 100]);
-            let version = Version::of(&KeyValue { value, ..KeyValue::default() });
+            let version = Version::of(KeyValue { value, ..KeyValue::default() });
             Box::new(core::iter::repeat_n(version, count).map(Ok))
         };
         let (record_bytes, value_bytes) = (3 * (132 + DELETION_OVERHEAD), 300);

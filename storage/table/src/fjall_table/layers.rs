@@ -30,18 +30,25 @@ pub(super) struct Layers {
 impl Layers {
     /// The value of a key now.
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableError> {
-        self.get_after(key, ALL)
+        self.get_before(key, ALL)
     }
 
-    fn get_after(&self, key: &[u8], count: usize) -> Result<Option<Bytes>, TableError> {
+    fn get_before(&self, key: &[u8], end: usize) -> Result<Option<Bytes>, TableError> {
         // The tree panics when it is asked for a key that cannot be.
         if key.len() > KEY_BYTES_MAX {
             return Ok(None);
         }
         let frozen = || self.frozen.iter().rev().find_map(|buffer| buffer.get(key, ALL));
-        match self.active.get(key, count).or_else(frozen) {
+        match self.active.get(key, end).or_else(frozen) {
             Some(value) => Ok(value),
             None => self.values.get(key, self.flushes, || self.files.get(key)),
+        }
+    }
+
+    /// As [`View::prefetch`].
+    pub(super) fn prefetch(&self, prefix: &[u8], keys: &[&[u8]]) {
+        for buffer in self.frozen.iter().chain([&self.active]) {
+            buffer.prefetch(prefix, keys);
         }
     }
 
@@ -61,13 +68,13 @@ impl Layers {
 /// One state of a table, in which each batch is whole or absent.
 pub(super) struct Snapshot {
     layers: Arc<Layers>,
-    /// Writes of the active buffer that belong to it.
-    count: usize,
+    /// The writes of the active buffer before this position belong to it.
+    end: usize,
 }
 
 impl Snapshot {
     pub(super) fn of(layers: Arc<Layers>) -> Self {
-        Self { count: layers.active.count(), layers }
+        Self { end: layers.active.end(), layers }
     }
 
     /// As [`View::scan`], and it may outlive the snapshot.
@@ -77,7 +84,7 @@ impl Snapshot {
             return Box::new(iter::empty());
         }
         let Layers { active, frozen, files, .. } = &*self.layers;
-        let buffers = frozen.iter().map(|buffer| (buffer, ALL)).chain([(active, self.count)]);
+        let buffers = frozen.iter().map(|buffer| (buffer, ALL)).chain([(active, self.end)]);
         let stored = files.scan(range.clone(), order);
         let stored = stored.map(|pair| pair.map(|(key, value)| (key, Some(value))));
         let changes = layered(Box::new(stored), buffers, &range, order);
@@ -94,7 +101,7 @@ impl Snapshot {
 
 impl View for Snapshot {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableError> {
-        self.layers.get_after(key, self.count)
+        self.layers.get_before(key, self.end)
     }
 
     fn scan(&self, range: KeyRange, order: Order) -> Scan<'_> {
@@ -104,14 +111,14 @@ impl View for Snapshot {
 
 type Layer = Box<dyn Iterator<Item = Result<Change, TableError>> + Send>;
 
-/// Lays the first so many writes of each buffer over what is below it.
+/// Lays the writes of each buffer, up to a position, over what is below it.
 fn layered<'a>(
     bottom: Layer,
     buffers: impl Iterator<Item = (&'a Arc<Buffer>, usize)>,
     range: &KeyRange,
     order: Order,
 ) -> Layer {
-    let scans = buffers.filter_map(|(buffer, count)| buffer.scan(range, order, count));
+    let scans = buffers.filter_map(|(buffer, end)| buffer.scan(range, order, end));
     scans.fold(bottom, |below, above| {
         Box::new(Over {
             above: above.peekable(),

@@ -140,6 +140,10 @@ impl View for FjallTable {
         self.store.layers().get(key)
     }
 
+    fn prefetch(&self, prefix: &[u8], keys: &[&[u8]]) {
+        self.store.layers().prefetch(prefix, keys);
+    }
+
     fn scan(&self, range: KeyRange, order: Order) -> Scan<'_> {
         Snapshot::of(self.store.layers()).pairs(range, order)
     }

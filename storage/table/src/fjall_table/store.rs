@@ -101,7 +101,7 @@ impl Store {
     /// Freezes the active buffer, and another one above it. Only while nobody else writes.
     fn freeze(&self, above: Option<Buffer>) {
         self.change(|layers| {
-            if layers.active.count() > 0 {
+            if layers.active.end() > 0 {
                 let next = Arc::new(layers.active.successor());
                 layers.frozen.push(std::mem::replace(&mut layers.active, next));
             }

@@ -2,8 +2,9 @@
 //!
 //! Most records are written, perhaps read by their key, and never scanned before they go to a file. So a
 //! write costs one insertion into a hash table, and keys are put in order only when somebody needs that.
-//! Keys and small values are copied into long pieces of memory: a hundred thousand allocations that live for
-//! seconds would make every other one miss the processor's caches.
+
+mod arena;
+mod index;
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
@@ -13,30 +14,28 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use foldhash::fast::RandomState;
-use indexmap::IndexMap;
-use indexmap::map::raw_entry_v1::{RawEntryApiV1, RawEntryMut};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
-use crate::{Batch, KeyRange, Operation, Order, Part};
+use self::arena::{Arena, Position, Record, narrow};
+use self::index::Index;
+use crate::{Batch, KeyRange, Order, Part, ValueRef};
 
 /// What a write costs beside its key and value.
 const WRITE_BYTES: usize = 64;
 
-/// Values from this length on are not copied, and the pieces of memory that hold the others.
-const LARGE_BYTES: usize = 1 << 10;
-const PIECE_BYTES: usize = 64 << 10;
+/// Most keys are shorter, with their prefix.
+const KEY_BYTES_EXPECTED: usize = 128;
 
 /// Keys that are sorted or merged before a writer that waits has its turn.
 const STEP_KEYS: usize = 1024;
 
-/// Keys whose memory a long scan asks for at once, and the bytes that the processor fetches together.
+/// Keys whose memory is asked for at once.
 const FETCHED_KEYS: usize = 32;
-const CACHE_LINE_BYTES: usize = 64;
 
 /// A key and its new value, or that it is deleted.
 pub(super) type Change = (Bytes, Option<Bytes>);
 
-/// Writes, numbered in their order. Nothing is ever taken out, so a count of writes names a state.
+/// Writes in their order. Nothing is ever taken out, so the position behind a write names a state.
 #[derive(Default)]
 pub(super) struct Buffer {
     writes: RwLock<Writes>,
@@ -44,31 +43,14 @@ pub(super) struct Buffer {
 
 #[derive(Default)]
 struct Writes {
-    /// For each key, by where it stands in `keys`, its newest write.
-    newest: IndexMap<Range<u32>, Write, ()>,
+    arena: Arena,
+    /// For each key its newest write. Keys keep their places here.
+    newest: Vec<Position>,
+    index: Index,
     hasher: RandomState,
-    keys: Vec<u8>,
-    superseded: Vec<Write>,
-    pieces: Vec<Vec<u8>>,
-    large: Vec<Bytes>,
     /// The keys, by the prefix under which they were first written: a scan of one group sorts no other's.
     sections: BTreeMap<Bytes, Section>,
     bytes: usize,
-}
-
-#[derive(Clone, Copy)]
-struct Write {
-    number: u32,
-    value: Value,
-    /// Where among the superseded ones the write of the same key before this one is.
-    older: Option<u32>,
-}
-
-#[derive(Clone, Copy)]
-enum Value {
-    Deleted,
-    Small { piece: u32, start: u16, length: u16 },
-    Large(u32),
 }
 
 #[derive(Default)]
@@ -83,107 +65,125 @@ struct Section {
 /// Places, in the order of their keys.
 type Run = Arc<[u32]>;
 
-fn narrow(count: usize) -> u32 {
-    u32::try_from(count).expect("a buffer is flushed long before it has 4 GiB of keys")
+/// A key while it is sorted. Most are told apart by their first bytes.
+struct Sorted {
+    /// Padded with zeros.
+    first: u128,
+    first_bytes: u32,
+    /// Where the copy of its further bytes is.
+    rest: Range<u32>,
+    place: u32,
 }
 
-fn within<'a>(keys: &'a [u8], key: &Range<u32>) -> &'a [u8] {
-    &keys[key.start as usize..key.end as usize]
+/// Puts one prefix in front of many keys, in one allocation.
+struct Prefixed {
+    bytes: Vec<u8>,
+    prefix_bytes: usize,
+}
+
+impl Prefixed {
+    fn new(prefix: &[u8]) -> Self {
+        let mut bytes = Vec::with_capacity(KEY_BYTES_EXPECTED);
+        bytes.extend_from_slice(prefix);
+        Self { bytes, prefix_bytes: prefix.len() }
+    }
+
+    fn join(&mut self, key: &[u8]) -> &[u8] {
+        self.bytes.truncate(self.prefix_bytes);
+        self.bytes.extend_from_slice(key);
+        &self.bytes
+    }
 }
 
 impl Writes {
-    fn count(&self) -> usize {
-        self.newest.len() + self.superseded.len()
+    fn hash(&self, key: &[u8]) -> u32 {
+        self.hasher.hash_one(key) as u32
     }
 
-    /// Answers the place of the key if it is a new one.
-    fn add(&mut self, prefix: &[u8], operation: Operation) -> Option<u32> {
-        let start = self.keys.len();
-        self.keys.extend_from_slice(prefix);
-        self.keys.extend_from_slice(operation.key());
-        let value = match operation {
-            Operation::Put { value, .. } => self.keep(value),
-            Operation::Delete { .. } => Value::Deleted,
-        };
-        let mut write = Write { number: narrow(self.count()), value, older: None };
-        let (key, place) = (&self.keys[start..], narrow(self.newest.len()));
-        let hash = self.hasher.hash_one(key);
-        let entry = self.newest.raw_entry_mut_v1();
-        match entry.from_hash(hash, |other| within(&self.keys, other) == key) {
-            RawEntryMut::Occupied(mut entry) => {
-                self.keys.truncate(start);
-                write.older = Some(narrow(self.superseded.len()));
-                self.superseded.push(entry.insert(write));
-                None
+    fn hashes<'a>(&self, prefix: &mut Prefixed, keys: impl Iterator<Item = &'a [u8]>) -> Vec<u32> {
+        keys.map(|key| self.hash(prefix.join(key))).collect()
+    }
+
+    fn find(&self, hash: u32, key: &[u8]) -> Option<u32> {
+        self.index.find(hash, |place| self.key(place) == key)
+    }
+
+    fn add_part(&mut self, part: Part) {
+        let mut prefix = Prefixed::new(&part.prefix);
+        let hashes = self.hashes(&mut prefix, part.rows.iter().map(|(key, _)| key));
+        let first_new = narrow(self.newest.len());
+        let mut rows = part.rows.iter();
+        for hashes in hashes.chunks(FETCHED_KEYS) {
+            self.index.prefetch(hashes);
+            for (&hash, (key, value)) in hashes.iter().zip(&mut rows) {
+                self.add(hash, prefix.join(key), value);
             }
-            RawEntryMut::Vacant(entry) => {
-                entry.insert_hashed_nocheck(hash, narrow(start)..narrow(self.keys.len()), write);
-                Some(place)
-            }
+        }
+        let new = first_new..narrow(self.newest.len());
+        if !new.is_empty() {
+            self.sections.entry(part.prefix).or_default().places.extend(new);
         }
     }
 
-    fn keep(&mut self, value: Bytes) -> Value {
-        if value.len() >= LARGE_BYTES {
-            self.large.push(value);
-            return Value::Large(narrow(self.large.len() - 1));
+    fn add(&mut self, hash: u32, key: &[u8], value: Option<ValueRef<'_>>) {
+        if let Some(place) = self.find(hash, key) {
+            let newest = &mut self.newest[place as usize];
+            *newest = self.arena.append(Record { older: Some(*newest), key, value });
+        } else {
+            self.index.insert(hash, narrow(self.newest.len()));
+            self.newest.push(self.arena.append(Record { older: None, key, value }));
         }
-        if self.pieces.last().is_none_or(|piece| piece.len() + value.len() >= PIECE_BYTES) {
-            self.pieces.push(Vec::with_capacity(PIECE_BYTES));
-        }
-        let last = self.pieces.len() - 1;
-        let start = self.pieces[last].len() as u16;
-        self.pieces[last].extend_from_slice(&value);
-        Value::Small { piece: narrow(last), start, length: value.len() as u16 }
     }
 
     fn key(&self, place: u32) -> &[u8] {
-        within(&self.keys, self.newest.get_index(place as usize).expect("keys keep their places").0)
+        self.arena.record(self.newest[place as usize]).key
     }
 
-    /// What the first `count` writes left of the key whose newest write this is.
-    fn value<'a>(&'a self, mut write: &'a Write, count: usize) -> Option<Option<Bytes>> {
-        while write.number as usize >= count {
-            write = &self.superseded[write.older? as usize];
+    /// What the writes before `end` left of a key.
+    fn value(&self, place: u32, end: usize) -> Option<Option<Bytes>> {
+        let mut position = self.newest[place as usize];
+        while position as usize >= end {
+            position = self.arena.record(position).older?;
         }
-        Some(match write.value {
-            Value::Deleted => None,
-            Value::Large(at) => Some(self.large[at as usize].clone()),
-            small @ Value::Small { .. } => Some(Bytes::copy_from_slice(self.small(small))),
-        })
+        Some(self.arena.record(position).value.map(ValueRef::to_bytes))
     }
 
-    /// The bytes of a value that lies in a piece.
-    fn small(&self, value: Value) -> &[u8] {
-        let Value::Small { piece, start, length } = value else { return &[] };
-        &self.pieces[piece as usize][start.into()..][..length.into()]
-    }
-
-    /// Brings keys and their values into the processor's caches. Keys in order lie all over the memory; reads that
-    /// follow each other closely wait for it together.
+    /// Brings keys and their values into the processor's caches.
     fn fetch(&self, places: &[u32]) {
-        let entries = || places.iter().filter_map(|&place| self.newest.get_index(place as usize));
-        black_box(entries().fold(0, |sum, (key, _)| sum ^ key.start));
-        for (key, write) in entries() {
-            let value = self.small(write.value);
-            black_box(within(&self.keys, key).last().copied());
-            for byte in value.iter().step_by(CACHE_LINE_BYTES).chain(value.last()) {
-                black_box(*byte);
+        let positions = places.iter().map(|&place| self.newest[place as usize]);
+        black_box(positions.clone().max());
+        self.arena.prefetch(positions);
+    }
+
+    /// Places of a section in order.
+    fn sorted(&self, prefix: &[u8], places: &[u32]) -> Run {
+        // Keys lie all over the memory, and long ones differ late. Their copies are compared within the caches.
+        let mut keys = Vec::new();
+        let mut entries = Vec::with_capacity(places.len());
+        for places in places.chunks(FETCHED_KEYS) {
+            self.arena.prefetch_keys(places.iter().map(|&place| self.newest[place as usize]));
+            for &place in places {
+                let key = &self.key(place)[prefix.len()..];
+                let (early, late) = key.split_at(key.len().min(size_of::<u128>()));
+                let mut first = [0; size_of::<u128>()];
+                first[..early.len()].copy_from_slice(early);
+                let start = narrow(keys.len());
+                keys.extend_from_slice(late);
+                entries.push(Sorted {
+                    first: u128::from_be_bytes(first),
+                    first_bytes: narrow(early.len()),
+                    rest: start..narrow(keys.len()),
+                    place,
+                });
             }
         }
-    }
-
-    /// Places of a section in order. Most are told apart by the first bytes of their keys, without a look at those.
-    fn sorted(&self, prefix: &[u8], places: &[u32]) -> Run {
-        let entry = |&place: &u32| {
-            let (key, mut first) = (&self.key(place)[prefix.len()..], [0; 16]);
-            let length = key.len().min(first.len());
-            first[..length].copy_from_slice(&key[..length]);
-            (u128::from_be_bytes(first), key, place)
+        let rest = |entry: &Sorted| {
+            (entry.first_bytes, &keys[entry.rest.start as usize..entry.rest.end as usize])
         };
-        let mut entries: Vec<_> = places.iter().map(entry).collect();
-        entries.sort_unstable();
-        entries.into_iter().map(|(.., place)| place).collect()
+        entries.sort_unstable_by(|one, other| {
+            one.first.cmp(&other.first).then_with(|| rest(one).cmp(&rest(other)))
+        });
+        entries.into_iter().map(|entry| entry.place).collect()
     }
 
     /// The part of a run whose keys lie in a range.
@@ -207,30 +207,24 @@ impl Writes {
 impl Buffer {
     /// An empty buffer with room for as many keys as this one has, so that it need not grow.
     pub(super) fn successor(&self) -> Self {
-        let writes = self.writes.read();
-        let newest = IndexMap::with_capacity_and_hasher(writes.newest.len(), ());
-        let keys = Vec::with_capacity(writes.keys.len());
-        Self { writes: RwLock::new(Writes { newest, keys, ..Writes::default() }) }
+        let keys = self.writes.read().newest.len();
+        let newest = Vec::with_capacity(keys);
+        let index = Index::with_capacity(keys);
+        Self { writes: RwLock::new(Writes { newest, index, ..Writes::default() }) }
     }
 
     /// Takes a batch, which readers see whole or not at all.
     pub(super) fn write(&self, batch: Batch) {
         let mut writes = self.writes.write();
         writes.bytes += batch.bytes() + batch.len() * WRITE_BYTES;
-        for Part { prefix, operations } in batch.into_parts() {
-            let mut new = Vec::with_capacity(operations.len());
-            for operation in operations {
-                new.extend(writes.add(&prefix, operation));
-            }
-            if !new.is_empty() {
-                writes.sections.entry(prefix).or_default().places.extend(new);
-            }
+        for part in batch.into_parts() {
+            writes.add_part(part);
         }
     }
 
-    /// How many writes there are.
-    pub(super) fn count(&self) -> usize {
-        self.writes.read().count()
+    /// The position behind all writes so far; 0 if there are none.
+    pub(super) fn end(&self) -> usize {
+        self.writes.read().arena.end()
     }
 
     /// About how much memory they take.
@@ -238,12 +232,20 @@ impl Buffer {
         self.writes.read().bytes
     }
 
-    /// What the first `count` writes did to a key, if anything.
-    pub(super) fn get(&self, key: &[u8], count: usize) -> Option<Option<Bytes>> {
+    /// What the writes before `end` did to a key, if anything.
+    pub(super) fn get(&self, key: &[u8], end: usize) -> Option<Option<Bytes>> {
         let writes = self.writes.read();
-        let is_it = |other: &Range<u32>| within(&writes.keys, other) == key;
-        let found = writes.newest.raw_entry_v1().from_hash(writes.hasher.hash_one(key), is_it);
-        writes.value(found?.1, count)
+        writes.value(writes.find(writes.hash(key), key)?, end)
+    }
+
+    /// Brings what it has of some keys under a prefix into the processor's caches.
+    pub(super) fn prefetch(&self, prefix: &[u8], keys: &[&[u8]]) {
+        let writes = self.writes.read();
+        let hashes = writes.hashes(&mut Prefixed::new(prefix), keys.iter().copied());
+        writes.index.prefetch(&hashes);
+        // Comparing the keys would wait for each in turn, and a wrong guess does no harm.
+        let places = hashes.into_iter().filter_map(|hash| writes.index.find(hash, |_| true));
+        writes.fetch(&Vec::from_iter(places));
     }
 
     /// Puts all keys in order at once, which is cheaper than the steps of a scan. For a buffer that nobody
@@ -258,12 +260,12 @@ impl Buffer {
         }
     }
 
-    /// What the first `count` writes did within a range; nothing if the range has none of the keys.
+    /// What the writes before `end` did within a range; nothing if the range has none of the keys.
     pub(super) fn scan(
         self: &Arc<Self>,
         range: &KeyRange,
         order: Order,
-        count: usize,
+        end: usize,
     ) -> Option<Changes> {
         let is_near = |prefix: &Bytes| match &range.start {
             Bound::Included(start) | Bound::Excluded(start) if start.starts_with(prefix) => true,
@@ -286,7 +288,7 @@ impl Buffer {
                 line_up(&mut left, order, &writes, run.clone(), writes.part(run, range));
             }
         }
-        (!left.is_empty()).then(|| Changes { buffer: self.clone(), left, order, count, passed: 0 })
+        (!left.is_empty()).then(|| Changes { buffer: self.clone(), left, order, end, passed: 0 })
     }
 }
 
@@ -327,7 +329,7 @@ pub(super) struct Changes {
     /// The next place of each run, and what is left behind it. The one that comes first stands last.
     left: Vec<(u32, Run, Range<usize>)>,
     order: Order,
-    count: usize,
+    end: usize,
     /// Keys so far.
     passed: usize,
 }
@@ -364,7 +366,7 @@ impl Iterator for Changes {
                 );
             }
             line_up(&mut self.left, self.order, &writes, run, part);
-            if let Some(value) = writes.value(&writes.newest[place as usize], self.count) {
+            if let Some(value) = writes.value(place, self.end) {
                 return Some((Bytes::copy_from_slice(writes.key(place)), value));
             }
         }
@@ -376,6 +378,21 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+
+    #[test]
+    fn keys_that_differ_late_or_only_in_their_length_are_sorted() {
+        let ending = |last: u8| (0..40).map(move |zeros| [vec![0; zeros], vec![last]].concat());
+        let mut keys = Vec::from_iter(ending(1).chain(ending(0).rev()));
+        let mut batch = Batch::new();
+        for key in &keys {
+            batch.put(key.clone(), "");
+        }
+        let buffer = Arc::new(Buffer::default());
+        buffer.write(batch);
+        keys.sort();
+        let scanned = buffer.scan(&KeyRange::all(), Order::Ascending, buffer.end()).unwrap();
+        assert!(scanned.map(|(key, _)| key).eq(keys));
+    }
 
     #[test]
     fn every_earlier_state_is_that_of_a_map_however_scans_and_writes_alternate() {
@@ -397,19 +414,20 @@ mod tests {
                 }
             }
             buffer.write(batch.under(prefix));
-            states.push((buffer.count(), model.clone()));
+            states.push((buffer.end(), model.clone()));
             if round % 20 == 0 {
                 buffer.sort_all();
             }
-            let (count, state) = &states[draw(round + 1) as usize];
+            let (end, state) = &states[draw(round + 1) as usize];
             let range = KeyRange::until(key(draw(9000))).rest_after(key(draw(3000)));
             let within = state.iter().filter(|(key, _)| range.contains(key));
             let within = within.map(|(key, value)| (key.clone(), value.clone()));
-            let scan = |order| buffer.scan(&range, order, *count).into_iter().flatten();
+            let scan = |order| buffer.scan(&range, order, *end).into_iter().flatten();
             assert!(scan(Order::Ascending).eq(within.clone()));
             assert!(scan(Order::Descending).eq(within.rev()));
             for key in (0..200).map(|_| key(draw(8000))) {
-                assert_eq!(buffer.get(&key, *count).as_ref(), state.get(&key));
+                buffer.prefetch(&key[..1], &[&key[1..]]);
+                assert_eq!(buffer.get(&key, *end).as_ref(), state.get(&key));
             }
             for section in buffer.writes.read().sections.values() {
                 assert!(section.runs.lock().is_sorted_by(|one, next| one.len() > 2 * next.len()));
