@@ -24,11 +24,11 @@ use crate::load::{self, Action, Load};
 
 /// As `etcdserverpb.PutRequest`.
 #[derive(Message)]
-struct Put {
+pub(crate) struct Put {
     #[prost(bytes = "bytes", tag = "1")]
-    key: Bytes,
+    pub(crate) key: Bytes,
     #[prost(bytes = "bytes", tag = "2")]
-    value: Bytes,
+    pub(crate) value: Bytes,
 }
 
 /// Serves until the process is ended, with as many threads as a node has.

@@ -7,6 +7,7 @@ mod grpc;
 mod hpack;
 mod keyspaces;
 mod lease;
+mod library;
 mod lists;
 mod load;
 mod memory;
@@ -26,6 +27,8 @@ enum Program {
     Puts(points::Arguments),
     /// Kubernetes' compare-and-put, as fast as answers come and at offered rates.
     Updates(points::UpdateArguments),
+    /// The CPU time of a put: from the lean client, from tonic, and at an offered rate.
+    Costs(points::Arguments),
     /// Ranges of one key, linearizable and serializable.
     Ranges(points::Arguments),
     /// Linearizable ranges and puts at once.
@@ -58,6 +61,7 @@ fn main() -> Result<()> {
         match program {
             Program::Puts(arguments) => points::puts(arguments).await,
             Program::Updates(arguments) => points::updates(arguments).await,
+            Program::Costs(arguments) => points::costs(arguments).await,
             Program::Ranges(arguments) => points::ranges(arguments).await,
             Program::Mixed(arguments) => points::mixed(arguments).await,
             Program::Offered(arguments) => points::offered(arguments).await,

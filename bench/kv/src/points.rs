@@ -13,6 +13,7 @@ use onefold_bench_common::turns::{PAUSE, Turns, count, positive};
 use crate::contenders::{Contender, Servers};
 use crate::floor::Floor;
 use crate::grpc::Connection;
+use crate::library;
 use crate::load::{self, Action, Load};
 use crate::wire::Wire;
 use crate::zookeeper::Session;
@@ -71,12 +72,22 @@ const WARMING_CLIENTS: usize = 256;
 const LINEARIZABLE: Action = Action::Get { serializable: false };
 const SERIALIZABLE: Action = Action::Get { serializable: true };
 
-/// One table: what is done, by how many clients, and at which rate if not as fast as answers come.
+/// One table: what is done, by how many clients, and how.
 struct Row {
     title: String,
     action: Action,
     clients: usize,
-    per_second: Option<f64>,
+    driver: Driver,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Driver {
+    ClosedLoop,
+    OpenLoop {
+        per_second: f64,
+    },
+    /// A closed loop of tonic's client.
+    Tonic,
 }
 
 /// Measures puts.
@@ -90,6 +101,17 @@ pub(crate) async fn updates(arguments: UpdateArguments) -> Result<()> {
     let mut rows = closed_rows(&arguments.common, &[1, 256], &[(name, Action::Update)]);
     rows.extend(offered_rows(name, Action::Update, OFFERED_CLIENTS, &arguments.rates));
     run(&arguments.common, rows).await
+}
+
+/// Measures puts under three loads that leave more or less to batch.
+pub(crate) async fn costs(arguments: Arguments) -> Result<()> {
+    let mut rows = closed_rows(&arguments, &[256], &[("put", Action::Put)]);
+    let name = format!("put by tonic on {} connections", library::CONNECTIONS);
+    for row in closed_rows(&arguments, &[256], &[(&name, Action::Put)]) {
+        rows.push(Row { driver: Driver::Tonic, ..row });
+    }
+    rows.extend(offered_rows("put", Action::Put, OFFERED_CLIENTS, &[2500.0]));
+    run(&arguments, rows).await
 }
 
 /// Measures ranges of one key: first linearizable, then serializable.
@@ -120,7 +142,7 @@ fn offered_rows(name: &str, action: Action, clients: usize, rates: &[f64]) -> Ve
         title: format!("{name}, {rate} offered per s"),
         action,
         clients,
-        per_second: Some(rate),
+        driver: Driver::OpenLoop { per_second: rate },
     };
     rates.iter().map(row).collect()
 }
@@ -141,7 +163,7 @@ fn closed_rows(arguments: &Arguments, clients: &[usize], actions: &[(&str, Actio
             title: format!("{name}, {clients} clients"),
             action,
             clients,
-            per_second: None,
+            driver: Driver::ClosedLoop,
         }));
     }
     rows
@@ -156,9 +178,11 @@ async fn run(arguments: &Arguments, rows: Vec<Row>) -> Result<()> {
         arguments.servers.connections(),
     );
     limits::print(&arguments.servers.data_dir)?;
-    let has_floor = rows.iter().all(|row| row.action == Action::Put && row.per_second.is_none());
+    let has_floor =
+        rows.iter().all(|row| row.action == Action::Put && row.driver == Driver::ClosedLoop);
     let floor = has_floor.then(Floor::start).transpose()?;
-    let needs_etcd_api = rows.iter().any(|row| row.action == Action::Update);
+    let needs_etcd_api =
+        rows.iter().any(|row| row.action == Action::Update || row.driver == Driver::Tonic);
     let servers = &arguments.servers;
     let contenders =
         if needs_etcd_api { servers.start_etcd_api().await? } else { servers.start().await? };
@@ -221,12 +245,13 @@ async fn warm<W: Wire>(
 
 async fn turn<W: Wire>(contender: &Contender, load: Load, row: &Row) -> Result<Outcome> {
     let cpu = || contender.members.cpu_time();
-    match row.per_second {
-        None => {
+    match row.driver {
+        Driver::Tonic => library::turn(contender, load).await,
+        Driver::ClosedLoop => {
             let mut fleet = contender.connect::<W>(load.clients).await?;
             load::closed_loop(&mut fleet, load, row.action, cpu)
         }
-        Some(per_second) => {
+        Driver::OpenLoop { per_second } => {
             let mut fleet = contender.connect::<W>(OFFERED_CONNECTION_CLIENTS).await?;
             load::open_loop(&mut fleet, load, row.action, per_second, cpu)
         }
