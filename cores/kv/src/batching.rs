@@ -15,10 +15,10 @@ use crate::limits::REQUEST_BYTES_LIMIT;
 use crate::store::batch::BATCHED_WRITE_BYTES_MAX;
 
 /// Longest wait of a write for others.
-const LINGER: Duration = Duration::from_millis(1);
+const LINGER: Duration = Duration::from_millis(2);
 
 /// So many writes, or bytes of them, wait for no further ones.
-const ENOUGH_WRITES: usize = 32;
+const ENOUGH_WRITES: usize = 64;
 const ENOUGH_BYTES: usize = 64 << 10;
 
 /// Most writes in a batch.
