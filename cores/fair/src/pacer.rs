@@ -1,7 +1,8 @@
-//! How long a device rests between bulk writes, so that urgent writes find it free.
+//! How much of a bulk write a device is given at once, and how long it rests then, so that urgent writes find it free.
 //!
 //! A sync waits for all that the device has been given, in whatever order it was asked for. Only giving it less
-//! helps, and how much less depends on the device. So the rests follow the delays of the urgent writes.
+//! helps, and how much less depends on the device. The size of the slices bounds how long an urgent write is
+//! delayed, and the rests bound how many are.
 
 use core::time::Duration;
 
@@ -26,12 +27,27 @@ const PRESSURE_MAX: Duration = PRESSURE_STEP.saturating_mul(8);
 /// A write that was slow for a reason of its own is not followed by a rest of seconds.
 const REST_MAX: Duration = Duration::from_millis(250);
 
-/// Finds the rests of one device. Times are counted from any fixed moment.
+/// Urgent writes are frequent while they come this often on average. Rarer ones are not worth a part of the device.
+const FREQUENT_INTERVAL: Duration = Duration::from_millis(300);
+
+/// Pacing goes on for so long after the last delay. It prevents delays, so their absence does not show that it can end.
+const DELAY_MEMORY: Duration = Duration::from_secs(60);
+
+/// A slice is a multiple of the smallest.
+const SLICE_BYTES_MIN: u64 = 256 << 10;
+const SLICE_BYTES_MAX: u64 = 8 << 20;
+
+/// Finds the slices and rests of one device. Times are counted from any fixed moment.
 ///
 /// Its *pressure* is the time until it has forgotten all delays, so it falls by itself.
 #[derive(Debug, Default)]
 pub struct Pacer {
     calm_at: Duration,
+    /// What `calm_at` would be if all urgent writes were delayed.
+    unused_at: Duration,
+    forgets_delay_at: Duration,
+    /// By how much a slice is larger than the smallest.
+    slice_surplus_bytes: u64,
     next_sample_at: Duration,
     /// A duration that about one urgent write in nine stays below. A median would rise with the load.
     usual: Option<Duration>,
@@ -45,7 +61,9 @@ impl Pacer {
         }
         self.next_sample_at = now + SAMPLE_INTERVAL;
         let usual = self.usual.unwrap_or(duration);
-        let pressure = if duration > 2 * usual + SLACK {
+        self.unused_at = (self.unused_at.max(now) + FREQUENT_INTERVAL).min(now + PRESSURE_MAX);
+        let pressure = if self.is_delay(duration) {
+            self.forgets_delay_at = now + DELAY_MEMORY;
             (self.pressure(now) + PRESSURE_OF_DELAYED).min(PRESSURE_MAX)
         } else {
             self.pressure(now).saturating_sub(RELIEF_OF_QUICK)
@@ -55,16 +73,36 @@ impl Pacer {
         self.usual = Some(duration.clamp(usual - usual / 8, highest));
     }
 
-    /// Whether bulk writes go one at a time, with rests between them.
+    /// Whether bulk writes go one at a time and in slices: urgent writes are frequent, and one was delayed lately.
     pub fn is_pacing(&self, now: Duration) -> bool {
-        self.pressure(now) > PRESSURE_STEP
+        now < self.forgets_delay_at && self.unused_at.saturating_sub(now) > 2 * PRESSURE_STEP
     }
 
-    /// The rest after a bulk write that took so long.
+    /// Most bytes of a bulk write between two syncs, while it is paced.
+    pub fn slice_bytes(&self) -> u64 {
+        SLICE_BYTES_MIN + self.slice_surplus_bytes
+    }
+
+    /// Takes in how long a slice and its sync took. Slices grow until they take as long as a delayed urgent write.
+    pub fn observe_slice(&mut self, bytes: u64, duration: Duration) {
+        let mut slice_bytes = self.slice_bytes();
+        if self.is_delay(duration) {
+            slice_bytes = (slice_bytes / 2).next_multiple_of(SLICE_BYTES_MIN);
+        } else if bytes >= slice_bytes {
+            slice_bytes = SLICE_BYTES_MAX.min(slice_bytes + SLICE_BYTES_MIN);
+        }
+        self.slice_surplus_bytes = slice_bytes - SLICE_BYTES_MIN;
+    }
+
+    /// The rest after a slice that took so long.
     pub fn rest(&self, now: Duration, duration: Duration) -> Duration {
         let excess_ms = self.pressure(now).saturating_sub(PRESSURE_STEP).as_millis() as u32;
         let rest = duration.saturating_mul(excess_ms) / PRESSURE_STEP.as_millis() as u32;
         rest.min(REST_MAX)
+    }
+
+    fn is_delay(&self, duration: Duration) -> bool {
+        self.usual.is_some_and(|usual| duration > 2 * usual + SLACK)
     }
 
     fn pressure(&self, now: Duration) -> Duration {
@@ -111,7 +149,36 @@ mod tests {
     #[test]
     fn a_device_that_has_become_slow_for_good_is_not_paced_for_good() {
         let (pacer, now) = after_slow_writes(400, SAMPLE_INTERVAL);
+        assert_eq!(pacer.rest(now, BULK), Duration::ZERO);
+        let (pacer, now) = after_slow_writes(4000, SAMPLE_INTERVAL);
         assert!(!pacer.is_pacing(now));
+    }
+
+    #[test]
+    fn slicing_outlasts_the_delays_that_it_prevents() {
+        let (mut pacer, mut now) = after_slow_writes(1, SAMPLE_INTERVAL);
+        for _ in 0..500 {
+            now += SAMPLE_INTERVAL;
+            pacer.observe(now, QUICK);
+        }
+        assert!(pacer.is_pacing(now));
+        assert_eq!(pacer.rest(now, BULK), Duration::ZERO);
+    }
+
+    #[test]
+    fn slices_follow_the_speed_of_the_device() {
+        let (mut pacer, _) = after_slow_writes(0, SAMPLE_INTERVAL);
+        for (bytes_per_micro, expected) in [
+            (100_000, SLICE_BYTES_MAX..=SLICE_BYTES_MAX),
+            (1000, 1 << 20..=2 << 20),
+            (10, SLICE_BYTES_MIN..=SLICE_BYTES_MIN),
+        ] {
+            for _ in 0..100 {
+                let bytes = pacer.slice_bytes();
+                pacer.observe_slice(bytes, QUICK + Duration::from_micros(bytes / bytes_per_micro));
+            }
+            assert!(expected.contains(&pacer.slice_bytes()), "{}", pacer.slice_bytes());
+        }
     }
 
     #[test]

@@ -1,19 +1,23 @@
 //! Turns at a device that holds both the log and bulk data. [`Pacer`] decides, and this waits.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
-use std::{fs, thread};
+use std::{fs, io, thread};
 
 use onefold_fair::Pacer;
 use parking_lot::{Mutex, MutexGuard};
 
-/// A bulk write that has had no turn by then goes without one. Its caller gives up after 5 s, and may have waited
-/// for the write before it.
-const TURN_WAIT_MAX: Duration = Duration::from_secs(1);
+/// What is left of a bulk write by then goes at once. Its caller gives up after 5 s, and may have waited for the
+/// write before it.
+const PACING_MAX: Duration = Duration::from_millis(1500);
+
+/// A bulk write that is this old takes no rests, so that a queue shortens before its writes go unsliced.
+const RESTING_MAX: Duration = Duration::from_millis(750);
 
 /// Further bulk writes go without a turn, so that half of a disk's threads remain for other work.
 const WAITERS_MAX: usize = 32;
@@ -40,9 +44,9 @@ pub struct Device {
 }
 
 impl Device {
-    /// The one that holds a folder. A folder that cannot be examined shares it with no other. Blocks.
-    pub fn of(folder: &Path) -> Arc<Self> {
-        let Ok(metadata) = fs::metadata(folder) else { return Self::new() };
+    /// The one that holds a file or folder. One that cannot be examined shares it with no other. Blocks.
+    pub fn of(path: &Path) -> Arc<Self> {
+        let Ok(metadata) = fs::metadata(path) else { return Self::new() };
         Arc::clone(DEVICES.lock().entry(metadata.dev()).or_insert_with(Self::new))
     }
 
@@ -61,30 +65,60 @@ impl Device {
         self.pacer.lock().observe(self.started.elapsed(), duration);
     }
 
-    /// Does a large write and its sync. While urgent writes are delayed, it first blocks for up to a second.
-    pub fn write_bulk<T>(&self, write: impl FnOnce() -> T) -> T {
-        let is_pacing = self.pacer.lock().is_pacing(self.started.elapsed());
-        if !is_pacing {
-            return write();
+    /// Most bytes that a bulk writer should write between two syncs; `None` for any number.
+    pub fn slice_bytes(&self) -> Option<u64> {
+        let pacer = self.pacer.lock();
+        pacer.is_pacing(self.started.elapsed()).then(|| pacer.slice_bytes())
+    }
+
+    /// Has `write` write and sync a range of a file: all at once, or slice after slice for the sake of urgent
+    /// writes. That blocks for up to 1.5 s longer.
+    ///
+    /// # Errors
+    /// The first of `write`, which is not called again.
+    pub fn write_bulk(
+        &self,
+        mut range: Range<u64>,
+        mut write: impl FnMut(Range<u64>) -> io::Result<()>,
+    ) -> io::Result<()> {
+        if self.slice_bytes().is_none() {
+            return write(range);
         }
         PACED_WRITES.fetch_add(1, Ordering::Relaxed);
-        let Some(mut turn) = self.await_turn() else { return write() };
-        let began = Instant::now();
-        let outcome = write();
-        let rest = self.pacer.lock().rest(self.started.elapsed(), began.elapsed());
-        *turn = Instant::now() + rest;
+        let arrived = Instant::now();
+        let Some(mut turn) = self.await_turn() else { return write(range) };
+        while !range.is_empty() {
+            let rests_until = (arrived + RESTING_MAX).min(*turn);
+            thread::sleep(rests_until.saturating_duration_since(Instant::now()));
+            let slice_bytes = self.slice_bytes().filter(|_| arrived.elapsed() < PACING_MAX);
+            let end = slice_bytes.map_or(range.end, |bytes| range.end.min(range.start + bytes));
+            let began = Instant::now();
+            write(range.start..end)?;
+            let mut pacer = self.pacer.lock();
+            pacer.observe_slice(end - range.start, began.elapsed());
+            *turn = Instant::now() + pacer.rest(self.started.elapsed(), began.elapsed());
+            range.start = end;
+        }
         MutexGuard::unlock_fair(turn);
-        outcome
+        Ok(())
     }
 
     fn await_turn(&self) -> Option<MutexGuard<'_, Instant>> {
-        let deadline = Instant::now() + TURN_WAIT_MAX;
         let may_wait = self.waiters.fetch_add(1, Ordering::Relaxed) < WAITERS_MAX;
-        let turn = if may_wait { self.turn.try_lock_until(deadline) } else { None };
+        let turn = if may_wait { self.turn.try_lock_for(PACING_MAX) } else { None };
         self.waiters.fetch_sub(1, Ordering::Relaxed);
-        let turn = turn?;
-        thread::sleep(deadline.min(*turn).saturating_duration_since(Instant::now()));
-        Some(turn)
+        turn
+    }
+
+    /// One that paces for the next hour, for tests of its writers.
+    #[doc(hidden)]
+    pub fn pacing() -> Arc<Self> {
+        let device = Self::new();
+        // Delays that lie in the future are not forgotten before it.
+        let future = Duration::from_secs(3600);
+        device.pacer.lock().observe(future, Duration::ZERO);
+        device.pacer.lock().observe(2 * future, Duration::from_secs(1));
+        device
     }
 }
 
@@ -101,19 +135,39 @@ mod tests {
         assert!(Arc::ptr_eq(&Device::of(folder.path()), &Device::of(&inner)));
     }
 
-    #[test]
-    fn bulk_writes_take_turns_only_under_pressure_and_outlast_one_that_hangs() {
-        let device = Device::new();
-        assert!(!device.write_bulk(|| device.turn.is_locked()));
+    const WHOLE: Range<u64> = 100..1 << 20;
 
-        // Delays that lie in the future, so that their pressure lasts for the test.
-        let future = Duration::from_secs(3600);
-        device.pacer.lock().observe(future, Duration::ZERO);
-        device.pacer.lock().observe(2 * future, Duration::from_secs(1));
-        assert!(device.write_bulk(|| device.turn.is_locked()));
+    fn slices(device: &Device) -> Vec<Range<u64>> {
+        let mut slices = Vec::new();
+        let write = |slice| {
+            slices.push(slice);
+            Ok(())
+        };
+        device.write_bulk(WHOLE, write).unwrap();
+        slices
+    }
+
+    #[test]
+    fn bulk_writes_are_sliced_only_under_pressure_and_outlast_one_that_hangs() {
+        assert_eq!(slices(&Device::new()), [WHOLE]);
+
+        let device = Device::pacing();
+        let paced = slices(&device);
+        assert!(paced.len() > 1);
+        assert!(paced.into_iter().flatten().eq(WHOLE));
 
         let _hanging = device.turn.lock();
-        let written = thread::scope(|scope| scope.spawn(|| device.write_bulk(|| 7)).join());
-        assert_eq!(written.unwrap(), 7);
+        assert_eq!(slices(&device), [WHOLE]);
+    }
+
+    #[test]
+    fn nothing_is_written_after_a_slice_has_failed() {
+        let mut calls = 0;
+        let fail = |_| {
+            calls += 1;
+            Err(io::ErrorKind::Other.into())
+        };
+        assert!(Device::pacing().write_bulk(WHOLE, fail).is_err());
+        assert_eq!(calls, 1);
     }
 }

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use rustix::io::Errno;
 
-use super::blobs::FailedSync;
+use super::syncs::FailedSync;
 use super::verify;
 use crate::TableError;
 

@@ -10,7 +10,6 @@
 //! that a tree which has lost one is noticed. Damage that fjall meets may panic: a panic becomes an error
 //! that stops the table.
 
-mod blobs;
 mod buffer;
 mod folder;
 mod guard;
@@ -25,9 +24,11 @@ mod room;
 mod seeks;
 mod store;
 mod synced;
+mod syncs;
 mod tree;
 mod values;
 mod verify;
+mod writeback;
 
 use std::path::Path;
 use std::sync::Arc;

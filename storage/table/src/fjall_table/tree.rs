@@ -15,12 +15,13 @@ use lsm_tree::{
 };
 use parking_lot::Mutex;
 
-use super::blobs::BlobFolder;
 use super::buffer::Change;
 use super::folder::{Folder, io_error};
 use super::guard::{Guard, is_disk_full};
 use super::seeks::SlowSeeks;
 use super::synced::SyncedFile;
+use super::syncs::{FailedSync, Syncs};
+use super::writeback::Writeback;
 use super::{TableOptions, journal, pieces, verify};
 use crate::{KeyRange, Order, Scan, TableError, joined, with_joined};
 
@@ -47,7 +48,7 @@ pub(super) struct Tree {
     readers: Mutex<Vec<(SeqNo, Weak<Files>)>>,
     /// Has the number of the newest flush.
     synced: Mutex<SyncedFile>,
-    blobs: BlobFolder,
+    syncs: Syncs,
     pub(super) slow_seeks: SlowSeeks,
     pub(super) guard: Guard,
     pub(super) folder: Folder,
@@ -62,8 +63,8 @@ impl Tree {
         verify::check_manifests(&store)?;
         let journals = journal::check(&store, synced.sequence())?;
         let guard = Guard::new(&store);
-        let blobs = BlobFolder::default();
-        let (database, keyspace) = guard.run(|| open_database(&store, options, &blobs))?;
+        let syncs = Syncs::default();
+        let (database, keyspace) = guard.run(|| open_database(&store, options, &syncs))?;
         let sequence =
             match guard.run(|| keyspace.get(SEQUENCE_KEY))? {
                 Some(bytes) => u64::from_be_bytes(bytes[..].try_into().map_err(|_| {
@@ -84,7 +85,7 @@ impl Tree {
         let lsm = keyspace.tree.clone();
         guard.run_write(|| {
             lsm.flush_active_memtable(0)?;
-            Ok(blobs.sync()?)
+            Ok(syncs.sync_blob_folder()?)
         })?;
         let next = database.supervisor.seqno.clone();
         let visible = database.supervisor.snapshot_tracker.get_ref();
@@ -102,7 +103,7 @@ impl Tree {
             visible,
             readers,
             synced,
-            blobs,
+            syncs,
             slow_seeks,
             guard,
             folder,
@@ -139,7 +140,11 @@ impl Tree {
         changes: impl Iterator<Item = Result<Change, TableError>>,
     ) -> Result<(), TableError> {
         let number = self.next.next();
+        let mut writeback = Writeback::new(&self.lsm.tree_config().path);
         let records = changes.map(|change| {
+            if let Err(error) = writeback.advance() {
+                FailedSync(error).unwind();
+            }
             let (key, value) = change.map_err(std::io::Error::other)?;
             let kind = if value.is_some() { ValueType::Value } else { ValueType::Tombstone };
             Ok(InternalValue::from_components(key, value.unwrap_or_default(), number, kind))
@@ -148,7 +153,7 @@ impl Tree {
             self.guard.run_write_of_new_files(|| Ok(self.lsm.flush_to_tables(records)?))?;
         let Some((tables, values)) = written else { return Ok(()) };
         if values.as_ref().is_some_and(|files| !files.is_empty()) {
-            self.guard.run_write(|| Ok(self.blobs.sync()?))?;
+            self.guard.run_write(|| Ok(self.syncs.sync_blob_folder()?))?;
         }
         let register = || Ok(self.lsm.register_tables(&tables, values.as_deref(), None, &[], 0)?);
         self.guard.run_write_of_new_files(register)
@@ -188,16 +193,16 @@ impl Tree {
 /// Creates an empty store and closes it again.
 fn create(path: &Path, options: TableOptions) -> Result<(), TableError> {
     fs::create_dir(path).map_err(io_error(path))?;
-    let open = || open_database(path, options, &BlobFolder::default());
+    let open = || open_database(path, options, &Syncs::default());
     Guard::new(path).run(|| open()?.0.persist(PersistMode::SyncAll))
 }
 
 fn open_database(
     path: &Path,
     options: TableOptions,
-    blobs: &BlobFolder,
+    syncs: &Syncs,
 ) -> fjall::Result<(Database, Keyspace)> {
-    let filter = Arc::new(blobs.clone());
+    let filter = Arc::new(syncs.clone());
     let database = Database::builder(path)
         .cache_size(options.cache_bytes)
         .max_cached_files(Some(options.open_files))
@@ -211,7 +216,7 @@ fn open_database(
             .max_memtable_size(options.memtable_bytes)
             .with_kv_separation(Some(KvSeparationOptions::default()))
     })?;
-    blobs.locate(&keyspace.tree);
+    syncs.locate(&keyspace.tree);
     Ok((database, keyspace))
 }
 

@@ -6,13 +6,15 @@
 use std::fs::OpenOptions;
 use std::io;
 use std::num::NonZeroU64;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use crc_fast::{CrcAlgorithm, Digest};
 use onefold_cipher::{Vault, VaultFile};
+use onefold_disk::Device;
 use onefold_files_chunkserver::{
     ChunkError, Crc32c, DATA_AT, Identity, Image, Medium, Operation, Summary,
 };
@@ -31,11 +33,16 @@ const DIRECT_READS_MAX: u8 = 3;
 /// Whole pieces in a full chunk.
 const PIECES_MAX: usize = CHUNK_BYTES_MAX as usize / PIECE_BYTES_MAX;
 
+/// An append with a piece of this size gives way to the log. Those of small files never wait.
+const BULK_PIECE_BYTES_MIN: usize = 512 << 10;
+
 /// An open chunk file.
 pub(super) struct ChunkFile {
     identity: Identity,
     path: PathBuf,
     file: VaultFile,
+    /// Found at the first bulk write.
+    device: OnceLock<Arc<Device>>,
     /// Held by whoever changes the file, across its I/O.
     writer: Mutex<()>,
     /// What is durable; never locked across I/O.
@@ -48,7 +55,15 @@ impl ChunkFile {
     fn new(identity: Identity, path: &Path, file: VaultFile, image: Image) -> Self {
         let (writer, image) = (Mutex::new(()), Mutex::new(Arc::new(image)));
         let reads = Mutex::new([0; PIECES_MAX]);
-        Self { identity, path: path.to_owned(), file, writer, image, reads }
+        Self {
+            identity,
+            path: path.to_owned(),
+            file,
+            device: OnceLock::new(),
+            writer,
+            image,
+            reads,
+        }
     }
 
     /// Creates an empty replica under a temporary name and moves it to `path` once it is durable.
@@ -122,7 +137,7 @@ impl ChunkFile {
         image.summary().sealed && !image.has_failed()
     }
 
-    /// Makes an operation within the file durable with one sync. When that fails the replica is what
+    /// Makes an operation within the file durable. When that fails the replica is what
     /// it was before.
     ///
     /// A failed sync is never retried: the kernel may have dropped the pages and would report
@@ -134,12 +149,7 @@ impl ChunkFile {
     ) -> Result<Summary, ChunkError> {
         let _writer = self.writer.lock();
         if let Some(change) = self.image().plan(&mut self.medium(), operation)? {
-            let written = self.write(&change.writes);
-            let sync = |()| {
-                let _timer = Timer::start(fsyncs);
-                onefold_disk::sync_data(self.file.raw(), &self.path)
-            };
-            if let Err(error) = written.and_then(sync) {
+            if let Err(error) = self.write_durably(&change.writes, fsyncs) {
                 Arc::make_mut(&mut self.image.lock()).failed(&change);
                 return Err(self.io(&error));
             }
@@ -152,15 +162,36 @@ impl ChunkFile {
         Ok(self.summary())
     }
 
-    fn write(&self, mut writes: &[(u64, Bytes)]) -> io::Result<()> {
+    /// Takes one sync, unless the device asks for slices. The header then goes with the last of them.
+    fn write_durably(&self, writes: &[(u64, Bytes)], fsyncs: &DurationHistogram) -> io::Result<()> {
+        let write_and_sync = |writes: &[(u64, Bytes)]| {
+            for (at, bytes) in writes {
+                self.file.write_all_at(bytes, *at)?;
+            }
+            let _timer = Timer::start(fsyncs);
+            onefold_disk::sync_data(self.file.raw(), &self.path)
+        };
         let (data, header) = writes.split_at(writes.partition_point(|(at, _)| *at >= DATA_AT));
-        if data.iter().any(|(_, piece)| piece.len() >= PIECE_BYTES_MAX) {
-            let is_run = data.windows(2).all(|it| it[0].0 + it[0].1.len() as u64 == it[1].0);
-            assert!(is_run, "the pieces of an append lie behind each other");
-            self.file.write_direct_at(data.iter().map(|(_, piece)| &piece[..]), data[0].0)?;
-            writes = header;
+        let longest = data.iter().map(|(_, piece)| piece.len()).max().unwrap_or(0);
+        if longest < BULK_PIECE_BYTES_MIN {
+            return write_and_sync(writes);
         }
-        writes.iter().try_for_each(|(at, bytes)| self.file.write_all_at(bytes, *at))
+        let is_run = data.windows(2).all(|it| it[0].0 + it[0].1.len() as u64 == it[1].0);
+        assert!(is_run, "the pieces of an append lie behind each other");
+        let start = data[0].0;
+        let end = start + data.iter().map(|(_, piece)| piece.len() as u64).sum::<u64>();
+        let device = self.device.get_or_init(|| Device::of(&self.path));
+        device.write_bulk(start..end, |slice| {
+            let mut writes = within(data, &slice);
+            if longest >= PIECE_BYTES_MAX {
+                self.file.write_direct_at(writes.iter().map(|(_, part)| &part[..]), slice.start)?;
+                writes.clear();
+            }
+            if slice.end == end {
+                writes.extend_from_slice(header);
+            }
+            write_and_sync(&writes)
+        })
     }
 
     /// Reads durable bytes from the disk itself and verifies them; leaves none of them in memory.
@@ -217,6 +248,16 @@ impl ChunkFile {
     fn io(&self, error: &io::Error) -> ChunkError {
         io_error(self.identity.chunk, self.identity.node, &self.path, error)
     }
+}
+
+/// The parts of some writes that lie within a range of their file.
+fn within(writes: &[(u64, Bytes)], range: &Range<u64>) -> Vec<(u64, Bytes)> {
+    let part = |(at, bytes): &(u64, Bytes)| {
+        let start = range.start.max(*at);
+        let end = range.end.min(at + bytes.len() as u64);
+        (start < end).then(|| (start, bytes.slice((start - at) as usize..(end - at) as usize)))
+    };
+    writes.iter().filter_map(part).collect()
 }
 
 /// A chunk file as the core reads it.
@@ -316,6 +357,27 @@ mod tests {
     use onefold_types::ClusterId;
 
     use super::*;
+
+    #[test]
+    fn an_append_in_slices_leaves_the_same_bytes() {
+        let identity = Identity { chunk: ChunkId(1), cluster: ClusterId(7), node: NodeId(1) };
+        for piece_bytes in [BULK_PIECE_BYTES_MIN, PIECE_BYTES_MAX] {
+            let data: Bytes = (0..piece_bytes + 300).map(|at| (at % 251) as u8).collect();
+            for vault in [Vault::default(), Vault::new(Key::random())] {
+                let folder = tempfile::tempdir().unwrap();
+                let path = folder.path().join("1.chunk");
+                let file = ChunkFile::create(&vault, identity, &path, ChunkVersion(1)).unwrap();
+                file.device.set(Device::pacing()).unwrap();
+                let sliced = vec![data.slice(100..300), data.slice(300..)];
+                for pieces in [vec![data.slice(..100)], sliced] {
+                    file.change(&Operation::Append { pieces }, &Default::default()).unwrap();
+                }
+                let file = ChunkFile::open(&vault, identity, &path).unwrap();
+                assert!(file.read(0, 300).unwrap() == data[..300]);
+                assert!(file.read(300, piece_bytes).unwrap() == data[300..]);
+            }
+        }
+    }
 
     #[test]
     fn whole_pieces_are_verified_whether_they_come_from_the_disk_or_the_cache() {

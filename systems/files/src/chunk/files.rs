@@ -9,7 +9,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use onefold_cipher::Vault;
-use onefold_disk::Device;
 use onefold_files_chunkserver::{ChunkError, Identity, Operation, Summary};
 use onefold_types::{ChunkId, ChunkVersion, ClusterId, NodeId};
 use parking_lot::Mutex;
@@ -22,14 +21,10 @@ use crate::durations::DiskHistograms;
 /// Most files that are kept open, on all disks together.
 const FILES_OPEN_MAX: usize = 256;
 
-/// An append with a piece of this size gives way to the log. Those of small files never wait.
-const BULK_PIECE_BYTES_MIN: usize = 512 << 10;
-
 /// The files of one disk's replicas.
 pub(super) struct Files {
     vault: Vault,
     folder: Folder,
-    device: Arc<Device>,
     cluster: ClusterId,
     node: NodeId,
     open: Mutex<OpenFiles>,
@@ -54,18 +49,7 @@ impl Files {
         histograms: Arc<DiskHistograms>,
     ) -> Self {
         let (open, open_max) = (Mutex::default(), FILES_OPEN_MAX.into());
-        let device = Device::of(folder.path());
-        Self {
-            vault,
-            folder,
-            device,
-            cluster,
-            node,
-            open,
-            open_max,
-            histograms,
-            probe: Arc::default(),
-        }
+        Self { vault, folder, cluster, node, open, open_max, histograms, probe: Arc::default() }
     }
 
     /// Reads the header of a file that was listed.
@@ -161,15 +145,10 @@ impl Files {
         file: &ChunkFile,
         operation: &Operation,
     ) -> Result<Summary, ChunkError> {
-        let Operation::Append { pieces } = operation else {
-            return file.change(operation, &self.histograms.fsyncs);
-        };
-        let append = || {
+        if let Operation::Append { pieces } = operation {
             self.probe.count(pieces.iter().map(Bytes::len).sum());
-            file.change(operation, &self.histograms.fsyncs)
-        };
-        let is_bulk = pieces.iter().any(|piece| piece.len() >= BULK_PIECE_BYTES_MIN);
-        if is_bulk { self.device.write_bulk(append) } else { append() }
+        }
+        file.change(operation, &self.histograms.fsyncs)
     }
 
     fn install(&self, chunk: ChunkId) -> Result<Summary, ChunkError> {
