@@ -114,6 +114,7 @@ impl ClusterView for KeyspaceView {
             return replica_status(self, group, kv);
         }
         let standing = self.stores.standing(self.id).unwrap_or_default();
+        let counts = self.stores.relay_counts(self.id).unwrap_or_default();
         let mut status = StatusView {
             db_size: standing.bytes,
             db_size_in_use: standing.bytes,
@@ -124,7 +125,13 @@ impl ClusterView for KeyspaceView {
             raft_index: standing.commit.get(),
             raft_term: standing.term.get(),
             applied: standing.applied.get(),
-            ..StatusView::default()
+            puts: counts.puts,
+            deletions: counts.deletions,
+            proposals_pending: counts.proposals_pending,
+            proposals_failed: counts.proposals_failed,
+            leader_changes: counts.leader_changes,
+            fsync_durations: self.statistics.log.status().fsync_durations,
+            commit_durations: self.statistics.table.write_durations(),
         };
         if let Some(report) = self.report() {
             status.raft_index = status.raft_index.max(report.commit.get());

@@ -51,6 +51,6 @@ pub use onefold_kv_core::{
 };
 pub use remote::{RemoteKv, methods};
 #[cfg(feature = "node")]
-pub use routed::{Keyspaces, RoutedKv};
+pub use routed::{Keyspaces, RelayCounts, RoutedKv};
 #[cfg(feature = "node")]
 pub use server::register;

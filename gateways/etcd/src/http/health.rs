@@ -111,6 +111,10 @@ impl Gateway {
         if !serializable && self.cluster.leader().is_none() {
             return Err("RAFT NO LEADER".to_owned());
         }
+        // This is the older form of `/livez`.
+        if serializable && !self.cluster.has_replica() {
+            return Ok(());
+        }
         self.try_read(serializable).await.map_err(|text| format!("RANGE ERROR:{text}"))
     }
 

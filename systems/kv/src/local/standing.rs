@@ -39,6 +39,10 @@ pub struct Standing {
     pub bytes: u64,
     /// The bound on those; 0 when there is none.
     pub quota_bytes: u64,
+    /// Puts that it has applied since its node started.
+    pub puts: u64,
+    /// Keys whose deletion it has applied since then.
+    pub deletions: u64,
 }
 
 impl Record for Standing {
@@ -68,7 +72,10 @@ impl LocalKv {
         let leadership = *self.inner.leadership.borrow();
         // During an import the store answers nothing, and its group works all the same.
         let store = self.status_here().unwrap_or_default();
+        let (puts, deletions) = self.written_here();
         Standing {
+            puts,
+            deletions,
             has_leader: leadership.leader.is_some(),
             leader: leadership.leader,
             term: leadership.term,
@@ -95,10 +102,11 @@ mod tests {
 
     #[test]
     fn a_standing_is_read_by_the_names_of_its_fields() {
-        let stored = b"\xd9\xd9\xf7\x80\xad\
+        let stored = b"\xd9\xd9\xf7\x80\xaf\
             \x6ahas_leader\xf5\x66leader\x01\x64term\x02\x66commit\x04\x67applied\x03\
             \x6dhas_caught_up\xf5\x6dis_state_lost\xf5\x67is_full\xf5\
-            \x68revision\x06\x69compacted\x05\x64keys\x07\x65bytes\x08\x6bquota_bytes\x09";
+            \x68revision\x06\x69compacted\x05\x64keys\x07\x65bytes\x08\x6bquota_bytes\x09\
+            \x64puts\x0a\x69deletions\x0b";
         let standing = Standing {
             has_leader: true,
             leader: Some(NodeId(1)),
@@ -113,6 +121,8 @@ mod tests {
             keys: 7,
             bytes: 8,
             quota_bytes: 9,
+            puts: 10,
+            deletions: 11,
         };
         assert_eq!(decode::<Standing>(stored), Ok(standing));
         assert_eq!(decode::<Standing>(&encode(&standing)), Ok(standing));

@@ -75,12 +75,12 @@ impl Supplier for Feed {
 
 impl LocalKv {
     /// Judges the caller of a watch at another node, whose clients know of the revision `seen`. With
-    /// `must_be_latest`, it does so only by users and roles that the leader confirms to be the latest.
+    /// `auth_min`, it does so by those users and roles, or else by the latest, which takes a leader.
     pub(crate) async fn admit_watch(
         &self,
         span: KeySpan,
         seen: Revision,
-        must_be_latest: bool,
+        auth_min: Option<AuthStamp>,
     ) -> Result<Admission, KvError> {
         self.catch_up().await;
         self.refuse_lost_state()?;
@@ -90,7 +90,8 @@ impl LocalKv {
         let has_leader = self.knows_leader();
         // The client may have got its rights, or written, through a replica that is ahead of this one.
         let is_refused = auth.may_read(&self.caller, &span).is_err();
-        if must_be_latest || is_refused || (revision < seen && has_leader) {
+        let may_be_behind = auth_min.map_or(is_refused, |stamp| stamp != AuthStamp::of(&auth));
+        if may_be_behind || (revision < seen && has_leader) {
             let (header, latest) = self.read(Credentials).await?;
             let loads_before = loads;
             (loads, revision) = self.loads_and_revision();

@@ -3,28 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use onefold_transport::{AnyNode, Attempts, Class, Method, Peers, Persistence, Sessions};
-use onefold_types::{GroupId, Revision};
+use onefold_types::GroupId;
 use tokio::sync::Semaphore;
 
-use super::methods::{
-    AskAuth, At, Authenticate, ChangeAuth, Compact, DeleteRange, Hash, Identify, Import,
-    LeaseGrant, LeaseKeepAlive, LeaseRevoke, LeaseTimeToLive, Leases, Once, Part, Poll, Put, Range,
-    Status, Txn,
-};
+use super::methods::{At, Once, Poll, Txn};
 use super::watcher::PollWatcher;
-use super::{error_of_call, large_txn};
+use super::{
+    Answerer, Carrier, Headed, Labour, error_of_call, large_range, large_txn, unanswered_read,
+};
 use crate::limits::{REQUEST_TIMEOUT, WATCH_WAIT_MAX};
 use crate::{
-    Auth, AuthAnswer, AuthChange, AuthQuery, AuthToken, Caller, CompactRequest, CompactResponse,
-    DeleteRangeRequest, DeleteRangeResponse, HashResponse, HashScope, Header, ImportResponse,
-    ImportStep, KeyValue, Kv, KvError, LeaseGrantRequest, LeaseGrantResponse, LeaseId,
-    LeaseKeepAliveResponse, LeaseRevokeResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
-    LeasesResponse, PutRequest, PutResponse, RangePage, RangePart, RangePartRequest, RangeRequest,
-    RangeResponse, SortOrder, SortTarget, StatusResponse, TxnRequest, TxnResponse, WatchBatch,
-    WatchPoll, WatchRequest, Watcher,
+    Caller, KvError, RangeRequest, RangeResponse, TxnRequest, TxnResponse, WatchBatch, WatchPoll,
+    WatchRequest, Watcher,
 };
 
 /// Commands of one client under way at once.
@@ -37,10 +29,7 @@ const SESSION_COMMANDS_MAX: usize = 16;
 /// try within the request's time.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How often a range of the present is begun whose pages a compaction overtakes.
-const RANGE_ATTEMPTS: usize = 3;
-
-/// A keyspace reached through any of a list of nodes. Cheap to clone.
+/// A keyspace reached through any of a list of nodes, as a [`Kv`](crate::Kv) and an [`Auth`](crate::Auth). Cheap to clone.
 ///
 /// Writes carry a session, so that one which is sent again after a broken connection is executed
 /// once.
@@ -84,18 +73,6 @@ impl RemoteKv {
         Self { inner: self.inner.clone(), caller: self.caller.let_in() }
     }
 
-    fn at<T>(&self, request: T) -> At<T> {
-        At { group: self.inner.group, caller: self.caller.clone(), request }
-    }
-
-    /// Calls for what changes nothing: nobody has to look whether it did.
-    async fn read<M: Method>(&self, request: &M::Request) -> Result<M::Response, KvError> {
-        self.call::<M>(request).await.map_err(|error| match error {
-            KvError::TimedOut { reason } => KvError::Unavailable { reason },
-            error => error,
-        })
-    }
-
     /// Calls until a node answers, or the time is over.
     async fn call<M: Method>(&self, request: &M::Request) -> Result<M::Response, KvError> {
         self.call_for::<M>(request, ATTEMPT_TIMEOUT).await
@@ -133,85 +110,45 @@ impl RemoteKv {
         let wait = request.wait.min(WATCH_WAIT_MAX);
         self.call_for::<Poll>(&self.at(request), wait + ATTEMPT_TIMEOUT).await
     }
-
-    /// Reads a range, page by page if it is large.
-    async fn all_pages(&self, request: RangeRequest) -> Result<RangeResponse, KvError> {
-        let page = self.read::<Range>(&self.at(request.clone())).await?;
-        if !page.cut {
-            return Ok(page.response);
-        }
-        let in_key_order =
-            request.sort_target == SortTarget::Key && request.sort_order != SortOrder::Descend;
-        if !in_key_order {
-            return Err(KvError::AnswerTooLarge);
-        }
-        self.rest_of_range(request, page).await
-    }
-
-    /// Fetches what did not fit into the first page, from the same revision.
-    async fn rest_of_range(
-        &self,
-        request: RangeRequest,
-        first: RangePage,
-    ) -> Result<RangeResponse, KvError> {
-        let mut response = first.response;
-        let mut is_cut = first.cut;
-        let limit = request.limit;
-        // Another replica may answer the next page: it must have the revision.
-        let is_present = request.revision == Revision::ZERO;
-        let revision = if is_present { response.header.revision } else { request.revision };
-        let mut request = RangeRequest { revision, serializable: false, ..request };
-        let size =
-            |kvs: &[KeyValue]| kvs.iter().map(|it| it.key.len() + it.value.len()).sum::<usize>();
-        let mut bytes = size(&response.kvs);
-        while is_cut {
-            let Some(last) = response.kvs.last() else { break };
-            request.key = after(&last.key);
-            if limit > 0 {
-                request.limit = limit - response.kvs.len() as u64;
-            }
-            let page = self.read::<Range>(&self.at(request.clone())).await?;
-            bytes += size(&page.response.kvs);
-            if bytes > self.inner.answer_bytes_max {
-                return Err(KvError::AnswerTooLarge);
-            }
-            is_cut = page.cut;
-            response.kvs.extend(page.response.kvs);
-        }
-        Ok(response)
-    }
 }
 
-#[async_trait]
-impl Kv for RemoteKv {
-    async fn range(&self, request: RangeRequest) -> Result<RangeResponse, KvError> {
-        for _ in 0..RANGE_ATTEMPTS {
-            match self.all_pages(request.clone()).await {
-                // The present is never compacted: that was the revision of the first page.
-                Err(KvError::Compacted { .. }) if request.revision == Revision::ZERO => {}
-                answer => return answer,
-            }
-        }
-        let reason = "compactions have overtaken the pages of a large range".to_owned();
-        Err(KvError::Unavailable { reason })
+/// The node that is asked chooses the replica.
+impl Carrier for RemoteKv {
+    fn at<T>(&self, request: T) -> At<T> {
+        At { group: self.inner.group, caller: self.caller.clone(), request }
     }
 
-    async fn range_part(&self, request: RangePartRequest) -> Result<RangePart, KvError> {
-        self.read::<Part>(&self.at(request)).await
+    fn with_caller(&self, caller: Caller) -> Self {
+        Self { inner: self.inner.clone(), caller }
     }
 
-    async fn put(&self, request: PutRequest) -> Result<PutResponse, KvError> {
-        self.once::<Put, _>(request).await
+    async fn command<M, T>(&self, request: T, _: Labour) -> Result<M::Response, KvError>
+    where
+        M: Method<Request = Once<T>, Response: Headed>,
+        T: Send + Sync,
+    {
+        self.once::<M, T>(request).await
     }
 
-    async fn delete_range(
-        &self,
-        request: DeleteRangeRequest,
-    ) -> Result<DeleteRangeResponse, KvError> {
-        self.once::<DeleteRange, _>(request).await
+    async fn question<M>(&self, _: Answerer, request: &M::Request) -> Result<M::Response, KvError>
+    where
+        M: Method<Request: Sync, Response: Headed>,
+    {
+        self.call::<M>(request).await
     }
 
-    async fn txn(&self, request: TxnRequest) -> Result<TxnResponse, KvError> {
+    async fn scan<M>(&self, _: bool, request: &M::Request) -> Result<M::Response, KvError>
+    where
+        M: Method<Request: Sync, Response: Headed>,
+    {
+        self.call::<M>(request).await.map_err(unanswered_read)
+    }
+
+    async fn carry_range(&self, request: RangeRequest) -> Result<RangeResponse, KvError> {
+        large_range::read(self, &request, self.inner.answer_bytes_max).await
+    }
+
+    async fn carry_txn(&self, request: TxnRequest) -> Result<TxnResponse, KvError> {
         if !request.is_read_only() {
             return self.once::<Txn, _>(request).await;
         }
@@ -223,85 +160,11 @@ impl Kv for RemoteKv {
         Box::pin(large_txn::read(self, &request, run_outline)).await
     }
 
-    async fn compact(&self, request: CompactRequest) -> Result<CompactResponse, KvError> {
-        self.once::<Compact, _>(request).await
-    }
-
-    async fn status(&self) -> Result<StatusResponse, KvError> {
-        self.read::<Status>(&self.at(())).await
-    }
-
-    async fn hash(&self, scope: HashScope) -> Result<HashResponse, KvError> {
-        self.read::<Hash>(&self.at(scope)).await
-    }
-
-    async fn lease_grant(&self, request: LeaseGrantRequest) -> Result<LeaseGrantResponse, KvError> {
-        self.once::<LeaseGrant, _>(request).await
-    }
-
-    async fn lease_revoke(&self, id: LeaseId) -> Result<LeaseRevokeResponse, KvError> {
-        self.once::<LeaseRevoke, _>(id).await
-    }
-
-    async fn lease_keep_alive(&self, id: LeaseId) -> Result<LeaseKeepAliveResponse, KvError> {
-        self.call::<LeaseKeepAlive>(&self.at(id)).await
-    }
-
-    async fn lease_time_to_live(
-        &self,
-        request: LeaseTimeToLiveRequest,
-    ) -> Result<LeaseTimeToLiveResponse, KvError> {
-        self.read::<LeaseTimeToLive>(&self.at(request)).await
-    }
-
-    async fn leases(&self) -> Result<LeasesResponse, KvError> {
-        self.read::<Leases>(&self.at(())).await
-    }
-
-    async fn watch_poll(&self, request: WatchPoll) -> Result<WatchBatch, KvError> {
+    async fn carry_poll(&self, request: WatchPoll) -> Result<WatchBatch, KvError> {
         self.poll(request).await
     }
 
-    async fn watch(&self, request: WatchRequest) -> Result<Box<dyn Watcher>, KvError> {
+    async fn carry_watch(&self, request: WatchRequest) -> Result<Box<dyn Watcher>, KvError> {
         Ok(Box::new(PollWatcher::start(self.clone(), request).await?))
     }
-
-    async fn import(&self, step: ImportStep) -> Result<ImportResponse, KvError> {
-        self.once::<Import, _>(step).await
-    }
-
-    fn auth(&self) -> &dyn Auth {
-        self
-    }
-
-    fn on_behalf_of(&self, caller: Caller) -> Arc<dyn Kv> {
-        Arc::new(Self { inner: self.inner.clone(), caller })
-    }
-}
-
-#[async_trait]
-impl Auth for RemoteKv {
-    async fn change(&self, change: AuthChange) -> Result<Header, KvError> {
-        self.once::<ChangeAuth, _>(change).await
-    }
-
-    async fn ask(&self, query: AuthQuery) -> Result<AuthAnswer, KvError> {
-        self.read::<AskAuth>(&self.at(query)).await
-    }
-
-    async fn authenticate(&self, name: String, password: String) -> Result<AuthToken, KvError> {
-        self.call::<Authenticate>(&self.at((name, password))).await
-    }
-
-    async fn identify(&self, token: &str) -> Result<Caller, KvError> {
-        self.read::<Identify>(&self.at(token.to_owned())).await
-    }
-}
-
-/// The smallest key after this one.
-fn after(key: &Bytes) -> Bytes {
-    let mut next = BytesMut::with_capacity(key.len() + 1);
-    next.put_slice(key);
-    next.put_u8(0);
-    next.freeze()
 }

@@ -1,6 +1,8 @@
 //! The store from outside: the methods that carry it, and their client.
 
+mod carrier;
 mod client;
+mod large_range;
 mod large_txn;
 pub mod methods;
 mod watcher;
@@ -9,6 +11,7 @@ use onefold_transport::{CallError, RemoteCode};
 
 use crate::KvError;
 
+pub(crate) use carrier::{Answerer, Carrier, Headed, Labour, unanswered_read};
 pub use client::RemoteKv;
 #[cfg(feature = "node")]
 pub(crate) use large_txn::LARGE_ANSWER_BYTES_MAX;

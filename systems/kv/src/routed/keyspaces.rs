@@ -10,7 +10,7 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use super::Relay;
-use super::calls::CallSlots;
+use super::calls::{CallSlots, RelayCounts};
 use super::route::{Holders, Route, Routes};
 use super::subscription::{Subscription, Subscriptions};
 use crate::{LocalKv, Standing};
@@ -102,6 +102,12 @@ impl Keyspaces {
     pub fn standing(&self, group: GroupId) -> Option<Standing> {
         let relay = self.relays.read().get(&group).cloned();
         relay?.standing()
+    }
+
+    /// What this node has counted of a keyspace that is elsewhere, as of the holders' last [standing](Self::standing).
+    pub fn relay_counts(&self, group: GroupId) -> Option<RelayCounts> {
+        let relay = self.relays.read().get(&group).cloned();
+        Some(relay?.counts())
     }
 
     /// Asks the holders for a new [standing](Self::standing). Takes a second at most.

@@ -28,6 +28,7 @@ use onefold_types::{Feature, GroupId};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
+pub use self::calls::RelayCounts;
 pub(crate) use self::calls::{Relay, RelayKv, register_holder_calls};
 pub(crate) use self::export::register_exports;
 pub use self::keyspaces::Keyspaces;

@@ -127,12 +127,6 @@ async fn a_range_larger_than_a_frame_reaches_a_client_whole() {
     let limited = RangeRequest { limit: 20, ..RangeRequest::prefix("big/") };
     let response = kv.range(limited).await.expect("it is read");
     assert_eq!((response.kvs.len(), response.count, response.more), (20, 24, true));
-    let sorted = RangeRequest {
-        sort_order: SortOrder::Descend,
-        sort_target: SortTarget::Mod,
-        ..RangeRequest::prefix("big/")
-    };
-    assert_eq!(kv.range(sorted).await, Err(KvError::AnswerTooLarge));
 
     put(&kv, "big/23", "later").await;
     let past = RangeRequest { revision: response.header.revision, ..RangeRequest::prefix("big/") };
@@ -200,4 +194,35 @@ async fn everything_is_there_after_a_restart() {
     let response = cluster.kv(node).range(RangeRequest::key("a")).await.expect("it is read");
     assert_eq!((&response.kvs[0].value[..], response.kvs[0].version), (&b"2"[..], 2));
     assert_eq!(response.header.revision, revision);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sorted_range_larger_than_a_frame_answers_a_client_as_it_does_on_the_node() {
+    let cluster = Cluster::start(1).await;
+    let client = cluster.any();
+    let node = cluster.kv(cluster.leader().await);
+    for number in 0..15_u8 {
+        let key = format!("big/{:02}", number * 5 % 12);
+        node.put(PutRequest::new(key, vec![number % 4; 1 << 20])).await.expect("it is put");
+    }
+    let sorted = |sort_target, sort_order, limit| RangeRequest {
+        sort_target,
+        sort_order,
+        limit,
+        ..RangeRequest::prefix("big/")
+    };
+    let min_mod_revision = Some(Revision(6));
+    for request in [
+        sorted(SortTarget::Key, SortOrder::Descend, 0),
+        sorted(SortTarget::Key, SortOrder::Descend, 9),
+        RangeRequest { min_mod_revision, ..sorted(SortTarget::Key, SortOrder::Descend, 10) },
+        sorted(SortTarget::Version, SortOrder::Descend, 10),
+        sorted(SortTarget::Mod, SortOrder::None, 9),
+        RangeRequest { min_mod_revision, ..sorted(SortTarget::Mod, SortOrder::None, 9) },
+        RangeRequest { revision: Revision(12), ..sorted(SortTarget::Create, SortOrder::Ascend, 0) },
+        RangeRequest { keys_only: true, ..sorted(SortTarget::Value, SortOrder::Ascend, 11) },
+    ] {
+        let wanted = node.range(request.clone()).await.expect("it is read");
+        assert!(client.range(request.clone()).await == Ok(wanted), "{request:?}");
+    }
 }

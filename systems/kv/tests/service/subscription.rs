@@ -180,3 +180,35 @@ async fn a_load_that_replaces_the_history_ends_watches_as_compacted_at_every_nod
     ];
     all_hear(&replica, "key", &mut later).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_without_a_replica_counts_the_writes_of_all_nodes() {
+    let cluster = Cluster::start(1).await;
+    let (keyspaces, kv) = outsider(&cluster).await;
+    put(&kv, "own", "1").await;
+    put(&cluster.any(), "other", "1").await;
+    kv.delete_range(DeleteRangeRequest::key("own")).await.expect("it is deleted");
+    keyspaces.refresh_standing(GroupId::KV, &cluster.outsider_peers()).await;
+    let counts = keyspaces.relay_counts(GroupId::KV).expect("it has relayed");
+    assert_eq!([counts.puts, counts.deletions, counts.leader_changes], [2, 1, 1]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_watch_is_judged_by_changed_users_also_without_a_leader() {
+    let mut cluster = Cluster::start(2).await;
+    let (_keyspaces, kv) = outsider(&cluster).await;
+    let mut watcher = watch(&*kv.on_behalf_of(Caller::Anonymous), WatchRequest::prefix("")).await;
+    let mut trusted = [watch(&kv, WatchRequest::prefix("")).await];
+    let leader = cluster.leader().await;
+    for change in [
+        AuthChange::UserAdd { name: ROOT.to_owned(), password: Password::None },
+        AuthChange::UserGrantRole { user: ROOT.to_owned(), role: ROOT.to_owned() },
+        AuthChange::Enable,
+    ] {
+        kv.auth().change(change).await.expect("the cluster may");
+    }
+    all_hear(&cluster.kv(leader), "key", &mut trusted).await;
+    let follower = cluster.running().into_iter().find(|node| *node != leader);
+    cluster.stop(follower.expect("there are two")).await;
+    assert_eq!(failure(&mut watcher).await, KvError::Auth(AuthError::UserEmpty));
+}

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use onefold_transport::Method;
 use onefold_types::{NodeId, Revision, SessionTag};
 use tokio::time::timeout;
@@ -12,80 +11,12 @@ use super::reads::Reading;
 use super::tour::{Attempt, Persistence, Tour, Way};
 use super::{Relay, barrier};
 use crate::limits::REQUEST_TIMEOUT;
-use crate::remote::methods::{
-    AskAuth, At, Authenticate, ChangeAuth, Compact, DeleteRange, Hash, Identify, Import,
-    LeaseGrant, LeaseKeepAlive, LeaseRevoke, LeaseTimeToLive, Leases, Once, Part, Put, Status, Txn,
-};
+use crate::remote::methods::{At, Once, Txn};
+use crate::remote::{Answerer, Carrier, Headed, Labour, unanswered_read};
 use crate::{
-    Auth, AuthAnswer, AuthChange, AuthQuery, AuthToken, Caller, CompactRequest, CompactResponse,
-    DeleteRangeRequest, DeleteRangeResponse, HashResponse, HashScope, Header, ImportResponse,
-    ImportStep, Kv, KvError, LeaseGrantRequest, LeaseGrantResponse, LeaseId,
-    LeaseKeepAliveResponse, LeaseRevokeResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
-    LeasesResponse, PutRequest, PutResponse, RangePage, RangePart, RangePartRequest, RangeRequest,
-    RangeResponse, StatusResponse, TxnRequest, TxnResponse, WatchBatch, WatchPoll, WatchRequest,
-    Watcher,
+    Caller, Kv, KvError, RangeRequest, RangeResponse, TxnRequest, TxnResponse, WatchBatch,
+    WatchPoll, WatchRequest, Watcher,
 };
-
-/// An answer that says where the store stands.
-pub(crate) trait Headed {
-    fn header(&self) -> Header;
-}
-
-macro_rules! headed {
-    ($($response:ty),*) => {
-        $(
-            impl Headed for $response {
-                fn header(&self) -> Header {
-                    self.header
-                }
-            }
-        )*
-    };
-}
-
-headed!(
-    CompactResponse,
-    DeleteRangeResponse,
-    HashResponse,
-    ImportResponse,
-    LeaseGrantResponse,
-    LeaseKeepAliveResponse,
-    LeaseRevokeResponse,
-    LeaseTimeToLiveResponse,
-    LeasesResponse,
-    PutResponse,
-    RangePart,
-    RangeResponse,
-    StatusResponse,
-    TxnResponse
-);
-
-impl Headed for Header {
-    fn header(&self) -> Header {
-        *self
-    }
-}
-
-impl Headed for RangePage {
-    fn header(&self) -> Header {
-        self.response.header
-    }
-}
-
-/// The answer to a batch.
-impl<T> Headed for (Header, T) {
-    fn header(&self) -> Header {
-        self.0
-    }
-}
-
-/// The error of a call that changes nothing: nobody has to look whether it did.
-pub(super) fn unanswered_read(error: KvError) -> KvError {
-    match error {
-        KvError::TimedOut { reason } => KvError::Unavailable { reason },
-        error => error,
-    }
-}
 
 /// A keyspace through its holders. Cheap to clone.
 ///
@@ -112,10 +43,6 @@ impl RelayKv {
         session: Option<SessionTag>,
     ) -> Self {
         Self { relay, caller, persistence: Persistence::OneRound, session }
-    }
-
-    pub(super) fn at<T>(&self, request: T) -> At<T> {
-        At { group: self.relay.group, caller: self.caller.clone(), request }
     }
 
     /// The keyspace as a client from outside asks the same holders.
@@ -151,21 +78,14 @@ impl RelayKv {
     }
 
     /// Sends a request that is harmless to repeat.
-    async fn send<M: Method>(
-        &self,
-        way: Way,
-        request: &M::Request,
-    ) -> Result<M::Response, KvError> {
-        self.call(way, |attempt| self.relay.ask::<M>(attempt, request)).await
-    }
-
-    /// The same where the client is told a revision.
-    async fn send_headed<M>(&self, way: Way, request: &M::Request) -> Result<M::Response, KvError>
+    async fn send<M>(&self, way: Way, request: &M::Request) -> Result<M::Response, KvError>
     where
         M: Method<Response: Headed>,
     {
-        let response = self.send::<M>(way, request).await?;
-        self.relay.note_answer(response.header());
+        let response = self.call(way, |attempt| self.relay.ask::<M>(attempt, request)).await?;
+        if let Some(header) = response.header() {
+            self.relay.note_answer(header);
+        }
         Ok(response)
     }
 
@@ -182,8 +102,8 @@ impl RelayKv {
         let turn = self.relay.sessions.turn();
         let session = Some(self.session.unwrap_or(turn.tag()));
         let once = Once { group: self.relay.group, caller: self.caller.clone(), session, request };
-        let answer = self.send_headed::<M>(way, &once).await;
-        self.relay.note_write();
+        let answer = self.send::<M>(way, &once).await;
+        self.relay.note_write(answer.as_ref().is_err_and(KvError::is_worth_another_try));
         answer
     }
 
@@ -218,89 +138,66 @@ impl RelayKv {
         let response = self.relay.ask::<M>(attempt, request).await?;
         Ok((attempt.node, response?))
     }
-
-    /// The way of a small question that any replica may answer.
-    fn weak_way(&self) -> Way {
-        Way { choice: self.relay.weak_choice(), is_long: false }
-    }
 }
 
-#[async_trait]
-impl Kv for RelayKv {
-    async fn range(&self, request: RangeRequest) -> Result<RangeResponse, KvError> {
+impl Carrier for RelayKv {
+    fn at<T>(&self, request: T) -> At<T> {
+        At { group: self.relay.group, caller: self.caller.clone(), request }
+    }
+
+    fn with_caller(&self, caller: Caller) -> Self {
+        Self::new(self.relay.clone(), caller)
+    }
+
+    async fn command<M, T>(&self, request: T, labour: Labour) -> Result<M::Response, KvError>
+    where
+        M: Method<Request = Once<T>, Response: Headed>,
+        T: Send + Sync,
+    {
+        let way = Way { choice: Choice::Leader, is_long: labour == Labour::GrowsWithKeyspace };
+        self.write::<M, T>(way, request).await
+    }
+
+    async fn question<M>(
+        &self,
+        answerer: Answerer,
+        request: &M::Request,
+    ) -> Result<M::Response, KvError>
+    where
+        M: Method<Request: Sync, Response: Headed>,
+    {
+        let choice = match answerer {
+            Answerer::Leader => Choice::Leader,
+            Answerer::Reader => Choice::Reader,
+            Answerer::Any => self.relay.weak_choice(),
+        };
+        self.send::<M>(Way { choice, is_long: false }, request).await
+    }
+
+    async fn scan<M>(&self, is_weak: bool, request: &M::Request) -> Result<M::Response, KvError>
+    where
+        M: Method<Request: Sync, Response: Headed>,
+    {
+        let reading = Reading { is_weak, is_long: true };
+        self.read(reading, |attempt| self.relay.ask::<M>(attempt, request)).await
+    }
+
+    async fn carry_range(&self, request: RangeRequest) -> Result<RangeResponse, KvError> {
         self.whole_range(request).await
     }
 
-    async fn range_part(&self, request: RangePartRequest) -> Result<RangePart, KvError> {
-        let reading = Reading { is_weak: request.serializable, is_long: true };
-        let request = self.at(request);
-        self.read(reading, |attempt| self.relay.ask::<Part>(attempt, &request)).await
-    }
-
-    async fn put(&self, request: PutRequest) -> Result<PutResponse, KvError> {
-        self.once::<Put, _>(request).await
-    }
-
-    async fn delete_range(
-        &self,
-        request: DeleteRangeRequest,
-    ) -> Result<DeleteRangeResponse, KvError> {
-        self.once::<DeleteRange, _>(request).await
-    }
-
-    async fn txn(&self, request: TxnRequest) -> Result<TxnResponse, KvError> {
+    async fn carry_txn(&self, request: TxnRequest) -> Result<TxnResponse, KvError> {
         if request.is_read_only() {
             return self.read_only_txn(request).await;
         }
         self.once::<Txn, _>(request).await
     }
 
-    async fn compact(&self, request: CompactRequest) -> Result<CompactResponse, KvError> {
-        let way = Way { choice: Choice::Leader, is_long: request.physical };
-        self.write::<Compact, _>(way, request).await
-    }
-
-    async fn status(&self) -> Result<StatusResponse, KvError> {
-        let answer = self.send_headed::<Status>(self.weak_way(), &self.at(())).await;
-        answer.map_err(unanswered_read)
-    }
-
-    async fn hash(&self, scope: HashScope) -> Result<HashResponse, KvError> {
-        let reading = Reading { is_weak: true, is_long: true };
-        let request = self.at(scope);
-        self.read(reading, |attempt| self.relay.ask::<Hash>(attempt, &request)).await
-    }
-
-    async fn lease_grant(&self, request: LeaseGrantRequest) -> Result<LeaseGrantResponse, KvError> {
-        self.once::<LeaseGrant, _>(request).await
-    }
-
-    async fn lease_revoke(&self, id: LeaseId) -> Result<LeaseRevokeResponse, KvError> {
-        self.once::<LeaseRevoke, _>(id).await
-    }
-
-    async fn lease_keep_alive(&self, id: LeaseId) -> Result<LeaseKeepAliveResponse, KvError> {
-        self.send_headed::<LeaseKeepAlive>(Way::LEADER, &self.at(id)).await
-    }
-
-    async fn lease_time_to_live(
-        &self,
-        request: LeaseTimeToLiveRequest,
-    ) -> Result<LeaseTimeToLiveResponse, KvError> {
-        let answer = self.send_headed::<LeaseTimeToLive>(Way::LEADER, &self.at(request)).await;
-        answer.map_err(unanswered_read)
-    }
-
-    async fn leases(&self) -> Result<LeasesResponse, KvError> {
-        let answer = self.send_headed::<Leases>(Way::READER, &self.at(())).await;
-        answer.map_err(unanswered_read)
-    }
-
-    async fn watch_poll(&self, request: WatchPoll) -> Result<WatchBatch, KvError> {
+    async fn carry_poll(&self, request: WatchPoll) -> Result<WatchBatch, KvError> {
         self.remote().watch_poll(request).await
     }
 
-    async fn watch(&self, request: WatchRequest) -> Result<Box<dyn Watcher>, KvError> {
+    async fn carry_watch(&self, request: WatchRequest) -> Result<Box<dyn Watcher>, KvError> {
         let remote = self.remote();
         let floor = self.relay.seen();
         let watcher = remote.watch(request.clone()).await?;
@@ -312,40 +209,5 @@ impl Kv for RelayKv {
         let latest = trusted.page(barrier(self.relay.group).request).await?;
         let from_revision = latest.response.header.revision.next();
         remote.watch(WatchRequest { from_revision, ..request }).await
-    }
-
-    async fn import(&self, step: ImportStep) -> Result<ImportResponse, KvError> {
-        self.once::<Import, _>(step).await
-    }
-
-    fn auth(&self) -> &dyn Auth {
-        self
-    }
-
-    fn on_behalf_of(&self, caller: Caller) -> Arc<dyn Kv> {
-        Arc::new(Self::new(self.relay.clone(), caller))
-    }
-}
-
-/// Passwords and tokens go to the reader: it stays the same across elections, and a token lives on only at the
-/// holder that it is shown to.
-#[async_trait]
-impl Auth for RelayKv {
-    async fn change(&self, change: AuthChange) -> Result<Header, KvError> {
-        self.once::<ChangeAuth, _>(change).await
-    }
-
-    async fn ask(&self, query: AuthQuery) -> Result<AuthAnswer, KvError> {
-        let answer = self.send::<AskAuth>(self.weak_way(), &self.at(query)).await;
-        answer.map_err(unanswered_read)
-    }
-
-    async fn authenticate(&self, name: String, password: String) -> Result<AuthToken, KvError> {
-        self.send::<Authenticate>(Way::READER, &self.at((name, password))).await
-    }
-
-    async fn identify(&self, token: &str) -> Result<Caller, KvError> {
-        let answer = self.send::<Identify>(Way::READER, &self.at(token.to_owned())).await;
-        answer.map_err(unanswered_read)
     }
 }

@@ -8,10 +8,12 @@
 //! slots     how many calls a keyspace may have at one holder
 //! ranking   which holder is asked
 //! probe     what the holders say of themselves, for the ranking
+//! counts    what a replica would count for etcd's metrics
 //! compat    holders of release 0.3.0
 //! ```
 
 mod compat;
+mod counts;
 mod kv;
 mod large;
 mod probe;
@@ -34,6 +36,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
 pub(super) use self::compat::if_served;
+pub use self::counts::RelayCounts;
 pub(crate) use self::kv::RelayKv;
 use self::probe::{Probe, Prober};
 use self::ranking::{Choice, Ranking};
@@ -78,6 +81,7 @@ struct State {
     remote: RemoteKv,
     /// When the last write ended.
     wrote_at: Option<Instant>,
+    failed_writes: u64,
 }
 
 /// Answers the calls that other nodes make only because they have no replica.
@@ -110,7 +114,7 @@ impl Relay {
         let remote = RemoteKv::new(peers.clone(), group, Vec::new());
         let relay = Self {
             group,
-            state: Mutex::new(State { route, remote, wrote_at: None }),
+            state: Mutex::new(State { route, remote, wrote_at: None, failed_writes: 0 }),
             prober: Prober::new(group, peers.clone()),
             peers,
             seen: AtomicU64::new(0),
@@ -184,8 +188,18 @@ impl Relay {
         self.seen.fetch_max(revision.get(), Ordering::AcqRel);
     }
 
-    fn note_write(&self) {
-        self.state.lock().wrote_at = Some(Instant::now());
+    fn note_write(&self, has_failed: bool) {
+        let mut state = self.state.lock();
+        state.wrote_at = Some(Instant::now());
+        state.failed_writes += u64::from(has_failed);
+    }
+
+    pub(super) fn counts(&self) -> RelayCounts {
+        RelayCounts {
+            proposals_pending: (COMMANDS_MAX - self.commands.available_permits()) as u64,
+            proposals_failed: self.state.lock().failed_writes,
+            ..self.prober.counts()
+        }
     }
 
     /// Where a read goes that any replica may answer.

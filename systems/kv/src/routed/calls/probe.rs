@@ -13,6 +13,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout};
 
 use super::compat;
+use super::counts::{HolderCounts, RelayCounts};
 use super::ranking::{Heard, Ranking};
 use crate::Standing;
 
@@ -39,11 +40,16 @@ pub(super) struct Prober {
     group: GroupId,
     peers: Peers,
     ranking: Arc<Mutex<Ranking>>,
+    counts: Arc<Mutex<HolderCounts>>,
 }
 
 impl Prober {
     pub(super) fn new(group: GroupId, peers: Peers) -> Self {
-        Self { group, peers, ranking: Arc::default() }
+        Self { group, peers, ranking: Arc::default(), counts: Arc::default() }
+    }
+
+    pub(super) fn counts(&self) -> RelayCounts {
+        self.counts.lock().counts()
     }
 
     pub(super) fn ranking(&self) -> MutexGuard<'_, Ranking> {
@@ -94,6 +100,9 @@ impl Prober {
     async fn probe(self, node: NodeId) -> bool {
         let asked_at = Instant::now();
         let standing = timeout(PROBE_TIMEOUT, self.ask(node)).await.unwrap_or_default();
+        if let Some(standing) = &standing {
+            self.counts.lock().note(node, standing);
+        }
         let mut ranking = self.ranking();
         ranking.note(node, Heard { asked_at, standing });
         ranking.leader() == Some(node)

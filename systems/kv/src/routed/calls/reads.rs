@@ -3,11 +3,12 @@
 
 use onefold_types::Revision;
 
-use super::kv::{Headed, RelayKv, unanswered_read};
+use super::kv::RelayKv;
 use super::ranking::Choice;
 use super::tour::{Attempt, Way};
 use super::{compat, large};
 use crate::remote::methods::{Once, Range, Txn};
+use crate::remote::{Carrier, Headed, unanswered_read};
 use crate::{
     KvError, Operation, OperationResponse, RangePage, RangeRequest, RangeResponse, TxnRequest,
     TxnResponse,
@@ -45,7 +46,7 @@ fn reads_a_span(request: &TxnRequest) -> bool {
 /// Whether the replica that answered lacks the revision `floor`.
 fn is_older<T: Headed>(answer: &Result<T, KvError>, floor: Revision) -> bool {
     match answer {
-        Ok(response) => response.header().revision < floor,
+        Ok(response) => response.header().is_some_and(|header| header.revision < floor),
         Err(KvError::FutureRevision { current, .. }) => *current < floor,
         Err(_) => false,
     }
@@ -72,7 +73,9 @@ impl RelayKv {
         let way = Way { choice, is_long: reading.is_long };
         let answer = self.call(way, |attempt| self.read_at(attempt, reading, &ask)).await;
         let response = answer.map_err(unanswered_read)?;
-        self.relay.note_answer(response.header());
+        if let Some(header) = response.header() {
+            self.relay.note_answer(header);
+        }
         Ok(response)
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use onefold_kv_core::watch::{Admission, Backlog, Found, Holder, Pull, Pulled};
+use onefold_kv_core::watch::{Admission, AuthStamp, Backlog, Found, Holder, Pull, Pulled};
 use onefold_transport::{Router, methods};
 use onefold_types::{GroupId, Revision};
 use onefold_worker::boxed;
@@ -34,8 +34,8 @@ pub(super) struct AdmissionRequest {
     pub(super) watch: WatchRequest,
     /// The newest revision that the asker or its clients know of. A watch from now on begins after it.
     pub(super) seen: Revision,
-    /// Whether only users and roles count that the leader confirms to be the latest.
-    pub(super) must_be_latest: bool,
+    /// For a watch that has begun: no older users and roles count than these.
+    pub(super) auth_min: Option<AuthStamp>,
 }
 
 methods! {
@@ -60,7 +60,7 @@ async fn admit_here(
     request: AdmissionRequest,
 ) -> Result<Admission, KvError> {
     let kv = replica.ok_or_else(not_held)?.for_caller(request.caller, None);
-    kv.admit_watch(request.watch.span(), request.seen, request.must_be_latest).await
+    kv.admit_watch(request.watch.span(), request.seen, request.auth_min).await
 }
 
 async fn pull_here(replica: Option<LocalKv>, pull: Pull) -> Result<Pulled, KvError> {
@@ -133,7 +133,7 @@ impl Subscription {
         self: Arc<Self>,
         request: AdmissionRequest,
     ) -> Result<Admission, KvError> {
-        let time = if request.must_be_latest { RETRY_TIMEOUT } else { REQUEST_TIMEOUT };
+        let time = if request.auth_min.is_some() { RETRY_TIMEOUT } else { REQUEST_TIMEOUT };
         in_own_task(async move {
             timeout(time, self.ask_for_admission(request)).await.map_err(|_| unanswered())?
         })

@@ -95,7 +95,7 @@ impl SubscribedWatcher {
             caller: caller.clone(),
             watch: request.clone(),
             seen: seen.max(known),
-            must_be_latest: false,
+            auth_min: None,
         };
         let admission = Box::pin(subscription.clone().admit(asked)).await?;
         subscription.relay.lock().check_admission(&admission, known)?;
@@ -150,7 +150,7 @@ impl SubscribedWatcher {
                     caller: self.caller.clone(),
                     watch: self.watch.request().clone(),
                     seen: Revision::ZERO,
-                    must_be_latest: true,
+                    auth_min: Some(stamp),
                 };
                 subscription.admit(asked).await?;
                 self.watch.permit(stamp);
