@@ -40,8 +40,9 @@ class Quotas(Rig):
         self.fs("mv", words, self.ann)
 
     def test_it_stays_with_the_output_of_a_job(self) -> None:
-        self.fs("quota", self.ann, "--bytes=2M")
-        run(PROGRAM, "mr", "run", "sort", "--overwrite", self.bucket + "/words", self.ann)
+        (self.a / "home/ann/f").unlink()
+        for _ in range(2):
+            run(PROGRAM, "mr", "run", "sort", "--overwrite", self.bucket + "/words", self.ann)
         self.assertEqual(self.bounded(self.bucket), ["home/ann/"])
 
     def test_df_and_the_command_show_it(self) -> None:
