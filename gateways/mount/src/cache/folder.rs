@@ -13,7 +13,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use onefold_disk::Room;
+use onefold_disk::{BufferPool, DIRECT_ALIGNMENT_BYTES, Room, reopen_direct};
 use onefold_mount_core::{BlockId, CACHE_BLOCK_BYTES, CacheIndex};
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -27,6 +27,12 @@ const CHECKSUM_BYTES: usize = 8;
 
 /// The cache shrinks while the disk has less free than this, and less than a twentieth of its size.
 const SPARED_BYTES: u64 = 1 << 30;
+
+/// Longer reads pass the page cache by. The kernel keeps their bytes as pages of the mounted file anyway.
+const DIRECT_BYTES_MIN: usize = 256 << 10;
+
+/// Each holds a block with its checksums. Reads that find none free go through the page cache.
+static BUFFERS: BufferPool = BufferPool::of_whole_pages(32);
 
 struct State {
     index: CacheIndex,
@@ -61,6 +67,27 @@ fn checksums(block: BlockId, first: usize, segments: &[u8]) -> Vec<u8> {
         all.extend(xxh3_64_with_seed(segment, seed).to_le_bytes());
     }
     all
+}
+
+fn read_range(file: &File, range: Range<usize>) -> io::Result<Bytes> {
+    let mut bytes = vec![0; range.len()];
+    file.read_exact_at(&mut bytes, range.start as u64)?;
+    Ok(bytes.into())
+}
+
+/// Reads from the start of a segment to the end of its file.
+fn read_to_end(file: &File, range: Range<usize>) -> io::Result<Bytes> {
+    if range.len() >= DIRECT_BYTES_MIN
+        && let Some(mut buffer) = BUFFERS.take()
+        && let Some(direct) = reopen_direct(file)
+    {
+        let aligned = range.len().next_multiple_of(DIRECT_ALIGNMENT_BYTES);
+        let read = direct.read_at(&mut buffer[..aligned], range.start as u64);
+        if read.is_ok_and(|length| length == range.len()) {
+            return Ok(buffer.freeze(range.len()));
+        }
+    }
+    read_range(file, range)
 }
 
 impl Folder {
@@ -130,15 +157,19 @@ impl Folder {
         let length = block.length as usize;
         let first = range.start / SEGMENT_BYTES;
         let start = first * SEGMENT_BYTES;
-        let mut segments = vec![0; range.end.next_multiple_of(SEGMENT_BYTES).min(length) - start];
-        file.read_exact_at(&mut segments, start as u64)?;
-        let computed = checksums(block, first, &segments);
-        let mut stored = vec![0; computed.len()];
-        file.read_exact_at(&mut stored, (length + first * CHECKSUM_BYTES) as u64)?;
-        if stored != computed {
+        let end = range.end.next_multiple_of(SEGMENT_BYTES).min(length);
+        let checksums_start = length + first * CHECKSUM_BYTES;
+        let checksums_end = length + end.div_ceil(SEGMENT_BYTES) * CHECKSUM_BYTES;
+        let (segments, stored) = if end == length {
+            let rest = read_to_end(&file, start..checksums_end)?;
+            (rest.slice(..end - start), rest.slice(checksums_start - start..))
+        } else {
+            (read_range(&file, start..end)?, read_range(&file, checksums_start..checksums_end)?)
+        };
+        if stored != checksums(block, first, &segments) {
             return Err(io::Error::new(ErrorKind::InvalidData, "a block fails its checksum"));
         }
-        Ok(Bytes::from(segments).slice(range.start - start..range.end - start))
+        Ok(segments.slice(range.start - start..range.end - start))
     }
 
     /// Keeps a block in place of those that were used longest ago, unless the disk is short of room.
