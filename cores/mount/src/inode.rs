@@ -58,6 +58,8 @@ pub(crate) struct State<H: Host> {
     pub(crate) removed_by: Option<Remover>,
     /// Meanwhile nobody can tell whether an answer includes the dirty bytes.
     pub(crate) is_committing: bool,
+    /// [Pages](crate::writeback) that were accepted and wait for the gate.
+    pub(crate) queued_writes: usize,
     pub(crate) pages: Pages,
     /// The handles that [retries](crate::retries) have of it.
     pub(crate) pins: usize,
@@ -74,6 +76,7 @@ impl<H: Host> Inode<H> {
             entered_at: Moment::default(),
             removed_by: None,
             is_committing: false,
+            queued_writes: 0,
             pages: Pages::default(),
             pins: 0,
             file: None,
@@ -196,6 +199,13 @@ impl<H: Host> State<H> {
         if let Some(file) = &mut self.file
             && file.dirty.take().is_some()
         {
+            self.note_loss(error);
+        }
+    }
+
+    /// Bytes that the kernel believes to be written are not.
+    pub(crate) fn note_loss(&mut self, error: &Error) {
+        if let Some(file) = &mut self.file {
             (file.md5, file.losses, file.loss) = (None, file.losses + 1, Some(error.clone()));
             file.prefix_of = None;
             self.pages.note_change(0);

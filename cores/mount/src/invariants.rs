@@ -65,6 +65,7 @@ fn check_handles<H: Host>(inode: &Arc<Inode<H>>, references: u64, handles: &Hand
     let state = inode.state.lock();
     assert!(state.pins <= open, "each pin is a handle");
     assert!(is_busy || !state.is_committing, "a commit holds the gate");
+    assert!(is_busy || state.queued_writes == 0, "accepted pages wait only for the gate");
     let Some(file) = &state.file else {
         assert_eq!(open, 0, "an open inode has a file");
         return;

@@ -42,6 +42,7 @@ mod retries;
 mod sync;
 mod tree;
 mod write;
+mod writeback;
 
 pub use access::{Access, Times, right};
 pub use cache::{BlockId, CACHE_BLOCK_BYTES, CacheIndex, block_around};

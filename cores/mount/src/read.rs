@@ -267,7 +267,9 @@ impl<H: Host> Mount<H> {
     /// Appended bytes are committed before they are read. Another mount's may come before them, and the reader
     /// would miss those and get these twice.
     pub(crate) async fn plan_read(&self, inode: &Inode<H>, range: &Range<u64>) -> Result<Plan<H>> {
-        if let Some(plan) = inode.with(|state| state.plan_read(range)) {
+        if inode.with(|state| state.queued_writes == 0)
+            && let Some(plan) = inode.with(|state| state.plan_read(range))
+        {
             return Ok(plan);
         }
         let pause =

@@ -105,16 +105,27 @@ impl<H: Host> Mount<H> {
         placement: Placement,
         bytes: Bytes,
     ) -> Result<()> {
-        let offset = (!placement.appends).then_some(placement.offset);
         let handle = self.handle(handle)?;
-        let (inode, turn) = (&handle.inode, handle.inode.gate.enter().await);
+        let turn = handle.inode.gate.enter().await;
+        self.write_in_turn(&handle, &turn, placement, bytes).await
+    }
+
+    pub(crate) async fn write_in_turn(
+        self: &Arc<Self>,
+        handle: &Handle<H>,
+        turn: &Turn<'_, H>,
+        placement: Placement,
+        bytes: Bytes,
+    ) -> Result<()> {
+        let offset = (!placement.appends).then_some(placement.offset);
+        let inode = &handle.inode;
         self.check_epoch(handle.epoch)?;
         handle.check_losses(false)?;
         check_size(
             inode.with_file(|it| offset.unwrap_or(it.size()))?.saturating_add(bytes.len() as u64),
         )?;
         if offset.is_some() {
-            self.place_appended(inode, &turn).await?;
+            self.place_appended(inode, turn).await?;
         }
         self.edit(inode, handle.epoch, |dirty, size, md5, pages| {
             pages.note_write(placement, size);
@@ -128,7 +139,7 @@ impl<H: Host> Mount<H> {
                 }
             }
         })?;
-        self.relieve(inode, &turn).await
+        self.relieve(inode, turn).await
     }
 
     /// fallocate(2): makes a range a hole, or else the file so long that it has the range.

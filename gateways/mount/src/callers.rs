@@ -1,14 +1,24 @@
 //! What `/proc` tells of the thread that waits for a request, where FUSE does not.
 
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
 use std::sync::LazyLock;
 use std::time::Duration;
+
+use rustix::io::Errno;
+use rustix::process::{Pid, test_kill_process};
 
 /// `PF_SIGNALED` among the flags in proc_pid_stat(5).
 const IS_DYING: u64 = 0x400;
 
 /// A thread shows its system call only once it sleeps, which it does right after it has sent its request.
+const QUICK_LOOKS_MAX: usize = 3;
 const LOOKS_MAX: usize = 1000;
 const LOOK_EVERY: Duration = Duration::from_micros(200);
+
+/// The line of a system call has nine numbers.
+const CALL_BYTES_MAX: usize = 256;
 
 /// FUSE numbers threads as the mount's PID namespace does. In the `/proc` of another, those numbers are other threads.
 static IS_PROC_OURS: LazyLock<bool> = LazyLock::new(|| {
@@ -44,22 +54,39 @@ pub(crate) async fn is_killed(pid: u32) -> Option<bool> {
     Some(is_dying || has_sigkill)
 }
 
+/// Whether a thread is known to be gone.
+pub(crate) fn has_ended(pid: u32) -> bool {
+    let pid = Pid::from_raw(pid.cast_signed());
+    pid.is_some_and(|pid| test_kill_process(pid) == Err(Errno::SRCH))
+}
+
 /// The `RWF_` flags of a thread that is in pwritev2(2). Nothing for any other call, or if the mount may not look.
 pub(crate) async fn write_flags(pid: u32) -> Option<i32> {
     if !is_in_proc(pid) {
         return None;
     }
-    let look = move || {
-        for _ in 0..LOOKS_MAX {
-            let call = std::fs::read_to_string(format!("/proc/{pid}/syscall")).ok()?;
-            if !call.starts_with("running") {
-                return parse_write_flags(&call);
-            }
-            std::thread::sleep(LOOK_EVERY);
+    // Each new file's first write comes here, and waking two threads would cost more than the look. No execve(2) can
+    // hold it up, since that first waits for the writing thread to end.
+    let mut call = sleeping_call(pid, QUICK_LOOKS_MAX, std::thread::yield_now).ok()?;
+    if call.is_none() {
+        let look = move || sleeping_call(pid, LOOKS_MAX, || std::thread::sleep(LOOK_EVERY));
+        call = tokio::task::spawn_blocking(look).await.ok()?.ok()?;
+    }
+    parse_write_flags(&call?)
+}
+
+/// The system call of a thread, unless it still runs after so many looks.
+fn sleeping_call(pid: u32, looks: usize, pause: fn()) -> io::Result<Option<String>> {
+    let file = File::open(format!("/proc/{pid}/syscall"))?;
+    let mut line = [0; CALL_BYTES_MAX];
+    for _ in 0..looks {
+        let length = file.read_at(&mut line, 0)?;
+        if !line.starts_with(b"running") {
+            return Ok(Some(String::from_utf8_lossy(&line[..length]).into_owned()));
         }
-        None
-    };
-    tokio::task::spawn_blocking(look).await.ok()?
+        pause();
+    }
+    Ok(None)
 }
 
 /// proc_pid_syscall(5): the call's number, and its six arguments in hexadecimal.

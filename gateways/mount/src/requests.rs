@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
 use crate::Mount;
-use crate::callers::is_killed;
+use crate::callers::{has_ended, is_killed};
 use crate::convert::{errno, reason};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -181,6 +181,10 @@ impl Requests {
         let mut silence = Silence { answers: self.mount.host().answers(), looks: 0 };
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
+            // Reading ahead outlives its caller, and keeps pages locked for which others wait past any signal.
+            if matches!(origin.repetition, Repetition::Harmless) && has_ended(origin.pid) {
+                return Error::Interrupted;
+            }
             if let Some(is_killed) = is_killed(origin.pid).await {
                 if is_killed {
                     return Error::Interrupted;

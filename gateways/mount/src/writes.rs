@@ -64,9 +64,6 @@ impl Write {
     }
 
     async fn appends(&self, mount: &Mount, habits: &Habits) -> Result<bool, Error> {
-        if self.origin.contains(WriteFlags::FUSE_WRITE_CACHE) {
-            return Ok(false);
-        }
         let end = mount.end_of(self.handle)?;
         if self.has_flag(libc::O_APPEND) {
             return Ok(self.offset == end.offset || !self.has_call_flag(libc::RWF_NOAPPEND).await);
@@ -87,6 +84,11 @@ impl Write {
         habits: Arc<Habits>,
         reply: Pending<ReplyWrite>,
     ) -> Result<(), Error> {
+        if self.origin.contains(WriteFlags::FUSE_WRITE_CACHE) {
+            let length = self.bytes.len() as u32;
+            let accept = move || reply.send(|reply| reply.written(length));
+            return mount.write_back(self.handle, self.offset, self.bytes, accept).await;
+        }
         let appends = self.appends(&mount, &habits).await?;
         let is_direct = self.is_direct();
         let placement = Placement { offset: self.offset, appends, is_direct };

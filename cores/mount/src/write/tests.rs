@@ -164,6 +164,35 @@ fn all_that_is_appended_before_a_sync_makes_one_version() {
 }
 
 #[test]
+fn a_page_is_accepted_while_the_gate_is_held_and_then_read_or_reported_as_lost() {
+    for keeps_lease in [true, false] {
+        let mount = start(Node { answered_size: 3, ..Node::default() });
+        let (_, handle) = done(mount.create(Ino::ROOT, b"f", stat(FILE, 0).posix)).unwrap();
+        let inode = mount.inode(FILE).unwrap();
+        let turn = done(inode.gate.enter());
+        let is_accepted = AtomicBool::new(false);
+        let accept = || {
+            is_accepted.store(true, Relaxed);
+            Ok(())
+        };
+        let mut write = core::pin::pin!(mount.write_back(handle, 0, "abc".into(), accept));
+        assert_eq!(write.as_mut().now_or_never(), None);
+        assert!(is_accepted.load(Relaxed));
+        let mut read = core::pin::pin!(mount.read(handle, 0, 9));
+        assert_eq!(read.as_mut().now_or_never(), None);
+
+        if !keeps_lease {
+            mount.end_epoch(0, &Error::Unanswered);
+        }
+        drop(turn);
+        assert_eq!(done(write).is_ok(), keeps_lease);
+        assert_eq!(done(read).unwrap(), if keeps_lease { "abc" } else { "" });
+        assert_eq!(done(mount.sync(handle)).is_ok(), keeps_lease);
+        mount.check_invariants();
+    }
+}
+
+#[test]
 fn an_answer_with_another_size_fails_the_write_and_not_the_mount() {
     for answered_size in [2, 3, 4] {
         let mount = start(Node { answered_size, ..Node::default() });
