@@ -18,6 +18,13 @@ BASE_PORT = int(os.environ.get("BASE_PORT", "23000"))
 PATIENCE_S = 120
 FILES_GROUP = 3
 NUMBERS = itertools.count()
+# Under emulation everything is many times slower, and only what the kernel does is of interest.
+IS_EMULATED = os.environ.get("QEMU_ACCEL") == "tcg"
+tests_the_nodes = unittest.skipIf(IS_EMULATED, "it does not depend on the kernel")
+
+
+def repetitions(usual):
+    return usual // 5 if IS_EMULATED else usual
 
 
 def until(holds):
@@ -45,7 +52,7 @@ def run(*command, **options):
 class Rig(unittest.TestCase):
     """One cluster for all tests of a class; each has a bucket, mounted at `a` and `b`."""
 
-    NODES = 3
+    NODES = 1 if IS_EMULATED else 3
 
     @classmethod
     def setUpClass(cls):

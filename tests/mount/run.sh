@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Runs tests of this folder on another kernel, under qemu: run.sh KERNEL PROGRAM TEST…
+# A TEST is a name for unittest, or `torture` for the workload of mounts, with further flags from $TORTURE_FLAGS.
 # KERNEL is an unpacked linux-image package of Debian 12. The guest has no network, sees this machine's files
 # read-only, and writes to a disk of its own. It is emulated unless $QEMU_ACCEL is kvm.
 set -euo pipefail
@@ -7,6 +8,7 @@ set -euo pipefail
 kernel=$(realpath "$1")
 program=$(realpath "$2")
 shift 2
+accel=${QEMU_ACCEL:-tcg}
 here=$(cd "$(dirname "$0")" && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -31,7 +33,8 @@ done
 cp "$program" "$work/disk/onefold"
 cat >"$work/disk/tests" <<END
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/run/disk TMPDIR=/run/disk ONEFOLD=/run/disk/onefold
-cd ${here@Q} && python3 -B -m unittest -v ${*@Q} && echo "passed on Linux \$(uname -r)"
+export QEMU_ACCEL=$accel TORTURE_FLAGS=$(printf %q "${TORTURE_FLAGS:-}")
+cd ${here@Q} && bash guest.sh ${*@Q} && echo "passed on Linux \$(uname -r)"
 END
 mkfs.ext4 -q -d "$work/disk" "$work/disk.img" 16G >/dev/null
 
@@ -48,17 +51,21 @@ ln -s /proc/self/fd /host/dev/fd
 mount -t tmpfs run /host/run
 mkdir /host/run/disk
 mount -t ext4 /host/dev/vda /host/run/disk
-chroot /host /bin/bash /run/disk/tests
-poweroff -f
+# Not chroot, under which nothing could have a mount namespace of its own.
+exec switch_root /host /bin/bash -c 'bash /run/disk/tests; $busybox poweroff -f'
 END
 chmod +x "$root/init"
 (cd "$root" && find . | "$busybox" cpio -o -H newc) >"$work/initrd"
 
+# Emulated processors spin while they wait for each other, so there is one, and preemption makes the races.
+# With random addresses qemu would translate a program anew for each process.
+processors=2
+[ "$accel" != tcg ] || processors=1
 timeout --foreground "${QEMU_SECONDS:-1800}" qemu-system-x86_64 \
-  -accel "${QEMU_ACCEL:-tcg}" -cpu Westmere -smp 2 -m 4096 \
+  -accel "$accel" -cpu Westmere -smp $processors -m 4096 \
   -nic none -display none -monitor none -serial stdio -no-reboot \
   -virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap \
   -drive "file=$work/disk.img,format=raw,if=virtio,cache=unsafe" \
   -kernel "$kernel"/boot/vmlinuz-* -initrd "$work/initrd" \
-  -append 'console=ttyS0 quiet panic=-1 mitigations=off' </dev/null | tee "$work/console"
+  -append 'console=ttyS0 quiet panic=-1 mitigations=off preempt=full norandmaps init_on_alloc=0 cryptomgr.notests' </dev/null | tee "$work/console"
 grep -aq '^passed on Linux' "$work/console"

@@ -11,7 +11,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from calls import LIBC, NOISE, PUNCH_HOLE, libc
-from rig import PATIENCE_S, Rig, outcome, run, until
+from rig import PATIENCE_S, Rig, outcome, repetitions, run, until
 
 RWF_NOAPPEND = 0x20
 AT_ONCE = fcntl.LOCK_EX | fcntl.LOCK_NB
@@ -201,7 +201,7 @@ class Races(Rig):
             (top / "file").chmod(0o644)
 
         def use_often():
-            for _ in range(100):
+            for _ in range(repetitions(100)):
                 use(self.b)
 
         save("first")
@@ -213,7 +213,7 @@ class Races(Rig):
             self.assertIn(outcome(os.unlink, top / "lock"), [None, "ENOENT"])
 
         def cycle_often():
-            for _ in range(150):
+            for _ in range(repetitions(150)):
                 cycle(self.a, os.O_RDWR)
 
         at_once(
@@ -263,3 +263,43 @@ class Races(Rig):
             release.join()
             time.sleep(LOOK_S)
             until(lambda: outcome(lock, holder, AT_ONCE) is None)
+
+    def program(self, before, after):
+        """A process that has opened the file as `f` and done the first, and waits to do the second."""
+        script = f"import mmap, os; f = os.open('f', os.O_RDWR); {before}; print(flush=True); input(); {after}"
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+        process = subprocess.Popen([sys.executable, "-c", script], cwd=self.a, bufsize=0, **pipes)
+        self.addCleanup(process.communicate)
+        self.addCleanup(process.kill)
+        process.stdout.readline()
+        return process
+
+    def go_on_and_kill(self, process):
+        process.stdin.write(b"\n")
+        time.sleep(LOOK_S)
+        process.kill()
+        # Well before the mount's timeout would free it.
+        process.wait(PATIENCE_S / 4)
+
+    def test_a_process_with_dirty_pages_can_be_killed_behind_a_call_that_waits(self):
+        (self.a / "f").write_bytes(b"old")
+        file = self.open(self.a / "f")
+        locker = self.program("pass", "os.lockf(f, os.F_LOCK, 0)")
+        mapper = self.program("m = mmap.mmap(f, 3); m[:] = b'new'", "m.flush()")
+        with self.frozen(self.nodes()[0]["pid"]):
+            locker.stdin.write(b"\n")
+            time.sleep(LOOK_S)
+            # This starts to write the page back, as the kernel's flusher would.
+            os.posix_fadvise(file, 0, 0, os.POSIX_FADV_DONTNEED)
+            self.go_on_and_kill(mapper)
+        until(lambda: self.s3("GET", "f") == b"new")
+
+    def test_a_writer_can_be_killed_behind_what_a_dead_process_reads_ahead(self):
+        self.s3("PUT", "f", NOISE[:100_000])
+        # With a descriptor that only reads, it ends before the mount has looked at it.
+        reopen = "os.close(f); f = os.open('f', os.O_RDONLY)"
+        reader = self.program(reopen, "os.posix_fadvise(f, 0, 0, os.POSIX_FADV_WILLNEED)")
+        writer = self.program("pass", "os.write(f, b'new'); os.fsync(f)")
+        with self.frozen(self.nodes()[0]["pid"]):
+            self.go_on_and_kill(reader)
+            self.go_on_and_kill(writer)

@@ -9,7 +9,7 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
 from calls import NOISE, compare, same_trees, tree
-from rig import PROGRAM, Rig, outcome, run, until
+from rig import PROGRAM, Rig, outcome, repetitions, run, tests_the_nodes, until
 
 AT_ONCE = fcntl.LOCK_EX | fcntl.LOCK_NB
 VERSIONS = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
@@ -28,7 +28,7 @@ class Sharing(Rig):
         name = str(seed)
         (self.a / name).mkdir()
         with tempfile.TemporaryDirectory() as local:
-            compare(local, self.a / name, seed, steps)
+            compare(local, self.a / name, seed, repetitions(steps))
             same_trees(local, self.b / name, f"seed {seed}, on the other mount")
 
     def test_calls_do_what_they_do_on_a_local_disk(self):
@@ -76,6 +76,7 @@ class Sharing(Rig):
         self.assertEqual((self.a / "x/g").read_bytes(), b"other")
         self.assertEqual(os.listdir(self.a / "x/e"), [])
 
+    @tests_the_nodes
     def test_scattered_writes_stay_right_while_they_are_joined(self):
         wanted, chance = bytearray(NOISE[: 4 << 20]), random.Random(0)
         file = self.open(self.a / "f")
@@ -93,7 +94,9 @@ class Sharing(Rig):
 
     def test_appends_stay_whole(self):
         def lines(name):
-            return [f"{name} {it} {'x' * (it * 37 % 6000)}\n".encode() for it in range(300)]
+            return [
+                f"{name} {it} {'x' * (it * 37 % 6000)}\n".encode() for it in range(repetitions(300))
+            ]
 
         def append(top):
             file = self.open(top / "log", os.O_APPEND)
@@ -136,6 +139,7 @@ class Sharing(Rig):
         self.fs("rm", "-r", self.bucket)
         self.assertEqual(outcome(os.listdir, self.a), "ESTALE")
 
+    @tests_the_nodes
     def test_a_large_directory_is_listed_once(self):
         with tempfile.TemporaryDirectory() as local:
             run("touch", *map(str, range(2100)), cwd=local)
@@ -150,6 +154,7 @@ class Sharing(Rig):
         self.assertEqual(outcome(os.rename, self.a / "e", self.a / "d"), "EXDEV")
         self.assertEqual((self.b / "e/f").read_text(), "two\nthree\n")
 
+    @tests_the_nodes
     def test_a_bucket_that_encrypts_gets_no_plain_bytes(self):
         self.s3("PUT", "?encryption=", ENCRYPTION)
         data = b"a well-kept secret" * 500_000
@@ -161,6 +166,7 @@ class Sharing(Rig):
         self.assertFalse(any(isinstance(it, bytes) and data[:18] in it for it in stored))
         self.play(2, 500)
 
+    @tests_the_nodes
     def test_moves_backups_snapshots_and_undelete_carry_attributes(self):
         self.play(3, 500)
         run("sh", "-ec", "mkdir -m 700 d; echo one >d/f; ln d/f g; mv d e", cwd=self.a)
