@@ -152,13 +152,15 @@ def main() -> int:
     parser.add_argument("--systems", type=names_of(SYSTEMS), default=list(SYSTEMS))
     parser.add_argument(
         "--only",
-        type=names_of(Work.STEPS),
+        type=names_of([*Work.STEPS, "everyday"]),
         default=Work.STEPS,
         help="and the steps that these need",
     )
     parser.add_argument("--patience", type=int, default=180, help="seconds for each step")
     options = parser.parse_args()
     wanted = {*options.only, *map(NEEDS.get, options.only)}
+    if "everyday" in wanted:
+        wanted.update(EVERYDAY)
     steps = [it for it in Work.STEPS if it in wanted]
     set_up_network()
     signal.signal(signal.SIGALRM, too_long)

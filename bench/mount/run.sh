@@ -1,13 +1,26 @@
 #!/usr/bin/env bash
 # Times work on a mount. Needs root.
 #
-#   bench/mount/run.sh [FLAG]...          beside MooseFS, SeaweedFS and s3fs; the flags of mounts.py
-#   bench/mount/run.sh growth [FLAG]...   Onefold alone; the flags of scaling.py
+#   bench/mount/run.sh [FLAG]...            beside MooseFS, SeaweedFS and s3fs; the flags of mounts.py
+#   bench/mount/run.sh everyday [FLAG]...   only the everyday steps, beside MooseFS
+#   bench/mount/run.sh cache [FLAG]...      a second pass through --cache-dir; the flags of large.py
+#   bench/mount/run.sh copy [FLAG]...       the space that cp takes; the flags of large.py
+#   bench/mount/run.sh short [FLAG]...      these three with less data, in about two minutes
+#   bench/mount/run.sh growth [FLAG]...     Onefold alone; the flags of scaling.py
 #
 # BENCH_SEAWEEDFS and BENCH_SEAWEEDFS_VERSION are as in bench/s3/run.sh, other settings in bench/common/record.sh.
 set -euo pipefail
 cd "$(dirname "$0")"
 . ../common/record.sh
+
+case ${1:-} in
+short)
+  bash run.sh everyday --scale 0.3 --rounds 2 "${@:2}"
+  bash run.sh cache --scale 0.375 "${@:2}"
+  exec bash run.sh copy "${@:2}"
+  ;;
+everyday) set -- --systems onefold,moosefs --only everyday "${@:2}" ;;
+esac
 
 flags="$* $extra"
 is_wanted() { [[ $flags != *--systems* || ${flags,,} == *$1* ]]; }
@@ -16,6 +29,9 @@ command -v ip >/dev/null || install_package iproute2
 if [ "${1:-}" = growth ]; then
   shift
   name=mount-growth script=scaling.py
+elif [[ ${1:-} =~ ^(cache|copy)$ ]]; then
+  name=mount-$1 script=large.py
+  set -- --only "$@"
 else
   name=mount script=mounts.py note=peers:
   command -v sqlite3 >/dev/null || install_package sqlite3

@@ -88,7 +88,8 @@ def three_nodes(stack: ExitStack, setup: Setup) -> Cluster:
 
 class Onefold(Mount):
     def __init__(self, stack: ExitStack, setup: Setup) -> None:
-        self.nodes = three_nodes(stack, setup).nodes
+        self.cluster = three_nodes(stack, setup)
+        self.nodes = self.cluster.nodes
         self.fs = [setup.program, "--login=none", f"--endpoint={self.nodes[0].peer}", "fs"]
         super().__init__(
             stack, setup, [*self.fs, "mount", f"/{BUCKET}"], [it.pid for it in self.nodes]
