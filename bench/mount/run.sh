@@ -15,9 +15,9 @@ cd "$(dirname "$0")"
 
 case ${1:-} in
 short)
-  bash run.sh everyday --scale 0.3 --rounds 2 "${@:2}"
+  bash run.sh everyday --scale 0.2 --rounds 2 "${@:2}"
   bash run.sh cache --scale 0.375 "${@:2}"
-  exec bash run.sh copy "${@:2}"
+  exec bash run.sh copy --scale 0.25 "${@:2}"
   ;;
 everyday) set -- --systems onefold,moosefs --only everyday "${@:2}" ;;
 esac
