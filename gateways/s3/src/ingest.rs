@@ -11,7 +11,7 @@ use onefold_files::{FileInfo, FileWriter, FilesError, FinishOptions};
 use s3s::dto::StreamingBlob;
 use s3s::{S3Result, TrailingHeaders};
 
-use crate::admission::Ticket;
+use crate::admission::{Movement, Ticket};
 use crate::checksums::{Algorithm, Announced, Hasher, bad_digest, encode};
 use crate::errors;
 
@@ -53,13 +53,16 @@ impl Ingest {
         }
         let mut hasher = Hasher::new(self.checksum.algorithm);
         let mut pieces = Pieces::new(self.body, self.length);
-        let mut current = pieces.next().await?;
-        while let Some(piece) = current {
+        let mut current = pieces.next_for(&ticket).await?;
+        while let Some(mut piece) = current {
             // The writer keeps a copy of a shorter one, which therefore stays charged until the request ends.
-            let piece = if piece.len() == PIECE_BYTES { ticket.hand_over(piece) } else { piece };
+            if piece.len() == PIECE_BYTES {
+                ticket.turn_for_piece().await?;
+                piece = ticket.timed(ticket.hand_over(piece), Movement::Piece);
+            }
             let hash = hasher.update_large(piece.clone());
             let write = write_piece(&mut writer, piece, &ticket);
-            let (_, next, hashed) = tokio::try_join!(write, pieces.next(), hash)?;
+            let (_, next, hashed) = tokio::try_join!(write, pieces.next_for(&ticket), hash)?;
             (current, hasher) = (next, hashed);
         }
         if pieces.left != 0 && !self.may_be_shorter {
@@ -104,6 +107,7 @@ impl FileWriter for Charging {
         // The plaintext of a shorter piece stays charged until the request ends.
         if bytes.len() >= PIECE_BYTES {
             bytes = self.ticket.hand_over_copy(bytes);
+            bytes = self.ticket.timed(bytes, Movement::Ciphertext);
         }
         self.writer.write(bytes).await
     }
@@ -128,12 +132,22 @@ struct Pieces {
     arrived: Bytes,
     /// Announced bytes that did not arrive yet.
     left: u64,
+    is_large: bool,
     is_ended: bool,
 }
 
 impl Pieces {
     fn new(body: StreamingBlob, length: u64) -> Self {
-        Self { body, arrived: Bytes::new(), left: length, is_ended: false }
+        let is_large = length >= PIECE_BYTES as u64;
+        Self { body, arrived: Bytes::new(), left: length, is_large, is_ended: false }
+    }
+
+    /// As [`next`](Self::next), for a request that may have a turn at storage. A small one needs no timer for that.
+    async fn next_for(&mut self, ticket: &Ticket) -> S3Result<Option<Bytes>> {
+        if self.is_large {
+            return ticket.receive_piece(self.next()).await;
+        }
+        self.next().await
     }
 
     /// The next piece. `None` only after the body's end, which is where its verification ends.

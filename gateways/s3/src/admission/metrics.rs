@@ -8,6 +8,7 @@ use onefold_fair::Usage;
 use onefold_types::{DurationCounts, NodeId};
 use tokio::sync::SetOnce;
 
+use super::windows::Clients;
 use super::{Admission, LatestRequests, PoolKind};
 
 /// The admission of an S3 port. All numbers are 0 until the port serves.
@@ -72,10 +73,7 @@ impl AdmissionMetrics {
     pub fn window_for_coordination(&self) -> Option<usize> {
         let admission = self.0.get()?;
         let now = admission.started.elapsed();
-        let throttle = admission.throttle.lock();
-        let widths =
-            [throttle.for_coordination.width(now), throttle.neighbours.for_coordination.width(now)];
-        widths.into_iter().flatten().min()
+        admission.throttle.lock().windows.width(now, |clients| clients.are_of_etcd)
     }
 
     /// Why an account is held back now, if one is.
@@ -84,17 +82,14 @@ impl AdmissionMetrics {
         let at_work = admission.most_at_work();
         let now = admission.started.elapsed();
         let throttle = admission.throttle.lock();
-        let reached = |width: Option<usize>| width.filter(|width| *width <= at_work);
-        let accounts = reached(throttle.window.width(now));
-        let etcd = reached(throttle.for_coordination.width(now));
-        let remote_accounts = reached(throttle.neighbours.window.width(now));
-        let remote_etcd = reached(throttle.neighbours.for_coordination.width(now));
-        let window = [accounts, etcd, remote_accounts, remote_etcd].into_iter().flatten().min()?;
+        let reached = |counts: fn(Clients) -> bool| {
+            throttle.windows.width(now, counts).filter(|width| *width <= at_work)
+        };
         Some(HeldBack {
-            window,
-            is_for_accounts: accounts.or(remote_accounts).is_some(),
-            is_for_etcd: etcd.or(remote_etcd).is_some(),
-            is_for_other_nodes: remote_accounts.or(remote_etcd).is_some(),
+            window: reached(|_| true)?,
+            is_for_accounts: reached(|clients| !clients.are_of_etcd).is_some(),
+            is_for_etcd: reached(|clients| clients.are_of_etcd).is_some(),
+            is_for_other_nodes: reached(|clients| clients.are_remote).is_some(),
         })
     }
 

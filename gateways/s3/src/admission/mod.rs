@@ -1,8 +1,10 @@
 //! Admission control: what requests may hold of a node, shared by account.
 //!
 //! ```text
-//! Admission    the pools of one listener, and the window on its requests    mod
-//!   neighbours the windows for the clients of other nodes                   neighbours
+//! Admission    the pools of one listener                                    mod
+//!   Windows    how many requests an account may have at work                windows
+//!   neighbours the delays of the clients of other nodes                     neighbours
+//!   transfers  the turns of large transfers at storage                      transfers
 //!   Share      one tenant's access to them                                  share
 //!   Ticket     what one request holds, from its signature to its answer     ticket
 //!     memory   the bytes of its body                                        memory
@@ -19,12 +21,14 @@ mod metrics;
 mod neighbours;
 mod share;
 mod ticket;
+mod transfers;
+mod windows;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
-use onefold_fair::{Bounds, FairPool, Load, Sample, Window};
+use onefold_fair::{Bounds, FairPool, Load, Sample};
 use onefold_types::DurationHistogram;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -38,6 +42,9 @@ use neighbours::Neighbours;
 pub use neighbours::{LatestRequests, NEIGHBOUR_INTERVAL};
 pub(crate) use share::{Pace, Share};
 pub(crate) use ticket::{Connection, Ticket, Work};
+pub(crate) use transfers::Movement;
+use transfers::TransferWindow;
+use windows::{Observed, Windows};
 
 /// What a download that reads ahead or a copy is charged, whatever its length. An upload reserves as much when its
 /// account is short of memory.
@@ -52,10 +59,6 @@ const BLOCK_READS_MAX: usize = 32;
 /// The narrowest window is two requests a processor, within these bounds.
 const WINDOW_MIN: usize = 4;
 const NARROWEST_WINDOW_MAX: usize = 32;
-
-/// A write at the etcd port is delayed beyond so many percent of what is usual. More than an account's requests may
-/// take, since such writes come all day, and each account pays for them.
-const COORDINATION_DELAYED_PERCENT: u32 = 200;
 
 /// Whose share a request counts for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -90,6 +93,8 @@ enum PoolKind {
     Memory,
     /// Bytes, for all that a request will ever need. Whoever holds some waits for no more.
     Reserve,
+    /// Turns of large transfers at storage. Only their window makes them scarce.
+    Transfers,
     /// Places for requests at work.
     Requests,
     /// Turns for one step of a heavy request.
@@ -100,11 +105,12 @@ enum PoolKind {
 
 impl PoolKind {
     /// In the order of the variants.
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::Connections,
         Self::LargeUploads,
         Self::Memory,
         Self::Reserve,
+        Self::Transfers,
         Self::Requests,
         Self::Processors,
         Self::BlockReads,
@@ -118,6 +124,7 @@ impl PoolKind {
             Self::LargeUploads => (LARGE_UPLOADS_MAX, 3),
             Self::Memory => (limits.body_bytes_max - reserve_bytes, 3),
             Self::Reserve => (reserve_bytes, 3),
+            Self::Transfers => (limits.connections_max, usize::MAX),
             Self::Requests => (limits.requests_max, 7),
             Self::Processors => (limits.processors.max(1), usize::MAX),
             Self::BlockReads => (BLOCK_READS_MAX, 7),
@@ -128,7 +135,7 @@ impl PoolKind {
                 capacity / (held_per_free + 1) / 2
             }
             Self::Reserve => capacity / 2,
-            Self::Requests | Self::Processors | Self::BlockReads => 0,
+            Self::Transfers | Self::Requests | Self::Processors | Self::BlockReads => 0,
         };
         Bounds { capacity, held_per_free, kept, waiters_max: limits.connections_max }
     }
@@ -140,6 +147,7 @@ impl PoolKind {
             Self::LargeUploads => "large_uploads",
             Self::Memory => "memory_bytes",
             Self::Reserve => "reserve_bytes",
+            Self::Transfers => "transfers",
             Self::Requests => "requests",
             Self::Processors => "processors",
             Self::BlockReads => "block_reads",
@@ -151,6 +159,7 @@ impl PoolKind {
         match self {
             Self::Connections => "connections",
             Self::LargeUploads => "large uploads",
+            Self::Transfers => "large transfers",
             Self::Memory | Self::Reserve => "memory for bodies",
             Self::Requests | Self::Processors | Self::BlockReads => "requests at work",
         }
@@ -172,7 +181,8 @@ pub(crate) struct Admission {
     /// One for each of [`PoolKind::ALL`].
     pools: [Pool; PoolKind::ALL.len()],
     throttle: Mutex<Throttle>,
-    /// No window is narrower.
+    transfer_window: Mutex<TransferWindow>,
+    /// No window on requests is narrower.
     narrowest: usize,
     /// Told when a tenant has that many requests at work.
     became_busy: Notify,
@@ -190,9 +200,7 @@ pub(crate) struct Admission {
 /// The windows, and the width that the pools have been told.
 #[derive(Debug)]
 struct Throttle {
-    window: Window<(Tenant, Work)>,
-    /// Its own, so that quick writes at the etcd port do not open the other one against a delayed account.
-    for_coordination: Window<()>,
+    windows: Windows,
     neighbours: Neighbours,
     width: Option<usize>,
 }
@@ -206,13 +214,12 @@ impl Admission {
             refused_at: Mutex::new(None),
         });
         let narrowest = (2 * limits.processors).clamp(WINDOW_MIN, NARROWEST_WINDOW_MAX);
-        let window = Window::new(narrowest, limits.requests_max);
-        let for_coordination =
-            Window::new(narrowest, limits.requests_max).tolerating(COORDINATION_DELAYED_PERCENT);
-        let neighbours = Neighbours::new(narrowest, limits.requests_max);
+        let windows = Windows::new(narrowest, limits.requests_max);
+        let neighbours = Neighbours::default();
         Self {
             pools,
-            throttle: Mutex::new(Throttle { window, for_coordination, neighbours, width: None }),
+            throttle: Mutex::new(Throttle { windows, neighbours, width: None }),
+            transfer_window: Mutex::new(TransferWindow::new()),
             narrowest,
             became_busy: Notify::new(),
             started: Instant::now(),
@@ -235,10 +242,10 @@ impl Admission {
     /// Tells the window how long a small request of an account was at work.
     fn observe(&self, tenant: Tenant, work: Work, duration: Duration, load: Load) {
         let now = self.started.elapsed();
-        let kind = (tenant, work);
+        let kind = (tenant.clone(), work);
         let mut throttle = self.throttle.lock();
-        throttle.neighbours.latest.record(now, kind.clone(), Sample { duration, own: load.own });
-        throttle.window.observe(now, kind, duration, load);
+        throttle.neighbours.latest.record(now, kind, Sample { duration, own: load.own });
+        throttle.windows.observe(now, None, Observed::Account(tenant, work), duration, load);
         drop(throttle);
         self.apply_window();
     }
@@ -250,7 +257,7 @@ impl Admission {
         let now = self.started.elapsed();
         let mut throttle = self.throttle.lock();
         throttle.neighbours.latest_coordination.record(now, (), Sample { duration, own: load.own });
-        throttle.for_coordination.observe(now, (), duration, load);
+        throttle.windows.observe(now, None, Observed::EtcdWrite, duration, load);
         drop(throttle);
         self.apply_window();
     }
@@ -260,13 +267,7 @@ impl Admission {
     fn apply_window(&self) -> Option<usize> {
         let now = self.started.elapsed();
         let mut throttle = self.throttle.lock();
-        let widths = [
-            throttle.window.width(now),
-            throttle.for_coordination.width(now),
-            throttle.neighbours.window.width(now),
-            throttle.neighbours.for_coordination.width(now),
-        ];
-        let width = widths.into_iter().flatten().min();
+        let width = throttle.windows.width(now, |_| true);
         if throttle.width != width {
             throttle.width = width;
             self.pool(PoolKind::Requests).shares.set_ceiling(width);

@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
-use onefold_fair::{LatestSamples, Load, Sample, Window};
+use onefold_fair::{LatestSamples, Load, Sample};
 use onefold_types::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::{Admission, COORDINATION_DELAYED_PERCENT, PoolKind, Tenant, Work};
+use super::{Admission, Observed, PoolKind, Tenant, Work};
 use crate::acl::Account;
 
 /// The pause between a busy node's rounds of questions. No older request is told, so none counts twice.
@@ -41,31 +41,12 @@ struct AccountRequest {
     own: usize,
 }
 
-/// A kind of request at another node.
-type RemoteKind = (NodeId, Tenant, Work);
-
-/// What a node keeps for its neighbours, and of them.
-#[derive(Debug)]
+/// What a node keeps for its neighbours.
+#[derive(Debug, Default)]
 pub(super) struct Neighbours {
     pub(super) latest: LatestSamples<(Tenant, Work)>,
     pub(super) latest_coordination: LatestSamples<()>,
-    /// Apart from those for this node's clients, whose requests move theirs far more often.
-    pub(super) window: Window<RemoteKind>,
-    pub(super) for_coordination: Window<NodeId>,
     rounds: usize,
-}
-
-impl Neighbours {
-    pub(super) fn new(width_min: usize, width_max: usize) -> Self {
-        let for_coordination = Window::new(width_min, width_max);
-        Self {
-            latest: LatestSamples::default(),
-            latest_coordination: LatestSamples::default(),
-            window: Window::new(width_min, width_max),
-            for_coordination: for_coordination.tolerating(COORDINATION_DELAYED_PERCENT),
-            rounds: 0,
-        }
-    }
 }
 
 impl Admission {
@@ -111,13 +92,13 @@ impl Admission {
 
         let now = self.started.elapsed();
         let mut throttle = self.throttle.lock();
-        let neighbours = &mut throttle.neighbours;
-        neighbours.rounds = neighbours.rounds.wrapping_add(1);
-        if let Some((node, duration)) = in_turn(etcd_writes, neighbours.rounds) {
-            neighbours.for_coordination.observe(now, node, duration, beside_etcd);
+        let round = throttle.neighbours.rounds.wrapping_add(1);
+        throttle.neighbours.rounds = round;
+        if let Some((node, duration)) = in_turn(etcd_writes, round) {
+            throttle.windows.observe(now, Some(node), Observed::EtcdWrite, duration, beside_etcd);
         }
-        if let Some((kind, duration, load)) = in_turn(quieter, neighbours.rounds) {
-            neighbours.window.observe(now, kind, duration, load);
+        if let Some((node, request, duration, load)) = in_turn(quieter, round) {
+            throttle.windows.observe(now, Some(node), request, duration, load);
         }
         drop(throttle);
         self.apply_window();
@@ -129,7 +110,7 @@ impl Admission {
         &self,
         node: NodeId,
         request: &AccountRequest,
-    ) -> Option<(RemoteKind, Duration, Load)> {
+    ) -> Option<(NodeId, Observed, Duration, Load)> {
         let tenant = Tenant::Account(Account::named(&request.account).ok()?);
         let here = self.pool(PoolKind::Requests).shares.load(&tenant);
         let load = here.peak(Load { own: request.own.max(1), busiest_other: 0 });
@@ -137,7 +118,7 @@ impl Admission {
             return None;
         }
         let work = if request.is_write { Work::Write } else { Work::Read };
-        Some(((node, tenant, work), request.duration, load))
+        Some((node, Observed::Account(tenant, work), request.duration, load))
     }
 }
 

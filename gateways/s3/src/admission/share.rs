@@ -72,14 +72,18 @@ impl Share {
     /// # Errors
     /// `SlowDown` after `wait`.
     pub(super) async fn take_one(&self, kind: PoolKind, wait: Duration) -> S3Result<Permit> {
+        let permit = self.wait_for_one(kind, wait).await;
+        permit.ok_or_else(|| self.refuse(kind))
+    }
+
+    pub(super) async fn wait_for_one(&self, kind: PoolKind, wait: Duration) -> Option<Permit> {
         if let Some(permit) = self.try_take(kind, 1) {
-            return Ok(permit);
+            return Some(permit);
         }
         let began = Instant::now();
         let taken = timeout(wait, self.shares(kind).take(&self.tenant, 1)).await;
         self.admission.pool(kind).waits.add(began.elapsed());
-        let permit = taken.ok().and_then(Result::ok);
-        permit.ok_or_else(|| self.refuse(kind))
+        taken.ok().and_then(Result::ok)
     }
 
     /// Waits for the bytes that are missing, or for the request's whole claim from the reserve.

@@ -11,7 +11,8 @@ use tokio::task::yield_now;
 
 use super::heavy::Forecast;
 use super::{
-    Admission, AdmissionMetrics, Connection, HeldBack, Pace, PoolKind, TRANSFER_BYTES, Ticket, Work,
+    Admission, AdmissionMetrics, Connection, HeldBack, Movement, Pace, PoolKind, TRANSFER_BYTES,
+    Ticket, Work,
 };
 use crate::acl::Account;
 use crate::config::Config;
@@ -295,4 +296,53 @@ fn a_connection_with_short_listings_stays_on_the_runtime_until_one_is_long() {
     forecast.note(Duration::from_millis(3));
     forecast.note(Duration::ZERO);
     assert!(forecast.is_long(), "the last page of a long listing is short");
+}
+
+/// Uploads that each have a turn at storage.
+async fn moving(admission: &Arc<Admission>, account: &str, count: usize) -> Vec<Ticket> {
+    let mut tickets = Vec::new();
+    for _ in 0..count {
+        let ticket = entered(admission, account, 0).await;
+        ticket.turn_for_piece().await.unwrap();
+        tickets.push(ticket);
+    }
+    tickets
+}
+
+fn store_piece(ticket: &Ticket) {
+    drop(ticket.timed(Bytes::from_static(b"piece"), Movement::Piece));
+}
+
+#[tokio::test]
+async fn the_transfers_of_a_busy_account_take_turns_beside_one_of_another() {
+    let admission = admission_for(&patient());
+    let mut many = moving(&admission, "otto", 8).await;
+    let one = moving(&admission, "anna", 1).await;
+    store_piece(&many[0]);
+    assert!(!many[0].share().unwrap().are_transfers_contended(), "the busier one has no say");
+
+    let _under_way = one[0].timed(Bytes::from_static(b"piece"), Movement::Piece);
+    let next = entered(&admission, "otto", 0).await;
+    let mut turn = pin!(next.turn_for_piece());
+    many.truncate(1);
+    assert!(poll!(turn.as_mut()).is_pending());
+    assert_eq!(held(&admission, PoolKind::Requests), 0, "it waits without a place");
+    many.clear();
+    assert!(poll!(turn).is_ready());
+}
+
+#[tokio::test]
+async fn a_slow_client_loses_its_turn_and_holds_nobody_back() {
+    let admission = admission_for(&patient());
+    let many = moving(&admission, "otto", 8).await;
+    let slow = moving(&admission, "anna", 1).await;
+    let until_turn_is_lost = async {
+        while held(&admission, PoolKind::Transfers) > 8 {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(LONG, slow[0].receive_piece(until_turn_is_lost)).await.unwrap();
+    slow[0].turn_for_piece().await.unwrap();
+    store_piece(&slow[0]);
+    assert!(!many[0].share().unwrap().are_transfers_contended());
 }

@@ -1,5 +1,6 @@
 //! What one request holds, from its signature to its answer.
 
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -10,16 +11,24 @@ use hyper::http::Extensions;
 use onefold_fair::Load;
 use parking_lot::Mutex;
 use s3s::{S3Result, s3_error};
+use tokio::time::timeout;
 
 use super::heavy::Forecast;
 use super::memory::{BodyMemory, guarded};
 use super::share::Share;
-use super::{Admission, Permit, PoolKind, TRANSFER_BYTES, Tenant};
+use super::{Admission, Movement, Permit, PoolKind, TRANSFER_BYTES, Tenant};
 use crate::acl::Account;
 use crate::meters::Meter;
 
 /// A request with longer bodies says nothing about delays, and a longer document is charged until it is sent.
 const SMALL_BYTES_MAX: u64 = 64 << 10;
+
+/// The pieces of an upload or a copy in one turn at storage. The last few are still under way when it ends, so a
+/// shorter turn would bound little.
+const TURN_PIECES: usize = 32;
+
+/// A client that takes longer for a piece loses its turn, and holds nobody back.
+const CLIENT_WAIT_MAX: Duration = Duration::from_millis(250);
 
 /// What an operation costs, as far as admission cares.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -109,6 +118,9 @@ struct Inner {
 struct State {
     place: Option<Place>,
     _large_upload: Option<Permit>,
+    /// Its turn at storage, and the pieces that are left of that.
+    turn: Option<(Permit, usize)>,
+    is_client_slow: bool,
     work: Work,
     /// Whether its steps take turns at the processors.
     is_aside: bool,
@@ -197,6 +209,48 @@ impl Ticket {
         }
         let share = self.share()?;
         self.occupy(share, share.admission.later_wait).await
+    }
+
+    /// Waits until the request has a turn at storage for one more piece.
+    ///
+    /// # Errors
+    /// `InternalError` before it was let in.
+    pub(crate) async fn turn_for_piece(&self) -> S3Result<()> {
+        if let Some((_, left @ 1..)) = &mut self.0.state.lock().turn {
+            *left -= 1;
+            return Ok(());
+        }
+        self.0.state.lock().turn = None;
+        self.pause();
+        let share = self.share()?;
+        let permit = share.transfer_turn().await;
+        // Long turns from before the window has closed would keep it from having an effect.
+        let left = share.admission.apply_transfer_window().map_or(0, |_| TURN_PIECES - 1);
+        self.0.state.lock().turn = permit.map(|permit| (permit, left));
+        Ok(())
+    }
+
+    /// Awaits a piece of a large body, and gives up the turn at storage if that takes long.
+    pub(crate) async fn receive_piece<F: Future>(&self, receiving: F) -> F::Output {
+        let mut receiving = pin!(receiving);
+        let in_time = timeout(CLIENT_WAIT_MAX, receiving.as_mut()).await;
+        self.0.state.lock().is_client_slow = in_time.is_err();
+        if let Ok(piece) = in_time {
+            return piece;
+        }
+        self.0.state.lock().turn = None;
+        receiving.await
+    }
+
+    /// The same piece, whose time in storage moves the window on transfers.
+    pub(crate) fn timed(&self, piece: Bytes, movement: Movement) -> Bytes {
+        if self.0.state.lock().is_client_slow {
+            return piece;
+        }
+        let Some(timer) = self.0.share.get().and_then(|share| share.time(movement)) else {
+            return piece;
+        };
+        guarded(piece, timer)
     }
 
     /// A place for moving one piece, which leaves the request without one. So a long transfer takes turns with

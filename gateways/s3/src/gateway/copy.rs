@@ -178,6 +178,7 @@ async fn checksum_of(
     let _memory = ticket.transfer(size).await?;
     let (mut pieces, mut hasher) = (source.read(0..size), Hasher::new(algorithm));
     while let Some(piece) = pieces.next().await {
+        ticket.turn_for_piece().await?;
         let _place = ticket.place_for_piece().await?;
         hasher = hasher.update_large(piece.map_err(|error| from_files(&error))?).await?;
     }
@@ -279,6 +280,7 @@ async fn copy_bytes(
     let failed = |error| from_files(&error);
     let (mut pieces, mut hasher) = (reader.read(bytes), algorithm.map(Hasher::new));
     while let Some(piece) = pieces.next().await.transpose().map_err(failed)? {
+        ticket.turn_for_piece().await?;
         let _place = ticket.place_for_piece().await?;
         if let Some(running) = hasher {
             hasher = Some(running.update_large(piece.clone()).await?);

@@ -3,6 +3,7 @@
 //! Reading ahead takes megabytes, and only a fast client gains by it. Any other download holds one block, and reads
 //! the next when the socket has taken that. So the number of connections bounds their memory.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use onefold_files::{ByteStream, FileReader, FilesError};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::admission::{Pace, Permit, Share, guarded};
+use crate::admission::{Movement, Pace, Permit, Share, TRANSFER_BYTES, guarded};
 
 /// What a download holds without read-ahead.
 const BLOCK_BYTES: u64 = 64 << 10;
@@ -21,6 +22,12 @@ const BLOCK_BYTES: u64 = 64 << 10;
 /// A client is fast when it takes so many bytes, more than sockets buffer, and lets us wait no longer for that.
 const SAMPLE_BYTES: u64 = 1 << 20;
 const SAMPLE_WAIT_MAX: Duration = Duration::from_millis(500);
+
+/// A shorter download takes no turns at storage.
+const LARGE_BYTES_MIN: u64 = 1 << 20;
+
+/// A download that has met contention reads so many stretches in turns. Each change to that wastes what was read ahead.
+const CONTENDED_STRETCHES: u32 = 16;
 
 /// The bytes of a range. Drop each piece before waiting for the next.
 pub(super) fn read(reader: &FileReader, range: Range<u64>, share: Share) -> ByteStream {
@@ -47,7 +54,7 @@ struct Paced {
     reader: FileReader,
     share: Share,
     left: Range<u64>,
-    ahead: Option<(ByteStream, Arc<Permit>)>,
+    ahead: Option<ReadAhead>,
     /// Closed when the last block is dropped.
     block_sent: Option<oneshot::Receiver<()>>,
     handed_out: Instant,
@@ -71,11 +78,7 @@ impl Paced {
         }
         self.adapt();
         let piece = match &mut self.ahead {
-            // The last piece outlives this stream, and still counts.
-            Some((pieces, memory)) => {
-                let piece = pieces.try_next().await?.unwrap_or_default();
-                guarded(piece, Arc::clone(memory))
-            }
+            Some(ahead) => ahead.next(&self.reader, &self.share, self.left.clone()).await?,
             None => self.read_block().await?,
         };
         self.left.start += piece.len() as u64;
@@ -98,7 +101,7 @@ impl Paced {
         if self.ahead.is_none()
             && let Some(memory) = self.share.read_ahead(self.left.end - self.left.start, pace)
         {
-            self.ahead = Some((self.reader.read(self.left.clone()), Arc::new(memory)));
+            self.ahead = Some(ReadAhead::new(memory, &self.left));
         }
     }
 
@@ -112,5 +115,69 @@ impl Paced {
         self.block_sent = Some(sent);
         // A copy, since a piece may be a slice of a larger buffer.
         Ok(guarded(pieces.concat().into(), sending))
+    }
+}
+
+/// The pieces for a fast client.
+///
+/// A stream keeps reads under way between two turns at storage. So under contention each turn reads one stretch to
+/// its end instead.
+struct ReadAhead {
+    memory: Arc<Permit>,
+    is_large: bool,
+    stream: Option<ByteStream>,
+    /// What the client has not taken of the last stretch.
+    stretch: VecDeque<Bytes>,
+    stretches_left: u32,
+}
+
+impl ReadAhead {
+    fn new(memory: Permit, range: &Range<u64>) -> Self {
+        Self {
+            memory: Arc::new(memory),
+            is_large: range.end - range.start >= LARGE_BYTES_MIN,
+            stream: None,
+            stretch: VecDeque::new(),
+            stretches_left: 0,
+        }
+    }
+
+    /// The first piece of what is `left`.
+    async fn next(
+        &mut self,
+        reader: &FileReader,
+        share: &Share,
+        left: Range<u64>,
+    ) -> Result<Bytes, FilesError> {
+        if self.stretch.is_empty() {
+            self.read(reader, share, left).await?;
+        }
+        let piece = self.stretch.pop_front().unwrap_or_default();
+        // The last piece outlives this, and still counts.
+        Ok(guarded(piece, Arc::clone(&self.memory)))
+    }
+
+    async fn read(
+        &mut self,
+        reader: &FileReader,
+        share: &Share,
+        left: Range<u64>,
+    ) -> Result<(), FilesError> {
+        let turn = if self.is_large { share.transfer_turn().await } else { None };
+        if self.is_large && share.are_transfers_contended() {
+            self.stretches_left = CONTENDED_STRETCHES;
+        }
+        if self.stretches_left == 0 {
+            let stream = self.stream.get_or_insert_with(|| reader.read(left));
+            self.stretch.extend(stream.try_next().await?);
+            return Ok(());
+        }
+        self.stretches_left -= 1;
+        self.stream = None;
+        let length_max = if turn.is_some() { TRANSFER_BYTES } else { LARGE_BYTES_MIN };
+        let length = length_max.min(left.end - left.start);
+        let _timer = share.time(Movement::Read { mebibytes: length >> 20 });
+        self.stretch = reader.read(left.start..left.start + length).try_collect().await?;
+        Ok(())
     }
 }
