@@ -25,6 +25,9 @@ use crate::sessions::Once;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
+/// Longer than most changes of a leader take.
+const HEDGE_DELAY: Duration = Duration::from_secs(3);
+
 /// How often an edit is sent whose bytes a chunk has lost. The node stores those that come with it anew.
 const SENDS_MAX: usize = 3;
 
@@ -149,7 +152,28 @@ impl MountClient {
             }
             Ok((reply.response.map_err(MountError::Files)?, reply.body))
         };
-        persist(self.timeout, attempt).await
+        persist(self.timeout, || self.hedged(class, attempt)).await
+    }
+
+    /// Makes a second attempt at the next node beside one that takes long. A node that is cut off from the others
+    /// says so only after a time in which the mount's lease runs out.
+    async fn hedged<F: Future>(&self, class: Class, attempt: impl Fn() -> F) -> F::Output {
+        let nodes = self.files.failover.nodes();
+        // Many bytes take long on a slow link, and longer if they are sent twice.
+        if nodes.addresses().len() < 2 || matches!(class, Class::Bulk) {
+            return attempt().await;
+        }
+        let asked = &nodes.addresses()[nodes.preferred()];
+        let second = async {
+            sleep(HEDGE_DELAY).await;
+            self.files.failover.demote(asked);
+            Box::pin(attempt()).await
+        };
+        tokio::select! {
+            biased;
+            answer = attempt() => answer,
+            answer = second => answer,
+        }
     }
 
     fn stored(&self, content: Content, vouchers: &[u8], attributes: Attributes) -> StoredBytes {
