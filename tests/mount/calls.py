@@ -9,6 +9,7 @@ import hashlib
 import mmap
 import os
 import random
+import re
 import stat
 import struct
 import sys
@@ -21,6 +22,8 @@ NOISE = random.Random(0).randbytes(2 * max(SIZES))
 # Only times before this one were set by the test, and so are the same in both folders.
 SET_TIME_MAX_NS = 10**18
 PUNCH_HOLE = 3
+# An older Linux gives no shared mapping to a descriptor of a mount that appends.
+MAPS_APPENDERS = tuple(map(int, re.findall(r"\d+", os.uname().release))) >= (6, 6)
 LIBC = ctypes.CDLL(None, use_errno=True)
 
 
@@ -125,7 +128,8 @@ class Player:
 
         def mapped():
             length = os.fstat(file).st_size
-            if length > at and size:
+            appends = fcntl.fcntl(file, fcntl.F_GETFL) & os.O_APPEND
+            if length > at and size and (MAPS_APPENDERS or not appends):
                 with mmap.mmap(file, length) as pages:
                     pages[at : at + size] = data[: length - at]
                     pages.flush()

@@ -126,6 +126,8 @@ class Faults(Rig):
             time.sleep(2)
             for caller in callers:
                 caller.kill()
+            # Only now, since the kernel may have queued one behind another's lock of the directory.
+            for caller in callers:
                 self.assertEqual(caller.wait(PATIENCE_S), -signal.SIGKILL)
         until(lambda: outcome((boxed / "again").write_text, "text") == 4)
 
