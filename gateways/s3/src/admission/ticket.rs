@@ -27,8 +27,10 @@ const SMALL_BYTES_MAX: u64 = 64 << 10;
 /// shorter turn would bound little.
 const TURN_PIECES: usize = 32;
 
-/// A client that takes longer for a piece loses its turn, and holds nobody back.
-const CLIENT_WAIT_MAX: Duration = Duration::from_millis(250);
+/// A client that takes longer for a piece loses its turn, and holds nobody back. The time is counted in steps, each
+/// of which ends late on a saturated node, so that the client is not blamed for that.
+const CLIENT_WAIT_STEP: Duration = Duration::from_millis(10);
+const CLIENT_WAIT_STEPS: usize = 25;
 
 /// What an operation costs, as far as admission cares.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -233,11 +235,13 @@ impl Ticket {
     /// Awaits a piece of a large body, and gives up the turn at storage if that takes long.
     pub(crate) async fn receive_piece<F: Future>(&self, receiving: F) -> F::Output {
         let mut receiving = pin!(receiving);
-        let in_time = timeout(CLIENT_WAIT_MAX, receiving.as_mut()).await;
-        self.0.state.lock().is_client_slow = in_time.is_err();
-        if let Ok(piece) = in_time {
-            return piece;
+        for _ in 0..CLIENT_WAIT_STEPS {
+            if let Ok(piece) = timeout(CLIENT_WAIT_STEP, receiving.as_mut()).await {
+                self.0.state.lock().is_client_slow = false;
+                return piece;
+            }
         }
+        self.0.state.lock().is_client_slow = true;
         self.0.state.lock().turn = None;
         receiving.await
     }

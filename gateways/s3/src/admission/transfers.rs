@@ -21,8 +21,10 @@ const TURN_WAIT_MAX: Duration = Duration::from_secs(10);
 const MOVEMENT_TIME_MAX: Duration = Duration::from_secs(10);
 const HOLD_TIME: Duration = Duration::from_secs(1);
 
-/// The width and the usual times are found anew after the window has not held for this long.
-const MEMORY_TIME: Duration = Duration::from_secs(60);
+/// The window begins anew after this time and so many steps. Usual times are learned only at its narrowest, and one
+/// that was too long would keep it from there.
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+const PROBE_STEPS: usize = 16;
 
 /// The window's own clock stands still: a piece can take longer than that would wait for it.
 const NO_TIME: Duration = Duration::ZERO;
@@ -34,6 +36,8 @@ pub(crate) enum Movement {
     Piece,
     /// The same for its ciphertext.
     Ciphertext,
+    /// Of a download that does not read ahead.
+    Block,
     Read {
         mebibytes: u64,
     },
@@ -43,6 +47,9 @@ pub(crate) enum Movement {
 #[derive(Debug)]
 pub(super) struct TransferWindow {
     window: Window<(Tenant, Movement)>,
+    probed_at: Instant,
+    /// Since then.
+    steps: usize,
     /// Movements that are being timed.
     timed: usize,
     holds_until: Instant,
@@ -59,6 +66,8 @@ impl TransferWindow {
         let now = Instant::now();
         Self {
             window: narrowest(),
+            probed_at: now,
+            steps: 0,
             timed: 0,
             holds_until: now,
             width_min: 1,
@@ -68,7 +77,9 @@ impl TransferWindow {
     }
 
     fn begin(&mut self, now: Instant, load: Load) {
-        if now > self.holds_until + MEMORY_TIME {
+        if self.steps >= PROBE_STEPS && now > self.probed_at + PROBE_INTERVAL {
+            self.probed_at = now;
+            self.steps = 0;
             self.window = narrowest();
         }
         self.timed += 1;
@@ -85,6 +96,7 @@ impl TransferWindow {
             return;
         }
         self.stepped_at = now;
+        self.steps += 1;
         // A window leaves others twice a tenant's own, and equal shares call for as many.
         let own = if timer.load.own > 1 { timer.load.own.div_ceil(2) } else { 0 };
         let kind = (timer.share.tenant.clone(), timer.movement);

@@ -37,6 +37,9 @@ pub(super) fn read(reader: &FileReader, range: Range<u64>, share: Share) -> Byte
     let mut paced = Paced {
         reader: reader.clone(),
         share,
+        is_large: range.end - range.start >= LARGE_BYTES_MIN,
+        began: Instant::now(),
+        client_time: Duration::ZERO,
         left: range,
         ahead: None,
         block_sent: None,
@@ -53,6 +56,10 @@ pub(super) fn read(reader: &FileReader, range: Range<u64>, share: Share) -> Byte
 struct Paced {
     reader: FileReader,
     share: Share,
+    is_large: bool,
+    began: Instant,
+    /// How long it has waited for its client since.
+    client_time: Duration,
     left: Range<u64>,
     ahead: Option<ReadAhead>,
     /// Closed when the last block is dropped.
@@ -88,7 +95,9 @@ impl Paced {
     }
 
     fn adapt(&mut self) {
-        self.sample.waited += self.handed_out.elapsed();
+        let waited = self.handed_out.elapsed();
+        self.client_time += waited;
+        self.sample.waited += waited;
         if self.sample.waited > SAMPLE_WAIT_MAX {
             (self.ahead, self.sample) = (None, Sample::default());
         } else if self.sample.bytes >= SAMPLE_BYTES {
@@ -101,11 +110,15 @@ impl Paced {
         if self.ahead.is_none()
             && let Some(memory) = self.share.read_ahead(self.left.end - self.left.start, pace)
         {
-            self.ahead = Some(ReadAhead::new(memory, &self.left));
+            self.ahead = Some(ReadAhead::new(memory, self.is_large));
         }
     }
 
     async fn read_block(&mut self) -> Result<Bytes, FilesError> {
+        // On a saturated node fast clients look slow too, and must neither escape the turns nor lose their say.
+        let _at_storage = if self.is_large { self.share.transfer_turn().await } else { None };
+        let has_say = self.is_large && self.client_time < self.began.elapsed() * 3 / 4;
+        let _timer = if has_say { self.share.time(Movement::Block) } else { None };
         let turn = self.share.block_read().await;
         let reason = "too many downloads wait for a block";
         let _turn = turn.map_err(|_| FilesError::Overloaded { reason: reason.to_owned() })?;
@@ -132,10 +145,10 @@ struct ReadAhead {
 }
 
 impl ReadAhead {
-    fn new(memory: Permit, range: &Range<u64>) -> Self {
+    fn new(memory: Permit, is_large: bool) -> Self {
         Self {
             memory: Arc::new(memory),
-            is_large: range.end - range.start >= LARGE_BYTES_MIN,
+            is_large,
             stream: None,
             stretch: VecDeque::new(),
             stretches_left: 0,
