@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::local_cluster::{LocalCluster, onefold};
 use crate::namespace_groups::with_groups;
+use crate::standby::record_level;
 
 const OBJECT_BYTES: usize = 600;
 
@@ -119,7 +120,7 @@ fn limits_hold_over_nodes_groups_and_a_restart() {
     assert_eq!([&used["limits"]["bytes"], &used["limits"]["objects"]], [700, 50]);
     let copy = refusal(&cluster, &["fs", "cp", "/one/kept", "/one/copy"]);
     assert!(copy.contains("1200 bytes of 700") && copy.contains("anna"), "{copy}");
-    cluster.wait_for("the other group to refuse", |_| anna.is_full(2));
+    assert!(anna.is_full(2), "the other group has no room either");
     cluster.wait_for("the doctor's note", |cluster| {
         let said = cluster.run(&["doctor"]).stdout;
         String::from_utf8_lossy(&said).contains("the account anna has used 85 % of its quota")
@@ -145,4 +146,26 @@ fn limits_hold_over_nodes_groups_and_a_restart() {
     cluster.wait_for("room in the other group", |_| {
         anna.put(2, "/two/new", OBJECT_BYTES).starts_with("HTTP/1.1 200")
     });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn below_level_4_limits_and_usage_name_the_upgrade() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let mut cluster = LocalCluster::start(folder.path(), 1);
+    create_anna(&cluster);
+    assert_eq!(usage(&cluster)["bytes"], 0);
+    record_level(&cluster, "3").await;
+    cluster.act("stop", 1);
+    cluster.act("start", 1);
+    cluster.wait_for("level 3", |cluster| {
+        let said = cluster.run(&["upgrade", "status"]).stdout;
+        String::from_utf8_lossy(&said).contains("uses level 3")
+    });
+    for command in [&["limit", "anna", "--bytes", "1K"][..], &["usage"]] {
+        let said = refusal(&cluster, &[&["s3", "account"], command].concat());
+        assert!(said.contains("upgrade finish"), "{said}");
+    }
+    cluster.must(&["upgrade", "finish"]);
+    limit(&cluster, &["--bytes", "1K"]);
+    assert_eq!(usage(&cluster)["limits"]["bytes"], 1024);
 }

@@ -263,7 +263,7 @@ fn encrypted_sites_keep_their_own_administrators_and_share_the_other_users() {
 }
 
 /// Images go by this record. The nodes themselves keep the level that they have seen, until they restart.
-async fn record_level(cluster: &LocalCluster, level: &'static str) {
+pub(crate) async fn record_level(cluster: &LocalCluster, level: &'static str) {
     let request = PutRequest::new("cluster/level", level);
     reach(cluster).system().put(request).await.expect("the system keyspace answers");
 }

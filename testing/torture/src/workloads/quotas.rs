@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::try_join_all;
 use onefold_admin::{AccountLimit, AccountLimitChanges, NewAccountKey};
 use onefold_checker::Guarantee;
 use onefold_checker::history::Nanos;
@@ -217,11 +218,8 @@ async fn empty(cluster: &Cluster) -> anyhow::Result<()> {
 }
 
 async fn list(node: &Node) -> anyhow::Result<BTreeSet<String>> {
-    let mut keys = BTreeSet::new();
-    for bucket in BUCKETS {
-        keys.extend(client(node, bucket).list("put/").await?);
-    }
-    Ok(keys)
+    let listings = BUCKETS.map(|bucket| async move { client(node, bucket).list("put/").await });
+    Ok(try_join_all(listings).await?.into_iter().flatten().collect())
 }
 
 fn content(length: u64) -> Bytes {
