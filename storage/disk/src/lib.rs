@@ -11,7 +11,7 @@
 //! | bypass the page cache | [`reopen_direct`] and a [`DirectBuffer`], then [`sync_data`] |
 //! | create, move and remove names | [`create_folders`], [`rename`], [`remove_file`] |
 //! | rely on what an earlier process left | [`sync_folder`] first: it may have died before its own |
-//! | write megabytes without delaying the log | [`Device::write_bulk`] |
+//! | write megabytes without delaying the log | [`Device::write_bulk`], or a [`ScratchPacer`] |
 //! | write although the disk is full | [`Reserve::make_room`] first |
 //!
 //! A sync that failed is never retried: the kernel may have dropped what it could not write.
@@ -27,6 +27,7 @@ mod huge_page;
 mod observer;
 mod reserve;
 mod room;
+mod scratch;
 mod staged;
 
 use std::fs::File;
@@ -44,6 +45,7 @@ pub use huge_page::HUGE_PAGE_BYTES;
 pub use observer::{Observation, Observer, observe};
 pub use reserve::Reserve;
 pub use room::Room;
+pub use scratch::ScratchPacer;
 pub use staged::{Staged, replace};
 
 /// Makes the bytes and the length of the file at `path` durable (`fdatasync`), but not its name.

@@ -4,6 +4,7 @@ use std::io::{Read, Write};
 use std::path::Path;
 
 use onefold_cipher::Vault;
+use onefold_disk::ScratchPacer;
 
 use super::{OutputFile, Pieces, Stop, TaskError};
 
@@ -19,9 +20,11 @@ pub(crate) fn download(
 ) -> Result<(), TaskError> {
     let disk = |source| TaskError::disk("write", target, source);
     let mut file = vault.create_file(target).map_err(disk)?;
+    let pacer = ScratchPacer::new(target);
     while let Some(piece) = pieces.next()? {
         stop.proceed()?;
         file.write_all(&piece).map_err(disk)?;
+        pacer.wrote(file.raw(), piece.len() as u64).map_err(disk)?;
     }
     Ok(())
 }

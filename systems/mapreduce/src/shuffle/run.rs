@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use onefold_cipher::{Vault, VaultFile};
+use onefold_disk::ScratchPacer;
 
 use super::format::{
     BLOCK_BYTES, BlockHeader, ENTRY_BYTES, FOOTER_BYTES, HEADER_BYTES, Segment, decode_entry,
@@ -24,6 +25,7 @@ const SKIPPED_BLOCKS: u32 = 31;
 pub(crate) struct RunWriter {
     path: PathBuf,
     file: BufWriter<VaultFile>,
+    pacer: ScratchPacer,
     /// Where the next byte goes.
     offset: u64,
     /// Finished partitions, and the one being written as the last.
@@ -48,6 +50,7 @@ impl RunWriter {
         Ok(Self {
             path: path.to_owned(),
             file,
+            pacer: ScratchPacer::new(path),
             offset,
             segments: vec![Segment { offset, length: 0, records: 0 }],
             partitions,
@@ -148,6 +151,7 @@ impl RunWriter {
         self.file
             .write_all(&header)
             .and_then(|()| self.file.write_all(stored))
+            .and_then(|()| self.pacer.wrote(self.file.get_ref().raw(), stored.len() as u64))
             .map_err(|source| TaskError::disk("write", &self.path, source))?;
         let bytes = (header.len() + stored.len()) as u64;
         self.offset += bytes;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use onefold_cipher::{Vault, VaultFile};
+use onefold_disk::ScratchPacer;
 use onefold_transport::{CallError, Class, Peers, RemoteCode};
 use onefold_worker::try_blocking;
 use tokio::time::{Instant, sleep};
@@ -44,6 +45,7 @@ pub(super) struct Fetch {
 /// One file for all segments that do not fit into memory.
 struct Spool {
     file: Arc<VaultFile>,
+    pacer: Arc<ScratchPacer>,
     end: AtomicU64,
 }
 
@@ -60,11 +62,13 @@ impl Fetch {
         retry_timeout: Duration,
     ) -> Result<Self, TaskError> {
         let path = attempt.scratch.join("fetched");
-        let file = try_blocking(TaskError::unfinished, move || {
+        let spool = try_blocking(TaskError::unfinished, move || {
             let file = Vault::scratch().create_file(&path);
-            file.map_err(|source| TaskError::disk("create", &path, source))
+            let file = file.map_err(|source| TaskError::disk("create", &path, source))?;
+            let pacer = Arc::new(ScratchPacer::new(&path));
+            Ok(Spool { file: Arc::new(file), pacer, end: AtomicU64::new(0) })
         });
-        let spool = Spool { file: Arc::new(file.await?), end: AtomicU64::new(0) };
+        let spool = spool.await?;
         let memory = AtomicUsize::new(attempt.limits.fetch_bytes);
         Ok(Self { attempt, me, folder, peers, retry_timeout, memory, spool })
     }
@@ -230,9 +234,11 @@ impl Fetch {
                 memory.extend_from_slice(&piece);
             } else {
                 let (file, at) = (self.spool.file.clone(), spooled + offset);
+                let pacer = self.spool.pacer.clone();
                 let scratch = self.attempt.scratch.clone();
                 try_blocking(TaskError::unfinished, move || {
                     let written = file.write_all_at(&piece, at);
+                    let written = written.and_then(|()| pacer.wrote(file.raw(), bytes));
                     written.map_err(|error| TaskError::disk("write in", &scratch, error))
                 })
                 .await?;

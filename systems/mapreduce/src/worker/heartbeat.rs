@@ -345,7 +345,7 @@ impl Loop {
         if is_quiet && self.jobs.remove(&job).is_some() {
             self.over.retain(|name, _| name.job != job);
             let folder = self.executor.folder.clone();
-            tokio::task::spawn_blocking(move || folder.remove_job(job));
+            self.executor.peers.bulk_runtime().spawn_blocking(move || folder.remove_job(job));
         }
     }
 

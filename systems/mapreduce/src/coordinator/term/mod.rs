@@ -427,6 +427,7 @@ impl Term {
         let slots = nodes * self.slots as usize;
         let (context, epoch) = (self.context.clone(), self.epoch);
         let prepare = Prepare { context, epoch, job, may_plan: is_ready, others, nodes, slots };
-        self.background.spawn(boxed(prepare.run()));
+        // It lists and samples the input.
+        self.background.spawn_on(boxed(prepare.run()), &self.context.peers.bulk_runtime());
     }
 }
