@@ -31,8 +31,8 @@ pub(crate) fn submit_inline<T>(
     bring: impl FnOnce(&Inbox) -> T,
 ) -> T {
     let is_little = bytes <= INLINE_BYTES_MAX && shared.awaited.get() <= 1;
-    // All groups would wait for a background thread that lost its processor within a round.
-    let may_run = is_little && Priority::current() != Priority::Background;
+    // All groups would wait for a thread of a lower class that lost its processor within a round.
+    let may_run = is_little && Priority::current() == Priority::Coordination;
     let mut held = may_run.then(|| shared.driver.try_lock().ok()).flatten();
     let driver = held.as_deref_mut().and_then(Option::as_mut);
     let Some(driver) = driver.filter(|driver| driver.has_room() && shared.inbox.claim_round())
