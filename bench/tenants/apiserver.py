@@ -161,7 +161,7 @@ def measure(cluster: Cluster, given: argparse.Namespace) -> None:
         phases = [LEAD_SECONDS + given.seconds + 1]
         # The loads are spread over the nodes that the API server asks.
         ends = [
-            stack.enter_context(greedy.running_load(load, cluster, node, phases))
+            stack.enter_context(greedy.running_load(load, cluster, node, phases, yields=True))
             for load, node in zip(given.loads, itertools.cycle(asked))
         ]
         busy = renew(api, roles, next_lease, given.rate, given.seconds)
@@ -202,6 +202,7 @@ def main() -> None:
     parser.add_argument(
         "--only-without-replica", action="store_true", help="the API server asks no holder"
     )
+    parser.add_argument("--strict", action="store_true", help="nodes with --strict-priorities")
     parser.add_argument("--data-dir", default=tempfile.gettempdir())
     parser.add_argument("--base-port", type=int, default=29000)
     given = parser.parse_args()
@@ -220,7 +221,11 @@ def main() -> None:
     copy_rate = round(lost_bytes / (NODES - 1) / (1.25 * given.seconds))
     copy_rate = max(copy_rate, COPY_BYTES_PER_SECOND_MIN)
     setup = Setup(given.program, given.data_dir, given.base_port, yields_to_clients=False)
-    with running(setup, NODES, ONEFOLD_COPY_BYTES_PER_SECOND=str(copy_rate)) as cluster:
+    settings = {
+        "ONEFOLD_COPY_BYTES_PER_SECOND": str(copy_rate),
+        "ONEFOLD_STRICT_PRIORITIES": str(given.strict).lower(),
+    }
+    with running(setup, NODES, **settings) as cluster:
         measure(cluster, given)
 
 

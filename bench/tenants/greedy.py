@@ -216,13 +216,18 @@ def run_phases(
 
 @contextmanager
 def running_load(
-    load: Load, cluster: Cluster, node: Node, phases: list[float]
+    load: Load, cluster: Cluster, node: Node, phases: list[float], *, yields: bool = False
 ) -> Iterator[Callable[[], Phase]]:
-    """Starts phases of so many seconds, which follow each other at once. The function waits for the next end."""
+    """Starts phases of so many seconds, which follow each other at once. The function waits for the next end.
+
+    A load that `yields` takes only idle processors, like a client that has a machine of its own.
+    """
     near, far = multiprocessing.Pipe()
     process = multiprocessing.Process(target=run_phases, args=(load, cluster, node, phases, far))
     process.start()
     far.close()
+    if yields and process.pid:
+        os.sched_setscheduler(process.pid, os.SCHED_IDLE, os.sched_param(0))
 
     def next_phase() -> Phase:
         try:

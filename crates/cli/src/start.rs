@@ -203,6 +203,13 @@ pub struct StartArgs {
     #[arg(long, env = "ONEFOLD_LEASE_READS")]
     lease_reads: bool,
 
+    /// Keep the slowest etcd writes quick, at the cost of objects and jobs.
+    ///
+    /// Objects, services, jobs and repair then get only idle processors, and an S3 account has few requests at
+    /// work while keys are written.
+    #[arg(long, env = "ONEFOLD_STRICT_PRIORITIES")]
+    strict_priorities: bool,
+
     /// What this node adds to the ports of keyspaces. Nodes that share a host need different ones.
     #[arg(long, env = "ONEFOLD_KEYSPACE_PORT_OFFSET", default_value_t = 0, value_name = "N")]
     keyspace_port_offset: u16,
@@ -313,6 +320,7 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
             rack: arguments.rack.clone().unwrap_or_default(),
         },
         copy_bytes_per_second: arguments.copy_bytes_per_second,
+        strict_priorities: arguments.strict_priorities,
         replace_dead_after: arguments.replace_dead_after,
         namespace_groups: arguments.namespace_groups,
         namespace_replicas: arguments.namespace_replicas,

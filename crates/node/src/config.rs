@@ -40,6 +40,8 @@ pub struct NodeConfig {
     /// Bytes of files' replicas that it takes from other nodes in a second, when no chunk is in
     /// danger; zero for no bound.
     pub copy_bytes_per_second: u64,
+    /// Whether the lower classes of work get only what coordination leaves idle.
+    pub strict_priorities: bool,
     /// How long removed files can be brought back, while there is room for them.
     pub undelete_grace: Duration,
     /// How long a node is silent before others get its seats; zero for never.

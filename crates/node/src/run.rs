@@ -66,7 +66,7 @@ async fn run_with_http_port(
     notify: Notify<'_>,
 ) -> Result<(), NodeError> {
     let open_files = OpenFiles::claim();
-    let runtimes = Runtimes::start()?;
+    let runtimes = Runtimes::start(config.strict_priorities)?;
     let path = config.data_dir.clone();
     let mut data_dir = blocking(move || DataDir::open(&path)).await?;
     let keys = config.security.at_rest.as_ref();

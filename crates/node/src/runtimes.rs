@@ -11,7 +11,10 @@ pub(crate) struct Runtimes {
 }
 
 impl Runtimes {
-    pub(crate) fn start() -> Result<Self, NodeError> {
+    pub(crate) fn start(strict_priorities: bool) -> Result<Self, NodeError> {
+        if strict_priorities {
+            Priority::make_strict();
+        }
         let start = |priority: Priority, name: &str| {
             let started = PriorityRuntime::start(priority, name);
             started.map_err(|error| NodeError::Ended {

@@ -33,6 +33,7 @@ pub(crate) fn for_bundle(
         ("trusted-proxies", format!("{:?}", config.trusted_proxies)),
         ("http-listen", config.http_listen.clone()),
         ("keyspace-port-offset", config.keyspace_port_offset.to_string()),
+        ("strict-priorities", config.strict_priorities.to_string()),
         ("copy-bytes-per-second", config.copy_bytes_per_second.to_string()),
         (
             "namespace-groups",

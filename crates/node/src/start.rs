@@ -170,6 +170,7 @@ pub(crate) fn s3(process: &Process, parts: &Parts, listener: Listener, tasks: &m
     let data = &process.runtimes.data;
     let config = onefold_s3::Config {
         yielding: Some(Yielding { demand: etcd.demand().clone(), lower: data.handle().clone() }),
+        strict_priorities: process.config.strict_priorities,
         domain: process.config.s3_domain.clone(),
         trusted_proxies: process.config.trusted_proxies.clone(),
         connections_max: process.open_files.s3,

@@ -29,6 +29,8 @@ pub struct Config {
     pub body_bytes_max: usize,
     /// Most heavy requests, such as listings, that compute at once.
     pub processors: usize,
+    /// Whether accounts are held back for all writes at etcd ports, and not only for those that are delayed.
+    pub strict_priorities: bool,
     /// Longest wait of a new request for a place or for memory.
     pub admission_wait: Duration,
     /// Longest wait of a request that has had a place for another one, and of an upload that has stored a piece
@@ -64,6 +66,7 @@ impl Config {
             requests_max: self.requests_max,
             body_bytes_max: self.body_bytes_max,
             processors: self.processors,
+            strict_priorities: self.strict_priorities,
             admission_wait: self.admission_wait,
             continuation_wait: self.continuation_wait,
             meters: Arc::clone(&self.traffic.accounts),
@@ -80,6 +83,7 @@ impl Default for Config {
             requests_max: 512,
             body_bytes_max: 512 << 20,
             processors: std::thread::available_parallelism().map_or(1, NonZero::get),
+            strict_priorities: false,
             admission_wait: Duration::from_secs(2),
             continuation_wait: Duration::from_secs(30),
             header_timeout: Duration::from_secs(30),

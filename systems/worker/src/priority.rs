@@ -4,15 +4,18 @@
 //! So background threads must not start threads that serve others. `docs/decisions/0078-priorities.md` has the reasons.
 
 use std::cell::Cell;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::{io, thread};
 
 use tokio::runtime::{Builder, Handle, Runtime};
+
+static IS_STRICT: AtomicBool = AtomicBool::new(false);
 
 thread_local! {
     static CURRENT: Cell<Priority> = const { Cell::new(Priority::Coordination) };
 }
 
-/// Whose thread runs first when processors are short. Each class keeps a part of them.
+/// Whose thread runs first when processors are short. Each class keeps a part of them, which is tiny if priorities are strict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Priority {
     /// Consensus, the log, the etcd port, and all by which nodes know that others are alive.
@@ -24,6 +27,11 @@ pub enum Priority {
 }
 
 impl Priority {
+    /// Threads of this process that adopt a lower class from now on get only processors that others leave idle.
+    pub fn make_strict() {
+        IS_STRICT.store(true, Ordering::Relaxed);
+    }
+
     /// The lowest that the calling thread has adopted.
     pub fn current() -> Self {
         CURRENT.get()
@@ -33,7 +41,12 @@ impl Priority {
     pub fn adopt(self) {
         CURRENT.set(Self::current().max(self));
         #[cfg(target_os = "linux")]
-        self.raise_nice_value();
+        {
+            self.raise_nice_value();
+            if self != Self::Coordination && IS_STRICT.load(Ordering::Relaxed) {
+                run_when_idle();
+            }
+        }
     }
 
     /// Only Linux has a nice value for each thread; elsewhere this would slow the whole process.
@@ -69,6 +82,19 @@ impl Priority {
         let outcome = thread::scope(|scope| scope.spawn(lowered).join());
         outcome.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
+}
+
+/// Gives the calling thread the policy `SCHED_IDLE`. Whatever its nice value, another thread would else wait for
+/// the end of its time slice.
+#[cfg(target_os = "linux")]
+#[expect(unsafe_code, reason = "rustix lacks this call")]
+fn run_when_idle() {
+    // The kernel's `sched_param` has this one field.
+    let priority: libc::c_int = 0;
+    // SAFETY: the kernel only reads the integer, which outlives the call. If it refuses, the nice value still counts.
+    unsafe {
+        libc::syscall(libc::SYS_sched_setscheduler, 0, libc::SCHED_IDLE, &raw const priority)
+    };
 }
 
 /// A runtime whose threads, the blocking ones included, are all of one class. Dropping it drops its tasks and
@@ -125,6 +151,23 @@ mod tests {
 
         let own = tokio::spawn(async { Priority::current() });
         assert_eq!(own.await.unwrap(), Priority::Coordination);
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn only_the_calling_thread_gets_the_idle_policy() {
+        let policy = || {
+            let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
+            let (_, after_name) = stat.rsplit_once(") ").unwrap();
+            after_name.split(' ').nth(38).unwrap().parse::<i32>().unwrap()
+        };
+        let own = policy();
+        let lowered = thread::spawn(move || {
+            run_when_idle();
+            policy()
+        });
+        assert_eq!(lowered.join().unwrap(), libc::SCHED_IDLE);
+        assert_eq!(policy(), own);
     }
 
     #[cfg(target_os = "linux")]

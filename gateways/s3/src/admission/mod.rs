@@ -77,6 +77,7 @@ pub(crate) struct Limits {
     pub(crate) requests_max: usize,
     pub(crate) body_bytes_max: usize,
     pub(crate) processors: usize,
+    pub(crate) strict_priorities: bool,
     pub(crate) admission_wait: Duration,
     pub(crate) continuation_wait: Duration,
     /// Those of `traffic`.
@@ -214,13 +215,14 @@ impl Admission {
             refused_at: Mutex::new(None),
         });
         let narrowest = (2 * limits.processors).clamp(WINDOW_MIN, NARROWEST_WINDOW_MAX);
-        let windows = Windows::new(narrowest, limits.requests_max);
+        let strict_width = limits.strict_priorities.then_some(narrowest / 4);
+        let windows = Windows::new(narrowest, limits.requests_max, strict_width);
         let neighbours = Neighbours::default();
         Self {
             pools,
             throttle: Mutex::new(Throttle { windows, neighbours, width: None }),
             transfer_window: Mutex::new(TransferWindow::new()),
-            narrowest,
+            narrowest: strict_width.unwrap_or(narrowest),
             became_busy: Notify::new(),
             started: Instant::now(),
             first_wait: limits.admission_wait,
@@ -253,7 +255,7 @@ impl Admission {
     /// Tells its window how long a write at the node's etcd port took.
     fn observe_coordination(&self, duration: Duration) {
         // However many such writes there are, they go first.
-        let load = Load { own: 1, busiest_other: self.most_at_work() };
+        let load = Load { own: 0, busiest_other: self.most_at_work() };
         let now = self.started.elapsed();
         let mut throttle = self.throttle.lock();
         throttle.neighbours.latest_coordination.record(now, (), Sample { duration, own: load.own });

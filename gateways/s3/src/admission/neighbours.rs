@@ -88,7 +88,7 @@ impl Admission {
                 quieter.extend(self.if_quieter(*node, request));
             }
         }
-        let beside_etcd = Load { own: 1, busiest_other: self.most_at_work() };
+        let beside_etcd = Load { own: 0, busiest_other: self.most_at_work() };
 
         let now = self.started.elapsed();
         let mut throttle = self.throttle.lock();
@@ -165,6 +165,20 @@ mod tests {
 
     fn etcd_write(duration: Duration) -> (NodeId, LatestRequests) {
         (NodeId(2), LatestRequests { etcd_write: Some(duration), of_accounts: Vec::new() })
+    }
+
+    #[tokio::test]
+    async fn strict_priorities_hold_accounts_back_for_quick_writes_too() {
+        for (strict_priorities, width) in [(false, None), (true, Some(1))] {
+            let config = Config { processors: 1, strict_priorities, ..Config::default() };
+            let admission = Arc::new(Admission::new(&config.admission_limits()));
+            admission.observe_neighbours(&[etcd_write(USUAL)]);
+            let _busy = at_work(&admission, 16).await;
+            for _ in 0..8 {
+                admission.observe_neighbours(&[etcd_write(USUAL)]);
+            }
+            assert_eq!(admission.apply_window(), width);
+        }
     }
 
     #[tokio::test]

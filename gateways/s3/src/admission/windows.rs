@@ -33,13 +33,17 @@ type Kind = (Option<NodeId>, Observed);
 pub(super) struct Windows(Vec<(Clients, Window<Kind>)>);
 
 impl Windows {
-    pub(super) fn new(width_min: usize, width_max: usize) -> Self {
+    /// With a `strict_width`, every write at an etcd port counts as delayed, and narrows its window towards that.
+    pub(super) fn new(width_min: usize, width_max: usize, strict_width: Option<usize>) -> Self {
         let mut windows = Vec::new();
         for are_remote in [false, true] {
             let open = || Window::new(width_min, width_max);
             windows.push((Clients { are_of_etcd: false, are_remote }, open()));
-            let tolerant = open().tolerating(COORDINATION_DELAYED_PERCENT);
-            windows.push((Clients { are_of_etcd: true, are_remote }, tolerant));
+            let for_etcd = match strict_width {
+                Some(width) => Window::new(width, width_max).tolerating(0),
+                None => open().tolerating(COORDINATION_DELAYED_PERCENT),
+            };
+            windows.push((Clients { are_of_etcd: true, are_remote }, for_etcd));
         }
         Self(windows)
     }
