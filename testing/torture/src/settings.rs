@@ -28,7 +28,7 @@ const HARDENED_FAULTS: [Fault; 8] = [
     Fault::KillTolerated,
     Fault::GreedyNeighbour,
 ];
-const HARDENED_SYSTEMS: [System; 1] = [System::Orders];
+const HARDENED_SYSTEMS: [System; 2] = [System::Orders, System::Quotas];
 
 const JOBS_NEED_ROOM: &str =
     "jobs fail in a cluster that is full; give --workloads without jobs, or other --faults";

@@ -6,6 +6,7 @@
 
 use alloc::borrow::ToOwned;
 use alloc::collections::BTreeMap;
+use alloc::collections::btree_map::Entry;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -229,9 +230,9 @@ impl Change<'_> {
         let mut quotas = quotas_of(&self.table, self.bucket(to.bucket())?.id)?;
         for (former, quota) in taken {
             let key = [to.key(), &former[from.key().len()..]].concat();
-            if !quotas.contains_key(&key) {
-                self.growth_of(to.bucket()).carried.push(key.clone());
-                quotas.insert(key, quota);
+            if let Entry::Vacant(free) = quotas.entry(key) {
+                self.growth_of(to.bucket()).carried.push(free.key().clone());
+                free.insert(quota);
             }
         }
         self.put_quotas(to.bucket(), &quotas)
