@@ -142,6 +142,8 @@ def measure(cluster: Cluster, given: argparse.Namespace) -> None:
     store_for_repair(cluster, given.stored_mib)
     greedy.prepare(cluster.nodes[0].s3, given.loads)
     cluster.settle()
+    # A planned move would count as a lost election, and could make the victim a leader.
+    cluster.await_spread_leaders()
     roles = find_roles(cluster)
     asked = roles.without_replica + ([] if given.only_without_replica else roles.holders)
     print(f"the API server asks the nodes {[node.id for node in asked]}")
