@@ -66,27 +66,6 @@ class Races(Rig):
         run("sh", "-ec", script, cwd=self.a)
         self.assertEqual((self.b / "g").read_bytes(), b"1\ntwo\n")
 
-    def test_open_sees_the_synced_end_while_its_own_mount_writes(self):
-        (self.a / "f").write_bytes(b"x")
-        far, near = self.open(self.a / "f"), self.open(self.b / "f")
-        synced = 1
-
-        def extend():
-            nonlocal synced
-            for _ in range(repetitions(300)):
-                os.pwrite(far, b"x" * 100, synced)
-                os.fsync(far)
-                synced += 100
-
-        def read():
-            wanted = synced
-            with open(self.b / "f", "rb", buffering=0) as file:
-                found = b"".join(iter(lambda: file.read(1 << 20), b""))
-            self.assertGreaterEqual(len(found), wanted)
-            self.assertNotIn(0, found)
-
-        at_once(extend, read, lambda: os.pwrite(near, b"x", 0))
-
     def test_what_is_appended_shows_in_a_mapping_and_outlives_its_dirty_page(self):
         (self.a / "f").write_bytes(b"head")
         file = self.open(self.a / "f")

@@ -118,9 +118,6 @@ pub trait Host: Send + Sync + 'static {
     /// write the file meanwhile.
     fn invalidate(&self, ino: Ino, from: u64) -> BoxFuture<'_, ()>;
 
-    /// Has the kernel take a file to be at least so long. Neither waits nor calls the mount.
-    fn raise_size(&self, ino: Ino, size: u64);
-
     /// A clock that never goes back.
     fn now(&self) -> Duration;
 

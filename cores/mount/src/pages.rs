@@ -81,19 +81,6 @@ impl<H: Host> Mount<H> {
         }
     }
 
-    /// The same, and the kernel's reads then reach the file's end. It would ask for the size by itself, but it
-    /// ignores an answer that overlaps a write.
-    pub(crate) async fn show_whole_file(&self, inode: &Inode<H>) {
-        let stored_bytes = inode.with(|state| state.stat.size);
-        self.tell_kernel(inode).await;
-        // Under the lock, so that this cannot follow the answer to a truncation and undo it.
-        inode.with(|state| {
-            if state.pages.changes > 0 {
-                self.host.raise_size(inode.ino, stored_bytes.min(state.size()));
-            }
-        });
-    }
-
     /// Where an append would go now.
     pub fn end_of(&self, handle: HandleId) -> Result<End> {
         let handle = self.handle(handle)?;

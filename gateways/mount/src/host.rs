@@ -162,13 +162,6 @@ impl Host for ClusterHost {
         tokio::task::spawn_blocking(invalidate).map(drop).boxed()
     }
 
-    fn raise_size(&self, ino: Ino, size: u64) {
-        if let Some(kernel) = self.kernel.get() {
-            // Storing no bytes there moves the end, and locks no page. It fails only if the inode or the mount is gone.
-            let _ = kernel.store(INodeNo(ino.0), size, &[]);
-        }
-    }
-
     fn now(&self) -> Duration {
         self.began.elapsed()
     }

@@ -101,8 +101,6 @@ impl Host for Node {
         unreachable!()
     }
 
-    fn raise_size(&self, _: Ino, _: u64) {}
-
     fn invalidate(&self, _: Ino, _: u64) -> BoxFuture<'_, ()> {
         ready(()).boxed()
     }
