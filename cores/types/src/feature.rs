@@ -87,6 +87,12 @@ pub enum Feature {
     ModesOfPuts,
     /// The command that removes what has expired spares the marker of a directory that is in use.
     Expiry,
+    /// A job appends to a table, or replaces some of its partitions, in one step.
+    TableLoads,
+    /// Jobs that are written in Python.
+    PythonJobs,
+    /// Rows keep their types within a job, which can write CSV and JSON Lines.
+    TypedRows,
 }
 
 impl Feature {
@@ -124,7 +130,10 @@ impl Feature {
             | Self::AccountLimits
             | Self::FolderQuotas
             | Self::ModesOfPuts
+            | Self::TypedRows
             | Self::Expiry
+            | Self::TableLoads
+            | Self::PythonJobs
             | Self::TaggedRecords => 4,
         }
     }

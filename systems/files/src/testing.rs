@@ -110,6 +110,10 @@ impl Hosted for MemoryFiles {
 
 #[async_trait]
 impl FileSystem for MemoryFiles {
+    fn versioned(&self) -> Option<&dyn crate::api::VersionedFiles> {
+        Some(self)
+    }
+
     async fn call(&self, request: Request) -> Result<Response, FilesError> {
         match request.into() {
             Work::Change(command) => self.run(command).await?.into_response(),

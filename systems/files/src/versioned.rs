@@ -121,6 +121,16 @@ impl<F: Hosted> VersionedFiles for F {
         }
     }
 
+    async fn publish(
+        &self,
+        marker: &FilePath,
+        to: &str,
+        replaces_folders: bool,
+    ) -> Result<(), FilesError> {
+        let marker = marker.clone();
+        self.change(Command::Publish { marker, to: to.to_owned(), replaces_folders }).await
+    }
+
     async fn copy_version(
         &self,
         from: &FilePath,

@@ -295,6 +295,14 @@ pub enum Command {
         bucket: String,
         targets: Vec<RemoveTarget>,
     },
+    /// Moves all files from the folder of `marker` into the folder `to` of the same bucket, if the marker exists. Only
+    /// the marker may replace a file. With `replaces_folders`, each folder below `to` that gets a file first loses
+    /// what it had. Of format level 4.
+    Publish {
+        marker: FilePath,
+        to: String,
+        replaces_folders: bool,
+    },
 }
 
 /// What a command answers when it was carried out.

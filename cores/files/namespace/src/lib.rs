@@ -58,6 +58,7 @@ mod lookup;
 mod pages;
 mod pin;
 mod posix;
+mod publish;
 mod query;
 mod records;
 mod redate;

@@ -216,6 +216,9 @@ impl Change<'_> {
             Command::Replace { from, to } => {
                 self.moving((&from, &to), |change| change.replace(&from, &to))
             }
+            Command::Publish { marker, to, replaces_folders } => {
+                self.publish(&marker, &to, replaces_folders)
+            }
             Command::Copy { from, to, options } => self.copy(&from, None, &to, options),
             Command::CopyVersion { from, version, to, options } => {
                 self.copy(&from, version, &to, options)

@@ -11,7 +11,7 @@ use futures::StreamExt;
 use super::{
     AppendRequest, Appended, BucketInfo, Condition, CopyOptions, CreateOptions, FileInfo, FilePath,
     FilesError, FinishOptions, ListPage, ListRequest, PartPage, Removal, Request, Response,
-    SplitPage, SplitRequest, UploadPage, Usage, WriteTarget,
+    SplitPage, SplitRequest, UploadPage, Usage, VersionedFiles, WriteTarget,
 };
 use crate::content::Content;
 use crate::encryption::{Decrypting, FileKey};
@@ -59,6 +59,12 @@ pub trait FileSystem: Send + Sync {
     /// `NoSuchBucket`, `InvalidKey`, `TooLarge`, `PreconditionFailed`, `WrongOffset`, `QuotaExceeded`;
     /// `Invalid` in a bucket with versions.
     async fn append(&self, request: AppendRequest, bytes: Bytes) -> Result<Appended, FilesError>;
+
+    /// The same files with their versions, which only a node has.
+    #[doc(hidden)]
+    fn versioned(&self) -> Option<&dyn VersionedFiles> {
+        None
+    }
 
     /// Creates a bucket.
     ///

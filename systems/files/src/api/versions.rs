@@ -1,4 +1,4 @@
-//! Versions of files and the settings of buckets: what only the S3 gateway asks for.
+//! Versions of files and the settings of buckets: what only the S3 gateway and the coordinator of jobs ask for.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -222,6 +222,22 @@ pub trait VersionedFiles: FileSystem {
         targets: &[RemoveTarget],
     ) -> Result<Vec<Result<Removed, FilesError>>, FilesError> {
         self.remove_versions(bucket, targets).await
+    }
+
+    /// Moves all files from the folder of `marker` into the folder `to` of the same bucket, in one atomic step. With
+    /// `replaces_folders`, each folder below `to` that gets a file loses what it had.
+    ///
+    /// # Errors
+    /// `NoSuchKey` without the marker; `PreconditionFailed` if another file exists in both folders; `QuotaExceeded`;
+    /// `Invalid` for too many files.
+    #[doc(hidden)]
+    async fn publish(
+        &self,
+        _marker: &FilePath,
+        _to: &str,
+        _replaces_folders: bool,
+    ) -> Result<(), FilesError> {
+        Err(FilesError::Invalid { reason: "this file system cannot merge folders".to_owned() })
     }
 
     /// As [`setting`](Self::setting), also for those that [`Setting`] lacks.

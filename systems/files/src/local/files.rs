@@ -248,6 +248,10 @@ fn bucket_of(target: &WriteTarget) -> &str {
 
 #[async_trait]
 impl FileSystem for LocalFiles {
+    fn versioned(&self) -> Option<&dyn VersionedFiles> {
+        Some(self)
+    }
+
     async fn call(&self, request: Request) -> Result<Response, FilesError> {
         if let Request::CompleteUpload { bucket, key, upload, parts, .. } = &request {
             self.confirm_parts((bucket, key, upload), parts).await?;

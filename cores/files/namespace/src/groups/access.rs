@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::super::command::Command;
 use super::super::keys;
 use super::super::load::loaded_bucket;
+use super::super::publish::folder_of;
 use super::super::records::encode;
 use super::super::state::{Applied, Change};
 use super::super::storage::StorageCommand;
@@ -222,6 +223,10 @@ impl Command {
             Self::Copy { from, to, .. } | Self::CopyVersion { from, to, .. } => {
                 let source = Access::key(from.bucket(), from.key());
                 vec![Access::key(to.bucket(), to.key()).write(), source]
+            }
+            Self::Publish { marker, to, .. } => {
+                let source = Access::prefix(marker.bucket(), folder_of(marker.key()));
+                vec![Access::prefix(marker.bucket(), to).write(), source.write()]
             }
             Self::Snapshot { from, to } => vec![write(to), Access::path(from)],
             Self::Restore { path, to } => {

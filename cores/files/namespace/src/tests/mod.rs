@@ -11,6 +11,7 @@ mod imported;
 mod load;
 mod model;
 mod posix;
+mod publish;
 mod puts;
 mod steps;
 mod storage;
