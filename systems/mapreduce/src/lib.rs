@@ -62,9 +62,9 @@ use onefold_mapreduce_core::job;
 pub use api::{
     AttemptFailure, AttemptLog, AttemptOutcome, AttemptSpan, Counters, Demands, Header,
     InputFormat, JobDefinition, JobDescription, JobId, JobPage, JobProgram, JobSettings, JobState,
-    JobSummary, JobTimeline, LogRequest, MapReduceError, NotedFiles, OutputFormat, Parts, Phase,
-    Property, ShippedFile, SideFile, TableFormat, TaskCounts, TaskKind, TaskName, Warnings, Words,
-    limits,
+    JobSummary, JobTimeline, Load, LogRequest, MapReduceError, NotedFiles, OutputFormat, Parts,
+    Phase, Property, ShippedFile, SideFile, TableFormat, TaskCounts, TaskKind, TaskName, Warnings,
+    Words, limits,
 };
 pub use compat::{JobSpec, JobStatus, Program, Setting, warnings};
 #[cfg(feature = "engines")]

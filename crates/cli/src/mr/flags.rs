@@ -52,6 +52,18 @@ pub struct RunArgs {
     #[arg(long, env = "ONEFOLD_OVERWRITE")]
     pub(super) overwrite: bool,
 
+    /// Add the result to what the output has, in one step.
+    #[arg(long)]
+    pub(super) append: bool,
+
+    /// Replace only the partitions that the job writes rows to, in one step.
+    #[arg(long, conflicts_with = "append")]
+    pub(super) overwrite_partitions: bool,
+
+    /// Also read folders that are refused: unfinished results, and tables with a log, such as Delta or Iceberg.
+    #[arg(long)]
+    pub(super) all_files: bool,
+
     /// How files are read: as text, whatever their compression, encoding and line ends; or raw, byte
     /// for byte and each as a whole; or as the rows of a table
     /// [default: text, unless the mapper pipes it into zcat, tar, md5sum …].

@@ -7,6 +7,7 @@ mod properties;
 mod side_files;
 mod spec;
 mod submission;
+mod words;
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;

@@ -12,6 +12,7 @@ use onefold_mapreduce::{JobDefinition, JobSettings, ShippedFile, local_etag};
 use tempfile::NamedTempFile;
 
 use super::RunArgs;
+use super::words::quote;
 use crate::fs::uri;
 use crate::transfer;
 
@@ -124,13 +125,25 @@ impl SideFiles {
         self.0.iter().any(|file| file.name == name)
     }
 
-    /// A command whose program is named by its path on this machine, as it has to be on a node.
-    pub(super) fn by_name(&self, line: String) -> String {
-        let (program, rest) = line.split_at(line.find(' ').unwrap_or(line.len()));
-        match self.0.iter().find(|file| file.path == Path::new(program) && !file.is_archive) {
-            Some(file) => format!("./{}{rest}", file.name),
-            None => line,
+    /// A command whose program or script is named by its path on this machine, as it has to be on a node.
+    pub(super) fn by_name(&self, line: &str, is_hadoop: bool) -> String {
+        let mut words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        let is_interpreted = words[0].rsplit('/').next().is_some_and(is_interpreter);
+        let script = words.iter().skip(1).position(|word| !word.starts_with('-'));
+        let script = script.filter(|_| is_interpreted).map(|at| at + 1);
+        for at in [0].into_iter().chain(script) {
+            let typed = Path::new(words[at].trim_start_matches("./"));
+            let is_meant = |file: &&SideFile| {
+                !file.is_archive && file.path.strip_prefix(".").unwrap_or(&file.path) == typed
+            };
+            // Only Hadoop prefers a file that was sent along to an installed program of its name.
+            if let Some(file) = self.0.iter().find(is_meant)
+                && (is_hadoop || words[at].contains('/'))
+            {
+                words[at] = quote(&format!("./{}", file.name));
+            }
         }
+        words.join(" ")
     }
 
     /// Packs folders, and moves small files into the description.
@@ -213,6 +226,11 @@ impl SideFiles {
         }
         Ok(Some(staged))
     }
+}
+
+fn is_interpreter(program: &str) -> bool {
+    program.starts_with("python")
+        || ["Rscript", "awk", "bash", "node", "perl", "php", "ruby", "sh"].contains(&program)
 }
 
 async fn store(staged: &Staged, spec: &mut JobDefinition, file: &SideFile) -> anyhow::Result<()> {

@@ -6,13 +6,14 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use onefold_mapreduce::limits::SPLIT_BYTES_MAX;
 use onefold_mapreduce::{
-    Header, InputFormat, JobDefinition, JobProgram, JobSettings, OutputFormat, Parts, TableFormat,
-    Words,
+    Header, InputFormat, JobDefinition, JobProgram, JobSettings, Load, OutputFormat, Parts,
+    TableFormat, Words,
 };
 
 use super::flags::{FormatName, RunArgs, WordsName};
 use super::properties::Properties;
 use super::side_files::SideFiles;
+use super::words::shell_line;
 use super::{classes, module, warn};
 
 /// Defaults come first, then properties, then the variables that a release takes for settings, then flags.
@@ -90,7 +91,8 @@ fn streaming(
     let command = |line: Option<String>| {
         let line = line.map(classes::command).transpose()?.flatten();
         anyhow::Ok(line.map(|line| {
-            if is_hadoop { side_files.by_name(with_literal_quotes(&line)) } else { line }
+            let line = if is_hadoop { shell_line(&line) } else { line };
+            side_files.by_name(&line, is_hadoop)
         }))
     };
     let program = JobProgram::Commands {
@@ -101,24 +103,6 @@ fn streaming(
     let mut spec = JobDefinition::new(program, Vec::new(), "");
     spec.settings.aggregate = aggregate.is_some();
     Ok(spec)
-}
-
-/// Hadoop runs a command without a shell, so `awk "{print $2}"` expands nothing.
-fn with_literal_quotes(line: &str) -> String {
-    let (mut literal, mut quote, mut rest) = (String::new(), None, line.chars().peekable());
-    while let Some(character) = rest.next() {
-        match (quote, character) {
-            (None | Some('"'), '\\') if quote.is_none() || rest.peek() == Some(&'"') => {
-                literal.extend([character].into_iter().chain(rest.next()));
-                continue;
-            }
-            (Some('"'), '$' | '`' | '\\') => literal.push('\\'),
-            (None, '"' | '\'') => quote = Some(character),
-            _ => quote = quote.filter(|it| *it != character),
-        }
-        literal.push(character);
-    }
-    literal
 }
 
 /// Flags that number a field which cannot be there.
@@ -202,6 +186,9 @@ fn configure(settings: &mut JobSettings, arguments: &RunArgs) {
     set(&mut settings.key_separator, arguments.field_separator.clone());
     set(&mut settings.skip_bad_records, number(arguments.skip_bad_records));
     settings.resumable |= arguments.resumable;
+    settings.all_files |= arguments.all_files;
+    set(&mut settings.load, arguments.append.then_some(Load::Append));
+    set(&mut settings.load, arguments.overwrite_partitions.then_some(Load::OverwritePartitions));
 }
 
 fn configure_input(settings: &mut JobSettings, arguments: &RunArgs) {
@@ -322,12 +309,5 @@ mod tests {
         assert_eq!(written.variables()["mapred_output_compress"], "False");
         let replaced = job("-D mapred.output.compress=False --compress gzip");
         assert_eq!(replaced.variables()["mapred_output_compress"], "true");
-    }
-
-    #[test]
-    fn quoted_arguments_reach_a_command_of_hadoop_as_they_are() {
-        let line = super::with_literal_quotes(r#"printf %s, "{print $2}" '"$x' "\\`'" \" "a\"$b""#);
-        let printed = std::process::Command::new("sh").args(["-c", &line]).output().unwrap().stdout;
-        assert_eq!(String::from_utf8_lossy(&printed), r#"{print $2},"$x,\\`',",a"$b,"#);
     }
 }

@@ -8,6 +8,7 @@ mod definition;
 mod description;
 pub(crate) mod key_options;
 mod listing;
+mod load;
 mod notes;
 mod owner;
 #[cfg(feature = "engines")]
@@ -29,6 +30,7 @@ pub(crate) use definition::RESERVED_NAME;
 pub use definition::{JobDefinition, JobProgram, ShippedFile, SideFile};
 pub use description::JobDescription;
 pub use listing::{JobPage, LogRequest};
+pub use load::Load;
 pub(crate) use notes::{Note, is_bookkeeping};
 pub use onefold_mapreduce_core::api::*;
 #[cfg(feature = "engines")]

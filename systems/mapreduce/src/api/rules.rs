@@ -53,6 +53,7 @@ impl JobDefinition {
             .or_else(|| self.broken_codec())
             .or_else(|| self.contradiction())
             .or_else(|| self.output_table().err())
+            .or_else(|| self.broken_load())
             .or_else(|| self.broken_files())
             .or_else(|| self.broken_program())
     }

@@ -4,7 +4,7 @@ use onefold_types::Feature;
 use serde::{Deserialize, Serialize};
 
 use super::limits::ATTEMPTS_FAILED_MAX;
-use super::{Codec, Demands, JobDefinition, JobProgram};
+use super::{Codec, Demands, JobDefinition, JobProgram, Load};
 use crate::job::Policy;
 
 /// How a job reads, sorts, writes and is scheduled. Separators are a tab by default.
@@ -30,6 +30,8 @@ pub struct JobSettings {
     pub maps: Option<usize>,
     /// Lines of input for each map task.
     pub lines_per_map: Option<usize>,
+    /// Whether the files of an unfinished result, or of a table with a log such as Delta, are read and not refused.
+    pub all_files: bool,
     /// Whether no file is split.
     pub whole_files: bool,
     /// What ends a record, in place of a line end.
@@ -82,6 +84,8 @@ pub struct JobSettings {
     pub output_columns: Option<String>,
     /// The columns that name folders, as in `dt,country`; without `output_columns`, names for the first fields.
     pub output_folders: Option<String>,
+    /// How the result joins what the output has. Without it, the output is new or is replaced as a whole.
+    pub load: Option<Load>,
     /// Whether the output is compressed.
     pub compress: Option<bool>,
     /// What `compress` uses: `deflate` by default, `gzip`, `bzip2`, `zstd`, `snappy`, `lz4`, or Hadoop's class for one.
@@ -124,7 +128,7 @@ impl JobSettings {
     /// The features that a cluster needs for these settings, beyond [`Feature::TaggedRecords`]. A setting from
     /// after level 4 names its feature here while it is in use, or a node that does not know it would skip it.
     pub(super) fn required(&self) -> Vec<Feature> {
-        Vec::new()
+        Vec::from_iter(self.load.map(|_| Feature::TableLoads))
     }
 
     /// What commands ask of their sandbox.
@@ -276,6 +280,7 @@ impl JobDefinition {
 
     pub(crate) fn drops_empty_parts(&self) -> bool {
         matches!(self.settings.parts, Some(Parts::Nonempty | Parts::None))
+            || self.settings.load.is_some()
     }
 
     /// Whether a side file is to be unpacked.

@@ -21,3 +21,12 @@ pub(crate) fn final_name(spec: &JobDefinition, task: TaskName) -> String {
         format!("part-{task}{suffix}")
     }
 }
+
+/// The name of a file within the output. A job that adds to a table puts its `stamp` in, which no other job has.
+pub(crate) fn stamped_name(spec: &JobDefinition, name: &str, stamp: &str) -> String {
+    if spec.settings.load.is_none() {
+        return name.to_owned();
+    }
+    let (stem, suffix) = name.split_at(name.find('.').unwrap_or(name.len()));
+    format!("{stem}-{stamp}{suffix}")
+}

@@ -6,45 +6,38 @@
 //! OUTPUT/_SUCCESS                            all of it is complete
 //! ```
 //!
-//! A result that is to replace an earlier one is gathered in `_temporary/JOB/` beside the output folder,
-//! and put into its place as a whole.
+//! A result that is to replace an earlier one, or to join a table, is gathered in `_temporary/JOB/` beside the output
+//! folder, and put into its place as a whole. `_SUCCESS` names its job, so the next coordinator knows whether that
+//! has happened.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt};
-use onefold_files::limits::REMOVE_KEYS_MAX;
 use onefold_files::{
     Condition, CopyOptions, CreateOptions, ErrorKind, FilePath, FileSystem, FilesError,
-    FinishOptions, ListRequest, Removal,
+    FinishOptions, ListEntry, ListRequest, Removal, Version,
 };
+use onefold_types::Timestamp;
 
-use crate::api::{COPY, JobDefinition, JobId, MapReduceError, TaskName};
-use crate::attempt::{SKIPPED_PREFIX, final_name, temporary_name};
-use crate::input::ResultNames;
+use super::layouts::add_above;
+use super::purge::{purge_files, purge_folder};
+use super::retry::Retry;
+use crate::api::{COPY, JobDefinition, JobId, Load, MapReduceError, TaskName};
+use crate::attempt::{SKIPPED_PREFIX, final_name, stamped_name, temporary_name};
+use crate::input::layout::{Layouts, is_part};
+use crate::input::pattern::leads_through_hidden;
+use crate::input::{ResultNames, check_joinable};
 use crate::job::AttemptId;
 use crate::output::{MANIFEST_BYTES_MAX, renames};
 
-/// Pause before something is tried again that the file system could not do.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// The metadata of `_SUCCESS` that has the stamp of its job.
+const STAMP: &str = "onefold-job";
 
 /// Files of one task that are renamed at once.
 const RENAMES: usize = 16;
 
 /// Names in one look at a folder.
 const PAGE_NAMES: usize = 1000;
-
-/// Removes files that were stored for a job alone, to go along with it.
-pub(super) async fn remove_side_files(files: &dyn FileSystem, spec: &JobDefinition) {
-    let folders: BTreeSet<FilePath> = spec.staged_folders().collect();
-    for folder in folders {
-        let removed = files.remove_tree(folder.bucket(), folder.key(), Removal::Final).await;
-        if let Err(error) = removed {
-            tracing::warn!(%folder, %error, "files that went along with a job are not removed");
-        }
-    }
-}
 
 /// Where a job writes.
 #[derive(Clone)]
@@ -56,6 +49,9 @@ pub(crate) struct OutputFolder {
     job: JobId,
     /// Where the result is gathered if it is to replace another one; ends in `/`.
     gathering: Option<String>,
+    /// Tells the job from those of the same number in other clusters.
+    stamp: String,
+    pub(super) retry: Retry,
 }
 
 /// How committing an output file ended.
@@ -67,6 +63,8 @@ pub(super) enum Committed {
     Lost,
     /// Some of its files are lost. Another attempt might put the rows of the others into other folders.
     Partly,
+    /// The file system refuses, for this reason.
+    Refused(String),
 }
 
 impl OutputFolder {
@@ -79,7 +77,26 @@ impl OutputFolder {
         let path: FilePath = output.parse()?;
         let folder = path.key().trim_end_matches('/');
         let folder = if folder.is_empty() { String::new() } else { format!("{folder}/") };
-        Ok(Self { files, bucket: path.bucket().to_owned(), folder, job, gathering: None })
+        Ok(Self {
+            files,
+            bucket: path.bucket().to_owned(),
+            folder,
+            job,
+            gathering: None,
+            stamp: String::new(),
+            retry: Retry::default(),
+        })
+    }
+
+    /// The same folder for a job that was submitted then.
+    pub(super) fn submitted_at(mut self, submitted: Timestamp) -> Self {
+        self.stamp = format!("{}-{}", submitted.get(), self.job.0);
+        self
+    }
+
+    /// Ends in `/`.
+    pub(super) fn path(&self) -> String {
+        format!("/{}/{}", self.bucket, self.folder)
     }
 
     /// The same folder, whose present content stays until the job has succeeded.
@@ -162,10 +179,40 @@ impl OutputFolder {
         }
     }
 
+    /// Refuses to add the job's files to what they do not belong to.
+    pub(crate) async fn check_loadable(&self, spec: &JobDefinition) -> Result<(), MapReduceError> {
+        if self.folder.is_empty() || self.has_file(self.folder.trim_end_matches('/')).await? {
+            return Err(MapReduceError::invalid(format!(
+                "its output {} is a file or a whole bucket; name the folder of a table",
+                spec.output
+            )));
+        }
+        let mut layouts = Layouts::default();
+        add_above(self.files.as_ref(), &self.bucket, &self.folder, &mut layouts).await?;
+        layouts.check_output(&self.path())?;
+        let mut request = self.listing(self.folder.clone());
+        loop {
+            let page = self.files.list(request.clone()).await?;
+            for entry in &page.entries {
+                let file = &entry.key[self.folder.len()..];
+                if entry.info.size > 0 && !leads_through_hidden(file) {
+                    return check_joinable(spec, file);
+                }
+            }
+            let Some(next) = page.next else { return Ok(()) };
+            request.start_after = Some(next);
+        }
+    }
+
     /// Whether two jobs would write into each other's output.
     pub(super) fn overlaps(&self, other: &Self) -> bool {
-        self.bucket == other.bucket
-            && (self.folder.starts_with(&other.folder) || other.folder.starts_with(&self.folder))
+        self.meets(&other.bucket, &other.folder)
+    }
+
+    /// Whether a key with this prefix can lie in this folder.
+    pub(super) fn meets(&self, bucket: &str, prefix: &str) -> bool {
+        self.bucket == bucket
+            && (self.folder.starts_with(prefix) || prefix.starts_with(&self.folder))
     }
 
     /// Whether a file lies in this folder.
@@ -179,8 +226,11 @@ impl OutputFolder {
     }
 
     /// Reserves the folder for the job.
-    pub(super) async fn create(&self) -> Result<(), MapReduceError> {
-        self.files.make_directory(&self.bucket, &self.temporary()).await?;
+    pub(super) async fn create(&self, spec: &JobDefinition) -> Result<(), MapReduceError> {
+        // A table is whole while it is loaded, so it must not look unfinished.
+        if spec.settings.load.is_none() || !self.exists().await? {
+            self.files.make_directory(&self.bucket, &self.temporary()).await?;
+        }
         if let Some(gathering) = &self.gathering {
             // At the end nothing is written there any more: the folder may have moved by then.
             self.mark(gathering).await?;
@@ -196,35 +246,53 @@ impl OutputFolder {
         Ok(())
     }
 
-    /// Removes everything that the job wrote.
-    pub(super) async fn remove(&self) -> Result<(), FilesError> {
-        // What attempts wrote is nothing that anybody would bring back.
-        self.give_back().await?;
-        if self.gathering.is_some() {
-            return Ok(());
+    /// Whether the job's result is in its place.
+    pub(super) async fn is_published(&self) -> Result<bool, FilesError> {
+        match self.files.stat(&self.bucket, &format!("{}_SUCCESS", self.folder)).await {
+            Ok(marker) => Ok(marker.attributes.metadata.get(STAMP) == Some(&self.stamp)),
+            Err(FilesError::NoSuchKey { .. } | FilesError::NoSuchBucket { .. }) => Ok(false),
+            Err(error) => Err(error),
         }
-        if self.folder.is_empty() {
-            return self.remove_from_bucket().await;
-        }
-        self.files.remove(&self.bucket, self.folder.trim_end_matches('/')).await?;
-        let removed = self.files.remove_tree(&self.bucket, &self.folder, Removal::Undoable);
-        removed.await.map(|_| ())
     }
 
-    /// Removes only what is named like the job's files: others may have begun to use the bucket.
-    async fn remove_from_bucket(&self) -> Result<(), FilesError> {
-        let is_own = |key: &String| {
-            let mut names = key.rsplit('/');
-            names.next().is_some_and(|it| it.starts_with("part-"))
-                && names.all(|it| it.contains('='))
-        };
-        let keys = Vec::from_iter(
-            self.list(String::new()).await?.into_iter().map(|it| it.0).filter(is_own),
-        );
-        for keys in keys.chunks(REMOVE_KEYS_MAX) {
-            self.files.remove_many(&self.bucket, keys, Removal::Undoable).await?;
+    /// Removes everything that the job wrote, unless its result is published already. Answers whether it is.
+    pub(super) async fn withdraw(&self) -> Result<bool, FilesError> {
+        match self.retry.run(self.job, || self.try_withdraw()).await {
+            Err(FilesError::NoSuchBucket { .. }) => Ok(false),
+            withdrawn => withdrawn,
         }
-        Ok(())
+    }
+
+    async fn try_withdraw(&self) -> Result<bool, FilesError> {
+        if let Some(gathering) = &self.gathering {
+            // Without it, a load that an earlier coordinator has sent can no longer take effect.
+            let marker = [format!("{gathering}_SUCCESS")];
+            self.files.remove_many(&self.bucket, &marker, Removal::Final).await?;
+        }
+        let is_published = self.is_published().await?;
+        if is_published || self.gathering.is_some() {
+            self.give_back().await?;
+            return Ok(is_published);
+        }
+        // Others may have begun to use a bucket. A folder without versions goes in one step, below.
+        let mut parts = self.list(self.folder.clone()).await?;
+        parts.retain(|entry| {
+            let has_version = entry.info.attributes.version() != Version::Null;
+            is_part(&entry.key[self.folder.len()..]) && (has_version || self.folder.is_empty())
+        });
+        purge_files(self.files.as_ref(), &self.bucket, &parts, Removal::Undoable).await?;
+        // What attempts wrote is nothing that anybody would bring back.
+        self.give_back().await?;
+        if !self.folder.is_empty() {
+            self.files.remove(&self.bucket, self.folder.trim_end_matches('/')).await?;
+            self.files.remove_tree(&self.bucket, &self.folder, Removal::Undoable).await?;
+        }
+        Ok(false)
+    }
+
+    /// Whether files appear in the folder one by one.
+    pub(super) fn is_written_in_place(&self) -> bool {
+        self.gathering.is_none()
     }
 
     /// The path of the folder of the attempts' files; ends in `/`.
@@ -245,21 +313,19 @@ impl OutputFolder {
         task: TaskName,
         attempt: AttemptId,
     ) -> Committed {
-        let (temporary, name) = (temporary_name(task, attempt), final_name(spec, task));
-        loop {
+        let temporary = temporary_name(task, attempt);
+        let name = stamped_name(spec, &final_name(spec, task), &self.stamp);
+        let step = || async {
             let committed = if spec.settings.output_folders.is_some() {
-                self.try_commit_folders(&temporary, &name).await
+                self.try_commit_folders(&temporary, &name).await?
             } else {
-                self.try_commit(&temporary, &name).await
+                self.try_commit(&temporary, &name).await?
             };
-            match committed {
-                Ok(committed) => return committed,
-                Err(error) => {
-                    tracing::warn!(job = %self.job, %task, %error, "an output file is not committed");
-                    tokio::time::sleep(RETRY_PAUSE).await;
-                }
-            }
-        }
+            let is_done = committed == Committed::Yes || self.is_published().await?;
+            Ok(if is_done { Committed::Yes } else { committed })
+        };
+        let committed = self.retry.run(self.job, step).await;
+        committed.unwrap_or_else(|error| Committed::Refused(error.to_string()))
     }
 
     /// Where committed files are until the job has succeeded; ends in `/`.
@@ -314,8 +380,11 @@ impl OutputFolder {
         if self.gathering.is_none() && self.has_file(&format!("{}_SUCCESS", self.folder)).await? {
             return Ok(Committed::Yes);
         }
-        let has_any =
-            self.list(self.result().to_owned()).await?.iter().any(|(key, _)| key.ends_with(name));
+        let has_any = self
+            .list(self.result().to_owned())
+            .await?
+            .iter()
+            .any(|entry| entry.key.ends_with(name));
         Ok(if has_any { Committed::Partly } else { Committed::Lost })
     }
 
@@ -330,29 +399,17 @@ impl OutputFolder {
         }
     }
 
-    /// Marks the output as complete, and takes the time that this needs.
-    pub(super) async fn succeed(&self, spec: &JobDefinition) {
-        while let Err(error) = self.try_succeed(spec).await {
-            tracing::warn!(job = %self.job, %error, "the output is not marked as complete");
-            tokio::time::sleep(RETRY_PAUSE).await;
-        }
+    /// Publishes the result, and removes what the job does not leave behind.
+    pub(super) async fn succeed(&self, spec: &JobDefinition) -> Result<(), FilesError> {
+        self.retry.run(self.job, || self.publish(spec)).await?;
+        self.retry.run(self.job, || self.clean_up(spec)).await
     }
 
-    /// Adds skipped records to the result, and removes what the job does not leave behind.
-    async fn tidy(&self, spec: &JobDefinition) -> Result<(), FilesError> {
-        if spec.settings.skip_bad_records.is_some() {
-            for (key, _) in self.list(self.temporary() + SKIPPED_PREFIX).await? {
-                let name = &key[self.temporary().len()..];
-                self.try_commit(name, name).await?;
-            }
-        }
-        if spec.drops_empty_parts() {
-            let parts = self.list(format!("{}part-", self.result())).await?;
-            let empty: Vec<String> =
-                parts.into_iter().filter(|it| it.1 == 0).map(|it| it.0).collect();
-            for keys in empty.chunks(REMOVE_KEYS_MAX) {
-                self.files.remove_many(&self.bucket, keys, Removal::Final).await?;
-            }
+    async fn clean_up(&self, spec: &JobDefinition) -> Result<(), FilesError> {
+        if self.gathering.is_some() {
+            self.give_back().await?;
+        } else {
+            self.remove_for_good(&format!("{}_temporary/", self.folder)).await?;
         }
         match spec.checkpoint_folder().and_then(|folder| folder.parse::<FilePath>().ok()) {
             Some(folder) => self.remove_for_good(folder.key()).await,
@@ -360,27 +417,62 @@ impl OutputFolder {
         }
     }
 
-    /// The keys and sizes of the job's files with a prefix.
-    async fn list(&self, prefix: String) -> Result<Vec<(String, u64)>, FilesError> {
+    /// Adds skipped records to the result, and takes empty parts out.
+    async fn tidy(&self, spec: &JobDefinition) -> Result<(), FilesError> {
+        if spec.settings.skip_bad_records.is_some() {
+            for entry in self.list(self.temporary() + SKIPPED_PREFIX).await? {
+                let name = &entry.key[self.temporary().len()..];
+                self.try_commit(name, &stamped_name(spec, name, &self.stamp)).await?;
+            }
+        }
+        if spec.drops_empty_parts() {
+            let mut parts = self.list(format!("{}part-", self.result())).await?;
+            parts.retain(|entry| entry.info.size == 0);
+            purge_files(self.files.as_ref(), &self.bucket, &parts, Removal::Final).await?;
+        }
+        Ok(())
+    }
+
+    fn listing(&self, prefix: String) -> ListRequest {
         let bucket = self.bucket.clone();
-        let mut request =
-            ListRequest { bucket, prefix, limit: PAGE_NAMES, ..ListRequest::default() };
+        ListRequest { bucket, prefix, limit: PAGE_NAMES, ..ListRequest::default() }
+    }
+
+    /// The job's files with a prefix.
+    async fn list(&self, prefix: String) -> Result<Vec<ListEntry>, FilesError> {
+        let mut request = self.listing(prefix);
         let mut all = Vec::new();
         loop {
             let page = self.files.list(request.clone()).await?;
-            all.extend(page.entries.into_iter().map(|entry| (entry.key, entry.info.size)));
+            all.extend(page.entries);
             let Some(next) = page.next else { return Ok(all) };
             request.start_after = Some(next);
         }
     }
 
-    async fn try_succeed(&self, spec: &JobDefinition) -> Result<(), FilesError> {
+    async fn publish(&self, spec: &JobDefinition) -> Result<(), FilesError> {
+        if self.is_published().await? {
+            return Ok(());
+        }
         self.tidy(spec).await?;
-        let temporary = format!("{}_temporary/", self.folder);
+        let marker = FilePath::new(&self.bucket, &format!("{}_SUCCESS", self.result()))?;
         let Some(gathering) = &self.gathering else {
-            self.mark(&self.folder).await?;
-            return self.remove_for_good(&temporary).await;
+            // Committed files would have gone with the reservation.
+            if !self.has_file(&self.temporary()).await? && !self.has_file(marker.key()).await? {
+                let reason = "it was removed while the job ran".to_owned();
+                return Err(FilesError::Invalid { reason });
+            }
+            return self.mark(&self.folder).await;
         };
+        let Some(load) = spec.settings.load else { return self.replace(spec, gathering).await };
+        let files = self.files.versioned().ok_or_else(|| FilesError::Invalid {
+            reason: "this file system cannot add to a table".to_owned(),
+        })?;
+        files.publish(&marker, &self.folder, load == Load::OverwritePartitions).await
+    }
+
+    async fn replace(&self, spec: &JobDefinition, gathering: &str) -> Result<(), FilesError> {
+        let temporary = format!("{}_temporary/", self.folder);
         // A successor needs the manifests until the result is in place; they go with what it replaces.
         if spec.settings.output_folders.is_none() {
             self.remove_for_good(&temporary).await?;
@@ -394,7 +486,7 @@ impl OutputFolder {
             Err(FilesError::Invalid { .. }) => self.replace_in_steps(gathering).await,
             result => result,
         }?;
-        // If a coordinator dies here, its successor makes the result again, in a folder that nobody has marked.
+        // After a coordinator of release 0.3.0 has died here, the result is made again, in a folder without a mark.
         if !self.has_file(&format!("{}_SUCCESS", self.folder)).await? && self.exists().await? {
             self.mark(&self.folder).await?;
         }
@@ -405,9 +497,9 @@ impl OutputFolder {
     async fn replace_in_steps(&self, gathering: &str) -> Result<(), FilesError> {
         let keys = self.list(gathering.to_owned()).await?;
         // The marker is the first key: the last to be copied, and the first to be removed.
-        if keys.first().is_some_and(|(key, _)| key.ends_with("/_SUCCESS")) {
+        if keys.first().is_some_and(|entry| entry.key.ends_with("/_SUCCESS")) {
             self.files.remove_tree(&self.bucket, &self.folder, Removal::Undoable).await?;
-            for (key, _) in keys.iter().rev() {
+            for ListEntry { key, .. } in keys.iter().rev() {
                 let to = format!("{}{}", self.folder, &key[gathering.len()..]);
                 let (from, to) =
                     (FilePath::new(&self.bucket, key)?, FilePath::new(&self.bucket, &to)?);
@@ -420,11 +512,13 @@ impl OutputFolder {
     /// Marks a folder as a complete result.
     async fn mark(&self, folder: &str) -> Result<(), FilesError> {
         let marker = format!("{folder}_SUCCESS");
-        let writer = self.files.create(&self.bucket, &marker, CreateOptions::default()).await?;
+        let mut options = CreateOptions::default();
+        options.attributes.metadata.insert(STAMP.to_owned(), self.stamp.clone());
+        let writer = self.files.create(&self.bucket, &marker, options).await?;
         writer.finish(FinishOptions::default()).await.map(|_| ())
     }
 
     async fn remove_for_good(&self, folder: &str) -> Result<(), FilesError> {
-        self.files.remove_tree(&self.bucket, folder, Removal::Final).await.map(|_| ())
+        purge_folder(self.files.as_ref(), &self.bucket, folder).await
     }
 }

@@ -1,15 +1,19 @@
 //! From the files that a job reads to its splits.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::StreamExt;
-use onefold_files::{CopyOptions, FileSystem, FilesError, Split, SplitRequest, has_appended};
+use onefold_files::{
+    CopyOptions, FilePath, FileSystem, FilesError, Split, SplitRequest, has_appended,
+};
 
+use super::layouts::{add_above, drop_finished};
 use super::links::{LinkFollower, Reach};
 use super::output::OutputFolder;
-use super::select::{find_files, survey};
+use super::select::{Findings, Selection, survey};
 use crate::api::{FileRange, JobDefinition, MapReduceError, Warnings};
 use crate::attempt::Rights;
+use crate::input::layout::{Layout, Layouts};
 use crate::input::{MapInput, SplitPlanner, is_read_whole};
 
 /// Files that are split in one request.
@@ -35,11 +39,12 @@ struct Growing {
 }
 
 impl<'a> Input<'a> {
-    /// Finds all that a job reads, which has so many slots to itself.
+    /// Finds all that a job reads, which has so many slots to itself. `others` are the outputs of running jobs.
     pub(super) async fn find(
         files: &dyn FileSystem,
         spec: &'a JobDefinition,
         output: &OutputFolder,
+        others: &[OutputFolder],
         rights: Option<Rights>,
         slots: usize,
     ) -> Result<Self, MapReduceError> {
@@ -49,16 +54,44 @@ impl<'a> Input<'a> {
             growing: BTreeMap::new(),
             notes: Warnings::default(),
         };
+        let follower = LinkFollower { files, spec, output, rights };
         let mut selections = Vec::new();
         for path in &spec.input {
-            selections.push(find_files(files, path, output).await?);
+            selections.push(follower.select(path).await?);
         }
-        let links = survey(files, &selections, spec, output, &mut input.notes).await?;
-        let follower = LinkFollower { files, spec, output, rights };
+        let mut findings = Findings::default();
+        let links = survey(files, &selections, spec, output, &mut findings).await?;
+        let mut reaches = Vec::new();
         for (selection, links) in selections.into_iter().zip(links) {
-            let reach = follower.reach(selection, links, &mut input.notes).await?;
-            input.add_reach(files, &reach, output).await?;
+            reaches.push(follower.reach(selection, links, &mut findings).await?);
         }
+        let mut listed: Vec<&Selection> = Vec::new();
+        for reach in &reaches {
+            listed.extend(reach.selections.iter().filter(|selection| !selection.is_file()));
+        }
+        let mut layouts = Layouts::default();
+        if !spec.settings.all_files {
+            layouts = findings.layouts;
+            // An earlier try at planning may have reserved it.
+            layouts.0.remove(&output.path());
+            // A job that has failed loses its reservation before its files.
+            for other in others.iter().filter(|other| other.is_written_in_place()) {
+                if listed.iter().any(|selection| other.meets(&selection.bucket, &selection.prefix))
+                {
+                    layouts.add(other.path(), Layout::Unfinished);
+                }
+            }
+            complete_layouts(files, &listed, &mut layouts).await?;
+        }
+        let published = published_within(&listed, others).await?;
+        for reach in &reaches {
+            input.add_reach(files, reach, output, &layouts).await?;
+        }
+        // Some pages of the listing may be from before another job's result appeared, and some from after.
+        if published != published_within(&listed, others).await? {
+            return Err(MapReduceError::unavailable("its input changed while it was listed"));
+        }
+        input.notes = findings.notes;
         Ok(input)
     }
 
@@ -68,6 +101,7 @@ impl<'a> Input<'a> {
         files: &dyn FileSystem,
         reach: &Reach,
         output: &OutputFolder,
+        layouts: &Layouts,
     ) -> Result<(), MapReduceError> {
         let mut growing = std::mem::take(&mut self.growing);
         for (number, selection) in reach.selections.iter().enumerate() {
@@ -80,12 +114,15 @@ impl<'a> Input<'a> {
             let times = |file: &[Split]| {
                 let key = file[0].file.key();
                 let is_input = reach.reads(number, key) && !output.holds(&selection.bucket, key);
+                if is_input && !selection.is_file() {
+                    layouts.check_input(&file[0].file.to_string())?;
+                }
                 let grows = is_input && has_appended(&file[0].etag);
                 if grows {
                     let new = || Growing { splits: file.to_vec(), times: 0 };
                     growing.entry(file[0].file.to_string()).or_insert_with(new).times += 1;
                 }
-                usize::from(is_input && !grows)
+                Ok(usize::from(is_input && !grows))
             };
             self.add_all(files, request, times).await?;
         }
@@ -137,7 +174,7 @@ impl<'a> Input<'a> {
         };
         let times_of_copy = |file: &[Split]| {
             let original = file[0].file.key().strip_prefix(copies.key());
-            original.and_then(|path| times.get(path)).copied().unwrap_or(0)
+            Ok(original.and_then(|path| times.get(path)).copied().unwrap_or(0))
         };
         self.add_all(files, request, times_of_copy).await?;
         self.planner.finish_for(self.spec)
@@ -153,12 +190,12 @@ impl<'a> Input<'a> {
         &mut self,
         files: &dyn FileSystem,
         mut request: SplitRequest,
-        mut times: impl FnMut(&[Split]) -> usize,
+        mut times: impl FnMut(&[Split]) -> Result<usize, MapReduceError>,
     ) -> Result<(), MapReduceError> {
         loop {
             let page = files.splits(request.clone()).await?;
             for file in page.splits.chunk_by(|a, b| a.file == b.file) {
-                for _ in 0..times(file) {
+                for _ in 0..times(file)? {
                     self.add(file);
                 }
             }
@@ -184,6 +221,46 @@ impl<'a> Input<'a> {
             self.planner.add(range, &split.hosts);
         }
     }
+}
+
+/// Adds what the listings did not show, and refuses a result that is meant but has no file yet.
+async fn complete_layouts(
+    files: &dyn FileSystem,
+    selections: &[&Selection],
+    layouts: &mut Layouts,
+) -> Result<(), MapReduceError> {
+    let mut parents = BTreeSet::new();
+    for Selection { bucket, prefix, .. } in selections {
+        let parent = prefix.trim_end_matches('/').rsplit_once('/').map(|(parent, _)| parent);
+        if parents.insert((bucket, parent)) {
+            add_above(files, bucket, prefix.trim_end_matches('/'), layouts).await?;
+        }
+    }
+    drop_finished(files, layouts).await?;
+    for (folder, _) in layouts.0.iter().filter(|(_, layout)| **layout == Layout::Unfinished) {
+        let part: FilePath = format!("{folder}part-r-00000").parse()?;
+        let means = |selection: &&Selection| {
+            selection.bucket == part.bucket() && selection.selects(part.key())
+        };
+        if selections.iter().any(means) {
+            layouts.check_input(&part.to_string())?;
+        }
+    }
+    Ok(())
+}
+
+/// How many of the running jobs that write where these selections read have published their result.
+async fn published_within(
+    selections: &[&Selection],
+    others: &[OutputFolder],
+) -> Result<usize, FilesError> {
+    let mut published = 0;
+    for other in others {
+        if selections.iter().any(|selection| other.meets(&selection.bucket, &selection.prefix)) {
+            published += usize::from(other.is_published().await?);
+        }
+    }
+    Ok(published)
 }
 
 /// Whether a failure to prepare a job is the job's own.

@@ -3,9 +3,11 @@
 use onefold_files::posix::is_symlink;
 use onefold_files::{ErrorKind, FilePath, FileSystem, ListEntry, ListRequest};
 
+use super::layouts::add_sign;
 use super::output::OutputFolder;
 use crate::api::{JobDefinition, MapReduceError, Note, Warnings, is_bookkeeping};
-use crate::input::pattern::{Pattern, is_hidden, leads_through_hidden};
+use crate::input::layout::Layouts;
+use crate::input::pattern::{Part, Pattern, is_hidden, leads_through_hidden};
 
 /// Names in one look at a folder.
 const PAGE_FILES: usize = 1000;
@@ -15,7 +17,7 @@ const INPUT_LINKS_MAX: usize = 10_000;
 
 /// What an input path means.
 #[derive(Clone, Debug)]
-pub(crate) struct Selection {
+pub(super) struct Selection {
     pub(super) bucket: String,
     /// What the keys of all files start with.
     pub(super) prefix: String,
@@ -32,7 +34,37 @@ enum Kind {
     Pattern(Pattern),
 }
 
+/// A symbolic link that an input path leads to.
+pub(super) struct Link {
+    pub(super) key: String,
+    /// What a pattern asks for behind it; nothing if the link itself is meant.
+    pub(super) rest: Vec<Part>,
+}
+
+/// What listing a job's input shows beside its files.
+#[derive(Default)]
+pub(super) struct Findings {
+    pub(super) notes: Warnings,
+    pub(super) layouts: Layouts,
+}
+
 impl Selection {
+    /// What matches the rest of a pattern in a folder.
+    pub(super) fn matching(folder: &FilePath, parts: Vec<Part>) -> Self {
+        let pattern = Pattern { start: folder.key().to_owned(), parts };
+        Self { kind: Kind::Pattern(pattern), ..Self::exactly(folder) }
+    }
+
+    /// The ways in which it leads to a link or through it.
+    fn links_at(&self, key: &str) -> Vec<Link> {
+        let rests = match &self.kind {
+            _ if self.selects(key) => vec![Vec::new()],
+            Kind::Pattern(pattern) => pattern.rests_behind(key),
+            Kind::File | Kind::Folder => Vec::new(),
+        };
+        rests.into_iter().map(|rest| Link { key: key.to_owned(), rest }).collect()
+    }
+
     /// The file or the folder of exactly this name.
     pub(super) fn exactly(path: &FilePath) -> Self {
         let kind = if path.is_directory() { Kind::Folder } else { Kind::File };
@@ -88,7 +120,7 @@ impl Selection {
 /// # Errors
 /// When there is no such file or folder, when all data in it is left out, or when the path leads into
 /// the output.
-pub(crate) async fn find_files(
+pub(super) async fn find_files(
     files: &dyn FileSystem,
     input: &str,
     output: &OutputFolder,
@@ -113,6 +145,17 @@ pub(crate) async fn find_files(
                     return Ok(selection);
                 }
                 exists = true;
+            } else if is_symlink(&entry.info.attributes)
+                && !selection.links_at(&entry.key).is_empty()
+            {
+                return Ok(selection);
+            } else if selection
+                .hidden_part(entry)
+                .is_some_and(|part| part.ends_with("/_temporary/"))
+            {
+                left_out = Some(
+                    "is still being written, and has only names that begin with . or _; wait for its _SUCCESS",
+                );
             } else if selection.hidden_part(entry).is_some() {
                 left_out = Some("has only names that begin with . or _; name those that you want");
             }
@@ -128,7 +171,7 @@ pub(crate) async fn find_files(
 }
 
 /// Notes what the input paths of a job lead to and it does not read, or reads more than once. Answers the
-/// keys of the symbolic links in each selection.
+/// symbolic links in each selection.
 ///
 /// # Errors
 /// When one has too many links.
@@ -137,10 +180,10 @@ pub(super) async fn survey(
     selections: &[Selection],
     spec: &JobDefinition,
     output: &OutputFolder,
-    notes: &mut Warnings,
-) -> Result<Vec<Vec<String>>, MapReduceError> {
+    findings: &mut Findings,
+) -> Result<Vec<Vec<Link>>, MapReduceError> {
     let staged: Vec<FilePath> = spec.staged_folders().collect();
-    let mut links = vec![Vec::new(); selections.len()];
+    let mut links = Vec::from_iter(selections.iter().map(|_| Vec::new()));
     for (at, selection) in selections.iter().enumerate() {
         let bucket = selection.bucket.as_str();
         let any_means = |selections: &[Selection], key: &str| {
@@ -167,16 +210,16 @@ pub(super) async fn survey(
         loop {
             let page = files.list(request.clone()).await?;
             for entry in &page.entries {
-                let is_meant = selection.selects(&entry.key) && !output.holds(bucket, &entry.key);
-                if is_meant && is_symlink(&entry.info.attributes) {
-                    links[at].push(entry.key.clone());
+                add_sign(bucket, &entry.key, &mut findings.layouts);
+                if is_symlink(&entry.info.attributes) && !output.holds(bucket, &entry.key) {
+                    links[at].extend(selection.links_at(&entry.key));
                 }
             }
             check_link_count(links[at].len())?;
             for noted in page.entries.iter().filter_map(note_of) {
                 // The files of a folder follow each other, and it is noted once.
                 if last.as_ref() != Some(&noted) {
-                    noted.0.add(notes, &noted.1);
+                    noted.0.add(&mut findings.notes, &noted.1);
                     last = Some(noted);
                 }
             }

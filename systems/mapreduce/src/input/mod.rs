@@ -9,6 +9,7 @@ mod columns;
 mod decode;
 mod first_table;
 mod json;
+pub(crate) mod layout;
 mod lines;
 #[cfg(test)]
 mod lines_tests;
@@ -30,7 +31,7 @@ pub(crate) use first_table::expect_columns;
 pub(crate) use lines::LineBlock;
 pub(crate) use parquet::EPOCH;
 pub(crate) use records::RecordReader;
-pub(crate) use result::ResultNames;
+pub(crate) use result::{ResultNames, check_joinable};
 pub(crate) use row::RowParser;
 pub(crate) use source::RecordSource;
 pub(crate) use split::{MapInput, SplitPlanner, check_splits, is_read_whole};

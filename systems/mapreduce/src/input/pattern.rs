@@ -3,7 +3,7 @@
 use globset::{GlobBuilder, GlobMatcher};
 
 /// Characters that make a pattern of a path.
-const WILDCARDS: [char; 4] = ['*', '?', '[', '{'];
+pub(crate) const WILDCARDS: [char; 4] = ['*', '?', '[', '{'];
 
 /// Whether a name is left out of folders: bookkeeping of Hadoop, of editors and of the Mac.
 pub(crate) fn is_hidden(name: &str) -> bool {
@@ -86,6 +86,15 @@ impl Pattern {
         self.matches(path, Part::covers)
     }
 
+    /// The ways in which it goes on behind a path, if that leads to a folder. `**` ends at a link, as in a shell.
+    pub(crate) fn rests_behind(&self, path: &str) -> Vec<Vec<Part>> {
+        let Some(below) = path.strip_prefix(&self.start) else { return Vec::new() };
+        let names: Vec<&str> = below.split('/').collect();
+        let cuts = (1..self.parts.len()).map(|cut| self.parts.split_at(cut));
+        let reached = cuts.filter(|(passed, _)| matches_exactly(passed, &names));
+        reached.map(|(_, rest)| rest.to_vec()).collect()
+    }
+
     fn matches(&self, path: &str, fits: Fits) -> bool {
         let Some(rest) = path.strip_prefix(&self.start) else { return false };
         let names: Vec<&str> = rest.split('/').collect();
@@ -105,6 +114,18 @@ fn matches(parts: &[Part], names: &[&str], fits: Fits) -> bool {
         }
         ([part, rest @ ..], [name, below @ ..]) => fits(part, name) && matches(rest, below, fits),
     }
+}
+
+fn matches_exactly(parts: &[Part], names: &[&str]) -> bool {
+    let ([part, rest @ ..], [name, below @ ..]) = (parts, names) else {
+        return parts.is_empty() && names.is_empty();
+    };
+    let is_any = matches!(part, Part::Folders);
+    if is_any && matches_exactly(rest, names) {
+        return true;
+    }
+    part.matches(name)
+        && (matches_exactly(rest, below) || (is_any && matches_exactly(parts, below)))
 }
 
 #[cfg(test)]

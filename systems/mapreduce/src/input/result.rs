@@ -1,6 +1,8 @@
 //! Recognises the output folder of a job by the names in it.
 
 use super::pattern::is_hidden;
+use crate::api::{JobDefinition, MapReduceError};
+use crate::hive::FolderColumn;
 
 /// The names in a folder that is to be replaced.
 #[derive(Debug, Default)]
@@ -25,4 +27,25 @@ impl ResultNames {
     pub(crate) fn are_result(&self) -> bool {
         self.has_mark || !self.has_any
     }
+}
+
+/// Refuses to add a job's files to a table with other partitions or another format. `file` is the path of one of the
+/// table's files within it.
+pub(crate) fn check_joinable(spec: &JobDefinition, file: &str) -> Result<(), MapReduceError> {
+    let columns = Vec::from_iter(FolderColumn::of(file).into_iter().map(|column| column.name));
+    let is_parquet = file.ends_with(".parquet");
+    let remedy = if columns == spec.partition_columns() {
+        if is_parquet == spec.writes_parquet() {
+            return Ok(());
+        }
+        "give the table's --output-format".to_owned()
+    } else if columns.is_empty() {
+        "leave out --partition-by".to_owned()
+    } else {
+        format!("give --partition-by {}", columns.join(","))
+    };
+    Err(MapReduceError::invalid(format!(
+        "its files would not match {file}, which its output {} has; {remedy}, or write somewhere else",
+        spec.output
+    )))
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::files::size_and_etag;
+use super::layouts::LayoutFinder;
 use crate::api::{FileRange, JobDefinition, MapReduceError, Note, Warnings, is_bookkeeping};
 use crate::input::pattern::{Part, Pattern, is_hidden};
 use crate::input::{MapInput, SplitPlanner, is_read_whole};
@@ -19,9 +20,14 @@ pub(super) fn splits(
     let mut planner = SplitPlanner::new(spec.split_bytes, threads);
     let mut notes = Warnings::default();
     let (mut reached, mut left_out) = (BTreeSet::new(), BTreeSet::new());
+    let mut layouts = LayoutFinder::default();
     for input in &spec.input {
         let walk = Walk::through(input, output)?;
         for (path, real) in &walk.files {
+            if !spec.settings.all_files && path != Path::new(input) {
+                let real = real.to_string_lossy();
+                layouts.above(&real).check_input(&real)?;
+            }
             add_file(&mut planner, path, spec)?;
             if reached.contains(real) {
                 Note::Repeated.add(&mut notes, &path.to_string_lossy());

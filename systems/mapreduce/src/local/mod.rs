@@ -4,6 +4,8 @@
 mod compat;
 mod files;
 mod find;
+mod layouts;
+mod load;
 mod output;
 mod run;
 

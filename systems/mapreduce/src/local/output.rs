@@ -7,10 +7,13 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
-use crate::api::{JobDefinition, MapReduceError};
-use crate::attempt::SKIPPED_PREFIX;
-use crate::input::ResultNames;
+use super::layouts::LayoutFinder;
+use super::load::{first_file, link_kept};
+use crate::api::{JobDefinition, Load, MapReduceError};
+use crate::attempt::{SKIPPED_PREFIX, stamped_name};
+use crate::input::{ResultNames, check_joinable};
 use crate::output::renames;
+use crate::timing::wall_clock;
 
 /// The folder of an output in the making where attempts write.
 const TEMPORARY: &str = "_temporary";
@@ -31,6 +34,15 @@ impl Place {
             let shown = &spec.output;
             MapReduceError::invalid(format!("its output {shown} cannot be used: {error}"))
         };
+        if asked.exists() && spec.settings.load.is_some() {
+            let folder = asked.canonicalize().map_err(unusable)?;
+            let path = format!("{}/", folder.display());
+            LayoutFinder::default().above(&path).check_output(&path)?;
+            if let Some(file) = first_file(&folder).map_err(unusable)? {
+                check_joinable(spec, &file)?;
+            }
+            return Ok(Self { folder, exists: true });
+        }
         if asked.exists() {
             if !spec.overwrite {
                 return Err(MapReduceError::OutputExists { path: spec.output.clone() });
@@ -80,6 +92,8 @@ fn check_replaceable(folder: &Path, shown: &str) -> Result<(), MapReduceError> {
 pub(super) struct Output {
     place: Place,
     making: PathBuf,
+    /// Tells its files from those of other jobs.
+    stamp: String,
 }
 
 impl Output {
@@ -93,7 +107,8 @@ impl Output {
             let shown = place.folder.display();
             MapReduceError::invalid(format!("its output {shown} cannot be created: {error}"))
         })?;
-        Ok(Self { place, making })
+        let stamp = format!("{}-{}", wall_clock().get(), rand::random::<u16>());
+        Ok(Self { place, making, stamp })
     }
 
     /// Where attempts write.
@@ -108,6 +123,7 @@ impl Output {
         temporary: &str,
         name: &str,
     ) -> io::Result<()> {
+        let name = &stamped_name(spec, name, &self.stamp);
         if spec.settings.output_folders.is_none() {
             return self.rename(temporary, name);
         }
@@ -128,7 +144,7 @@ impl Output {
             if let Some(name) =
                 entry?.file_name().to_str().filter(|it| it.starts_with(SKIPPED_PREFIX))
             {
-                self.rename(name, name)?;
+                self.rename(name, &stamped_name(spec, name, &self.stamp))?;
             }
         }
         fs::remove_dir_all(self.temporary())?;
@@ -141,9 +157,10 @@ impl Output {
             }
         }
         fs::write(self.making.join("_SUCCESS"), b"")?;
-        // A power loss must leave the former output or all of this one.
-        onefold_disk::sync_folder_tree(&self.making)?;
-        self.put_in_place()?;
+        match spec.settings.load {
+            Some(load) => self.join_table(spec, load)?,
+            None => self.put_in_place(self.place.exists)?,
+        }
         if let Some(folder) = spec.checkpoint_folder()
             && let Err(error) = fs::remove_dir_all(&folder)
         {
@@ -152,9 +169,23 @@ impl Output {
         onefold_disk::sync_folder(&self.place.folder.join(".."))
     }
 
-    fn put_in_place(&self) -> io::Result<()> {
+    fn join_table(&self, spec: &JobDefinition, load: Load) -> io::Result<()> {
+        // Two loads that end together would each leave out the files of the other.
+        let parent = fs::File::open(self.making.join(".."))?;
+        parent.lock()?;
+        let exists = self.place.folder.exists();
+        if exists {
+            let depth = (load == Load::OverwritePartitions).then(|| spec.partition_columns().len());
+            link_kept(&self.place.folder, &self.making, depth)?;
+        }
+        self.put_in_place(exists)
+    }
+
+    fn put_in_place(&self, replaces: bool) -> io::Result<()> {
+        // A power loss must leave the former output or all of this one.
+        onefold_disk::sync_folder_tree(&self.making)?;
         let (making, folder) = (&self.making, &self.place.folder);
-        if !self.place.exists {
+        if !replaces {
             return fs::rename(making, folder);
         }
         if renameat_with(CWD, making, CWD, folder, RenameFlags::EXCHANGE).is_ok() {

@@ -18,7 +18,7 @@ use crate::api::{
     MapReduceError,
 };
 use crate::compat::{JobSpec, JobStatus};
-use crate::coordinator::{OutputFolder, Store, find_files};
+use crate::coordinator::{OutputFolder, Store, check_input};
 use crate::timing::wall_clock;
 use crate::worker::Worker;
 
@@ -63,9 +63,11 @@ impl LocalMapReduce {
             ));
         }
         for input in &spec.input {
-            find_files(self.files.as_ref(), input, &output).await?;
+            check_input(self.files.as_ref(), input, &output).await?;
         }
-        if spec.overwrite {
+        if spec.settings.load.is_some() {
+            output.check_loadable(&spec).await?;
+        } else if spec.overwrite {
             output.check_replaceable().await?;
         } else if output.exists().await? {
             return Err(MapReduceError::OutputExists { path: spec.output.clone() });

@@ -10,7 +10,6 @@ use onefold_worker::boxed;
 use super::{Done, RETRY_PAUSE, Term};
 use crate::api::{JobDefinition, JobId};
 use crate::coordinator::context::Context;
-use crate::job::Outcome;
 
 /// How long a job may run on after its owner has lost a right.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -64,13 +63,5 @@ impl Term {
             }
             _ => {}
         }
-    }
-
-    /// Fails a job whose tasks have all succeeded, and whose result may not be published.
-    pub(super) fn withhold_result(&mut self, id: JobId, reason: String) {
-        if let Some(job) = self.jobs.get_mut(&id) {
-            job.outcome = Some(Outcome::Failed { reason });
-        }
-        self.end_output_if_quiet(id);
     }
 }

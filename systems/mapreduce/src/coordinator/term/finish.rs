@@ -1,18 +1,61 @@
 //! The end of a job: its output completed or removed, then its final status on record.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_worker::boxed;
 
 use super::{Done, RETRY_PAUSE, Term};
-use crate::api::{JobId, JobState, Phase};
-use crate::coordinator::output::remove_side_files;
+use crate::api::{JobDefinition, JobId, JobState, Phase};
+use crate::coordinator::context::Context;
+use crate::coordinator::output::OutputFolder;
+use crate::coordinator::purge::remove_side_files;
 use crate::coordinator::store::{FencedError, put_end};
 use crate::job::Outcome;
 use crate::timing::wall_clock;
 
 /// How long the workers have to stop writing before what they wrote is removed.
 const STOP_TIMEOUT: Duration = Duration::from_millis(600);
+
+/// Publishes or removes the output, and answers how the job has ended in view of that.
+async fn end_output(
+    context: Context,
+    id: JobId,
+    spec: Arc<JobDefinition>,
+    output: OutputFolder,
+    mut outcome: Outcome,
+) -> Outcome {
+    if outcome == Outcome::Succeeded {
+        if let Some(reason) = context.denial(id, &spec).await {
+            outcome = Outcome::Failed { reason };
+        } else if let Err(error) = output.succeed(&spec).await {
+            let reason = format!("its output {} cannot be completed: {error}", spec.output);
+            outcome = Outcome::Failed { reason };
+        }
+    }
+    if outcome != Outcome::Succeeded {
+        output.retry.hurry();
+        tokio::time::sleep(STOP_TIMEOUT).await;
+        match output.withdraw().await {
+            // Whoever was told otherwise would load the same rows again.
+            Ok(true) => outcome = Outcome::Succeeded,
+            Ok(false) => {}
+            Err(error) => {
+                let cause = match &outcome {
+                    Outcome::Failed { reason } => reason,
+                    _ => "it was cancelled",
+                };
+                let reason = format!(
+                    "{cause}; look at {} before you run it again, since its files could not be removed: {error}",
+                    spec.output
+                );
+                outcome = Outcome::Failed { reason };
+            }
+        }
+    }
+    remove_side_files(context.files.as_ref(), &spec).await;
+    outcome
+}
 
 impl Term {
     /// Completes or removes the output of a job that has ended, once nothing is being renamed in it.
@@ -22,25 +65,14 @@ impl Term {
         if job.committing > 0 {
             return;
         }
-        let (output, succeeded) = (job.output.clone(), *outcome == Outcome::Succeeded);
-        let (files, spec) = (self.context.files.clone(), job.spec.clone());
-        let context = self.context.clone();
-        self.background.spawn(boxed(async move {
-            if succeeded {
-                if let Some(reason) = context.denial(id, &spec).await {
-                    return Done::Withheld(id, reason);
-                }
-                output.succeed(&spec).await;
-            } else {
-                tokio::time::sleep(STOP_TIMEOUT).await;
-                while let Err(error) = output.remove().await {
-                    tracing::warn!(job = %id, %error, "the output is not removed yet");
-                    tokio::time::sleep(RETRY_PAUSE).await;
-                }
-            }
-            remove_side_files(files.as_ref(), &spec).await;
-            Done::OutputEnded(id)
-        }));
+        let ending = end_output(
+            self.context.clone(),
+            id,
+            job.spec.clone(),
+            job.output.clone(),
+            outcome.clone(),
+        );
+        self.background.spawn(boxed(async move { Done::OutputEnded(id, ending.await) }));
     }
 
     /// The status of a job as it is now.
@@ -55,17 +87,16 @@ impl Term {
         Some(status)
     }
 
-    pub(super) fn write_end(&mut self, id: JobId) {
+    pub(super) fn write_end(&mut self, id: JobId, outcome: Outcome) {
         let Some(mut status) = self.present_status(id) else { return };
         let Some(job) = self.jobs.get(&id) else { return };
-        status.summary.phase = match job.outcome.clone() {
-            Some(Outcome::Succeeded) => Phase::Succeeded,
-            Some(Outcome::Cancelled) => Phase::Cancelled,
-            Some(Outcome::Failed { reason }) => {
+        status.summary.phase = match outcome {
+            Outcome::Succeeded => Phase::Succeeded,
+            Outcome::Cancelled => Phase::Cancelled,
+            Outcome::Failed { reason } => {
                 status.error = Some(reason);
                 Phase::Failed
             }
-            None => return,
         };
         status.summary.ended = Some(wall_clock());
         tracing::info!(job = %id, phase = %status.summary.phase, "a job has ended");

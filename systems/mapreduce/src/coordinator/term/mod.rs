@@ -116,11 +116,9 @@ enum Done {
     /// Renamed an output file.
     Committed { job: JobId, task: TaskName, attempt: AttemptId, committed: Committed },
     /// Completed or removed a job's output.
-    OutputEnded(JobId),
+    OutputEnded(JobId, Outcome),
     /// Checked the rights of a running job's owner; with the reason if they no longer suffice.
     Authorized(JobId, Option<String>),
-    /// Found out why a job's result may not be published.
-    Withheld(JobId, String),
     /// Nothing that anybody waits for.
     Nothing,
     /// Found out that another coordinator is elected.
@@ -242,9 +240,8 @@ impl Term {
             Done::Committed { job, task, attempt, committed } => {
                 self.take_committed(job, task, attempt, &committed);
             }
-            Done::OutputEnded(job) => self.write_end(job),
+            Done::OutputEnded(job, outcome) => self.write_end(job, outcome),
             Done::Authorized(job, denial) => self.take_authorized(job, denial),
-            Done::Withheld(job, reason) => self.withhold_result(job, reason),
             Done::Nothing => {}
             Done::Deposed => return std::ops::ControlFlow::Break(()),
         }
@@ -298,6 +295,9 @@ impl Term {
 
     fn cancel(&mut self, job: JobId) {
         self.cancelled.insert(job);
+        if let Some(active) = self.jobs.get(&job) {
+            active.output.retry.hurry();
+        }
         if let Some(job) = self.scheduler.job_mut(job) {
             job.cancel();
         }
@@ -360,6 +360,9 @@ impl Term {
                 Action::Commit { task, attempt } => self.commit(id, task, attempt),
                 Action::End(outcome) => {
                     if let Some(job) = self.jobs.get_mut(&id) {
+                        if outcome != Outcome::Succeeded {
+                            job.output.retry.hurry();
+                        }
                         job.outcome = Some(outcome);
                     }
                     self.end_output_if_quiet(id);
@@ -392,6 +395,9 @@ impl Term {
                 Committed::Yes => job.committed(task, attempt),
                 Committed::Partly => {
                     job.abort(format!("output files of {task} were removed while the job ran"))
+                }
+                Committed::Refused(reason) => {
+                    job.abort(format!("the output of {task} cannot be committed: {reason}"));
                 }
                 Committed::Lost => {
                     let reason = "its output file disappeared before it was committed".to_owned();

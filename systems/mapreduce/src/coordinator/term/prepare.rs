@@ -2,6 +2,7 @@
 //! plan already is loaded instead.
 
 use onefold_kv::Operation;
+use tokio::time::Instant;
 
 use super::{Done, RETRY_PAUSE};
 use crate::api::limits::REDUCE_TASKS_MAX;
@@ -14,6 +15,7 @@ use crate::coordinator::handed::HandedJob;
 use crate::coordinator::output::OutputFolder;
 use crate::coordinator::plan::{Input, is_final};
 use crate::coordinator::records::PlanRecord;
+use crate::coordinator::retry::STEP_TIMEOUT;
 use crate::coordinator::store::{FencedError, put_plan, put_split, put_status};
 use crate::input::MapInput;
 use crate::job::TaskRecord;
@@ -80,6 +82,7 @@ impl From<FencedError> for Failure {
 
 impl Prepare {
     pub(super) async fn run(self) -> Done {
+        let began = Instant::now();
         loop {
             match self.prepare_or_load().await {
                 Ok(prepared) => return Done::Prepared(self.job, Ok(Box::new(prepared))),
@@ -91,8 +94,8 @@ impl Prepare {
                 Err(Failure::Job(error)) => {
                     tracing::warn!(job = %self.job, %error, "a job cannot be prepared yet");
                     tokio::time::sleep(RETRY_PAUSE).await;
-                    if self.is_given_up().await {
-                        let reason = format!("it was cancelled while it waited: {error}");
+                    if self.is_given_up(began).await {
+                        let reason = format!("it could not be planned: {error}");
                         return Done::Prepared(self.job, Err(reason));
                     }
                 }
@@ -100,21 +103,24 @@ impl Prepare {
         }
     }
 
-    /// Whether a job that has no plan yet was cancelled. What it reserved is given back.
-    async fn is_given_up(&self) -> bool {
+    /// Whether a job that has no plan yet was cancelled or has waited too long. What it reserved is given back.
+    async fn is_given_up(&self, began: Instant) -> bool {
         let store = &self.context.store;
         let (Ok(None), Ok((active, _))) = (store.plan(self.job).await, store.active().await) else {
             return false;
         };
-        if !active.contains(&(self.job, true)) {
+        if !active.contains(&(self.job, true)) && began.elapsed() < STEP_TIMEOUT {
             return false;
         }
         let Ok(spec) = store.job(self.job).await else { return false };
         let output = OutputFolder::new(self.context.files.clone(), &spec.output, self.job);
-        match output {
-            Ok(output) => output.give_back().await.is_ok(),
-            Err(_) => true,
+        if let Ok(output) = output {
+            output.retry.hurry();
+            if let Err(error) = output.retry.run(self.job, || output.give_back()).await {
+                tracing::warn!(job = %self.job, %error, "the output stays reserved");
+            }
         }
+        true
     }
 
     async fn prepare_or_load(&self) -> Result<Prepared, Failure> {
@@ -125,7 +131,8 @@ impl Prepare {
         let handed = HandedJob::new(&spec, form)?;
         let mut status = store.status(self.job).await?;
         let denial = self.context.denial(self.job, &spec).await;
-        let mut output = OutputFolder::new(self.context.files.clone(), &spec.output, self.job)?;
+        let mut output = OutputFolder::new(self.context.files.clone(), &spec.output, self.job)?
+            .submitted_at(status.summary.submitted);
         if let Some(plan) = store.plan(self.job).await? {
             if plan.replaces {
                 output = output.replacing();
@@ -165,13 +172,13 @@ impl Prepare {
             job: self.job,
             spec: spec.clone().into(),
         });
-        let mut input = Input::find(files, &spec, &output, rights, self.slots).await?;
+        let mut input =
+            Input::find(files, &spec, &output, &self.others, rights, self.slots).await?;
         status.warnings = std::mem::take(&mut input.notes);
         let replaces = self.must_replace(&spec, &output).await?;
         if replaces {
             output = output.replacing();
         }
-        output.create().await?;
         let inputs = match self.splits(input, &spec, &output).await {
             Err(error) if is_final(&error) => {
                 // Else the output would exist for the next try.
@@ -200,6 +207,7 @@ impl Prepare {
         spec: &JobDefinition,
         output: &OutputFolder,
     ) -> Result<Vec<MapInput>, MapReduceError> {
+        output.create(spec).await?;
         let splits = input.splits(self.context.files.as_ref(), output).await?;
         let files = ClusterFiles::new(self.context.files.clone(), output.temporary_path(), None);
         let (spec, reduces) = (spec.clone(), self.reduces(spec));
@@ -211,7 +219,7 @@ impl Prepare {
         spec.reducers.unwrap_or(default_reduces(self.nodes))
     }
 
-    /// Whether there is an earlier result, which may be replaced.
+    /// Whether the result is gathered elsewhere, to replace an earlier one or to join a table.
     async fn must_replace(
         &self,
         spec: &JobDefinition,
@@ -220,6 +228,10 @@ impl Prepare {
         if self.others.iter().any(|other| other.overlaps(output)) {
             let reason = format!("another job is writing to {}", spec.output);
             return Err(MapReduceError::Invalid { reason }.into());
+        }
+        if spec.settings.load.is_some() {
+            output.check_loadable(spec).await?;
+            return Ok(true);
         }
         if !output.exists().await.map_err(MapReduceError::from)? {
             return Ok(false);

@@ -99,6 +99,11 @@ async fn links_are_followed_within_their_bucket_and_nothing_is_read_twice() {
     assert_eq!(cluster.output().await, ["apple\t1", "banana\t1"]);
     assert!(warnings(&status).concat().contains("/books/in/dangling"), "{status:?}");
 
+    for path in ["in/days/b", "in/days/", "in/days/[b]", "i*/d*s/b", "in/days/back/days/b"] {
+        cluster.succeed(reading(&format!("/books/{path}"))).await;
+        assert!(cluster.output().await.contains(&"banana\t1".to_owned()), "{path}");
+    }
+
     for (path, reason) in
         [("/books/in/dangling", "leads nowhere"), ("/books/other", "of some machine")]
     {
@@ -106,5 +111,32 @@ async fn links_are_followed_within_their_bucket_and_nothing_is_read_twice() {
         let status = cluster.wait(job).await;
         assert!(format!("{:?}", status.error).contains(reason), "{status:?}");
     }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_folder_is_read_whose_files_are_not_its_rows() {
+    let cluster = Cluster::start(1).await;
+    let client = cluster.client();
+    for (table, sign, said) in [
+        ("delta", "_delta_log/0.json", "a Delta table"),
+        ("ice", "metadata/v1.metadata.json", "an Iceberg table"),
+        ("hudi", ".hoodie/hoodie.properties", "a Hudi table"),
+        ("spark", "_temporary/0/task/part-1", "still being written"),
+        ("ours", "_temporary/job-000099/", "still being written"),
+    ] {
+        cluster.put(&format!("{table}/t/{sign}"), "").await;
+        cluster.put(&format!("{table}/t/d=1/part-0"), "row\n").await;
+        for path in ["", "t", "t/d=1", "t/d*/part-*"] {
+            let input = vec![format!("/books/{table}/{path}")];
+            let job = client.submit(JobSpec { input, ..spec(Program::WordCount) }).await;
+            let error = cluster.wait(job.expect("accepted")).await.error.expect(path);
+            assert!(error.contains(&format!("/books/{table}/t/ is {said}")), "{error}");
+        }
+    }
+    cluster.put("spark/t/_SUCCESS", "").await;
+    let input = vec!["/books/spark/t".to_owned(), "/books/delta/t/d=1/part-0".to_owned()];
+    cluster.succeed(JobSpec { input, ..spec(Program::WordCount) }).await;
+    assert_eq!(cluster.output().await, ["row\t2"]);
     cluster.stop().await;
 }

@@ -5,6 +5,7 @@ mod fixture;
 mod forms;
 mod inputs;
 mod jobs;
+mod loads;
 mod results;
 mod running;
 mod traffic;

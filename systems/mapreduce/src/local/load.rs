@@ -1,0 +1,52 @@
+//! Adds a job's result to a table on this machine. The result gets hard links to all files that stay, and then takes
+//! the table's place as a whole.
+
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::{fs, io};
+
+use crate::input::pattern::is_hidden;
+
+/// The path of some data file within a folder.
+pub(super) fn first_file(folder: &Path) -> io::Result<Option<String>> {
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if is_hidden(&name) {
+            continue;
+        }
+        if !entry.path().is_dir() {
+            return Ok(Some(name));
+        }
+        if let Some(below) = first_file(&entry.path())? {
+            return Ok(Some(format!("{name}/{below}")));
+        }
+    }
+    Ok(None)
+}
+
+/// Links what `table` has into `result`. Folders at `replaced_depth` that the result has get nothing.
+pub(super) fn link_kept(
+    table: &Path,
+    result: &Path,
+    replaced_depth: Option<usize>,
+) -> io::Result<()> {
+    if replaced_depth == Some(0) && result.exists() {
+        return Ok(());
+    }
+    fs::create_dir_all(result)?;
+    for entry in fs::read_dir(table)? {
+        let entry = entry?;
+        let target = result.join(entry.file_name());
+        let kind = entry.file_type()?;
+        if kind.is_dir() {
+            let depth = replaced_depth.and_then(|depth| depth.checked_sub(1));
+            link_kept(&entry.path(), &target, depth)?;
+        } else if kind.is_symlink() {
+            symlink(fs::read_link(entry.path())?, target)?;
+        } else if entry.file_name() != "_SUCCESS" || !target.exists() {
+            fs::hard_link(entry.path(), target)?;
+        }
+    }
+    fs::set_permissions(result, table.metadata()?.permissions())
+}
