@@ -26,6 +26,70 @@ print(count)
 """
 
 
+# Opens the file `f`, and runs the line that it is given.
+CALLER = """
+import os
+file = os.open("f", os.O_RDWR | os.O_CREAT)
+print(flush=True)
+exec(input())
+"""
+
+
+def tell(caller, line):
+    """Returns once the caller has not run for a while."""
+    caller.stdin.write(line.encode())
+    caller.stdin.close()
+    status = Path(f"/proc/{caller.pid}/status")
+
+    def is_asleep():
+        before = status.read_text()
+        time.sleep(0.3)
+        return "(running)" not in before and status.read_text() == before
+
+    until(is_asleep)
+
+
+class Outage(Rig):
+    NODES = 1
+
+    def caller(self, at):
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL}
+        caller = subprocess.Popen([sys.executable, "-c", CALLER], cwd=at, **pipes)
+        self.addCleanup(caller.wait)
+        self.addCleanup(caller.kill)
+        with caller.stdout:
+            caller.stdout.readline()
+        return caller
+
+    def test_a_process_exits_and_its_unsynced_bytes_arrive_later(self):
+        boxes = [(), ["unshare", "--pid", "--kill-child"]]
+        mounts = [self.mount("--timeout-seconds=3000", under=box) for box in boxes]
+        writers = [self.caller(at) for at in mounts]
+        bystander = self.caller(mounts[0])
+        with self.frozen(self.nodes()[0]["pid"]):
+            for offset, writer in enumerate(writers):
+                tell(writer, f"os.pwrite(file, b'x', {offset}); os._exit(7)")
+            tell(bystander, "os.mkdir('d')")
+            for writer in writers:
+                self.assertEqual(writer.wait(PATIENCE_S), 7)
+        self.assertEqual(bystander.wait(PATIENCE_S), 0)
+        until(lambda: (self.b / "f").read_bytes() == b"xx")
+
+    def test_a_process_that_is_queued_behind_a_living_one_can_be_killed(self):
+        at = self.mount("--timeout-seconds=3000")
+        living, writer, exiting = (self.caller(at) for _ in range(3))
+        with self.frozen(self.nodes()[0]["pid"]):
+            # fsync(2) holds the file's lock. A write takes it too, and so does closing on Linux 6.1.
+            tell(living, "os.write(file, b'x'); os.fsync(file)")
+            tell(writer, "os.write(file, b'y')")
+            tell(exiting, "os._exit(7)")
+            writer.kill()
+            self.assertEqual(writer.wait(PATIENCE_S), -signal.SIGKILL)
+            self.assertEqual(exiting.wait(PATIENCE_S), 7)
+            self.assertEqual(living.wait(PATIENCE_S), 1)
+        until(lambda: outcome((at / "again").write_text, "text") == 4)
+
+
 class Faults(Rig):
     def test_dying_leaders_are_a_pause(self):
         tables = "create table total as select 0 n; create table rows(n primary key, filler)"
@@ -126,8 +190,6 @@ class Faults(Rig):
             time.sleep(2)
             for caller in callers:
                 caller.kill()
-            # Only now, since the kernel may have queued one behind another's lock of the directory.
-            for caller in callers:
                 self.assertEqual(caller.wait(PATIENCE_S), -signal.SIGKILL)
         until(lambda: outcome((boxed / "again").write_text, "text") == 4)
 

@@ -66,6 +66,51 @@ class Races(Rig):
         run("sh", "-ec", script, cwd=self.a)
         self.assertEqual((self.b / "g").read_bytes(), b"1\ntwo\n")
 
+    def test_open_sees_the_synced_end_while_its_own_mount_writes(self):
+        (self.a / "f").write_bytes(b"x")
+        far, near = self.open(self.a / "f"), self.open(self.b / "f")
+        synced = 1
+
+        def extend():
+            nonlocal synced
+            for _ in range(repetitions(300)):
+                os.pwrite(far, b"x" * 100, synced)
+                os.fsync(far)
+                synced += 100
+
+        def read():
+            wanted = synced
+            with open(self.b / "f", "rb", buffering=0) as file:
+                found = b"".join(iter(lambda: file.read(1 << 20), b""))
+            self.assertGreaterEqual(len(found), wanted)
+            self.assertNotIn(0, found)
+
+        at_once(extend, read, lambda: os.pwrite(near, b"x", 0))
+
+    def test_open_sees_a_truncation_while_its_own_mount_writes(self):
+        far, near = self.open(self.a / "f"), self.open(self.b / "f")
+
+        def resize():
+            for _ in range(repetitions(100)):
+                os.pwrite(far, b"x" * 9000, 0)
+                for size in (9000, 100):
+                    os.ftruncate(far, size)
+                    self.assertEqual((self.b / "f").read_bytes(), b"x" * size)
+
+        at_once(resize, lambda: os.pwrite(near, b"x", 0))
+
+    def test_exclusive_creations_in_a_row_meet_the_names_of_another_mount(self):
+        (self.b / "file").write_text("kept")
+        (self.b / "link").symlink_to("nowhere")
+        for name in ("taken", "passed"):
+            (self.b / name).mkdir()
+        self.open(self.a / "first", os.O_EXCL)
+        for name in ("file", "link", "taken"):
+            self.assertEqual(outcome(self.open, self.a / name, os.O_EXCL), "EEXIST")
+            self.assertTrue(os.path.lexists(self.a / name))
+        self.open(self.a / "passed/passed", os.O_EXCL)
+        self.assertEqual((self.a / "file").read_text(), "kept")
+
     def test_what_is_appended_shows_in_a_mapping_and_outlives_its_dirty_page(self):
         (self.a / "f").write_bytes(b"head")
         file = self.open(self.a / "f")

@@ -118,6 +118,9 @@ pub trait Host: Send + Sync + 'static {
     /// write the file meanwhile.
     fn invalidate(&self, ino: Ino, from: u64) -> BoxFuture<'_, ()>;
 
+    /// Has the kernel take a file to be at least so long. It does so at once, and may then wait for a locked page.
+    fn raise_size(&self, ino: Ino, size: u64) -> BoxFuture<'_, ()>;
+
     /// A clock that never goes back.
     fn now(&self) -> Duration;
 

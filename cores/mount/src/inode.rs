@@ -120,10 +120,9 @@ impl<H: Host> Inode<H> {
 
     pub(crate) fn attr(&self, now: Duration) -> Attr {
         let state = self.state.lock();
-        let mut stat = Stat { ino: self.ino, ..state.stat };
+        let mut stat = Stat { ino: self.ino, size: state.size(), ..state.stat };
         if let Some(dirty) = state.dirty() {
             stat.posix = dirty.update.applied_to(stat.posix);
-            stat.size = dirty.end(stat.size) + dirty.appended_bytes();
         }
         Attr { stat, valid_for: (state.as_of.time + CACHE_TIME).saturating_sub(now) }
     }
@@ -138,6 +137,12 @@ impl<H: Host> State<H> {
 
     pub(crate) fn dirty(&self) -> Option<&Dirty<H>> {
         self.file.as_ref()?.dirty.as_ref()
+    }
+
+    /// With its dirty bytes.
+    pub(crate) fn size(&self) -> u64 {
+        let Some(dirty) = self.dirty() else { return self.stat.size };
+        dirty.end(self.stat.size) + dirty.appended_bytes()
     }
 
     /// Whether its size and stamp are newer than the bytes that it has.
@@ -176,6 +181,7 @@ impl<H: Host> State<H> {
         if let Some(file) = self.file.as_mut().filter(|_| stat.stamp != self.stat.stamp) {
             file.note_foreign_change();
         }
+        self.pages.note_resize(self.stat.size, stat.size);
         (self.stat, self.as_of, self.removed_by) = (stat, as_of, None);
     }
 

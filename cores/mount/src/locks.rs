@@ -149,7 +149,7 @@ impl<H: Host> Mount<H> {
             self.host.sleep(pause).await;
             pause = PAUSE_MAX.min(2 * pause);
         }
-        self.tell_kernel(&inode).await;
+        self.show_whole_file(&inode).await;
         Ok(())
     }
 

@@ -3,9 +3,19 @@
 //! The kernel fills the page in which a file ends with zeros, and serves them as soon as it believes the file to be
 //! longer. So that page has to go before the kernel hears of a larger size, be it from attributes or from the answer
 //! to a write that has passed its pages by.
+//!
+//! The kernel also discards attributes whose request overlaps a write or an invalidation. So of a file that is in use
+//! here, it may keep a size that others have changed.
+
+use core::time::Duration;
 
 use crate::inode::Inode;
 use crate::{Attr, HandleId, Host, Mount, Result};
+
+/// How long a truncation waits for larger sizes that are on their way to the kernel, and how often it looks. One that
+/// takes longer has arrived and waits for a page, which may in turn wait for the truncation.
+const RAISE_TIME_MAX: Duration = Duration::from_secs(1);
+const RAISE_PAUSE: Duration = Duration::from_millis(1);
 
 /// Where the bytes of a write go, and how they have come.
 #[derive(Clone, Copy, Debug)]
@@ -44,9 +54,23 @@ pub(crate) struct Pages {
     stale_from: u64,
     /// Whether it may have the page in which the file ends. Otherwise an append makes no page wrong.
     may_have_end: bool,
+    /// Others have made the file longer, and the kernel may have missed that.
+    has_grown: bool,
+    /// The largest size from which others have cut the file, and in which the kernel may still believe.
+    former_size: u64,
+    /// Larger sizes that are on their way to the kernel.
+    raises: usize,
 }
 
 impl Pages {
+    /// Others have left the file with a size.
+    pub(crate) fn note_resize(&mut self, before: u64, after: u64) {
+        self.has_grown |= after > before;
+        if after < before {
+            self.former_size = self.former_size.max(before);
+        }
+    }
+
     /// The attributes have changed, and the bytes from an offset on may have.
     pub(crate) fn note_change(&mut self, from: u64) {
         let is_first = self.changes == self.invalidated;
@@ -81,6 +105,39 @@ impl<H: Host> Mount<H> {
         }
     }
 
+    /// The same, and the kernel's reads and mappings then reach the end of what is committed.
+    pub(crate) async fn show_whole_file(&self, inode: &Inode<H>) {
+        let committed = inode.with(|state| state.stat.size);
+        self.tell_kernel(inode).await;
+        let size = inode.with(|state| {
+            state.pages.raises += usize::from(state.pages.has_grown);
+            state.pages.has_grown.then(|| committed.min(state.size()))
+        });
+        if let Some(size) = size {
+            self.host.raise_size(inode.ino, size).await;
+            inode.with(|state| state.pages.raises -= 1);
+        }
+    }
+
+    /// The answer to a truncation, once no larger size can follow it to the kernel.
+    pub(crate) async fn truncated_attr(&self, inode: &Inode<H>) -> Attr {
+        let until = self.host.now() + RAISE_TIME_MAX;
+        while inode.with(|state| state.pages.raises > 0) && self.host.now() < until {
+            self.host.sleep(RAISE_PAUSE).await;
+        }
+        inode.with(|state| state.pages.former_size = 0);
+        inode.attr(self.host.now())
+    }
+
+    /// Whether a new reader has to pass the kernel's pages by. Nothing lowers the kernel's size while writes go on,
+    /// and it would serve zeros up to the former end.
+    pub fn must_read_directly(&self, handle: HandleId) -> bool {
+        let Ok(handle) = self.handle(handle) else { return false };
+        let state = handle.inode.state.lock();
+        let is_written = state.file.as_ref().is_some_and(|file| file.writers > 0);
+        !handle.is_writable && is_written && state.pages.former_size > state.size()
+    }
+
     /// Where an append would go now.
     pub fn end_of(&self, handle: HandleId) -> Result<End> {
         let handle = self.handle(handle)?;
@@ -105,6 +162,9 @@ impl<H: Host> Mount<H> {
         let attr = inode.attr(self.host.now());
         if inode.is_open() {
             self.tell_kernel(inode).await;
+        } else {
+            // No write overlaps this answer.
+            inode.with(|state| state.pages.former_size = 0);
         }
         attr
     }

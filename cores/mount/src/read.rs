@@ -205,7 +205,7 @@ impl<H: Host> Mount<H> {
         }
         let handle = self.add_handle(&inode, is_for_writing)?;
         drop(turn);
-        self.tell_kernel(&inode).await;
+        self.show_whole_file(&inode).await;
         Ok(handle)
     }
 
@@ -219,7 +219,7 @@ impl<H: Host> Mount<H> {
         }
         let handle = self.add_handle(&inode, is_for_writing)?;
         drop(turn);
-        self.tell_kernel(&inode).await;
+        self.show_whole_file(&inode).await;
         Ok(handle)
     }
 

@@ -86,8 +86,9 @@ impl<H: Host> Mount<H> {
         let turn = inode.gate.enter().await;
         if let Some(size) = size {
             self.truncate(&inode, &turn, size, update).await?;
+            drop(turn);
             // The kernel writes no page back until it has this answer, so it could not forget a dirty one.
-            return Ok(inode.attr(self.host.now()));
+            return Ok(self.truncated_attr(&inode).await);
         }
         self.update(&inode, &turn, update).await?;
         drop(turn);

@@ -439,6 +439,7 @@ impl<H: Host> Mount<H> {
         if before != edit.base {
             file.note_foreign_change();
             state.pages.note_change(0);
+            state.pages.note_resize(file.size(), stat.size);
         }
         (file.is_new, file.clean_stamp) = (stat.size == 0, Stamp::default());
         if edit.encryption.is_empty() {

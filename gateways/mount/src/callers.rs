@@ -1,16 +1,21 @@
 //! What `/proc` tells of the thread that waits for a request, where FUSE does not.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use onefold_worker::blocking;
 use rustix::io::Errno;
 use rustix::process::{Pid, test_kill_process};
 
-/// `PF_SIGNALED` among the flags in proc_pid_stat(5).
+/// `PF_EXITING` and `PF_SIGNALED` among the flags in proc_pid_stat(5).
+const IS_EXITING: u64 = 0x4;
 const IS_DYING: u64 = 0x400;
+
+/// In a mask of signals. The kernel turns every fatal signal into a pending `SIGKILL`.
+const SIGKILL_BIT: u64 = 1 << (libc::SIGKILL - 1);
 
 /// A thread shows its system call only once it sleeps, which it does right after it has sent its request.
 const QUICK_LOOKS_MAX: usize = 3;
@@ -20,9 +25,12 @@ const LOOK_EVERY: Duration = Duration::from_micros(200);
 /// The line of a system call has nine numbers.
 const CALL_BYTES_MAX: usize = 256;
 
+/// Enough for the innermost calls on the kernel's stack of a thread.
+const STACK_BYTES_MAX: usize = 1024;
+
 /// FUSE numbers threads as the mount's PID namespace does. In the `/proc` of another, those numbers are other threads.
 static IS_PROC_OURS: LazyLock<bool> = LazyLock::new(|| {
-    let status = std::fs::read_to_string("/proc/self/status");
+    let status = fs::read_to_string("/proc/self/status");
     status.is_ok_and(|status| has_one_pid(&status))
 });
 
@@ -37,21 +45,97 @@ fn is_in_proc(pid: u32) -> bool {
     pid != 0 && *IS_PROC_OURS
 }
 
-/// Whether a thread is about to die of a signal, or closes its files after that. The kernel turns every fatal signal
-/// into a pending `SIGKILL`. Nothing if the mount cannot see the thread.
-pub(crate) async fn is_killed(pid: u32) -> Option<bool> {
+/// How near a thread is to its end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Life {
+    Living,
+    /// It has called exit(2) and closes its files. The kernel drops any signal for it.
+    Exiting,
+    /// It is about to die of a signal, or closes its files after that.
+    Killed,
+    /// The mount cannot see it.
+    Unseen,
+}
+
+pub(crate) async fn life_of(pid: u32) -> Life {
     if !is_in_proc(pid) {
-        return None;
+        return Life::Unseen;
     }
-    // On another thread: it waits while the process closes files in execve(2), which may be this very request.
-    let stat = tokio::fs::read(format!("/proc/{pid}/task/{pid}/stat")).await.ok()?;
-    let stat = String::from_utf8_lossy(&stat);
+    blocking(move || read_life(pid)).await
+}
+
+/// A file of `/proc`. The name of a program in it need not be UTF-8.
+fn read_of_thread(pid: u32, name: &str) -> Option<String> {
+    let bytes = fs::read(format!("/proc/{pid}/task/{pid}/{name}")).ok()?;
+    Some(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Waits while the process closes files in execve(2), which may be a request to this mount.
+fn read_life(pid: u32) -> Life {
+    let Some(stat) = read_of_thread(pid, "stat") else { return Life::Unseen };
     // As the manual counts them; the second is the name, which may have spaces.
     let field =
         |number: usize| stat.rsplit(") ").next()?.split(' ').nth(number - 3)?.parse::<u64>().ok();
-    let is_dying = field(9).is_some_and(|flags| flags & IS_DYING != 0);
-    let has_sigkill = field(31).is_some_and(|pending| pending & (1 << (libc::SIGKILL - 1)) != 0);
-    Some(is_dying || has_sigkill)
+    let flags = field(9).unwrap_or_default();
+    let pending = field(31).unwrap_or_default();
+    if flags & IS_DYING != 0 || pending & SIGKILL_BIT != 0 {
+        Life::Killed
+    } else if flags & IS_EXITING != 0 {
+        Life::Exiting
+    } else {
+        Life::Living
+    }
+}
+
+/// The threads that are killed or exit, and that sleep where no signal wakes them, but not in a request of FUSE.
+pub(crate) fn blocked_dying_threads() -> Vec<u32> {
+    let mut threads = Vec::new();
+    for process in numbers_in("/proc") {
+        threads.extend(numbers_in(&format!("/proc/{process}/task")));
+    }
+    threads.retain(|thread| is_blocked_and_dying(*thread));
+    threads
+}
+
+fn numbers_in(directory: &str) -> Vec<u32> {
+    let Ok(entries) = fs::read_dir(directory) else { return Vec::new() };
+    entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok()).collect()
+}
+
+fn is_blocked_and_dying(pid: u32) -> bool {
+    let Some(status) = read_of_thread(pid, "status") else { return false };
+    let field = |name: &str| status.lines().find_map(|line| line.strip_prefix(name));
+    if field("State:\tD").is_none() {
+        return false;
+    }
+    let pending = field("SigPnd:\t").and_then(|mask| u64::from_str_radix(mask, 16).ok());
+    let is_killed = pending.is_some_and(|mask| mask & SIGKILL_BIT != 0);
+    // A thread gives up its memory before its files, and is then in no execve(2).
+    let is_exiting =
+        field("VmSize:").is_none() && matches!(read_life(pid), Life::Exiting | Life::Killed);
+    (is_killed || is_exiting)
+        && read_of_thread(pid, "wchan").as_deref() != Some("request_wait_answer")
+}
+
+/// Whether a thread that waits for a lookup is known to be at the last name of an openat(2) with `O_CREAT | O_EXCL`.
+pub(crate) fn creates_exclusively(pid: u32) -> bool {
+    static SEES_STACKS: LazyLock<bool> = LazyLock::new(|| fs::read("/proc/self/stack").is_ok());
+    if !is_in_proc(pid) || !*SEES_STACKS {
+        return false;
+    }
+    let Ok(Some(call)) = sleeping_call(pid, QUICK_LOOKS_MAX, std::thread::yield_now) else {
+        return false;
+    };
+    let wanted = libc::O_CREAT | libc::O_EXCL;
+    let flags = parse_argument(&call, libc::SYS_openat, 2);
+    flags.is_some_and(|flags| flags & wanted == wanted) && is_at_last_name(pid).unwrap_or(false)
+}
+
+/// The directories on the way to a file are looked up by other functions of the kernel.
+fn is_at_last_name(pid: u32) -> io::Result<bool> {
+    let mut stack = [0; STACK_BYTES_MAX];
+    let length = File::open(format!("/proc/{pid}/stack"))?.read_at(&mut stack, 0)?;
+    Ok(String::from_utf8_lossy(&stack[..length]).contains(" fuse_atomic_open+"))
 }
 
 /// Whether a thread is known to be gone.
@@ -89,14 +173,18 @@ fn sleeping_call(pid: u32, looks: usize, pause: fn()) -> io::Result<Option<Strin
     Ok(None)
 }
 
-/// proc_pid_syscall(5): the call's number, and its six arguments in hexadecimal.
 fn parse_write_flags(call: &str) -> Option<i32> {
+    parse_argument(call, libc::SYS_pwritev2, 5)
+}
+
+/// proc_pid_syscall(5): the call's number, and its six arguments in hexadecimal. Nothing for another call.
+fn parse_argument(call: &str, number: libc::c_long, index: usize) -> Option<i32> {
     let mut words = call.split(' ');
-    if words.next()?.parse() != Ok(libc::SYS_pwritev2) {
+    if words.next()?.parse() != Ok(number) {
         return None;
     }
-    let flags = u64::from_str_radix(words.nth(5)?.strip_prefix("0x")?, 16).ok()?;
-    Some(flags as i32)
+    let argument = u64::from_str_radix(words.nth(index)?.strip_prefix("0x")?, 16).ok()?;
+    Some(argument as i32)
 }
 
 #[cfg(test)]

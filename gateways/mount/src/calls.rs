@@ -25,7 +25,7 @@ use crate::convert::{
     surely_may_open, times,
 };
 use crate::dispatch::{Calls, GENERATION};
-use crate::requests::Repetition;
+use crate::requests::CallKind;
 use crate::writes::Write;
 
 /// Most bytes of one write, and so of an append that stays in one piece.
@@ -94,10 +94,13 @@ impl Filesystem for Calls {
     }
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        if self.creations.is_next(request.pid(), Ino(parent.0)) {
+            return reply.error(Errno::ENOENT);
+        }
         let name = owned(name);
         let caller = caller(request);
         let access = self.access(request);
-        self.serve_entry(request, Repetition::Harmless, reply, |mount| async move {
+        self.serve_entry(request, CallKind::Repeatable, reply, |mount| async move {
             access.check(&mount, Ino(parent.0), right::SEARCH)?;
             mount.look_up_for(caller, Ino(parent.0), &name).await
         });
@@ -272,7 +275,7 @@ impl Filesystem for Calls {
     ) {
         let name = owned(name);
         let access = self.access(request);
-        self.serve_entry(request, Repetition::Harmful, reply, |mount| async move {
+        self.serve_entry(request, CallKind::Change, reply, |mount| async move {
             access.check(&mount, Ino(parent.0), right::CHANGE_NAMES)?;
             mount.link(Ino(ino.0), Ino(parent.0), &name).await
         });
@@ -286,7 +289,11 @@ impl Filesystem for Calls {
             access.check(&mount, Ino(ino.0), rights_to_open(flags.0))?;
             let handle = mount.open_for(caller, Ino(ino.0), is_for_writing(flags.0)).await?;
             copies.note_open(handle, flags.0);
-            if reply.send(|it| it.opened(FileHandle(handle.0), open_flags(flags.0))).is_err() {
+            let mut answer = open_flags(flags.0);
+            if mount.must_read_directly(handle) {
+                answer |= FopenFlags::FOPEN_DIRECT_IO;
+            }
+            if reply.send(|reply| reply.opened(FileHandle(handle.0), answer)).is_err() {
                 copies.forget(handle);
                 mount.release(handle).await?;
             }
@@ -310,6 +317,9 @@ impl Filesystem for Calls {
         let access = self.access(request);
         let owners = self.owners;
         let owner = self.creator(request, owner);
+        if flags & libc::O_EXCL != 0 {
+            self.creations.note(request.pid(), Ino(parent.0));
+        }
         let copies = self.copies.clone();
         self.serve(request, reply, |mount, reply| async move {
             let (parent, posix) = (Ino(parent.0), posix(mode, owner));
@@ -430,8 +440,9 @@ impl Filesystem for Calls {
         owner: LockOwner,
         reply: ReplyEmpty,
     ) {
-        self.serve_empty(request, reply, |mount| async move {
-            mount.flush(HandleId(handle.0), owner.0).await
+        self.requests.start(request, CallKind::Close, reply, |mount, reply| async move {
+            mount.flush(HandleId(handle.0), owner.0).await?;
+            reply.send(ReplyEmpty::ok)
         });
     }
 

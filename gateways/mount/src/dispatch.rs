@@ -10,7 +10,8 @@ use onefold_mount_core::{Access, Attr, Error, Locker, OwnedLock, Owners, User, r
 
 use crate::convert::{caller, file_attr, owned};
 use crate::copies::Copies;
-use crate::requests::{Pending, Repetition, Reply, Requests};
+use crate::creations::Creations;
+use crate::requests::{CallKind, Pending, Reply, Requests};
 use crate::writes::Habits;
 use crate::{Mount, Options};
 
@@ -22,6 +23,7 @@ pub(crate) struct Calls {
     pub(crate) requests: Arc<Requests>,
     pub(crate) habits: Arc<Habits>,
     pub(crate) copies: Arc<Copies>,
+    pub(crate) creations: Creations,
     pub(crate) owners: Owners,
     squashed_root: Option<User>,
 }
@@ -38,6 +40,7 @@ impl Calls {
             mount,
             habits: Arc::default(),
             copies: Copies::new(options.is_synchronous),
+            creations: Creations::default(),
             owners: Owners { mounter, uid, gid, umask },
             squashed_root,
         }
@@ -62,7 +65,7 @@ impl Calls {
     ) where
         F: Future<Output = Result<(), Error>> + Send + 'static,
     {
-        self.requests.start(request, Repetition::Harmful, reply, work);
+        self.requests.start(request, CallKind::Change, reply, work);
     }
 
     /// For a call that a program may repeat.
@@ -74,7 +77,7 @@ impl Calls {
     ) where
         F: Future<Output = Result<(), Error>> + Send + 'static,
     {
-        self.requests.start(request, Repetition::Harmless, reply, work);
+        self.requests.start(request, CallKind::Repeatable, reply, work);
     }
 
     /// For a call that the kernel repeats with a new lookup if its inode is stale.
@@ -117,7 +120,7 @@ impl Calls {
     pub(crate) fn serve_entry<F>(
         &self,
         request: &Request,
-        repetition: Repetition,
+        kind: CallKind,
         reply: ReplyEntry,
         work: impl FnOnce(Arc<Mount>) -> F,
     ) where
@@ -125,7 +128,7 @@ impl Calls {
     {
         let work = work(self.mount.clone());
         let owners = self.owners;
-        self.requests.start(request, repetition, reply, |mount, reply| async move {
+        self.requests.start(request, kind, reply, |mount, reply| async move {
             let attr = work.await?;
             let shown = file_attr(&attr, &owners);
             let sent = reply.send(|reply| reply.entry(&attr.valid_for, &shown, GENERATION));
@@ -143,7 +146,7 @@ impl Calls {
     ) {
         let (parent, name) = (Ino(at.0.0), owned(at.1));
         let access = self.access(request);
-        self.serve_entry(request, Repetition::Harmful, reply, |mount| async move {
+        self.serve_entry(request, CallKind::Change, reply, |mount| async move {
             access.check(&mount, parent, right::CHANGE_NAMES)?;
             if posix.is(libc::S_IFCHR) || posix.is(libc::S_IFBLK) {
                 access.check_privilege()?;
@@ -162,7 +165,7 @@ impl Calls {
     ) {
         let id = request.request_id().0;
         let requests = self.requests.clone();
-        self.serve(request, reply, |mount, reply| async move {
+        self.requests.start(request, CallKind::Lock, reply, |mount, reply| async move {
             if kind == libc::F_UNLCK {
                 mount.unlock(lock).await?;
                 return reply.send(ReplyEmpty::ok);

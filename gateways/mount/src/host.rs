@@ -6,7 +6,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use fuser::{INodeNo, Notifier};
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
 use onefold_files::encryption::FileKey;
@@ -17,13 +16,14 @@ use tokio::time::Instant;
 
 use crate::cache::{Cache, Remote, Version};
 use crate::convert::nanos;
+use crate::kernel::Kernel;
 
 type Answer = Result<(Outcome, Option<Stored>), Error>;
 
 pub(crate) struct ClusterHost {
     client: MountClient,
     cache: Option<Arc<Cache>>,
-    kernel: OnceLock<Notifier>,
+    kernel: OnceLock<Arc<Kernel>>,
     began: Instant,
     answers: AtomicU64,
 }
@@ -82,8 +82,13 @@ impl ClusterHost {
     }
 
     /// Is called before the first request.
-    pub(crate) fn attach(&self, kernel: Notifier) {
-        self.kernel.get_or_init(|| kernel);
+    pub(crate) fn attach(&self, kernel: Kernel) {
+        self.kernel.get_or_init(|| Arc::new(kernel));
+    }
+
+    fn notify(&self, tell: impl FnOnce(&Kernel) + Send + 'static) -> BoxFuture<'_, ()> {
+        let kernel = self.kernel.get().cloned();
+        tokio::task::spawn_blocking(move || kernel.as_deref().map(tell)).map(drop).boxed()
     }
 
     /// How many calls the cluster has answered.
@@ -155,11 +160,11 @@ impl Host for ClusterHost {
     }
 
     fn invalidate(&self, ino: Ino, from: u64) -> BoxFuture<'_, ()> {
-        let kernel = self.kernel.get().cloned();
-        let from = i64::try_from(from).unwrap_or(0);
-        // It waits for locked pages, and fails only if the kernel has nothing of the inode.
-        let invalidate = move || kernel.map(|it| it.inval_inode(INodeNo(ino.0), from, 0));
-        tokio::task::spawn_blocking(invalidate).map(drop).boxed()
+        self.notify(move |kernel| kernel.invalidate(ino, from))
+    }
+
+    fn raise_size(&self, ino: Ino, size: u64) -> BoxFuture<'_, ()> {
+        self.notify(move |kernel| kernel.raise_size(ino, size))
     }
 
     fn now(&self) -> Duration {

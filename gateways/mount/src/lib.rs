@@ -14,15 +14,19 @@ mod callers;
 mod calls;
 mod convert;
 mod copies;
+mod creations;
 mod device;
 mod dispatch;
 mod guard;
 mod host;
+mod kernel;
 mod mountpoint;
+mod outage;
 mod requests;
 mod writes;
 
 use std::io;
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,6 +43,7 @@ pub use crate::cache::CacheOptions;
 use crate::dispatch::Calls;
 pub use crate::guard::run_if_guard;
 use crate::host::ClusterHost;
+use crate::kernel::Kernel;
 
 type Mount = onefold_mount_core::Mount<ClusterHost>;
 
@@ -128,13 +133,12 @@ pub async fn attach(files: RemoteFiles, options: Options) -> Result<Attached, Mo
             return Err(mountpoint::explain(&directory, &error));
         }
     };
-    if let Err(error) = mountpoint::widen_read_ahead(&directory) {
+    if let Err(error) = mountpoint::widen_read_ahead(&directory, options.cache.is_some()) {
         tracing::debug!(%error, "the kernel reads ahead by its default");
     }
     if let Err(error) = mountpoint::device(&directory).and_then(|(_, minor)| guard::start(minor)) {
         tracing::debug!(%error, "the mount has no guard");
     }
-    mount.host().attach(session.notifier());
     let device = mountpoint::device(&directory).ok();
     Ok(Attached {
         mount,
@@ -146,12 +150,20 @@ pub async fn attach(files: RemoteFiles, options: Options) -> Result<Attached, Mo
 
 fn connect(calls: Calls, directory: &Path, options: &Options) -> io::Result<Session<Calls>> {
     let device = device::mount(directory, options)?;
-    let session = Session::from_fd(calls, device, SessionACL::All, fuser::Config::default());
+    let session = start_session(calls, device);
     if session.is_err() {
         // The first error says more, and the next mount removes one that has died.
         let _ = mountpoint::detach(directory);
     }
     session
+}
+
+fn start_session(calls: Calls, device: OwnedFd) -> io::Result<Session<Calls>> {
+    let mount = calls.mount.clone();
+    let config = fuser::Config::default();
+    let session = Session::from_fd(calls, device.try_clone()?, SessionACL::All, config)?;
+    mount.host().attach(Kernel { notifier: session.notifier(), device });
+    Ok(session)
 }
 
 impl Attached {

@@ -17,6 +17,10 @@ pub(crate) const SUBTYPE: &str = "onefold";
 /// Characters of `HOST:DIRECTORY` that the cluster keeps.
 const DESCRIPTION_CHARS_MAX: usize = 100;
 
+/// With several requests under way, a reader makes room for pages while the mount fills others. Without a cache this
+/// would cost too much, since the kernel also reads so much around each fault of a mapping.
+const CACHED_AHEAD_BYTES: usize = 4 * PIECE_BYTES_MAX;
+
 pub(crate) const DEVICE: &str = "/dev/fuse";
 
 /// The real path of a directory, freed of a mount whose process has died.
@@ -75,10 +79,11 @@ pub(crate) fn device(directory: &Path) -> io::Result<(u32, u32)> {
 }
 
 /// Has the kernel read ahead by whole pieces instead of 128 KiB, which only root may ask for.
-pub(crate) fn widen_read_ahead(directory: &Path) -> io::Result<()> {
+pub(crate) fn widen_read_ahead(directory: &Path, has_cache: bool) -> io::Result<()> {
     let (major, minor) = device(directory)?;
     let setting = format!("/sys/class/bdi/{major}:{minor}/read_ahead_kb");
-    std::fs::write(setting, (PIECE_BYTES_MAX >> 10).to_string())
+    let bytes = if has_cache { CACHED_AHEAD_BYTES } else { PIECE_BYTES_MAX };
+    std::fs::write(setting, (bytes >> 10).to_string())
 }
 
 pub(crate) fn describe(directory: &Path) -> String {

@@ -5,6 +5,9 @@
 //!
 //! A mount in a container cannot see callers outside of it, nor tell which signal has come. Such a caller is let go
 //! when the cluster stays silent after its signal.
+//!
+//! Two kinds of processes hear no signal at all: those that close their files as they exit, and those that the kernel
+//! has queued behind another request. They are freed in an [outage](crate::outage).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,8 +21,9 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
 use crate::Mount;
-use crate::callers::{has_ended, is_killed};
+use crate::callers::{Life, has_ended, life_of};
 use crate::convert::{errno, reason};
+use crate::outage::Outage;
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
@@ -67,12 +71,17 @@ impl<R> Pending<R> {
     }
 }
 
-/// Whether a request may be carried out once more, as programs have it done after `EINTR`.
-#[derive(Clone, Copy)]
-pub(crate) enum Repetition {
-    Harmless,
+/// Decides when and how the caller of a request is let go.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CallKind {
+    /// It may be carried out once more, as programs have it done after `EINTR`.
+    Repeatable,
     /// A second append would add its bytes again, and a second `fsync` would not hear of the first one's failure.
-    Harmful,
+    Change,
+    /// close(2). The kernel queues nobody behind it.
+    Close,
+    /// Taking or giving up a lock. The kernel queues nobody behind it.
+    Lock,
 }
 
 /// What is known of a request beside its work.
@@ -81,7 +90,7 @@ struct Origin {
     id: u64,
     /// The calling thread.
     pid: u32,
-    repetition: Repetition,
+    kind: CallKind,
 }
 
 /// Counts for how many looks in a row the cluster has answered nothing since a signal.
@@ -106,11 +115,17 @@ pub(crate) struct Requests {
     runtime: Handle,
     /// Those that wait, each with whether a signal has come. The kernel's limit on threads bounds them.
     waiting: Mutex<BTreeMap<u64, bool>>,
+    outage: Outage,
 }
 
 impl Requests {
     pub(crate) fn new(mount: Arc<Mount>) -> Arc<Self> {
-        Arc::new(Self { mount, runtime: Handle::current(), waiting: Mutex::default() })
+        Arc::new(Self {
+            mount,
+            runtime: Handle::current(),
+            waiting: Mutex::default(),
+            outage: Outage::default(),
+        })
     }
 
     /// Notes that the caller of a request has got a signal.
@@ -128,13 +143,13 @@ impl Requests {
     pub(crate) fn start<R: Reply, F>(
         self: &Arc<Self>,
         request: &Request,
-        repetition: Repetition,
+        kind: CallKind,
         reply: R,
         work: impl FnOnce(Arc<Mount>, Pending<R>) -> F,
     ) where
         F: Future<Output = Result<(), Error>> + Send + 'static,
     {
-        let origin = Origin { id: request.request_id().0, pid: request.pid(), repetition };
+        let origin = Origin { id: request.request_id().0, pid: request.pid(), kind };
         let pending = Pending(Arc::new(Mutex::new(Some(reply))));
         let work = Box::pin(work(self.mount.clone(), Pending(pending.0.clone())));
         self.run(
@@ -182,20 +197,30 @@ impl Requests {
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
             // Reading ahead outlives its caller, and keeps pages locked for which others wait past any signal.
-            if matches!(origin.repetition, Repetition::Harmless) && has_ended(origin.pid) {
+            let is_repeatable = origin.kind == CallKind::Repeatable;
+            if is_repeatable && has_ended(origin.pid) {
                 return Error::Interrupted;
             }
-            if let Some(is_killed) = is_killed(origin.pid).await {
-                if is_killed {
-                    return Error::Interrupted;
-                }
-            } else if silence.is_too_long(self.is_signalled(origin.id), self.mount.host().answers())
-            {
-                return match origin.repetition {
-                    Repetition::Harmless => Error::Interrupted,
-                    Repetition::Harmful => Error::Unanswered,
-                };
+            let life = life_of(origin.pid).await;
+            if life == Life::Killed {
+                return Error::Interrupted;
             }
+            let answers = self.mount.host().answers();
+            let is_outage = self.outage.has_begun(answers, Instant::now());
+            let may_be_killed =
+                life == Life::Unseen && silence.is_too_long(self.is_signalled(origin.id), answers);
+            if may_be_killed || is_outage && self.may_hold_up_exit(origin.kind, life).await {
+                return if is_repeatable { Error::Interrupted } else { Error::Unanswered };
+            }
+        }
+    }
+
+    /// Whether a request may keep its caller, or another process, from ending.
+    async fn may_hold_up_exit(&self, kind: CallKind, caller: Life) -> bool {
+        match kind {
+            CallKind::Close => caller != Life::Living,
+            CallKind::Lock => false,
+            CallKind::Repeatable | CallKind::Change => self.outage.holds_dying_process().await,
         }
     }
 }

@@ -101,6 +101,10 @@ impl Host for Node {
         unreachable!()
     }
 
+    fn raise_size(&self, _: Ino, _: u64) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
     fn invalidate(&self, _: Ino, _: u64) -> BoxFuture<'_, ()> {
         ready(()).boxed()
     }

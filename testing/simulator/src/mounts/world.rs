@@ -385,6 +385,11 @@ impl Host for Machine {
         unreachable!("the bucket does not encrypt")
     }
 
+    /// The modelled kernel ignores no answer with attributes.
+    fn raise_size(&self, _: Ino, _: u64) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
     fn invalidate(&self, ino: Ino, _: u64) -> BoxFuture<'_, ()> {
         if self.shared.lock().sabotage != Some(Sabotage::StaleCacheAfterClose) {
             self.forget_pages(ino);
