@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from rig import PROGRAM, Rig, outcome, repetitions, run
+from rig import PROGRAM, Rig, outcome, repetitions, run, tests_the_nodes
 from test_sharing import ENCRYPTION, VERSIONS
 
 SIZE = 9_000_000
@@ -117,6 +117,7 @@ class Copies(Rig):
         refused = subprocess.run(["cp", self.a / "f", self.a / "g"], capture_output=True)
         self.assertIn(b"quota", refused.stderr)
 
+    @tests_the_nodes
     def test_a_restore_stores_shared_bytes_once(self) -> None:
         self.s3("PUT", "?versioning=", VERSIONS)
         self.source()
@@ -152,6 +153,16 @@ class Puts(Rig):
         for name in ["plain", "secret"]:
             self.assertEqual(self.modes(self.a / name), self.modes(local))
             self.assertEqual(self.fs("tail", f"{self.bucket}/{name}/link"), b"one\n")
+
+    def test_changes_in_place_follow_a_link(self) -> None:
+        (self.a / "file").write_text("one")
+        (self.a / "link").symlink_to("file")
+        link = self.bucket + "/link"
+        self.fs("append", link, input=b" two three")
+        self.fs("write", link, "--offset=0", input=b"O")
+        self.fs("truncate", link, "--size=7")
+        self.assertEqual((self.b / "file").read_text(), "One two")
+        self.assertEqual(os.readlink(self.b / "link"), "file")
 
     def test_private_files_stay_private(self) -> None:
         self.fs("put", "-r", self.local(), self.bucket)

@@ -332,10 +332,7 @@ pub async fn run(mut command: FsCommand, client: &Client, format: Format) -> any
         FsCommand::Write { path, source, offset } => {
             records::write_at(&native, &path, &source, offset).await
         }
-        FsCommand::Truncate { path, size } => {
-            native.truncate(&path.parse()?, size).await?;
-            Ok(())
-        }
+        FsCommand::Truncate { path, size } => records::truncate(&native, &path, size).await,
         FsCommand::Snapshot { source, target } => {
             folders::snapshot(&native, &source, &target, format).await
         }

@@ -70,6 +70,7 @@ pub(super) async fn append(
 ) -> anyhow::Result<()> {
     let path: FilePath = path.parse()?;
     ensure!(!path.is_directory(), "{path} is a folder; append to a file");
+    let path = links::file_to_change(files, &path).await?;
     let mut done = Totals::default();
     if lines {
         let (sender, mut lines) = mpsc::channel(LINES_WAITING);
@@ -111,6 +112,7 @@ pub(super) async fn append_in_pieces(
     source: &Path,
 ) -> anyhow::Result<()> {
     let mut source = open(source).await?;
+    let path = &links::file_to_change(files, path).await?;
     loop {
         let mut piece = Vec::new();
         let bytes = (&mut source).take(APPEND_BYTES_MAX as u64).read_to_end(&mut piece).await?;
@@ -171,8 +173,18 @@ pub(super) async fn write_at(
     offset: u64,
 ) -> anyhow::Result<()> {
     let bytes = read_all(source, "one write").await?;
-    files.write_at(&path.parse()?, offset, bytes).await?;
+    files.write_at(&file_to_change(files, path).await?, offset, bytes).await?;
     Ok(())
+}
+
+pub(super) async fn truncate(files: &Native, path: &str, size: u64) -> anyhow::Result<()> {
+    files.truncate(&file_to_change(files, path).await?, size).await?;
+    Ok(())
+}
+
+async fn file_to_change(files: &Native, path: &str) -> anyhow::Result<FilePath> {
+    let plain: Files = files.clone();
+    links::file_to_change(&plain, &path.parse()?).await
 }
 
 /// Where the end of a file begins.

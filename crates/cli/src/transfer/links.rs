@@ -37,6 +37,19 @@ pub async fn follow_to_file(
     }
 }
 
+/// The file that a change in place is meant for: the named one, or the one that a link leads to.
+pub async fn file_to_change(
+    files: &Arc<dyn FileSystem>,
+    path: &FilePath,
+) -> anyhow::Result<FilePath> {
+    match files.stat(path.bucket(), path.key()).await {
+        Ok(info) if is_symlink(&info.attributes) => follow_to_file(files, path).await,
+        Err(error) if error.is_retryable() => Err(error.into()),
+        // The change may create the file, and needs no right to read. The nodes refuse it for a link.
+        Ok(_) | Err(_) => Ok(path.clone()),
+    }
+}
+
 /// Opens a file, or the one that a link leads to.
 pub async fn open(files: &Arc<dyn FileSystem>, path: &FilePath) -> anyhow::Result<FileReader> {
     let reader = files.open(path.bucket(), path.key()).await?;

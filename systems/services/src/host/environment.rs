@@ -2,12 +2,14 @@
 
 use std::collections::VecDeque;
 use std::error::Error;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use onefold_authz::{Action, Resource};
-use onefold_files::posix::refuse_symlink;
+use onefold_authz::{Action, Denial, Resource};
+use onefold_files::posix::{is_symlink, refuse_symlink};
+use onefold_files::symlinks::{self, Followed, LinkError};
 use onefold_files::{FilePath, FileSystem, FilesError};
 use onefold_kv::RangeRequest;
 use onefold_pair::{Cause, Environment, Finding, ModuleId, Question};
@@ -115,17 +117,51 @@ impl Cluster {
                 )
                 .await?;
                 let range = *offset..offset.saturating_add(u64::from(*length));
-                let read = async {
-                    let reader = context.files.open(bucket, key).await?;
-                    refuse_symlink(bucket, key, &reader.info().attributes)?;
-                    reader.read_bytes(range).await
-                };
-                match read.await {
-                    Err(FilesError::NoSuchBucket { .. } | FilesError::NoSuchKey { .. }) => Ok(None),
-                    read => Ok(Some(read?)),
+                match self.read_file(&path, range).await {
+                    Ok(bytes) => Ok(bytes),
+                    Err(LinkError::Dangling) => Ok(None),
+                    Err(LinkError::Files(
+                        FilesError::NoSuchBucket { .. } | FilesError::NoSuchKey { .. },
+                    )) => Ok(None),
+                    Err(LinkError::Files(error)) => Err(error.into()),
+                    Err(error) => {
+                        Err(format!("{path} is a link that cannot be followed: {error}").into())
+                    }
                 }
             }
         }
+    }
+
+    /// A range of a file, or of the one that a link leads to. Nothing if that is a folder.
+    async fn read_file(
+        &self,
+        path: &FilePath,
+        range: Range<u64>,
+    ) -> Result<Option<Bytes>, LinkError> {
+        let files = &*self.context.files;
+        let mut reader = files.open(path.bucket(), path.key()).await?;
+        if is_symlink(&reader.info().attributes) {
+            let followed = symlinks::follow(files, path, |next| self.may_read(next)).await?;
+            let Followed::File(file, _) = followed else { return Ok(None) };
+            reader = files.open(file.bucket(), file.key()).await?;
+            refuse_symlink(file.bucket(), file.key(), &reader.info().attributes)?;
+        }
+        Ok(Some(reader.read_bytes(range).await?))
+    }
+
+    /// A link gives the owner no right to what it leads to.
+    async fn may_read(&self, path: FilePath) -> Result<(), FilesError> {
+        let Self { context, deployment, modules, .. } = self;
+        let resource = if path.is_directory() {
+            Resource::Files { bucket: path.bucket(), prefix: path.key() }
+        } else {
+            Resource::File { bucket: path.bucket(), key: path.key() }
+        };
+        let decision = owner::authorize(context, deployment, modules, Action::Read, resource).await;
+        decision.map_err(|denial| match denial {
+            Denial::Denied(_) => FilesError::Invalid { reason: denial.to_string() },
+            Denial::Unavailable(reason) => FilesError::Unavailable { reason },
+        })
     }
 }
 

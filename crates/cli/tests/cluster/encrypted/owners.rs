@@ -118,6 +118,24 @@ fn a_service_has_the_present_rights_of_who_supplied_its_module() {
 }
 
 #[test]
+fn a_service_follows_a_link_within_the_rights_of_its_owner() {
+    let site = one_node("--tls");
+    add_user(&site, "ann", "member");
+    site.must(
+        "onefold user grant ann own:service/copier write:keyspace/default own:bucket/data
+         echo linked >real; ln -s real in
+         onefold fs mkdir /data; onefold fs put real /data/real; onefold fs put -a in /data/in",
+    );
+    deploy_copier(&site, "--login ann");
+    site.until("onefold fs cat /data/out | grep linked");
+    site.must(
+        r#"echo '{"Statement":[{"Effect":"Deny","Action":"s3:GetObject","Resource":"arn:aws:s3:::data/real"}]}' >policy
+           onefold user policy ann policy"#,
+    );
+    site.until("onefold fs cat /data/out | grep 'ann may not do s3:GetObject'");
+}
+
+#[test]
 fn a_service_without_an_owner_goes_on_until_it_is_taken_over_and_then_obeys_etcds_roles() {
     let mut site = one_node("");
     deploy_copier(&site, &format!("--endpoint 127.0.0.1:{}", site.base_port + 10));
