@@ -3,7 +3,7 @@
 import os
 import subprocess
 
-from rig import BASE_PORT, PROGRAM, Rig, outcome, run, until
+from rig import BASE_PORT, PROGRAM, Rig, outcome, run, tests_the_nodes, until
 
 MIB = 1 << 20
 
@@ -39,6 +39,7 @@ class Quotas(Rig):
         self.fs("quota", self.ann, "--none")
         self.fs("mv", words, self.ann)
 
+    @tests_the_nodes
     def test_it_stays_with_the_output_of_a_job(self) -> None:
         (self.a / "home/ann/f").unlink()
         for _ in range(2):
@@ -53,6 +54,13 @@ class Quotas(Rig):
         self.assertGreater(os.statvfs(self.a).f_blocks, MIB)
         self.assertEqual(self.json("fs", "quota", self.ann)["quota"], {"bytes": MIB, "files": 10})
 
+    def test_renaming_a_folder_does_not_free_its_path(self) -> None:
+        os.rename(self.a / "home/ann", self.a / "aside")
+        (self.a / "home/ann").mkdir()
+        for folder in ["aside", "home/ann"]:
+            self.assertEqual(outcome((self.b / folder / "g").write_bytes, bytes(MIB + 1)), "EDQUOT")
+
+    @tests_the_nodes
     def test_renames_moves_and_backups_carry_it(self) -> None:
         os.rename(self.a / "home", self.a / "users")
         self.fs("mkdir", "/far")
@@ -73,7 +81,12 @@ class Quotas(Rig):
         run(PROGRAM, "backup", "restore", backups, "--path", "/far", "--to", "rescued")
         self.refused("fs", "put", "-", "/rescued/people/ann/h")
 
+        self.fs("mv", "/far/people/ann", self.bucket + "/back")
+        self.assertEqual(self.bounded(self.bucket), ["back/"])
+        self.assertEqual(self.bounded("/far"), ["people/ann/"])
 
+
+@tests_the_nodes
 class Standby(Rig):
     def test_it_has_the_quotas_of_its_primary(self) -> None:
         self.start(self.folder / "standby", BASE_PORT + 50, 1)

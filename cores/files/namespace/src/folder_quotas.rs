@@ -1,8 +1,8 @@
 //! Quotas of folders (`docs/files/quotas.md`).
 //!
 //! All those of a bucket are one of its settings, so they move with the bucket and are in its images. They are kept by
-//! key and not with the directory: whoever may empty or replace a folder must not thereby lift its quota. Every
-//! directory has its totals anyway, so nothing more is counted.
+//! key and not with the directory: whoever may empty, replace or rename a folder must not thereby lift its quota.
+//! Every directory has its totals anyway, so nothing more is counted.
 
 use alloc::borrow::ToOwned;
 use alloc::collections::BTreeMap;
@@ -203,11 +203,15 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Removes the quotas of a folder and of those below it, and answers them.
+    /// Answers the quotas that go along with a folder, and removes those below it. Its own also stays: the right to
+    /// write in a folder is enough to rename it and to make it anew.
     pub(super) fn take_quotas(&mut self, folder: &FilePath) -> Applied<Quotas> {
         let all = quotas_of(&self.table, self.bucket(folder.bucket())?.id)?;
-        let (taken, kept): (Quotas, Quotas) =
+        let (taken, mut kept): (Quotas, Quotas) =
             all.into_iter().partition(|(key, _)| key.starts_with(folder.key()));
+        if let Some(own) = taken.get(folder.key()) {
+            kept.insert(folder.key().to_owned(), *own);
+        }
         if !taken.is_empty() {
             self.put_quotas(folder.bucket(), &kept)?;
         }

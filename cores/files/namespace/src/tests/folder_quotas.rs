@@ -83,7 +83,8 @@ fn a_folder_beyond_its_quota_shrinks_and_is_renamed_with_it() {
     assert_eq!(store.bounded(), ["users/ann/"]);
     let from = store.at("users/", "ann/");
     store.operate(Operation::Rename { from, to: store.at("", "anna/"), may_replace: true });
-    assert_eq!(store.bounded(), ["anna/"]);
+    assert_eq!(store.bounded(), ["anna/", "users/ann/"]);
+    assert_refused(store.fill("users/ann/b", 11));
     assert_refused(store.fill("anna/b", 60));
 }
 
