@@ -1,0 +1,62 @@
+"""Tells the command line which steps a job has, before anything is submitted."""
+
+from __future__ import annotations
+
+import ast
+import json
+import sys
+
+from . import pipe
+from .errors import explain
+from .steps import FUNCTIONS, check_functions, functions_of, load, steps_of
+
+
+def plain_functions(path: str) -> set[str] | None:
+    """The job's functions, if they can be told without running its file.
+
+    Its packages and side files may exist only on the nodes.
+    """
+    with open(path, "rb") as file:
+        tree = ast.parse(file.read(), path)
+    compile(tree, path, "exec", dont_inherit=True)
+    defined: set[str] = set()
+    for statement in tree.body:
+        if isinstance(statement, (ast.FunctionDef, ast.ClassDef)):
+            defined.add(statement.name)
+            continue
+        bound = {bound_name(node) for node in ast.walk(statement)}
+        if isinstance(statement, ast.Assign) and getattr(statement.value, "id", "") in defined:
+            defined |= bound
+        elif bound & {"*", "steps", *FUNCTIONS}:
+            return None
+    return defined & set(FUNCTIONS)
+
+
+def bound_name(node: ast.AST) -> str:
+    if isinstance(node, ast.Name) and not isinstance(node.ctx, ast.Load):
+        return node.id
+    if isinstance(node, ast.alias):
+        return node.asname or node.name
+    return node.name if isinstance(node, ast.FunctionDef) else ""
+
+
+def describe(path: str) -> list[dict[str, object]]:
+    functions = plain_functions(path)
+    if functions is not None:
+        check_functions(functions, 0)
+        return [{"functions": sorted(functions)}]
+    steps = steps_of(load(path))
+    return [{"functions": functions_of(step), "reducers": step.reducers} for step in steps]
+
+
+def main(path: str) -> None:
+    _, output = pipe.take_standard_streams()
+    sys.path.insert(1, "")
+    sys.argv = [path]
+    answer: dict[str, object]
+    try:
+        answer = {"Ok": describe(path)}
+    except (Exception, SystemExit) as error:
+        answer = {"Err": explain(error)}
+    with output:
+        output.write(json.dumps(answer).encode())

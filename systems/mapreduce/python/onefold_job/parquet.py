@@ -1,0 +1,189 @@
+"""Parquet for map_batches. The job's pyarrow decodes and encodes it, and the node moves bytes."""
+
+from __future__ import annotations
+
+import io
+import tempfile
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+
+from . import lines, pipe
+from .errors import JobError
+from .tables import SchemaCheck
+
+TABLE_BYTES = 32 << 20
+ROW_GROUP_BYTES = 64 << 20
+FOLDERS_MAX = 10_000
+
+
+class NodeFile(io.RawIOBase):
+    """The current input file, of which the node sends the ranges that are asked for."""
+
+    def __init__(self, node: pipe.Pipe, size: int) -> None:
+        self._node = node
+        self._size = size
+        self._offset = 0
+
+    def readable(self) -> bool:
+        return True
+
+    def seek(self, offset: int, whence: int = 0) -> int:
+        self._offset = offset + (0, self._offset, self._size)[whence]
+        return self._offset
+
+    def read_buffer(self, size: int) -> pa.Buffer:
+        size = max(0, min(size, self._size - self._offset))
+        buffer = pa.allocate_buffer(size)
+        if not size:
+            return buffer
+        self._node.send_json(pipe.READ, [self._offset, self._offset + size])
+        if self._node.source.readinto(buffer) != size:
+            raise EOFError("the node has stopped sending the input")
+        self._offset += size
+        return buffer
+
+    def read(self, size: int = -1) -> bytes:
+        return bytes(self.read_buffer(self._size if size < 0 else size))
+
+
+def read(node: pipe.Pipe, about: dict[str, Any], wanted: str | None) -> Iterator[pa.Table]:
+    """The row groups that begin in one range of a file."""
+    path = about["local_path"]
+    source = pa.OSFile(path) if path else pa.PythonFile(NodeFile(node, about["size"]), "r")
+    try:
+        # Each range from the node costs a round trip, so neighbouring columns are read together.
+        file = pq.ParquetFile(source, pre_buffer=not path)
+    except pa.ArrowInvalid as error:
+        raise JobError(f"{error} If it is not Parquet, give its --input-format.") from None
+    stored = file.schema_arrow.names
+    folders = {name: value for name, value in about["folders"] if name not in stored}
+    names = [*stored, *folders]
+    if wanted:
+        names = [_find_column(name.strip(), names) for name in wanted.split(",")]
+    decoded = [name for name in names if name not in folders]
+    for index in range(file.num_row_groups):
+        group = file.metadata.row_group(index)
+        if not group.num_rows:
+            continue
+        start = min(max(group.column(0).data_page_offset, 0), about["size"] - 1)
+        if not about["start"] <= start < about["end"]:
+            continue
+        row_bytes = max(group.total_byte_size // group.num_rows, 8 * group.num_columns)
+        rows = max(1, TABLE_BYTES // row_bytes)
+        for batch in file.iter_batches(rows, [index], decoded, use_threads=False):
+            table = pa.Table.from_batches([batch])
+            for name, value in folders.items():
+                column = pa.repeat(pa.scalar(value, pa.string()), batch.num_rows)
+                table = table.append_column(name, column)
+            yield table.select(names) if wanted else table
+
+
+def _find_column(wanted: str, names: list[str]) -> str:
+    if wanted in names:
+        return wanted
+    for number, name in enumerate(names, 1):
+        if wanted.lower() in (name.strip().lower(), str(number)):
+            return name
+    raise JobError(f"it has no column {wanted!r}; its columns are {', '.join(names)}")
+
+
+class NodeOutput(io.RawIOBase):
+    """The output file that was begun last."""
+
+    def __init__(self, node: pipe.Pipe) -> None:
+        self.frames = pipe.Frames(node, pipe.WRITE)
+
+    def writable(self) -> bool:
+        return True
+
+    def write(self, data: Any) -> int:
+        self.frames.write(bytes(data))
+        return len(data)
+
+
+class Writer:
+    """Writes the tables of a task to one file, or to one in each partition."""
+
+    def __init__(self, node: pipe.Pipe, folders: list[str], codec: str) -> None:
+        self._node = node
+        self._folders = folders
+        self._codec = codec
+        self.rows = 0
+
+    def write(self, tables: Iterable[pa.Table]) -> None:
+        if not self._folders:
+            self._write_file((), self._checked(tables))
+            return
+        # The node takes one file at a time, so the rows wait here.
+        offsets: dict[tuple[str, ...], list[int]] = {}
+        with tempfile.TemporaryFile() as spool:
+            for table in self._checked(tables):
+                for folder, rows in self._partitions(table):
+                    offsets.setdefault(folder, []).append(spool.tell())
+                    if len(offsets) > FOLDERS_MAX:
+                        raise JobError(
+                            f"a task writes to more than {FOLDERS_MAX} folders; give"
+                            " --partition-by columns with fewer values"
+                        )
+                    with pa.ipc.new_stream(spool, rows.schema) as stream:
+                        stream.write_table(rows)
+
+            def spooled(offset: int) -> pa.Table:
+                spool.seek(offset)
+                return pa.ipc.open_stream(spool).read_all()
+
+            for folder, starts in offsets.items():
+                self._write_file(folder, map(spooled, starts))
+
+    def _checked(self, tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
+        check = SchemaCheck()
+        for table in filter(check.admits, tables):
+            if not self.rows:
+                self._node.send(pipe.SCHEMA, check.schema.encode())
+            self.rows += table.num_rows
+            # Without metadata and "not null", in which batches may differ.
+            yield pa.table(table.columns, names=table.column_names)
+
+    def _partitions(self, table: pa.Table) -> Iterator[tuple[tuple[str, ...], pa.Table]]:
+        if not set(self._folders) < set(table.column_names):
+            raise JobError(
+                "--partition-by must name some, and not all, of the columns that map_batches"
+                f" returns: {', '.join(table.column_names)}"
+            )
+        numbers = pa.array(range(table.num_rows))
+        # The column of no folder begins with an underscore.
+        keys = table.select(self._folders).unify_dictionaries().append_column("_row", numbers)
+        groups = keys.group_by(self._folders, use_threads=False).aggregate([("_row", "list")])
+        rest = table.drop_columns(self._folders)
+        for key, rows in zip(groups.select(self._folders).to_pylist(), groups["_row_list"]):
+            yield tuple(lines.text(value) or "" for value in key.values()), rest.take(rows.values)
+
+    def _write_file(self, folder: tuple[str, ...], tables: Iterable[pa.Table]) -> None:
+        output = NodeOutput(self._node)
+        writer = None
+        for group in _row_groups(tables):
+            if writer is None:
+                self._node.send_json(pipe.BEGIN_FILE, folder)
+                writer = pq.ParquetWriter(output, group.schema, compression=self._codec)
+            writer.write_table(group)
+        if writer is not None:
+            writer.close()
+            output.frames.flush()
+
+
+def _row_groups(tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
+    held = []
+    size = 0
+    for table in tables:
+        held.append(table)
+        # A slice keeps all of its table alive.
+        size += table.get_total_buffer_size()
+        if size >= ROW_GROUP_BYTES:
+            yield pa.concat_tables(held)
+            held = []
+            size = 0
+    if held:
+        yield pa.concat_tables(held)

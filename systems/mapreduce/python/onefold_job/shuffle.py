@@ -1,0 +1,249 @@
+"""Pairs on their way from map to reduce: grouped and combined here, sorted by the node."""
+
+from __future__ import annotations
+
+import pickle
+import sys
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from itertools import chain, groupby, islice, repeat
+from operator import itemgetter
+from types import GeneratorType
+from typing import Any, Callable
+
+from . import keys
+from .context import position
+from .errors import JobError, shown
+from .steps import Reducer
+
+PICKLE_PROTOCOL = 5
+# Estimates of what Python needs beside the content.
+KEY_BYTES = 250
+VALUE_BYTES = 40
+COUNT_BYTES = 70
+# Pairs between two looks at the memory.
+SLICE_PAIRS = 4096
+# Values in one record of the shuffle.
+RECORD_VALUES_MAX = 1024
+
+
+def pickled(value: object) -> bytes:
+    try:
+        return pickle.dumps(value, PICKLE_PROTOCOL)
+    except Exception as error:
+        raise JobError(
+            f"the value {shown(value)} cannot be sent: {error}; yield what pickle can store"
+        ) from None
+
+
+def results_of(returned: Iterable[Any] | None) -> Iterable[Any]:
+    """What a function has yielded, or returned as a list."""
+    if type(returned) is GeneratorType:
+        return returned
+    if returned is None:
+        return ()
+    if isinstance(returned, (tuple, str, bytes, dict)) or not hasattr(returned, "__iter__"):
+        if returned != ():
+            raise JobError(f"it returned {shown(returned)}; write yield in place of return")
+    return returned
+
+
+class Values:
+    """The values of a key. They may be too many for memory, so a second pass is an error."""
+
+    def __init__(self, values: Iterator[Any]) -> None:
+        self._values = values
+        self._is_taken = False
+
+    def __iter__(self) -> Iterator[Any]:
+        if self._is_taken:
+            raise JobError("it reads its values twice; begin with `values = list(values)`")
+        self._is_taken = True
+        return self._values
+
+    def __next__(self) -> Any:
+        return next(self._values)
+
+
+def _thawed(values: Iterable[Any]) -> Iterator[Any]:
+    return (pickle.loads(value) if type(value) is bytearray else value for value in values)
+
+
+class Grouper:
+    """Holds pairs by key, and emits records of an encoded key and some of its values."""
+
+    def __init__(
+        self, combine: Reducer | None, emit: Callable[[bytes, bytes], None], bytes_max: int
+    ) -> None:
+        self._bytes_max = bytes_max
+        self._combine = combine
+        self._emit = emit
+        self._groups: dict[Any, list[Any]] = {}
+        self._encoded: list[bytes] = []
+        self._key_bytes = 0
+        self._value_bytes = 0
+        self._has_frozen = False
+
+    def add(self, pairs: Iterable[Any]) -> None:
+        rest = self._count_ones(iter(pairs))
+        while self._add_slice(rest):
+            self._value_bytes += SLICE_PAIRS * VALUE_BYTES
+            if self._key_bytes + self._value_bytes > self._bytes_max:
+                self._combine_all()
+                if self._key_bytes + self._value_bytes > self._bytes_max // 2:
+                    self._emit_all()
+
+    def finish(self) -> None:
+        self._combine_all()
+        self._emit_all()
+
+    def _count_ones(self, pairs: Iterator[Any]) -> Iterator[Any]:
+        """Takes pairs for as long as each is a string and 1, and answers the rest.
+
+        Many jobs yield nothing else, and Counter is faster and smaller than lists of ones.
+        """
+        counts: Counter[str] = Counter()
+        held_bytes = 0
+        while True:
+            words, other = _take_ones(pairs)
+            known = len(counts)
+            counts.update(words)
+            new = islice(reversed(counts), len(counts) - known)
+            held_bytes += sum(map(sys.getsizeof, new)) + (len(counts) - known) * COUNT_BYTES
+            is_last = len(words) < SLICE_PAIRS
+            if is_last or held_bytes > self._bytes_max:
+                self._emit_counts(counts)
+                counts.clear()
+                held_bytes = 0
+            if is_last:
+                return chain(other, pairs)
+
+    def _emit_counts(self, counts: Counter[str]) -> None:
+        with position.aside():
+            words = position.through("combine", "key", list(counts))
+            for word, count in zip(words, counts.values()):
+                encoded = keys.encode(word)
+                if self._combine and count > 1:
+                    combined = self._combined(self._combine, word, repeat(1, count))
+                    self._emit_group(encoded, word, combined)
+                    continue
+                for left in range(count, 0, -RECORD_VALUES_MAX):
+                    self._emit_group(encoded, word, [1] * min(left, RECORD_VALUES_MAX))
+
+    def _add_slice(self, pairs: Iterator[Any]) -> bool:
+        """The hot loop of most jobs. Answers whether there was a pair."""
+        groups = self._groups
+        pair = None
+        for pair in islice(pairs, SLICE_PAIRS):
+            if type(pair) is not tuple:
+                _check_pair(pair)
+            try:
+                key, value = pair
+                values = groups[key]
+            except (KeyError, TypeError, ValueError):
+                _check_pair(pair)
+                values = self._new_group(key)
+            if type(value) is int:
+                values.append(value)
+                continue
+            values.append(self._frozen(value))
+            if self._value_bytes > self._bytes_max:
+                break
+        return pair is not None
+
+    def _new_group(self, key: object) -> list[Any]:
+        encoded = keys.encode(key)
+        self._encoded.append(encoded)
+        self._key_bytes += KEY_BYTES + 2 * len(encoded)
+        return self._groups.setdefault(key, [])
+
+    def _frozen(self, value: Any) -> Any:
+        """A value as it is now: the job may change it afterwards. A bytearray holds a pickle."""
+        kind = type(value)
+        if kind is float or kind is int or value is None:
+            return value
+        if kind is not str:
+            value = bytearray(pickled(value))
+            self._has_frozen = True
+        self._value_bytes += len(value) + VALUE_BYTES
+        return value
+
+    def _combine_all(self) -> None:
+        if self._combine is None:
+            return
+        self._value_bytes = 0
+        with position.aside():
+            taken = position.through("combine", "key", list(self._groups))
+            for key, held in zip(taken, self._groups.values()):
+                if len(held) > 1:
+                    values = _thawed(held) if self._has_frozen else iter(held)
+                    held[:] = self._combined(self._combine, key, values)
+                elif held and type(held[0]) in (str, bytearray):
+                    self._value_bytes += len(held[0])
+                self._value_bytes += len(held) * VALUE_BYTES
+
+    def _combined(self, combine: Reducer, key: object, values: Iterator[Any]) -> list[Any]:
+        combined = []
+        for pair in results_of(combine(key, Values(values))):
+            _check_pair(pair)
+            if pair[0] is not key and pair[0] != key:
+                raise JobError(f"it yielded the key {shown(pair[0])}; only reduce may change keys")
+            combined.append(self._frozen(pair[1]))
+        return combined
+
+    def _emit_all(self) -> None:
+        for encoded, (key, values) in zip(self._encoded, self._groups.items()):
+            self._emit_group(encoded, key, values)
+        self._groups.clear()
+        self._encoded.clear()
+        self._key_bytes = 0
+        self._value_bytes = 0
+
+    def _emit_group(self, encoded: bytes, key: object, values: list[Any]) -> None:
+        for start in range(0, len(values), RECORD_VALUES_MAX):
+            some = values[start : start + RECORD_VALUES_MAX]
+            self._emit(encoded, pickled((key, some, self._has_frozen)))
+
+
+def _take_ones(pairs: Iterator[Any]) -> tuple[list[str], list[Any]]:
+    """The keys of a slice of pairs of a string and 1, and the other pair that has cut it short."""
+    words: list[str] = []
+    # Identity tells it from True and 1.0.
+    one = 1
+    for pair in islice(pairs, SLICE_PAIRS):
+        if type(pair) is not tuple:
+            return words, [pair]
+        try:
+            key, value = pair
+        except ValueError:
+            return words, [pair]
+        if value is not one or type(key) is not str:
+            return words, [pair]
+        words.append(key)
+    return words, []
+
+
+def _check_pair(pair: object) -> None:
+    if not isinstance(pair, (tuple, list)) or len(pair) != 2:
+        raise JobError(f"{shown(pair)} is not a pair; write `yield key, value`") from None
+
+
+def reduce_all(reduce: Reducer, records: Iterable[tuple[bytes, bytes]]) -> Iterator[Any]:
+    """Reduces what groupers have emitted, sorted by encoded key."""
+    for _, group in groupby(records, itemgetter(0)):
+        key, values, has_frozen = pickle.loads(next(group)[1])
+        all_values = _thawed(values) if has_frozen else iter(values)
+        second = next(group, None)
+        if second is not None:
+            further = chain.from_iterable(map(_values_in, group))
+            all_values = chain(all_values, _values_in(second), further)
+        next(position.through("reduce", "key", (key,)))
+        yield from results_of(reduce(key, Values(all_values)))
+    position.leave()
+
+
+def _values_in(record: tuple[bytes, bytes]) -> Iterable[Any]:
+    values: list[Any]
+    _, values, has_frozen = pickle.loads(record[1])
+    position.batches += 1
+    return _thawed(values) if has_frozen else values

@@ -1,0 +1,107 @@
+"""The tables that map_batches gets and returns. Only jobs with map_batches import pyarrow."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+import pyarrow as pa
+
+from . import columns
+from .errors import JobError, shown
+from .shuffle import results_of
+
+UNITS = {3: "ms", 6: "us", 9: "ns"}
+
+
+def from_records(records: list[Any]) -> pa.Table:
+    """Dicts are rows, pairs make the columns `key` and `value`, and all else the column `line`."""
+    if all(isinstance(record, dict) for record in records):
+        names = dict.fromkeys(name for record in records for name in record)
+        return pa.table({name: [record.get(name) for record in records] for name in names})
+    if all(isinstance(record, tuple) and len(record) == 2 for record in records):
+        return pa.table(dict(zip(("key", "value"), zip(*records))))
+    return pa.table({"line": records})
+
+
+def from_columns(read: list[columns.Column]) -> pa.Table:
+    return pa.table({column.about["name"]: _array(column) for column in read})
+
+
+def _array(column: columns.Column) -> pa.Array:
+    about = column.about
+    kind = about["type"]
+    if kind in ("string", "binary"):
+        array = _view(column, "large_binary", bytes(8) + column.words, column.data)
+        return array.cast(kind)
+    if kind in ("float", "double"):
+        return _view(column, "double", column.words).cast(kind)
+    if kind in ("int", "uint"):
+        return _view(column, f"{kind}64", column.words).cast(f"{kind}{about['bits']}")
+    if kind == "timestamp":
+        timestamp = pa.timestamp(UNITS[about["digits"]], "UTC" if about["is_utc"] else None)
+        return _view(column, "int64", column.words).cast(timestamp)
+    if kind == "decimal":
+        return pa.array(columns.values(column), pa.decimal128(about["precision"], about["digits"]))
+    types = {"boolean": pa.bool_(), "date": pa.date32(), "time": pa.time64("us")}
+    return pa.array(columns.values(column), types.get(kind))
+
+
+def _view(column: columns.Column, alias: str, *buffers: bytes) -> pa.Array:
+    rows = len(column.present)
+    present = pa.Array.from_buffers(pa.uint8(), rows, [None, pa.py_buffer(column.present)])
+    validity = present.cast(pa.bool_()).buffers()[1]
+    kind = pa.type_for_alias(alias)
+    return pa.Array.from_buffers(kind, rows, [validity, *map(pa.py_buffer, buffers)])
+
+
+def results(returned: Any, wants_pairs: bool) -> Iterator[Any]:
+    """What map_batches has returned or yielded: tables, or pairs for reduce."""
+    for result in [returned] if _is_table(returned) else results_of(returned):
+        if not _is_table(result):
+            if not wants_pairs:
+                raise JobError(f"{shown(result)} is not a table; return one, or define reduce")
+            yield result
+            continue
+        table = _as_table(result)
+        if not wants_pairs:
+            yield table
+            continue
+        key, *rest = [column.to_pylist() for column in table.columns]
+        if not rest:
+            raise JobError("a table for reduce needs a column of keys, and then those of values")
+        yield from zip(key, rest[0] if len(rest) == 1 else zip(*rest))
+
+
+def _is_table(value: object) -> bool:
+    return isinstance(value, (pa.Table, pa.RecordBatch)) or hasattr(value, "__arrow_c_stream__")
+
+
+def _as_table(value: Any) -> pa.Table:
+    if isinstance(value, pa.Table):
+        return value
+    if type(value).__module__.startswith("pandas"):
+        # A filter leaves an index without a name, which would be a column of only some batches.
+        return pa.Table.from_pandas(value, preserve_index=any(value.index.names))
+    # The stream of Polars has views of strings, which not every pyarrow can write.
+    return value.to_arrow() if hasattr(type(value), "to_arrow") else pa.table(value)
+
+
+class SchemaCheck:
+    """Holds all tables of a result to the names and types of the first."""
+
+    def __init__(self) -> None:
+        self.schema = ""
+
+    def admits(self, table: pa.Table) -> bool:
+        """False for a table without rows, whose types were often inferred from nothing."""
+        if not table.num_rows:
+            return False
+        schema = ", ".join(f"{field.name}: {field.type}" for field in table.schema)
+        self.schema = self.schema or schema
+        if schema != self.schema:
+            raise JobError(
+                f"map_batches returned tables whose schemas differ: ({self.schema}) and"
+                f" ({schema}); cast them to one"
+            )
+        return True

@@ -1,0 +1,191 @@
+"""One attempt at a map or reduce task, in a process that a node has started."""
+
+from __future__ import annotations
+
+import binascii
+import faulthandler
+import gc
+import json
+import os
+import pickle
+import sys
+import threading
+from collections.abc import Iterable, Iterator
+from itertools import chain
+from typing import Any
+
+from . import columns, lines, pipe
+from .context import counters, position
+from .errors import JobError, explain
+from .mapping import map_batch, skipping
+from .shuffle import Grouper, pickled, reduce_all
+from .steps import Step, load, steps_of
+
+ALIVE_SECONDS = 0.4
+# By default the collector would walk the held pairs again and again.
+COLLECT_AFTER_OBJECTS = 100_000
+
+
+class Task:
+    """`order` is the node's first frame."""
+
+    def __init__(self, node: pipe.Pipe, order: dict[str, Any]) -> None:
+        self._node = node
+        self._order = order
+        self.rows_read = 0
+        self.written = 0
+
+    def run(self) -> None:
+        step = self._load_step()
+        if step.reduce is None:
+            self._write(self._map(step), are_tables=step.map_batches is not None)
+        elif self._order["is_map"]:
+            frames = pipe.Frames(self._node, pipe.PAIRS)
+            grouper = Grouper(step.combine, frames.write_pair, self._order["held_bytes"])
+            grouper.add(self._map(step))
+            grouper.finish()
+            frames.flush()
+        else:
+            self._write(reduce_all(step.reduce, self._sorted_records()), are_tables=False)
+
+    def _load_step(self) -> Step:
+        order = self._order
+        steps = steps_of(load(os.path.abspath(order["file"])))
+        if len(steps) == order["steps"]:
+            step: Step = steps[order["index"]]
+            shape = (step.reduce is not None, step.map_batches is not None)
+            if shape == (order["has_reduce"], order["has_batches"]):
+                return step
+        raise JobError("it has other steps here than where it was submitted; set them with --env")
+
+    def _map(self, step: Step) -> Iterator[Any]:
+        function = step.map
+        if function and self._order["reads"] == "json":
+            # Within map, so that a line which does not parse is shown and can be skipped.
+            step = step._replace(map=lambda line: function(json.loads(line)))
+        if step.map and self._order["skip"]:
+            step = step._replace(map=skipping(step.map, self._order["skip"], self._skip))
+        return chain.from_iterable(self._mapped_batches(step))
+
+    def _mapped_batches(self, step: Step) -> Iterator[Iterable[Any]]:
+        for kind, payload in iter(self._node.receive, None):
+            batches = self._open(payload) if kind == pipe.FILE else [self._decode(kind, payload)]
+            for batch in filter(len, batches):
+                yield map_batch(step, batch)
+                position.leave()
+        position.file = ""
+
+    def _open(self, payload: bytes) -> Iterator[Any]:
+        """Begins a range of a file, and reads it unless the node does."""
+        about = json.loads(payload)
+        position.file = about["name"]
+        if self._order["reads"] != "parquet":
+            return
+        from . import parquet
+
+        for table in parquet.read(self._node, about, self._order["wanted_columns"]):
+            self.rows_read += table.num_rows
+            yield table if self._order["has_batches"] else table.to_pylist()
+        self._node.send(pipe.NEXT_FILE)
+
+    def _decode(self, kind: bytes, payload: bytes) -> Any:
+        reads = self._order["reads"]
+        if kind == pipe.COLUMNS:
+            read = columns.parse(self._order["input_columns"], payload)
+            if not self._order["has_batches"]:
+                return columns.rows(read)
+            from . import tables
+
+            return tables.from_columns(read)
+        if reads == "bytes":
+            return pipe.split(payload)
+        if kind == pipe.RECORDS:
+            return [record.decode("utf-8", "surrogateescape") for record in pipe.split(payload)]
+        if reads == "pickles":
+            return [pickle.loads(binascii.a2b_base64(line)) for line in payload.split()]
+        texts = payload.decode("utf-8", "surrogateescape").removesuffix("\n").split("\n")
+        if reads != "json":
+            return texts
+        texts = [text for text in texts if text.strip()]
+        if self._order["has_batches"]:
+            return [json.loads(text) for text in position.through("json.loads", "line", texts)]
+        return texts
+
+    def _skip(self, record: Any, error: Exception) -> None:
+        print(f"[skipped, since it {position.describe()}: {error!r}]")
+        if not isinstance(record, bytes):
+            record = lines.LineFormat([], []).line(record)
+        self._node.send(pipe.SKIPPED, record)
+
+    def _sorted_records(self) -> Iterator[tuple[bytes, bytes]]:
+        for _, payload in iter(self._node.receive, None):
+            items = pipe.split(payload)
+            yield from zip(items[::2], items[1::2])
+
+    def _write(self, results: Iterable[Any], are_tables: bool) -> None:
+        order = self._order
+        if order["writes"] == "parquet":
+            from . import parquet
+
+            writer = parquet.Writer(self._node, order["folders"], order["codec"])
+            writer.write(results)
+            self.written = writer.rows
+            return
+        if are_tables:
+            results = self._rows_of(results)
+        line = lines.LineFormat(order["output_columns"], order["folders"]).line
+        are_pickles = order["writes"] == "pickles"
+        frames = pipe.Frames(self._node, pipe.OUTPUT)
+        for result in results:
+            frames.write(binascii.b2a_base64(pickled(result)) if are_pickles else line(result))
+            self.written += 1
+        frames.flush()
+
+    def _rows_of(self, results: Iterable[Any]) -> Iterator[Any]:
+        from . import tables
+
+        check = tables.SchemaCheck()
+        for table in filter(check.admits, results):
+            if not self.written:
+                self._node.send(pipe.SCHEMA, check.schema.encode())
+            yield from table.to_pylist()
+
+
+def report_progress(node: pipe.Pipe, ended: threading.Event) -> None:
+    """A slow job may take longer for one batch than a task may be silent."""
+    before = None
+    while not ended.wait(ALIVE_SECONDS):
+        now = (position.batches, position.taken(), counters.copy())
+        if now != before:
+            node.send(pipe.ALIVE)
+        before = now
+
+
+def main() -> None:
+    node = pipe.Pipe()
+    first = node.receive()
+    if first is None or first[0] != pipe.TASK:
+        sys.exit("a node starts this program; run a job with `onefold mr run job.py`")
+    order = json.loads(first[1])
+    sys.argv = [order["file"]]
+    sys.path.insert(1, os.getcwd())
+    faulthandler.enable(all_threads=False)
+    gc.set_threshold(COLLECT_AFTER_OBJECTS)
+    ended = threading.Event()
+    reporter = threading.Thread(target=report_progress, args=(node, ended))
+    reporter.start()
+    task = Task(node, order)
+    try:
+        task.run()
+    except BaseException as error:
+        reason = f"{order['file']} {position.describe()}:\n{explain(error)}"
+        sys.stderr.flush()
+        node.send(pipe.FAILED, reason.encode("utf-8", "backslashreplace"))
+    else:
+        totals = {"rows_read": task.rows_read, "written": task.written, "counters": counters}
+        node.send_json(pipe.DONE, totals)
+    finally:
+        ended.set()
+        reporter.join()
+        # A last collection would walk all that the job has imported.
+        gc.freeze()

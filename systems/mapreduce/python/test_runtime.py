@@ -1,0 +1,149 @@
+"""The runtime by itself. `.ci/lint` runs this with Python 3.9 and with the newest."""
+
+import itertools
+import json
+import pathlib
+import random
+import subprocess
+import sys
+import tempfile
+import types
+import unittest
+from datetime import date, datetime, timedelta, timezone
+from decimal import Decimal
+
+from onefold_job import JobError, Step, count, counters, describe, keys, lines, pipe, run, shuffle
+
+
+def job(**names):
+    module = types.ModuleType("job")
+    vars(module).update(names)
+    return module
+
+
+def same(record):
+    yield record
+
+
+def total(key, values):
+    yield key, sum(values)
+
+
+def listed(key, values):
+    yield key, list(values)
+
+
+class Keys(unittest.TestCase):
+    def test_bytes_compare_as_values_do(self):
+        numbers = [0, -0.0, 1, True, 1.0, Decimal("1.00"), 0.1, Decimal("0.1"), 3e-7, 10, 11, 100]
+        numbers += [101, 2**53, 2**53 + 1, 2.0**53, 10**400, float("inf")]
+        numbers += [-number for number in numbers]
+        texts = ["", "\0", "\0\0", "\1", "a", "a\0", "ab", "é", "\udc80", "\uffff", "😀"]
+        zones = [timezone(timedelta(hours=hours)) for hours in (0, 1)]
+        for values in [
+            numbers,
+            texts,
+            [(), *zip(texts), *itertools.product(texts, [-1, 2, 10])],
+            [datetime(1960, 1, 1, hour, tzinfo=zone) for hour in (1, 2) for zone in zones],
+            [date.min, date(2026, 1, 1), date.max],
+        ]:
+            for a, b in itertools.product(values, values):
+                self.assertEqual(keys.encode(a) < keys.encode(b), a < b, (a, b))
+
+    def test_the_format_stays(self):
+        encoded = keys.encode((None, "a", b"a", 120))
+        self.assertEqual(encoded, b"t0sa\0\0ba\0\0n4\x80\0\0\x0212\0\0")
+
+
+class Pairs(unittest.TestCase):
+    def test_little_memory_changes_no_result(self):
+        draw = random.Random(1)
+        kinds = [int, float, Decimal]
+        drawn = [draw.randrange(300) for _ in range(20_000)]
+        pairs = [(key, kinds[key % 3](2)) for key in drawn]
+        expected = [(key, kinds[key % 3](2 * drawn.count(key))) for key in range(300)]
+        for combine, bytes_max in itertools.product([None, total], [5000, 300_000]):
+            records = []
+            grouper = shuffle.Grouper(combine, lambda *record: records.append(record), bytes_max)
+            grouper.add(pairs)
+            grouper.finish()
+            self.assertEqual(repr(list(shuffle.reduce_all(total, sorted(records)))), repr(expected))
+
+    def test_ones_keep_their_number_type_and_place(self):
+        for ones in (0, 1, shuffle.SLICE_PAIRS, 5000):
+            values = [1] * ones + [True, 1, 1.0]
+            pairs = [("a", value) for value in values]
+            self.assertEqual(repr(run(job(map=same, reduce=listed), pairs)), repr([("a", values)]))
+            summed = run(job(map=same, combine=total, reduce=total), pairs)
+            self.assertEqual(summed, [("a", ones + 3)])
+
+    def test_a_value_is_sent_as_it_was_when_yielded(self):
+        def tags(row):
+            for row["tag"] in "ab":
+                yield None, row
+            yield None, bytearray(b"x")
+
+        values = [{"tag": "a"}, {"tag": "b"}, bytearray(b"x")]
+        self.assertEqual(run(job(map=tags, reduce=listed), [{}]), [(None, values)])
+
+    def test_steps_follow_each_other_and_count(self):
+        def swap(key, values):
+            count("keys")
+            yield sum(values), key
+
+        steps = [Step(same, reduce=swap), Step(reduce=listed)]
+        self.assertEqual(run(job(steps=steps), [("b", 2), ("a", 1), ("a", 1)]), [(2, ["a", "b"])])
+        self.assertEqual(counters, {"keys": 2})
+
+    def test_mistakes_are_named(self):
+        for said, record, names in [
+            ("is not a pair", "ab", {}),
+            ("is not a pair", None, {}),
+            ("is not a pair", (1, 2, 3), {}),
+            ("cannot be a key", ([1], 2), {}),
+            ("cannot be sent", (1, lambda: 2), {}),
+            ("yield in place of return", (1, 2), {"map": lambda pair: pair}),
+            ("twice", (1, 2), {"reduce": lambda key, values: [(min(values), sum(values))]}),
+            ("only reduce may change", (1, 2), {"combine": lambda key, values: [(3, 4)]}),
+            ("has no map", (1, 2), {"map": None}),
+            ("no reduce", (1, 2), {"combine": total, "reduce": None}),
+        ]:
+            with self.subTest(said), self.assertRaisesRegex(JobError, said):
+                run(job(**{"map": same, "reduce": total, **names}), [record, record])
+
+    def test_results_become_lines(self):
+        line = lines.LineFormat([], []).line
+        self.assertEqual(line((("a\t\\", None), (True, 3e-7))), b"a\\t\\\\\t\\N\ttrue\t3e-07\n")
+        self.assertEqual(line("C:\\temp\udcff"), b"C:\\temp\xff\n")
+        self.assertEqual(line({"on": date(2026, 1, 2)}), b'{"on":"2026-01-02"}\n')
+
+
+class Files(unittest.TestCase):
+    def write(self, source):
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        path = pathlib.Path(folder.name, "job.py")
+        path.write_text(source)
+        return str(path)
+
+    def test_a_plain_job_is_described_without_its_packages(self):
+        path = self.write("import absent\ndef map(r): ...\ndef reduce(k, v): ...\ncombine = reduce")
+        self.assertEqual(describe.describe(path), [{"functions": ["combine", "map", "reduce"]}])
+        path = self.write("from functools import reduce\nmap = str.split")
+        self.assertEqual(describe.describe(path)[0]["functions"], ["map"])
+
+    def test_a_task_logs_prints_and_tells_its_record(self):
+        path = self.write("def map(line):\n    print('saw', line)\n    yield 1, int(line)")
+        order = {"file": path, "index": 0, "steps": 1, "has_reduce": False, "has_batches": False}
+        order.update(reads="lines", skip=0, writes="lines", output_columns=[], folders=[])
+        frames = [(pipe.TASK, json.dumps(order).encode()), (pipe.LINES, b"1\nx\n2\n")]
+        sent = b"".join(pipe.HEADER.pack(kind, len(data)) + data for kind, data in frames)
+        command = [sys.executable, "-B", str(pathlib.Path(__file__).parent)]
+        done = subprocess.run(command, input=sent, capture_output=True, check=True)
+        self.assertEqual(done.stderr, b"saw 1\nsaw x\n")
+        self.assertRegex(done.stdout, rb"(?s)in map at the record 'x'.*line 3, in map.*ValueError")
+        self.assertNotIn(b"onefold_job", done.stdout)
+
+
+if __name__ == "__main__":
+    unittest.main()
