@@ -248,9 +248,14 @@ impl OutputFolder {
 
     /// Whether the job's result is in its place.
     pub(super) async fn is_published(&self) -> Result<bool, FilesError> {
+        Ok(self.published_stamp().await?.as_ref() == Some(&self.stamp))
+    }
+
+    /// Whose result the folder has. Releases up to 0.3.0 do not say.
+    async fn published_stamp(&self) -> Result<Option<String>, FilesError> {
         match self.files.stat(&self.bucket, &format!("{}_SUCCESS", self.folder)).await {
-            Ok(marker) => Ok(marker.attributes.metadata.get(STAMP) == Some(&self.stamp)),
-            Err(FilesError::NoSuchKey { .. } | FilesError::NoSuchBucket { .. }) => Ok(false),
+            Ok(mut marker) => Ok(marker.attributes.metadata.remove(STAMP)),
+            Err(FilesError::NoSuchKey { .. } | FilesError::NoSuchBucket { .. }) => Ok(None),
             Err(error) => Err(error),
         }
     }
@@ -269,10 +274,14 @@ impl OutputFolder {
             let marker = [format!("{gathering}_SUCCESS")];
             self.files.remove_many(&self.bucket, &marker, Removal::Final).await?;
         }
-        let is_published = self.is_published().await?;
-        if is_published || self.gathering.is_some() {
-            self.give_back().await?;
-            return Ok(is_published);
+        if self.is_published().await? {
+            if let Err(error) = self.give_back().await {
+                tracing::warn!(job = %self.job, %error, "temporary files are not removed");
+            }
+            return Ok(true);
+        }
+        if self.gathering.is_some() {
+            return self.give_back().await.map(|()| false);
         }
         // Others may have begun to use a bucket. A folder without versions goes in one step, below.
         let mut parts = self.list(self.folder.clone()).await?;
@@ -456,14 +465,18 @@ impl OutputFolder {
         }
         self.tidy(spec).await?;
         let marker = FilePath::new(&self.bucket, &format!("{}_SUCCESS", self.result()))?;
+        let removed =
+            || FilesError::Invalid { reason: "its files were removed while it ran".to_owned() };
         let Some(gathering) = &self.gathering else {
             // Committed files would have gone with the reservation.
             if !self.has_file(&self.temporary()).await? && !self.has_file(marker.key()).await? {
-                let reason = "it was removed while the job ran".to_owned();
-                return Err(FilesError::Invalid { reason });
+                return Err(removed());
             }
             return self.mark(&self.folder).await;
         };
+        if !self.has_file(marker.key()).await? && self.published_stamp().await?.is_some() {
+            return Err(removed());
+        }
         let Some(load) = spec.settings.load else { return self.replace(spec, gathering).await };
         let files = self.files.versioned().ok_or_else(|| FilesError::Invalid {
             reason: "this file system cannot add to a table".to_owned(),
