@@ -47,9 +47,11 @@ impl Layers {
 
     /// As [`View::prefetch`].
     pub(super) fn prefetch(&self, prefix: &[u8], keys: &[&[u8]]) {
-        for buffer in self.frozen.iter().chain([&self.active]) {
-            buffer.prefetch(prefix, keys);
+        let mut missing = keys.to_vec();
+        for buffer in self.frozen.iter().chain([&self.active]).rev() {
+            buffer.prefetch(prefix, &mut missing);
         }
+        self.values.prefetch(prefix, &missing);
     }
 
     /// What is not flushed yet.

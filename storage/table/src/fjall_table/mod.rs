@@ -15,6 +15,7 @@ mod folder;
 mod guard;
 mod journal;
 mod layers;
+mod memory;
 mod pieces;
 #[cfg(test)]
 mod power_loss;

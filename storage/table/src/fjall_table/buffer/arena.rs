@@ -9,13 +9,9 @@
 use std::hint::black_box;
 
 use bytes::Bytes;
-use onefold_disk::{BufferPool, DirectBuffer, HUGE_PAGE_BYTES};
 
 use crate::ValueRef;
-
-/// Pieces are huge pages, which go from a flushed buffer to the next. That spares a page fault for every few writes.
-const PIECE_BYTES: usize = HUGE_PAGE_BYTES;
-static PIECES: BufferPool = BufferPool::of_whole_pages(64);
+use crate::fjall_table::memory::{Piece, prefetch};
 
 const HEAD_BYTES: usize = 8;
 
@@ -29,9 +25,6 @@ const LARGE: u16 = u16::MAX - 1;
 /// In place of an older position.
 const NONE: u32 = u32::MAX;
 
-/// The bytes that the processor fetches together.
-const CACHE_LINE_BYTES: usize = 64;
-
 /// Where a record begins. Later records have greater positions.
 pub(super) type Position = u32;
 
@@ -41,12 +34,6 @@ pub(super) struct Arena {
     /// Bytes that are used of the last piece.
     filled: usize,
     large: Vec<Bytes>,
-}
-
-enum Piece {
-    /// Grows as it is filled, so that a table with few writes takes little memory.
-    Heap(Vec<u8>),
-    Pooled(DirectBuffer),
 }
 
 /// One write.
@@ -65,9 +52,10 @@ pub(super) fn narrow(count: usize) -> u32 {
 impl Arena {
     /// Above the positions of all records so far, and not above that of the next.
     pub(super) fn end(&self) -> usize {
-        self.pieces.len().saturating_sub(1) * PIECE_BYTES + self.filled
+        self.pieces.len().saturating_sub(1) * Piece::BYTES + self.filled
     }
 
+    #[inline(always)]
     pub(super) fn append(&mut self, record: Record<'_>) -> Position {
         let number = narrow(self.large.len()).to_le_bytes();
         let (kind, value) = match record.value {
@@ -90,21 +78,13 @@ impl Arena {
     }
 
     fn allocate(&mut self, length: usize) -> &mut [u8] {
-        if self.pieces.is_empty() {
-            self.pieces.push(Piece::Heap(Vec::new()));
-        } else if self.filled + length > PIECE_BYTES {
-            self.pieces.push(PIECES.take().map_or(Piece::Heap(Vec::new()), Piece::Pooled));
+        if self.pieces.is_empty() || self.filled + length > Piece::BYTES {
+            self.pieces.push(Piece::after(&self.pieces));
             self.filled = 0;
         }
         let room = self.filled..self.filled + length;
         self.filled = room.end;
-        match self.pieces.last_mut().expect("the first piece was added above") {
-            Piece::Heap(bytes) => {
-                bytes.resize(room.end, 0);
-                &mut bytes[room]
-            }
-            Piece::Pooled(bytes) => &mut bytes[room],
-        }
+        self.pieces.last_mut().expect("the first piece was added above").room(room)
     }
 
     // Most callers need one field of it.
@@ -124,8 +104,7 @@ impl Arena {
         Record { older: (older != NONE).then_some(older), key, value }
     }
 
-    /// Brings the beginnings of records into the processor's caches. Reads that follow each other closely wait for
-    /// the memory together.
+    /// Brings the beginnings of records into the processor's caches.
     pub(super) fn prefetch_keys(&self, positions: impl Iterator<Item = Position>) {
         for position in positions {
             black_box(self.bytes_from(position)[0]);
@@ -136,20 +115,15 @@ impl Arena {
     pub(super) fn prefetch(&self, positions: impl Iterator<Item = Position> + Clone) {
         self.prefetch_keys(positions.clone());
         for position in positions {
-            let Some(ValueRef::Borrowed(value)) = self.record(position).value else { continue };
-            for line in value.chunks(CACHE_LINE_BYTES) {
-                black_box(line[0]);
+            if let Some(ValueRef::Borrowed(value)) = self.record(position).value {
+                prefetch(value);
             }
-            black_box(value.last().copied());
         }
     }
 
     #[inline]
     fn bytes_from(&self, position: Position) -> &[u8] {
-        let offset = position as usize % PIECE_BYTES;
-        match &self.pieces[position as usize / PIECE_BYTES] {
-            Piece::Heap(bytes) => &bytes[offset..],
-            Piece::Pooled(bytes) => &bytes[offset..],
-        }
+        let position = position as usize;
+        &self.pieces[position / Piece::BYTES].bytes()[position % Piece::BYTES..]
     }
 }

@@ -96,6 +96,7 @@ impl Prefixed {
 }
 
 impl Writes {
+    #[inline]
     fn hash(&self, key: &[u8]) -> u32 {
         self.hasher.hash_one(key) as u32
     }
@@ -135,6 +136,7 @@ impl Writes {
         }
     }
 
+    #[inline]
     fn key(&self, place: u32) -> &[u8] {
         self.arena.record(self.newest[place as usize]).key
     }
@@ -238,14 +240,20 @@ impl Buffer {
         writes.value(writes.find(writes.hash(key), key)?, end)
     }
 
-    /// Brings what it has of some keys under a prefix into the processor's caches.
-    pub(super) fn prefetch(&self, prefix: &[u8], keys: &[&[u8]]) {
+    /// Brings what it has of some keys under a prefix into the processor's caches, and leaves the other keys.
+    pub(super) fn prefetch(&self, prefix: &[u8], keys: &mut Vec<&[u8]>) {
         let writes = self.writes.read();
         let hashes = writes.hashes(&mut Prefixed::new(prefix), keys.iter().copied());
         writes.index.prefetch(&hashes);
         // Comparing the keys would wait for each in turn, and a wrong guess does no harm.
-        let places = hashes.into_iter().filter_map(|hash| writes.index.find(hash, |_| true));
-        writes.fetch(&Vec::from_iter(places));
+        let mut guesses = hashes.into_iter().map(|hash| writes.index.find(hash, |_| true));
+        let mut places = Vec::with_capacity(keys.len());
+        keys.retain(|_| {
+            let place = guesses.next().flatten();
+            places.extend(place);
+            place.is_none()
+        });
+        writes.fetch(&places);
     }
 
     /// Puts all keys in order at once, which is cheaper than the steps of a scan. For a buffer that nobody
