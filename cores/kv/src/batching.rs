@@ -2,7 +2,7 @@
 //! (`docs/decisions/0079-batched-writes.md`).
 //!
 //! A round of consensus costs more than the writes in it. So a write waits for others, but only where there is a sign
-//! of them: a batch is under way, or the last one has just shown that several clients write. A lone client gives no
+//! of them: a batch is under way, or a recent one has shown that several clients write. A lone client gives no
 //! such sign.
 //!
 //! Time is an argument, counted from any fixed moment.
@@ -14,8 +14,16 @@ use core::time::Duration;
 use crate::limits::REQUEST_BYTES_LIMIT;
 use crate::store::batch::BATCHED_WRITE_BYTES_MAX;
 
-/// Longest wait of a write for others.
+/// Longest wait of a write for others while no batch is under way.
 const LINGER: Duration = Duration::from_millis(2);
+
+/// Longest wait for each batch that is under way. A leader that is slow to answer is helped by larger batches.
+const LINGER_PER_BATCH: Duration = Duration::from_millis(4);
+
+/// A peak of at least so many concurrent writes is expected to recur for this long. Independent writes overlap only
+/// by chance, so one small batch does not show that they have ended.
+const PEAK_WRITES_MIN: usize = 3;
+const PEAK_MEMORY: Duration = Duration::from_millis(20);
 
 /// So many writes, or bytes of them, wait for no further ones.
 const ENOUGH_WRITES: usize = 64;
@@ -41,7 +49,7 @@ pub struct BatchQueue<W> {
     waiting: VecDeque<Waiting<W>>,
     waiting_bytes: usize,
     batches_under_way: usize,
-    /// How many clients were writing when the last batch was answered.
+    /// How many clients were writing when the last batch was answered, or at a recent peak.
     expected_writes: usize,
     /// They are not waited for beyond this.
     expected_until: Duration,
@@ -123,8 +131,14 @@ impl<W> BatchQueue<W> {
     pub fn finish(&mut self, writes: usize, now: Duration) {
         assert!(self.batches_under_way > 0, "only a batch that has begun is finished");
         self.batches_under_way -= 1;
-        self.expected_writes = writes + self.waiting.len();
-        self.expected_until = now + LINGER;
+        let concurrent = writes + self.waiting.len();
+        let remembers_peak = self.expected_writes >= PEAK_WRITES_MIN && now < self.expected_until;
+        if remembers_peak && concurrent < self.expected_writes {
+            return;
+        }
+        let memory = if concurrent >= PEAK_WRITES_MIN { PEAK_MEMORY } else { LINGER };
+        self.expected_writes = concurrent;
+        self.expected_until = now + memory;
     }
 
     /// When the oldest write leaves, unless it has to wait for a batch to finish.
@@ -137,7 +151,7 @@ impl<W> BatchQueue<W> {
             return Some(since);
         }
         if self.batches_under_way > 0 {
-            return Some(since + LINGER);
+            return Some(since + LINGER_PER_BATCH * self.batches_under_way as u32);
         }
         if self.waiting.len() >= self.expected_writes {
             return Some(since);
@@ -174,7 +188,7 @@ mod tests {
         assert!(queue.begin_alone(START));
         assert!(!queue.begin_alone(START));
         assert!(queue.push(2, 10, START));
-        assert_eq!(queue.step(START), Step::WaitUntil(LINGER));
+        assert_eq!(queue.step(START), Step::WaitUntil(LINGER_PER_BATCH));
         queue
     }
 
@@ -212,8 +226,21 @@ mod tests {
     }
 
     #[test]
+    fn a_peak_outlasts_smaller_batches_which_do_not_prolong_it() {
+        let mut queue = BatchQueue::default();
+        assert!(queue.begin_alone(START));
+        queue.finish(PEAK_WRITES_MIN, START);
+        assert!(queue.push(1, 10, LINGER));
+        assert_eq!(queue.step(LINGER), Step::WaitUntil(2 * LINGER));
+        assert_eq!(queue.step(2 * LINGER), Step::Send(vec![1]));
+        queue.finish(1, 3 * LINGER);
+        assert!(!queue.begin_alone(PEAK_MEMORY - SOON));
+        assert!(queue.begin_alone(PEAK_MEMORY));
+    }
+
+    #[test]
     fn a_slow_batch_holds_up_no_other() {
-        assert_eq!(overlapping().step(LINGER), Step::Send(vec![2]));
+        assert_eq!(overlapping().step(LINGER_PER_BATCH), Step::Send(vec![2]));
     }
 
     #[test]

@@ -56,6 +56,8 @@ pub struct KvStore {
     pub(super) round: Round,
     /// What the observer has said for this round. It changes events only, never the table or an answer.
     wants_previous_values: bool,
+    /// While a batch runs. It saves the state once, after its last write.
+    is_in_batch: bool,
     /// Where the store stood when an import ended since the last commit.
     pub(super) imported: Option<Position>,
 }
@@ -73,6 +75,7 @@ impl KvStore {
             loads: 0,
             round: Round::default(),
             wants_previous_values: true,
+            is_in_batch: false,
             imported: None,
         }
     }
@@ -114,6 +117,7 @@ impl KvStore {
         self.round.revisions.reserve(writes.len());
         let mut outcomes = Vec::with_capacity(writes.len());
         let mut bytes = 0;
+        self.is_in_batch = true;
         for (caller, write) in writes {
             let outcome = self.step(context, &caller, write.command())?;
             bytes += outcome.as_ref().map_or(0, answer_bytes);
@@ -122,6 +126,8 @@ impl KvStore {
                 break;
             }
         }
+        self.is_in_batch = false;
+        self.save(context.table);
         Ok(Answer::Batch(self.header(), outcomes))
     }
 
@@ -425,7 +431,9 @@ impl KvStore {
         self.state.usage = usage;
         self.state.usage.settle();
         self.state.revision = self.state.revision.next();
-        self.save(table);
+        if !self.is_in_batch {
+            self.save(table);
+        }
         self.round.revisions.push(RevisionEvents {
             revision: self.state.revision,
             events,
@@ -493,6 +501,7 @@ impl StateMachine for KvStore {
         self.fence = Fence::read(view)?;
         self.loads = read_loads(view)?;
         self.imported = None;
+        self.is_in_batch = false;
         self.blocks.clear();
         self.round = Round::default();
         self.observer.restored(self.position(), &self.auth);

@@ -21,7 +21,8 @@ pub(crate) type Versions<'a> = Box<dyn Iterator<Item = Result<Version, TableErro
 /// The key's current version.
 pub(crate) fn current(view: &dyn View, key: &Bytes) -> Result<Option<Version>, TableError> {
     let stored = with_joined(&[keys::CURRENT], key, |current| view.get(current))?;
-    stored.map(|stored| Version::decode_current(key.clone(), stored)).transpose()
+    // A copy costs less than the first clone, which allocates a counter and updates it atomically.
+    stored.map(|stored| Version::decode_current(Bytes::copy_from_slice(key), stored)).transpose()
 }
 
 /// Writes the current version of a key.

@@ -254,7 +254,7 @@ impl<'t, 'v> Writer<'t, 'v> {
     fn log(
         &mut self,
         kind: EventKind,
-        kv: KeyValue,
+        mut kv: KeyValue,
         previous: Option<Version>,
     ) -> Result<(), TableError> {
         let events = self.written.events.len();
@@ -264,8 +264,9 @@ impl<'t, 'v> Writer<'t, 'v> {
             versions::supersede(self.table, previous, id.revision);
         }
         let superseded = previous.as_ref().map(Superseded::of);
-        let logged = Logged { kind, previous: superseded, key: kv.key.clone() };
+        let logged = Logged { kind, previous: superseded, key: kv.key };
         stored::put_logged(self.table, id, &logged);
+        kv.key = logged.key;
         let prev_kv = previous.map(|previous| self.previous_of_event(previous)).transpose()?;
         if events == 0 {
             // Most revisions have one event, and a first push would make room for four.
