@@ -1,11 +1,14 @@
 //! The state that all gRPC services of one keyspace share, and the admission of their calls.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use onefold_authz::Action;
 use onefold_kv::{AuthQuery, AuthToken, Caller, Header, Kv, KvError, Proof, RangeRequest};
 use onefold_types::Revision;
 use prost::Message;
+use tokio::sync::Mutex;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Request, Response, Status, Streaming};
@@ -29,6 +32,10 @@ pub(crate) const TOKEN_SCHEME: &str = "Bearer ";
 /// Metadata by which clients ask to be refused rather than kept waiting without a leader.
 const REQUIRE_LEADER: &str = "hasleader";
 
+/// How long such a client is kept waiting all the same, and how often the node looks for a leader meanwhile.
+const LEADER_WAIT: Duration = Duration::from_millis(300);
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(25);
+
 /// What a gRPC method returns.
 pub(crate) type Reply<T> = Result<Response<T>, Status>;
 
@@ -46,6 +53,8 @@ pub(crate) struct Gateway {
     pub(crate) interceptor: Interceptor,
     pub(crate) options: Options,
     pub(crate) shutdown: CancellationToken,
+    /// Held by the one call that asks other nodes for the leader. Further calls wait behind it.
+    leader_search: Arc<Mutex<()>>,
 }
 
 impl Gateway {
@@ -60,7 +69,18 @@ impl Gateway {
         let kv = kv.on_behalf_of(Caller::Anonymous);
         let (admission, metrics) = (Admission::new(capacity), Arc::new(Metrics::new(capacity)));
         let interceptor = Interceptor::new(Arc::clone(&metrics), options.authorization.clone());
-        Self { kv, own, cluster, control, admission, metrics, interceptor, options, shutdown }
+        Self {
+            kv,
+            own,
+            cluster,
+            control,
+            admission,
+            metrics,
+            interceptor,
+            options,
+            shutdown,
+            leader_search: Arc::default(),
+        }
     }
 
     /// The node's own store, for what no call asks for.
@@ -103,7 +123,7 @@ impl Gateway {
         request: Request<T>,
     ) -> Result<Admitted<T>, Status> {
         let (metadata, extensions, request) = request.into_parts();
-        let kv = self.enter(&metadata, &extensions)?;
+        let kv = self.enter(&metadata, &extensions).await?;
         let kv = identified(kv, &metadata, &extensions).await.map_err(errors::status)?;
         self.count(&extensions, request, kv)
     }
@@ -114,7 +134,7 @@ impl Gateway {
         request: Request<T>,
     ) -> Result<Admitted<T>, Status> {
         let (metadata, extensions, request) = request.into_parts();
-        let kv = self.enter(&metadata, &extensions)?;
+        let kv = self.enter(&metadata, &extensions).await?;
         self.count(&extensions, request, kv)
     }
 
@@ -138,15 +158,28 @@ impl Gateway {
 
     /// The entry of every call: what is known of it beside its message decides whether it comes
     /// in and which store serves it.
-    fn enter(
+    async fn enter(
         &self,
         metadata: &MetadataMap,
         connection: &Extensions,
     ) -> Result<Arc<dyn Kv>, Status> {
         if requires_leader(metadata) && self.cluster.leader().is_none() {
-            return Err(errors::no_leader());
+            // Boxed, so that its timer does not enlarge the future of every call.
+            Box::pin(self.await_leader()).await?;
         }
         Ok(self.store(connection))
+    }
+
+    /// Outlasts a planned move of the leadership, which no client should notice.
+    async fn await_leader(&self) -> Result<(), Status> {
+        let found = async {
+            let _alone = self.leader_search.lock().await;
+            while self.cluster.leader().is_none() {
+                sleep(LEADER_POLL_INTERVAL).await;
+                self.cluster.catch_up().await;
+            }
+        };
+        timeout(LEADER_WAIT, found).await.map_err(|_| errors::no_leader())
     }
 
     /// The store that serves a call, for those that are let in whatever state this node is in; so

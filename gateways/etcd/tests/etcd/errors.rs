@@ -93,6 +93,15 @@ async fn a_client_that_requires_a_leader_is_refused_without_one() {
 }
 
 #[tokio::test]
+async fn a_client_that_requires_a_leader_outlasts_a_planned_move() {
+    let node = Node::start().await;
+    node.view.hide_leader(2);
+    let mut request = Request::new(put("a", "v"));
+    request.metadata_mut().insert("hasleader", "true".parse().expect("plain text"));
+    node.kv().put(request).await.expect("the third look finds the leader");
+}
+
+#[tokio::test]
 async fn trouble_of_the_store_has_etcds_code_and_text() {
     let reason = || "a test".to_owned();
     let node = Node::start().await;

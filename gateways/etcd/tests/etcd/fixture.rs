@@ -1,7 +1,7 @@
 //! One node that serves the API, and clients of it. With `ONEFOLD_TEST_THROUGH=relay` that node has no replica.
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -44,6 +44,8 @@ pub(crate) const LONG: Duration = Duration::from_secs(60);
 #[derive(Default)]
 pub(crate) struct TestView {
     has_no_leader: AtomicBool,
+    /// So many further looks find no leader.
+    hidden_looks: AtomicU32,
     has_no_quota: AtomicBool,
     has_no_replica: AtomicBool,
     /// What `alarms` becomes when the view catches up.
@@ -54,6 +56,10 @@ pub(crate) struct TestView {
 impl TestView {
     pub(crate) fn set_leader(&self, has_leader: bool) {
         self.has_no_leader.store(!has_leader, Ordering::SeqCst);
+    }
+
+    pub(crate) fn hide_leader(&self, looks: u32) {
+        self.hidden_looks.store(looks, Ordering::SeqCst);
     }
 
     pub(crate) fn without_quota(&self) {
@@ -104,6 +110,10 @@ impl ClusterView for TestView {
     }
 
     fn leader(&self) -> Option<u64> {
+        let one_less = |looks: u32| looks.checked_sub(1);
+        if self.hidden_looks.fetch_update(Ordering::SeqCst, Ordering::SeqCst, one_less).is_ok() {
+            return None;
+        }
         (!self.has_no_leader.load(Ordering::SeqCst)).then_some(MEMBER)
     }
 
