@@ -3,7 +3,7 @@
 # the named programs (all by default) one after the other, and keeps what they print in
 # bench/results/.
 #
-#   bench/kv/run.sh [puts|updates|costs|ranges|mixed|offered|keyspaces|watch|relayed|lease|lists|memory|kubernetes|all]...
+#   bench/kv/run.sh [puts|updates|costs|applying|ranges|mixed|offered|keyspaces|watch|relayed|lease|lists|memory|kubernetes|all]...
 #
 # BENCH_ETCD_VERSION   the etcd to build from Go's module proxy (default: v3.7.3), "none" for none
 # BENCH_APISERVER      a kube-apiserver, for `kubernetes` (default: the one on the path)
@@ -62,7 +62,7 @@ measure() {
     "${servers[@]}" $extra
 }
 
-programs=(puts updates costs ranges mixed offered keyspaces watch relayed lease lists memory kubernetes)
+programs=(puts updates costs applying ranges mixed offered keyspaces watch relayed lease lists memory kubernetes)
 [ $# -gt 0 ] || set -- all
 for name; do
   case " ${programs[*]} all " in

@@ -21,6 +21,19 @@ pub fn cpu_time(pid: u32) -> Result<Duration> {
     Ok(Duration::from_millis(ticks * 1000 / TICKS_PER_SECOND))
 }
 
+/// CPU time of the living threads of a process whose names begin so.
+pub fn cpu_time_of_threads(pid: u32, name: &str) -> Result<Duration> {
+    let mut nanoseconds = 0;
+    for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
+        let thread = thread?.path();
+        if fs::read_to_string(thread.join("comm")).is_ok_and(|own| own.starts_with(name)) {
+            let times = fs::read_to_string(thread.join("schedstat"))?;
+            nanoseconds += times.split(' ').next().unwrap_or_default().parse::<u64>()?;
+        }
+    }
+    Ok(Duration::from_nanos(nanoseconds))
+}
+
 /// Bytes of a process in memory.
 pub fn resident_bytes(pid: u32) -> Result<u64> {
     status(pid, "VmRSS:")

@@ -29,6 +29,8 @@ enum Program {
     Updates(points::UpdateArguments),
     /// The CPU time of a put: from the lean client, from tonic, and at an offered rate.
     Costs(points::Arguments),
+    /// The CPU time in which the leader applies a put, which bounds the rate of a keyspace.
+    Applying(points::Arguments),
     /// Ranges of one key, linearizable and serializable.
     Ranges(points::Arguments),
     /// Linearizable ranges and puts at once.
@@ -62,6 +64,7 @@ fn main() -> Result<()> {
             Program::Puts(arguments) => points::puts(arguments).await,
             Program::Updates(arguments) => points::updates(arguments).await,
             Program::Costs(arguments) => points::costs(arguments).await,
+            Program::Applying(arguments) => points::applying(arguments).await,
             Program::Ranges(arguments) => points::ranges(arguments).await,
             Program::Mixed(arguments) => points::mixed(arguments).await,
             Program::Offered(arguments) => points::offered(arguments).await,

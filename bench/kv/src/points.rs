@@ -6,6 +6,7 @@ use anyhow::Result;
 use clap::Args;
 use onefold_bench_common::limits::{self, SyncsAndTrips};
 use onefold_bench_common::members::Kind;
+use onefold_bench_common::process;
 use onefold_bench_common::report::{Page, Table};
 use onefold_bench_common::statistics::Outcome;
 use onefold_bench_common::turns::{PAUSE, Turns, count, positive};
@@ -112,6 +113,33 @@ pub(crate) async fn costs(arguments: Arguments) -> Result<()> {
     }
     rows.extend(offered_rows("put", Action::Put, OFFERED_CLIENTS, &[2500.0]));
     run(&arguments, rows).await
+}
+
+/// Measures puts at each build of the product, and counts only the CPU time of the leader's threads that apply.
+pub(crate) async fn applying(arguments: Arguments) -> Result<()> {
+    let clients = arguments.clients.first().copied().unwrap_or(256);
+    let load = Load::new(arguments.turns, clients, arguments.keys, arguments.bytes);
+    let mut contenders = arguments.servers.start_etcd_api().await?;
+    contenders.retain(|contender| matches!(contender.members.kind(), Kind::Onefold));
+    for contender in &contenders {
+        warm::<Connection>(contender, &arguments, &[Action::Put]).await?;
+    }
+    let mut table =
+        Table::new(format!("put, {clients} clients; CPU time of the leader's applying"));
+    for _ in 0..arguments.turns.rounds {
+        for contender in &contenders {
+            let leader = contender.members.wait_for_leader().await?;
+            let pid = contender.members.processes().nth(leader).expect("all members run");
+            let cpu = || process::cpu_time_of_threads(pid, "onefold-apply");
+            let mut fleet = contender.connect::<Connection>(clients).await?;
+            table.add(&contender.name, load::closed_loop(&mut fleet, load, Action::Put, cpu)?);
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+    let mut page = Page::default();
+    page.add(table);
+    page.print();
+    Ok(())
 }
 
 /// Measures ranges of one key: first linearizable, then serializable.
