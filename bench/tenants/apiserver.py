@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import greedy
+import processors
 from clients import BlockingS3, ObjectClient, closed_after, drive
 from coordination import Losses, counting_losses
 from greedy import parse_load
@@ -28,6 +29,8 @@ LOADS = ["writers=64", "listers=8", "sort=64"]
 KUBELETS = 32
 # Before the renewals of a phase begin. The threads connect meanwhile, and the loads rise.
 LEAD_SECONDS = 2
+# Renewals that are not timed, so that what follows the creation of the leases does not count as quiet.
+WARMING_SECONDS = 5
 MIB = 1 << 20
 # Nodes refuse to start with less.
 COPY_BYTES_PER_SECOND_MIN = MIB
@@ -43,6 +46,8 @@ class Renewals:
     seconds: list[float]
     failed: int
     losses: Losses
+    # Of the nodes' processors.
+    busy_share: float
 
 
 @dataclass(frozen=True)
@@ -121,17 +126,20 @@ def renew(
     ):
         began = time.monotonic() + LEAD_SECONDS
         shares = [pool.submit(kubelet, first, began) for first in range(KUBELETS)]
+        time.sleep(LEAD_SECONDS)
+        usage = processors.Usage(os.sched_getaffinity(roles.holders[0].pid))
         taken = [each for share in shares for each in share.result()]
-    return Renewals(taken, len(writes.failures), losses)
+    return Renewals(taken, len(writes.failures), losses, usage.busy_share())
 
 
 def report(quiet: Renewals, busy: Renewals) -> None:
-    figures = ["renewals", "median, ms", "p99, ms", "slowest, ms", "attempts that failed"]
-    print_head("machine", *figures, "leases lost", "new terms")
+    figures = ["renewals", "median, ms", "p90, ms", "p99, ms", "slowest, ms"]
+    failures = ["attempts that failed", "leases lost", "new terms"]
+    print_head("machine", "nodes' processors busy", *figures, *failures)
     for name, phase in (("quiet", quiet), ("busy", busy)):
-        times = [f"{percentile_ms(phase.seconds, percent):,.1f}" for percent in (50, 99, 100)]
-        losses = phase.losses
-        print_row(name, len(phase.seconds), *times, phase.failed, losses.leases, losses.terms)
+        times = [f"{percentile_ms(phase.seconds, percent):,.1f}" for percent in (50, 90, 99, 100)]
+        counts = [phase.failed, phase.losses.leases, phase.losses.terms]
+        print_row(name, f"{phase.busy_share:.0%}", len(phase.seconds), *times, *counts)
     ratio = percentile_ms(busy.seconds, 99) / percentile_ms(quiet.seconds, 99)
     print(f"\np99 when busy ÷ p99 when quiet: {ratio:.2f}")
 
@@ -156,6 +164,9 @@ def measure(cluster: Cluster, given: argparse.Namespace) -> None:
             LEASES, given.leases, lambda number: named(number, spec={"holderIdentity": "n"})
         )
         next_lease = itertools.cycle(range(given.leases)).__next__
+        if not given.shared_processors:
+            processors.separate([node.pid for node in cluster.nodes])
+        renew(api, roles, next_lease, given.rate, WARMING_SECONDS)
         quiet = renew(api, roles, next_lease, given.rate, given.seconds)
 
         begin_repair(cluster, roles.victim)
@@ -194,7 +205,7 @@ def main() -> None:
     parser.add_argument("--short", action="store_true", help="about three minutes on two cores")
     parser.add_argument("--leases", type=positive, default=5000)
     parser.add_argument(
-        "--rate", type=positive, help="renewals a second; that of kubelets, or 100 if it is short"
+        "--rate", type=positive, help="renewals a second; that of kubelets, or 50 if it is short"
     )
     parser.add_argument("--seconds", type=positive, help="of each phase; 120, or 30 if it is short")
     parser.add_argument(
@@ -204,6 +215,9 @@ def main() -> None:
     parser.add_argument(
         "--only-without-replica", action="store_true", help="the API server asks no holder"
     )
+    parser.add_argument(
+        "--shared-processors", action="store_true", help="the API server competes with the nodes"
+    )
     parser.add_argument("--strict", action="store_true", help="nodes with --strict-priorities")
     parser.add_argument("--data-dir", default=tempfile.gettempdir())
     parser.add_argument("--base-port", type=int, default=29000)
@@ -212,7 +226,7 @@ def main() -> None:
         parser.error(
             f"there is no program {given.apiserver}; put it on the PATH, or give --apiserver"
         )
-    given.rate = given.rate or (100 if given.short else max(1, given.leases // RENEWAL_SECONDS))
+    given.rate = given.rate or (50 if given.short else max(1, given.leases // RENEWAL_SECONDS))
     given.seconds = given.seconds or (30 if given.short else 120)
     given.stored_mib = given.stored_mib or (448 if given.short else 1792)
     given.loads = list(dict.fromkeys(given.loads or map(parse_load, LOADS)))
