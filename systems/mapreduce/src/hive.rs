@@ -5,6 +5,8 @@ use std::fmt::Write;
 
 use percent_encoding::percent_decode_str;
 
+use crate::api::position_of;
+
 /// The field that stands for null.
 pub(crate) const NULL: &[u8] = br"\N";
 
@@ -13,6 +15,11 @@ const NULL_FOLDER: &str = "__HIVE_DEFAULT_PARTITION__";
 
 /// Appends a value as a field, which has neither tabs nor line ends.
 pub(crate) fn append_field(value: &[u8], out: &mut Vec<u8>) {
+    // Without an early end, this loop is vectorised.
+    let is_plain = value.iter().fold(true, |all, byte| all & (*byte > b'\r') & (*byte != b'\\'));
+    if is_plain {
+        return out.extend_from_slice(value);
+    }
     for &byte in value {
         match byte {
             b'\t' | b'\n' | b'\r' | b'\\' => out.extend(byte.escape_ascii()),
@@ -95,8 +102,10 @@ impl FolderColumn {
 
     /// The field of one of them.
     pub(crate) fn field(path: &str, name: &str) -> Option<Vec<u8>> {
+        let mut columns = Self::of(path);
+        let position = position_of(columns.iter().map(|column| &column.name), name)?;
         let mut field = Vec::new();
-        match Self::of(path).into_iter().find(|it| it.name == name)?.value {
+        match columns.swap_remove(position).value {
             Some(value) => append_field(value.as_bytes(), &mut field),
             None => field.extend_from_slice(NULL),
         }

@@ -10,6 +10,7 @@
 //!   task       … one attempt at a time: split → lines → mapper → runs; runs → reducer → part file
 //!   input · program · shuffle · output
 //!   attempt    … what those four know of the attempt that they work for
+//!   rows       … the typed values of tables, which they pass to each other
 //!   shell      … judges a run of a user's command line
 //! local        the same job in one process, without a cluster
 //! ```
@@ -45,6 +46,8 @@ mod local;
 mod output;
 #[cfg(feature = "engines")]
 mod program;
+#[cfg(feature = "engines")]
+mod rows;
 mod service;
 #[cfg(feature = "engines")]
 mod shell;
@@ -60,11 +63,11 @@ mod worker;
 use onefold_mapreduce_core::job;
 
 pub use api::{
-    AttemptFailure, AttemptLog, AttemptOutcome, AttemptSpan, Counters, Demands, Header,
+    AttemptFailure, AttemptLog, AttemptOutcome, AttemptSpan, Counters, Demands, Dialect, Header,
     InputFormat, JobDefinition, JobDescription, JobId, JobPage, JobProgram, JobSettings, JobState,
     JobSummary, JobTimeline, Load, LogRequest, MapReduceError, NotedFiles, OutputFormat, Parts,
-    Phase, Property, ShippedFile, SideFile, TableFormat, TaskCounts, TaskKind, TaskName, Warnings,
-    Words, limits,
+    Phase, Property, PythonStep, ShippedFile, SideFile, TableFormat, TaskCounts, TaskKind,
+    TaskName, Warnings, Words, limits,
 };
 pub use compat::{JobSpec, JobStatus, Program, Setting, warnings};
 #[cfg(feature = "engines")]
@@ -75,6 +78,8 @@ pub use input::decompress;
 pub use input::pattern::leads_through_hidden;
 #[cfg(feature = "engines")]
 pub use local::{LocalOptions, local_etag, run_local, run_local_job};
+#[cfg(feature = "engines")]
+pub use program::python::{write_python_package, write_python_runtime};
 #[cfg(feature = "engines")]
 pub use program::streaming::file_socket::{TASK_SOCKET, open_in_task};
 #[cfg(feature = "engines")]

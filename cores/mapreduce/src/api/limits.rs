@@ -72,8 +72,11 @@ pub const USER_COUNTERS_MAX: usize = 120;
 /// See [`USER_COUNTERS_MAX`].
 pub const COUNTER_NAME_BYTES_MAX: usize = 128;
 
-/// Bytes of map output that a task sorts in memory before it writes a run. A whole split of 100-byte records fits
-/// with its index, and needs no merge.
+/// Bytes of map output that a task sorts in memory before it writes a run: at least, and at most if the node's pool
+/// has room. With the latter a whole split of most inputs needs no merge.
+pub const SORT_BYTES_RANGE: (usize, usize) = (16 << 20, 256 << 20);
+
+/// What a task sorts in memory on nodes up to release 0.3.0.
 pub const SORT_BYTES_DEFAULT: usize = 88 << 20;
 
 /// Bytes of distinct keys that the built-in jobs count in memory before they sort them.

@@ -80,6 +80,12 @@ pub struct Warnings {
     pub resumed_maps: u64,
     /// Keys that made up most of a reducer's input, with about how many records each had.
     pub large_keys: BTreeMap<String, u64>,
+    /// Members of JSON that the job reads, with the number of map tasks that found them in no row.
+    pub absent_members: BTreeMap<String, u64>,
+    /// Values that a sort was to compare as numbers, and that were none.
+    pub not_numbers: u64,
+    /// Fields of the output that had escapes, although the commands had read text without any.
+    pub unescaped_fields: u64,
 }
 
 /// All that [`Warnings`] consist of, always in the same order.
@@ -154,8 +160,13 @@ impl Warnings {
             skipped_records,
             resumed_maps,
             large_keys,
+            absent_members,
+            not_numbers,
+            unescaped_fields,
         } = self;
         let mut numbers = vec![
+            not_numbers,
+            unescaped_fields,
             ignored_failures,
             ambiguous_codes,
             reduced_nothing,
@@ -166,7 +177,7 @@ impl Warnings {
             skipped_records,
             resumed_maps,
         ];
-        let mut names = vec![large_keys];
+        let mut names = vec![large_keys, absent_members];
         for files in [hidden, own_output, no_file, repeated, not_text, not_decoded, whole_tables] {
             let NotedFiles { count, paths } = files;
             numbers.push(count);

@@ -9,16 +9,17 @@ use onefold_mapreduce::TableFormat;
 
 use crate::security::jobs::DemandArgs;
 
-/// Run a job: a built-in one (`wordcount`, `grep`, `sort`, `index`), a WebAssembly module, or commands that read and write lines.
+/// Run a job: a built-in one (`wordcount`, `grep`, `sort`, `convert`, `index`), a Python file, a WebAssembly module, or commands that read and write lines.
 ///
 ///   onefold mr run wordcount --input /texts/in/ --output /texts/counts
+///   onefold mr run job.py --input /texts/in/ --output /texts/out
 ///   onefold mr run job.wasm --input /texts/in/ --output /texts/out
 ///   onefold mr run --mapper ./map.py --reducer ./reduce.py --file map.py --file reduce.py \
 ///       --input /logs/ --output /results/1
 #[derive(Args)]
 #[command(verbatim_doc_comment)]
 pub struct RunArgs {
-    /// The built-in job (wordcount, grep, sort or index) or a .wasm file, then inputs and the output unless --input and
+    /// The built-in job (wordcount, grep, sort, convert or index) or a .py or .wasm file, then inputs and the output unless --input and
     /// --output name them.
     #[arg(value_name = "JOB INPUT… OUTPUT")]
     pub(super) arguments: Vec<String>,
@@ -120,11 +121,32 @@ pub struct RunArgs {
     #[arg(long, value_name = "NAME|NUMBER,…")]
     pub(super) columns: Option<String>,
 
+    /// For tables: the types of some columns, as for --output-columns. Those of csv and tsv are otherwise strings.
+    #[arg(long, value_name = "NAME:TYPE,…")]
+    pub(super) column_types: Option<String>,
+
+    /// For tables: read a column that only some files have, as null in the others.
+    #[arg(long)]
+    pub(super) union_by_name: bool,
+
+    /// For csv and tsv: whose quotes and backslashes the files have [default: standard, which is RFC 4180].
+    #[arg(long, value_parser = ["standard", "spark", "mysql", "postgres", "unquoted"])]
+    pub(super) dialect: Option<String>,
+
+    /// For csv and tsv: the unquoted field that is null, such as NULL or NA [default: an empty one, or the dialect's].
+    #[arg(long, value_name = "TEXT", allow_negative_numbers = true)]
+    pub(super) null: Option<String>,
+
+    /// For csv and tsv: leave out so many lines above the header of each file.
+    #[arg(long, value_name = "N")]
+    pub(super) skip_lines: Option<u64>,
+
     /// Read records of this size in place of lines.
     #[arg(long, value_name = "N")]
     pub(super) record_bytes: Option<u64>,
 
-    /// Sort by these fields of the key, as `sort -k 2,2nr` does. For the job sort, the line is the key.
+    /// Sort by these fields of the key, as `sort -k 2,2nr` does. For the job sort, the line is the key,
+    /// and a column of a table can be named: NAME, or NAME:nr with flags.
     #[arg(short, long, value_name = "FIELDS")]
     pub(super) key: Vec<String>,
 
@@ -132,12 +154,29 @@ pub struct RunArgs {
     #[arg(short = 't', long, value_name = "TEXT")]
     pub(super) field_separator: Option<String>,
 
-    /// Store output lines as they are, or as rows with the columns of --output-columns [default: text].
-    #[arg(long, value_name = "FORMAT", value_parser = ["text", "parquet"])]
+    /// Compare keys as numbers.
+    #[arg(short, long)]
+    pub(super) numeric_sort: bool,
+
+    /// Sort in descending order.
+    #[arg(short, long)]
+    pub(super) reverse: bool,
+
+    /// For sort: write only the first of the records with equal keys.
+    #[arg(short, long)]
+    pub(super) unique: bool,
+
+    /// For sort: keep records with equal keys in the order of the input.
+    #[arg(short, long)]
+    pub(super) stable: bool,
+
+    /// Store output lines as they are, or as rows with the columns of --output-columns, which for sort and
+    /// convert are by default the input's [default: text].
+    #[arg(long, value_name = "FORMAT", value_parser = ["text", "parquet", "csv", "tsv", "jsonl"])]
     pub(super) output_format: Option<String>,
 
     /// The tab-separated fields of output lines. Types: string, boolean, int, bigint, float, double,
-    /// decimal(P,S), date, timestamp, json, binary.
+    /// decimal(P,S), date, time, timestamp, timestamp_ntz, uuid, json, binary.
     #[arg(long, value_name = "NAME[:TYPE],…")]
     pub(super) output_columns: Option<String>,
 
@@ -153,7 +192,7 @@ pub struct RunArgs {
     #[arg(long, alias = "lazyOutput")]
     pub(super) lazy_output: bool,
 
-    /// Let each map task leave out so many records on which the mapper fails; the output has them in _skipped-*.
+    /// Let each map task leave out so many malformed rows and records on which the mapper fails; the output has them in _skipped-*.
     #[arg(long, value_name = "N")]
     pub(super) skip_bad_records: Option<u64>,
 

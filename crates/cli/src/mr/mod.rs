@@ -1,19 +1,22 @@
 //! `onefold mr`: MapReduce jobs.
 
+mod chain;
 mod classes;
 mod flags;
 mod module;
 mod properties;
+mod python;
 mod side_files;
 mod spec;
 mod submission;
 mod words;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::bail;
+use anyhow::{Context, bail};
 use clap::Subcommand;
 use onefold_mapreduce::{
     Counters, JobId, JobState, JobSummary, LogRequest, MapReduce, Phase, TaskName,
@@ -59,6 +62,12 @@ pub enum MrCommand {
         #[arg(short, long)]
         follow: bool,
     },
+    /// Write the Python package `onefold_job`, for tests and editors. Jobs find it without this.
+    PythonPackage {
+        /// The folder to write it into.
+        #[arg(default_value = ".")]
+        folder: PathBuf,
+    },
 }
 
 /// Runs the verb.
@@ -78,6 +87,14 @@ pub async fn run(command: MrCommand, global: &Global) -> anyhow::Result<ExitCode
                 &jobs,
                 row,
             )?;
+        }
+        MrCommand::PythonPackage { folder } => {
+            let package = onefold_mapreduce::write_python_package(&folder)
+                .with_context(|| format!("cannot write to {}", folder.display()))?;
+            match format {
+                Format::Json => print_json(&package)?,
+                Format::Table => println!("{}", package.display()),
+            }
         }
         MrCommand::Cancel { job } => global.client().await?.mapreduce().cancel(job).await?,
         MrCommand::Logs { job, task, follow } => {
@@ -160,15 +177,20 @@ fn row(job: &JobSummary) -> Vec<String> {
 }
 
 async fn run_job(arguments: RunArgs, global: &Global) -> anyhow::Result<ExitCode> {
+    let is_python = arguments.python_file().is_some();
     let job = Submission::new(arguments, global.output_path(), None)?;
-    let (is_local, mut progress) = (job.is_local, None);
+    let is_local = job.is_local;
+    let mut progress = None;
+    let mut shown = None;
     let mut show_progress = |status: &JobState| {
-        let progress = progress.get_or_insert_with(|| {
-            if !is_local {
-                eprintln!("{} submitted", status.summary.job);
+        // Each step is a job of its own.
+        if !is_local && shown.replace(status.summary.job) != Some(status.summary.job) {
+            if let Some(earlier) = progress.take() {
+                Progress::finish(earlier);
             }
-            Progress::new("preparing", Unit::Items, 100)
-        });
+            eprintln!("{} submitted", status.summary.job);
+        }
+        let progress = progress.get_or_insert_with(|| Progress::new("preparing", Unit::Items, 100));
         progress.rename(&status.summary.phase.to_string());
         progress.set(u64::from(status.permille() / 10), 100);
     };
@@ -177,14 +199,14 @@ async fn run_job(arguments: RunArgs, global: &Global) -> anyhow::Result<ExitCode
         progress.finish();
     }
     match (outcome?, global.format()) {
-        (Outcome::Ended(status), format) => return print_result(&status, format),
+        (Outcome::Ended(status), format) => return print_result(&status, format, is_python),
         (Outcome::Detached(job), Format::Json) => print_json(&job)?,
         (Outcome::Detached(job), Format::Table) => println!("{job}"),
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn print_result(status: &JobState, format: Format) -> anyhow::Result<ExitCode> {
+fn print_result(status: &JobState, format: Format, is_python: bool) -> anyhow::Result<ExitCode> {
     if status.summary.phase == Phase::Succeeded {
         show(status, format)?;
         return Ok(ExitCode::SUCCESS);
@@ -193,7 +215,11 @@ fn print_result(status: &JobState, format: Format) -> anyhow::Result<ExitCode> {
         print_json(&status.clone().with_warnings_as_counters())?;
     }
     let reason = status.error.as_deref().unwrap_or("it was cancelled");
-    bail!("{} {}: {reason}", status.summary.job, status.summary.phase);
+    let message = format!("{} {}: {reason}", status.summary.job, status.summary.phase);
+    if is_python {
+        return Err(python::with_traceback(&message));
+    }
+    bail!(message);
 }
 
 fn show(status: &JobState, format: Format) -> anyhow::Result<()> {

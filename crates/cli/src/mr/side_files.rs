@@ -17,7 +17,7 @@ use crate::fs::uri;
 use crate::transfer;
 
 /// What the commands find a Python environment as.
-const PYTHON_ENVIRONMENT: &str = ".python-env";
+pub(super) const PYTHON_ENVIRONMENT: &str = ".python-env";
 
 /// Bytes left for the names and the rest of the description.
 const ROOM_BYTES: u64 = 64 << 10;
@@ -109,7 +109,8 @@ impl SideFiles {
         let python = arguments.python_env.iter().map(|it| {
             Ok(SideFile { name: PYTHON_ENVIRONMENT.to_owned(), ..SideFile::parse(it, true)? })
         });
-        let module = arguments.module().map(|it| SideFile::parse(it, false));
+        let module =
+            arguments.module().or(arguments.python_file()).map(|it| SideFile::parse(it, false));
         let mut all = files
             .chain(module)
             .chain(archives)
@@ -144,6 +145,17 @@ impl SideFiles {
             }
         }
         words.join(" ")
+    }
+
+    /// Makes links to those that are on this machine, under the names that tasks know them by.
+    pub(super) fn link_into(&self, folder: &Path) -> anyhow::Result<()> {
+        for file in &self.0 {
+            let Ok(real) = file.path.canonicalize() else { continue };
+            std::os::unix::fs::symlink(real, folder.join(&file.name)).with_context(|| {
+                format!("cannot send {} along as {}", file.path.display(), file.name)
+            })?;
+        }
+        Ok(())
     }
 
     /// Packs folders, and moves small files into the description.
@@ -190,11 +202,11 @@ impl SideFiles {
 
     /// Adds them to a job of the cluster: those that it has already, and those of this machine.
     pub(super) async fn add(
-        self,
+        &self,
         spec: &mut JobDefinition,
         files: &Arc<dyn FileSystem>,
     ) -> anyhow::Result<Option<Staged>> {
-        let (here, stored): (Vec<_>, Vec<_>) = self.0.into_iter().partition(|it| it.path.exists());
+        let (here, stored): (Vec<_>, Vec<_>) = self.0.iter().partition(|it| it.path.exists());
         for SideFile { path, name, .. } in stored {
             let missing = || {
                 format!("there is no file {} to send along, here or in the cluster", path.display())
@@ -207,7 +219,7 @@ impl SideFiles {
                 stored = transfer::links::follow_to_file(files, &stored).await?;
                 info = files.stat(stored.bucket(), stored.key()).await.with_context(missing)?;
             }
-            spec.add_side_file(&name, &stored.to_string(), &info.etag);
+            spec.add_side_file(name, &stored.to_string(), &info.etag);
         }
         if here.is_empty() {
             return Ok(None);
@@ -219,7 +231,7 @@ impl SideFiles {
         let key = format!("{parent}{slash}_temporary/files-{:016x}/", rand::random::<u64>());
         let staged = Staged { files: files.clone(), folder: FilePath::new(output.bucket(), &key)? };
         for file in here {
-            if let Err(error) = store(&staged, spec, &file).await {
+            if let Err(error) = store(&staged, spec, file).await {
                 staged.remove().await;
                 return Err(error.context(format!("cannot store {}", file.path.display())));
             }

@@ -6,15 +6,15 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use onefold_mapreduce::limits::SPLIT_BYTES_MAX;
 use onefold_mapreduce::{
-    Header, InputFormat, JobDefinition, JobProgram, JobSettings, Load, OutputFormat, Parts,
-    TableFormat, Words,
+    Dialect, Header, InputFormat, JobDefinition, JobProgram, JobSettings, Load, OutputFormat,
+    Parts, Property, TableFormat, Words,
 };
 
 use super::flags::{FormatName, RunArgs, WordsName};
 use super::properties::Properties;
 use super::side_files::SideFiles;
 use super::words::shell_line;
-use super::{classes, module, warn};
+use super::{classes, module, python, warn};
 
 /// Defaults come first, then properties, then the variables that a release takes for settings, then flags.
 pub(super) fn spec(
@@ -30,9 +30,10 @@ pub(super) fn spec(
         None => {
             ensure!(
                 !words.is_empty(),
-                "which job? Give wordcount, grep, sort, index, MODULE.wasm or --mapper COMMAND"
+                "which job? Give wordcount, grep, sort, convert, index, JOB.py, MODULE.wasm or --mapper COMMAND"
             );
             match words.remove(0) {
+                job if python::is_python(&job) => python::spec(&job)?,
                 job if module::is_module(&job) => module::spec(&job)?,
                 job => builtin(&job, arguments.pattern.clone())?,
             }
@@ -57,6 +58,7 @@ pub(super) fn spec(
     let mut flags = JobSettings::default();
     configure(&mut flags, &arguments);
     spec.adopt_setting_variables(&flags)?;
+    order_commands(&mut spec)?;
     check_fields(&spec, &arguments)?;
     let says_how_to_split = is_hadoop
         || arguments.input_format.is_some()
@@ -134,13 +136,14 @@ fn builtin(job: &str, pattern: Option<String>) -> anyhow::Result<JobDefinition> 
     let program = match job {
         "wordcount" => JobProgram::WordCount,
         "sort" => JobProgram::Sort,
+        "convert" => JobProgram::Convert,
         "index" => JobProgram::Index,
         "grep" => JobProgram::Grep {
             pattern: pattern.context("grep needs a pattern; give --pattern REGEX")?,
         },
         other => bail!(
-            "there is no built-in job {other:?}; there are wordcount, grep, sort and index, and \
-             code of your own as MODULE.wasm or with --mapper"
+            "there is no built-in job {other:?}; there are wordcount, grep, sort, convert and index, and \
+             code of your own as JOB.py, as MODULE.wasm or with --mapper"
         ),
     };
     Ok(JobDefinition::new(program, Vec::new(), ""))
@@ -180,15 +183,47 @@ fn configure(settings: &mut JobSettings, arguments: &RunArgs) {
     configure_input(settings, arguments);
     configure_output(settings, arguments);
     configure_sandbox(settings, arguments);
-    if !arguments.key.is_empty() {
-        settings.sort_by = Some(format!("-k{}", arguments.key.join(" -k")));
-    }
+    configure_order(settings, arguments);
     set(&mut settings.key_separator, arguments.field_separator.clone());
     set(&mut settings.skip_bad_records, number(arguments.skip_bad_records));
     settings.resumable |= arguments.resumable;
     settings.all_files |= arguments.all_files;
     set(&mut settings.load, arguments.append.then_some(Load::Append));
     set(&mut settings.load, arguments.overwrite_partitions.then_some(Load::OverwritePartitions));
+}
+
+fn configure_order(settings: &mut JobSettings, arguments: &RunArgs) {
+    let options = format!("-k{}", arguments.key.join(" -k"));
+    let comparator =
+        Property::named("mapreduce.partition.keycomparator.options").expect("it is a property");
+    if comparator.allows(&options) {
+        settings.sort_by = Some(options);
+    } else if !arguments.key.is_empty() {
+        settings.sort_by = None;
+        settings.sort_columns.clone_from(&arguments.key);
+    }
+    settings.sort_numeric = arguments.numeric_sort;
+    settings.sort_reverse = arguments.reverse;
+    settings.sort_unique = arguments.unique;
+    settings.sort_stable = arguments.stable;
+}
+
+/// For commands, `-n` and `-r` are options of Hadoop's comparator.
+fn order_commands(spec: &mut JobDefinition) -> anyhow::Result<()> {
+    if !spec.has_commands() {
+        return Ok(());
+    }
+    let JobSettings { sort_by, sort_numeric, sort_reverse, .. } = &mut spec.settings;
+    for (is_given, option) in [(sort_numeric, " -n"), (sort_reverse, " -r")] {
+        if std::mem::take(is_given) {
+            ensure!(
+                spec.reducers != Some(0),
+                "a job without reducers sorts nothing; leave{option} out"
+            );
+            sort_by.get_or_insert_default().push_str(option);
+        }
+    }
+    Ok(())
 }
 
 fn configure_input(settings: &mut JobSettings, arguments: &RunArgs) {
@@ -205,13 +240,29 @@ fn configure_input(settings: &mut JobSettings, arguments: &RunArgs) {
     }
     set(&mut settings.delimiter, arguments.delimiter.clone());
     set(&mut settings.columns, arguments.columns.clone());
+    set(&mut settings.column_types, arguments.column_types.clone());
+    settings.union_by_name = arguments.union_by_name;
+    settings.dialect = match arguments.dialect.as_deref() {
+        Some("spark") => Dialect::Spark,
+        Some("mysql") => Dialect::Mysql,
+        Some("postgres") => Dialect::Postgres,
+        Some("unquoted") => Dialect::Unquoted,
+        _ => Dialect::Standard,
+    };
+    set(&mut settings.null, arguments.null.clone());
+    set(&mut settings.skip_lines, number(arguments.skip_lines));
     set(&mut settings.record_bytes, number(arguments.record_bytes));
 }
 
 fn configure_output(settings: &mut JobSettings, arguments: &RunArgs) {
-    if arguments.output_format.as_deref() == Some("parquet") {
-        settings.output_format = Some(OutputFormat::Parquet);
-    }
+    let format = match arguments.output_format.as_deref() {
+        Some("parquet") => Some(OutputFormat::Parquet),
+        Some("csv") => Some(OutputFormat::Csv),
+        Some("tsv") => Some(OutputFormat::Tsv),
+        Some("jsonl") => Some(OutputFormat::Jsonl),
+        _ => None,
+    };
+    set(&mut settings.output_format, format);
     set(&mut settings.output_columns, arguments.output_columns.clone());
     set(&mut settings.output_folders, arguments.partition_by.clone());
     if let Some(codec) = &arguments.compress {

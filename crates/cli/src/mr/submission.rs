@@ -5,15 +5,18 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use anyhow::{Context, bail, ensure};
-use onefold_files::{FilePath, FileSystem};
+use onefold_files::{FilePath, FileSystem, Removal};
 use onefold_local::interrupted;
-use onefold_mapreduce::{JobDefinition, JobId, JobState, LocalOptions, MapReduce, MapReduceError};
+use onefold_mapreduce::{
+    JobDefinition, JobId, JobState, LocalOptions, MapReduce, MapReduceError, Phase,
+};
 use onefold_worker::spawn;
 
-use super::RunArgs;
 use super::properties::Properties;
+use super::python::{self, NamedFormats};
 use super::side_files::SideFiles;
 use super::spec::spec;
+use super::{RunArgs, chain};
 use crate::Global;
 use crate::fs::home::Home;
 use crate::fs::{ensure_bucket, uri};
@@ -25,6 +28,7 @@ type Observer<'a> = &'a mut (dyn FnMut(&JobState) + Send);
 pub struct Submission {
     spec: JobDefinition,
     side_files: SideFiles,
+    named_formats: NamedFormats,
     pub is_local: bool,
     is_detached: bool,
     /// Hadoop makes the folders above the output.
@@ -49,6 +53,10 @@ impl Submission {
         let side_files = SideFiles::of(&arguments)?;
         let (is_local, is_detached, is_verbose) =
             (arguments.local, arguments.detach, arguments.verbose);
+        let named_formats = NamedFormats {
+            input: arguments.input_format.is_some(),
+            output: arguments.output_format.is_some(),
+        };
         let mut spec = spec(arguments, output, properties, &side_files, home.is_some())?;
         let is_local = is_local
             || (uri::local(&spec.output).is_some()
@@ -63,43 +71,124 @@ impl Submission {
                 eprintln!("{name}={}", value.escape_debug());
             }
         }
-        Ok(Self { spec, side_files, is_local, is_detached, makes_bucket: home.is_some() })
+        Ok(Self {
+            spec,
+            side_files,
+            named_formats,
+            is_local,
+            is_detached,
+            makes_bucket: home.is_some(),
+        })
     }
 
     /// Starts the job, and waits for it unless it is to be detached.
-    pub async fn run(self, global: &Global, observer: Observer<'_>) -> anyhow::Result<Outcome> {
-        let Self { mut spec, mut side_files, .. } = self;
+    pub async fn run(mut self, global: &Global, observer: Observer<'_>) -> anyhow::Result<Outcome> {
+        let mut steps = python::steps(self.spec.clone(), &self.side_files, self.named_formats)?;
         // Before much is packed and sent.
-        spec.validate()?;
-        side_files.prepare(&mut spec)?;
-        if self.is_local {
-            side_files.add_local(&mut spec)?;
-            return Ok(Outcome::Ended(Box::new(run_local(spec, observer).await?)));
+        for step in &steps {
+            step.validate()?;
         }
+        let (first, later) = steps.split_first_mut().context("the job has no step")?;
+        if !later.is_empty() {
+            chain::check(first, self.is_detached)?;
+        }
+        self.side_files.prepare(first)?;
+        for step in later {
+            step.files.clone_from(&first.files);
+            step.settings.archives.clone_from(&first.settings.archives);
+            step.settings.python_environment.clone_from(&first.settings.python_environment);
+        }
+        if self.is_local {
+            self.run_here(steps, observer).await
+        } else {
+            self.run_in_cluster(steps, global, observer).await
+        }
+    }
+
+    async fn run_here(
+        &self,
+        mut steps: Vec<JobDefinition>,
+        observer: Observer<'_>,
+    ) -> anyhow::Result<Outcome> {
+        let scratch = tempfile::tempdir().context("no scratch folder can be made")?;
+        chain::join_locally(&mut steps, scratch.path())?;
+        let mut latest: Option<JobState> = None;
+        for mut step in steps {
+            self.side_files.add_local(&mut step)?;
+            let mut status = run_local(step, observer).await?;
+            if let Some(earlier) = &latest {
+                // The scratch folder's end removes what this does not.
+                let _ = std::fs::remove_dir_all(&earlier.output);
+            }
+            chain::carry_over(latest.take(), &mut status);
+            if latest.insert(status).summary.phase != Phase::Succeeded {
+                break;
+            }
+        }
+        Ok(Outcome::Ended(Box::new(latest.expect("there is a step"))))
+    }
+
+    async fn run_in_cluster(
+        &self,
+        mut steps: Vec<JobDefinition>,
+        global: &Global,
+        observer: Observer<'_>,
+    ) -> anyhow::Result<Outcome> {
         let client = global.client().await?;
-        let (mapreduce, files): (_, Arc<dyn FileSystem>) = (client.mapreduce(), client.files());
-        for input in &mut spec.input {
+        let mapreduce = client.mapreduce();
+        let files: Arc<dyn FileSystem> = client.files();
+        for input in &mut steps[0].input {
             uri::mend_slashes(&files, input).await;
         }
         if self.makes_bucket
-            && let Ok(output) = spec.output.parse::<FilePath>()
+            && let Ok(output) = self.spec.output.parse::<FilePath>()
         {
             ensure_bucket(&*files, output.bucket()).await?;
         }
-        let staged = side_files.add(&mut spec, &files).await?;
-        let job = match mapreduce.submit_job(spec.clone()).await {
-            Ok(job) => job,
-            Err(error) => {
-                if let Some(staged) = staged {
-                    staged.remove().await;
-                }
-                return Err(explain(error, &spec));
+        chain::join_in_cluster(&mut steps, &*files).await?;
+        let mut latest: Option<JobState> = None;
+        let mut is_interrupted = false;
+        for step in steps {
+            let submitted = if is_interrupted {
+                Err(anyhow::anyhow!("{} was cancelled", step.name))
+            } else {
+                self.submit(step, &*mapreduce, &files).await
+            };
+            if let (Err(_), Some(earlier)) = (&submitted, &latest) {
+                remove_intermediate(&*files, &earlier.output.parse()?).await;
             }
-        };
-        if self.is_detached {
-            return Ok(Outcome::Detached(job));
+            let job = submitted?;
+            if self.is_detached {
+                return Ok(Outcome::Detached(job));
+            }
+            let mut status = wait(&*mapreduce, job, observer, &mut is_interrupted).await?;
+            chain::carry_over(latest.take(), &mut status);
+            if latest.insert(status).summary.phase != Phase::Succeeded {
+                break;
+            }
         }
-        Ok(Outcome::Ended(Box::new(wait(&*mapreduce, job, observer).await?)))
+        Ok(Outcome::Ended(Box::new(latest.expect("there is a step"))))
+    }
+
+    async fn submit(
+        &self,
+        mut spec: JobDefinition,
+        mapreduce: &dyn MapReduce,
+        files: &Arc<dyn FileSystem>,
+    ) -> anyhow::Result<JobId> {
+        let staged = self.side_files.add(&mut spec, files).await?;
+        let submitted = mapreduce.submit_job(spec.clone()).await;
+        if let (Err(_), Some(staged)) = (&submitted, staged) {
+            staged.remove().await;
+        }
+        submitted.map_err(|error| explain(error, &spec))
+    }
+}
+
+/// Removes the result of a step that no further step will read.
+async fn remove_intermediate(files: &dyn FileSystem, folder: &FilePath) {
+    if let Err(error) = files.remove_tree(folder.bucket(), folder.key(), Removal::Final).await {
+        super::warn(format!("{folder} was not removed: {error}"));
     }
 }
 
@@ -144,11 +233,12 @@ fn resolve_paths(
     Ok(())
 }
 
-/// Ctrl-C cancels the job.
+/// Ctrl-C cancels the job, which may succeed all the same.
 async fn wait(
     mapreduce: &dyn MapReduce,
     job: JobId,
     observer: Observer<'_>,
+    is_interrupted: &mut bool,
 ) -> anyhow::Result<JobState> {
     let ended = onefold_mapreduce::wait_for_job(mapreduce, job, observer);
     tokio::pin!(ended);
@@ -156,6 +246,7 @@ async fn wait(
         status = &mut ended => return status.with_context(|| format!("{job} was submitted")),
         signal = interrupted() => signal?,
     };
+    *is_interrupted = true;
     eprintln!("cancelling {job}; interrupt again to leave that to the cluster");
     cancel(mapreduce, job).await?;
     tokio::select! {

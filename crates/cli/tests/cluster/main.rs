@@ -47,6 +47,7 @@ mod namespace_groups;
 mod packaging;
 mod placement;
 mod planned;
+mod python_jobs;
 mod readme;
 mod recovery;
 mod released;

@@ -37,6 +37,16 @@ fn parquet_is_read_and_written_as_pyarrow_duckdb_and_polars_do() {
 }
 
 #[test]
+#[ignore = "slow: runs some hundred jobs"]
+fn duckdb_finds_random_tables_equal_after_every_pair_of_formats() {
+    let Some(python) = python() else { return };
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let mut command = client(python, folder.path());
+    command.arg(Path::new(SCRIPT).with_file_name("random_tables.py")).args(["0", "1", "2"]);
+    must(command);
+}
+
+#[test]
 #[ignore = "slow: kills nodes during several jobs"]
 fn tables_are_right_on_five_nodes_that_are_killed() {
     let Some(python) = python() else { return };

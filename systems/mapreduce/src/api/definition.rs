@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::command_line::programs::reads_bytes;
 use super::limits::{SPLIT_BYTES_MAX, TASK_TIMEOUT_DEFAULT};
-use super::{FileRange, InputFormat, JobSettings, Words};
+use super::{FileRange, InputFormat, JobSettings, PythonStep, Words};
 
 /// The folder among a job's side files that is the node's own.
 pub(crate) const RESERVED_NAME: &str = ".onefold";
@@ -32,6 +32,8 @@ pub enum JobProgram {
     },
     /// Sorts records, in one order over all part files.
     Sort,
+    /// Writes the rows of a table in another format, or with other columns. It has no reducers.
+    Convert,
     /// Writes a line for each word, with the files that have it.
     Index,
     /// A WebAssembly module.
@@ -49,6 +51,8 @@ pub enum JobProgram {
         /// Reads sorted lines `key<TAB>value` and writes the output; `None` passes them on.
         reducer: Option<String>,
     },
+    /// A step of a Python file, which each node runs with its `python3`.
+    Python(PythonStep),
 }
 
 impl JobProgram {
@@ -58,8 +62,9 @@ impl JobProgram {
             Self::WordCount => "wordcount",
             Self::Grep { .. } => "grep",
             Self::Sort => "sort",
+            Self::Convert => "convert",
             Self::Index => "index",
-            Self::Module { file } => file,
+            Self::Module { file } | Self::Python(PythonStep { file, .. }) => file,
             Self::Commands { .. } => "streaming",
         }
     }
@@ -135,7 +140,10 @@ impl Record for JobDefinition {
     const NAME: &'static str = "the job";
 
     fn required(&self) -> Vec<Feature> {
-        self.settings.required()
+        let mut features = self.settings.required();
+        features.extend(self.needs_typed_rows().then_some(Feature::TypedRows));
+        features.extend(self.is_python().then_some(Feature::PythonJobs));
+        features
     }
 }
 
@@ -154,10 +162,11 @@ impl JobDefinition {
         }
         Self {
             name: program.name().to_owned(),
+            reducers: (program == JobProgram::Convert).then_some(0),
             program,
             input,
             output: output.into(),
-            reducers: None,
+
             overwrite: false,
             split_bytes: SPLIT_BYTES_MAX,
             task_timeout: TASK_TIMEOUT_DEFAULT,
@@ -191,6 +200,11 @@ impl JobDefinition {
 
     /// Whether it is none of the built-in jobs.
     pub(crate) fn has_user_code(&self) -> bool {
-        self.has_commands() || self.is_module()
+        self.starts_processes() || self.is_module()
+    }
+
+    /// Whether its tasks start processes, in a sandbox where the node has one.
+    pub(crate) fn starts_processes(&self) -> bool {
+        self.has_commands() || self.is_python()
     }
 }

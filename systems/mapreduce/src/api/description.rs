@@ -21,13 +21,14 @@ impl JobDefinition {
         let mut commands = Vec::new();
         let mut add = |role: &str, what: &str| commands.push((role.to_owned(), what.to_owned()));
         match &self.program {
-            JobProgram::WordCount | JobProgram::Sort | JobProgram::Index => {
+            JobProgram::WordCount | JobProgram::Sort | JobProgram::Convert | JobProgram::Index => {
                 add("program", self.program.name());
             }
             JobProgram::Grep { pattern } => {
                 add("program", "grep");
                 add("pattern", pattern);
             }
+            JobProgram::Python(step) => add("python", &step.file),
             JobProgram::Module { file } => add("module", file),
             JobProgram::Commands { mapper, combiner, reducer } => {
                 add("mapper", mapper);

@@ -1,7 +1,54 @@
 //! Options in the manner of `sort`, as Hadoop's `KeyFieldBasedComparator` and `KeyFieldBasedPartitioner`
 //! take them: `-n`, `-r` and `-k FIELD[.BYTE][nr][,FIELD[.BYTE][nr]]`.
 
+use std::ops::Range;
+
 use memchr::memmem::Finder;
+
+/// How keys are compared.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Comparison {
+    pub(crate) is_numeric: bool,
+    pub(crate) is_reversed: bool,
+}
+
+/// A key of the job `sort`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SortKey<'a> {
+    Fields(KeyPart),
+    Named(&'a str, Comparison),
+}
+
+impl<'a> SortKey<'a> {
+    /// What follows a `-k`: numbers of fields, or `NAME[:FLAGS]`.
+    pub(super) fn parse(text: &'a str) -> Self {
+        if let Some(part) = KeyPart::parse(text) {
+            return Self::Fields(part);
+        }
+        let (name, flags) = match text.rsplit_once(':') {
+            Some((name, flags @ ("" | "n" | "r" | "nr" | "rn"))) => (name, flags),
+            Some((name, "asc")) => (name, ""),
+            Some((name, "desc")) => (name, "r"),
+            _ => (text, ""),
+        };
+        Self::Named(
+            name,
+            Comparison { is_numeric: flags.contains('n'), is_reversed: flags.contains('r') },
+        )
+    }
+
+    /// The key under `-n` and `-r`. As for `sort`, numbered fields with flags of their own keep these alone.
+    pub(super) fn with(mut self, flags: Comparison) -> Self {
+        match &mut self {
+            Self::Fields(part) => part.inherit(flags),
+            Self::Named(_, own) => {
+                own.is_numeric |= flags.is_numeric;
+                own.is_reversed |= flags.is_reversed;
+            }
+        }
+        self
+    }
+}
 
 /// A part of a key, and how it is compared.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -11,8 +58,7 @@ pub(crate) struct KeyPart {
     /// Fields before its last one, and bytes of that field within it, where 0 means all. Without it the
     /// part reaches to the end of the key.
     end: Option<(usize, usize)>,
-    is_numeric: bool,
-    is_reversed: bool,
+    pub(crate) comparison: Comparison,
 }
 
 /// The parts that options name; without `-k`, the whole key. `None` if they are malformed.
@@ -26,8 +72,8 @@ pub(crate) fn parse(options: &str) -> Option<Vec<KeyPart>> {
             None => (whole.take_flags(word) == "-").then_some(())?,
         }
     }
-    for part in parts.iter_mut().filter(|part| !part.is_numeric && !part.is_reversed) {
-        (part.is_numeric, part.is_reversed) = (whole.is_numeric, whole.is_reversed);
+    for part in &mut parts {
+        part.inherit(whole.comparison);
     }
     Some(if parts.is_empty() { vec![whole] } else { parts })
 }
@@ -48,9 +94,23 @@ impl KeyPart {
     /// Takes `n` and `r` from the end of a text, and gives back the rest.
     fn take_flags<'t>(&mut self, text: &'t str) -> &'t str {
         let rest = text.trim_end_matches(['n', 'r']);
-        self.is_numeric |= text[rest.len()..].contains('n');
-        self.is_reversed |= text[rest.len()..].contains('r');
+        self.comparison.is_numeric |= text[rest.len()..].contains('n');
+        self.comparison.is_reversed |= text[rest.len()..].contains('r');
         rest
+    }
+
+    fn inherit(&mut self, flags: Comparison) {
+        if self.comparison == Comparison::default() {
+            self.comparison = flags;
+        }
+    }
+
+    /// Its columns in a table of some width, unless it begins or ends within one. A number has only one.
+    pub(crate) fn columns(&self, width: usize) -> Option<Range<usize>> {
+        let (first, 0) = self.start else { return None };
+        let (last, 0) = self.end.unwrap_or((width, 0)) else { return None };
+        let last = if self.comparison.is_numeric { last.min(first) } else { last };
+        Some(first..width.min(last + 1))
     }
 
     /// Its bytes in a key; none where the key is too short.
@@ -72,7 +132,7 @@ impl KeyPart {
     /// what is appended next only decides ties, and inverting all bits reverses the order.
     pub(crate) fn encode(&self, text: &[u8], out: &mut Vec<u8>) {
         let start = out.len();
-        if self.is_numeric {
+        if self.comparison.is_numeric {
             encode_number(text, out);
         } else {
             for &byte in text {
@@ -83,7 +143,7 @@ impl KeyPart {
             }
             out.extend([0, 0]);
         }
-        if self.is_reversed {
+        if self.comparison.is_reversed {
             invert(&mut out[start..]);
         }
     }
@@ -125,7 +185,7 @@ fn encode_number(text: &[u8], out: &mut Vec<u8>) {
     }
 }
 
-fn invert(bytes: &mut [u8]) {
+pub(crate) fn invert(bytes: &mut [u8]) {
     bytes.iter_mut().for_each(|byte| *byte = !*byte);
 }
 

@@ -3,6 +3,7 @@
 //! What this module must never do: import the engine or the types of [`compat`](crate::compat).
 
 mod codec;
+mod column;
 pub(crate) mod command_line;
 mod definition;
 mod description;
@@ -14,7 +15,9 @@ mod owner;
 #[cfg(feature = "engines")]
 mod parsers;
 mod property;
+mod python;
 mod range;
+mod rows;
 mod rules;
 mod settings;
 mod state;
@@ -26,6 +29,7 @@ pub(crate) mod variables;
 mod warnings;
 
 pub(crate) use codec::Codec;
+pub(crate) use column::{Column, ColumnType, Nested, are_similar, position_of};
 pub(crate) use definition::RESERVED_NAME;
 pub use definition::{JobDefinition, JobProgram, ShippedFile, SideFile};
 pub use description::JobDescription;
@@ -36,10 +40,14 @@ pub use onefold_mapreduce_core::api::*;
 #[cfg(feature = "engines")]
 pub(crate) use parsers::compile_pattern;
 pub use property::Property;
+pub use python::PythonStep;
 pub(crate) use range::{COPY, FileRange};
+pub(crate) use rows::RowFormat;
 pub(crate) use settings::or_tab;
-pub use settings::{Header, InputFormat, JobSettings, OutputFormat, Parts, TableFormat, Words};
+pub use settings::{
+    Dialect, Header, InputFormat, JobSettings, OutputFormat, Parts, TableFormat, Words,
+};
 pub use state::JobState;
 pub(crate) use state::permille;
-pub(crate) use table::{Column, ColumnType, OutputTable};
+pub(crate) use table::OutputTable;
 pub use timeline::{AttemptOutcome, AttemptSpan, JobTimeline};

@@ -3,7 +3,7 @@
 use onefold_authz::{Action, Principal};
 use onefold_files::FilePath;
 
-use super::JobDefinition;
+use super::{JobDefinition, PythonStep};
 
 impl JobDefinition {
     /// Records whose rights the job runs with. A node that authenticates its caller does so, and overwrites
@@ -53,11 +53,15 @@ impl JobDefinition {
         paths
     }
 
-    /// Where side files were stored for this job alone.
+    /// Where side files, or the result of the step before, were stored for this job alone.
     pub(crate) fn staged_folders(&self) -> impl Iterator<Item = FilePath> {
-        self.side_files
-            .iter()
-            .filter_map(|file| file.path.strip_suffix(&file.name)?.parse().ok())
-            .filter(|folder: &FilePath| folder.key().contains("_temporary/files-"))
+        let side_files =
+            self.side_files.iter().filter_map(|file| file.path.strip_suffix(&file.name));
+        let side_files = side_files.filter(|folder| folder.contains("_temporary/files-"));
+        let is_later_step = self.python_step().is_some_and(|step| step.index > 0);
+        let inputs = self.input.iter().map(String::as_str);
+        let inputs =
+            inputs.filter(move |path| is_later_step && path.contains(PythonStep::INTERMEDIATE));
+        side_files.chain(inputs).filter_map(|folder| folder.parse().ok())
     }
 }

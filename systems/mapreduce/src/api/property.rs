@@ -30,6 +30,7 @@ enum Scope {
     Commands,
     CommandsAndSort,
     Modules,
+    Processes,
     UserCode,
 }
 
@@ -101,7 +102,7 @@ properties! {
     reduce_output_separator: Separator, Commands, "stream.reduce.output.field.separator";
     output_separator: Text, Commands,
         "mapreduce.output.textoutputformat.separator" "mapred.textoutputformat.separator";
-    output_format: OneOf(&["parquet"]), All, "onefold.output.format";
+    output_format: OneOf(&["parquet", "csv", "tsv", "jsonl"]), All, "onefold.output.format";
     output_columns: Text, All, "onefold.output.columns";
     output_folders: Text, All, "onefold.output.partition.by";
     compress: Flag, All, "mapreduce.output.fileoutputformat.compress" "mapred.output.compress";
@@ -110,7 +111,7 @@ properties! {
     parts: OneOf(&["all", "nonempty", "none"]), All, "onefold.output.parts";
     short_part_names: Flag, All, "onefold.output.short.names";
     exit_code_fails: Flag, Commands, "stream.non.zero.exit.is.failure";
-    skip_bad_records: Number(0, SKIPPED_RECORDS_MAX), UserCode, "onefold.skip.bad.records";
+    skip_bad_records: Number(0, SKIPPED_RECORDS_MAX), All, "onefold.skip.bad.records";
     resumable: Flag, All, "onefold.resumable";
     map_attempts: Number(1, ATTEMPTS_MAX), All,
         "mapreduce.map.maxattempts" "mapred.map.max.attempts";
@@ -121,7 +122,7 @@ properties! {
     reduce_speculative: Flag, All,
         "mapreduce.reduce.speculative" "mapred.reduce.tasks.speculative.execution";
     archives: Text, UserCode, "onefold.archives";
-    python_environment: Text, Commands, "onefold.python.environment";
+    python_environment: Text, Processes, "onefold.python.environment";
 }
 
 /// Runs `sort` or `index` in the place of the word count.
@@ -222,6 +223,7 @@ impl Property {
             Scope::Commands => job.has_commands(),
             Scope::CommandsAndSort => job.has_commands() || job.is_sort(),
             Scope::Modules => job.is_module(),
+            Scope::Processes => job.starts_processes(),
             Scope::UserCode => job.has_user_code(),
         };
         if applies {
@@ -329,6 +331,6 @@ words! {
     Words: Unicode "unicode", Ascii "ascii";
     TableFormat: Csv "csv", Tsv "tsv", Jsonl "jsonl", Parquet "parquet";
     Header: Keep "keep", Skip "skip", None "none";
-    OutputFormat: Parquet "parquet";
+    OutputFormat: Parquet "parquet", Csv "csv", Tsv "tsv", Jsonl "jsonl";
     Parts: All "all", Nonempty "nonempty", None "none";
 }

@@ -52,6 +52,7 @@ impl JobDefinition {
             .or_else(|| PROPERTIES.iter().find_map(|property| property.broken_in(self)))
             .or_else(|| self.broken_codec())
             .or_else(|| self.contradiction())
+            .or_else(|| self.broken_rows())
             .or_else(|| self.output_table().err())
             .or_else(|| self.broken_load())
             .or_else(|| self.broken_files())
@@ -59,14 +60,17 @@ impl JobDefinition {
     }
 
     fn broken_program(&self) -> Option<String> {
-        if !self.has_user_code() && self.reducers == Some(0) {
+        if !self.has_user_code() && self.reducers == Some(0) && self.program != JobProgram::Convert
+        {
             return Some("the built-in jobs need at least one reducer".to_owned());
         }
         match &self.program {
             JobProgram::WordCount
             | JobProgram::Sort
+            | JobProgram::Convert
             | JobProgram::Index
             | JobProgram::Module { .. } => None,
+            JobProgram::Python(step) => self.broken_python(step),
             JobProgram::Grep { pattern } => broken_pattern(pattern),
             JobProgram::Commands { mapper, combiner, reducer } => {
                 let commands = [
@@ -212,7 +216,7 @@ impl JobDefinition {
             (self.reads_parquet() && settings.encoding.is_some(), "Parquet has no --encoding"),
             (
                 settings.header == Some(Header::Keep) && !self.has_commands(),
-                "a built-in job cannot keep the header",
+                "a Python or built-in job cannot keep the header",
             ),
             (
                 settings.aggregate && (!only_maps || self.reducers == Some(0)),

@@ -50,6 +50,18 @@ pub struct JobSettings {
     pub delimiter: Option<String>,
     /// The columns of a table to read: names, or numbers from 1, with commas between.
     pub columns: Option<String>,
+    /// Types for some columns of the input, as in `total:double,day:date`.
+    pub column_types: Option<String>,
+    /// Whether a column that only some files have is null in the others.
+    pub union_by_name: bool,
+    /// How CSV and TSV files quote and escape.
+    pub dialect: Dialect,
+    /// The unquoted field of CSV and TSV that is null, in place of the dialect's.
+    pub null: Option<String>,
+    /// How many lines stand above the header of each CSV or TSV file.
+    pub skip_lines: Option<usize>,
+    /// Whether rows keep their types and nulls. The cluster sets it when it accepts the job, if its level allows.
+    pub typed_rows: bool,
     /// What ends the key of an input line. Without it, the key is the line's offset.
     pub input_key_end: Option<String>,
     /// Whether a mapper reads values without their keys, as it does by default.
@@ -68,6 +80,16 @@ pub struct JobSettings {
     pub partition_by: Option<String>,
     /// The order of keys, as in `-k1,1 -k2,2nr`; that of their bytes by default, and among equals.
     pub sort_by: Option<String>,
+    /// Further keys for the sort of a table, each as `NAME`, `NAME:nr` or `2,2nr`.
+    pub sort_columns: Vec<String>,
+    /// Whether the job `sort` compares text as numbers.
+    pub sort_numeric: bool,
+    /// Whether it sorts in descending order.
+    pub sort_reverse: bool,
+    /// Whether it writes only the first of the records with equal keys.
+    pub sort_unique: bool,
+    /// Whether it keeps such records in the order of the input.
+    pub sort_stable: bool,
     /// Whether Hadoop's aggregate functions combine and reduce, in a job with no command for either.
     pub aggregate: bool,
     /// What a reducer or combiner reads between key and value.
@@ -96,7 +118,7 @@ pub struct JobSettings {
     pub short_part_names: bool,
     /// Whether an exit code other than 0 fails an attempt, as it does by default.
     pub exit_code_fails: Option<bool>,
-    /// How many records on which the mapper fails each map task may leave out.
+    /// How many malformed rows, and records on which the mapper fails, each map task may leave out.
     pub skip_bad_records: Option<usize>,
     /// Whether finished map tasks are stored until the job succeeds, for another run of it.
     pub resumable: bool,
@@ -194,6 +216,24 @@ pub enum TableFormat {
     Parquet,
 }
 
+/// How a CSV or TSV file quotes and escapes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Dialect {
+    /// RFC 4180: a quote within quotes is doubled.
+    #[default]
+    Standard,
+    /// Within quotes, a backslash stands before a quote or a backslash.
+    Spark,
+    /// `SELECT INTO OUTFILE`: a backslash escapes within quotes and outside, and `\N` is null.
+    Mysql,
+    /// The text format of `COPY`: the same without quotes.
+    Postgres,
+    /// Neither quotes nor backslashes mean anything.
+    Unquoted,
+}
+
 /// What becomes of the first row of a CSV or TSV file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -214,6 +254,12 @@ pub enum Header {
 pub enum OutputFormat {
     /// Apache Parquet, with a row for each line.
     Parquet,
+    /// CSV as in RFC 4180, with a header in each file. Null is an empty field, and the empty string is `""`.
+    Csv,
+    /// The same with tabs between the fields.
+    Tsv,
+    /// A JSON object on each line.
+    Jsonl,
 }
 
 /// Which part files a result has.
@@ -281,6 +327,7 @@ impl JobDefinition {
     pub(crate) fn drops_empty_parts(&self) -> bool {
         matches!(self.settings.parts, Some(Parts::Nonempty | Parts::None))
             || self.settings.load.is_some()
+            || self.writes_with_pyarrow()
     }
 
     /// Whether a side file is to be unpacked.

@@ -1,77 +1,14 @@
 //! The columns of a job whose output is a table: in Parquet, or in folders by key.
 
 use super::rules::first_broken;
-use super::{Codec, Header, JobDefinition, OutputFormat, TableFormat, or_tab};
+use super::{Codec, Column, Header, JobDefinition, OutputFormat, TableFormat, or_tab};
 
 const COLUMNS_MAX: usize = 1000;
 
-/// The type of an output column.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ColumnType {
-    String,
-    Json,
-    Binary,
-    Boolean,
-    Int32,
-    Int64,
-    Float,
-    Double,
-    Decimal { precision: u8, scale: u8 },
-    Date,
-    Timestamp,
-}
-
-impl ColumnType {
-    fn named(name: &str) -> Option<Self> {
-        Some(match name.to_ascii_lowercase().as_str() {
-            "string" => Self::String,
-            "json" => Self::Json,
-            "binary" => Self::Binary,
-            "boolean" | "bool" => Self::Boolean,
-            "int" | "int32" => Self::Int32,
-            "bigint" | "int64" | "long" => Self::Int64,
-            "float" => Self::Float,
-            "double" => Self::Double,
-            "date" => Self::Date,
-            "timestamp" => Self::Timestamp,
-            other => {
-                let (precision, scale) =
-                    other.strip_prefix("decimal(")?.strip_suffix(')')?.split_once(',')?;
-                let (precision, scale) =
-                    (precision.trim().parse().ok()?, scale.trim().parse().ok()?);
-                ((1..=38).contains(&precision) && scale <= precision)
-                    .then_some(Self::Decimal { precision, scale })?
-            }
-        })
-    }
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Column<'a> {
-    pub(crate) name: &'a str,
-    pub(crate) kind: ColumnType,
-    /// The type as its user wrote it.
-    pub(crate) type_name: &'a str,
-}
-
-impl<'a> Column<'a> {
-    fn parse(text: &'a str) -> Result<Self, String> {
-        let (name, type_name) = text.rsplit_once(':').unwrap_or((text, "string"));
-        let (name, type_name) = (name.trim(), type_name.trim());
-        let kind = ColumnType::named(type_name).filter(|_| !name.is_empty()).ok_or_else(|| {
-            format!(
-                "{text:?} is no column; write NAME:TYPE with string, boolean, int, bigint, float, double, \
-                 decimal(P,S), date, timestamp, json or binary"
-            )
-        })?;
-        Ok(Self { name, kind, type_name })
-    }
-}
-
 /// What the fields of a job's output lines are.
 #[derive(Debug)]
-pub(crate) struct OutputTable<'a> {
-    pub(crate) columns: Vec<Column<'a>>,
+pub(crate) struct OutputTable {
+    pub(crate) columns: Vec<Column>,
     /// Whether unnamed fields may follow.
     pub(crate) is_open: bool,
     /// The columns that name folders, the outermost first.
@@ -125,19 +62,14 @@ impl JobDefinition {
     }
 
     /// `None` if the output is plain lines; an error if the settings do not fit together.
-    pub(crate) fn output_table(&self) -> Result<Option<OutputTable<'_>>, String> {
+    pub(crate) fn output_table(&self) -> Result<Option<OutputTable>, String> {
         if let Some(reason) = self.output_contradiction() {
             return Err(reason);
         }
         let named = self.settings.output_columns.as_deref();
         let folders = self.settings.output_folders.as_deref();
         let Some(list) = named.or(folders) else { return Ok(None) };
-        let mut is_in_type = false;
-        let ends_column = |character| {
-            is_in_type = character == '(' || (is_in_type && character != ')');
-            character == ',' && !is_in_type
-        };
-        let columns = list.split(ends_column).map(Column::parse).collect::<Result<Vec<_>, _>>()?;
+        let columns = Column::list(list)?;
         if columns.len() > COLUMNS_MAX {
             return Err(format!("its output has more than {COLUMNS_MAX} columns"));
         }
@@ -171,15 +103,18 @@ impl JobDefinition {
 
     fn output_contradiction(&self) -> Option<String> {
         let settings = &self.settings;
-        let is_table = self.writes_parquet() || settings.output_folders.is_some();
+        let is_table = settings.output_format.is_some() || settings.output_folders.is_some();
         first_broken(&[
             (
-                self.writes_parquet() && settings.output_columns.is_none(),
-                "Parquet needs --output-columns, as in word:string,count:bigint",
+                settings.output_format.is_some()
+                    && !self.passes_rows()
+                    && settings.output_columns.is_none()
+                    && !self.writes_with_pyarrow(),
+                "--output-format needs --output-columns, as in word:string,count:bigint",
             ),
             (
                 settings.output_columns.is_some() && !is_table,
-                "--output-columns needs --output-format parquet or --partition-by",
+                "--output-columns needs the --output-format of a table, or --partition-by",
             ),
             (
                 self.writes_parquet()

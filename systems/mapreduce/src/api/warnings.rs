@@ -10,6 +10,7 @@ impl JobState {
         messages.extend(self.about_no_input());
         messages.extend(about_tasks(&self.warnings));
         messages.extend(self.about_largest_key());
+        messages.extend(self.about_absent_members());
         messages
     }
 
@@ -30,6 +31,17 @@ impl JobState {
         } else {
             None
         }
+    }
+
+    fn about_absent_members(&self) -> impl Iterator<Item = String> {
+        let maps = u64::from(self.summary.maps.total);
+        let everywhere =
+            self.warnings.absent_members.iter().filter(move |(_, tasks)| **tasks >= maps);
+        everywhere.map(|(name, _)| {
+            format!(
+                "no row has the member {name:?}, so it is null in all; check its spelling and case"
+            )
+        })
     }
 
     fn about_largest_key(&self) -> Option<String> {
@@ -121,6 +133,18 @@ fn about_tasks(warnings: &Warnings) -> Vec<String> {
     if let records @ 1.. = warnings.skipped_records {
         messages
             .push(format!("{records} bad records were skipped; the output has them in _skipped-*"));
+    }
+    if let values @ 1.. = warnings.not_numbers {
+        messages.push(format!(
+            "{values} values of numeric keys are no numbers, and were sorted by the digits that they \
+             begin with, or as 0; --null names a word for null"
+));
+    }
+    if let fields @ 1.. = warnings.unescaped_fields {
+        messages.push(format!(
+            "\\t, \\n, \\r or \\\\ was taken for an escape in {fields} fields of the output; if these \
+             backslashes are the input's own, read it as a table with --columns"
+));
     }
     if let maps @ 1.. = warnings.resumed_maps {
         messages.push(format!(

@@ -9,7 +9,7 @@ use futures::StreamExt;
 use onefold_authz::{Action, Agent, Authorizer, Denial, Request, Resource};
 use onefold_files::posix::refuse_symlink;
 use onefold_files::{
-    CreateOptions, ErrorKind, FilePath, FileReader, FileSystem, FileWriter, FilesError,
+    Condition, CreateOptions, ErrorKind, FilePath, FileReader, FileSystem, FileWriter, FilesError,
     FinishOptions,
 };
 use onefold_worker::boxed;
@@ -156,6 +156,23 @@ impl TaskFiles for ClusterFiles {
 
     fn temporary(&self, name: &str) -> String {
         format!("{}{name}", self.temporary)
+    }
+
+    fn create_once(&self, path: &str, content: Bytes) -> Result<(), TaskError> {
+        let path: FilePath = path.parse()?;
+        let options = CreateOptions { condition: Condition::IfAbsent, ..CreateOptions::default() };
+        let files = self.files.clone();
+        // In a task of the runtime, as for `ClusterOutput`.
+        let task = self.runtime.spawn(boxed(async move {
+            let create = || files.create(path.bucket(), path.key(), options.clone());
+            let mut writer = with_retries(create).await?;
+            writer.write(content).await?;
+            writer.finish(FinishOptions::default()).await
+        }));
+        match self.runtime.block_on(task).map_err(|_| interrupted_output())? {
+            Ok(_) | Err(FilesError::PreconditionFailed { .. }) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
     }
 
     fn create(&self, path: &str) -> Result<Box<dyn OutputFile + '_>, TaskError> {

@@ -25,6 +25,9 @@ pub(crate) trait TaskFiles: Send + Sync {
 
     /// Creates or replaces a file, which appears when it is finished.
     fn create(&self, path: &str) -> Result<Box<dyn OutputFile + '_>, TaskError>;
+
+    /// Creates a small file unless it exists. Of several attempts that try at once, exactly one does.
+    fn create_once(&self, path: &str, content: Bytes) -> Result<(), TaskError>;
 }
 
 /// A file to read.

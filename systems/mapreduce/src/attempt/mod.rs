@@ -5,6 +5,7 @@ mod cluster_files;
 mod error;
 mod files;
 mod log;
+mod memory;
 mod names;
 pub(crate) mod space;
 mod spool;
@@ -26,13 +27,14 @@ pub(crate) use self::cluster_files::{ClusterFiles, Rights};
 pub(crate) use self::error::{TaskError, quoted};
 pub(crate) use self::files::{InputFile, OutputFile, Pieces, TaskFiles};
 use self::log::Log;
+pub(crate) use self::memory::{Grant, MemoryPool};
 pub(crate) use self::names::{SKIPPED_PREFIX, final_name, stamped_name, temporary_name};
 pub(crate) use self::spool::{download, upload};
 pub(crate) use self::stop::Stop;
 pub(crate) use self::timeline::Timeline;
 use crate::api::limits::{
     COUNT_BYTES_DEFAULT, COUNTER_NAME_BYTES_MAX, FETCH_BYTES_DEFAULT, MERGE_WAYS_MAX,
-    RECORD_BYTES_MAX, SORT_BYTES_DEFAULT, USER_COUNTERS_MAX,
+    RECORD_BYTES_MAX, SORT_BYTES_RANGE, USER_COUNTERS_MAX,
 };
 use crate::api::{Counters, JobDefinition, JobId, TaskName, Warnings};
 use crate::compat::Form;
@@ -41,7 +43,7 @@ use crate::job::{AttemptId, AttemptName, Report, Tally};
 /// Memory that one task may use for its data, and how many runs it reads at once.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TaskLimits {
-    /// Map output that is sorted in memory.
+    /// Map output that is sorted in memory, if the node's pool has room.
     pub(crate) sort_bytes: usize,
     /// Distinct keys that the built-in jobs count in memory.
     pub(crate) count_bytes: usize,
@@ -56,7 +58,9 @@ pub(crate) struct TaskLimits {
 impl Default for TaskLimits {
     fn default() -> Self {
         Self {
-            sort_bytes: SORT_BYTES_DEFAULT,
+            sort_bytes: MemoryPool::of_node()
+                .fair_bytes()
+                .clamp(SORT_BYTES_RANGE.0, SORT_BYTES_RANGE.1),
             count_bytes: COUNT_BYTES_DEFAULT,
             fetch_bytes: FETCH_BYTES_DEFAULT,
             merge_ways: MERGE_WAYS_MAX,

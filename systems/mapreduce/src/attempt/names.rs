@@ -1,6 +1,6 @@
 //! The names of output files.
 
-use crate::api::{Codec, JobDefinition, TaskName};
+use crate::api::{Codec, JobDefinition, OutputFormat, TaskName};
 use crate::job::AttemptId;
 
 /// What the names begin with of the files that hold the records which map tasks have skipped.
@@ -13,8 +13,14 @@ pub(crate) fn temporary_name(task: TaskName, attempt: AttemptId) -> String {
 
 /// The name of a task's output file.
 pub(crate) fn final_name(spec: &JobDefinition, task: TaskName) -> String {
-    let suffix =
-        if spec.writes_parquet() { ".parquet" } else { spec.codec().map_or("", Codec::suffix) };
+    let codec = spec.codec().map_or("", Codec::suffix);
+    let suffix = match spec.settings.output_format {
+        None => codec.to_owned(),
+        Some(OutputFormat::Parquet) => ".parquet".to_owned(),
+        Some(OutputFormat::Csv) => format!(".csv{codec}"),
+        Some(OutputFormat::Tsv) => format!(".tsv{codec}"),
+        Some(OutputFormat::Jsonl) => format!(".jsonl{codec}"),
+    };
     if spec.settings.short_part_names {
         format!("part-{:05}{suffix}", task.index)
     } else {

@@ -27,6 +27,10 @@ impl TaskFiles for TextFile {
         name.to_owned()
     }
 
+    fn create_once(&self, name: &str, _: Bytes) -> Result<(), TaskError> {
+        self.create(name).map(drop)
+    }
+
     fn create(&self, name: &str) -> Result<Box<dyn OutputFile + '_>, TaskError> {
         panic!("nothing writes {name} here")
     }

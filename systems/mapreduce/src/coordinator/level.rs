@@ -31,7 +31,7 @@ impl ClusterLevel {
         Self(Arc::new(move |feature| Box::pin(has(feature))))
     }
 
-    async fn has(&self, feature: Feature) -> Result<bool, MapReduceError> {
+    pub(super) async fn has(&self, feature: Feature) -> Result<bool, MapReduceError> {
         (self.0)(feature).await.map_err(MapReduceError::unavailable)
     }
 

@@ -140,7 +140,13 @@ impl Store {
             return Ok(Some(job));
         }
         let form = self.level.form_for(spec).await?;
-        let record = JobRecord { job: spec.clone(), token, submitted: now }.encode(form)?;
+        let mut job = spec.clone();
+        // Decided once, since all tasks of a job must agree on it even if the level rises meanwhile.
+        if job.settings.table.is_some() && self.level.has(onefold_types::Feature::TypedRows).await?
+        {
+            job = job.with_typed_rows();
+        }
+        let record = JobRecord { job, token, submitted: now }.encode(form)?;
         let active = RangeRequest { count_only: true, ..RangeRequest::prefix(ACTIVE) };
         let active = self.kv.range(active).await.map_err(failed)?.count;
         let active = usize::try_from(active).unwrap_or(usize::MAX);

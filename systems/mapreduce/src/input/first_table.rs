@@ -3,6 +3,7 @@
 use super::columns::store_columns;
 use super::source::RecordSource;
 use super::split::MapInput;
+use super::survey::plan_table;
 use super::{parquet, table};
 use crate::api::JobDefinition;
 use crate::attempt::{TaskError, TaskFiles};
@@ -13,6 +14,16 @@ pub(crate) fn expect_columns(
     splits: &[MapInput],
     files: &dyn TaskFiles,
 ) -> Result<(), TaskError> {
+    if spec.reads_with_pyarrow() {
+        return Ok(());
+    }
+    if spec.reads_typed_rows() {
+        return plan_table(spec, splits, files)?.store(files);
+    }
+    if spec.settings.union_by_name {
+        // No task can tell a misspelt column from one that its files lack.
+        return plan_table(spec, splits, files).map(drop);
+    }
     if !spec.reads_parquet() && !spec.reads_rows_by_position() {
         return Ok(());
     }

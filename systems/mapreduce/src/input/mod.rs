@@ -15,13 +15,16 @@ mod lines;
 mod lines_tests;
 mod parquet;
 pub(crate) mod pattern;
+mod plan;
 mod records;
 #[cfg(test)]
 mod records_tests;
 mod result;
 mod row;
+mod rows;
 mod source;
 mod split;
+mod survey;
 mod table;
 mod text;
 
@@ -29,9 +32,10 @@ pub(crate) use columns::check_columns;
 pub use decode::decompress;
 pub(crate) use first_table::expect_columns;
 pub(crate) use lines::LineBlock;
-pub(crate) use parquet::EPOCH;
+pub(crate) use plan::TablePlan;
 pub(crate) use records::RecordReader;
 pub(crate) use result::{ResultNames, check_joinable};
 pub(crate) use row::RowParser;
+pub(crate) use rows::RowReader;
 pub(crate) use source::RecordSource;
 pub(crate) use split::{MapInput, SplitPlanner, check_splits, is_read_whole};

@@ -16,6 +16,12 @@ pub fn leads_through_hidden(path: &str) -> bool {
     path.split('/').any(is_hidden)
 }
 
+/// Whether an input path, which may be a pattern, means a file.
+pub(crate) fn leads_to(input: &str, file: &str) -> bool {
+    std::path::Path::new(file).starts_with(input)
+        || Pattern::parse(input).is_some_and(|pattern| pattern.covers(file))
+}
+
 /// One name of a pattern.
 #[derive(Clone, Debug)]
 pub(crate) enum Part {

@@ -9,11 +9,33 @@ use super::decode::is_splittable;
 use super::json::JsonLines;
 use super::lines::{LineBlock, LineBlocks};
 use super::parquet;
+use super::plan::TablePlan;
 use super::source::{BLOCK_BYTES, Frame, RecordSource};
 use super::table::{ROW_BYTES_MAX, Table};
 use super::text::Reading;
 use crate::api::{TableFormat, or_tab};
 use crate::attempt::TaskError;
+use crate::rows::Batch;
+
+/// Most bytes of the malformed rows that are skipped in one range. They are held until it is read.
+const BAD_BYTES_MAX: usize = 64 << 20;
+
+/// Rows that are added to a batch between two looks at its size, unless they are long.
+const STEP_ROWS: usize = 64;
+
+/// A malformed row that was left out.
+pub(crate) struct BadRow {
+    /// Where it is, and what is wrong with it.
+    pub(crate) reason: String,
+    pub(crate) text: Vec<u8>,
+}
+
+/// What becomes of a record.
+enum Target<'t> {
+    /// It is appended as a mapper reads it.
+    Text(&'t mut Vec<u8>),
+    Row(&'t TablePlan, &'t mut Batch),
+}
 
 /// How records are found.
 enum Framing<'a> {
@@ -56,12 +78,12 @@ impl Keys<'_> {
 impl<'a> RecordSource<'a> {
     /// Opens it for [`RecordReader::next_block`].
     pub(crate) fn blocks(self) -> Result<RecordReader<'a>, TaskError> {
-        self.open(false)
+        self.open(false, None)
     }
 
     /// Opens it for [`RecordReader::next_record`].
     pub(crate) fn records(self) -> Result<RecordReader<'a>, TaskError> {
-        self.open(true)
+        self.open(true, None)
     }
 
     fn lines(self, span: Range<u64>, reading: &Reading) -> Result<LineBlocks<'a>, TaskError> {
@@ -71,15 +93,19 @@ impl<'a> RecordSource<'a> {
         LineBlocks::open(self.files, self.range, span, reading)
     }
 
-    fn open(self, by_record: bool) -> Result<RecordReader<'a>, TaskError> {
+    pub(super) fn open(
+        self,
+        by_record: bool,
+        plan: Option<&'a TablePlan>,
+    ) -> Result<RecordReader<'a>, TaskError> {
         let Self { spec, range, record_bytes_max: mut bytes_max, .. } = self;
         let settings = &spec.settings;
         let mut span = range.span();
         let framing = if settings.table == Some(TableFormat::Jsonl) {
-            Framing::Json(JsonLines::new(range.shown_name(), settings.columns.as_deref()))
+            Framing::Json(JsonLines::new(self, plan))
         } else if spec.row_delimiter().is_some() {
             bytes_max = bytes_max.min(ROW_BYTES_MAX);
-            Framing::Rows(Box::new(Table::open(self, &mut span)?))
+            Framing::Rows(Box::new(Table::open(self, plan, &mut span)?))
         } else if let Some(size) = settings.record_bytes {
             if !is_splittable(&range.file) {
                 return Err(TaskError::input(format!(
@@ -118,6 +144,8 @@ impl<'a> RecordSource<'a> {
             start: 0,
             offset: 0,
             is_last: false,
+            bad_rows: None,
+            bad_rows_max: settings.skip_bad_records,
         })
     }
 }
@@ -138,6 +166,9 @@ pub(crate) struct RecordReader<'a> {
     offset: u64,
     /// Whether nothing follows the buffer.
     is_last: bool,
+    /// `None` unless whoever reads has promised to keep them.
+    bad_rows: Option<Vec<BadRow>>,
+    bad_rows_max: Option<usize>,
 }
 
 impl RecordReader<'_> {
@@ -149,6 +180,21 @@ impl RecordReader<'_> {
     /// The names in the header of CSV or TSV.
     pub(crate) fn column_names(&self) -> &[String] {
         if let Framing::Rows(table) = &self.framing { &table.names } else { &[] }
+    }
+
+    /// Leaves out as many malformed rows as the job allows. One reader of the range has to [keep](Self::take_bad_rows) them.
+    pub(crate) fn skip_bad_rows(&mut self) {
+        self.bad_rows.get_or_insert_default();
+    }
+
+    /// Those that were left out.
+    pub(crate) fn take_bad_rows(&mut self) -> Vec<BadRow> {
+        self.bad_rows.take().unwrap_or_default()
+    }
+
+    /// The members of JSON that the job reads, and that no row has had so far.
+    pub(crate) fn absent_members(&self) -> Vec<&str> {
+        if let Framing::Json(json) = &self.framing { json.absent() } else { Vec::new() }
     }
 
     /// Whether the last block so far ends within a line.
@@ -171,11 +217,33 @@ impl RecordReader<'_> {
 
     /// Appends the next record, with a line feed unless records have a fixed size. Answers its offset.
     pub(crate) fn next_record(&mut self, out: &mut Vec<u8>) -> Result<Option<u64>, TaskError> {
+        self.next(&mut Target::Text(out))
+    }
+
+    /// Adds a few rows of a table to a batch, and answers whether more may follow.
+    pub(super) fn push_rows(
+        &mut self,
+        plan: &TablePlan,
+        batch: &mut Batch,
+    ) -> Result<bool, TaskError> {
+        let end = self.offset + BLOCK_BYTES as u64;
+        for _ in 0..STEP_ROWS {
+            if self.next(&mut Target::Row(plan, batch))?.is_none() {
+                return Ok(false);
+            }
+            if self.offset > end {
+                break;
+            }
+        }
+        Ok(true)
+    }
+
+    fn next(&mut self, target: &mut Target<'_>) -> Result<Option<u64>, TaskError> {
         assert!(self.is_framed, "it was opened for blocks");
         loop {
             let offset = self.offset;
             let frame = if self.start < self.buffer.len() {
-                self.frame(out)
+                self.frame(target)
             } else {
                 Ok(Frame::Incomplete)
             };
@@ -184,6 +252,7 @@ impl RecordReader<'_> {
             match frame {
                 Frame::Incomplete if self.is_last => return Ok(None),
                 Frame::Incomplete => self.fill()?,
+                Frame::Bad(bytes, fault) => self.skip(bytes, &fault)?,
                 Frame::Record(bytes) | Frame::Gap(bytes) => {
                     self.start += bytes;
                     self.offset += bytes as u64;
@@ -195,18 +264,50 @@ impl RecordReader<'_> {
         }
     }
 
+    /// Passes a malformed row, or fails with it.
+    fn skip(&mut self, bytes: usize, fault: &str) -> Result<(), TaskError> {
+        let reason = format!("{} {fault}", self.place());
+        let refuse = |remark| Err(TaskError::input(format!("{reason}{remark}")));
+        let Some(kept) = &mut self.bad_rows else { return refuse("") };
+        let Some(allowed) = self.bad_rows_max else {
+            return refuse("; --skip-bad-records sets such rows aside");
+        };
+        if kept.len() == allowed {
+            return refuse("; that is one more than --skip-bad-records allows");
+        }
+        if kept.iter().map(|row| row.text.len()).sum::<usize>() + bytes > BAD_BYTES_MAX {
+            return refuse("; a task skips at most 64 MiB of a file");
+        }
+        let mut text = self.buffer[self.start..][..bytes].to_vec();
+        text.extend((!text.ends_with(b"\n")).then_some(b'\n'));
+        kept.push(BadRow { reason, text });
+        self.start += bytes;
+        self.offset += bytes as u64;
+        Ok(())
+    }
+
     fn place(&self) -> String {
         format!("the record at byte {} of {}", self.offset, self.name)
     }
 
-    fn frame(&mut self, out: &mut Vec<u8>) -> Result<Frame, String> {
+    fn frame(&mut self, target: &mut Target<'_>) -> Result<Frame, String> {
         let (rest, is_last) = (&self.buffer[self.start..], self.is_last);
-        let (end, end_bytes) = match &mut self.framing {
-            Framing::Lines | Framing::Json(_) => (memchr(self.lines.end_byte(), rest), 1),
-            Framing::Delimited(delimiter) => (memmem::find(rest, delimiter), delimiter.len()),
-            Framing::Between(begin, end) => return between(rest, begin, end, is_last, out),
-            Framing::Rows(table) => return table.frame(rest, self.offset, is_last, out),
-            Framing::Fixed(size, end) => {
+        let (end, end_bytes, out) = match (&mut self.framing, target) {
+            (Framing::Rows(table), target) => {
+                return table_row(table, rest, self.offset, is_last, target);
+            }
+            (Framing::Json(json), target) => {
+                return Ok(json_line(json, rest, self.lines.end_byte(), is_last, target));
+            }
+            (_, Target::Row(..)) => unreachable!("only tables have rows"),
+            (Framing::Lines, Target::Text(out)) => (memchr(self.lines.end_byte(), rest), 1, out),
+            (Framing::Delimited(delimiter), Target::Text(out)) => {
+                (memmem::find(rest, delimiter), delimiter.len(), out)
+            }
+            (Framing::Between(begin, end), Target::Text(out)) => {
+                return between(rest, begin, end, is_last, out);
+            }
+            (Framing::Fixed(size, end), Target::Text(out)) => {
                 return match rest.get(..*size) {
                     Some(record) => {
                         out.extend_from_slice(record);
@@ -226,11 +327,7 @@ impl RecordReader<'_> {
             line = line.strip_suffix(b"\r").unwrap_or(line);
         }
         let bytes = end.map_or(rest.len(), |end| end + end_bytes);
-        match &self.framing {
-            Framing::Json(_) if line.trim_ascii().is_empty() => return Ok(Frame::Gap(bytes)),
-            Framing::Json(json) => json.append(line.trim_ascii(), out)?,
-            _ => self.keys.append_line(self.offset, line, out),
-        }
+        self.keys.append_line(self.offset, line, out);
         Ok(Frame::Record(bytes))
     }
 
@@ -257,6 +354,58 @@ impl RecordReader<'_> {
             self.buffer.extend_from_slice(&block.bytes);
         }
         Ok(())
+    }
+}
+
+fn table_row(
+    table: &mut Table,
+    rest: &[u8],
+    offset: u64,
+    is_last: bool,
+    target: &mut Target<'_>,
+) -> Result<Frame, String> {
+    let frame = table.frame(rest, offset, is_last)?;
+    let Frame::Record(bytes) = frame else { return Ok(frame) };
+    match target {
+        Target::Text(out) => table.append(rest, out),
+        Target::Row(plan, batch) => {
+            let rows = batch.rows();
+            if let Err(fault) = table.push(rest, plan, batch) {
+                batch.truncate(rows);
+                return Ok(Frame::Bad(bytes, fault));
+            }
+        }
+    }
+    Ok(frame)
+}
+
+fn json_line(
+    json: &mut JsonLines<'_>,
+    rest: &[u8],
+    line_end: u8,
+    is_last: bool,
+    target: &mut Target<'_>,
+) -> Frame {
+    let bytes = match memchr(line_end, rest) {
+        Some(end) => end + 1,
+        None if is_last => rest.len(),
+        None => return Frame::Incomplete,
+    };
+    let line = rest[..bytes].trim_ascii();
+    let taken = match target {
+        _ if line.is_empty() => return Frame::Gap(bytes),
+        Target::Text(out) => {
+            let length = out.len();
+            json.append(line, out).inspect_err(|_| out.truncate(length))
+        }
+        Target::Row(plan, batch) => {
+            let rows = batch.rows();
+            json.push(line, plan, batch).inspect_err(|_| batch.truncate(rows))
+        }
+    };
+    match taken {
+        Ok(()) => Frame::Record(bytes),
+        Err(fault) => Frame::Bad(bytes, fault),
     }
 }
 

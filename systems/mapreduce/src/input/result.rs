@@ -1,7 +1,7 @@
 //! Recognises the output folder of a job by the names in it.
 
 use super::pattern::is_hidden;
-use crate::api::{JobDefinition, MapReduceError};
+use crate::api::{JobDefinition, MapReduceError, OutputFormat};
 use crate::hive::FolderColumn;
 
 /// The names in a folder that is to be replaced.
@@ -33,9 +33,13 @@ impl ResultNames {
 /// table's files within it.
 pub(crate) fn check_joinable(spec: &JobDefinition, file: &str) -> Result<(), MapReduceError> {
     let columns = Vec::from_iter(FolderColumn::of(file).into_iter().map(|column| column.name));
-    let is_parquet = file.ends_with(".parquet");
+    let fits = match (format_of(file), spec.settings.output_format) {
+        (Some(theirs), Some(ours)) => theirs == ours,
+        // Lines of text may be in any format but this.
+        (theirs, ours) => theirs.or(ours) != Some(OutputFormat::Parquet),
+    };
     let remedy = if columns == spec.partition_columns() {
-        if is_parquet == spec.writes_parquet() {
+        if fits {
             return Ok(());
         }
         "give the table's --output-format".to_owned()
@@ -48,4 +52,14 @@ pub(crate) fn check_joinable(spec: &JobDefinition, file: &str) -> Result<(), Map
         "its files would not match {file}, which its output {} has; {remedy}, or write somewhere else",
         spec.output
     )))
+}
+
+fn format_of(file: &str) -> Option<OutputFormat> {
+    file.rsplit('.').find_map(|suffix| match suffix {
+        "parquet" => Some(OutputFormat::Parquet),
+        "csv" => Some(OutputFormat::Csv),
+        "tsv" => Some(OutputFormat::Tsv),
+        "json" | "jsonl" => Some(OutputFormat::Jsonl),
+        _ => None,
+    })
 }

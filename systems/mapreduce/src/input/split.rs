@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::decode::is_splittable;
 use crate::api::limits::{MAP_TASKS_MAX, SPLIT_BYTES_MAX, SPLIT_FILES_MAX};
-use crate::api::{FileRange, JobDefinition, JobProgram, MapReduceError};
+use crate::api::{Dialect, FileRange, JobDefinition, JobProgram, MapReduceError};
 
 /// Most bytes that the description of one split takes where jobs are stored.
 const INPUT_BYTES_MAX: usize = 256 << 10;
@@ -29,7 +29,7 @@ const BALANCE_PASSES_MAX: usize = 8;
 const HOSTS_MAX: usize = 5;
 
 /// Splits of word count grow up to this. Each of its map tasks emits about the whole vocabulary, which with 64 MiB
-/// costs nearly as much as the counting.
+/// costs nearly as much as the counting. So do those of Python jobs that combine, or that import pyarrow.
 const COUNTED_SPLIT_BYTES_MAX: u64 = 512 << 20;
 
 /// What one map task reads.
@@ -54,7 +54,9 @@ pub(crate) fn is_read_whole(spec: &JobDefinition, name: &str) -> bool {
     let settings = &spec.settings;
     let is_read_from_beginning = settings.lines_per_map.is_some()
         || settings.record_delimiter.is_some()
-        || settings.record_begin.is_some();
+        || settings.record_begin.is_some()
+// Its line ends may be escaped.
+|| settings.dialect == Dialect::Mysql;
     spec.wants_whole_files()
         || settings.whole_files
         || is_read_from_beginning
@@ -138,7 +140,9 @@ impl SplitPlanner {
         spec: &JobDefinition,
     ) -> Result<Vec<MapInput>, MapReduceError> {
         let Some(maps) = spec.settings.maps else {
-            if spec.program == JobProgram::WordCount && self.target_bytes == SPLIT_BYTES_MAX {
+            let has_costly_tasks = spec.program == JobProgram::WordCount
+                || spec.python_step().is_some_and(|step| step.has_combine || step.has_batches);
+            if has_costly_tasks && self.target_bytes == SPLIT_BYTES_MAX {
                 self.target_bytes = COUNTED_SPLIT_BYTES_MAX;
                 // Few long tasks have to fill their last wave.
                 self.slots =

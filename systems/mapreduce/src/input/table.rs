@@ -7,10 +7,13 @@
 use std::ops::Range;
 
 use super::lines::LineBlocks;
-use super::row::{Chosen, RowParser};
+use super::plan::{Chosen, TablePlan, make_distinct, numbered, push_text};
+use super::row::{Malformed, RowParser};
 use super::source::{Frame, RecordSource};
-use crate::api::{Header, TableFormat};
+use crate::api::{Dialect, Header, TableFormat, position_of};
 use crate::attempt::{TaskError, quoted};
+use crate::hive;
+use crate::rows::Batch;
 
 /// Most bytes of a row.
 pub(super) const ROW_BYTES_MAX: usize = 16 << 20;
@@ -33,15 +36,17 @@ pub(super) struct Table {
     columns: Option<Vec<Chosen<usize>>>,
     /// Whether another split follows.
     is_cut: bool,
+    /// Whether an empty line is a row, as it is in a table of one column.
+    has_empty_rows: bool,
     /// The header as the mapper reads it, if it does.
     pub(super) header: Vec<u8>,
-    /// The values of the first row.
+    /// The names of the columns.
     pub(super) names: Vec<String>,
 }
 
 /// The names in a file's header; none if it is blank.
 pub(super) fn names(source: RecordSource<'_>) -> Result<Vec<String>, TaskError> {
-    Ok(Table::open(source, &mut (0..0))?.names)
+    Ok(Table::open(source, Some(&TablePlan::default()), &mut (0..0))?.names)
 }
 
 /// Text from the start of a line on.
@@ -69,10 +74,14 @@ impl Window {
 
 impl Table {
     /// Reads the header, and moves both ends of `span` to the starts of rows.
-    pub(super) fn open(source: RecordSource<'_>, span: &mut Range<u64>) -> Result<Self, TaskError> {
+    pub(super) fn open(
+        source: RecordSource<'_>,
+        plan: Option<&TablePlan>,
+        span: &mut Range<u64>,
+    ) -> Result<Self, TaskError> {
         let name = source.range.shown_name();
         let mut lines = source.unframed(0..u64::MAX)?;
-        let table = Self::of_head(source, &Window::read(&mut lines)?, lines.end_byte());
+        let table = Self::of_head(source, plan, &Window::read(&mut lines)?, lines.end_byte());
         let mut table =
             table.map_err(|fault| TaskError::input(format!("the first row of {name} {fault}")))?;
         if !lines.is_decoded() {
@@ -87,54 +96,77 @@ impl Table {
         Ok(table)
     }
 
-    fn of_head(source: RecordSource<'_>, head: &Window, line_end: u8) -> Result<Self, String> {
+    fn of_head(
+        source: RecordSource<'_>,
+        plan: Option<&TablePlan>,
+        head: &Window,
+        line_end: u8,
+    ) -> Result<Self, String> {
         let spec = source.spec;
         let is_csv = spec.settings.table == Some(TableFormat::Csv);
-        let (delimiters, mut text) = match &head.text[..] {
+        let lines = head.text.split_inclusive(|byte| *byte == line_end);
+        let skipped: usize =
+            lines.take(spec.settings.skip_lines.unwrap_or(0)).map(<[u8]>::len).sum();
+        let (delimiters, all) = match &head.text[skipped..] {
             // Excel's way to name the delimiter.
-            [b's', b'e', b'p', b'=', _, b'\r' | b'\n', rest @ ..] => (&head.text[4..5], rest),
+            [b's', b'e', b'p', b'=', delimiter, b'\r', b'\n', rest @ ..]
+            | [b's', b'e', b'p', b'=', delimiter, b'\r' | b'\n', rest @ ..] => {
+                (std::slice::from_ref(delimiter), rest)
+            }
             text => (if is_csv { DELIMITERS } else { b"\t" }, text),
         };
-        while let [b'\r' | b'\n', rest @ ..] = text {
-            text = rest;
-        }
+        let is_blank = |line: &&[u8]| line.iter().all(|byte| b" \r\n".contains(byte));
+        let blank: usize = all
+            .split_inclusive(|byte| b"\r\n".contains(byte))
+            .take_while(is_blank)
+            .map(<[u8]>::len)
+            .sum();
+        let text = &all[blank..];
         let delimiters = spec.stored_delimiter().map_or(delimiters, str::as_bytes);
-        let (mut parser, width) = recognise(delimiters, line_end, text, head.is_last)?;
+        let parsers = delimiters
+            .iter()
+            .map(|&delimiter| RowParser::of_file(delimiter, line_end, spec.settings.dialect));
+        let (mut parser, width) = recognise(parsers, text, head.is_last)?;
         let first_bytes = parser
-            .parse(text, head.is_last)?
-            .ok_or("is over 1 MiB long, or has a quote that never closes")?;
-        let chosen = spec.settings.columns.as_deref().filter(|_| !text.is_empty());
+            .parse(text, head.is_last)
+            .map_err(|fault| format!("{fault}{}", advice(&parser, text)))?;
+        let first_bytes =
+            first_bytes.ok_or("is over 1 MiB long, or has a quote that never closes")?;
         let header = spec.header();
-        let name = |column| String::from_utf8_lossy(&parser.value(text, column)).into_owned();
-        let names = if text.is_empty() { Vec::new() } else { (0..width).map(name).collect() };
-        let column = |name: &str| {
-            let named = (0..width)
-                .find(|&it| header != Header::None && *parser.value(text, it) == *name.as_bytes());
-            let numbered = || name.parse::<usize>().ok()?.checked_sub(1).filter(|it| *it < width);
-            Chosen::find(named.or_else(numbered), source.range.shown_name(), name).ok_or_else(
-                || format!("has no column {name:?}: it is {}", quoted(&text[..first_bytes])),
-            )
+        let names =
+            if text.is_empty() { Vec::new() } else { column_names(&mut parser, text, header) };
+        if header == Header::Skip
+            && plan.is_some()
+            && spec.settings.skip_lines.is_none()
+            && is_title(&parser)
+        {
+            return Err(format!(
+                "looks like a title: {}; give --skip-lines, with 0 if it is the header",
+                quoted(&text[..first_bytes])
+            ));
+        }
+        let before_body = match header {
+            Header::None => head.text.len() - all.len(),
+            _ => head.text.len() - text.len() + first_bytes,
         };
-        let columns = chosen.map(|names| names.split(',').map(column).collect()).transpose()?;
-        let before_body =
-            head.text.len() - text.len() + if header == Header::None { 0 } else { first_bytes };
-        let (body, delimiter) =
-            (head.offset + before_body as u64, if is_csv { b',' } else { b'\t' });
-        let table = Self {
+        let mut table = Self {
             parser,
             width,
-            body,
-            delimiter,
-            columns,
+            body: if text.is_empty() { u64::MAX } else { head.offset + before_body as u64 },
+            delimiter: if is_csv { b',' } else { b'\t' },
+            columns: choose(source, plan, &names)?,
             is_cut: false,
+            has_empty_rows: width == 1 && spec.settings.typed_rows,
             header: Vec::new(),
             names,
         };
-        let mut kept = Vec::new();
         if header == Header::Keep {
+            let mut kept = Vec::new();
             table.append(text, &mut kept);
+            table.header = kept;
         }
-        Ok(Self { header: kept, ..table })
+        table.parser.null = spec.null_field().map(Vec::from);
+        Ok(table)
     }
 
     /// Where a row starts at or soon behind a cut; `u64::MAX` if no line does.
@@ -144,7 +176,9 @@ impl Table {
         }
         let Window { offset, mut text, is_last } =
             Window::read(&mut source.unframed(cut.max(self.body)..u64::MAX)?)?;
-        if are_rows(&mut self.parser, self.width, &text, is_last) == Some(Quotes::Regular) {
+        if !self.parser.dialect.has_quotes()
+            || are_rows(&mut self.parser, self.width, &text, is_last) == Some(Quotes::Regular)
+        {
             return Ok(offset);
         }
         text.insert(0, b'"');
@@ -155,49 +189,152 @@ impl Table {
         Ok(rest_of_row.filter(rows_follow).map_or(offset, |bytes| offset + bytes as u64 - 1))
     }
 
-    /// Appends the row that `text`, at this offset, begins with.
+    /// Finds the row that `text`, at this offset, begins with.
     pub(super) fn frame(
         &mut self,
         text: &[u8],
         offset: u64,
         is_last: bool,
-        out: &mut Vec<u8>,
     ) -> Result<Frame, String> {
         if offset < self.body {
             return Ok(Frame::Gap(text.len().min((self.body - offset) as usize)));
         }
-        let advice = if is_last && self.is_cut { " within its split; try --no-split" } else { "" };
-        let parsed = self.parser.parse(text, is_last).map_err(|fault| format!("{fault}{advice}"));
-        let Some(bytes) = parsed? else { return Ok(Frame::Incomplete) };
-        if self.parser.is_blank() {
-            return Ok(Frame::Gap(bytes));
+        let bytes = match self.parser.parse(text, is_last) {
+            Ok(Some(bytes)) => bytes,
+            Ok(None) => return Ok(Frame::Incomplete),
+            Err(fault) => return self.malformed(fault, text, is_last),
+        };
+        let row = &text[..bytes];
+        let fields = self.parser.fields.len();
+        let width = self.width;
+        // What is left of a CR LF among rows that end with CR.
+        let is_leftover = self.parser.line_end == b'\r' && matches!(row, [b'\n']);
+        if fields == 1 && self.parser.fields[0].is_empty() && (!self.has_empty_rows || is_leftover)
+        {
+            Ok(Frame::Gap(bytes))
+        } else if fields == width {
+            Ok(Frame::Record(bytes))
+        } else if self.parser.is_blank(text) {
+            Ok(Frame::Gap(bytes))
+        } else {
+            let advice = advice(&self.parser, row);
+            Ok(Frame::Bad(
+                bytes,
+                format!("has {fields} fields, and the first row {width}: {}{advice}", quoted(row)),
+            ))
         }
-        let (fields, width) = (self.parser.fields.len(), self.width);
-        if fields != width {
-            let row = quoted(&text[..bytes]);
-            return Err(format!("has {fields} fields, and the first row {width}: {row}"));
-        }
-        self.append(text, out);
-        Ok(Frame::Record(bytes))
     }
 
-    fn append(&self, text: &[u8], out: &mut Vec<u8>) {
-        match &self.columns {
-            Some(columns) => self.parser.append_values(text, columns, out),
-            None => self.parser.append_row(text, self.delimiter, out),
+    /// Where a row with wrong quotes ends is not known, so its first line is taken for all of it.
+    fn malformed(&self, fault: Malformed, text: &[u8], is_last: bool) -> Result<Frame, String> {
+        let end = memchr::memchr(self.parser.line_end, text);
+        let line = &text[..end.map_or(text.len(), |end| end + 1)];
+        let advice = advice(&self.parser, line);
+        if fault != Malformed::BehindQuote && self.is_cut {
+            // The next split may have begun within this row, so it must not be skipped.
+            return Err(format!("{fault} within its split; try --no-split{advice}"));
         }
+        if end.is_none() && !is_last {
+            return Ok(Frame::Incomplete);
+        }
+        Ok(Frame::Bad(line.len(), format!("{fault}: {}{advice}", quoted(line))))
+    }
+
+    /// Appends the row that was found last, as a mapper reads it.
+    pub(super) fn append(&mut self, text: &[u8], out: &mut Vec<u8>) {
+        let Some(columns) = &self.columns else {
+            return self.parser.append_row(text, self.delimiter, out);
+        };
+        for (place, column) in columns.iter().enumerate() {
+            out.extend((place > 0).then_some(b'\t'));
+            match column {
+                Chosen::Stored(column) => self.parser.append_field(text, *column, out),
+                Chosen::Constant(field) => out.extend_from_slice(field),
+            }
+        }
+        out.push(b'\n');
+    }
+
+    /// Appends its values to a batch. After an error, that may have some of them.
+    pub(super) fn push(
+        &mut self,
+        text: &[u8],
+        plan: &TablePlan,
+        batch: &mut Batch,
+    ) -> Result<(), String> {
+        let chosen = self.columns.as_deref().unwrap_or_default();
+        for ((chosen, column), values) in chosen.iter().zip(&plan.columns).zip(&mut batch.columns) {
+            match chosen {
+                Chosen::Stored(at) => push_text(column, self.parser.value(text, *at), values)?,
+                Chosen::Constant(field) => {
+                    push_text(column, hive::field_value(field).as_deref(), values)?
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether the row that was parsed last is one cell, which a spreadsheet has padded to the width of its table.
+fn is_title(parser: &RowParser) -> bool {
+    parser.fields.len() > 2 && parser.fields[1..].iter().all(Range::is_empty)
+}
+
+/// The names in the row that was parsed last, or `column1` and so on if that is no header.
+fn column_names(parser: &mut RowParser, text: &[u8], header: Header) -> Vec<String> {
+    let width = parser.fields.len();
+    let name = |column| match header {
+        Header::None => format!("column{}", column + 1),
+        _ => String::from_utf8_lossy(parser.text(text, column)).trim().to_owned(),
+    };
+    let mut names = Vec::from_iter((0..width).map(name));
+    make_distinct(&mut names);
+    names
+}
+
+/// The columns that a job reads of a file; `None` for rows as they are.
+fn choose(
+    source: RecordSource<'_>,
+    plan: Option<&TablePlan>,
+    names: &[String],
+) -> Result<Option<Vec<Chosen<usize>>>, String> {
+    let find = |name: &str| position_of(names, name).or_else(|| numbered(name, names.len()));
+    let choose = |name| Chosen::find(find(name), source, name, names);
+    Ok(match (plan, &source.spec.settings.columns) {
+        _ if names.is_empty() => None,
+        (Some(plan), _) => Some(plan.choose(source, names, find)?),
+        (None, Some(chosen)) => Some(chosen.split(',').map(choose).collect::<Result<_, _>>()?),
+        (None, None) => {
+            source.spec.pipes_fields().then(|| (0..names.len()).map(Chosen::Stored).collect())
+        }
+    })
+}
+
+/// The flag that may make a malformed row right. Dialects are not guessed: most rows are valid in several, with
+/// other values.
+fn advice(parser: &RowParser, row: &[u8]) -> &'static str {
+    let is_escaped = |byte| memchr::memmem::find(row, &[b'\\', byte]).is_some();
+    if parser.dialect != Dialect::Standard {
+        ""
+    } else if is_escaped(b'"') {
+        "; --dialect spark or mysql reads quotes behind a backslash"
+    } else if is_escaped(parser.delimiter) || is_escaped(parser.line_end) {
+        "; --dialect mysql or postgres reads what a backslash escapes"
+    } else if parser.delimiter == b'\t' && row.contains(&b'"') {
+        "; --dialect unquoted or postgres reads quotes as text"
+    } else {
+        "; see --delimiter, --dialect and --skip-lines"
     }
 }
 
 /// The parser with which a file's beginning is a table, and the fields of its first row.
 fn recognise(
-    delimiters: &[u8],
-    line_end: u8,
+    parsers: impl Iterator<Item = RowParser>,
     text: &[u8],
     is_last: bool,
 ) -> Result<(RowParser, usize), String> {
-    let mut candidates = Vec::from_iter(delimiters.iter().map(|&delimiter| {
-        let mut parser = RowParser { delimiter, line_end, fields: Vec::new() };
+    let mut candidates = Vec::from_iter(parsers.map(|mut parser| {
+        let RowParser { delimiter, line_end, .. } = parser;
         let width = parser.parse(text, is_last).map_or(0, |_| parser.fields.len());
         let fit = (width > 1).then(|| are_rows(&mut parser, width, text, is_last)).flatten();
         let is_plausible = || delimiter != b',' || !are_commas_decimal(text, line_end);
@@ -240,7 +377,7 @@ fn are_rows(
     while !text.is_empty()
         && let Some(bytes) = parser.parse(text, is_last).ok()?
     {
-        if parser.fields.len() != width && !parser.is_blank() {
+        if parser.fields.len() != width && !parser.is_blank(text) {
             return None;
         }
         if parser.has_stray_quote(text) {

@@ -130,6 +130,18 @@ impl TaskFiles for DiskFiles {
         name.to_owned()
     }
 
+    fn create_once(&self, path: &str, content: Bytes) -> Result<(), TaskError> {
+        // All attempts are threads of this process.
+        static TURN: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
+        let _turn = TURN.lock();
+        if self.resolve(path).exists() {
+            return Ok(());
+        }
+        let mut file = self.create(path)?;
+        file.write(content)?;
+        file.finish()
+    }
+
     fn create(&self, path: &str) -> Result<Box<dyn OutputFile + '_>, TaskError> {
         let making = self.temporary.join(format!("{:016x}", rand::random::<u64>()));
         let path = self.resolve(path);

@@ -16,6 +16,8 @@ mod key_fields;
 #[cfg(test)]
 mod settings;
 #[cfg(test)]
+mod tables;
+#[cfg(test)]
 mod tests;
 #[cfg(test)]
 mod wrong_results;

@@ -36,7 +36,7 @@ const TICK: Duration = Duration::from_millis(100);
 /// How a local run uses the machine.
 #[derive(Clone, Debug)]
 pub struct LocalOptions {
-    /// Tasks at once; at least 1. Each uses up to about 128 MiB of memory.
+    /// Tasks at once; at least 1. They share a quarter of the machine's memory.
     pub threads: usize,
     /// Where map output and scratch files go; `None` for the system's temporary folder.
     pub scratch: Option<PathBuf>,
@@ -73,6 +73,7 @@ pub(super) fn run_with_limits(
     progress: impl FnMut(&JobState),
 ) -> Result<JobState, MapReduceError> {
     spec.validate()?;
+    let spec = spec.with_typed_rows();
     let place = Place::check(&spec)?;
     let (inputs, notes) = splits(&spec, &place.folder, options.threads)?;
     let scratch = match &options.scratch {

@@ -181,7 +181,7 @@ fn built_in_jobs_see_the_values_of_a_table() {
     let sort = [(Builtin, "sort"), (Table, "csv"), (SortBy, "-k2,2n"), (KeySeparator, ";")];
     for settings in [&sort[..3], &sort] {
         let sorted = run("n;v\na;\"10\"\nb, c;30\nd;2\n", Program::WordCount, 2, settings);
-        assert_eq!(sorted.concat(), "d,2\na,\"10\"\n\"b, c\",30\n");
+        assert_eq!(sorted, ["n,v\nd,2\n", "n,v\na,10\n\"b, c\",30\n"]);
     }
 }
 

@@ -7,22 +7,23 @@ use std::path::PathBuf;
 
 use onefold_files::limits::KEY_BYTES_MAX;
 
-use super::parquet::ParquetFile;
-use super::rows::{self, RowWriter, Rows, Unescape};
+use super::rows::{self, RowWriter, Unescape};
+use super::table::table_file;
 use super::text::TextFile;
-use super::{Writer, value};
-use crate::api::OutputTable;
-use crate::attempt::{Attempt, TaskError, TaskFiles, final_name, quoted};
+use super::writer::{TableWriter, Writer};
+use crate::api::{Column, OutputTable, position_of};
+use crate::attempt::{Attempt, OutputFile, TaskError, TaskFiles, final_name, quoted};
 use crate::hive;
+use crate::rows::{Batch, Values, append_text, decode_row, encode_row};
 use crate::shuffle::{Collector, CollectorLimits, Merge, Source, SourceBytes};
 
 /// Most folders that one task writes to.
-const FOLDERS_MAX: usize = 10_000;
+pub(crate) const FOLDERS_MAX: usize = 10_000;
 
 pub(crate) const MANIFEST_BYTES_MAX: u64 = (FOLDERS_MAX * KEY_BYTES_MAX) as u64;
 
 /// Most bytes of a folder's name, as on local file systems.
-const NAME_BYTES_MAX: usize = 255;
+pub(crate) const NAME_BYTES_MAX: usize = 255;
 
 /// Bytes gathered before they go to a file.
 const WRITE_BYTES: usize = 1 << 20;
@@ -33,30 +34,21 @@ pub(crate) fn renames(manifest: &[u8], temporary: &str, name: &str) -> Vec<(Stri
     String::from_utf8_lossy(manifest).lines().take(FOLDERS_MAX).enumerate().map(rename).collect()
 }
 
-pub(super) struct Folders<'a> {
-    target: Target<'a>,
-    unescape: Unescape,
+/// Sorts rows of any form by their folders.
+struct Folders<'a> {
+    attempt: &'a Attempt,
+    files: &'a dyn TaskFiles,
+    manifest: String,
     scratch: PathBuf,
     sorter: Collector<'static>,
+    /// The folders of the next row; ends in `/`.
+    path: String,
     /// What a key has room for beside the output's path and the file's name.
     path_bytes_max: usize,
 }
 
-/// Where the sorted rows go.
-struct Target<'a> {
-    attempt: &'a Attempt,
-    files: &'a dyn TaskFiles,
-    manifest: String,
-    table: OutputTable<'a>,
-}
-
 impl<'a> Folders<'a> {
-    pub(super) fn new(
-        attempt: &'a Attempt,
-        files: &'a dyn TaskFiles,
-        name: &str,
-        table: OutputTable<'a>,
-    ) -> Result<Self, TaskError> {
+    fn new(attempt: &'a Attempt, files: &'a dyn TaskFiles, name: &str) -> Result<Self, TaskError> {
         let scratch = attempt.scratch.join("folders");
         std::fs::create_dir_all(&scratch)
             .map_err(|source| TaskError::disk("create", &scratch, source))?;
@@ -69,52 +61,47 @@ impl<'a> Folders<'a> {
         );
         let taken_bytes = files.temporary(&final_name(&attempt.spec, attempt.task)).len();
         Ok(Self {
-            target: Target { attempt, files, manifest: files.temporary(name), table },
-            unescape: rows::unescape(&attempt.spec),
+            attempt,
+            files,
+            manifest: files.temporary(name),
+            path: String::new(),
             scratch,
             sorter,
             path_bytes_max: KEY_BYTES_MAX.saturating_sub(taken_bytes),
         })
     }
 
-    /// The folders of a row; ends in `/`.
-    fn path(&self, fields: &[&[u8]]) -> Result<String, TaskError> {
-        let (table, mut path) = (&self.target.table, String::new());
-        for &at in &table.folders {
-            let (column, text, start) = (
-                &table.columns[at],
-                (self.unescape)(table.columns[at].kind, fields[at]),
-                path.len(),
-            );
-            value::parse(column, text.as_deref())?;
-            hive::append_folder(
-                column.name,
-                &String::from_utf8_lossy(&text.unwrap_or_default()),
-                &mut path,
-            );
-            if path.len() - start > NAME_BYTES_MAX || path.len() >= self.path_bytes_max {
-                return Err(TaskError::input(format!(
-                    "the name of the output folder {} is too long; give --partition-by columns with short values",
-                    quoted(path.as_bytes())
-                )));
-            }
-            path.push('/');
+    /// Adds a folder to those of the next row.
+    fn descend(&mut self, column: &str, value: &[u8]) -> Result<(), TaskError> {
+        let no_utf8 = |_| {
+            TaskError::input(format!(
+                "{} in the output column {column:?} is no UTF-8; name the input's --encoding",
+                quoted(value)
+            ))
+        };
+        let start = self.path.len();
+        hive::append_folder(column, str::from_utf8(value).map_err(no_utf8)?, &mut self.path);
+        if self.path.len() - start > NAME_BYTES_MAX || self.path.len() >= self.path_bytes_max {
+            return Err(TaskError::input(format!(
+                "the name of the output folder {} is too long; give --partition-by columns with short values",
+                quoted(self.path.as_bytes())
+            )));
         }
-        Ok(path)
-    }
-}
-
-impl RowWriter for Folders<'_> {
-    fn write(&mut self, line: &[u8]) -> Result<(), TaskError> {
-        let table = &self.target.table;
-        let fields = rows::fields(line, table.columns.len(), table.is_open)?;
-        let path = self.path(&fields)?;
-        let others =
-            (0..fields.len()).filter(|at| !table.folders.contains(at)).map(|at| fields[at]);
-        self.sorter.emit_to(0, path.as_bytes(), &Vec::from_iter(others).join(&b'\t'))
+        self.path.push('/');
+        Ok(())
     }
 
-    fn finish(self) -> Result<u64, TaskError> {
+    fn emit(&mut self, row: &[u8]) -> Result<(), TaskError> {
+        self.sorter.emit_to(0, self.path.as_bytes(), row)?;
+        self.path.clear();
+        Ok(())
+    }
+
+    /// Lets `write` make the file of each folder, of the rows whose key is that folder.
+    fn finish(
+        self,
+        write: impl Fn(Box<dyn OutputFile + 'a>, &[u8], &mut Merge) -> Result<u64, TaskError>,
+    ) -> Result<u64, TaskError> {
         let (run, _) = self.sorter.finish(&self.scratch.join("sorted"))?;
         let segment = run.segment(0)?;
         let bytes = SourceBytes::File {
@@ -124,12 +111,7 @@ impl RowWriter for Folders<'_> {
         };
         let sources =
             Vec::from_iter((segment.length > 0).then_some(Source { bytes, origin: None }));
-        self.target.write_all(Merge::open(sources, 0, self.target.attempt.stop.clone())?)
-    }
-}
-
-impl<'a> Target<'a> {
-    fn write_all(&self, mut rows: Merge) -> Result<u64, TaskError> {
+        let mut rows = Merge::open(sources, 0, self.attempt.stop.clone())?;
         let (mut folders, mut bytes) = (Vec::new(), 0);
         while let Some(folder) = rows.peek().map(|(folder, _)| folder.to_vec()) {
             if folders.len() == FOLDERS_MAX {
@@ -138,18 +120,8 @@ impl<'a> Target<'a> {
                      values, or make them the key and give more --reducers"
                 )));
             }
-            let (mut file, mut lines) = (self.create(folders.len())?, Vec::new());
-            while let Some((_, row)) = rows.peek().filter(|(next, _)| *next == folder) {
-                if lines.len() >= WRITE_BYTES {
-                    self.attempt.stop.proceed()?;
-                    file.write(std::mem::take(&mut lines))?;
-                }
-                lines.extend_from_slice(row);
-                lines.push(b'\n');
-                rows.advance()?;
-            }
-            file.write(lines)?;
-            bytes += file.finish()?;
+            let file = self.files.create(&format!("{}-{}", self.manifest, folders.len()))?;
+            bytes += write(file, &folder, &mut rows)?;
             self.attempt.stop.proceed()?;
             folders.push(folder);
         }
@@ -157,14 +129,131 @@ impl<'a> Target<'a> {
         manifest.write(folders.join(&b'\n').into())?;
         manifest.finish().map(|()| bytes)
     }
+}
 
-    fn create(&self, line: usize) -> Result<Box<dyn Writer + 'a>, TaskError> {
-        let (spec, OutputTable { columns, folders, .. }) = (&self.attempt.spec, &self.table);
-        let file = self.files.create(&format!("{}-{line}", self.manifest))?;
-        if !spec.writes_parquet() {
-            return Ok(Box::new(TextFile::new(spec, file)?));
+/// Lines, which are written as they are but for the fields that name their folders.
+pub(super) struct FolderLines<'a> {
+    folders: Folders<'a>,
+    table: OutputTable,
+    unescape: Unescape,
+}
+
+impl<'a> FolderLines<'a> {
+    pub(super) fn new(
+        attempt: &'a Attempt,
+        files: &'a dyn TaskFiles,
+        name: &str,
+        table: OutputTable,
+    ) -> Result<Self, TaskError> {
+        Ok(Self {
+            folders: Folders::new(attempt, files, name)?,
+            table,
+            unescape: rows::unescape(&attempt.spec),
+        })
+    }
+}
+
+impl RowWriter for FolderLines<'_> {
+    fn write(&mut self, line: &[u8]) -> Result<(), TaskError> {
+        let table = &self.table;
+        let fields = rows::fields(line, table.columns.len(), table.is_open)?;
+        for &at in &table.folders {
+            let column = &table.columns[at];
+            let text = (self.unescape)(column.kind, fields[at]);
+            rows::push_text(column, text.as_deref(), &mut Values::new(column.kind))?;
+            self.folders.descend(&column.name, &text.unwrap_or_default())?;
         }
-        let stored = (0..columns.len()).filter(|at| !folders.contains(at)).map(|at| columns[at]);
-        Ok(Box::new(Rows::new(self.attempt, ParquetFile::new(spec, stored.collect(), file)?)))
+        let others =
+            (0..fields.len()).filter(|at| !table.folders.contains(at)).map(|at| fields[at]);
+        self.folders.emit(&Vec::from_iter(others).join(&b'\t'))
+    }
+
+    fn finish(self) -> Result<u64, TaskError> {
+        let attempt = self.folders.attempt;
+        self.folders.finish(|file, folder, rows| {
+            let mut file = Box::new(TextFile::new(&attempt.spec, file)?);
+            let mut lines = Vec::new();
+            while let Some((_, row)) = rows.peek().filter(|(next, _)| *next == folder) {
+                if lines.len() >= WRITE_BYTES {
+                    attempt.stop.proceed()?;
+                    file.write(std::mem::take(&mut lines))?;
+                }
+                lines.extend_from_slice(row);
+                lines.push(b'\n');
+                rows.advance()?;
+            }
+            file.write(lines)?;
+            file.finish()
+        })
+    }
+}
+
+/// Typed rows.
+pub(super) struct FolderRows<'a> {
+    folders: Folders<'a>,
+    /// The columns that name folders, the outermost first.
+    keys: Vec<(&'a str, usize)>,
+    /// The others, and where they are in a row.
+    stored: Vec<Column>,
+    places: Vec<usize>,
+}
+
+impl<'a> FolderRows<'a> {
+    pub(super) fn new(
+        attempt: &'a Attempt,
+        files: &'a dyn TaskFiles,
+        name: &str,
+        columns: &[Column],
+    ) -> Result<Self, TaskError> {
+        // A column can be missing only where the input is empty.
+        let find =
+            |name| Some((name, position_of(columns.iter().map(|column| &column.name), name)?));
+        let keys = Vec::from_iter(attempt.spec.partition_columns().into_iter().filter_map(find));
+        let places = Vec::from_iter(
+            (0..columns.len()).filter(|place| keys.iter().all(|(_, at)| at != place)),
+        );
+        let stored = places.iter().map(|place| columns[*place].clone()).collect();
+        Ok(Self { folders: Folders::new(attempt, files, name)?, keys, stored, places })
+    }
+}
+
+impl TableWriter for FolderRows<'_> {
+    fn write(&mut self, batch: &Batch) -> Result<(), TaskError> {
+        let mut bytes = Vec::new();
+        for row in 0..batch.rows() {
+            for &(name, at) in &self.keys {
+                let values = &batch.columns[at];
+                append_text(values.kind(), values.get(row), &mut bytes)
+                    .map_err(TaskError::input)?;
+                self.folders.descend(name, &bytes)?;
+                bytes.clear();
+            }
+            for &at in &self.places {
+                encode_row(&batch.columns[at..=at], row, &mut bytes);
+            }
+            self.folders.emit(&bytes)?;
+            bytes.clear();
+        }
+        Ok(())
+    }
+
+    fn finish(self: Box<Self>) -> Result<u64, TaskError> {
+        let Self { folders, stored, .. } = *self;
+        let attempt = folders.attempt;
+        folders.finish(|file, folder, rows| {
+            let mut file = table_file(&attempt.spec, &stored, file)?;
+            let mut batch = Batch::new(&stored);
+            while let Some((_, row)) = rows.peek().filter(|(next, _)| *next == folder) {
+                decode_row(row, &mut batch).expect("this task has encoded it");
+                if batch.is_full() {
+                    attempt.stop.proceed()?;
+                    file.write(&batch)?;
+                    batch.clear();
+                }
+                rows.advance()?;
+            }
+            file.write(&batch)?;
+            file.finish()
+        })
     }
 }

@@ -1,29 +1,24 @@
-//! What a task's output lines are stored as: text or Parquet, in one file or in folders by key.
+//! What a task's lines or typed rows are stored as: text or a table, in one file or in folders by key.
 
 mod encode;
 mod folders;
 mod parquet;
 mod part;
 mod rows;
+mod table;
 mod text;
-mod value;
+mod writer;
 
-use self::folders::Folders;
-pub(crate) use self::folders::{MANIFEST_BYTES_MAX, renames};
-use self::parquet::ParquetFile;
+pub(crate) use self::folders::{FOLDERS_MAX, MANIFEST_BYTES_MAX, NAME_BYTES_MAX, renames};
+use self::folders::{FolderLines, FolderRows};
 pub(crate) use self::part::Part;
-use self::rows::Rows;
+use self::rows::{ParsedLines, Rows};
+use self::table::table_file;
 use self::text::TextFile;
-use crate::attempt::{Attempt, TaskError, TaskFiles};
-
-/// Stores output.
-pub(crate) trait Writer {
-    /// Takes some bytes, which may end within a line.
-    fn write(&mut self, bytes: Vec<u8>) -> Result<(), TaskError>;
-
-    /// Makes all durable, and answers the bytes that are stored.
-    fn finish(self: Box<Self>) -> Result<u64, TaskError>;
-}
+use self::writer::{TableWriter, Writer};
+use crate::api::{Column, Parts};
+use crate::attempt::{Attempt, TaskError, TaskFiles, temporary_name};
+use crate::rows::Batch;
 
 /// Starts the output of an attempt, under its temporary name.
 fn create<'a>(
@@ -34,9 +29,57 @@ fn create<'a>(
     let file = || files.create(&files.temporary(name));
     Ok(match attempt.spec.output_table().map_err(TaskError::user)? {
         None => Box::new(TextFile::new(&attempt.spec, file()?)?),
-        Some(table) if table.folders.is_empty() => {
-            Box::new(Rows::new(attempt, ParquetFile::new(&attempt.spec, table.columns, file()?)?))
+        Some(table) if attempt.spec.settings.output_format.is_none() => {
+            Box::new(Rows::new(attempt, FolderLines::new(attempt, files, name, table)?))
         }
-        Some(table) => Box::new(Rows::new(attempt, Folders::new(attempt, files, name, table)?)),
+        Some(table) => {
+            let lines = ParsedLines::new(attempt, table, |columns| {
+                table_writer(attempt, files, name, columns)
+            })?;
+            Box::new(Rows::new(attempt, lines))
+        }
     })
+}
+
+fn table_writer<'a>(
+    attempt: &'a Attempt,
+    files: &'a dyn TaskFiles,
+    name: &str,
+    columns: &[Column],
+) -> Result<Box<dyn TableWriter + 'a>, TaskError> {
+    if attempt.spec.settings.output_folders.is_some() {
+        return Ok(Box::new(FolderRows::new(attempt, files, name, columns)?));
+    }
+    table_file(&attempt.spec, columns, files.create(&files.temporary(name))?)
+}
+
+/// Starts the output of an attempt that writes typed rows.
+pub(crate) fn create_table<'a>(
+    attempt: &'a Attempt,
+    files: &'a dyn TaskFiles,
+    columns: &[Column],
+) -> Result<TablePart<'a>, TaskError> {
+    let name = temporary_name(attempt.task, attempt.attempt);
+    Ok(TablePart { attempt, writer: table_writer(attempt, files, &name, columns)? })
+}
+
+/// What a [`Part`] is for lines.
+pub(crate) struct TablePart<'a> {
+    attempt: &'a Attempt,
+    writer: Box<dyn TableWriter + 'a>,
+}
+
+impl TablePart<'_> {
+    pub(crate) fn write(&mut self, batch: &Batch) -> Result<(), TaskError> {
+        self.attempt.stop.proceed()?;
+        if self.attempt.spec.settings.parts == Some(Parts::None) {
+            return Ok(());
+        }
+        self.writer.write(batch)
+    }
+
+    /// Completes the output; its bytes.
+    pub(crate) fn finish(self) -> Result<u64, TaskError> {
+        self.writer.finish()
+    }
 }

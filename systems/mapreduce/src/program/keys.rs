@@ -2,7 +2,7 @@
 
 use memchr::memmem::Finder;
 
-use crate::api::key_options::{self, KeyPart};
+use crate::api::key_options::{self, KeyPart, SortKey};
 use crate::api::{JobDefinition, or_tab};
 
 /// Where the key ends in a line that a command writes.
@@ -64,6 +64,13 @@ impl KeyParts {
         let separator =
             if spec.sorts_rows() { b"\t" } else { or_tab(&spec.settings.key_separator) };
         Some(Self { parts, separator: Finder::new(separator).into_owned() })
+    }
+
+    /// Those by which the job `sort` orders lines.
+    pub(crate) fn of_sort(spec: &JobDefinition) -> Self {
+        let numbered = |key| if let SortKey::Fields(part) = key { Some(part) } else { None };
+        let parts = spec.sort_keys().into_iter().filter_map(numbered).collect();
+        Self { parts, separator: Finder::new(or_tab(&spec.settings.key_separator)).into_owned() }
     }
 
     /// Makes `out` these parts of a key, one after the other.

@@ -1,4 +1,4 @@
-//! The user's code: the built-in jobs, executables and WebAssembly modules.
+//! The user's code: the built-in jobs, executables, Python and WebAssembly modules.
 //!
 //! What this module must never do: trust user code. What a command writes is bytes of any kind and
 //! length, and it may end, or not end, in any way.
@@ -8,6 +8,7 @@ mod count_table;
 pub(crate) mod grep;
 pub(crate) mod index;
 pub(crate) mod keys;
+pub(crate) mod python;
 pub(crate) mod sort;
 pub(crate) mod streaming;
 pub(crate) mod wasm;

@@ -8,7 +8,6 @@ use super::partition::partition_of;
 use super::read::{Source, SourceBytes};
 use super::run::{Run, RunWriter};
 use super::sort::SortBuffer;
-use crate::api::limits::{MERGE_WAYS_MAX, RECORD_BYTES_MAX, SORT_BYTES_DEFAULT};
 use crate::attempt::{Stop, TaskError, TaskLimits};
 
 /// Bounds of a [`Collector`].
@@ -31,11 +30,7 @@ impl CollectorLimits {
 
 impl Default for CollectorLimits {
     fn default() -> Self {
-        Self {
-            sort_bytes: SORT_BYTES_DEFAULT,
-            merge_ways: MERGE_WAYS_MAX,
-            record_bytes: RECORD_BYTES_MAX,
-        }
+        Self::of(&TaskLimits::default())
     }
 }
 

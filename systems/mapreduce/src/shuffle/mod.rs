@@ -21,7 +21,7 @@ mod partition;
 mod read;
 mod run;
 mod sort;
-mod varint;
+pub(crate) mod varint;
 
 #[cfg(test)]
 mod tests;

@@ -2,7 +2,8 @@
 
 use super::combine::{Sorted, SortedRecord};
 use super::read::key_prefix;
-use crate::attempt::TaskError;
+use crate::api::limits::SORT_BYTES_RANGE;
+use crate::attempt::{Grant, MemoryPool, TaskError};
 
 /// Where a record is, with what decides most comparisons.
 #[derive(Clone, Copy)]
@@ -22,6 +23,13 @@ pub(super) const SORT_BYTES_MAX: usize = 1 << 30;
 /// A buffer with more than this takes all its room at once, in place of copying itself as it grows.
 const GROWN_BYTES_MAX: usize = 6 << 20;
 
+/// Bytes that a buffer asks of the pool at once.
+const GRANT_STEP_BYTES: usize = 4 << 20;
+
+/// Records with equal prefixes get their next bytes as prefixes if they are at least so many, up to this depth.
+const REFINED_RECORDS_MIN: usize = 16;
+const REFINED_BYTES_MAX: usize = 64;
+
 /// Sorted records that are fetched into the cache together.
 const PREFETCHED_RECORDS: usize = 64;
 
@@ -30,13 +38,15 @@ pub(super) struct SortBuffer {
     arena: Vec<u8>,
     entries: Vec<Entry>,
     bytes_max: usize,
+    grant: Grant,
 }
 
 impl SortBuffer {
     /// A buffer for `bytes_max` bytes of records and index.
     pub(super) fn new(bytes_max: usize) -> Self {
         let bytes_max = bytes_max.min(SORT_BYTES_MAX);
-        Self { arena: Vec::new(), entries: Vec::new(), bytes_max }
+        let grant = MemoryPool::of_node().grant(SORT_BYTES_RANGE.0);
+        Self { arena: Vec::new(), entries: Vec::new(), bytes_max, grant }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -47,7 +57,7 @@ impl SortBuffer {
     pub(super) fn push(&mut self, partition: u32, key: &[u8], value: &[u8]) -> bool {
         let bytes = key.len() + value.len() + size_of::<Entry>();
         let used = self.arena.len() + self.entries.len() * size_of::<Entry>();
-        if !self.is_empty() && used + bytes > self.bytes_max {
+        if used + bytes > self.grant.bytes() && !self.grow(used + bytes) && !self.is_empty() {
             return false;
         }
         if self.arena.len() > GROWN_BYTES_MAX && self.arena.capacity() < self.bytes_max {
@@ -66,6 +76,12 @@ impl SortBuffer {
         true
     }
 
+    /// Whether it has been granted so many bytes.
+    fn grow(&mut self, bytes: usize) -> bool {
+        bytes <= self.bytes_max
+            && self.grant.resize(bytes.next_multiple_of(GRANT_STEP_BYTES).min(self.bytes_max))
+    }
+
     /// Sorts, and gives the records out. The buffer is to be cleared afterwards.
     pub(super) fn sorted(&mut self) -> SortedRecords<'_> {
         let arena = &self.arena;
@@ -75,11 +91,7 @@ impl SortBuffer {
         // Comparing numbers needs no branches; only records with equal prefixes are looked at.
         self.entries.sort_unstable_by_key(|it| it.partition);
         for partition in self.entries.chunk_by_mut(|a, b| a.partition == b.partition) {
-            partition.sort_unstable_by_key(|it| it.prefix);
-            for equal in partition.chunk_by_mut(|a, b| a.prefix == b.prefix) {
-                // Only records without a byte share an offset with another; they were first.
-                equal.sort_unstable_by_key(|it| (key_of(arena, it), it.offset, it.value_bytes));
-            }
+            sort_by_prefixes(arena, partition, 0);
         }
         SortedRecords { buffer: self, next: 0 }
     }
@@ -89,6 +101,28 @@ impl SortBuffer {
         self.entries.clear();
         // One huge record must not keep its memory for the rest of the task.
         self.arena.shrink_to(self.bytes_max);
+    }
+}
+
+/// Sorts records whose keys agree in their first `depth` bytes, and whose prefixes are the bytes behind those.
+fn sort_by_prefixes(arena: &[u8], entries: &mut [Entry], depth: usize) {
+    entries.sort_unstable_by_key(|it| it.prefix);
+    let depth = depth + size_of::<u64>();
+    for equal in entries.chunk_by_mut(|a, b| a.prefix == b.prefix) {
+        if equal.len() < REFINED_RECORDS_MIN || depth >= REFINED_BYTES_MAX {
+            // Only records without a byte share an offset with another; they were first.
+            equal.sort_unstable_by_key(|it| (key_of(arena, it), it.offset, it.value_bytes));
+        } else if equal.iter().all(|entry| entry.key_bytes as usize <= depth) {
+            // These keys differ at most in zeros at their ends.
+            equal.sort_unstable_by_key(|it| (it.key_bytes, it.offset, it.value_bytes));
+        } else {
+            // One cache miss for each record, in place of two for each comparison.
+            for entry in equal.iter_mut() {
+                let rest = key_of(arena, entry).get(depth..).unwrap_or_default();
+                entry.prefix = key_prefix(rest, rest.len());
+            }
+            sort_by_prefixes(arena, equal, depth);
+        }
     }
 }
 
@@ -126,5 +160,27 @@ impl Sorted for SortedRecords<'_> {
         let record = &self.buffer.arena[entry.offset as usize..];
         let (key, rest) = record.split_at(entry.key_bytes as usize);
         Ok(Some((entry.partition, key, &rest[..entry.value_bytes as usize])))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_with_long_common_beginnings_sort_stably() {
+        let record = |number: usize| {
+            let mut key = vec![0; [3, 7, 8, 20, 70][number % 5]];
+            key.push((number % 3) as u8);
+            (key, number.to_le_bytes())
+        };
+        let mut records = Vec::from_iter((0..600).map(record));
+        let mut buffer = SortBuffer::new(1 << 20);
+        assert!(records.iter().all(|(key, value)| buffer.push(0, key, value)));
+        records.sort_by(|a, b| a.0.cmp(&b.0));
+        let mut sorted = buffer.sorted();
+        for (key, value) in &records {
+            assert_eq!(sorted.next().unwrap(), Some((0, &key[..], &value[..])));
+        }
     }
 }

@@ -31,7 +31,9 @@ pub(super) struct Skipped<'a> {
     /// How many more it may skip.
     pub(super) left: usize,
     /// Where they are kept, from the first one on.
-    pub(super) file: Option<Box<dyn OutputFile + 'a>>,
+    file: Option<Box<dyn OutputFile + 'a>>,
+    /// Whether a range has been read to its end.
+    has_read: bool,
 }
 
 /// Output that counts only if its run succeeds.
@@ -53,7 +55,8 @@ impl<'a> Trials<'a> {
         skipped: &mut Skipped<'a>,
         sink: &mut dyn LineSink,
     ) -> Result<(), TaskError> {
-        let (_, count, bytes) = self.skip(u64::MAX)?;
+        let (mut reader, count, bytes) = self.skip(u64::MAX)?;
+        skipped.end_range(self.attempt, self.source, &mut reader)?;
         self.attempt.count("map_input_records", count);
         self.attempt.count("map_input_bytes", bytes);
         let mut pending = Vec::from_iter((count > 0).then_some(0..count));
@@ -99,6 +102,7 @@ impl<'a> Trials<'a> {
     /// A reader behind the first records, with their number and their bytes.
     fn skip(&self, records: u64) -> Result<(RecordReader<'a>, u64, u64), TaskError> {
         let (mut reader, mut read) = (self.source.records()?, Vec::new());
+        reader.skip_bad_rows();
         let (mut count, mut bytes) = (0, 0);
         while count < records && reader.next_record(&mut read)?.is_some() {
             count += 1;
@@ -180,6 +184,50 @@ impl<'a> Trials<'a> {
 }
 
 impl<'a> Skipped<'a> {
+    pub(super) fn new(attempt: &Attempt) -> Self {
+        Self {
+            left: attempt.spec.settings.skip_bad_records.unwrap_or(0),
+            file: None,
+            has_read: false,
+        }
+    }
+
+    /// Keeps the malformed rows of a range that has been read, and notes the members that no range has had.
+    pub(super) fn end_range(
+        &mut self,
+        attempt: &Attempt,
+        source: RecordSource<'a>,
+        reader: &mut RecordReader<'_>,
+    ) -> Result<(), TaskError> {
+        let absent = reader.absent_members();
+        if std::mem::replace(&mut self.has_read, true) {
+            attempt
+                .lock_warnings()
+                .absent_members
+                .retain(|name, _| absent.contains(&name.as_str()));
+        } else {
+            attempt.lock_warnings().absent_members =
+                absent.iter().map(|name| (name.to_string(), 1)).collect();
+        }
+        for row in reader.take_bad_rows() {
+            let too_many = || {
+                TaskError::input(format!(
+                    "{}; that is one more than --skip-bad-records allows",
+                    row.reason
+                ))
+            };
+            self.left = self.left.checked_sub(1).ok_or_else(too_many)?;
+            self.keep(attempt, source, "a row", row.text)?;
+            attempt.lock_log().append(format!("[{}]\n", row.reason).as_bytes());
+        }
+        Ok(())
+    }
+
+    /// Makes what was kept durable.
+    pub(super) fn finish(self) -> Result<(), TaskError> {
+        self.file.map_or(Ok(()), |file| file.finish())
+    }
+
     /// Counts, logs and stores a record.
     pub(super) fn keep(
         &mut self,

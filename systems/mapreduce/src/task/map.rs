@@ -8,6 +8,8 @@ use onefold_sandbox::Session;
 use super::bad_records::{Skipped, Trials};
 use super::checkpoint::Checkpoint;
 use super::module::map_by_module;
+use super::python;
+use super::tables;
 use crate::api::limits::ATTEMPTS_FAILED_MAX;
 use crate::api::{FileRange, JobProgram, Words};
 use crate::attempt::{Attempt, TaskError, TaskFiles};
@@ -17,6 +19,7 @@ use crate::output::Part;
 use crate::program::aggregate::Aggregator;
 use crate::program::grep::MatchCounter;
 use crate::program::keys::KeyEnd;
+use crate::program::python::Results;
 use crate::program::sort::Sorter;
 use crate::program::streaming::{self, CommandCombiner, LineSink, MapLines, Records};
 use crate::program::wasm::Sink;
@@ -58,7 +61,7 @@ fn map_for_reducers(
     output: &Path,
 ) -> Result<(), TaskError> {
     let combiner: Option<Box<dyn Combiner + '_>> = match &attempt.spec.program {
-        JobProgram::Sort | JobProgram::Module { .. } => None,
+        JobProgram::Sort | JobProgram::Convert | JobProgram::Module { .. } => None,
         JobProgram::WordCount | JobProgram::Index | JobProgram::Grep { .. } => {
             Some(Box::new(SumCombiner))
         }
@@ -68,7 +71,7 @@ fn map_for_reducers(
         JobProgram::Commands { combiner: Some(command), .. } => {
             Some(Box::new(CommandCombiner::new(attempt, command)?))
         }
-        JobProgram::Commands { combiner: None, .. } => None,
+        JobProgram::Commands { combiner: None, .. } | JobProgram::Python(_) => None,
     };
     let limits = CollectorLimits::of(&attempt.limits);
     let stop = attempt.stop.clone();
@@ -77,12 +80,19 @@ fn map_for_reducers(
         JobProgram::Module { .. } => {
             map_by_module(attempt, input, files, Sink::Pairs(&mut collector))?
         }
+        JobProgram::Convert => unreachable!("convert has no reducers"),
+        JobProgram::Sort if attempt.spec.reads_typed_rows() => {
+            tables::map_for_sort(attempt, input, files, &mut collector)?
+        }
         JobProgram::Sort => map_for_sort(attempt, input, files, &mut collector)?,
         JobProgram::WordCount | JobProgram::Index => {
             let words = attempt.spec.settings.words.unwrap_or(Words::Ascii);
             let mut mapper = WordCounter::new(words, attempt.limits.count_bytes);
             map_natively(attempt, input, files, &mut mapper, &mut collector)?;
             attempt.lock_warnings().bytes_not_utf8 += mapper.not_utf8();
+        }
+        JobProgram::Python(_) => {
+            python::map(attempt, input, files, Results::Pairs(&mut collector))?
         }
         JobProgram::Grep { pattern } => {
             let mut mapper = MatchCounter::new(pattern, attempt.limits.count_bytes)?;
@@ -108,6 +118,12 @@ fn run_map_only(
     input: &MapInput,
     files: &dyn TaskFiles,
 ) -> Result<(), TaskError> {
+    if attempt.spec.is_python() {
+        return python::map_only(attempt, input, files);
+    }
+    if attempt.spec.program == JobProgram::Convert {
+        return tables::convert(attempt, input, files);
+    }
     let mut part = Part::create(attempt, files)?;
     let mut sink =
         streaming::PartLines::new(&mut part, &attempt.spec, KeyEnd::of_mapper(&attempt.spec));
@@ -115,7 +131,7 @@ fn run_map_only(
         JobProgram::Commands { mapper, .. } => {
             map_by_command(attempt, input, files, mapper, &mut sink)?
         }
-        // Built-in jobs have reducers.
+        // The other built-in jobs have reducers.
         _ => map_by_module(attempt, input, files, Sink::Lines(&mut sink))?,
     }
     attempt.count("map_output_records", sink.lines());
@@ -132,8 +148,10 @@ fn map_natively(
     out: &mut Collector<'_>,
 ) -> Result<(), TaskError> {
     let mut progress = Progress::new(attempt, input);
+    let mut skipped = Skipped::new(attempt);
     for range in &input.ranges {
         let mut reader = open(attempt, source(attempt, files, range), RecordSource::blocks)?;
+        reader.skip_bad_rows();
         if attempt.spec.program == JobProgram::Index {
             mapper.finish(out)?;
             out.key_suffix = index::key_suffix(range.shown_name());
@@ -145,8 +163,10 @@ fn map_natively(
             }
             mapper.map(&block, out)?;
         }
+        skipped.end_range(attempt, source(attempt, files, range), &mut reader)?;
         progress.end(range, reader.is_open());
     }
+    skipped.finish()?;
     mapper.finish(out)
 }
 
@@ -156,10 +176,11 @@ fn map_for_sort(
     files: &dyn TaskFiles,
     out: &mut Collector<'_>,
 ) -> Result<(), TaskError> {
-    let mut sorter = Sorter::open(attempt, files)?;
+    let mut sorter = Sorter::open(attempt, files, None)?;
     let (mut progress, mut record) = (Progress::new(attempt, input), Vec::new());
     for range in &input.ranges {
         let mut reader = open(attempt, source(attempt, files, range), RecordSource::records)?;
+        sorter.read_from(range);
         loop {
             let (mut records, mut bytes) = (0, 0);
             while records < PROGRESS_RECORDS && reader.next_record(&mut record)?.is_some() {
@@ -187,19 +208,21 @@ fn map_by_command(
 ) -> Result<(), TaskError> {
     let mut progress = Progress::new(attempt, input);
     let mut session = None;
-    let mut skipped =
-        attempt.spec.settings.skip_bad_records.map(|left| Skipped { left, file: None });
+    let mut skipped = Skipped::new(attempt);
     for range in &input.ranges {
         let trials = Trials { attempt, command, source: source(attempt, files, range) };
         let mut reader = open(attempt, trials.source, RecordSource::blocks)?;
-        let ran = match &mut skipped {
-            Some(skipped) => trials.map_skipping(skipped, sink),
-            None => run_mapper(&trials, &mut session, &mut reader, &progress, sink),
+        reader.skip_bad_rows();
+        let ran = if attempt.spec.settings.skip_bad_records.is_some() {
+            trials.map_skipping(&mut skipped, sink)
+        } else {
+            run_mapper(&trials, &mut session, &mut reader, &progress, sink)
+                .and_then(|()| skipped.end_range(attempt, trials.source, &mut reader))
         };
         ran.map_err(|error| name_input(error, range, reader.lines.is_decoded()))?;
         progress.end(range, reader.is_open());
     }
-    skipped.and_then(|skipped| skipped.file).map_or(Ok(()), |file| file.finish())
+    skipped.finish()
 }
 
 /// Runs the mapper once, unless no record starts in its range.
@@ -324,10 +347,20 @@ impl<'a> Progress<'a> {
         records: u64,
         bytes: usize,
     ) -> Result<(), TaskError> {
+        self.attempt.count("map_input_bytes", bytes as u64);
+        self.note_consumed(range, reader.lines.consumed(), records)
+    }
+
+    /// Some more records are read, and so many stored bytes of a range in all.
+    pub(super) fn note_consumed(
+        &self,
+        range: &FileRange,
+        consumed: u64,
+        records: u64,
+    ) -> Result<(), TaskError> {
         self.attempt.stop.check()?;
         self.attempt.count("map_input_records", records);
-        self.attempt.count("map_input_bytes", bytes as u64);
-        let within = reader.lines.consumed().min(range.length);
+        let within = consumed.min(range.length);
         self.attempt.note_progress(self.before + within, self.total);
         Ok(())
     }

@@ -13,8 +13,10 @@ mod map;
 mod module;
 mod nothing;
 mod outcome;
+mod python;
 mod reduce;
 mod setup;
+mod tables;
 
 pub(crate) use nothing::may_reduce_nothing;
 pub(crate) use outcome::{TaskInput, execute, report_of};

@@ -25,21 +25,22 @@ pub(super) fn map_by_module(
     let module = JobModule::load(attempt)?;
     let mut batches = Batches::new(attempt, input, files);
     batches.progress = Some(Progress::new(attempt, input));
-    if let Some(allowed @ 1..) = attempt.spec.settings.skip_bad_records {
-        batches.bad = find_bad_records(&module, Batches::new(attempt, input, files), allowed)?;
+    if batches.skipped.left > 0 {
+        batches.bad =
+            find_bad_records(&module, Batches::new(attempt, input, files), &mut batches.skipped)?;
     }
-    module.run("map", &mut batches, sink).map_err(|failure| batches.error(&module, failure, ""))
+    module.run("map", &mut batches, sink).map_err(|failure| batches.error(&module, failure, ""))?;
+    batches.skipped.finish()
 }
 
 /// Finds and keeps the records on which the module fails, in one pass whose output is discarded. A failed
 /// instance cannot go on, so a fresh one begins behind each such record.
-fn find_bad_records(
+fn find_bad_records<'a>(
     module: &JobModule<'_>,
-    mut batches: Batches<'_>,
-    allowed: usize,
+    mut batches: Batches<'a>,
+    skipped: &mut Skipped<'a>,
 ) -> Result<VecDeque<RecordId>, TaskError> {
     let (attempt, mut bad) = (batches.attempt, VecDeque::new());
-    let mut skipped = Skipped { left: allowed, file: None };
     while let Err(failure) = module.run("map", &mut batches, Sink::Discard) {
         attempt.stop.note_activity();
         let Some(at) = batches.find(failure.position).filter(|_| failure.is_fault) else {
@@ -65,7 +66,6 @@ fn find_bad_records(
         batches.restart_behind(at);
         attempt.stop.check()?;
     }
-    skipped.file.map_or(Ok(()), |file| file.finish())?;
     Ok(bad)
 }
 
@@ -86,6 +86,7 @@ struct Batches<'a> {
     progress: Option<Progress<'a>>,
     /// The records to leave out, in order.
     bad: VecDeque<RecordId>,
+    skipped: Skipped<'a>,
     /// Whether each file is one record.
     is_raw: bool,
     /// What follows each record in a file of them.
@@ -111,6 +112,7 @@ impl<'a> Batches<'a> {
             ranges: &input.ranges,
             progress: None,
             bad: VecDeque::new(),
+            skipped: Skipped::new(attempt),
             is_raw,
             end: if is_raw || attempt.spec.settings.record_bytes.is_some() { b"" } else { b"\n" },
             range: 0,
@@ -132,6 +134,7 @@ impl<'a> Batches<'a> {
             none if self.progress.is_some() => none.insert(open(self.attempt, source, how)?),
             none => none.insert(how(source)?),
         };
+        reader.skip_bad_rows();
         let (batch, first, mut bytes) = (&mut self.batch, self.read, 0);
         let size = source.spec.settings.record_bytes;
         while batch.len() < BATCH_BYTES {
@@ -213,6 +216,12 @@ impl Input for Batches<'_> {
                 break;
             }
             if let Some(progress) = &mut self.progress {
+                let reader = self.reader.as_mut().expect("the range was read");
+                self.skipped.end_range(
+                    self.attempt,
+                    source(self.attempt, self.files, range),
+                    reader,
+                )?;
                 progress.end(range, false);
             }
             (self.range, self.reader, self.read) = (self.range + 1, None, 0);

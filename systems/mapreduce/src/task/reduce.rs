@@ -1,6 +1,7 @@
 //! An attempt at a reduce task, once its input is here.
 
 use super::nothing::reduce_nothing;
+use super::python;
 use crate::api::JobProgram;
 use crate::attempt::{Attempt, TaskError, TaskFiles, quoted};
 use crate::output::Part;
@@ -52,10 +53,17 @@ pub(crate) fn run_reduce(
         sampled: (Vec::new(), 0),
         large_key: None,
     };
+    if attempt.spec.is_sort() && attempt.spec.reads_typed_rows() {
+        sort::reduce_rows(attempt, &mut input, files)?;
+        attempt.count("reduce_input_records", input.read);
+        return Ok(());
+    }
     let mut part = Part::create(attempt, files)?;
     match &attempt.spec.program {
+        JobProgram::Python(_) => python::reduce(attempt, &mut input, files, &mut part)?,
         JobProgram::Module { .. } => wasm::reduce(attempt, &mut input, &mut part)?,
-        JobProgram::Sort => copy_keys(&mut input, &mut part)?,
+        JobProgram::Sort => sort::reduce(attempt, &mut input, &mut part)?,
+        JobProgram::Convert => unreachable!("convert has no reducers"),
         JobProgram::Index => attempt.count("output_records", index::reduce(&mut input, &mut part)?),
         JobProgram::Commands { .. } if attempt.spec.settings.aggregate => {
             Aggregator(attempt).reduce(&mut input, &mut part)?
@@ -106,6 +114,10 @@ impl Input<'_> {
 
     /// Measures large keys without a look at every record.
     fn sample_key(&mut self) {
+        // These keys are no text that a warning could show.
+        if self.attempt.spec.settings.has_sort_flags() {
+            return;
+        }
         let Some((key, value)) = self.merge.peek() else { return };
         let (key, _) = self.layout.pair(key, value);
         if key != self.sampled.0 {
@@ -139,17 +151,6 @@ impl Sorted for Input<'_> {
         self.is_lent = record.is_some();
         Ok(record.map(|(key, value)| (self.attempt.task.index, key, value)))
     }
-}
-
-fn copy_keys(input: &mut Input<'_>, part: &mut Part<'_>) -> Result<(), TaskError> {
-    let (layout, terminator) = (input.layout, sort::terminator(&input.attempt.spec));
-    while let Some((_, key, value)) = input.next()? {
-        part.buffer().extend_from_slice(layout.pair(key, value).0);
-        part.buffer().extend_from_slice(terminator);
-        part.flush_if_full()?;
-    }
-    input.attempt.count("output_records", input.read);
-    Ok(())
 }
 
 fn reduce_by_sum(input: &mut Input<'_>, part: &mut Part<'_>) -> Result<(), TaskError> {

@@ -18,7 +18,7 @@ use super::folder::Folder;
 use super::serve::{FetchRequest, FetchResponse, REQUESTS_MAX};
 use super::{FetchManyMethod, FetchMethod};
 use crate::api::limits::FETCHES_MAX;
-use crate::attempt::{Attempt, TaskError};
+use crate::attempt::{Attempt, Grant, MemoryPool, TaskError};
 use crate::job::{MapSource, WorkerId};
 use crate::shuffle::{Run, Source, SourceBytes};
 use crate::task::{ReduceInput, may_reduce_nothing};
@@ -40,6 +40,18 @@ pub(super) struct Fetch {
     /// Bytes that may still be kept in memory.
     memory: AtomicUsize,
     spool: Spool,
+}
+
+/// A segment in the memory of the node's pool.
+struct Held {
+    memory: Vec<u8>,
+    _grant: Grant,
+}
+
+impl AsRef<[u8]> for Held {
+    fn as_ref(&self) -> &[u8] {
+        &self.memory
+    }
 }
 
 /// One file for all segments that do not fit into memory.
@@ -218,7 +230,7 @@ impl Fetch {
     ) -> Result<SourceBytes, TaskError> {
         let length = expected.length;
         let in_memory = self.reserve(length);
-        let mut memory = Vec::with_capacity(in_memory.unwrap_or(0));
+        let mut memory = Vec::with_capacity(in_memory.as_ref().map_or(0, Grant::bytes));
         let spooled = match in_memory {
             Some(_) => 0,
             None => self.spool.end.fetch_add(length, Ordering::Relaxed),
@@ -255,16 +267,18 @@ impl Fetch {
             piece = next;
         }
         Ok(match in_memory {
-            Some(_) => SourceBytes::Memory(memory.into()),
+            Some(grant) => SourceBytes::Memory(Bytes::from_owner(Held { memory, _grant: grant })),
             None => SourceBytes::File { file: self.spool.file.clone(), offset: spooled, length },
         })
     }
 
     /// Takes so many bytes from what may be kept in memory.
-    fn reserve(&self, length: u64) -> Option<usize> {
+    fn reserve(&self, length: u64) -> Option<Grant> {
         let length = usize::try_from(length).ok()?;
+        let mut grant = MemoryPool::of_node().grant(0);
+        grant.resize(length).then_some(())?;
         let take = |left: usize| left.checked_sub(length);
-        self.memory.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).ok().map(|_| length)
+        self.memory.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).ok().map(|_| grant)
     }
 
     async fn piece(&self, request: FetchRequest) -> Result<(FetchResponse, Bytes), TaskError> {

@@ -86,9 +86,10 @@ def nested_columns() -> None:
     expected = [{"id": i} | {name: value(it) for name, it in kinds.items()} for i in range(2500)]
     table = pa.Table.from_pylist(expected, pa.schema({"id": pa.int64()} | kinds))
     small = {"row_group_size": 700, "data_page_size": 100, "write_batch_size": 30}
-    for codec in ["none", "snappy", "gzip", "zstd", "lz4"]:
+    for codec in ["none", "snappy", "gzip", "zstd", "lz4", "brotli"]:
         pq.write_table(table, f"nested-{codec}", compression=codec, **small)
     pq.write_table(table, "nested-v2", data_page_version="2.0", use_dictionary=False, **small)
+    pq.write_table(table, "nested-v2-brotli", data_page_version="2.0", compression="brotli")
     deltas = {"o.s": "DELTA_BYTE_ARRAY", "l.list.element.s": "DELTA_BYTE_ARRAY"}
     packed = {"use_dictionary": False, "column_encoding": deltas, "compression": "gzip"}
     for version in ["1.0", "2.0"]:
@@ -99,6 +100,8 @@ def nested_columns() -> None:
         )
     for file in Path().glob("nested-*"):
         assert sorted(rows(file.name, "--maps 3"), key=lambda it: it["id"]) == expected, file
+    job(f"sort {READ} -i nested-none -k id -r --output-format parquet")
+    assert pq.read_table("out").to_pylist() == table.to_pylist()[::-1]
     polars.DataFrame(table.drop_columns("m")).write_parquet("polars", data_page_size=500)
     assert rows("polars") == [{name: it[name] for name in ["id", "o", "l"]} for it in expected]
     job(f"{CAT} {READ} -i polars --columns 1,o.s {WRITE} id:bigint,s")
@@ -126,6 +129,9 @@ def logical_types() -> None:
     columns = ", ".join(f"'{text}'::{kind} as \"{kind}\"" for kind, text in texts.items())
     duckdb.sql(f"copy (select {columns}, interval '1 month 2 days 3 ms' as i) to 'logical.parquet'")
     assert rows("logical.parquet") == [texts | {"i": "P1M2DT0.003S"}]
+    job(f"sort {READ} -i logical.parquet --output-format parquet")
+    assert_same("from 'logical.parquet'", "from 'out/*.parquet'")
+    assert duckdb.sql("from 'logical.parquet'").types == duckdb.sql("from 'out/*.parquet'").types
     rare = {
         "t": pa.array([1], pa.timestamp("ns")),
         "h": pa.array([1.5]).cast(pa.float16()),
@@ -133,6 +139,8 @@ def logical_types() -> None:
     }
     pq.write_table(pa.table(rare), "rare", use_deprecated_int96_timestamps=True)
     assert rows("rare") == [{"t": "1970-01-01T00:00:00.000000001Z", "h": "1.5", "n": None}]
+    job(f"convert {READ} -i rare --column-types t:timestamp_ntz_ns --output-format parquet")
+    assert pq.read_table("out").cast(pa.table(rare).schema) == pa.table(rare)
 
 
 def written_tables() -> None:
@@ -146,10 +154,19 @@ def written_tables() -> None:
     assert_same("from typed", "from 'out/*.parquet'")
 
 
+def dictionaries_that_fill_up() -> None:
+    """Pages of nulls, then with a dictionary, then plain ones."""
+    numbers = [None] * 9000 + [i // 300 for i in range(8000)] + list(range(16_000))
+    table = pa.table({"n": numbers, "s": pa.array(numbers).cast(pa.string())})
+    pq.write_table(table, "filling")
+    job(f"convert {READ} -i filling --output-format parquet")
+    assert pq.read_table("out") == table
+    assert polars.read_parquet("out/*.parquet").equals(polars.DataFrame(table))
+
+
 def bad_input() -> None:
     table = pa.table({"a": ["x" * 300], "b": [1]})
     pq.write_table(table, "whole", compression="none", write_page_checksum=True)
-    pq.write_table(table, "brotli", compression="brotli")
     pq.write_table(table.drop_columns("b"), "narrow")
     whole = Path("whole").read_bytes()
     Path("cut").write_bytes(whole[:-9])
@@ -157,7 +174,6 @@ def bad_input() -> None:
     for flags, words in [
         ("-i cut", "cut cannot be read as Parquet: its end is missing"),
         ("-i flipped", "flipped cannot be read as Parquet: Page CRC"),
-        ("-i brotli", "Brotli and LZO are not supported"),
         ("-i narrow", 'whole has the column "b", and'),
         ("-i narrow --columns b", 'narrow cannot be read as Parquet: it has no column "b"'),
         (f"--columns a {WRITE} a:int", 'column "a" is no int'),
@@ -175,6 +191,7 @@ def local() -> None:
     nested_columns()
     logical_types()
     written_tables()
+    dictionaries_that_fill_up()
     bad_input()
 
 
@@ -210,7 +227,8 @@ def kills(data_dir: str) -> None:
             NAMES,
             "from typed",
         ),
-        (f"sort {READ} -i /tables/typed.parquet {COPY}", NAMES, "from typed"),
+        (f"sort {READ} -i /tables/typed.parquet {COPY} -k d:desc -u", NAMES, "from typed"),
+        (f"convert {READ} -i /tables/typed.parquet --output-format parquet", NAMES, "from typed"),
         (
             f"{slow} --input-format jsonl -i /tables/lines --columns n,s {WRITE} n:int,s --partition-by n",
             "n, s",

@@ -5,16 +5,19 @@ use std::io::{self, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use parking_lot::Mutex;
 use parquet::basic::{Compression, Encoding, Type};
 use parquet::column::page::{Page, PageMetadata, PageReader};
 use parquet::errors::Result;
 use parquet::schema::types::ColumnDescPtr;
 
-use super::{delta, fault};
+use super::{brotli, delta, fault};
+use crate::attempt::{Grant, MemoryPool};
 
 /// Most bytes that all open columns hold: a window, a dictionary, a page and a batch each. DuckDB's pages have up to
-/// 100 MB.
-const HELD_BYTES_MAX: u64 = 512 << 20;
+/// 100 MB. Beyond what is guaranteed, the node's pool must have room.
+const HELD_BYTES_MAX: u64 = 4 << 30;
+const HELD_BYTES_GUARANTEED: usize = 512 << 20;
 
 /// Most bytes that the pages of one batch may decode to.
 const DECODED_BYTES_MAX: u64 = 1 << 30;
@@ -24,30 +27,45 @@ pub(super) const ENTRY_BYTES: u64 = 32;
 
 /// A part of the memory that the open columns of one file hold.
 pub(super) struct Reservation {
-    all: Arc<AtomicU64>,
+    all: Arc<Mutex<Grant>>,
     bytes: u64,
 }
 
 impl Reservation {
-    pub(super) fn of(all: &Arc<AtomicU64>) -> Self {
-        Self { all: all.clone(), bytes: 0 }
+    /// The first part for a file, which is empty.
+    pub(super) fn new() -> Self {
+        Self {
+            all: Arc::new(Mutex::new(MemoryPool::of_node().grant(HELD_BYTES_GUARANTEED))),
+            bytes: 0,
+        }
+    }
+
+    /// Another empty part for the same file.
+    pub(super) fn sibling(&self) -> Self {
+        Self { all: self.all.clone(), bytes: 0 }
     }
 
     pub(super) fn resize(&mut self, bytes: u64) -> Result<()> {
-        self.all.fetch_sub(std::mem::replace(&mut self.bytes, bytes), Ordering::Relaxed);
-        if self.all.fetch_add(bytes, Ordering::Relaxed) + bytes > HELD_BYTES_MAX {
+        if bytes == self.bytes {
+            return Ok(());
+        }
+        let mut all = self.all.lock();
+        let wanted = (all.bytes() as u64 - self.bytes).saturating_add(bytes);
+        if wanted > HELD_BYTES_MAX || !all.resize(wanted.try_into()?) {
             return Err(fault(format!(
-                "a page of each column takes over {} MiB; choose fewer with --columns, or write smaller row groups",
-                HELD_BYTES_MAX >> 20
+                "a page of each column takes over {} MiB, and the node has no more for it; choose fewer with \
+                 --columns, or write smaller row groups",
+                all.bytes().max(HELD_BYTES_GUARANTEED) >> 20
             )));
         }
+        self.bytes = bytes;
         Ok(())
     }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.all.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.resize(0).expect("memory can always be given back");
     }
 }
 
@@ -79,6 +97,8 @@ pub(super) struct BoundedPages {
     /// For what delta-encoded strings grow by.
     pub(super) growth: Reservation,
     pub(super) current_bytes: u64,
+    /// For pages in Brotli: the size that the last header has stated.
+    pub(super) brotli_bytes: Option<Arc<AtomicU64>>,
 }
 
 impl BoundedPages {
@@ -149,7 +169,10 @@ impl BoundedPages {
 
 impl PageReader for BoundedPages {
     fn get_next_page(&mut self) -> Result<Option<Page>> {
-        let page = self.pages.get_next_page()?;
+        let mut page = self.pages.get_next_page()?;
+        if let (Some(page), Some(bytes)) = (&mut page, &self.brotli_bytes) {
+            brotli::unpack(page, bytes.load(Ordering::Relaxed))?;
+        }
         page.iter().filter(|it| it.is_data_page()).try_for_each(|it| self.admit(it))?;
         Ok(page)
     }
@@ -190,7 +213,7 @@ mod tests {
         let column = SchemaDescriptor::new(schema.into()).column(0);
         let chunk = ColumnChunkMetaData::builder(column.clone()).build().unwrap();
         let none = SerializedPageReader::new(bytes::Bytes::new().into(), &chunk, 0, None).unwrap();
-        let (pages, growth) = (Box::new(none), Reservation::of(&Arc::default()));
+        let (pages, growth) = (Box::new(none), Reservation::new());
         let page = Page::DataPage {
             buf: bytes.to_vec().into(),
             num_values,
@@ -199,8 +222,14 @@ mod tests {
             rep_level_encoding: Encoding::RLE,
             statistics: None,
         };
-        let mut bounded =
-            BoundedPages { pages, column, batch: Arc::default(), growth, current_bytes: 0 };
+        let mut bounded = BoundedPages {
+            pages,
+            column,
+            batch: Arc::default(),
+            growth,
+            current_bytes: 0,
+            brotli_bytes: None,
+        };
         bounded.admit(&page).err().map(|it| it.to_string()).unwrap_or_default()
     }
 

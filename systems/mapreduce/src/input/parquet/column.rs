@@ -11,14 +11,18 @@ use parquet::file::metadata::ColumnChunkMetaData;
 use super::bounds::{BatchPages, ENTRY_BYTES, Reservation};
 use super::fault;
 use super::pages::ParquetFile;
-use super::scalar::{Meaning, Physical, Text};
+use super::scalar::{Meaning, Physical, Text, not_of_type};
+use crate::rows::{Value, Values};
 
 /// About what is decoded at once. A value keeps its whole page in memory.
 const BATCH_VALUES: i64 = 256;
 const BATCH_BYTES: i64 = 256 << 10;
 
+/// Most bytes that one column adds to a batch of rows. A dictionary can make huge rows of a small file.
+const COPIED_BYTES_MAX: usize = 512 << 20;
+
 pub(super) struct Column {
-    values: Box<dyn Values>,
+    values: Box<dyn Decoded>,
     meaning: Meaning,
     batch_rows: usize,
     pages: Arc<BatchPages>,
@@ -38,12 +42,12 @@ impl Column {
         let pages = Arc::<BatchPages>::default();
         let reader = file.pages(chunk, rows.try_into()?, pages.clone())?;
         let values = match get_column_reader(chunk.column_descr_ptr(), reader) {
-            BoolColumnReader(it) => batch(it, |it| Physical::Boolean(*it)),
+            BoolColumnReader(it) => batch(it, |it| Physical::Integer((*it).into())),
             Int32ColumnReader(it) => batch(it, |it| Physical::Integer((*it).into())),
             Int64ColumnReader(it) => batch(it, |it| Physical::Integer(*it)),
             Int96ColumnReader(it) => batch(it, |it| Physical::Int96(it.data())),
-            FloatColumnReader(it) => batch(it, |it| Physical::Float(*it)),
-            DoubleColumnReader(it) => batch(it, |it| Physical::Double(*it)),
+            FloatColumnReader(it) => batch(it, |it| Physical::Float((*it).into())),
+            DoubleColumnReader(it) => batch(it, |it| Physical::Float(*it)),
             ByteArrayColumnReader(it) => batch(it, |it| Physical::Bytes(it.data())),
             FixedLenByteArrayColumnReader(it) => batch(it, |it| Physical::Bytes(it.data())),
         };
@@ -51,7 +55,7 @@ impl Column {
             (chunk.num_values() / BATCH_VALUES).max(chunk.uncompressed_size() / BATCH_BYTES);
         Ok(Self {
             values,
-            meaning: Meaning::of(chunk.column_descr()),
+            meaning: Meaning::of(chunk.column_descr().self_type()),
             batch_rows: (rows / batches.max(1)).clamp(1, BATCH_VALUES) as usize,
             pages,
             memory: file.reservation(),
@@ -100,6 +104,21 @@ impl Column {
         Ok(())
     }
 
+    /// Appends the values of some rows of a leaf that is in no list, and has a value at a definition level.
+    pub(super) fn copy(&mut self, mut rows: usize, level: i16, out: &mut Values) -> Result<()> {
+        const REQUIRED: [i16; BATCH_VALUES as usize] = [0; _];
+        while rows > 0 {
+            self.definition()?;
+            let count = rows.min(self.entries - self.next_entry);
+            let all = if level == 0 { &REQUIRED[..] } else { &self.definitions };
+            self.next_value =
+                self.values.copy(self.next_value, &all[self.next_entry..][..count], level, out)?;
+            self.next_entry += count;
+            rows -= count;
+        }
+        Ok(())
+    }
+
     /// Appends the text of the next entry, whose [level](Self::definition) says that it has a value.
     pub(super) fn take(&mut self, out: &mut Vec<u8>) -> Result<Text> {
         let value = self.values.get(self.next_value).ok_or_else(|| fault("a value is missing"))?;
@@ -110,7 +129,7 @@ impl Column {
 }
 
 /// A batch of any physical type.
-trait Values: Send {
+trait Decoded: Send {
     /// Replaces it with the next rows, and answers the number of their entries.
     fn read(
         &mut self,
@@ -120,22 +139,31 @@ trait Values: Send {
     ) -> Result<usize>;
 
     fn get(&self, index: usize) -> Option<Physical<'_>>;
+
+    /// Appends an entry for each level, with the values from an index on. Answers the index behind them.
+    fn copy(
+        &self,
+        index: usize,
+        definitions: &[i16],
+        level: i16,
+        out: &mut Values,
+    ) -> Result<usize>;
 }
 
-struct Batch<T: DataType> {
+struct Batch<T: DataType, V> {
     reader: ColumnReaderImpl<T>,
     values: Vec<T::T>,
-    view: fn(&T::T) -> Physical<'_>,
+    view: V,
 }
 
 fn batch<T: DataType>(
     reader: ColumnReaderImpl<T>,
-    view: fn(&T::T) -> Physical<'_>,
-) -> Box<dyn Values> {
+    view: impl Fn(&T::T) -> Physical<'_> + Send + 'static,
+) -> Box<dyn Decoded> {
     Box::new(Batch { reader, values: Vec::new(), view })
 }
 
-impl<T: DataType> Values for Batch<T> {
+impl<T: DataType, V: Fn(&T::T) -> Physical<'_> + Send> Decoded for Batch<T, V> {
     fn read(
         &mut self,
         rows: usize,
@@ -150,6 +178,39 @@ impl<T: DataType> Values for Batch<T> {
     }
 
     fn get(&self, index: usize) -> Option<Physical<'_>> {
-        self.values.get(index).map(self.view)
+        self.values.get(index).map(&self.view)
     }
+
+    fn copy(
+        &self,
+        mut index: usize,
+        definitions: &[i16],
+        level: i16,
+        out: &mut Values,
+    ) -> Result<usize> {
+        let kind = out.kind();
+        let mut wide = [0; 16];
+        for definition in definitions {
+            if *definition < level {
+                out.push(Value::Null);
+                continue;
+            }
+            let stored = self.get(index).ok_or_else(|| fault("a value is missing"))?;
+            out.push(stored.value(kind, &mut wide).ok_or_else(not_of_type)?);
+            index += 1;
+            check_size(out)?;
+        }
+        Ok(index)
+    }
+}
+
+#[inline(always)]
+pub(super) fn check_size(values: &Values) -> Result<()> {
+    if values.bytes().len() > COPIED_BYTES_MAX {
+        return Err(fault(format!(
+            "a few rows of a column have over {} MiB",
+            COPIED_BYTES_MAX >> 20
+        )));
+    }
+    Ok(())
 }

@@ -7,12 +7,14 @@ use parquet::errors::Result;
 use parquet::file::metadata::RowGroupMetaData;
 use parquet::schema::types::Type;
 
-use super::column::Column;
+use super::column::{Column, check_size};
 use super::fault;
 use super::pages::ParquetFile;
-use super::scalar::Text;
+use super::scalar::{Meaning, Text};
+use crate::api::{self, ColumnType, Nested, position_of};
 use crate::hive;
-use crate::input::json::append_json;
+use crate::rows::json::append_json;
+use crate::rows::{Value, Values, misfit};
 
 /// Most bytes of a row as text. A dictionary can make a huge row of a small file.
 const ROW_BYTES_MAX: usize = 256 << 20;
@@ -29,7 +31,7 @@ pub(super) struct Field {
 
 #[derive(Clone)]
 enum Shape {
-    Leaf,
+    Leaf(Meaning),
     Struct(Vec<Field>),
     /// A list, or with keys a map. It has items from the next definition level on.
     Repeated {
@@ -54,7 +56,7 @@ pub(super) fn of_schema(root: &Type) -> Result<Vec<Field>> {
 
 /// The field of this name; else, for `a.b`, the field `b` of the struct `a`.
 pub(super) fn find<'a>(fields: &'a [Field], name: &str) -> Option<&'a Field> {
-    fields.iter().find(|it| it.name == name).or_else(|| {
+    position_of(fields.iter().map(|field| &field.name), name).map(|at| &fields[at]).or_else(|| {
         let (outer, inner) = name.split_once('.')?;
         let Shape::Struct(fields) = &find(fields, outer)?.shape else { return None };
         find(fields, inner)
@@ -72,6 +74,24 @@ fn children(group: &Type, mut place: Place) -> Result<Vec<Field>> {
 }
 
 impl Field {
+    /// What it is in a job, under some name.
+    pub(super) fn column(&self, name: &str) -> api::Column {
+        let nested = match &self.shape {
+            Shape::Leaf(meaning) => return api::Column::new(name, meaning.kind()),
+            Shape::Struct(fields) => {
+                Some(Nested::Struct(fields.iter().map(|field| field.column(&field.name)).collect()))
+            }
+            Shape::Repeated { key: None, item, .. } => {
+                Some(Nested::List(Box::new(item.column("element"))))
+            }
+            Shape::Repeated { key: Some(key), item, .. } => {
+                Some(Nested::Map(Box::new([key.column("key"), item.column("value")])))
+            }
+            Shape::Variant => None,
+        };
+        api::Column { nested, ..api::Column::new(name, ColumnType::Json) }
+    }
+
     fn new(node: &Type, place: Place) -> Result<Self> {
         let Place { definition, repetition, .. } = place;
         let inner = Place { definition: definition + 1, ..place };
@@ -95,7 +115,7 @@ impl Field {
     fn single(node: &Type, place: Place) -> Result<Self> {
         let name = node.name().to_owned();
         let (end, shape) = if node.is_primitive() {
-            (place.leaf + 1, Shape::Leaf)
+            (place.leaf + 1, Shape::Leaf(Meaning::of(node)))
         } else {
             let fields = children(node, place)?;
             let last =
@@ -165,6 +185,39 @@ impl Assembler {
         Ok(())
     }
 
+    /// Appends the next values to a column of a batch. Those of another type are converted by way of their text.
+    pub(super) fn push(
+        &mut self,
+        field: &Field,
+        rows: usize,
+        column: &api::Column,
+        out: &mut Values,
+    ) -> Result<()> {
+        let stored =
+            if let Shape::Leaf(Meaning::Plain(kind)) = field.shape { Some(kind) } else { None };
+        let is_double = column.kind == ColumnType::Double;
+        if stored == Some(column.kind) || (is_double && stored == Some(ColumnType::Float)) {
+            return self.columns[0].copy(rows, field.definition, out);
+        }
+        let may_round = is_double && matches!(stored, Some(ColumnType::Integer { bits: 64, .. }));
+        for _ in 0..rows {
+            if self.skip_undefined(field, field.definition)? {
+                out.push(Value::Null);
+                continue;
+            }
+            self.read_text(field)?;
+            if (may_round && !is_exact_as_double(&self.text)) || out.push_text(&self.text).is_none()
+            {
+                return Err(fault(format!(
+                    "{}; name a type that holds it with --column-types",
+                    misfit(column, &self.text)
+                )));
+            }
+            check_size(out)?;
+        }
+        Ok(())
+    }
+
     /// Appends the next value as a field of a line.
     pub(super) fn append_field(&mut self, field: &Field, out: &mut Vec<u8>) -> Result<()> {
         if self.skip_undefined(field, field.definition)? {
@@ -193,7 +246,7 @@ impl Assembler {
             return Ok(());
         }
         match &field.shape {
-            Shape::Leaf => match self.read_text(field)? {
+            Shape::Leaf(_) => match self.read_text(field)? {
                 Text::Json => out.extend_from_slice(&self.text),
                 Text::String => self.append_string(field, out)?,
             },
@@ -232,11 +285,12 @@ impl Assembler {
         let mut text = std::mem::take(&mut self.text);
         text.clear();
         let leaf = &mut self.leaves(field)[0];
-        let kind = if matches!(field.shape, Shape::Leaf) && leaf.definition()? >= field.definition {
-            leaf.take(&mut text)
-        } else {
-            self.append_value(field, &mut text).map(|()| Text::Json)
-        };
+        let kind =
+            if matches!(field.shape, Shape::Leaf(_)) && leaf.definition()? >= field.definition {
+                leaf.take(&mut text)
+            } else {
+                self.append_value(field, &mut text).map(|()| Text::Json)
+            };
         self.text = text;
         kind
     }
@@ -264,4 +318,10 @@ impl Assembler {
     fn leaves(&mut self, field: &Field) -> &mut [Column] {
         &mut self.columns[field.leaves.start - self.first_leaf..field.leaves.end - self.first_leaf]
     }
+}
+
+fn is_exact_as_double(integer: &[u8]) -> bool {
+    String::from_utf8_lossy(integer)
+        .parse()
+        .is_ok_and(|number: i128| number as f64 as i128 == number)
 }

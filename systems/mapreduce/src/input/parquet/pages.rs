@@ -2,11 +2,11 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::{Buf, Bytes};
 use parking_lot::Mutex;
-use parquet::basic::Compression;
+use parquet::basic::{Compression, Type};
 use parquet::column::page::PageReader;
 use parquet::errors::{ParquetError, Result};
 use parquet::file::metadata::{
@@ -31,13 +31,14 @@ pub(super) struct ParquetFile {
     pub(super) stored: Arc<dyn InputFile>,
     /// The bytes that were fetched last, and their offset.
     window: (u64, Bytes),
-    held_bytes: Arc<AtomicU64>,
+    memory: Arc<Reservation>,
 }
 
 impl ParquetFile {
     pub(super) fn open(stored: Arc<dyn InputFile>) -> Result<(Self, ParquetMetaData)> {
         let size = stored.size();
-        let mut file = Self { stored, window: Default::default(), held_bytes: Arc::default() };
+        let mut file =
+            Self { stored, window: Default::default(), memory: Arc::new(Reservation::new()) };
         let footer_bytes = match file.fetch(size.saturating_sub(WINDOW_BYTES)..size, size)?[..] {
             [.., a, b, c, d, b'P', b'A', b'R', b'1'] => u64::from(u32::from_le_bytes([a, b, c, d])),
             [.., b'P', b'A', b'R', b'E'] => return Err(fault("it is encrypted")),
@@ -86,7 +87,7 @@ impl ParquetFile {
 
     /// An empty part of the memory that the columns may hold.
     pub(super) fn reservation(&self) -> Reservation {
-        Reservation::of(&self.held_bytes)
+        self.memory.sibling()
     }
 
     pub(super) fn pages(
@@ -95,12 +96,23 @@ impl ParquetFile {
         rows: usize,
         batch: Arc<BatchPages>,
     ) -> Result<Box<dyn PageReader>> {
-        if matches!(chunk.compression(), Compression::BROTLI(_) | Compression::LZO) {
-            return Err(fault(
-                "Brotli and LZO are not supported; write it with snappy, zstd, gzip or lz4",
-            ));
+        let mut told = chunk.clone();
+        let mut brotli_bytes = None;
+        match chunk.compression() {
+            Compression::LZO => {
+                return Err(fault(
+                    "LZO is not supported; write it with snappy, zstd, gzip, lz4 or brotli",
+                ));
+            }
+            Compression::BROTLI(_) => {
+                told = told.into_builder().set_compression(Compression::UNCOMPRESSED).build()?;
+                brotli_bytes = Some(Arc::default());
+            }
+            _ => {}
         }
         let reader = Chunk {
+            physical: chunk.column_type(),
+            brotli_bytes: brotli_bytes.clone(),
             file: self.clone(),
             unread: self.span(chunk)?,
             codec: chunk.compression(),
@@ -110,11 +122,12 @@ impl ParquetFile {
         };
         let reader = Arc::new(SharedChunk(Mutex::new(reader)));
         Ok(Box::new(BoundedPages {
-            pages: Box::new(SerializedPageReader::new(reader, chunk, rows, None)?),
+            pages: Box::new(SerializedPageReader::new(reader, &told, rows, None)?),
             column: chunk.column_descr_ptr(),
             batch,
             growth: self.reservation(),
             current_bytes: 0,
+            brotli_bytes,
         }))
     }
 
@@ -137,6 +150,9 @@ struct Chunk {
     /// From the header of the next page on.
     unread: Range<u64>,
     codec: Compression,
+    physical: Type,
+    /// See [`BoundedPages::brotli_bytes`].
+    brotli_bytes: Option<Arc<AtomicU64>>,
     /// By the header that was read last.
     size: thrift::PageSize,
     dictionary: Reservation,
@@ -158,12 +174,24 @@ impl Chunk {
         };
         self.unread.start += size.header_bytes as u64 + size.stored_bytes;
         match size.dictionary {
-            Some(values) => self
-                .dictionary
-                .resize(ENTRY_BYTES * values + size.plain_bytes.max(size.stored_bytes))?,
+            Some(values) => {
+                let page_bytes = size.plain_bytes.max(size.stored_bytes);
+                // Strings point into their page, and numbers are copied from it.
+                self.dictionary.resize(match self.physical {
+                    Type::BYTE_ARRAY | Type::FIXED_LEN_BYTE_ARRAY => {
+                        ENTRY_BYTES * values + page_bytes
+                    }
+                    Type::INT96 => page_bytes.max(12 * values),
+                    Type::INT64 | Type::DOUBLE => page_bytes.max(8 * values),
+                    _ => page_bytes.max(4 * values),
+                })?;
+            }
             None => self
                 .page
                 .resize(WINDOW_BYTES.min(end - start) + size.stored_bytes + size.plain_bytes)?,
+        }
+        if let Some(bytes) = &self.brotli_bytes {
+            bytes.store(size.plain_bytes, Ordering::Relaxed);
         }
         self.size = size;
         Ok(header)

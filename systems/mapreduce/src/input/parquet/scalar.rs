@@ -1,20 +1,16 @@
-//! The values of leaf columns as text, by their logical types.
+//! The types of leaf columns, and their values.
 
 use std::io::Write;
 
-use base64::display::Base64Display;
-use base64::prelude::BASE64_STANDARD;
-use jiff::SignedDuration;
-use jiff::civil::DateTime;
 use num_bigint::BigInt;
-use parquet::basic::{ConvertedType, LogicalType, TimeUnit};
+use parquet::basic::{ConvertedType, LogicalType, TimeUnit, Type as Stored};
 use parquet::errors::Result;
-use parquet::schema::types::ColumnDescriptor;
+use parquet::schema::types::Type;
 
 use super::fault;
-use crate::input::json::append_json;
+use crate::api::ColumnType;
+use crate::rows::{Value, append_instant, append_text, is_bare_in_json};
 
-pub(crate) const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 const JULIAN_DAY_OF_EPOCH: i128 = 2_440_588;
 const DAY_NANOSECONDS: i128 = 86_400_000_000_000;
 
@@ -24,12 +20,10 @@ const DECIMAL_SIZE_MAX: usize = 256;
 /// A value as it is stored.
 #[derive(Clone, Copy)]
 pub(super) enum Physical<'a> {
-    Boolean(bool),
     Integer(i64),
     /// The timestamp of Spark and Hive: nanoseconds in two words, and a Julian day.
     Int96(&'a [u32]),
-    Float(f32),
-    Double(f64),
+    Float(f64),
     Bytes(&'a [u8]),
 }
 
@@ -39,132 +33,134 @@ pub(super) enum Text {
     String,
 }
 
-/// A logical type. Units are in nanoseconds.
+/// What the values of a leaf stand for.
 #[derive(Clone, Copy)]
 pub(super) enum Meaning {
-    None,
-    String,
-    Unsigned32,
-    Unsigned64,
-    Decimal { scale: usize },
-    Date,
-    Time { unit: i128 },
-    Timestamp { unit: i128, is_utc: bool },
-    Interval,
-    Uuid,
-    Float16,
+    Plain(ColumnType),
+    /// Nanoseconds over more years than 64 bits hold.
+    Int96,
+    /// A decimal of over 38 digits.
+    Huge {
+        scale: usize,
+    },
 }
 
 impl Meaning {
-    pub(super) fn of(column: &ColumnDescriptor) -> Self {
+    pub(super) fn of(leaf: &Type) -> Self {
         use ConvertedType::*;
-        let unit = |unit: &TimeUnit| match unit {
-            TimeUnit::MILLIS => 1_000_000,
-            TimeUnit::MICROS => 1000,
-            TimeUnit::NANOS => 1,
+        let digits = |unit: &TimeUnit| match unit {
+            TimeUnit::MILLIS => 3,
+            TimeUnit::MICROS => 6,
+            TimeUnit::NANOS => 9,
         };
+        let integer = |bits, is_signed| ColumnType::Integer { bits, is_signed };
+        let info = leaf.get_basic_info();
         // The crate derives the converted type from the logical one, which older files lack.
-        match (column.logical_type_ref(), column.converted_type()) {
-            (Some(LogicalType::Time(it)), _) => Self::Time { unit: unit(&it.unit) },
-            (Some(LogicalType::Timestamp(it)), _) => {
-                Self::Timestamp { unit: unit(&it.unit), is_utc: it.is_adjusted_to_u_t_c }
-            }
-            (Some(LogicalType::Uuid), _) => Self::Uuid,
-            (Some(LogicalType::Float16), _) => Self::Float16,
-            (_, UTF8 | ENUM | JSON) => Self::String,
-            (_, UINT_32) => Self::Unsigned32,
-            (_, UINT_64) => Self::Unsigned64,
-            (_, DECIMAL) => Self::Decimal { scale: column.type_scale().max(0) as usize },
-            (_, DATE) => Self::Date,
-            (_, TIME_MILLIS) => Self::Time { unit: 1_000_000 },
-            (_, TIME_MICROS) => Self::Time { unit: 1000 },
-            (_, TIMESTAMP_MILLIS) => Self::Timestamp { unit: 1_000_000, is_utc: true },
-            (_, TIMESTAMP_MICROS) => Self::Timestamp { unit: 1000, is_utc: true },
-            (_, INTERVAL) => Self::Interval,
-            _ => Self::None,
-        }
+        Self::Plain(match (info.logical_type_ref(), info.converted_type()) {
+            (Some(LogicalType::Time(time)), _) => ColumnType::Time { digits: digits(&time.unit) },
+            (Some(LogicalType::Timestamp(time)), _) => ColumnType::Timestamp {
+                digits: digits(&time.unit),
+                is_utc: time.is_adjusted_to_u_t_c,
+            },
+            (Some(LogicalType::Uuid), _) => ColumnType::Uuid,
+            (Some(LogicalType::Float16), _) => ColumnType::Float,
+            (Some(LogicalType::Unknown), _) => ColumnType::Null,
+            (_, UTF8 | ENUM) => ColumnType::String,
+            (_, JSON) => ColumnType::Json,
+            (_, INT_8) => integer(8, true),
+            (_, INT_16) => integer(16, true),
+            (_, UINT_8) => integer(8, false),
+            (_, UINT_16) => integer(16, false),
+            (_, UINT_32) => integer(32, false),
+            (_, UINT_64) => integer(64, false),
+            (_, DECIMAL) => match ColumnType::decimal(leaf.get_precision(), leaf.get_scale()) {
+                Some(decimal) => decimal,
+                None => return Self::Huge { scale: leaf.get_scale().max(0) as usize },
+            },
+            (_, DATE) => ColumnType::Date,
+            (_, TIME_MILLIS) => ColumnType::Time { digits: 3 },
+            (_, TIME_MICROS) => ColumnType::Time { digits: 6 },
+            (_, TIMESTAMP_MILLIS) => ColumnType::Timestamp { digits: 3, is_utc: true },
+            (_, TIMESTAMP_MICROS) => ColumnType::Timestamp { digits: 6, is_utc: true },
+            (_, INTERVAL) => ColumnType::Interval,
+            _ => match leaf.get_physical_type() {
+                Stored::BOOLEAN => ColumnType::Boolean,
+                Stored::INT32 => integer(32, true),
+                Stored::INT64 => ColumnType::BIGINT,
+                Stored::INT96 => return Self::Int96,
+                Stored::FLOAT => ColumnType::Float,
+                Stored::DOUBLE => ColumnType::Double,
+                Stored::BYTE_ARRAY | Stored::FIXED_LEN_BYTE_ARRAY => ColumnType::Binary,
+            },
+        })
     }
 
-    pub(super) fn append(self, value: Physical<'_>, out: &mut Vec<u8>) -> Result<Text> {
-        match value {
-            Physical::Boolean(it) => json(it, out),
-            Physical::Integer(it) => self.append_integer(it, out),
-            Physical::Int96(words) => {
-                let [low, high, day] = [0, 1, 2].map(|at| i128::from(words[at]));
-                let time =
-                    civil((day - JULIAN_DAY_OF_EPOCH) * DAY_NANOSECONDS + (high << 32 | low))?;
-                string(format_args!("{time}Z"), out)
-            }
-            Physical::Float(it) if it.is_finite() => json(it, out),
-            Physical::Float(it) => self.append(Physical::Double(it.into()), out),
-            Physical::Double(it) if it.is_finite() => json(it, out),
-            Physical::Double(it) if it.is_nan() => string("NaN", out),
-            Physical::Double(it) => infinity(it < 0.0, out),
-            Physical::Bytes(it) => self.append_bytes(it, out),
-        }
-    }
-
-    fn append_integer(self, number: i64, out: &mut Vec<u8>) -> Result<Text> {
-        let wide = i128::from(number);
+    /// The type that it has in a job.
+    pub(super) fn kind(self) -> ColumnType {
         match self {
-            Self::Unsigned32 => json(number as u32, out),
-            Self::Unsigned64 => json(number as u64, out),
-            Self::Decimal { scale } => decimal(&number.to_be_bytes(), scale, out),
-            // As DuckDB stores them.
-            Self::Date if wide.abs() == i128::from(i32::MAX) => infinity(number < 0, out),
-            Self::Timestamp { .. } if wide.abs() == i128::from(i64::MAX) => {
-                infinity(number < 0, out)
-            }
-            Self::Time { unit } if wide * unit == DAY_NANOSECONDS => string("24:00:00", out),
-            Self::Date => string(civil(wide * DAY_NANOSECONDS)?.date(), out),
-            Self::Time { unit } => string(civil(wide * unit)?.time(), out),
-            Self::Timestamp { unit, is_utc } => string(
-                format_args!("{}{}", civil(wide * unit)?, if is_utc { "Z" } else { "" }),
-                out,
-            ),
-            _ => json(number, out),
+            Self::Plain(kind) => kind,
+            // As in Spark.
+            Self::Int96 => ColumnType::Timestamp { digits: 6, is_utc: true },
+            Self::Huge { .. } => ColumnType::Json,
         }
     }
 
-    fn append_bytes(self, bytes: &[u8], out: &mut Vec<u8>) -> Result<Text> {
-        match (self, bytes.as_chunks()) {
-            (Self::String, _) => out.extend_from_slice(bytes),
-            (Self::Decimal { scale }, _) => return decimal(bytes, scale, out),
-            (Self::Float16, ([], &[low, high])) => {
-                return self
-                    .append(Physical::Float(half::f16::from_le_bytes([low, high]).into()), out);
+    pub(super) fn append(self, stored: Physical<'_>, out: &mut Vec<u8>) -> Result<Text> {
+        match (self, stored) {
+            (_, Physical::Int96(words)) => {
+                let [low, high, day] = [0, 1, 2].map(|at| i128::from(words[at]));
+                let nanoseconds =
+                    (day - JULIAN_DAY_OF_EPOCH) * DAY_NANOSECONDS + (high << 32 | low);
+                append_instant(nanoseconds, true, out).map_err(fault)?;
+                Ok(Text::String)
             }
-            (Self::Interval, (&[months, days, ms], [])) => {
-                let [months, days, ms] = [months, days, ms].map(u32::from_le_bytes);
-                write!(out, "P{months}M{days}DT{}.{:03}S", ms / 1000, ms % 1000)?;
+            (Self::Huge { scale }, Physical::Bytes(bytes)) => append_huge(bytes, scale, out),
+            _ => {
+                let mut wide = [0; 16];
+                let value = stored.value(self.kind(), &mut wide).ok_or_else(not_of_type)?;
+                append_text(self.kind(), value, out).map_err(fault)?;
+                Ok(if is_bare_in_json(self.kind(), value) { Text::Json } else { Text::String })
             }
-            (Self::Uuid, _) => {
-                for (at, byte) in bytes.iter().enumerate() {
-                    out.extend(matches!(at, 4 | 6 | 8 | 10).then_some(b'-'));
-                    write!(out, "{byte:02x}")?;
+        }
+    }
+}
+
+pub(super) fn not_of_type() -> parquet::errors::ParquetError {
+    fault("a value does not fit the type of its column")
+}
+
+impl<'a> Physical<'a> {
+    /// Its value in a leaf of some type. A wide decimal is put into `wide`.
+    #[inline(always)]
+    pub(super) fn value(self, kind: ColumnType, wide: &'a mut [u8; 16]) -> Option<Value<'a>> {
+        Some(match (self, kind) {
+            (Self::Integer(number), ColumnType::Integer { bits: 32, is_signed: false }) => {
+                Value::Word((number as u32).into())
+            }
+            (Self::Integer(number), _) if kind.is_word() => Value::Word(number),
+            (Self::Float(number), _) => Value::of_float(number),
+            (Self::Bytes(&[low, high]), ColumnType::Float) => {
+                Value::of_float(half::f16::from_le_bytes([low, high]).into())
+            }
+            (Self::Bytes(bytes), ColumnType::Decimal { .. }) => {
+                let sign = -i128::from(*bytes.first()? >= 0x80);
+                let add =
+                    |number: i128, byte: &u8| Some(number.checked_mul(256)? | i128::from(*byte));
+                let number = bytes.iter().try_fold(sign, add)?;
+                *wide = number.to_be_bytes();
+                if kind.is_word() {
+                    Value::Word(number.try_into().ok()?)
+                } else {
+                    Value::Bytes(wide)
                 }
             }
-            _ => write!(out, "{}", Base64Display::new(bytes, &BASE64_STANDARD))?,
-        }
-        Ok(Text::String)
+            (Self::Bytes(bytes), _) if !kind.is_word() => Value::Bytes(bytes),
+            _ => return None,
+        })
     }
 }
 
-fn json(value: impl serde::Serialize, out: &mut Vec<u8>) -> Result<Text> {
-    append_json(&value, out);
-    Ok(Text::Json)
-}
-
-fn string(value: impl std::fmt::Display, out: &mut Vec<u8>) -> Result<Text> {
-    write!(out, "{value}")?;
-    Ok(Text::String)
-}
-
-fn infinity(is_negative: bool, out: &mut Vec<u8>) -> Result<Text> {
-    string(if is_negative { "-Infinity" } else { "Infinity" }, out)
-}
-
-fn decimal(bytes: &[u8], scale: usize, out: &mut Vec<u8>) -> Result<Text> {
+fn append_huge(bytes: &[u8], scale: usize, out: &mut Vec<u8>) -> Result<Text> {
     if bytes.len().max(scale) > DECIMAL_SIZE_MAX {
         return Err(fault("a decimal has too many digits"));
     }
@@ -175,13 +171,4 @@ fn decimal(bytes: &[u8], scale: usize, out: &mut Vec<u8>) -> Result<Text> {
         out.insert(out.len() - scale, b'.');
     }
     Ok(Text::Json)
-}
-
-fn civil(nanoseconds: i128) -> Result<DateTime> {
-    let seconds = i64::try_from(nanoseconds / 1_000_000_000)?;
-    let time =
-        EPOCH.checked_add(SignedDuration::new(seconds, (nanoseconds % 1_000_000_000) as i32));
-    time.map_err(|_| {
-        fault("a date lies outside the years -9999 to 9999; leave it out with --columns")
-    })
 }

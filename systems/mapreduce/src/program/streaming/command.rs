@@ -1,6 +1,6 @@
 //! Running a command: feeding it, reading it, and seeing how it ends.
 
-use std::io::{ErrorKind, PipeWriter, Write};
+use std::io::{ErrorKind, PipeReader, PipeWriter, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::ExitStatus;
@@ -66,6 +66,20 @@ impl<'a> Command<'a> {
         Self { attempt, role: "reducer", line, folder, environment }
     }
 
+    /// The runtime of Python jobs, which lies in the folder.
+    pub(crate) fn python(attempt: &'a Attempt, folder: &'a Path) -> Self {
+        // Another attempt must find the members of a set in the same order.
+        let mut variables = vec![("PYTHONHASHSEED".to_owned(), "0".to_owned())];
+        variables.extend(environment(attempt, folder, None));
+        Self {
+            attempt,
+            role: "interpreter",
+            line: "python3 .onefold",
+            folder,
+            environment: variables,
+        }
+    }
+
     /// Runs the command to its end: `feed` writes its input on a thread of its own, while `sink`
     /// takes its output on this one. What goes wrong on our side kills it.
     pub(crate) fn run(
@@ -86,6 +100,19 @@ impl<'a> Command<'a> {
         let attempt = self.attempt;
         let sink: &mut dyn LineSink =
             if attempt.spec.settings.return_ends_line { &mut AnyLineEnd(sink) } else { sink };
+        self.exchange(session, feed, |stdout| {
+            output::follow(stdout, attempt.limits.record_bytes, sink, || attempt.stop.proceed())
+        })
+    }
+
+    /// The same for output of any form, which `read` takes to its end.
+    pub(crate) fn exchange(
+        self,
+        session: &mut Option<Session>,
+        feed: impl FnOnce(&mut Input) -> Result<(), TaskError> + Send,
+        read: impl FnOnce(PipeReader) -> Result<(), TaskError>,
+    ) -> Result<(), TaskError> {
+        let attempt = self.attempt;
         let script = Script::new(self.line);
         let job = Job {
             line: &script.instrumented(),
@@ -114,9 +141,7 @@ impl<'a> Command<'a> {
                     Box::new(|| waiter.join().expect("the waiting thread does not panic"))
                 }
             };
-            let read = output::follow(stdout, attempt.limits.record_bytes, sink, || {
-                attempt.stop.proceed()
-            });
+            let read = read(stdout);
             if read.is_err() {
                 attempt.stop.kill_group(group);
             }

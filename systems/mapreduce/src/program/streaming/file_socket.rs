@@ -86,7 +86,7 @@ pub(crate) fn serve_during<T>(
     files: &dyn TaskFiles,
     work: impl FnOnce() -> T,
 ) -> T {
-    if attempt.is_local || !attempt.spec.has_commands() {
+    if attempt.is_local || !attempt.spec.starts_processes() {
         return work();
     }
     let (listener, handle) = match listen(attempt) {

@@ -17,7 +17,7 @@ mod reporter;
 mod shared;
 
 pub(crate) use combiner::CommandCombiner;
-pub(crate) use command::Command;
+pub(crate) use command::{Command, Input};
 pub(crate) use folder::{fetch_side_files, fresh_working_folder, working_folder};
 pub(crate) use output::{LineSink, MapLines, PartLines, follow};
 pub(crate) use records::{Layout, Order, Records};

@@ -2,7 +2,7 @@
 //!
 //! `reporter:counter:GROUP,NAME,AMOUNT` adds to a counter, `reporter:status:TEXT` is a sign of life.
 
-use std::io::Read;
+use std::io::{Read, Write};
 
 use memchr::memchr;
 
@@ -63,6 +63,10 @@ fn take_line(attempt: &Attempt, line: &[u8]) {
         }
         attempt.lock_warnings().refused_counts += 1;
         attempt.lock_log().append(b"[this counter was not accepted:] ");
+    }
+    // A local run keeps no log that anybody could ask for.
+    if attempt.is_local && attempt.spec.is_python() {
+        let _ = std::io::stderr().write_all(line);
     }
     attempt.lock_log().append(line);
 }

@@ -1,0 +1,215 @@
+"""python_jobs.py local|cluster [TEST…]: jobs in Python, from the command line to their files."""
+
+import io
+import itertools
+import json
+import os
+import subprocess
+import sys
+import textwrap
+import unittest
+from datetime import date, datetime, time, timezone
+from decimal import Decimal
+from pathlib import Path
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+
+IS_LOCAL = sys.argv.pop(1) == "local"
+ROOT = "data" if IS_LOCAL else "/python"
+NUMBERS = itertools.count()
+SAME_TABLE = "def map_batches(table): return table"
+
+AWKWARD = pa.table(
+    {
+        "id": pa.array([1, 2, 3], pa.int32()),
+        "text": ["C:\\temp\tnew\n", "\\N", None],
+        "ratio": [3e-7, float("-inf"), None],
+        "large": pa.array([2**64 - 1, 0, None], pa.uint64()),
+        "price": pa.array([Decimal("-1.50"), Decimal("9" * 30), None], pa.decimal128(38, 2)),
+        "day": [date(1, 1, 1), date(2026, 2, 3), None],
+        "at": [datetime(1969, 1, 2, 3, 4, 5, 6, timezone.utc), None, None],
+        "clock": [time(1, 2, 3, 4), None, None],
+        "raw": [b"\xff\0", b"", None],
+        "flag": [True, False, None],
+        "tags": [["a\\\t", None], [], None],
+    }
+)
+
+
+def onefold(*arguments, **options):
+    return subprocess.run(["onefold", *arguments], capture_output=True, timeout=300, **options)
+
+
+def new_path():
+    return f"{ROOT}/{next(NUMBERS)}"
+
+
+def put(*files):
+    folder = new_path()
+    for number, content in enumerate(files):
+        if isinstance(content, pa.Table):
+            buffer = io.BytesIO()
+            pq.write_table(content, buffer, row_group_size=1000)
+            content = buffer.getvalue()
+        if IS_LOCAL:
+            os.makedirs(folder, exist_ok=True)
+            Path(folder, str(number)).write_bytes(content)
+        else:
+            onefold("fs", "put", "-", f"{folder}/{number}", input=content, check=True)
+    return folder
+
+
+def here(folder):
+    if IS_LOCAL:
+        return Path(folder)
+    copy = f"copy-{next(NUMBERS)}"
+    onefold("fs", "get", "-r", folder, copy)
+    return Path(copy)
+
+
+def lines(folder, names="part-*"):
+    return sorted(b"".join(part.read_bytes() for part in here(folder).rglob(names)).splitlines())
+
+
+class Case(unittest.TestCase):
+    def start(self, source, folder, flags, output):
+        Path("job.py").write_text(textwrap.dedent(source))
+        flags = [*flags.split(), "-Dmapreduce.map.maxattempts=1", *["--local"] * IS_LOCAL]
+        self.done = onefold("mr", "run", "job.py", folder, output, *flags, text=True)
+
+    def job(self, source, folder, flags="", output=None):
+        output = output or new_path()
+        self.start(source, folder, flags, output)
+        self.assertEqual(self.done.returncode, 0, self.done.stderr)
+        return output
+
+    def refused(self, said, source, folder, flags=""):
+        with self.subTest(said):
+            output = new_path()
+            self.start(source, folder, flags, output)
+            self.assertEqual(self.done.returncode, 1, self.done.stderr)
+            self.assertRegex(self.done.stderr, f"(?s){said}")
+            self.assertFalse(here(output).exists())
+
+
+class Quick(Case):
+    def test_bad_jobs_leave_one_error_and_no_result(self):
+        folder = put(b"1\nx\n")
+        reduce = "\ndef reduce(key, values): yield key, 1"
+        for said, source in [
+            ("has no map", "def mapper(line): pass"),
+            ("line 1.*SyntaxError", "def map(line) pass"),
+            ("'absent'.*--python-env", "import absent\ndef map(line): pass"),
+            ("record '1'.*cannot be sent", "def map(line): yield 1, lambda: 2" + reduce),
+            (f"line 1, in map\n.*'x' of {folder}/0: ValueError", "def map(line): yield int(line)"),
+            ("ended before", "import os\ndef map(line): os._exit(0)"),
+        ]:
+            self.refused(said, source, folder)
+
+    def test_rows_keep_their_types_through_the_shuffle(self):
+        source = """
+            def map(row): yield row["id"], row
+            def reduce(key, rows): yield repr(next(rows))
+        """
+        output = self.job(source, put(AWKWARD), "--input-format parquet --reducers 1")
+        names = {"datetime": sys.modules["datetime"], "Decimal": Decimal, "inf": float("inf")}
+        found = [eval(line, names) for line in lines(output)]
+        self.assertEqual(found, AWKWARD.to_pylist())
+
+    def test_tables_come_out_as_they_went_in(self):
+        self.assertEqual(pq.read_table(here(self.job(SAME_TABLE, put(AWKWARD)))), AWKWARD)
+
+    def test_loads_change_only_their_partitions(self):
+        table = new_path()
+        for rows, flag, expected in [
+            (b"1 a\n2 b\n", "--append", b"a b"),
+            (b"2 c\n3 d\n", "--append", b"a b c d"),
+            (b"2 e\n", "--overwrite-partitions", b"a d e"),
+        ]:
+            source = "def map(line): yield tuple(line.split())"
+            self.job(source, put(rows), f"--partition-by day {flag}", table)
+            self.assertEqual(lines(table), expected.split())
+
+
+class Thorough(Case):
+    def test_records_of_each_kind(self):
+        for content, flags, expected in [
+            (b"a\r\n\n\xff\x0b", "", ["a", "", "\udcff\x0b"]),
+            (b"a\nb;c", "-Dtextinputformat.record.delimiter=;", ["a\nb", "c"]),
+            (b"a\ncd", "--record-bytes 2", [b"a\n", b"cd"]),
+            (b"a\r\nb", "--input-format raw", [b"a\r\nb"]),
+            (b'{"a":[1]}\n\n{"b":null}', "--input-format jsonl", [{"a": [1]}, {"b": None}]),
+            (b'{"a":"1","b":2}\n{}', "--input-format jsonl --columns a", [{"a": "1"}, {"a": None}]),
+            (
+                b'a,b\n"x\n,",1\n',
+                "--input-format csv --column-types b:int",
+                [{"a": "x\n,", "b": 1}],
+            ),
+        ]:
+            with self.subTest(flags):
+                output = self.job("def map(record): yield ascii(record)", put(content), flags)
+                self.assertEqual(lines(output), sorted(ascii(item).encode() for item in expected))
+
+    def test_rows_are_written_with_their_types(self):
+        columns = "id:int,text,ratio:double,large:uint64,price:decimal(38,2),day:date,"
+        columns += "at:timestamp,clock:time,raw:binary,flag:boolean,tags:json"
+        flags = f"--input-format parquet --output-format parquet --output-columns {columns}"
+        output = self.job("def map(row): yield row", put(AWKWARD), flags)
+        rows = pq.read_table(here(output)).to_pylist()
+        for row in rows:
+            row["tags"] = json.loads(row["tags"] or "null")
+        self.assertEqual(rows, AWKWARD.to_pylist())
+
+    def test_bad_records_are_skipped_with_all_that_they_yielded(self):
+        source = "def map(line):\n yield line, 0\n yield line, int(line)"
+        output = self.job(source, put(b"1\nx\n"), "--skip-bad-records 1")
+        self.assertEqual(lines(output), [b"1\t0", b"1\t1"])
+        self.assertEqual(lines(output, "_skipped-*"), [b"x"])
+        self.refused("once more.*'y'", source, put(b"x\ny\n"), "--skip-bad-records 1")
+
+    def test_a_slow_job_goes_on_and_one_that_hangs_ends(self):
+        source = "import time\ndef map(line): yield time.sleep(float(line))"
+        self.job(source, put(b"0.1\n" * 60), "--task-timeout 4")
+        self.refused("no progress", source, put(b"200\n"), "--task-timeout 1")
+
+    def test_each_row_group_is_read_once_and_lands_in_its_partition(self):
+        table = pa.table({"n": range(9000), "day": ["a/b", None, "c"] * 3000})
+        output = self.job(SAME_TABLE, put(table), "--maps 4 --partition-by day --compress zstd")
+        again = self.job(SAME_TABLE, output, "--maps 1")
+        self.assertEqual(pq.read_table(here(again)).sort_by("n"), table)
+        source = """
+            def map_batches(table): return table.group_by("day").aggregate([([], "count_all")])
+            def reduce(day, counts): yield day, sum(counts)
+        """
+        counts = self.job(source, output, "--columns DAY --maps 1")
+        self.assertEqual(lines(counts), [b"\\N\t3000", b"a/b\t3000", b"c\t3000"])
+
+    def test_schemas_differ_neither_in_a_task_nor_between_tasks(self):
+        folder = put(pa.table({"n": [1]}), pa.table({"n": ["a"]}))
+        self.refused("schemas differ", SAME_TABLE, folder, "--maps 1")
+        self.refused("schemas differ.*another task", SAME_TABLE, folder, "--maps 2")
+        self.refused("--input-format", SAME_TABLE, put(b"no table at all\n"))
+
+    def test_polars_and_duckdb_follow_each_other(self):
+        source = """
+            from onefold_job import Step
+            def with_polars(table):
+                import polars
+                return polars.from_arrow(table).filter(polars.col("n") > 1)
+            def with_duckdb(rows):
+                import duckdb
+                return duckdb.sql("select name, n * 2 as n from rows")
+            steps = [Step(map_batches=with_polars), Step(map_batches=with_duckdb)]
+            steps.append(Step(lambda row: [(row["name"], row["n"])]))
+        """
+        flags = "--input-format csv --column-types n:int"
+        output = self.job(source, put(b"name,n\na,1\nb,2\nc,\n"), flags)
+        self.assertEqual(lines(output), [b"b\t4"])
+
+
+if __name__ == "__main__":
+    os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    if not IS_LOCAL:
+        onefold("fs", "mkdir", ROOT, check=True)
+    unittest.main()

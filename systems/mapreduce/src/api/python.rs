@@ -1,0 +1,90 @@
+//! One step of a job that is written in Python.
+
+use serde::{Deserialize, Serialize};
+
+use super::rules::first_broken;
+use super::{JobDefinition, JobProgram};
+
+/// What the nodes know of one step of a Python file. Each step is a job of its own, which reads the output of the step
+/// before. A step without `reduce` has 0 reducers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PythonStep {
+    /// The name of the file among the job's [`files`](JobDefinition::files) or [`side_files`](JobDefinition::side_files).
+    pub file: String,
+    /// Which step it is, from 0.
+    pub index: usize,
+    /// How many steps the file has.
+    pub steps: usize,
+    /// Whether it has `map_batches` in place of `map`.
+    pub has_batches: bool,
+    /// Whether it has `combine`.
+    pub has_combine: bool,
+}
+
+impl PythonStep {
+    /// What the folder of a result between two steps begins with. The step that reads it removes it at its end.
+    pub const INTERMEDIATE: &str = "_temporary/step-";
+
+    /// The only step of a file with `map`.
+    pub fn new(file: impl Into<String>) -> Self {
+        Self { file: file.into(), index: 0, steps: 1, has_batches: false, has_combine: false }
+    }
+
+    /// Whether it writes the job's result.
+    pub fn is_last(&self) -> bool {
+        self.index + 1 == self.steps
+    }
+}
+
+impl JobDefinition {
+    pub(crate) fn python_step(&self) -> Option<&PythonStep> {
+        match &self.program {
+            JobProgram::Python(step) => Some(step),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn is_python(&self) -> bool {
+        self.python_step().is_some()
+    }
+
+    /// Whether the job's own pyarrow decodes its input.
+    pub(crate) fn reads_with_pyarrow(&self) -> bool {
+        let has_pyarrow = self.python_step().is_some_and(|step| step.has_batches || step.index > 0);
+        has_pyarrow && self.reads_parquet() && !self.reshapes_columns()
+    }
+
+    /// Whether the node decodes rows for Python. Python parses whole lines of JSON itself.
+    pub(super) fn gives_python_rows(&self) -> bool {
+        let settings = &self.settings;
+        let reads_documents =
+            self.reads_json_lines() && settings.columns.is_none() && !self.reshapes_columns();
+        self.is_python()
+            && settings.table.is_some()
+            && !reads_documents
+            && !self.reads_with_pyarrow()
+    }
+
+    fn reshapes_columns(&self) -> bool {
+        self.settings.column_types.is_some() || self.settings.union_by_name
+    }
+
+    /// Whether the job's own pyarrow encodes its output, which then needs no declared columns.
+    pub(crate) fn writes_with_pyarrow(&self) -> bool {
+        self.python_step().is_some_and(|step| step.has_batches)
+            && self.reducers == Some(0)
+            && self.writes_parquet()
+            && self.settings.output_columns.is_none()
+    }
+
+    pub(super) fn broken_python(&self, step: &PythonStep) -> Option<String> {
+        first_broken(&[
+            (step.index >= step.steps, "its step is none of the file's"),
+            (
+                step.has_batches && self.settings.skip_bad_records.is_some(),
+                "map_batches fails for a whole table, so it cannot have --skip-bad-records",
+            ),
+        ])
+    }
+}

@@ -1,0 +1,13 @@
+//! Jobs in Python. A task starts `python3` with the runtime in `systems/mapreduce/python`, and exchanges batches with
+//! it: `docs/formats/python.md`.
+
+mod files;
+pub(crate) mod frames;
+mod order;
+mod process;
+mod runtime;
+
+pub(crate) use files::ParquetFiles;
+pub(crate) use order::{Reads, describe_range};
+pub(crate) use process::{Feed, Results, run};
+pub use runtime::{write_python_package, write_python_runtime};
