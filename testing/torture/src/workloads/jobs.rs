@@ -1,7 +1,8 @@
 //! MapReduce: one job after the other counts the same words. Each that was accepted has to succeed,
-//! with the counts that the input was made from.
+//! with the counts that the input was made from. Between them, other jobs [load a table](super::loads).
 
 use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,11 +14,15 @@ use onefold_checker::history::Nanos;
 use onefold_client::Client;
 use onefold_files::{CreateOptions, FileSystem, FinishOptions};
 use onefold_local::retry_for;
-use onefold_mapreduce::{JobId, JobSpec, JobStatus, MapReduceError, Phase, Program};
+use onefold_mapreduce::{
+    JobDefinition, JobId, JobProgram, JobSpec, JobStatus, MapReduceError, Phase, Program,
+    PythonStep, ShippedFile,
+};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::loads::{DailyLoad, Table, look_at};
 use super::{Caller, Callers, System, Workload, create_bucket, remove_files};
 use crate::cluster::{Node, TIMEOUT};
 use crate::excuses::{Cause, Excuses};
@@ -33,6 +38,7 @@ const DIFFERENT_WORDS: u32 = 300;
 const REDUCERS: u32 = 2;
 const REST_MAX: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
 const NO_SPACE: &str = "no space is left for new data";
 
@@ -41,12 +47,29 @@ const MAPPER: &str = r"sleep 1; tr ' ' '\n'";
 const REDUCER: &str =
     r#"sleep 1; cut -f1 | uniq -c | while read n w; do printf '%s\t%s\n' "$w" "$n"; done"#;
 
+const PYTHON_JOB: &str = "\
+import time
+time.sleep(1)
+def map(line):
+    for word in line.split():
+        yield word, 1
+def reduce(word, counts):
+    yield word, sum(counts)
+combine = reduce
+";
+
+/// Where every sandbox finds it. Without it, no job is in Python.
+const PYTHON: &str = "/usr/bin/python3";
+
 /// A job that was accepted.
 struct Accepted {
     job: JobId,
     output: String,
     /// From its submission until its client saw that it had ended; without an end if it did not.
     lifetime: Range<Nanos>,
+    is_python: bool,
+    /// `None` for a job that counts words.
+    load: Option<DailyLoad>,
 }
 
 /// The jobs of a run.
@@ -82,8 +105,9 @@ impl Jobs {
         Ok(Self { client, expected, excuses, callers: Callers::new() })
     }
 
-    async fn judge_job(&self, accepted: &Accepted, found: &mut Findings) -> anyhow::Result<()> {
-        let Accepted { job, output, lifetime } = accepted;
+    async fn judge_job(&self, accepted: &mut Accepted, found: &mut Findings) -> anyhow::Result<()> {
+        let Accepted { job, output, lifetime, load, .. } = accepted;
+        let output = output.as_str();
         let status = match wait(&self.client, *job, Instant::now() + TIMEOUT).await {
             Ok(status) => status,
             Err(error) => {
@@ -94,11 +118,24 @@ impl Jobs {
                 return Ok(());
             }
         };
-        if status.summary.phase != Phase::Succeeded {
+        let has_succeeded = status.summary.phase == Phase::Succeeded;
+        if let Some(load) = load {
+            if load.afterwards.is_none() {
+                load.afterwards = Some(retry_for(TIMEOUT, || look_at(&self.client, output)).await?);
+            }
+            let lines = (INPUT_FILES * LINES_PER_FILE) as u64;
+            if let Some(fault) = load.fault(*job, lines, has_succeeded) {
+                found.add(Guarantee::Replayable, || fault);
+            }
+        }
+        if !has_succeeded {
             let reason = status.error.unwrap_or_default();
             if !is_excused(&reason, lifetime, &self.excuses) {
                 found.add(Guarantee::RefusedRightly, || format!("{job} failed: {reason}"));
             }
+            return Ok(());
+        }
+        if load.is_some() {
             return Ok(());
         }
         let (files, folder): (Arc<dyn FileSystem>, _) = (self.client.files(), output.parse()?);
@@ -143,8 +180,8 @@ impl Workload for Jobs {
     }
 
     async fn judge(&mut self, run: &Run, _: Round, _: &Range<Nanos>) -> anyhow::Result<()> {
-        let (accepted, mut found) = (self.callers.finish().await, Findings::default());
-        for job in &accepted {
+        let (mut accepted, mut found) = (self.callers.finish().await, Findings::default());
+        for job in &mut accepted {
             self.judge_job(job, &mut found).await?;
         }
         let violations = found.into_violations();
@@ -153,6 +190,16 @@ impl Workload for Jobs {
         }
         let mut report = run.report.lock();
         report.count(System::Jobs, "results compared", accepted.len());
+        report.count(
+            System::Jobs,
+            "in Python",
+            accepted.iter().filter(|job| job.is_python).count(),
+        );
+        report.count(
+            System::Jobs,
+            "loads",
+            accepted.iter().filter(|job| job.load.is_some()).count(),
+        );
         report.add(System::Jobs, violations);
         Ok(())
     }
@@ -187,27 +234,74 @@ async fn client(mut caller: Caller) -> Vec<Accepted> {
     let mut accepted = Vec::new();
     let addresses = caller.nodes.iter().flat_map(|node| node.client.addresses().to_vec());
     let Ok(client) = caller.nodes[0].client.at(None, addresses.collect()) else { return accepted };
+    // A table is loaded further only while it is known what it holds.
+    let mut known: Option<(String, Table)> = None;
     while caller.rest(REST_MAX).await {
-        let program = if caller.random.random_ratio(1, 3) {
-            Program::WordCount
+        let mut load = None;
+        let spec = if caller.random.random_ratio(1, 3) {
+            let (table, before) = known.take().unwrap_or_else(|| (output("output"), Table::new()));
+            load.insert(DailyLoad::draw(&mut caller.random, before)).job(input(""), &table)
         } else {
-            let reducer = Some(REDUCER.to_owned());
-            Program::Streaming { mapper: MAPPER.to_owned(), combiner: None, reducer }
+            counting_job(&mut caller.random)
         };
-        let output = output("output");
-        let mut spec = JobSpec::new(program, vec![input("")], &output);
-        spec.reducers = Some(REDUCERS);
+        let output = spec.output.clone();
+        let is_python = matches!(spec.program, JobProgram::Python(_));
         let submitted = caller.now();
-        let Ok(job) = client.mapreduce().submit(spec).await else { continue };
+        let Ok(job) = client.mapreduce().submit_job(spec).await else { continue };
         // How it ended is the judge's matter.
-        let waiting = wait(&client, job, Instant::now() + TIMEOUT);
+        let waiting = follow(&client, job, &output, load.as_mut());
         let ended = match caller.stop.run_until_cancelled(waiting).await {
-            Some(Ok(_)) => caller.now(),
+            Some(Ok(())) => caller.now(),
             Some(Err(_)) | None => Nanos::MAX,
         };
-        accepted.push(Accepted { job, output, lifetime: submitted..ended });
+        if let Some(load) = &load {
+            known = load.afterwards.clone().map(|table| (output.clone(), table));
+        }
+        accepted.push(Accepted { job, output, lifetime: submitted..ended, is_python, load });
     }
     accepted
+}
+
+fn counting_job(random: &mut impl rand::Rng) -> JobDefinition {
+    let mut files = Vec::new();
+    let program = match random.random_range(0..3) {
+        0 => JobProgram::WordCount,
+        1 if Path::new(PYTHON).exists() => {
+            files.push(ShippedFile { name: "job.py".to_owned(), content: PYTHON_JOB.into() });
+            JobProgram::Python(PythonStep::new("job.py"))
+        }
+        _ => {
+            let reducer = Some(REDUCER.to_owned());
+            JobProgram::Commands { mapper: MAPPER.to_owned(), combiner: None, reducer }
+        }
+    };
+    let mut job = JobDefinition::new(program, vec![input("")], output("output"));
+    job.files = files;
+    job.reducers = Some(REDUCERS);
+    job
+}
+
+/// Waits until a job has ended, and looks at its table meanwhile if it is a load.
+async fn follow(
+    client: &Client,
+    job: JobId,
+    output: &str,
+    load: Option<&mut DailyLoad>,
+) -> anyhow::Result<()> {
+    let waiting = wait(client, job, Instant::now() + TIMEOUT);
+    let Some(load) = load else { return waiting.await.map(drop) };
+    let looking = async {
+        loop {
+            load.meanwhile.extend(look_at(client, output).await.ok());
+            sleep(LOOK_INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        status = waiting => drop(status?),
+        () = looking => {}
+    }
+    load.afterwards = look_at(client, output).await.ok();
+    Ok(())
 }
 
 /// Waits until a job has ended.

@@ -2,6 +2,7 @@
 
 mod backups;
 mod jobs;
+mod loads;
 mod kv;
 mod mounts;
 pub mod neighbour;

@@ -101,3 +101,20 @@ fn a_user_writes_replaces_and_reads_parquet_in_folders() {
     ));
     assert_eq!(said, "{\"word\":\"a\",\"count\":\"2\"}\n{\"word\":\"b\",\"count\":\"1\"}\n");
 }
+
+#[test]
+fn a_user_loads_a_table_with_python_in_a_strict_sandbox() {
+    let site = site();
+    if onefold_untested::program("/usr/bin/python3").is_none() || !has_sandbox(&site) {
+        return;
+    }
+    let said = site.must(&format!(
+        "{AS_ANN} echo a b | onefold fs put - /user/in
+         mkdir packages; echo 'def pairs(line): yield tuple(line.split())' >packages/mine.py
+         echo 'import mine; from onefold_job import Step; steps = [Step(mine.pairs), Step(reduce=zip)]' >job.py
+         onefold mr run job.py /user/in /user/table --python-env packages --partition-by day --append >&2
+         onefold fs ls /user/ | absent _temporary
+         onefold fs cat '/user/table/day=a/part-*'"
+    ));
+    assert_eq!(said, "b\n");
+}

@@ -1,0 +1,146 @@
+"""Times jobs in Python in turns with PySpark's RDDs, mrjob and pyarrow, and compares the results."""
+
+import argparse
+import os
+import shlex
+import sys
+import tempfile
+from functools import partial
+from importlib import import_module
+from pathlib import Path
+from statistics import median
+
+import inputs
+from jobs import Work, measure
+
+COLUMNS = 30
+GROUP_ROWS = 125_000
+FILE_GROUPS = 8
+
+SOURCES = {
+    "words_job": """
+def map(line):
+    for word in line.split():
+        yield word, 1
+def reduce(word, counts):
+    yield word, sum(counts)
+combine = reduce
+""",
+    "words_spark": """
+import operator, os, time, pyspark
+settings = pyspark.SparkConf().set("spark.ui.enabled", "false").set("spark.local.dir", os.getcwd())
+lines = pyspark.SparkContext("local[*]", "words", conf=settings).textFile("in")
+began = time.monotonic()
+counts = lines.flatMap(str.split).map(lambda word: (word, 1)).reduceByKey(operator.add)
+counts.map(lambda pair: "%s\\t%d" % pair).saveAsTextFile("out")
+print(time.monotonic() - began)
+""",
+    "words_mrjob": """
+from mrjob.job import MRJob
+from mrjob.protocol import TextProtocol
+class Words(MRJob):
+    OUTPUT_PROTOCOL = TextProtocol
+    def mapper(self, _, line):
+        for word in line.split():
+            yield word, 1
+    def combiner(self, word, counts):
+        yield word, sum(counts)
+    def reducer(self, word, counts):
+        yield word, str(sum(counts))
+if __name__ == "__main__":
+    Words.run()
+""",
+    "sums_job": """
+def map_batches(table):
+    import pyarrow.compute
+    for name in table.column_names:
+        yield name, pyarrow.compute.sum(table[name]).as_py()
+def reduce(name, sums):
+    yield name, sum(sums)
+""",
+    "sums_pyarrow": """
+import collections, glob, pyarrow.compute, pyarrow.parquet
+sums = collections.Counter()
+for path in glob.glob("in/*"):
+    file = pyarrow.parquet.ParquetFile(path)
+    for group in range(file.num_row_groups):
+        table = file.read_row_group(group, use_threads=False)
+        for name in table.column_names:
+            sums[name] += pyarrow.compute.sum(table[name]).as_py()
+for name, total in sums.items():
+    print(name, total, sep="\\t")
+""",
+}
+
+
+def write_doubles(folder: Path, size: int) -> None:
+    """Whole numbers, so that their sums do not depend on the order of adding."""
+    compute = import_module("pyarrow.compute")
+    columns = {}
+    for number in range(COLUMNS):
+        drawn = compute.random(GROUP_ROWS, initializer=number)
+        columns[f"c{number}"] = compute.floor(compute.multiply(drawn, 1e8))
+    group = import_module("pyarrow").table(columns)
+    folder.mkdir()
+    while size > 0:
+        path = folder / f"{size}.parquet"
+        with import_module("pyarrow.parquet").ParquetWriter(path, group.schema) as writer:
+            for _ in range(min(FILE_GROUPS, size // group.nbytes + 1)):
+                writer.write_table(group)
+        size -= path.stat().st_size
+
+
+def works(sources: Path, size: int) -> dict[str, Work]:
+    def python(name: str) -> str:
+        return shlex.join([sys.executable, str(sources / f"{name}.py")])
+
+    mrjob = "--no-conf -r local --no-bootstrap-mrjob --local-tmp-dir $PWD --output-dir $PWD/out in"
+    return {
+        "words": Work(
+            partial(inputs.write, content=inputs.text, size=size, file_bytes=size // 4 + 1),
+            [str(sources / "words_job.py")],
+            {
+                "spark": f"SPARK_LOCAL_IP=127.0.0.1 {python('words_spark')} >seconds",
+                "mrjob": f"{python('words_mrjob')} {mrjob}",
+            },
+        ),
+        "sums": Work(
+            partial(write_doubles, size=size),
+            [str(sources / "sums_job.py"), "--reducers=1"],
+            {"pyarrow": f"mkdir out; {python('sums_pyarrow')} >out/part"},
+        ),
+    }
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("program")
+    parser.add_argument("--works", nargs="+", choices=["words", "sums"])
+    parser.add_argument("--without", nargs="+", default=[], help="tools, such as mrjob or cluster")
+    parser.add_argument("--megabytes", type=int, default=1000)
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--data-dir", default=tempfile.gettempdir())
+    given = parser.parse_args()
+    # All tools get this interpreter and its packages.
+    os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    print("| work | tool | seconds | ÷ the first's | CPU seconds | ÷ the first's | peak, MiB |")
+    print("| --- " * 7 + "|")
+    with tempfile.TemporaryDirectory() as sources:
+        for name, source in SOURCES.items():
+            Path(sources, f"{name}.py").write_text(source)
+        known = works(Path(sources), given.megabytes * inputs.MEGABYTE)
+        for work in given.works or known:
+            first = None
+            for tool, turns in measure(known[work], given).items():
+                seconds = median(turn.seconds for turn in turns)
+                cpu = median(turn.cpu_seconds for turn in turns)
+                first = first or (seconds, cpu)
+                peak = max(turn.peak_mib for turn in turns)
+                # Nobody waits for Spark's JVM, so what it uses is not counted.
+                used = "| |" if tool == "spark" else f"{cpu:.1f} | {cpu / first[1]:.2f} | {peak}"
+                took = f"{seconds:.2f} | {seconds / first[0]:.2f}"
+                print(f"| {work} | {tool} | {took} | {used} |", flush=True)
+
+
+if __name__ == "__main__":
+    main()
