@@ -145,6 +145,9 @@ class Rig(unittest.TestCase):
         for pid in pids:
             os.kill(pid, signal.SIGSTOP)
         try:
+            # Until one of its threads has run and taken the signal, the others go on.
+            states = [Path(f"/proc/{pid}/status") for pid in pids]
+            until(lambda: all("(stopped)" in state.read_text() for state in states))
             yield
         finally:
             for pid in pids:
