@@ -82,21 +82,23 @@ def cache(stack: ExitStack, setup: Setup, options: argparse.Namespace) -> None:
     mount.command = [*limited, *mount.command, *flags]
     mount.renew()
 
-    def read(folder: Path, *operands: str) -> tuple[float, float]:
+    def read(folder: Path) -> tuple[float, float]:
         """MiB a second, and the percentage that has crossed the network."""
         os.sync()
         sent = network_bytes()
         began = time.monotonic()
         for name in names:
-            run(*limited, "dd", f"if={folder / name}", "of=/dev/null", "bs=1M", *operands)
+            run(*limited, "dd", f"if={folder / name}", "of=/dev/null", "bs=1M")
         rate = total_mib / (time.monotonic() - began)
         return rate, 100 * (network_bytes() - sent) / (total_mib * MIB)
 
-    passes = {"first pass": [read(mount.at)], "later passes": [], "with O_DIRECT": [], "local disk": []}
-    for _ in range(options.rounds):
-        passes["later passes"].append(read(mount.at))
-        passes["with O_DIRECT"].append(read(mount.at, "iflag=direct"))
-        passes["local disk"].append(read(local))
+    passes = {"first pass": [read(mount.at)], "local disk": []}
+    for name, more in {"later passes": [], "with --direct-reads": ["--direct-reads"]}.items():
+        mount.command += more
+        mount.renew()
+        for _ in range(options.rounds):
+            passes.setdefault(name, []).append(read(mount.at))
+            passes["local disk"].append(read(local))
     expect("right files", filecmp.cmpfiles(local, mount.at, names, shallow=False)[0], names)
 
     local_rate = statistics.median(rate for rate, _ in passes["local disk"])

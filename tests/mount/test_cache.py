@@ -27,6 +27,17 @@ class Cache(Rig):
     def blocks(self) -> list[Path]:
         return list(self.cache.glob("onefold-blocks/*"))
 
+    def test_direct_reads_leave_no_pages(self) -> None:
+        data = os.urandom(SIZE)
+        self.s3("PUT", "f", data)
+        file = self.cached("--direct-reads") / "f"
+        self.assertTrue(file.read_bytes() == data)
+        for block in self.blocks():
+            block.unlink()
+        before = self.metric("reads_total")
+        self.assertTrue(file.read_bytes() == data)
+        self.assertGreater(self.metric("reads_total"), before)
+
     def test_the_next_mount_fetches_only_what_is_damaged(self) -> None:
         data = os.urandom(SIZE)
         self.s3("PUT", "f", data)

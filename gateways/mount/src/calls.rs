@@ -285,12 +285,13 @@ impl Filesystem for Calls {
         let caller = caller(request);
         let access = self.access(request);
         let copies = self.copies.clone();
+        let is_direct = self.reads_directly && !is_for_writing(flags.0);
         self.serve_by_name(request, ino, reply, |mount, reply| async move {
             access.check(&mount, Ino(ino.0), rights_to_open(flags.0))?;
             let handle = mount.open_for(caller, Ino(ino.0), is_for_writing(flags.0)).await?;
             copies.note_open(handle, flags.0);
             let mut answer = open_flags(flags.0);
-            if mount.must_read_directly(handle) {
+            if is_direct || mount.must_read_directly(handle) {
                 answer |= FopenFlags::FOPEN_DIRECT_IO;
             }
             if reply.send(|reply| reply.opened(FileHandle(handle.0), answer)).is_err() {

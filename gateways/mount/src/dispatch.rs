@@ -25,6 +25,7 @@ pub(crate) struct Calls {
     pub(crate) copies: Arc<Copies>,
     pub(crate) creations: Creations,
     pub(crate) owners: Owners,
+    pub(crate) reads_directly: bool,
     squashed_root: Option<User>,
 }
 
@@ -42,6 +43,7 @@ impl Calls {
             copies: Copies::new(options.is_synchronous),
             creations: Creations::default(),
             owners: Owners { mounter, uid, gid, umask },
+            reads_directly: options.reads_directly,
             squashed_root,
         }
     }

@@ -62,6 +62,8 @@ pub struct Options {
     pub allows_exec: bool,
     /// Each write is durable when it returns.
     pub is_synchronous: bool,
+    /// Descriptors that only read pass the kernel's pages by.
+    pub reads_directly: bool,
     /// Shown as the owner of everything.
     pub uid: Option<u32>,
     /// Shown as the group of everything.

@@ -89,6 +89,10 @@ pub struct MountArgs {
     /// Keep encrypted files in the cache too, as plaintext.
     #[arg(long, requires = "cache_dir")]
     cache_encrypted: bool,
+    /// Let files that are opened only for reading bypass the page cache. This is faster for
+    /// large reads of more data than fits into memory.
+    #[arg(long)]
+    direct_reads: bool,
     /// Return once it is mounted, and leave a process that ends when it is unmounted.
     #[arg(long)]
     background: bool,
@@ -163,6 +167,7 @@ pub(super) async fn run(
         allows_others: arguments.allow_other,
         allows_exec: !arguments.noexec,
         is_synchronous: arguments.sync,
+        reads_directly: arguments.direct_reads,
         uid: arguments.uid,
         gid: arguments.gid,
         umask: arguments.umask,
