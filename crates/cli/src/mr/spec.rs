@@ -93,7 +93,7 @@ fn streaming(
     let command = |line: Option<String>| {
         let line = line.map(classes::command).transpose()?.flatten();
         anyhow::Ok(line.map(|line| {
-            let line = if is_hadoop { shell_line(&line) } else { line };
+            let line = if is_hadoop { shell_line(&line, &arguments.env) } else { line };
             side_files.by_name(&line, is_hadoop)
         }))
     };

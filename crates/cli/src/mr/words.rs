@@ -14,10 +14,11 @@ struct Word<'a> {
     is_quoted: bool,
 }
 
-/// A line with which the shell starts what Hadoop would. A pipeline or script, which fails there, stays one.
-pub(super) fn shell_line(command: &str) -> String {
+/// A line with which the shell starts what Hadoop would. A pipeline or script, which fails there, stays one. So does
+/// a command that names one of the job's variables, each of which is `NAME=VALUE`.
+pub(super) fn shell_line(command: &str, variables: &[String]) -> String {
     let words = split(command);
-    if is_script(&words) {
+    if is_script(&words) || words.iter().any(|word| names_job_variable(word, variables)) {
         warn(format!("a shell runs `{command}`; for Hadoop, write sh -c '…'"));
         return with_literal_quotes(command);
     }
@@ -73,6 +74,17 @@ fn is_name(word: &str) -> bool {
     (begins_well && word.len() > 1) || ["{", "(", "["].contains(&word)
 }
 
+/// Whether it has a variable that `-cmdenv` sets, or one that describes the task.
+fn names_job_variable(word: &Word<'_>, variables: &[String]) -> bool {
+    let is_of_job = |behind_dollar: &str| {
+        let ends_name = |character: char| !character.is_ascii_alphanumeric() && character != '_';
+        let name = behind_dollar.trim_start_matches('{').split(ends_name).next().unwrap_or("");
+        let is_given = variables.iter().any(|given| given.split('=').next() == Some(name));
+        is_given || name.starts_with("mapred") || name.starts_with("map_")
+    };
+    !word.is_quoted && word.text.split('$').skip(1).any(is_of_job)
+}
+
 fn has_variable(word: &str) -> bool {
     word.strip_prefix('$').is_some_and(|name| name.len() > 2)
 }
@@ -113,10 +125,14 @@ mod tests {
         for (command, printed) in [
             (r"printf [%s] \w+ * $1 ~ #a a|b", r"[\w+][*][$1][~][#a][a|b]"),
             (r#"printf [%s] -d',' "it's $2" '' | -f ; x"#, "[-d][,][it's $2][|][-f][;][x]"),
+            ("printf %s --word=${WORD}", "--word=given"),
+            ("printf %s $WORDS '$WORD'", "$WORDS$WORD"),
             ("printf ab | tr a c", "cb"),
             (r#"true; printf %s, "{print $2}" '"$x' \" "a\"$b""#, r#"{print $2},"$x,",a"$b,"#),
         ] {
-            let ran = std::process::Command::new("sh").args(["-c", &shell_line(command)]).output();
+            let line = shell_line(command, &["WORD=given".to_owned()]);
+            let ran =
+                std::process::Command::new("sh").args(["-c", &line]).env("WORD", "given").output();
             assert_eq!(String::from_utf8_lossy(&ran.unwrap().stdout), printed);
         }
     }

@@ -76,7 +76,7 @@ fn columns_of(batch: &Batch) -> Vec<u8> {
 /// Reduces a partition. Python is not started for an empty one.
 pub(super) fn reduce(
     attempt: &Attempt,
-    input: &mut (impl Sorted + Send),
+    input: &mut impl Sorted,
     files: &dyn TaskFiles,
     part: &mut Part<'_>,
 ) -> Result<(), TaskError> {
