@@ -25,9 +25,6 @@ const LOOK_EVERY: Duration = Duration::from_micros(200);
 /// The line of a system call has nine numbers.
 const CALL_BYTES_MAX: usize = 256;
 
-/// Enough for the innermost calls on the kernel's stack of a thread.
-const STACK_BYTES_MAX: usize = 1024;
-
 /// FUSE numbers threads as the mount's PID namespace does. In the `/proc` of another, those numbers are other threads.
 static IS_PROC_OURS: LazyLock<bool> = LazyLock::new(|| {
     let status = fs::read_to_string("/proc/self/status");
@@ -117,27 +114,6 @@ fn is_blocked_and_dying(pid: u32) -> bool {
         && read_of_thread(pid, "wchan").as_deref() != Some("request_wait_answer")
 }
 
-/// Whether a thread that waits for a lookup is known to be at the last name of an openat(2) with `O_CREAT | O_EXCL`.
-pub(crate) fn creates_exclusively(pid: u32) -> bool {
-    static SEES_STACKS: LazyLock<bool> = LazyLock::new(|| fs::read("/proc/self/stack").is_ok());
-    if !is_in_proc(pid) || !*SEES_STACKS {
-        return false;
-    }
-    let Ok(Some(call)) = sleeping_call(pid, QUICK_LOOKS_MAX, std::thread::yield_now) else {
-        return false;
-    };
-    let wanted = libc::O_CREAT | libc::O_EXCL;
-    let flags = parse_argument(&call, libc::SYS_openat, 2);
-    flags.is_some_and(|flags| flags & wanted == wanted) && is_at_last_name(pid).unwrap_or(false)
-}
-
-/// The directories on the way to a file are looked up by other functions of the kernel.
-fn is_at_last_name(pid: u32) -> io::Result<bool> {
-    let mut stack = [0; STACK_BYTES_MAX];
-    let length = File::open(format!("/proc/{pid}/stack"))?.read_at(&mut stack, 0)?;
-    Ok(String::from_utf8_lossy(&stack[..length]).contains(" fuse_atomic_open+"))
-}
-
 /// Whether a thread is known to be gone.
 pub(crate) fn has_ended(pid: u32) -> bool {
     let pid = Pid::from_raw(pid.cast_signed());
@@ -173,18 +149,14 @@ fn sleeping_call(pid: u32, looks: usize, pause: fn()) -> io::Result<Option<Strin
     Ok(None)
 }
 
+/// proc_pid_syscall(5): the call's number, and its six arguments in hexadecimal.
 fn parse_write_flags(call: &str) -> Option<i32> {
-    parse_argument(call, libc::SYS_pwritev2, 5)
-}
-
-/// proc_pid_syscall(5): the call's number, and its six arguments in hexadecimal. Nothing for another call.
-fn parse_argument(call: &str, number: libc::c_long, index: usize) -> Option<i32> {
     let mut words = call.split(' ');
-    if words.next()?.parse() != Ok(number) {
+    if words.next()?.parse() != Ok(libc::SYS_pwritev2) {
         return None;
     }
-    let argument = u64::from_str_radix(words.nth(index)?.strip_prefix("0x")?, 16).ok()?;
-    Some(argument as i32)
+    let flags = u64::from_str_radix(words.nth(5)?.strip_prefix("0x")?, 16).ok()?;
+    Some(flags as i32)
 }
 
 #[cfg(test)]

@@ -94,9 +94,6 @@ impl Filesystem for Calls {
     }
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        if self.creations.is_next(request.pid(), Ino(parent.0)) {
-            return reply.error(Errno::ENOENT);
-        }
         let name = owned(name);
         let caller = caller(request);
         let access = self.access(request);
@@ -318,9 +315,6 @@ impl Filesystem for Calls {
         let access = self.access(request);
         let owners = self.owners;
         let owner = self.creator(request, owner);
-        if flags & libc::O_EXCL != 0 {
-            self.creations.note(request.pid(), Ino(parent.0));
-        }
         let copies = self.copies.clone();
         self.serve(request, reply, |mount, reply| async move {
             let (parent, posix) = (Ino(parent.0), posix(mode, owner));

@@ -10,7 +10,6 @@ use onefold_mount_core::{Access, Attr, Error, Locker, OwnedLock, Owners, User, r
 
 use crate::convert::{caller, file_attr, owned};
 use crate::copies::Copies;
-use crate::creations::Creations;
 use crate::requests::{CallKind, Pending, Reply, Requests};
 use crate::writes::Habits;
 use crate::{Mount, Options};
@@ -23,7 +22,6 @@ pub(crate) struct Calls {
     pub(crate) requests: Arc<Requests>,
     pub(crate) habits: Arc<Habits>,
     pub(crate) copies: Arc<Copies>,
-    pub(crate) creations: Creations,
     pub(crate) owners: Owners,
     pub(crate) reads_directly: bool,
     squashed_root: Option<User>,
@@ -41,7 +39,6 @@ impl Calls {
             mount,
             habits: Arc::default(),
             copies: Copies::new(options.is_synchronous),
-            creations: Creations::default(),
             owners: Owners { mounter, uid, gid, umask },
             reads_directly: options.reads_directly,
             squashed_root,

@@ -14,7 +14,6 @@ mod callers;
 mod calls;
 mod convert;
 mod copies;
-mod creations;
 mod device;
 mod dispatch;
 mod guard;
