@@ -157,7 +157,8 @@ impl Accounts {
         let account = Account::named(name).map_err(|error| invalid(error.to_string()))?;
         let before = self.load_limits(false).await.map_err(unavailable)?;
         let with_keys = keys.accounts().await.map_err(unavailable)?;
-        check(&before, &with_keys, &account, &changes)?;
+        let exists = with_keys.contains(&account) || self.owns_bucket(name).await?;
+        check(&before, exists, &account, &changes)?;
         if changes.is_empty() {
             return Ok(before.by_account.get(&account).copied().unwrap_or_default());
         }
@@ -178,7 +179,7 @@ impl Accounts {
 
 fn check(
     limits: &Limits,
-    with_keys: &[Account],
+    exists: bool,
     account: &Account,
     changes: &AccountLimitChanges,
 ) -> Result<(), RemoteError> {
@@ -190,7 +191,7 @@ fn check(
     if limits.by_account.contains_key(account) {
         return Ok(());
     }
-    if !with_keys.contains(account) {
+    if !exists {
         return Err(invalid(format!(
             "there is no account {:?}; `onefold s3 account list` shows them",
             account.name()

@@ -93,6 +93,13 @@ impl Accounts {
         Ok(all)
     }
 
+    /// An account outlasts its last key for as long as this holds.
+    pub(crate) async fn owns_bucket(&self, name: &str) -> Result<bool, RemoteError> {
+        let buckets = self.files.buckets_with(Setting::Owner).await.map_err(unavailable)?;
+        let first = FIRST_ACCOUNT.as_bytes();
+        Ok(buckets.iter().any(|(_, owner)| owner.as_deref().unwrap_or(first) == name.as_bytes()))
+    }
+
     /// How full each quota is, by one read of the root. Nothing is read if no account has one.
     ///
     /// # Errors

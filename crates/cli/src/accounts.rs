@@ -2,7 +2,7 @@
 
 use anyhow::ensure;
 use clap::{Args, Subcommand};
-use onefold_admin::{AccountLimit, AccountLimitChanges, AccountUsage, S3Account};
+use onefold_admin::{AccountLimit, AccountLimitChanges, AccountUsage, S3Account, UsageByAccount};
 use onefold_client::Client;
 
 use crate::output::{Format, bytes, parse_bytes, print_outcome, print_rows};
@@ -100,7 +100,13 @@ async fn list(client: &Client, format: Format) -> anyhow::Result<()> {
 }
 
 async fn limit(arguments: &LimitArgs, client: &Client, format: Format) -> anyhow::Result<()> {
-    let limits = client.limit_account(&arguments.account, arguments.changes()).await?;
+    let changes = arguments.changes();
+    let limits = if changes.is_empty() {
+        // Readers may ask for this, too.
+        usage_of(Some(&arguments.account), client).await?.accounts[0].limits
+    } else {
+        client.limit_account(&arguments.account, changes).await?
+    };
     let line = |what: &str, limit: Option<String>| {
         format!("{what:<17}  {}", limit.as_deref().unwrap_or("no limit"))
     };
@@ -113,7 +119,7 @@ async fn limit(arguments: &LimitArgs, client: &Client, format: Format) -> anyhow
     print_outcome(format, &limits, &lines.join("\n"))
 }
 
-async fn usage(only: Option<&str>, client: &Client, format: Format) -> anyhow::Result<()> {
+async fn usage_of(only: Option<&str>, client: &Client) -> anyhow::Result<UsageByAccount> {
     let mut usage = client.account_usage().await?;
     if let Some(name) = only {
         usage.accounts.retain(|account| account.name == name);
@@ -122,6 +128,11 @@ async fn usage(only: Option<&str>, client: &Client, format: Format) -> anyhow::R
             "there is no account {name:?}; `onefold s3 account list` shows them"
         );
     }
+    Ok(usage)
+}
+
+async fn usage(only: Option<&str>, client: &Client, format: Format) -> anyhow::Result<()> {
+    let usage = usage_of(only, client).await?;
     for node in &usage.unreachable_nodes {
         eprintln!(
             "warning: node {node} does not answer, so the requests that it served are missing"

@@ -73,9 +73,20 @@ impl Ledger {
         plus(self.here, self.elsewhere)
     }
 
-    /// The bound that is broken, if the account also holds more of that than `before`.
-    fn excess_since(&self, before: Totals) -> Option<String> {
-        let used = self.used();
+    /// The error for a bucket of the account that would grow by so much, if the account already holds `held`.
+    pub fn refusal(
+        &self,
+        account: &str,
+        bucket: &str,
+        held: Totals,
+        growth: Totals,
+    ) -> Option<FilesError> {
+        let excess = self.excess(held, plus(held, growth))?;
+        Some(exceeded(bucket.to_owned(), account, &excess))
+    }
+
+    /// The bound that `used` breaks, if it also has more of that than `before`.
+    fn excess(&self, before: Totals, used: Totals) -> Option<String> {
         let excess = |now: u64, before: u64, most: Option<u64>, unit: &str| {
             let most = most.filter(|most| now > *most && now > before)?;
             Some(format!("{now} {unit} of {most}"))
@@ -246,13 +257,16 @@ impl Change<'_> {
         }
         let Some(mut ledger) = get_ledger(&self.table, account)? else { return Ok(()) };
         let used_before = ledger.used();
+        let here_before = ledger.here;
         ledger.here = minus(plus(ledger.here, difference.after), difference.before);
         let growth = ledger.bounded(minus(difference.after, difference.before));
         if cause == Cause::Files && !self.ignores_quota {
-            if let Some(excess) = ledger.excess_since(used_before) {
+            if let Some(excess) = ledger.excess(here_before, ledger.here) {
                 return Err(exceeded(difference.grown_bucket, account, &excess).into());
             }
-            if !fits(growth, ledger.allowance) {
+            // Other groups may have freed room since they were counted, so the router asks them before it refuses.
+            let seems_full = ledger.excess(used_before, ledger.used()).is_some();
+            if seems_full || !fits(growth, ledger.allowance) {
                 return Err(Declined::NoAllowance { account: account.to_owned(), growth }.into());
             }
         }
@@ -286,7 +300,7 @@ impl Query<'_> {
         Ok(all_ledgers(self.0)?)
     }
 
-    /// Whether the account of a bucket may hold more bytes than it does.
+    /// Whether the account of a bucket may hold more bytes than it does in this group.
     pub(super) fn check_room_of_owner(&self, bucket: &str) -> Result<(), FilesError> {
         if self.0.get(keys::HAS_LEDGERS)?.is_none() {
             return Ok(());
@@ -294,7 +308,7 @@ impl Query<'_> {
         let Some(record) = get_bucket(self.0, bucket)? else { return Ok(()) };
         let account = owner(self.0, record.id)?;
         let Some(ledger) = get_ledger(self.0, &account)? else { return Ok(()) };
-        let bytes = ledger.used().bytes;
+        let bytes = ledger.here.bytes;
         let Some(most) = ledger.quota.bytes.filter(|most| bytes >= *most) else { return Ok(()) };
         Err(exceeded(bucket.to_owned(), &account, &format!("more than {bytes} bytes of {most}")))
     }

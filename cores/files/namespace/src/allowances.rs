@@ -41,6 +41,12 @@ impl AllLedgers {
         })
     }
 
+    /// What an account's buckets hold, if all groups have said so.
+    pub fn held(&self, name: &str) -> Option<Totals> {
+        let account = self.of_account(name, |_| true);
+        account.is_complete.then(|| account.sum(|ledger| ledger.here))
+    }
+
     /// The first half of a round. It tells each group what the others hold, and begins to divide where that is due.
     ///
     /// `quotas` must have been read after the ledgers, or the round could bring back a former one. No other round

@@ -143,9 +143,11 @@ fn limits_hold_over_nodes_groups_and_a_restart() {
 
     limit(&cluster, &["--bytes-per-second", "none"]);
     cluster.wait_for("the deletion", |_| anna.delete(1, "/one/kept").starts_with("HTTP/1.1 204"));
-    cluster.wait_for("room in the other group", |_| {
-        anna.put(2, "/two/new", OBJECT_BYTES).starts_with("HTTP/1.1 200")
-    });
+    assert_status(&anna.put(1, "/two/new", OBJECT_BYTES), 200);
+
+    cluster.must(&["s3", "key", "remove", "anna"]);
+    limit(&cluster, &["--none"]);
+    limit(&cluster, &["--bytes", "1M"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

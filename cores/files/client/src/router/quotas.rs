@@ -67,6 +67,22 @@ impl Router<'_> {
         Ok(is_complete && written.len() == plan.len())
     }
 
+    /// The error for a command that lacks an allowance, if the quota has no room for it by a fresh count.
+    pub(super) async fn quota_refusal(
+        self,
+        group: GroupId,
+        bucket: &str,
+        account: &str,
+        growth: Totals,
+    ) -> Option<FilesError> {
+        let ledgers = self.ledgers_of(&[group]).await.remove(&group)?;
+        let ledger = ledgers.get(account)?;
+        let by_last_count = ledger.refusal(account, bucket, ledger.used(), growth)?;
+        let held = self.all_ledgers().await.ok().and_then(|all| all.held(account));
+        let Some(held) = held else { return Some(by_last_count) };
+        ledger.refusal(account, bucket, held, growth)
+    }
+
     /// Notes in a group's ledger what a command waits for, which causes a round.
     pub(super) async fn wait_for_allowance(self, group: GroupId, account: &str, growth: Totals) {
         let steps = vec![(account.to_owned(), LedgerStep::Want(growth))];

@@ -145,6 +145,8 @@ impl Router<'_> {
         let (mut patience, mut may_gather) = (None, true);
         // A group has declined it for now, and may still carry out a copy that was delayed.
         let mut is_in_doubt = false;
+        // It goes in place of the command, so that every copy of that gets the same answer.
+        let mut refusal: Option<Box<Command>> = None;
         loop {
             let route = match name.is_shared && self.0.has_several() {
                 true => self.recent_route(bucket).await?,
@@ -158,6 +160,9 @@ impl Router<'_> {
                         Box::pin(self.earlier_answer(bucket, &route, name.tag)).await?
                 {
                     return Ok(reply);
+                }
+                if let Some(refusal) = refusal.take() {
+                    return self.send(route.group, &refusal, Some(name.tag)).await;
                 }
                 match source.as_ref().filter(|source| source.group != route.group) {
                     None => self.send(route.group, command, Some(name.tag)).await,
@@ -183,6 +188,12 @@ impl Router<'_> {
             };
             is_in_doubt |= !matches!(why, Declined::Missing(_));
             if let Declined::NoAllowance { account, growth } = &why {
+                let counting = self.quota_refusal(route.group, bucket, account, *growth);
+                if let Some(error) = Box::pin(counting).await {
+                    let bucket = Some(bucket.to_owned());
+                    refusal = Some(Box::new(GroupCommand::Refuse { bucket, error }.into()));
+                    continue;
+                }
                 Box::pin(self.wait_for_allowance(route.group, account, *growth)).await;
             }
             if let Declined::Missing(missing) = &why {

@@ -128,7 +128,10 @@ fn what_other_groups_hold_counts_until_the_quota_is_lifted() {
     let mut groups = [with_bucket(), with_bucket()];
     assert!(try_put(&mut groups[1], 90));
     divide(&mut groups, &quotas(FIRST_ACCOUNT), true);
-    assert!(is_refused(put(&mut groups[0], "/bucket/a", 11)));
+    let outcome = put(&mut groups[0], "/bucket/a", 11);
+    assert!(matches!(outcome, Ok(Reply::Declined(Declined::NoAllowance { .. }))), "{outcome:?}");
+    assert_eq!(read(&groups, true).held(FIRST_ACCOUNT), Some(Totals { files: 1, bytes: 90 }));
+    assert_eq!(read(&groups, false).held(FIRST_ACCOUNT), None);
 
     divide(&mut groups, &BTreeMap::new(), true);
     assert!(try_put(&mut groups[0], 500));
@@ -153,7 +156,7 @@ fn of_groups_that_all_want_the_whole_quota_one_gets_it() {
     divide(&mut groups, &quotas(FIRST_ACCOUNT), true);
     assert_eq!(groups.each_mut().map(|store| try_put(store, 100)), [true, false, false]);
     divide(&mut groups, &quotas(FIRST_ACCOUNT), true);
-    assert!(is_refused(put(&mut groups[1], "/bucket/a", 1)));
+    assert!(matches!(put(&mut groups[1], "/bucket/a", 1), Ok(Reply::Declined(_))));
     assert!(read(&groups, true).plan_beginning(&quotas(FIRST_ACCOUNT), 0).is_empty());
 }
 
