@@ -11,7 +11,8 @@ use std::process::ExitCode;
 use clap::{Args, ValueEnum};
 use onefold_admin::doctor::{Check, Finding, Severity, judge_report};
 use onefold_admin::{ClusterReport, ServiceOwner};
-use onefold_client::Client;
+use onefold_client::{Client, ClientError};
+use onefold_transport::RemoteCode;
 use serde::Serialize;
 
 use crate::Global;
@@ -106,8 +107,16 @@ impl Report {
     }
 
     fn of_silence(error: &anyhow::Error) -> Self {
-        let remedy = "a node that does not start says why in its log (`journalctl -u onefold`), \
-                      one that waits at /readyz of its HTTP port";
+        let is_denied = matches!(
+            error.downcast_ref(),
+            Some(ClientError::Call(call)) if call.remote_code() == Some(RemoteCode::Denied)
+        );
+        let remedy = if is_denied {
+            "log in as a reader, an operator or an administrator"
+        } else {
+            "a node that does not start says why in its log (`journalctl -u onefold`), \
+             one that waits at /readyz of its HTTP port"
+        };
         let finding = Finding::new(Severity::Failure, Check::Nodes, error.to_string(), remedy);
         Self::new("no node could be asked".to_owned(), vec![finding], &[])
     }
