@@ -122,7 +122,7 @@ fn a_service_follows_a_link_within_the_rights_of_its_owner() {
     let site = one_node("--tls");
     add_user(&site, "ann", "member");
     site.must(
-        "onefold user grant ann own:service/copier write:keyspace/default own:bucket/data
+        "onefold user grant ann own:service/copier write:keyspace/default 'read:bucket/*' own:bucket/data
          echo linked >real; ln -s real in
          onefold fs mkdir /data; onefold fs put real /data/real; onefold fs put -a in /data/in",
     );
