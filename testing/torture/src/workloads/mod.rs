@@ -2,8 +2,8 @@
 
 mod backups;
 mod jobs;
-mod loads;
 mod kv;
+mod loads;
 mod mounts;
 pub mod neighbour;
 mod objects;

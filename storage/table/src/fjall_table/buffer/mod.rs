@@ -434,7 +434,7 @@ mod tests {
             assert!(scan(Order::Ascending).eq(within.clone()));
             assert!(scan(Order::Descending).eq(within.rev()));
             for key in (0..200).map(|_| key(draw(8000))) {
-                buffer.prefetch(&key[..1], &[&key[1..]]);
+                buffer.prefetch(&key[..1], &mut vec![&key[1..]]);
                 assert_eq!(buffer.get(&key, *end).as_ref(), state.get(&key));
             }
             for section in buffer.writes.read().sections.values() {
