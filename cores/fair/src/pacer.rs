@@ -30,6 +30,9 @@ const REST_MAX: Duration = Duration::from_millis(250);
 /// Urgent writes are frequent while they come this often on average. Rarer ones are not worth a part of the device.
 const FREQUENT_INTERVAL: Duration = Duration::from_millis(300);
 
+/// Between two of its writes, a client may wait for so many delayed syncs, here and at other nodes.
+const DELAYS_PER_WRITE: u32 = 4;
+
 /// Pacing goes on for so long after the last delay. It prevents delays, so their absence does not show that it can end.
 const DELAY_MEMORY: Duration = Duration::from_secs(60);
 
@@ -59,9 +62,13 @@ impl Pacer {
         if now < self.next_sample_at {
             return;
         }
+        let pause = now - self.next_sample_at;
         self.next_sample_at = now + SAMPLE_INTERVAL;
         let usual = self.usual.unwrap_or(duration);
-        self.unused_at = (self.unused_at.max(now) + FREQUENT_INTERVAL).min(now + PRESSURE_MAX);
+        // A client that waits for its answers writes less often while it is delayed, and must not seem rare for that.
+        let lost = duration.saturating_sub(usual).saturating_mul(DELAYS_PER_WRITE).min(pause);
+        let interval = FREQUENT_INTERVAL.saturating_add(lost).min(2 * PRESSURE_STEP);
+        self.unused_at = (self.unused_at.max(now) + interval).min(now + PRESSURE_MAX);
         let pressure = if self.is_delay(duration) {
             self.forgets_delay_at = now + DELAY_MEMORY;
             (self.pressure(now) + PRESSURE_OF_DELAYED).min(PRESSURE_MAX)
@@ -193,5 +200,18 @@ mod tests {
             pacer.observe(now, if meets_bulk { SLOW } else { QUICK });
         }
         assert!((250..=350).contains(&delayed), "{delayed}");
+    }
+
+    #[test]
+    fn writes_that_are_rare_only_because_they_are_delayed_start_the_pacing() {
+        let mut pacer = Pacer::default();
+        pacer.observe(Duration::ZERO, Duration::from_millis(1));
+        let delay = Duration::from_millis(100);
+        let first = Duration::from_secs(10);
+        pacer.observe(first, delay);
+        assert!(!pacer.is_pacing(first), "one write shows no rate");
+        let second = first + FREQUENT_INTERVAL + delay;
+        pacer.observe(second, delay);
+        assert!(pacer.is_pacing(second));
     }
 }
