@@ -100,7 +100,7 @@ impl Reporter {
         );
         report.mounts = mounts;
         report.busiest_buckets = busiest_buckets;
-        report.account_quotas = account_quotas.unwrap_or_default();
+        report.account_quotas = account_quotas;
         report
     }
 

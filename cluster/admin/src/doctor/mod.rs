@@ -70,7 +70,7 @@ pub fn judge_report(report: &ClusterReport) -> Vec<Finding> {
     findings.extend(redundancy::judge(report));
     findings.extend(time::judge(report));
     findings.extend(report.mounts.iter().flat_map(judge_mounts));
-    findings.extend(report.account_quotas.iter().filter_map(accounts::judge));
+    findings.extend(report.account_quotas.iter().flatten().filter_map(accounts::judge));
     findings.extend(report.standby_lags.iter().filter_map(standbys::judge));
     findings.sort_by_key(|finding| (Reverse(finding.severity), finding.check));
     findings

@@ -169,7 +169,7 @@ pub struct ClusterReport {
     /// The busiest buckets, the busiest first. Part `busiest_buckets`.
     pub busiest_buckets: Option<Vec<BucketLoad>>,
     /// The accounts that have a quota, by name. Part `account_quotas`.
-    pub account_quotas: Vec<AccountQuota>,
+    pub account_quotas: Option<Vec<AccountQuota>>,
 
     /// What only the machine knows on which somebody asks. No node fills it in.
     pub visitor: Option<Visitor>,

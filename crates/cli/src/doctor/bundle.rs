@@ -83,7 +83,7 @@ impl Bundle {
         }
         // They name users and their folders.
         cluster.mounts = None;
-        cluster.account_quotas.clear();
+        cluster.account_quotas = None;
         // The number does not fit into what many readers of JSON take for numbers.
         let id = cluster.cluster.to_string();
 

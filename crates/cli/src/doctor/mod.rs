@@ -67,12 +67,15 @@ struct Report {
     findings: Vec<Finding>,
     /// Checks that looked, and found nothing.
     passed: Vec<Check>,
+    /// What the cluster has not told this user, in words.
+    skipped: Vec<&'static str>,
 }
 
 impl Report {
     fn new(subject: String, findings: Vec<Finding>, checks: &[Check]) -> Self {
         let is_passed = |check: &Check| findings.iter().all(|finding| finding.check != *check);
-        Self { subject, passed: checks.iter().copied().filter(is_passed).collect(), findings }
+        let passed = checks.iter().copied().filter(is_passed).collect();
+        Self { subject, findings, passed, skipped: Vec::new() }
     }
 
     fn of_cluster(cluster: &ClusterReport, owners: &[ServiceOwner]) -> Self {
@@ -93,6 +96,10 @@ impl Report {
         let mut report = Self::new(subject, findings, checks);
         if cluster.mounts.is_none() {
             report.passed.retain(|check| *check != Check::Mounts);
+            report.skipped.push("the mounts");
+        }
+        if cluster.account_quotas.is_none() {
+            report.skipped.push("the quotas of accounts");
         }
         if cluster.nodes.iter().all(|member| member.workers.is_none()) {
             report.passed.retain(|check| *check != Check::Workers);
@@ -130,6 +137,12 @@ impl Report {
             if let Some(more @ 1..) = alike.len().checked_sub(LINES_SHOWN_MAX) {
                 lines.push(format!("{head} and {more} more, which --output json lists"));
             }
+        }
+        if !self.skipped.is_empty() {
+            let parts = self.skipped.join(" and ");
+            let why =
+                "the cluster has not reported them; it does so only to administrators and readers";
+            lines.push(format!("{:8} {parts}: {why}", "skipped"));
         }
         if !self.passed.is_empty() {
             let names: Vec<_> = self.passed.iter().map(|check| check.name()).collect();

@@ -67,6 +67,7 @@ const TABLE: &[(&str, &str)] = &[
         "A-R------",
     ),
     (r#"{ peer doctor --output json || true; } | grep '"mounts"'"#, "A-R------"),
+    ("{ peer doctor || true; } | grep '^skipped.*quotas of accounts'", "-O-------"),
     ("peer node maintenance 1 --end", "AO-------"),
     ("peer node revive", "A--------"),
     ("peer rebalance resume", "AO-------"),
