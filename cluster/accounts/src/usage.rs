@@ -40,9 +40,14 @@ struct Sums(BTreeMap<String, AccountUsage>);
 
 impl Sums {
     fn of(&mut self, name: &str) -> &mut AccountUsage {
-        let usage = self.0.entry(name.to_owned()).or_default();
-        name.clone_into(&mut usage.name);
-        usage
+        self.0.entry(name.to_owned()).or_insert_with(|| {
+            let mut usage = AccountUsage::default();
+            name.clone_into(&mut usage.name);
+            if let Ok(account) = Account::named(name) {
+                usage.canonical_id = account.canonical_id();
+            }
+            usage
+        })
     }
 
     /// An account that has lost its keys, buckets and limits is not listed again for its counts.

@@ -108,6 +108,8 @@ impl Record for UsageByAccount {
 pub struct AccountUsage {
     /// The account.
     pub name: String,
+    /// Its canonical user id, by which the metrics name it.
+    pub canonical_id: String,
     /// Buckets that it owns.
     pub buckets: u64,
     /// Objects in them, as its quota counts them.

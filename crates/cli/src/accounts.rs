@@ -1,5 +1,7 @@
 //! `onefold s3 account`: the accounts, their limits, and what they use.
 
+use std::collections::BTreeSet;
+
 use anyhow::ensure;
 use clap::{Args, Subcommand};
 use onefold_admin::{AccountLimit, AccountLimitChanges, AccountUsage, S3Account, UsageByAccount};
@@ -91,7 +93,14 @@ pub async fn run(command: AccountCommand, client: &Client, format: Format) -> an
 }
 
 async fn list(client: &Client, format: Format) -> anyhow::Result<()> {
-    let accounts = client.s3_accounts().await?;
+    let mut accounts = client.s3_accounts().await?;
+    // An account outlasts its last key while it has buckets or limits. Below level 4 no node tells of those.
+    let counted = client.account_usage().await.unwrap_or_default();
+    for AccountUsage { name, canonical_id, .. } in counted.accounts {
+        accounts.push(S3Account { name, canonical_id, access_keys: Vec::new() });
+    }
+    let mut names = BTreeSet::new();
+    accounts.retain(|account| names.insert(account.name.clone()));
     let head = ["account", "canonical id", "access keys"];
     print_rows(format, &head, &accounts, |account| {
         let S3Account { name, canonical_id, access_keys } = account.clone();

@@ -145,7 +145,11 @@ fn limits_hold_over_nodes_groups_and_a_restart() {
     cluster.wait_for("the deletion", |_| anna.delete(1, "/one/kept").starts_with("HTTP/1.1 204"));
     assert_status(&anna.put(1, "/two/new", OBJECT_BYTES), 200);
 
+    let canonical_id = usage(&cluster)["canonical_id"].as_str().expect("an id").to_owned();
+    let listings = || cluster.must(&["s3", "account", "list"]).matches(&canonical_id).count();
+    assert_eq!(listings(), 1);
     cluster.must(&["s3", "key", "remove", "anna"]);
+    assert_eq!(listings(), 1, "its buckets keep the account");
     limit(&cluster, &["--none"]);
     limit(&cluster, &["--bytes", "1M"]);
 }
