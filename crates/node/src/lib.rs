@@ -7,6 +7,7 @@
 //! | `open` | opening storage, groups and systems, the lowest first |
 //! | `parts` | giving each further part what it needs, and the peer port its router |
 //! | `service_calls` | the part of that router which operators' calls on services take |
+//! | `client_calls` | when clients' calls on files run |
 //! | `start` | the list of all ports and background workers |
 //! | `tasks`, `stop` | running those, and graceful shutdown |
 //! | `security`, `repair`, `settings` | what these need of the configuration |
@@ -14,6 +15,7 @@
 //!
 //! Internal to Onefold: this crate has no stable API.
 
+mod client_calls;
 mod config;
 mod listening;
 mod open;

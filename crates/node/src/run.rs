@@ -133,6 +133,7 @@ async fn serve(
     let mut router = parts.router(process);
     tasks.register(&parts.registry_sync, lifecycle, &mut router);
     let (identity, close_peer_port) = (parts.joined.identity.clone(), CancellationToken::new());
+    let server = server.with_scheduler(start::client_calls(process, &parts));
     let mut peer_port =
         tokio::spawn(server.serve(identity, router.clone(), close_peer_port.clone()));
     process.runtimes.data.hosting(|| start::console(&parts, console, router, &mut tasks));

@@ -21,6 +21,7 @@ use onefold_transport::Router;
 use onefold_types::address;
 use onefold_worker::Yielding;
 
+use crate::client_calls::ClientCalls;
 use crate::config::NodeConfig;
 use crate::parts::{Parts, Process};
 use crate::tasks::Tasks;
@@ -163,13 +164,25 @@ pub(crate) fn etcd(process: &Process, parts: &Parts, listener: Listener, tasks: 
     });
 }
 
+/// Moves work to the data class while the etcd port is in use.
+fn yielding_to_etcd(process: &Process, parts: &Parts) -> Yielding {
+    let demand = parts.monitoring.sampler.etcd.demand().clone();
+    Yielding { demand, lower: process.runtimes.data.handle().clone() }
+}
+
+/// The scheduler of the peer port.
+pub(crate) fn client_calls(process: &Process, parts: &Parts) -> Arc<ClientCalls> {
+    let s3 = parts.monitoring.sampler.s3.clone();
+    Arc::new(ClientCalls { s3, yielding: yielding_to_etcd(process, parts) })
+}
+
 /// Starts the S3 port, and the expiry of objects by their buckets' lifecycle rules.
 pub(crate) fn s3(process: &Process, parts: &Parts, listener: Listener, tasks: &mut Tasks) {
     let (files, keys) = (parts.systems.files.files(), parts.access.for_s3());
     let etcd = &parts.monitoring.sampler.etcd;
     let data = &process.runtimes.data;
     let config = onefold_s3::Config {
-        yielding: Some(Yielding { demand: etcd.demand().clone(), lower: data.handle().clone() }),
+        yielding: Some(yielding_to_etcd(process, parts)),
         strict_priorities: process.config.strict_priorities,
         domain: process.config.s3_domain.clone(),
         trusted_proxies: process.config.trusted_proxies.clone(),
@@ -194,11 +207,8 @@ pub(crate) fn s3(process: &Process, parts: &Parts, listener: Listener, tasks: &m
 }
 
 /// Starts the ports of services.
-pub(crate) fn services(
-    Process { config, open_files, security, .. }: &Process,
-    parts: &Parts,
-    tasks: &mut Tasks,
-) {
+pub(crate) fn services(process: &Process, parts: &Parts, tasks: &mut Tasks) {
+    let Process { config, open_files, security, .. } = process;
     let Some(services) = parts.systems.services.clone() else { return };
     let listening = Listening {
         host: address::host(&config.etcd_listen).to_owned(),
@@ -208,8 +218,9 @@ pub(crate) fn services(
         acceptor: security.ports.https.clone(),
     };
     let limits = front::Limits { connections_max: open_files.services, ..front::Limits::default() };
+    let front = Front::new(limits).yielding(yielding_to_etcd(process, parts));
     tasks.for_clients("serving the services", async move |until| {
-        services.serve(listening, Front::new(limits), until).map(Ok).await
+        services.serve(listening, front, until).map(Ok).await
     });
 }
 

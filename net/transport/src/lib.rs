@@ -72,6 +72,8 @@ mod reach;
 mod registry;
 mod router;
 #[cfg(feature = "node")]
+mod scheduler;
+#[cfg(feature = "node")]
 mod server;
 #[cfg(feature = "node")]
 mod session;
@@ -96,6 +98,8 @@ pub use reach::{
     Sessions, Turn,
 };
 pub use router::{Caller, Router};
+#[cfg(feature = "node")]
+pub use scheduler::Scheduler;
 #[cfg(feature = "node")]
 pub use server::Server;
 pub use status::{Counter, KindCounter, TransportStatus};

@@ -23,7 +23,7 @@ use crate::log_throttle::SharedLogThrottle;
 use crate::registry::{Registered, Registry};
 use crate::session::{self, Accepted};
 use crate::wire::{Activity, End, FrameReader, ReadHalf, WriteHalf};
-use crate::{Class, IdentityCell, Limits, Router, ServeError, TransportStatus};
+use crate::{Class, IdentityCell, Limits, Router, Scheduler, ServeError, TransportStatus};
 
 /// Connections beyond [`Limits::connections_max`] that are being told so; more are just closed.
 const REFUSALS_MAX: usize = 64;
@@ -41,6 +41,7 @@ pub struct Server {
     limits: Limits,
     status: Arc<TransportStatus>,
     bulk_runtime: Option<Handle>,
+    scheduler: Option<Arc<dyn Scheduler>>,
 }
 
 impl Server {
@@ -66,13 +67,20 @@ impl Server {
         };
         let listener = TcpListener::bind(address).await.map_err(failed)?;
         let local_address = listener.local_addr().map_err(failed)?;
-        Ok(Self { listener, local_address, limits, status: Arc::default(), bulk_runtime: None })
+        let status = Arc::default();
+        Ok(Self { listener, local_address, limits, status, bulk_runtime: None, scheduler: None })
     }
 
     /// Has this runtime read, answer and write the calls of [`Class::Bulk`], so that they hold up no others.
     #[must_use]
     pub fn with_bulk_runtime(self, runtime: Handle) -> Self {
         Self { bulk_runtime: Some(runtime), ..self }
+    }
+
+    /// Has this scheduler decide when the small calls of clients run.
+    #[must_use]
+    pub fn with_scheduler(self, scheduler: Arc<dyn Scheduler>) -> Self {
+        Self { scheduler: Some(scheduler), ..self }
     }
 
     /// Where it listens, with the port that was taken.
@@ -104,6 +112,7 @@ impl Server {
             limits: self.limits,
             status: self.status,
             bulk_runtime: self.bulk_runtime,
+            scheduler: self.scheduler,
             shutdown,
         });
         let hint = "that node is encrypted; commands need `onefold login` or --login, and nodes a \
@@ -125,6 +134,7 @@ pub(crate) struct Shared {
     pub(crate) handler_bytes: Arc<Semaphore>,
     /// Handlers that may still be started.
     pub(crate) handlers: Arc<Semaphore>,
+    pub(crate) scheduler: Option<Arc<dyn Scheduler>>,
     bulk_runtime: Option<Handle>,
     registry: Registry,
     log_throttle: SharedLogThrottle,

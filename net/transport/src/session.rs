@@ -22,7 +22,7 @@ use crate::wire::{
     Activity, End, FrameReader, OutQueue, Outgoing, Outlet, ReadHalf, Share, Tally, WriteHalf,
     out_queue, watch_silence,
 };
-use crate::{Caller, NodeTraffic, PendingCall, RemoteCode, RemoteError, TransportStatus};
+use crate::{Caller, Class, NodeTraffic, PendingCall, RemoteCode, RemoteError, TransportStatus};
 
 /// A connection whose handshake succeeded.
 pub(crate) struct Accepted {
@@ -248,6 +248,7 @@ impl Session<'_> {
         let (queue, responses) = (self.queue.clone(), Arc::clone(&self.responses));
         let status = Arc::clone(&self.server.status);
         let (entry, registration) = self.running.enter(header.request);
+        let resource = handler.resource;
         let work = async move {
             let call = AssertUnwindSafe(async {
                 match intercepted {
@@ -271,6 +272,11 @@ impl Session<'_> {
             // Off the list before the caller can see the answer and call again.
             drop(entry);
             queue.push(Outgoing { share: Some(share), ..Outgoing::data(frame, permit) });
+        };
+        let is_scheduled = self.caller.node.is_none() && self.hello.class != Class::Bulk;
+        let work = match self.server.scheduler.as_ref().filter(|_| is_scheduled) {
+            Some(scheduler) => scheduler.schedule(resource, work.boxed()).left_future(),
+            None => work.right_future(),
         };
         let status = Arc::clone(&self.server.status);
         tokio::spawn(Abortable::new(

@@ -113,6 +113,14 @@ impl AdmissionMetrics {
         }
     }
 
+    /// Runs a client's call on files at the peer port. Such calls share the node like one more account.
+    pub async fn run_peer_call(&self, call: impl Future<Output = ()>) {
+        match self.0.get() {
+            Some(admission) => admission.run_peer_call(call).await,
+            None => call.await,
+        }
+    }
+
     /// Returns once an account has so many requests at work that it could be held back. Only one task may wait here.
     pub async fn until_busy(&self) {
         self.0.wait().await.until_busy().await;

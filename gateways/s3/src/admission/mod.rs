@@ -6,6 +6,7 @@
 //!   neighbours the delays of the clients of other nodes                     neighbours
 //!   transfers  the turns of large transfers at storage                      transfers
 //!   Share      one tenant's access to them                                  share
+//!   peer_port  the places of calls on files that are not S3's               peer_port
 //!   Ticket     what one request holds, from its signature to its answer     ticket
 //!     memory   the bytes of its body                                        memory
 //!     heavy    its work beside the runtime's threads                        heavy
@@ -19,6 +20,7 @@ mod heavy;
 mod memory;
 mod metrics;
 mod neighbours;
+mod peer_port;
 mod share;
 mod ticket;
 mod transfers;
@@ -66,6 +68,8 @@ pub(crate) enum Tenant {
     /// All requests without a signature, whichever bucket they name.
     Anonymous,
     Account(Account),
+    /// All calls on files that clients make at the peer port.
+    PeerPort,
 }
 
 /// A part of a pool, given back when dropped.

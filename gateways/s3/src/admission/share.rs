@@ -86,6 +86,17 @@ impl Share {
         taken.ok().and_then(Result::ok)
     }
 
+    /// A place among the requests at work, and the load beside it.
+    pub(super) async fn wait_for_place(&self, wait: Duration) -> Option<(Permit, Load)> {
+        self.admission.apply_window();
+        let permit = self.wait_for_one(PoolKind::Requests, wait).await?;
+        let load = self.load(PoolKind::Requests);
+        if load.own >= self.admission.narrowest {
+            self.admission.became_busy.notify_one();
+        }
+        Some((permit, load))
+    }
+
     /// Waits for the bytes that are missing, or for the request's whole claim from the reserve.
     ///
     /// Requests that each hold a part of what they need could wait for each other forever. The reserve always

@@ -1,6 +1,7 @@
 //! Tickets against the pools, without a port.
 
 use std::pin::pin;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
@@ -226,6 +227,37 @@ async fn slow_writes_at_the_etcd_port_narrow_the_window_and_quick_ones_widen_it(
     assert_eq!(admission.apply_window(), Some(25));
     let greedy = pin!(entered(&admission, "otto", 0));
     assert!(poll!(greedy).is_pending());
+}
+
+#[tokio::test]
+async fn calls_at_the_peer_port_follow_the_window_until_they_have_taken_long() {
+    let admission = admission_for(&patient());
+    let begun = AtomicUsize::new(0);
+    let endless_call = || {
+        Box::pin(admission.run_peer_call(async {
+            begun.fetch_add(1, Ordering::Relaxed);
+            std::future::pending().await
+        }))
+    };
+    let mut calls = Vec::from_iter((0..8).map(|_| endless_call()));
+    for call in &mut calls {
+        assert!(poll!(call).is_pending());
+    }
+    admission.observe_coordination(Duration::from_millis(10));
+    assert_eq!(admission.apply_window(), Some(4));
+
+    let mut further = endless_call();
+    assert!(poll!(&mut further).is_pending());
+    assert_eq!(begun.load(Ordering::Relaxed), 8);
+    let _of_an_account = entered(&admission, "anna", 0).await;
+
+    calls.push(further);
+    let mut calls = join_all(calls);
+    while begun.load(Ordering::Relaxed) < 9 || held(&admission, PoolKind::Requests) > 1 {
+        assert!(poll!(&mut calls).is_pending());
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    assert_eq!(admission.pool(PoolKind::Requests).refused_total.load(Ordering::Relaxed), 0);
 }
 
 #[tokio::test]

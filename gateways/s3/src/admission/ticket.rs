@@ -406,11 +406,7 @@ impl Ticket {
 }
 
 async fn take_place(share: &Share, wait: Duration) -> S3Result<Place> {
-    share.admission.apply_window();
-    let permit = share.take_one(PoolKind::Requests, wait).await?;
-    let load = share.load(PoolKind::Requests);
-    if load.own >= share.admission.narrowest {
-        share.admission.became_busy.notify_one();
-    }
+    let place = share.wait_for_place(wait).await;
+    let (permit, load) = place.ok_or_else(|| share.refuse(PoolKind::Requests))?;
     Ok(Place { permit, since: Instant::now(), load })
 }

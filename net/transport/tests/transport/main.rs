@@ -9,3 +9,4 @@ mod handshake;
 mod hostile;
 mod lifecycle;
 mod one_way;
+mod scheduler;

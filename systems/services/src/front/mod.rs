@@ -26,7 +26,7 @@ use async_trait::async_trait;
 use onefold_pair::{ChannelId, ChannelKind, Inbound, Reply};
 use onefold_tls::{Listener, Stream as Connection};
 use onefold_types::share::{Pool, Share};
-use onefold_worker::boxed;
+use onefold_worker::{Yielding, boxed};
 use rustix::net::sockopt;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
@@ -42,7 +42,10 @@ use stream::{Ended, Stream};
 
 /// The ports of all services on one node. Cheap to clone; clones are the same front.
 #[derive(Clone, Debug)]
-pub struct Front(Arc<Shared>);
+pub struct Front {
+    shared: Arc<Shared>,
+    yielding: Option<Yielding>,
+}
 
 #[derive(Debug)]
 struct Shared {
@@ -66,20 +69,27 @@ impl Front {
     /// The front of a process: it must have one only.
     #[must_use]
     pub fn new(limits: Limits) -> Self {
-        Self(Arc::new(Shared {
+        let shared = Arc::new(Shared {
             id: rand::random(),
             channels: AtomicU64::new(0),
             connections: Pool::new(limits.connections_max),
             refused: Pool::new(Limits::REFUSED_MAX),
             bytes: Pool::new(limits.bytes_max),
             limits,
-        }))
+        });
+        Self { shared, yielding: None }
+    }
+
+    /// The same front, whose connections move to a lower runtime while there is more urgent work.
+    #[must_use]
+    pub fn yielding(self, yielding: Yielding) -> Self {
+        Self { yielding: Some(yielding), ..self }
     }
 
     /// What the channels of this front have in common.
     #[must_use]
     pub fn id(&self) -> u64 {
-        self.0.id
+        self.shared.id
     }
 
     /// Serves the clients of one service until `shutdown`, and then those whose requests are open for up
@@ -93,8 +103,9 @@ impl Front {
     ) {
         let listener = listener.into();
         watch_for_dead_machines(listener.socket());
-        let (places, refused) = (self.0.connections.share(), self.0.refused.share());
-        let port = Arc::new(Port { bytes: self.0.bytes.share(), front: self, protocol });
+        let (places, refused) = (self.shared.connections.share(), self.shared.refused.share());
+        let yielding = self.yielding.clone();
+        let port = Arc::new(Port { bytes: self.shared.bytes.share(), front: self, protocol });
         let crowded: Arc<dyn Upstream> = Arc::new(Overloaded);
         let mut connections = JoinSet::new();
         loop {
@@ -111,10 +122,14 @@ impl Front {
                 },
             };
             let (port, shutdown) = (Arc::clone(&port), shutdown.clone());
-            connections.spawn(boxed(async move {
+            let serving = boxed(async move {
                 port.connection(&*upstream, client, &shutdown).await;
                 drop(place);
-            }));
+            });
+            connections.spawn(match yielding.clone() {
+                Some(yielding) => boxed(async move { yielding.run(serving).await }),
+                None => serving,
+            });
         }
         drop(listener);
         let ended = async { while connections.join_next().await.is_some() {} };
@@ -126,12 +141,12 @@ impl Front {
 
 impl Port {
     fn limits(&self) -> &Limits {
-        &self.front.0.limits
+        &self.front.shared.limits
     }
 
     fn next_channel(&self) -> ChannelId {
-        let number = self.front.0.channels.fetch_add(1, Ordering::Relaxed) + 1;
-        ChannelId { front: self.front.0.id, number }
+        let number = self.front.shared.channels.fetch_add(1, Ordering::Relaxed) + 1;
+        ChannelId { front: self.front.shared.id, number }
     }
 
     async fn connection(
