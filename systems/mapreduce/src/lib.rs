@@ -66,8 +66,8 @@ pub use api::{
     AttemptFailure, AttemptLog, AttemptOutcome, AttemptSpan, Counters, Demands, Dialect, Header,
     InputFormat, JobDefinition, JobDescription, JobId, JobPage, JobProgram, JobSettings, JobState,
     JobSummary, JobTimeline, Load, LogRequest, MapReduceError, NotedFiles, OutputFormat, Parts,
-    Phase, Property, PythonStep, ShippedFile, SideFile, TableFormat, TaskCounts, TaskKind,
-    TaskName, Warnings, Words, limits,
+    Phase, Property, PythonStep, ShippedFile, SideFile, StepOutline, TableFormat, TaskCounts,
+    TaskKind, TaskName, Warnings, Words, limits,
 };
 pub use compat::{JobSpec, JobStatus, Program, Setting, warnings};
 #[cfg(feature = "engines")]

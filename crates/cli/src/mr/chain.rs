@@ -1,73 +1,65 @@
-//! Joins the steps of a job: each reads what the one before has written.
+//! The steps of a job: where the results between them lie, and how they are shown as one job.
 
 use std::path::Path;
 
 use anyhow::{Context, ensure};
-use onefold_files::{FilePath, FileSystem, ListRequest};
-use onefold_mapreduce::{Counters, JobDefinition, JobState, MapReduceError, PythonStep};
+use onefold_files::FilePath;
+use onefold_mapreduce::{
+    Counters, JobDefinition, JobId, JobState, MapReduce, MapReduceError, PythonStep, wait_for_job,
+};
 
-/// Refuses what several steps cannot do.
-pub(super) fn check(first: &JobDefinition, is_detached: bool) -> anyhow::Result<()> {
-    ensure!(!is_detached, "this command starts each step of the job; leave out --detach");
-    ensure!(!first.settings.resumable, "a job with several steps cannot be --resumable");
-    ensure!(
-        first.settings.skip_bad_records.is_none(),
-        "a job with several steps cannot keep skipped records; catch the exception in map"
-    );
-    let output = std::path::absolute(&first.output)?;
-    for input in &first.input {
+/// What the paths of the results between the steps of a job begin with: beside its output, or in a scratch folder of
+/// this machine.
+pub(super) fn between(whole: &JobDefinition, scratch: Option<&Path>) -> anyhow::Result<String> {
+    let output = std::path::absolute(&whole.output)?;
+    for input in &whole.input {
         let input = std::path::absolute(input)?;
         ensure!(
             !output.starts_with(&input) && !input.starts_with(&output),
             "the input and the output of a job with several steps cannot lie in each other; write somewhere else"
         );
     }
-    Ok(())
-}
-
-/// Joins steps in the cluster through folders beside the output.
-pub(super) async fn join_in_cluster(
-    steps: &mut [JobDefinition],
-    files: &dyn FileSystem,
-) -> anyhow::Result<()> {
-    let [_, .., last] = &*steps else { return Ok(()) };
-    let output: FilePath = last.output.parse()?;
-    ensure!(!output.is_bucket(), "a job with several steps writes to a folder; name one");
-    let request = ListRequest {
-        bucket: output.bucket().to_owned(),
-        prefix: format!("{}/", output.key().trim_end_matches('/')),
-        limit: 1,
-        ..ListRequest::default()
+    let parent = if let Some(scratch) = scratch {
+        // The last step would find this out only after all others have run.
+        if output.exists() && !whole.overwrite && whole.settings.load.is_none() {
+            return Err(MapReduceError::OutputExists { path: whole.output.clone() }.into());
+        }
+        scratch.to_str().context("the path of the temporary folder is not UTF-8")?
+    } else {
+        let output: FilePath = whole.output.parse()?;
+        ensure!(!output.is_bucket(), "a job with several steps writes to a folder; name one");
+        whole.output.trim_end_matches('/').rsplit_once('/').unwrap_or_default().0
     };
-    check_output(last, !files.list(request).await?.entries.is_empty())?;
-    let output = output.to_string();
-    join(steps, output.trim_end_matches('/').rsplit_once('/').unwrap_or_default().0);
-    Ok(())
-}
-
-/// Joins steps on this machine through a scratch folder.
-pub(super) fn join_locally(steps: &mut [JobDefinition], scratch: &Path) -> anyhow::Result<()> {
-    let [_, .., last] = &*steps else { return Ok(()) };
-    check_output(last, Path::new(&last.output).exists())?;
-    join(steps, scratch.to_str().context("the path of the temporary folder is not UTF-8")?);
-    Ok(())
-}
-
-/// The last step would find this out only after all others have run.
-fn check_output(last: &JobDefinition, exists: bool) -> Result<(), MapReduceError> {
-    if exists && !last.overwrite && last.settings.load.is_none() {
-        return Err(MapReduceError::OutputExists { path: last.output.clone() });
-    }
-    Ok(())
-}
-
-fn join(steps: &mut [JobDefinition], parent: &str) {
     let run: u64 = rand::random();
-    for next in 1..steps.len() {
-        let folder = format!("{parent}/{}{run:016x}-{next}/", PythonStep::INTERMEDIATE);
-        steps[next - 1].output.clone_from(&folder);
-        steps[next].input = vec![folder];
+    Ok(format!("{parent}/{}{run:016x}-", PythonStep::INTERMEDIATE))
+}
+
+/// The state of the latest step that a job has led to.
+pub(super) async fn latest_state(
+    mapreduce: &dyn MapReduce,
+    job: JobId,
+) -> Result<JobState, MapReduceError> {
+    let mut state = mapreduce.state(job).await?;
+    while let Some(next) = state.next_step {
+        let earlier = std::mem::replace(&mut state, mapreduce.state(next).await?);
+        carry_over(Some(earlier), &mut state);
     }
+    Ok(state)
+}
+
+/// Waits for a job and the steps that follow it, and answers the state of the last one that ran.
+pub(super) async fn wait_for_steps(
+    mapreduce: &dyn MapReduce,
+    job: JobId,
+    mut observer: impl FnMut(&JobState) + Send,
+) -> Result<JobState, MapReduceError> {
+    let mut state = wait_for_job(mapreduce, job, &mut observer).await?;
+    while let Some(next) = state.next_step {
+        let ended = wait_for_job(mapreduce, next, &mut observer).await?;
+        let earlier = std::mem::replace(&mut state, ended);
+        carry_over(Some(earlier), &mut state);
+    }
+    Ok(state)
 }
 
 /// Tells of a step that has succeeded, and adds what its code has counted to the next step's counters.

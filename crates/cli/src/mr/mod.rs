@@ -19,7 +19,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use clap::Subcommand;
 use onefold_mapreduce::{
-    Counters, JobId, JobState, JobSummary, LogRequest, MapReduce, Phase, TaskName,
+    AttemptLog, Counters, JobId, JobState, JobSummary, LogRequest, MapReduce, Phase, TaskName,
 };
 
 pub use self::flags::{RunArgs, accept_single_dashes};
@@ -76,7 +76,7 @@ pub async fn run(command: MrCommand, global: &Global) -> anyhow::Result<ExitCode
     match command {
         MrCommand::Run(arguments) => return run_job(*arguments, global).await,
         MrCommand::Status { job } => {
-            let status = global.client().await?.mapreduce().state(job).await?;
+            let status = chain::latest_state(&*global.client().await?.mapreduce(), job).await?;
             show(&status, format)?;
         }
         MrCommand::List { limit } => {
@@ -110,20 +110,40 @@ pub async fn run(command: MrCommand, global: &Global) -> anyhow::Result<ExitCode
     Ok(ExitCode::SUCCESS)
 }
 
+/// Prints the logs of a job and of the steps that follow it.
 async fn print_logs(
+    mapreduce: &dyn MapReduce,
+    mut request: LogRequest,
+    follow: bool,
+    format: Format,
+) -> anyhow::Result<()> {
+    let mut all = Vec::new();
+    loop {
+        let logs = print_logs_of_step(mapreduce, request, follow, format).await?;
+        if format == Format::Json {
+            all.extend(logs);
+        }
+        let Some(next) = mapreduce.state(request.job).await?.next_step else { break };
+        request.job = next;
+        if format == Format::Table {
+            println!("== {next}, the next step");
+        }
+    }
+    if format == Format::Json { print_json(&all) } else { Ok(()) }
+}
+
+/// Prints them if the format is text, and answers them as they were last.
+async fn print_logs_of_step(
     mapreduce: &dyn MapReduce,
     request: LogRequest,
     follow: bool,
     format: Format,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Vec<AttemptLog>> {
     let (mut printed, mut heading) = (BTreeMap::<String, String>::new(), String::new());
     loop {
         let is_last = !follow || mapreduce.state(request.job).await?.summary.phase.is_ended();
         let logs = mapreduce.logs(request).await?;
-        if format == Format::Json && is_last {
-            return print_json(&logs);
-        }
-        for log in logs.into_iter().filter(|_| format == Format::Table) {
+        for log in logs.iter().filter(|_| format == Format::Table) {
             let name = format!("== {} attempt {} on node {}", log.task, log.attempt, log.node);
             let before = printed.entry(name.clone()).or_default();
             let news = news(before, &log.text);
@@ -132,10 +152,10 @@ async fn print_logs(
                 heading = name;
             }
             print!("{news}");
-            *before = log.text;
+            before.clone_from(&log.text);
         }
         if is_last {
-            return Ok(());
+            return Ok(logs);
         }
         tokio::time::sleep(FOLLOW_INTERVAL).await;
     }

@@ -1,11 +1,11 @@
-//! `mr run job.py`: the file travels as a side file, and each of its steps becomes a job.
+//! `mr run job.py`: the file travels as a side file, and this machine's Python tells its steps.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, anyhow, ensure};
 use onefold_mapreduce::{
-    InputFormat, JobDefinition, JobProgram, JobSettings, OutputFormat, PythonStep, TableFormat,
+    JobDefinition, JobProgram, OutputFormat, PythonStep, StepOutline, TableFormat,
     write_python_runtime,
 };
 use serde::Deserialize;
@@ -51,83 +51,39 @@ impl Described {
         self.functions.iter().any(|name| name == function)
     }
 
-    fn writes_tables(&self) -> bool {
-        self.has("map_batches") && !self.has("reduce")
+    /// `reducers` are those of the whole job.
+    fn outline(&self, reducers: Option<u32>) -> StepOutline {
+        let mut outline = StepOutline::default();
+        outline.has_batches = self.has("map_batches");
+        outline.has_combine = self.has("combine");
+        outline.reducers = if self.has("reduce") { self.reducers.or(reducers) } else { Some(0) };
+        outline
     }
 }
 
-/// The jobs to run one after the other; any other job than one in Python is its only step. All have the paths of the
-/// whole job.
+/// The steps of a job in Python, whose formats it sets where no flag has. Any other job has none.
 pub(super) fn steps(
-    whole: JobDefinition,
+    whole: &mut JobDefinition,
     side_files: &SideFiles,
     named: NamedFormats,
-) -> anyhow::Result<Vec<JobDefinition>> {
+) -> anyhow::Result<Vec<StepOutline>> {
     let JobProgram::Python(PythonStep { file, .. }) = &whole.program else {
-        return Ok(vec![whole]);
+        return Ok(Vec::new());
     };
-    let all = describe(file, &whole, side_files)?;
+    let all = describe(file, whole, side_files)?;
     if all.iter().any(|step| step.has("reduce")) {
         ensure!(whole.reducers != Some(0), "{file} has reduce, which needs at least one reducer");
     } else {
         ensure!(whole.reducers.unwrap_or(0) == 0, "{file} has no reduce; leave out --reducers");
     }
-    let mut jobs = Vec::new();
-    for (index, described) in all.iter().enumerate() {
-        let mut step = PythonStep::new(file);
-        step.index = index;
-        step.steps = all.len();
-        step.has_batches = described.has("map_batches");
-        step.has_combine = described.has("combine");
-        let mut job = whole.clone();
-        if all.len() > 1 {
-            job.name = format!("{}, step {} of {}", whole.name, index + 1, all.len());
-        }
-        job.reducers =
-            if described.has("reduce") { described.reducers.or(whole.reducers) } else { Some(0) };
-        if index > 0 {
-            job.settings = without_input(&whole.settings);
-            job.settings.table = all[index - 1].writes_tables().then_some(TableFormat::Parquet);
-        } else if step.has_batches && !named.input {
-            job.settings.table.get_or_insert(TableFormat::Parquet);
-        }
-        if !step.is_last() {
-            copy_output(&JobSettings::default(), &mut job.settings);
-        }
-        if described.writes_tables() && !(step.is_last() && named.output) {
-            job.settings.output_format.get_or_insert(OutputFormat::Parquet);
-        }
-        job.program = JobProgram::Python(step);
-        jobs.push(job);
+    let steps = Vec::from_iter(all.iter().map(|step| step.outline(whole.reducers)));
+    if steps.first().is_some_and(|first| first.has_batches) && !named.input {
+        whole.settings.table.get_or_insert(TableFormat::Parquet);
     }
-    Ok(jobs)
-}
-
-/// The settings of a step that reads what another one has written.
-fn without_input(whole: &JobSettings) -> JobSettings {
-    let mut settings = JobSettings::default();
-    copy_output(whole, &mut settings);
-    settings.input_format = Some(InputFormat::Text);
-    settings.set_demands(whole.demands());
-    settings.maps = whole.maps;
-    settings.map_attempts = whole.map_attempts;
-    settings.reduce_attempts = whole.reduce_attempts;
-    settings.map_speculative = whole.map_speculative;
-    settings.reduce_speculative = whole.reduce_speculative;
-    settings.archives.clone_from(&whole.archives);
-    settings.python_environment.clone_from(&whole.python_environment);
-    settings
-}
-
-fn copy_output(from: &JobSettings, to: &mut JobSettings) {
-    to.output_format = from.output_format;
-    to.output_columns.clone_from(&from.output_columns);
-    to.output_folders.clone_from(&from.output_folders);
-    to.load = from.load;
-    to.compress = from.compress;
-    to.codec.clone_from(&from.codec);
-    to.parts = from.parts;
-    to.short_part_names = from.short_part_names;
+    if steps.last().is_some_and(StepOutline::writes_tables) && !named.output {
+        whole.settings.output_format.get_or_insert(OutputFormat::Parquet);
+    }
+    Ok(steps)
 }
 
 /// Asks this machine's Python, in a folder like that of a task.

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use anyhow::{Context, bail, ensure};
-use onefold_files::{FilePath, FileSystem, Removal};
+use onefold_files::{FilePath, FileSystem};
 use onefold_local::interrupted;
 use onefold_mapreduce::{
     JobDefinition, JobId, JobState, LocalOptions, MapReduce, MapReduceError, Phase,
 };
 use onefold_worker::spawn;
+use tempfile::TempDir;
 
 use super::properties::Properties;
 use super::python::{self, NamedFormats};
@@ -83,61 +84,27 @@ impl Submission {
 
     /// Starts the job, and waits for it unless it is to be detached.
     pub async fn run(mut self, global: &Global, observer: Observer<'_>) -> anyhow::Result<Outcome> {
-        let mut steps = python::steps(self.spec.clone(), &self.side_files, self.named_formats)?;
-        // Before much is packed and sent.
-        for step in &steps {
-            step.validate()?;
-        }
-        let (first, later) = steps.split_first_mut().context("the job has no step")?;
-        if !later.is_empty() {
-            chain::check(first, self.is_detached)?;
-        }
-        self.side_files.prepare(first)?;
-        for step in later {
-            step.files.clone_from(&first.files);
-            step.settings.archives.clone_from(&first.settings.archives);
-            step.settings.python_environment.clone_from(&first.settings.python_environment);
-        }
-        if self.is_local {
-            self.run_here(steps, observer).await
+        let steps = python::steps(&mut self.spec, &self.side_files, self.named_formats)?;
+        let has_several = steps.len() > 1;
+        let scratch = (has_several && self.is_local).then(tempfile::tempdir).transpose();
+        let scratch = scratch.context("no scratch folder can be made")?;
+        let between = if has_several {
+            chain::between(&self.spec, scratch.as_ref().map(TempDir::path))?
         } else {
-            self.run_in_cluster(steps, global, observer).await
+            String::new()
+        };
+        let first_step = |whole: &JobDefinition| whole.clone().into_first_step(&steps, &between);
+        // Before much is packed and sent.
+        first_step(&self.spec).validate()?;
+        self.side_files.prepare(&mut self.spec)?;
+        if self.is_local {
+            self.side_files.add_local(&mut self.spec)?;
+            return run_steps_here(first_step(&self.spec), observer).await;
         }
-    }
-
-    async fn run_here(
-        &self,
-        mut steps: Vec<JobDefinition>,
-        observer: Observer<'_>,
-    ) -> anyhow::Result<Outcome> {
-        let scratch = tempfile::tempdir().context("no scratch folder can be made")?;
-        chain::join_locally(&mut steps, scratch.path())?;
-        let mut latest: Option<JobState> = None;
-        for mut step in steps {
-            self.side_files.add_local(&mut step)?;
-            let mut status = run_local(step, observer).await?;
-            if let Some(earlier) = &latest {
-                // The scratch folder's end removes what this does not.
-                let _ = std::fs::remove_dir_all(&earlier.output);
-            }
-            chain::carry_over(latest.take(), &mut status);
-            if latest.insert(status).summary.phase != Phase::Succeeded {
-                break;
-            }
-        }
-        Ok(Outcome::Ended(Box::new(latest.expect("there is a step"))))
-    }
-
-    async fn run_in_cluster(
-        &self,
-        mut steps: Vec<JobDefinition>,
-        global: &Global,
-        observer: Observer<'_>,
-    ) -> anyhow::Result<Outcome> {
         let client = global.client().await?;
         let mapreduce = client.mapreduce();
         let files: Arc<dyn FileSystem> = client.files();
-        for input in &mut steps[0].input {
+        for input in &mut self.spec.input {
             uri::mend_slashes(&files, input).await;
         }
         if self.makes_bucket
@@ -145,50 +112,38 @@ impl Submission {
         {
             ensure_bucket(&*files, output.bucket()).await?;
         }
-        chain::join_in_cluster(&mut steps, &*files).await?;
-        let mut latest: Option<JobState> = None;
-        let mut is_interrupted = false;
-        for step in steps {
-            let submitted = if is_interrupted {
-                Err(anyhow::anyhow!("{} was cancelled", step.name))
-            } else {
-                self.submit(step, &*mapreduce, &files).await
-            };
-            if let (Err(_), Some(earlier)) = (&submitted, &latest) {
-                remove_intermediate(&*files, &earlier.output.parse()?).await;
-            }
-            let job = submitted?;
-            if self.is_detached {
-                return Ok(Outcome::Detached(job));
-            }
-            let mut status = wait(&*mapreduce, job, observer, &mut is_interrupted).await?;
-            chain::carry_over(latest.take(), &mut status);
-            if latest.insert(status).summary.phase != Phase::Succeeded {
-                break;
-            }
-        }
-        Ok(Outcome::Ended(Box::new(latest.expect("there is a step"))))
-    }
-
-    async fn submit(
-        &self,
-        mut spec: JobDefinition,
-        mapreduce: &dyn MapReduce,
-        files: &Arc<dyn FileSystem>,
-    ) -> anyhow::Result<JobId> {
-        let staged = self.side_files.add(&mut spec, files).await?;
-        let submitted = mapreduce.submit_job(spec.clone()).await;
+        let staged = self.side_files.add(&mut self.spec, &files).await?;
+        let submitted = mapreduce.submit_job(first_step(&self.spec)).await;
         if let (Err(_), Some(staged)) = (&submitted, staged) {
             staged.remove().await;
         }
-        submitted.map_err(|error| explain(error, &spec))
+        let job = submitted.map_err(|error| explain(error, &self.spec))?;
+        if self.is_detached {
+            return Ok(Outcome::Detached(job));
+        }
+        Ok(Outcome::Ended(Box::new(wait(&*mapreduce, job, observer).await?)))
     }
 }
 
-/// Removes the result of a step that no further step will read.
-async fn remove_intermediate(files: &dyn FileSystem, folder: &FilePath) {
-    if let Err(error) = files.remove_tree(folder.bucket(), folder.key(), Removal::Final).await {
-        super::warn(format!("{folder} was not removed: {error}"));
+/// Runs a job and the steps that follow it on this machine.
+async fn run_steps_here(
+    mut step: JobDefinition,
+    observer: Observer<'_>,
+) -> anyhow::Result<Outcome> {
+    let mut earlier: Option<JobState> = None;
+    loop {
+        let next = step.next_step();
+        let mut status = run_local(step, observer).await?;
+        if let Some(earlier) = &earlier {
+            // The scratch folder's end removes what this does not.
+            let _ = std::fs::remove_dir_all(&earlier.output);
+        }
+        chain::carry_over(earlier, &mut status);
+        match next {
+            Some(next) if status.summary.phase == Phase::Succeeded => step = next,
+            _ => return Ok(Outcome::Ended(Box::new(status))),
+        }
+        earlier = Some(status);
     }
 }
 
@@ -238,15 +193,13 @@ async fn wait(
     mapreduce: &dyn MapReduce,
     job: JobId,
     observer: Observer<'_>,
-    is_interrupted: &mut bool,
 ) -> anyhow::Result<JobState> {
-    let ended = onefold_mapreduce::wait_for_job(mapreduce, job, observer);
+    let ended = chain::wait_for_steps(mapreduce, job, observer);
     tokio::pin!(ended);
     tokio::select! {
         status = &mut ended => return status.with_context(|| format!("{job} was submitted")),
         signal = interrupted() => signal?,
     };
-    *is_interrupted = true;
     eprintln!("cancelling {job}; interrupt again to leave that to the cluster");
     cancel(mapreduce, job).await?;
     tokio::select! {

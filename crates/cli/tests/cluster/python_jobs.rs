@@ -48,6 +48,11 @@ fn the_pages_run_as_they_stand() {
     assert!(run("onefold mr logs job-000002").contains("no rate for CHF"));
     let said = run(block(PYTHON_PAGE, "top.py"));
     assert!(said.contains("job.lines = 1") && said.ends_with("2\tto\n2\tbe\n"), "{said}");
+    let said = run("first=$(onefold mr run top.py /shop/motto /shop/detached --detach)
+         onefold mr logs --follow $first; onefold mr status $first
+         onefold fs cat '/shop/detached/part-*'");
+    assert!(said.contains("step 2 of 2") && said.contains("job.lines = 1"), "{said}");
+    assert!(said.ends_with("2\tto\n2\tbe\n"), "{said}");
     assert!(!run("onefold fs ls /shop/").contains("_temporary"));
     assert!(run(block(PYTHON_PAGE, "pytest")).contains("1 passed"));
     cluster.stop();

@@ -21,6 +21,7 @@ mod rows;
 mod rules;
 mod settings;
 mod state;
+mod steps;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -49,5 +50,6 @@ pub use settings::{
 };
 pub use state::JobState;
 pub(crate) use state::permille;
+pub use steps::StepOutline;
 pub(crate) use table::OutputTable;
 pub use timeline::{AttemptOutcome, AttemptSpan, JobTimeline};

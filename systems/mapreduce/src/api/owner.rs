@@ -41,6 +41,12 @@ impl JobDefinition {
         }
         paths.extend(self.side_files.iter().map(|file| file.path.clone()));
         paths.extend(self.checkpoint_folder());
+        // A load reads the columns of its table.
+        paths.extend(self.settings.load.map(|_| self.output.trim_end_matches('/').to_owned()));
+        if let Some(later) = self.later_steps() {
+            paths.push(later.between.clone());
+            paths.extend(later.loaded_table().map(str::to_owned));
+        }
         paths
     }
 
@@ -50,6 +56,10 @@ impl JobDefinition {
             self.staged_folders().map(|folder| folder.to_string()).collect();
         paths.push(self.output.trim_end_matches('/').to_owned());
         paths.extend(self.checkpoint_folder());
+        if let Some(later) = self.later_steps() {
+            paths.push(later.between.clone());
+            paths.push(later.output.trim_end_matches('/').to_owned());
+        }
         paths
     }
 
@@ -58,10 +68,15 @@ impl JobDefinition {
         let side_files =
             self.side_files.iter().filter_map(|file| file.path.strip_suffix(&file.name));
         let side_files = side_files.filter(|folder| folder.contains("_temporary/files-"));
+        side_files.filter_map(|folder| folder.parse().ok()).chain(self.earlier_results())
+    }
+
+    /// The result of the step before.
+    pub(crate) fn earlier_results(&self) -> impl Iterator<Item = FilePath> {
         let is_later_step = self.python_step().is_some_and(|step| step.index > 0);
-        let inputs = self.input.iter().map(String::as_str);
+        let inputs = self.input.iter();
         let inputs =
             inputs.filter(move |path| is_later_step && path.contains(PythonStep::INTERMEDIATE));
-        side_files.chain(inputs).filter_map(|folder| folder.parse().ok())
+        inputs.filter_map(|folder| folder.parse().ok())
     }
 }

@@ -3,7 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use super::rules::first_broken;
+use super::steps::LaterSteps;
 use super::{JobDefinition, JobProgram};
+
+/// Most steps of one file, as in `steps.py`.
+const STEPS_MAX: usize = 1000;
 
 /// What the nodes know of one step of a Python file. Each step is a job of its own, which reads the output of the step
 /// before. A step without `reduce` has 0 reducers.
@@ -20,6 +24,9 @@ pub struct PythonStep {
     pub has_batches: bool,
     /// Whether it has `combine`.
     pub has_combine: bool,
+    /// See [`JobDefinition::next_step`].
+    #[serde(default)]
+    pub(super) later: Option<Box<LaterSteps>>,
 }
 
 impl PythonStep {
@@ -28,7 +35,8 @@ impl PythonStep {
 
     /// The only step of a file with `map`.
     pub fn new(file: impl Into<String>) -> Self {
-        Self { file: file.into(), index: 0, steps: 1, has_batches: false, has_combine: false }
+        let file = file.into();
+        Self { file, index: 0, steps: 1, has_batches: false, has_combine: false, later: None }
     }
 
     /// Whether it writes the job's result.
@@ -79,8 +87,23 @@ impl JobDefinition {
     }
 
     pub(super) fn broken_python(&self, step: &PythonStep) -> Option<String> {
+        let later = self.later_steps();
+        let following = later.map_or(0, |later| later.outlines.len());
         first_broken(&[
-            (step.index >= step.steps, "its step is none of the file's"),
+            (step.steps > STEPS_MAX, "it has more than 1,000 steps"),
+            (step.index.saturating_add(following) >= step.steps, "its step is none of the file's"),
+            (
+                later.is_some_and(|later| !later.between.contains(PythonStep::INTERMEDIATE)),
+                "the results between its steps need a temporary folder",
+            ),
+            (
+                later.is_some() && self.settings.resumable,
+                "a job with several steps cannot be --resumable",
+            ),
+            (
+                later.is_some() && self.settings.skip_bad_records.is_some(),
+                "a job with several steps cannot keep skipped records; catch the exception in map",
+            ),
             (
                 step.has_batches && self.settings.skip_bad_records.is_some(),
                 "map_batches fails for a whole table, so it cannot have --skip-bad-records",

@@ -20,7 +20,8 @@ impl JobDefinition {
     /// # Errors
     /// [`MapReduceError::Invalid`] with the first thing that is wrong.
     pub fn validate(&self) -> Result<(), MapReduceError> {
-        match self.broken_rule() {
+        let later = || self.next_step()?.steps().find_map(|step| step.broken_rule());
+        match self.broken_rule().or_else(later) {
             None => Ok(()),
             Some(reason) => Err(MapReduceError::Invalid { reason }),
         }

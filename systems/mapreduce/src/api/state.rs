@@ -37,6 +37,9 @@ pub struct JobState {
     /// What its user should know; [`warning_messages`](Self::warning_messages) puts that into words.
     #[serde(default, skip_serializing_if = "Warnings::is_empty")]
     pub warnings: Warnings,
+    /// The job that goes on with its result, once a step of a Python job has succeeded that is not the last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_step: Option<JobId>,
 }
 
 impl Record for JobState {
@@ -65,6 +68,7 @@ impl JobState {
             workers: 0,
             error: None,
             warnings: Warnings::default(),
+            next_step: None,
         }
     }
 
@@ -114,6 +118,7 @@ impl JobState {
             workers: self.workers,
             error: self.error.map(|_| REDACTED.to_owned()),
             warnings,
+            next_step: self.next_step,
         }
     }
 }

@@ -7,11 +7,8 @@ use onefold_files::{
     FilePath, FileSystem, FilesError, ListEntry, Removal, RemoveTarget, Version, VersionsRequest,
 };
 
-use crate::api::JobDefinition;
-
-/// Removes files that were stored for a job alone, to go along with it.
-pub(super) async fn remove_side_files(files: &dyn FileSystem, spec: &JobDefinition) {
-    let folders: BTreeSet<FilePath> = spec.staged_folders().collect();
+/// Removes folders that were stored for a job alone.
+pub(super) async fn remove_staged(files: &dyn FileSystem, folders: BTreeSet<FilePath>) {
     for folder in folders {
         if let Err(error) = purge_folder(files, folder.bucket(), folder.key()).await {
             tracing::warn!(%folder, %error, "files that went along with a job are not removed");

@@ -58,6 +58,11 @@ impl Record for JobRecord {
 }
 
 impl JobRecord {
+    /// The token under which its next step is submitted. Only who knows its own can tell it.
+    pub(super) fn token_of_next_step(&self) -> u64 {
+        xxhash_rust::xxh3::xxh3_64(&self.token.to_le_bytes())
+    }
+
     /// The record as a value. Fails if the form cannot carry the job.
     pub(super) fn encode(&self, form: Form) -> Result<Bytes, MapReduceError> {
         Ok(match form {

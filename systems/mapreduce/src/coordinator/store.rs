@@ -139,6 +139,48 @@ impl Store {
         if let Some(job) = self.submitted(token).await? {
             return Ok(Some(job));
         }
+        let active = RangeRequest { count_only: true, ..RangeRequest::prefix(ACTIVE) };
+        let active = self.kv.range(active).await.map_err(failed)?.count;
+        let active = usize::try_from(active).unwrap_or(usize::MAX);
+        if active >= JOBS_ACTIVE_MAX {
+            return Err(MapReduceError::Overloaded { active });
+        }
+        self.try_add(spec, token, now, None).await
+    }
+
+    /// Submits the step that follows a job, once however often it is asked. `None` if that job was cancelled first.
+    pub(super) async fn submit_next_step(
+        &self,
+        job: JobId,
+        next: &JobDefinition,
+        now: Timestamp,
+    ) -> Result<Option<JobId>, MapReduceError> {
+        let token = self.record(job).await?.token_of_next_step();
+        let wanted = ActiveRecord { cancel: false };
+        loop {
+            // In this order: once the job is no longer wanted, no step can be added.
+            let is_wanted = self.read(&active_key(job)).await? == Some(wanted);
+            let submitted = self.submitted(token).await?;
+            if submitted.is_some() || !is_wanted {
+                return Ok(submitted);
+            }
+            let value = CompareTarget::Value(encode(&wanted));
+            let condition = Compare::new(active_key(job), CompareResult::Equal, value);
+            if let Some(added) = self.try_add(next, token, now, Some(condition)).await? {
+                return Ok(Some(added));
+            }
+            tokio::time::sleep(SUBMIT_PAUSE).await;
+        }
+    }
+
+    /// Gives a job the next number, unless another one has taken that or the condition does not hold.
+    async fn try_add(
+        &self,
+        spec: &JobDefinition,
+        token: u64,
+        now: Timestamp,
+        condition: Option<Compare>,
+    ) -> Result<Option<JobId>, MapReduceError> {
         let form = self.level.form_for(spec).await?;
         let mut job = spec.clone();
         // Decided once, since all tasks of a job must agree on it even if the level rises meanwhile.
@@ -147,17 +189,11 @@ impl Store {
             job = job.with_typed_rows();
         }
         let record = JobRecord { job, token, submitted: now }.encode(form)?;
-        let active = RangeRequest { count_only: true, ..RangeRequest::prefix(ACTIVE) };
-        let active = self.kv.range(active).await.map_err(failed)?.count;
-        let active = usize::try_from(active).unwrap_or(usize::MAX);
-        if active >= JOBS_ACTIVE_MAX {
-            return Err(MapReduceError::Overloaded { active });
-        }
         let next = self.kv.range(RangeRequest::key(NEXT)).await.map_err(failed)?;
         let next = next.kvs.first();
         let job = next.map_or(Ok(JobId(1)), |kv| decode(&kv.key, &kv.value))?;
         let revision = next.map_or(Revision::ZERO, |kv| kv.mod_revision);
-        let request = TxnRequest {
+        let mut request = TxnRequest {
             compare: vec![
                 Compare::new(
                     NEXT,
@@ -175,6 +211,7 @@ impl Store {
             ],
             failure: Vec::new(),
         };
+        request.compare.extend(condition);
         let response = self.kv.txn(request).await.map_err(failed)?;
         Ok(response.succeeded.then_some(job))
     }
@@ -202,8 +239,36 @@ impl Store {
         Ok(JobPage { jobs, next })
     }
 
-    /// Asks for a job to be cancelled.
+    /// Asks for a job to be cancelled, and the steps that it has led to.
     pub(crate) async fn cancel(&self, job: JobId) -> Result<(), MapReduceError> {
+        let mut was_active = self.mark_cancelled(job).await?;
+        let mut step = job;
+        while let Some(next) = self.next_step(step).await? {
+            was_active |= self.mark_cancelled(next).await?;
+            step = next;
+        }
+        if was_active {
+            return Ok(());
+        }
+        let status = self.status(job).await?;
+        Err(MapReduceError::JobEnded { job: status.summary.job })
+    }
+
+    /// The job that was submitted as the next step of this one.
+    async fn next_step(&self, job: JobId) -> Result<Option<JobId>, MapReduceError> {
+        let Some(found) = self.find(spec_key(job)).await? else { return Ok(None) };
+        match JobRecord::decode(&found.key, &found.value) {
+            Ok(record) if record.job.next_step().is_some() => {
+                let next = self.submitted(record.token_of_next_step()).await?;
+                Ok(next.filter(|next| *next > job))
+            }
+            // A job whose record is damaged can still be cancelled.
+            _ => Ok(None),
+        }
+    }
+
+    /// Answers whether the job has not ended yet.
+    async fn mark_cancelled(&self, job: JobId) -> Result<bool, MapReduceError> {
         let exists =
             Compare::new(active_key(job), CompareResult::Greater, CompareTarget::CreateRevision(0));
         let request = TxnRequest {
@@ -211,11 +276,7 @@ impl Store {
             success: vec![put(active_key(job), &ActiveRecord { cancel: true })],
             failure: Vec::new(),
         };
-        if self.kv.txn(request).await.map_err(failed)?.succeeded {
-            return Ok(());
-        }
-        let status = self.status(job).await?;
-        Err(MapReduceError::JobEnded { job: status.summary.job })
+        Ok(self.kv.txn(request).await.map_err(failed)?.succeeded)
     }
 
     /// Jobs that have not ended, whether each is to be cancelled, and the revision read.
@@ -234,8 +295,12 @@ impl Store {
 
     /// What was submitted.
     pub(crate) async fn job(&self, job: JobId) -> Result<JobDefinition, MapReduceError> {
+        Ok(self.record(job).await?.job)
+    }
+
+    async fn record(&self, job: JobId) -> Result<JobRecord, MapReduceError> {
         let found = self.find(spec_key(job)).await?.ok_or(MapReduceError::NoSuchJob { job })?;
-        Ok(JobRecord::decode(&found.key, &found.value)?.job)
+        JobRecord::decode(&found.key, &found.value)
     }
 
     /// Whether a job is this user's. One whose record cannot be read is nobody's. As an error it would fail the

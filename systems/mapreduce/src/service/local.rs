@@ -65,14 +65,26 @@ impl LocalMapReduce {
         for input in &spec.input {
             check_input(self.files.as_ref(), input, &output).await?;
         }
-        if spec.settings.load.is_some() {
-            output.check_loadable(&spec).await?;
-        } else if spec.overwrite {
-            output.check_replaceable().await?;
-        } else if output.exists().await? {
-            return Err(MapReduceError::OutputExists { path: spec.output.clone() });
+        self.check_output(&spec).await?;
+        // The last step would find this out only after all others have run.
+        let last = spec.steps().skip(1).last();
+        if let Some(last) = last {
+            self.check_output(&last).await?;
         }
         self.store.submit(&spec, token, wall_clock()).await
+    }
+
+    async fn check_output(&self, spec: &JobDefinition) -> Result<(), MapReduceError> {
+        let output = OutputFolder::new(self.files.clone(), &spec.output, JobId::default())?;
+        if spec.settings.load.is_some() {
+            output.check_loadable(spec).await
+        } else if spec.overwrite {
+            output.check_replaceable().await
+        } else if output.exists().await? {
+            Err(MapReduceError::OutputExists { path: spec.output.clone() })
+        } else {
+            Ok(())
+        }
     }
 
     /// The attempts at a job, from all nodes that answer.

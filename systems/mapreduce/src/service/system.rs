@@ -49,7 +49,7 @@ pub trait MapReduce: Send + Sync {
     async fn list(&self, before: Option<JobId>) -> Result<JobPage, MapReduceError>;
 
     /// Asks for a job to be cancelled. Its attempts are killed and its output so far removed soon
-    /// afterwards; the status shows when.
+    /// afterwards; the status shows when. The [steps](JobState::next_step) that follow it are cancelled too.
     ///
     /// # Errors
     /// `NoSuchJob`, `JobEnded`, `Unavailable`.

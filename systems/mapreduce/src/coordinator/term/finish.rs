@@ -1,5 +1,6 @@
 //! The end of a job: its output completed or removed, then its final status on record.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use super::{Done, RETRY_PAUSE, Term};
 use crate::api::{JobDefinition, JobId, JobState, Phase};
 use crate::coordinator::context::Context;
 use crate::coordinator::output::OutputFolder;
-use crate::coordinator::purge::remove_side_files;
+use crate::coordinator::purge::remove_staged;
 use crate::coordinator::store::{FencedError, put_end};
 use crate::job::Outcome;
 use crate::timing::wall_clock;
@@ -17,18 +18,66 @@ use crate::timing::wall_clock;
 /// How long the workers have to stop writing before what they wrote is removed.
 const STOP_TIMEOUT: Duration = Duration::from_millis(600);
 
-/// Publishes or removes the output, and answers how the job has ended in view of that.
-async fn end_output(
+/// Does all that is left of a job but to record its end.
+async fn end_job(
     context: Context,
     id: JobId,
     spec: Arc<JobDefinition>,
     output: OutputFolder,
+    outcome: Outcome,
+) -> Done {
+    let mut outcome = end_output(&context, id, &spec, &output, outcome).await;
+    let mut next_step = None;
+    let mut staged = BTreeSet::from_iter(spec.staged_folders());
+    if let Some(next) = spec.next_step() {
+        if outcome == Outcome::Succeeded {
+            match submit_next_step(&context, id, &next).await {
+                Ok(job) => next_step = Some(job),
+                Err(end) => outcome = end,
+            }
+        }
+        if next_step.is_some() {
+            // The next step needs the side files too.
+            staged = spec.earlier_results().collect();
+        } else {
+            staged.extend(next.earlier_results());
+        }
+    }
+    remove_staged(context.files.as_ref(), staged).await;
+    Done::OutputEnded { job: id, outcome, next_step }
+}
+
+/// Answers the job that goes on with the result of a step, or else how that step ends.
+async fn submit_next_step(
+    context: &Context,
+    id: JobId,
+    next: &JobDefinition,
+) -> Result<JobId, Outcome> {
+    loop {
+        match context.store.submit_next_step(id, next, wall_clock()).await {
+            Ok(job) => return job.ok_or(Outcome::Cancelled),
+            // No end could be recorded meanwhile either.
+            Err(error) if error.is_retryable() => tokio::time::sleep(RETRY_PAUSE).await,
+            Err(error) => {
+                let reason = format!("its next step cannot be submitted: {error}");
+                return Err(Outcome::Failed { reason });
+            }
+        }
+    }
+}
+
+/// Publishes or removes the output, and answers how the job has ended in view of that.
+async fn end_output(
+    context: &Context,
+    id: JobId,
+    spec: &JobDefinition,
+    output: &OutputFolder,
     mut outcome: Outcome,
 ) -> Outcome {
     if outcome == Outcome::Succeeded {
-        if let Some(reason) = context.denial(id, &spec).await {
+        if let Some(reason) = context.denial(id, spec).await {
             outcome = Outcome::Failed { reason };
-        } else if let Err(error) = output.succeed(&spec).await {
+        } else if let Err(error) = output.succeed(spec).await {
             let reason = format!("its output {} cannot be completed: {error}", spec.output);
             outcome = Outcome::Failed { reason };
         }
@@ -53,7 +102,6 @@ async fn end_output(
             }
         }
     }
-    remove_side_files(context.files.as_ref(), &spec).await;
     outcome
 }
 
@@ -65,14 +113,14 @@ impl Term {
         if job.committing > 0 {
             return;
         }
-        let ending = end_output(
+        let ending = end_job(
             self.context.clone(),
             id,
             job.spec.clone(),
             job.output.clone(),
             outcome.clone(),
         );
-        self.background.spawn(boxed(async move { Done::OutputEnded(id, ending.await) }));
+        self.background.spawn(boxed(ending));
     }
 
     /// The status of a job as it is now.
@@ -87,7 +135,7 @@ impl Term {
         Some(status)
     }
 
-    pub(super) fn write_end(&mut self, id: JobId, outcome: Outcome) {
+    pub(super) fn write_end(&mut self, id: JobId, outcome: Outcome, next_step: Option<JobId>) {
         let Some(mut status) = self.present_status(id) else { return };
         let Some(job) = self.jobs.get(&id) else { return };
         status.summary.phase = match outcome {
@@ -99,6 +147,7 @@ impl Term {
             }
         };
         status.summary.ended = Some(wall_clock());
+        status.next_step = next_step;
         tracing::info!(job = %id, phase = %status.summary.phase, "a job has ended");
         self.writes.end(&status, job.form);
     }
@@ -112,7 +161,8 @@ impl Term {
         self.ended.insert(id);
         self.background.spawn(boxed(async move {
             if let Ok(spec) = store.job(id).await {
-                remove_side_files(files.as_ref(), &spec).await;
+                let staged = spec.staged_folders().collect();
+                remove_staged(files.as_ref(), staged).await;
             }
             loop {
                 let Ok(form) = store.level().form().await else {

@@ -115,8 +115,8 @@ enum Done {
     Written(Vec<Note>),
     /// Renamed an output file.
     Committed { job: JobId, task: TaskName, attempt: AttemptId, committed: Committed },
-    /// Completed or removed a job's output.
-    OutputEnded(JobId, Outcome),
+    /// Completed or removed a job's output, and submitted its next step if it has one.
+    OutputEnded { job: JobId, outcome: Outcome, next_step: Option<JobId> },
     /// Checked the rights of a running job's owner; with the reason if they no longer suffice.
     Authorized(JobId, Option<String>),
     /// Nothing that anybody waits for.
@@ -240,7 +240,9 @@ impl Term {
             Done::Committed { job, task, attempt, committed } => {
                 self.take_committed(job, task, attempt, &committed);
             }
-            Done::OutputEnded(job, outcome) => self.write_end(job, outcome),
+            Done::OutputEnded { job, outcome, next_step } => {
+                self.write_end(job, outcome, next_step)
+            }
             Done::Authorized(job, denial) => self.take_authorized(job, denial),
             Done::Nothing => {}
             Done::Deposed => return std::ops::ControlFlow::Break(()),

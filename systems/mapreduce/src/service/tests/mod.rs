@@ -8,4 +8,5 @@ mod jobs;
 mod loads;
 mod results;
 mod running;
+mod steps;
 mod traffic;
