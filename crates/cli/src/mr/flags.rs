@@ -61,6 +61,10 @@ pub struct RunArgs {
     #[arg(long, conflicts_with = "append")]
     pub(super) overwrite_partitions: bool,
 
+    /// Let a load add columns to its table, leave some out, or change the width of a type.
+    #[arg(long)]
+    pub(super) merge_schema: bool,
+
     /// Also read folders that are refused: unfinished results, and tables with a log, such as Delta or Iceberg.
     #[arg(long)]
     pub(super) all_files: bool,

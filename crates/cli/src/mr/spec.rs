@@ -188,6 +188,7 @@ fn configure(settings: &mut JobSettings, arguments: &RunArgs) {
     set(&mut settings.skip_bad_records, number(arguments.skip_bad_records));
     settings.resumable |= arguments.resumable;
     settings.all_files |= arguments.all_files;
+    settings.merge_schema |= arguments.merge_schema;
     set(&mut settings.load, arguments.append.then_some(Load::Append));
     set(&mut settings.load, arguments.overwrite_partitions.then_some(Load::OverwritePartitions));
 }

@@ -24,7 +24,10 @@ impl JobDefinition {
     }
 
     pub(super) fn broken_load(&self) -> Option<String> {
-        let load = self.settings.load?;
+        let Some(load) = self.settings.load else {
+            let reason = "--merge-schema needs --append or --overwrite-partitions";
+            return first_broken(&[(self.settings.merge_schema, reason)]);
+        };
         first_broken(&[
             (
                 self.overwrite,

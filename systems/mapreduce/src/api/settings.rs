@@ -108,6 +108,8 @@ pub struct JobSettings {
     pub output_folders: Option<String>,
     /// How the result joins what the output has. Without it, the output is new or is replaced as a whole.
     pub load: Option<Load>,
+    /// Whether a load may have other columns than its table, and types that differ only in width.
+    pub merge_schema: bool,
     /// Whether the output is compressed.
     pub compress: Option<bool>,
     /// What `compress` uses: `deflate` by default, `gzip`, `bzip2`, `zstd`, `snappy`, `lz4`, or Hadoop's class for one.

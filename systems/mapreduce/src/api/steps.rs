@@ -136,6 +136,7 @@ fn copy_output(from: &JobSettings, to: &mut JobSettings) {
     to.output_columns.clone_from(&from.output_columns);
     to.output_folders.clone_from(&from.output_folders);
     to.load = from.load;
+    to.merge_schema = from.merge_schema;
     to.compress = from.compress;
     to.codec.clone_from(&from.codec);
     to.parts = from.parts;

@@ -133,7 +133,7 @@ impl TaskFiles for ClusterFiles {
         self.input(path, reader)
     }
 
-    fn open_path(&self, path: &str) -> Result<Option<Box<dyn InputFile + '_>>, TaskError> {
+    fn open_path(&self, path: &str) -> Result<Option<Box<dyn InputFile>>, TaskError> {
         let path: FilePath = path.parse()?;
         match self.runtime.block_on(with_retries(|| self.files.open(path.bucket(), path.key()))) {
             Ok(reader) => Ok(Some(self.input(path, reader)?)),

@@ -13,7 +13,7 @@ pub(crate) trait TaskFiles: Send + Sync {
     fn open(&self, range: &FileRange) -> Result<Box<dyn InputFile>, TaskError>;
 
     /// Opens a file as it is now, if it exists. Nobody's rights are checked.
-    fn open_path(&self, path: &str) -> Result<Option<Box<dyn InputFile + '_>>, TaskError>;
+    fn open_path(&self, path: &str) -> Result<Option<Box<dyn InputFile>>, TaskError>;
 
     /// Fails unless the job's owner may read a file that the job does not name.
     fn authorize_read(&self, _path: &str) -> Result<(), TaskError> {

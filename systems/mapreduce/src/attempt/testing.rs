@@ -19,7 +19,7 @@ impl TaskFiles for TextFile {
         Ok(Box::new(Text { text: self.text.clone(), piece_bytes: self.piece_bytes }))
     }
 
-    fn open_path(&self, _: &str) -> Result<Option<Box<dyn InputFile + '_>>, TaskError> {
+    fn open_path(&self, _: &str) -> Result<Option<Box<dyn InputFile>>, TaskError> {
         Ok(None)
     }
 

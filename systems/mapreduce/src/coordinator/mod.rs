@@ -17,6 +17,7 @@
 //! What this module must never do: tell a worker anything that a deposed coordinator believes. Each
 //! answer carries the coordinator's epoch, and workers follow only the highest that they have seen.
 
+mod changes;
 mod context;
 mod election;
 mod handed;

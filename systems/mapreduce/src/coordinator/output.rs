@@ -13,16 +13,18 @@
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt};
+use onefold_files::posix::is_symlink;
 use onefold_files::{
     Condition, CopyOptions, CreateOptions, ErrorKind, FilePath, FileSystem, FilesError,
     FinishOptions, ListEntry, ListRequest, Removal, Version,
 };
 use onefold_types::Timestamp;
 
+use super::changes::{LOAD_CHANGES_MAX, LoadChanges, Table};
 use super::layouts::add_above;
 use super::purge::{purge_files, purge_folder};
 use super::retry::Retry;
-use crate::api::{COPY, JobDefinition, JobId, Load, MapReduceError, TaskName};
+use crate::api::{COPY, FileRange, JobDefinition, JobId, Load, MapReduceError, TaskName};
 use crate::attempt::{SKIPPED_PREFIX, final_name, stamped_name, temporary_name};
 use crate::input::layout::{Layouts, is_part};
 use crate::input::pattern::leads_through_hidden;
@@ -51,6 +53,7 @@ pub(crate) struct OutputFolder {
     gathering: Option<String>,
     /// Tells the job from those of the same number in other clusters.
     stamp: String,
+    changes: Arc<LoadChanges>,
     pub(super) retry: Retry,
 }
 
@@ -84,6 +87,7 @@ impl OutputFolder {
             job,
             gathering: None,
             stamp: String::new(),
+            changes: Arc::new(LoadChanges::new(LOAD_CHANGES_MAX)),
             retry: Retry::default(),
         })
     }
@@ -202,6 +206,29 @@ impl OutputFolder {
             let Some(next) = page.next else { return Ok(()) };
             request.start_after = Some(next);
         }
+    }
+
+    /// The data file in the folder that was written last.
+    pub(super) async fn latest_file(&self) -> Result<Option<FileRange>, FilesError> {
+        let mut request = self.listing(self.folder.clone());
+        let mut latest: Option<ListEntry> = None;
+        loop {
+            let page = self.files.list(request.clone()).await?;
+            let is_data = |ListEntry { key, info }: &ListEntry| {
+                let is_hidden = leads_through_hidden(&key[self.folder.len()..]);
+                info.size > 0 && !is_hidden && !is_symlink(&info.attributes)
+            };
+            let files = latest.into_iter().chain(page.entries.into_iter().filter(is_data));
+            latest = files.max_by_key(|entry| entry.info.modified);
+            let Some(next) = page.next else { break };
+            request.start_after = Some(next);
+        }
+        Ok(latest.map(|ListEntry { key, info }| FileRange {
+            file: format!("/{}/{key}", self.bucket),
+            etag: info.etag,
+            offset: 0,
+            length: info.size,
+        }))
     }
 
     /// Whether two jobs would write into each other's output.
@@ -326,7 +353,7 @@ impl OutputFolder {
         let name = stamped_name(spec, &final_name(spec, task), &self.stamp);
         let step = || async {
             let committed = if spec.settings.output_folders.is_some() {
-                self.try_commit_folders(&temporary, &name).await?
+                self.try_commit_folders(spec, &temporary, &name).await?
             } else {
                 self.try_commit(&temporary, &name).await?
             };
@@ -357,6 +384,7 @@ impl OutputFolder {
     /// Commits the files in an attempt's manifest, which stays until the job has succeeded.
     async fn try_commit_folders(
         &self,
+        spec: &JobDefinition,
         temporary: &str,
         name: &str,
     ) -> Result<Committed, FilesError> {
@@ -368,7 +396,15 @@ impl OutputFolder {
         };
         let pieces: Vec<_> =
             manifest.read(0..manifest.info().size.min(MANIFEST_BYTES_MAX)).try_collect().await?;
-        let mut commits = futures::stream::iter(renames(&pieces.concat(), temporary, name))
+        let renames = renames(&pieces.concat(), temporary, name);
+        if let Some(load) = spec.settings.load {
+            let partitions = renames.iter().filter_map(|(_, to)| to.strip_suffix(name));
+            let partitions = partitions.map(str::to_owned).collect();
+            let files = self.files.as_ref();
+            let table = Table { files, bucket: &self.bucket, folder: &self.folder, load };
+            self.changes.add(table, name, partitions).await?;
+        }
+        let mut commits = futures::stream::iter(renames)
             .map(|(from, to)| async move {
                 // The job's user can write the manifest.
                 match FilePath::new(&self.bucket, &format!("{}{to}", self.result())) {

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use onefold_files::limits::REMOVE_KEYS_MAX;
 use onefold_files::{
-    FilePath, FileSystem, FilesError, ListEntry, Removal, RemoveTarget, Version, VersionsRequest,
+    FilePath, FileSystem, FilesError, ListEntry, Removal, RemoveTarget, Version, VersionEntry,
+    VersionedFiles, VersionsRequest,
 };
 
 /// Removes folders that were stored for a job alone.
@@ -16,38 +17,52 @@ pub(super) async fn remove_staged(files: &dyn FileSystem, folders: BTreeSet<File
     }
 }
 
-/// Removes a temporary folder with all versions and delete markers in it.
+/// Removes a temporary folder with all versions and delete markers in it. A locked version keeps its markers, so that
+/// its file never shows again.
 pub(super) async fn purge_folder(
     files: &dyn FileSystem,
     bucket: &str,
     folder: &str,
 ) -> Result<(), FilesError> {
     files.remove_tree(bucket, folder, Removal::Final).await?;
-    let Some(versioned) = files.versioned() else { return Ok(()) };
+    let Some(files) = files.versioned() else { return Ok(()) };
+    let locked = remove_versions(files, bucket, folder, &|entry| entry.file.is_some()).await?;
+    remove_versions(files, bucket, folder, &|entry| !locked.contains(&entry.key)).await.map(drop)
+}
+
+/// Removes some of the versions in a folder, and answers the keys of those that stay although they were chosen.
+async fn remove_versions(
+    files: &dyn VersionedFiles,
+    bucket: &str,
+    folder: &str,
+    is_chosen: &(dyn Fn(&VersionEntry) -> bool + Sync),
+) -> Result<BTreeSet<String>, FilesError> {
     let mut request = VersionsRequest {
         bucket: bucket.to_owned(),
         prefix: folder.to_owned(),
         limit: REMOVE_KEYS_MAX,
         ..VersionsRequest::default()
     };
-    let mut has_locked = false;
-    let mut page = versioned.list_versions(request.clone()).await?;
+    let mut locked = BTreeSet::new();
+    let mut page = files.list_versions(request.clone()).await?;
     while !page.entries.is_empty() {
-        let targets = page.entries.iter().map(|entry| target(&entry.key, entry.version));
+        page.entries.retain(is_chosen);
+        let targets = page.entries.drain(..).map(|entry| target(&entry.key, entry.version));
         let targets: Vec<RemoveTarget> = targets.collect();
         // The next page is read while the version that it starts after still exists.
         request.after = page.next.take();
-        page.entries.clear();
         if request.after.is_some() {
-            page = versioned.list_versions(request.clone()).await?;
+            page = files.list_versions(request.clone()).await?;
         }
-        has_locked |= versioned.remove_versions(bucket, &targets).await?.iter().any(Result::is_err);
+        if targets.is_empty() {
+            continue;
+        }
+        let outcomes = files.remove_versions(bucket, &targets).await?;
+        for (target, outcome) in targets.into_iter().zip(outcomes) {
+            locked.extend(outcome.is_err().then_some(target.key));
+        }
     }
-    if has_locked {
-        // They have lost their delete markers.
-        files.remove_tree(bucket, folder, Removal::Final).await?;
-    }
-    Ok(())
+    Ok(locked)
 }
 
 /// Removes files that a job has committed, and keeps the earlier versions of their keys.

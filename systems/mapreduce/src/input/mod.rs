@@ -13,6 +13,7 @@ pub(crate) mod layout;
 mod lines;
 #[cfg(test)]
 mod lines_tests;
+mod loaded;
 mod parquet;
 pub(crate) mod pattern;
 mod plan;
@@ -32,6 +33,7 @@ pub(crate) use columns::check_columns;
 pub use decode::decompress;
 pub(crate) use first_table::expect_columns;
 pub(crate) use lines::LineBlock;
+pub(crate) use loaded::{check_load, check_written};
 pub(crate) use plan::TablePlan;
 pub(crate) use records::RecordReader;
 pub(crate) use result::{ResultNames, check_joinable};

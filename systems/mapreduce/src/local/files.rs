@@ -117,7 +117,7 @@ impl TaskFiles for DiskFiles {
         Ok(Box::new(DiskFile { path: path.to_owned(), file: Arc::new(file), size: planned.size }))
     }
 
-    fn open_path(&self, path: &str) -> Result<Option<Box<dyn InputFile + '_>>, TaskError> {
+    fn open_path(&self, path: &str) -> Result<Option<Box<dyn InputFile>>, TaskError> {
         let path = self.resolve(path);
         match File::open(&path).and_then(|file| Ok((file.metadata()?.len(), file))) {
             Ok((size, file)) => Ok(Some(Box::new(DiskFile { path, file: Arc::new(file), size }))),

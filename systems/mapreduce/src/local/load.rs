@@ -2,27 +2,28 @@
 //! the table's place as a whole.
 
 use std::os::unix::fs::symlink;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 use std::{fs, io};
 
 use crate::input::pattern::is_hidden;
 
-/// The path of some data file within a folder.
-pub(super) fn first_file(folder: &Path) -> io::Result<Option<String>> {
+/// The data file within a folder that was written last.
+pub(super) fn latest_file(folder: &Path) -> io::Result<Option<(SystemTime, PathBuf)>> {
+    let mut latest = None;
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
-        let name = entry.file_name().to_string_lossy().into_owned();
-        if is_hidden(&name) {
+        if is_hidden(&entry.file_name().to_string_lossy()) {
             continue;
         }
-        if !entry.path().is_dir() {
-            return Ok(Some(name));
-        }
-        if let Some(below) = first_file(&entry.path())? {
-            return Ok(Some(format!("{name}/{below}")));
+        let about = entry.metadata()?;
+        if about.is_dir() {
+            latest = latest.max(latest_file(&entry.path())?);
+        } else if about.is_file() && about.len() > 0 {
+            latest = latest.max(Some((about.modified()?, entry.path())));
         }
     }
-    Ok(None)
+    Ok(latest)
 }
 
 /// Links what `table` has into `result`. Folders at `replaced_depth` that the result has get nothing.

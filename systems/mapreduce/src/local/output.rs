@@ -7,9 +7,10 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
+use super::files::size_and_etag;
 use super::layouts::LayoutFinder;
-use super::load::{first_file, link_kept};
-use crate::api::{JobDefinition, Load, MapReduceError};
+use super::load::{latest_file, link_kept};
+use crate::api::{FileRange, JobDefinition, Load, MapReduceError};
 use crate::attempt::{SKIPPED_PREFIX, stamped_name};
 use crate::input::{ResultNames, check_joinable};
 use crate::output::renames;
@@ -24,6 +25,8 @@ pub(super) struct Place {
     /// The folder, without links.
     pub(super) folder: PathBuf,
     exists: bool,
+    /// The latest file of the table that the job loads.
+    pub(super) loaded: Option<FileRange>,
 }
 
 impl Place {
@@ -38,10 +41,15 @@ impl Place {
             let folder = asked.canonicalize().map_err(unusable)?;
             let path = format!("{}/", folder.display());
             LayoutFinder::default().above(&path).check_output(&path)?;
-            if let Some(file) = first_file(&folder).map_err(unusable)? {
-                check_joinable(spec, &file)?;
+            let mut loaded = None;
+            if let Some((_, latest)) = latest_file(&folder).map_err(unusable)? {
+                let within = latest.strip_prefix(&folder).unwrap_or(&latest);
+                check_joinable(spec, &within.to_string_lossy())?;
+                let (length, etag) = size_and_etag(&latest).map_err(unusable)?;
+                let file = latest.to_string_lossy().into_owned();
+                loaded = Some(FileRange { file, etag, offset: 0, length });
             }
-            return Ok(Self { folder, exists: true });
+            return Ok(Self { folder, exists: true, loaded });
         }
         if asked.exists() {
             if !spec.overwrite {
@@ -49,9 +57,10 @@ impl Place {
             }
             let folder = asked.canonicalize().map_err(unusable)?;
             check_replaceable(&folder, &spec.output)?;
-            return Ok(Self { folder, exists: true });
+            return Ok(Self { folder, exists: true, loaded: None });
         }
-        Ok(Self { folder: resolve(&std::path::absolute(asked).map_err(unusable)?), exists: false })
+        let folder = resolve(&std::path::absolute(asked).map_err(unusable)?);
+        Ok(Self { folder, exists: false, loaded: None })
     }
 }
 

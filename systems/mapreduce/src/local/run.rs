@@ -83,10 +83,11 @@ pub(super) fn run_with_limits(
     let scratch = scratch.map_err(|error| {
         MapReduceError::invalid(format!("no scratch folder can be made: {error}"))
     })?;
+    let loaded = place.loaded.clone();
     let output = Output::create(place, &spec)?;
     let reduces = spec.reducers.unwrap_or_else(|| default_reduces(options.threads));
     let files = DiskFiles { temporary: output.temporary() };
-    let inputs = set_up(&spec, inputs, reduces, &files)?;
+    let inputs = set_up(&spec, inputs, reduces, loaded.as_ref(), &files)?;
     let mut status = JobState::new(JOB, &spec.name, &spec.output, wall_clock());
     status.summary.started = Some(status.summary.submitted);
     status.input_bytes = inputs.iter().map(MapInput::bytes).sum();

@@ -27,7 +27,7 @@ fn run(
     let mut job = JobDefinition::new(program, vec![place.path(from)], place.path(to));
     settings["input_format"] = json!("text");
     job.settings = serde_json::from_value(settings).unwrap();
-    job.overwrite = true;
+    job.overwrite = job.settings.load.is_none();
     job.split_bytes = 4000;
     if job.has_commands() {
         job.reducers = Some(0);
@@ -264,4 +264,29 @@ fn what_cannot_be_heeded_is_refused() {
     for job in [unique, JobDefinition::new(Convert, Vec::new(), "out")] {
         assert!(JobSpec::try_from(&job).is_err(), "an older node would run another job");
     }
+}
+
+#[test]
+fn a_load_keeps_the_columns_of_its_table_unless_schemas_are_merged() {
+    let place = Place::new(&[("a", b"day,a,b,c\n1,2,3,4\n")]);
+    for (format, columns, types, merges, refusal) in [
+        ("parquet", "day,a,b", "a:int", false, ""),
+        ("parquet", "b,day,a", "a:int", false, ""),
+        ("parquet", "day,a,b", "a:bigint", false, "as bigint, and the table has int"),
+        ("parquet", "day,a,b", "a:string", true, "as string, and the table has int"),
+        ("parquet", "day,a,c", "a:int", false, "the table has no column \"c\""),
+        ("parquet", "day,a", "a:int", false, "writes no column \"b\""),
+        ("parquet", "day,a,b,c", "a:bigint", true, ""),
+        ("csv", "day,a,b", "a:int", false, ""),
+        ("csv", "day,a,b", "a:string", false, ""),
+        ("csv", "day,b,a", "a:int", false, "write them as a,b"),
+    ] {
+        let settings = json!({
+            "table": "csv", "columns": columns, "column_types": types, "output_format": format,
+            "output_folders": "day", "load": "append", "merge_schema": merges,
+        });
+        let error = run(&place, Convert, ["in", format], settings).err().unwrap_or_default();
+        assert!(error.contains(refusal) && error.is_empty() == refusal.is_empty(), "{error}");
+    }
+    assert_eq!(fs::read_dir(place.path("parquet/day=1")).unwrap().count(), 3);
 }

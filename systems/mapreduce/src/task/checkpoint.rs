@@ -157,6 +157,7 @@ fn mapping_of(job: &JobDefinition) -> JobDefinition {
     }
     let settings = JobSettings {
         skip_bad_records: None,
+        merge_schema: false,
         memory_bytes: None,
         processes: None,
         time_limit_seconds: None,

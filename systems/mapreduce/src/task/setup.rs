@@ -3,23 +3,29 @@
 use crate::api::limits::RECORD_BYTES_MAX;
 use crate::api::{FileRange, JobDefinition, MapReduceError};
 use crate::attempt::{TaskError, TaskFiles};
-use crate::input::{MapInput, RecordSource, check_splits, expect_columns};
+use crate::input::{MapInput, RecordSource, check_load, check_splits, expect_columns};
 use crate::program::sort;
 
 /// Most bytes of input that are split by their lines. Other jobs are not planned meanwhile.
 const COUNTED_BYTES_MAX: u64 = 1 << 30;
 
 /// The splits that a job's map tasks get, after all else that they need is stored. Blocks.
+///
+/// `loaded` is the latest file of the table that the job loads.
 pub(crate) fn set_up(
     spec: &JobDefinition,
     mut splits: Vec<MapInput>,
     reduces: u32,
+    loaded: Option<&FileRange>,
     files: &dyn TaskFiles,
 ) -> Result<Vec<MapInput>, MapReduceError> {
     if let Some(lines) = spec.settings.lines_per_map {
         splits = split_by_lines(spec, &splits, lines, files)?;
     }
     expect_columns(spec, &splits, files).map_err(refusal)?;
+    if let Some(latest) = loaded {
+        check_load(spec, &splits, latest, files).map_err(refusal)?;
+    }
     if spec.is_sort() {
         sort::choose_boundaries(spec, &splits, reduces, files).map_err(refusal)?;
     }

@@ -131,6 +131,16 @@ class Quick(Case):
             self.job(source, put(rows), f"--partition-by day {flag}", table)
             self.assertEqual(lines(table), expected.split())
 
+    def test_a_load_of_tables_keeps_the_columns_of_its_table(self):
+        first = pa.table({"day": ["a", "b"], "n": [[1], [2]]})
+        flags = "--partition-by day --append"
+        table = self.job(SAME_TABLE, put(first), flags)
+        self.job(SAME_TABLE, put(first), flags, table)
+        self.start(SAME_TABLE, put(first.set_column(1, "n", [[["x"], []]])), flags, table)
+        self.assertIn("as list<string>, and the table has list<bigint>", self.done.stderr)
+        self.assertEqual(len(pq.read_table(here(table))), 4)
+        self.job(SAME_TABLE, put(first.append_column("m", [[1, 2]])), f"{flags} --merge-schema", table)
+
 
 class Thorough(Case):
     def test_records_of_each_kind(self):

@@ -10,6 +10,7 @@ use crate::api::{JobDefinition, JobId, JobState, MapReduceError};
 use crate::attempt::ClusterFiles;
 use crate::attempt::Rights;
 use crate::compat::{Form, is_configured};
+use crate::coordinator::changes::check_unpartitioned;
 use crate::coordinator::context::Context;
 use crate::coordinator::handed::HandedJob;
 use crate::coordinator::output::OutputFolder;
@@ -210,8 +211,16 @@ impl Prepare {
         output.create(spec).await?;
         let splits = input.splits(self.context.files.as_ref(), output).await?;
         let files = ClusterFiles::new(self.context.files.clone(), output.temporary_path(), None);
-        let (spec, reduces) = (spec.clone(), self.reduces(spec));
-        let work = tokio::task::spawn_blocking(move || set_up(&spec, splits, reduces, &files));
+        let reduces = self.reduces(spec);
+        let mut loaded = None;
+        if spec.settings.load.is_some() {
+            check_unpartitioned(spec, splits.len())?;
+            loaded = output.latest_file().await?;
+        }
+        let spec = spec.clone();
+        let work = tokio::task::spawn_blocking(move || {
+            set_up(&spec, splits, reduces, loaded.as_ref(), &files)
+        });
         work.await.map_err(MapReduceError::internal)?
     }
 

@@ -29,7 +29,7 @@ use super::plan::{Chosen, TablePlan, make_distinct, numbered, push_text};
 use super::source::{BLOCK_BYTES, RecordSource};
 use super::text::Reading;
 use crate::api::Column;
-use crate::attempt::{Pieces, TaskError};
+use crate::attempt::{InputFile, Pieces, TaskError};
 use crate::hive::{self, FolderColumn};
 use crate::rows::Batch;
 
@@ -39,8 +39,12 @@ const STEP_BYTES: usize = 1 << 20;
 
 /// All columns of a file.
 pub(super) fn columns(source: RecordSource<'_>) -> Result<Vec<Column>, TaskError> {
-    let stored = source.files.open(source.range)?;
-    naming(source.range.shown_name(), || {
+    columns_of(source.range.shown_name(), source.files.open(source.range)?)
+}
+
+/// The same of a file that is open.
+pub(super) fn columns_of(name: &str, stored: Box<dyn InputFile>) -> Result<Vec<Column>, TaskError> {
+    naming(name, || {
         let (_, metadata) = ParquetFile::open(stored.into())?;
         let fields = field::of_schema(metadata.file_metadata().schema())?;
         let mut columns = Vec::from_iter(fields.iter().map(|field| field.column(&field.name)));

@@ -6,6 +6,7 @@ use super::frames::malformed;
 use crate::api::Parts;
 use crate::attempt::{Attempt, OutputFile, TaskError, TaskFiles, quoted, temporary_name};
 use crate::hive;
+use crate::input::check_written;
 use crate::output::{FOLDERS_MAX, NAME_BYTES_MAX};
 
 /// The output of one attempt.
@@ -47,9 +48,7 @@ impl<'a> ParquetFiles<'a> {
             )));
         }
         self.close()?;
-        let number =
-            if columns.is_empty() { String::new() } else { format!("-{}", self.folders.len()) };
-        self.open = Some(self.files.create(&format!("{}{number}", self.path))?);
+        self.open = Some(self.files.create(&self.path_of(self.folders.len()))?);
         self.folders.push(folder);
         Ok(())
     }
@@ -61,7 +60,20 @@ impl<'a> ParquetFiles<'a> {
     }
 
     fn close(&mut self) -> Result<(), TaskError> {
-        self.open.take().map_or(Ok(()), OutputFile::finish)
+        let Some(file) = self.open.take() else { return Ok(()) };
+        file.finish()?;
+        // All its files have the schema of the first.
+        if self.folders.len() == 1 && self.attempt.spec.settings.load.is_some() {
+            check_written(&self.attempt.spec, &self.path_of(0), self.files)?;
+        }
+        Ok(())
+    }
+
+    fn path_of(&self, number: usize) -> String {
+        if self.attempt.spec.settings.output_folders.is_none() {
+            return self.path.clone();
+        }
+        format!("{}-{number}", self.path)
     }
 
     /// Answers the bytes that are stored. A task without rows leaves an empty file, which the job's end removes.

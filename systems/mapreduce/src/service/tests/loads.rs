@@ -1,9 +1,9 @@
 //! Jobs that add to a table, and outputs that go away.
 
-use onefold_files::{FileSystem, Removal, VersionedFiles, Versioning, VersionsRequest};
+use onefold_files::{FileSystem, Removal, Setting, VersionedFiles, Versioning, VersionsRequest};
 
 use super::fixture::{Cluster, spec, streaming};
-use crate::{JobDefinition, Load, MapReduce, Phase};
+use crate::{JobDefinition, Load, MapReduce, OutputFormat, Phase};
 
 fn load(mapper: &str, load: Load) -> JobDefinition {
     let mut job = JobDefinition::try_from(spec(streaming(mapper, None))).expect("valid");
@@ -76,5 +76,60 @@ async fn a_job_whose_output_is_removed_fails() {
         std::fs::write(gate, "").expect("a file");
         assert_eq!(cluster.wait(job).await.summary.phase, Phase::Failed);
     }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn jobs_end_in_a_bucket_that_locks_every_version() {
+    let cluster = Cluster::start(1).await;
+    cluster.files.set_versioning("books", Versioning::Enabled).await.expect("a bucket");
+    let lock = r#"{"default": {"mode": "COMPLIANCE", "days": 1, "years": null}}"#;
+    cluster.files.set_setting("books", Setting::ObjectLock, Some(lock.into())).await.expect("set");
+    let whole = |mapper| {
+        let mut job = load(mapper, Load::Append);
+        job.settings.load = None;
+        job.overwrite = true;
+        job
+    };
+    for (rows, job, table) in [
+        ("1\tx\n", whole("cat; exit 3"), ""),
+        ("1\ta\n2\tb\n", whole("cat"), "a b"),
+        ("2\tc\n", load("cat", Load::Append), "a b c"),
+        ("2\tx\n", load("cat; exit 3", Load::OverwritePartitions), "a b c"),
+        ("2\td\n", load("cat", Load::OverwritePartitions), "a d"),
+        ("3\te\n", whole("cat"), "e"),
+    ] {
+        cluster.put("in/rows", rows).await;
+        let job = cluster.client().submit_job(job).await.expect("accepted");
+        let status = cluster.wait(job).await;
+        assert_eq!(status.summary.phase == Phase::Failed, rows.contains('x'), "{status:?}");
+        assert!(!status.error.unwrap_or_default().contains("could not be removed"));
+        assert_eq!(cluster.output().await.join(" "), table);
+        let keys = cluster.list("").await;
+        assert!(keys.iter().all(|key| !key.contains("_temporary")), "{keys:?}");
+    }
+    let all = VersionsRequest { bucket: "books".to_owned(), limit: 1000, ..Default::default() };
+    let versions = cluster.files.list_versions(all).await.expect("listed").entries;
+    let replaced = versions.iter().filter(|version| version.key.starts_with("out/day=2/part-"));
+    assert_eq!(replaced.filter(|version| version.file.is_some()).count(), 3, "{versions:?}");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_load_with_another_type_fails_before_its_first_task() {
+    let cluster = Cluster::start(1).await;
+    cluster.put("in/rows", "1\t2\n").await;
+    let mut states = Vec::new();
+    for columns in ["day,n:int", "day,n:string"] {
+        let mut job = load("cat", Load::Append);
+        job.settings.output_format = Some(OutputFormat::Parquet);
+        job.settings.output_columns = Some(columns.to_owned());
+        let job = cluster.client().submit_job(job).await.expect("accepted");
+        states.push((cluster.wait(job).await, cluster.list("").await));
+    }
+    let (refused, keys) = &states[1];
+    let error = refused.error.as_deref().unwrap_or_default();
+    assert!(error.contains("\"n\" as string, and the table has int"), "{refused:?}");
+    assert_eq!((refused.summary.maps.total, keys), (0, &states[0].1));
     cluster.stop().await;
 }
