@@ -290,3 +290,40 @@ fn a_load_keeps_the_columns_of_its_table_unless_schemas_are_merged() {
     }
     assert_eq!(fs::read_dir(place.path("parquet/day=1")).unwrap().count(), 3);
 }
+
+#[test]
+fn written_parquet_has_a_page_index() {
+    use parquet::basic::BoundaryOrder;
+    use parquet::file::metadata::{PageIndexPolicy, ParquetMetaDataReader};
+    use parquet::file::page_index::column_index::ColumnIndexMetaData::{BYTE_ARRAY, INT32};
+
+    let long = "é".repeat(40);
+    let line = |row: usize| match row {
+        0 => format!("0\t{long}\tNaN\n"),
+        1..8192 => format!("{row}\tv{}\t1\n", row % 3),
+        _ => format!("{row}\t\\N\t1\n"),
+    };
+    let place = Place::new(&[("a", String::from_iter((0..9000).map(line)).as_bytes())]);
+    let settings = json!({"whole_files": true, "output_format": "parquet", "output_columns": "n:int,s,d:double"});
+    run(&place, cat(), ["in", "out"], settings).unwrap();
+    let file = fs::File::open(place.path("out/part-m-00000.parquet")).unwrap();
+    let reader = ParquetMetaDataReader::new().with_page_index_policy(PageIndexPolicy::Optional);
+    let metadata = reader.parse_and_finish(&file).unwrap();
+    let index = metadata.page_index_for_row_group(0);
+    for (at, chunk) in metadata.row_group(0).columns().iter().enumerate() {
+        let [first, second] = &index.page_locations(at).unwrap()[..] else { panic!("two pages") };
+        assert_eq!([first.first_row_index, second.first_row_index], [0, 8192]);
+        assert_eq!(first.offset, chunk.data_page_offset());
+        assert_eq!(first.offset + i64::from(first.compressed_page_size), second.offset);
+    }
+    let order = index.column_index(0).unwrap().get_boundary_order();
+    assert_eq!(order, Some(BoundaryOrder::ASCENDING));
+    let Some(INT32(numbers)) = index.column_index(0) else { panic!("no index") };
+    assert_eq!([numbers.min_values(), numbers.max_values()], [[0, 8192], [8191, 8999]]);
+    let Some(BYTE_ARRAY(texts)) = index.column_index(1) else { panic!("no index") };
+    let above = "é".repeat(31) + "ê";
+    assert_eq!(texts.min_value(0), Some("v0".as_bytes()));
+    assert_eq!(texts.max_value(0), Some(above.as_bytes()));
+    assert!(texts.is_null_page(1));
+    assert!(index.column_index(2).is_none(), "NaN has no bounds");
+}

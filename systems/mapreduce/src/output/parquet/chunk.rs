@@ -7,12 +7,13 @@ use parquet::basic::{Compression, Encoding};
 use parquet::column::page::{CompressedPage, Page, PageWriter};
 use parquet::column::writer::ColumnCloseResult;
 use parquet::errors::Result;
-use parquet::file::metadata::ColumnChunkMetaData;
+use parquet::file::metadata::{ColumnChunkMetaData, OffsetIndexBuilder};
 use parquet::file::writer::{SerializedPageWriter, TrackedWrite};
 use parquet::schema::types::ColumnDescPtr;
 
 use super::dictionary::Dictionary;
 use super::encoding::{append_hybrid, append_levels, append_plain, bit_width};
+use super::index::{PageSummary, column_index};
 use super::statistics::Bounds;
 use crate::api::ColumnType;
 use crate::rows::Values;
@@ -72,26 +73,16 @@ impl PageBuffers {
 pub(super) struct Chunk {
     leaf: ColumnDescPtr,
     dictionary: Dictionary,
-    /// Of the values that are not in the dictionary.
-    bounds: Bounds,
     pages: Vec<CompressedPage>,
+    /// One for each page.
+    summaries: Vec<PageSummary>,
     page_bytes: usize,
-    entries: usize,
-    nulls: usize,
 }
 
 impl Chunk {
     pub(super) fn new(leaf: ColumnDescPtr, kind: ColumnType) -> Self {
         let dictionary = Dictionary::new(kind);
-        Self {
-            leaf,
-            dictionary,
-            bounds: Bounds::default(),
-            pages: Vec::new(),
-            page_bytes: 0,
-            entries: 0,
-            nulls: 0,
-        }
+        Self { leaf, dictionary, pages: Vec::new(), summaries: Vec::new(), page_bytes: 0 }
     }
 
     pub(super) fn held_bytes(&self) -> usize {
@@ -106,20 +97,27 @@ impl Chunk {
     ) -> Result<()> {
         let PageBuffers { plain, indices, .. } = buffers;
         plain.clear();
+        let mut rows = values.len();
         match levels {
             Levels::Flat => append_levels(values.present(), 1, plain),
             Levels::Nested { repetitions, definitions } => {
                 append_levels(repetitions, self.leaf.max_rep_level(), plain);
                 append_levels(definitions, self.leaf.max_def_level(), plain);
+                rows = repetitions.iter().filter(|level| **level == 0).count();
             }
         }
-        let encoding = if self.dictionary.index(values, indices) {
+        let is_indexed = self.dictionary.index(values, indices);
+        let bounds = if is_indexed && !values.kind().is_word() {
+            Bounds::of_bytes(values.kind(), self.dictionary.distinct_bytes(indices))
+        } else {
+            Bounds::of(values)
+        };
+        let encoding = if is_indexed {
             let width = bit_width(self.dictionary.entries.len() - 1);
             plain.push(width as u8);
             append_hybrid(indices, width, plain);
             Encoding::RLE_DICTIONARY
         } else {
-            self.bounds.include(values);
             append_plain(self.leaf.physical_type(), values, plain);
             Encoding::PLAIN
         };
@@ -131,8 +129,8 @@ impl Chunk {
             rep_level_encoding: Encoding::RLE,
             statistics: None,
         };
-        self.entries += values.len();
-        self.nulls += values.present().iter().filter(|is_present| !**is_present).count();
+        let nulls = values.present().iter().filter(|is_present| !**is_present).count();
+        self.summaries.push(PageSummary { rows, entries: values.len(), nulls, bounds });
         self.page_bytes += HEADER_BYTES + page.buffer().len();
         self.pages.push(CompressedPage::new(page, buffers.plain.len()));
         Ok(())
@@ -146,7 +144,7 @@ impl Chunk {
     ) -> Result<(Bytes, ColumnCloseResult)> {
         let kind = self.dictionary.entries.kind();
         let physical = self.leaf.physical_type();
-        let mut chunk = std::mem::replace(self, Self::new(self.leaf.clone(), kind));
+        let chunk = std::mem::replace(self, Self::new(self.leaf.clone(), kind));
         let mut sink = TrackedWrite::new(Vec::with_capacity(chunk.held_bytes()));
         let mut writer = SerializedPageWriter::new(&mut sink);
         let mut metadata = ColumnChunkMetaData::builder(chunk.leaf);
@@ -154,7 +152,6 @@ impl Chunk {
         let mut plain_bytes = 0;
         let entries = &chunk.dictionary.entries;
         if entries.len() > 0 {
-            chunk.bounds.include(entries);
             buffers.plain.clear();
             append_plain(physical, entries, &mut buffers.plain);
             let page = Page::DictionaryPage {
@@ -170,24 +167,33 @@ impl Chunk {
                 .set_dictionary_page_offset(Some(0))
                 .set_data_page_offset(written.bytes_written as i64);
         }
-        for page in chunk.pages {
-            plain_bytes += writer.write_page(page)?.uncompressed_size;
+        let mut offsets = OffsetIndexBuilder::new();
+        let mut bounds = Bounds::new(kind);
+        for (page, summary) in chunk.pages.into_iter().zip(&chunk.summaries) {
+            let written = writer.write_page(page)?;
+            plain_bytes += written.uncompressed_size;
+            offsets
+                .append_offset_and_size(written.offset as i64, written.compressed_size.try_into()?);
+            offsets.append_row_count(summary.rows as i64);
+            bounds.include(&summary.bounds);
         }
+        let values: usize = chunk.summaries.iter().map(|summary| summary.entries).sum();
+        let nulls: usize = chunk.summaries.iter().map(|summary| summary.nulls).sum();
         let bytes = Bytes::from(sink.into_inner()?);
         let metadata = metadata
             .set_compression(buffers.codec)
             .set_encodings(encodings)
-            .set_num_values(chunk.entries as i64)
+            .set_num_values(values as i64)
             .set_total_compressed_size(bytes.len() as i64)
             .set_total_uncompressed_size(plain_bytes as i64)
-            .set_statistics(chunk.bounds.statistics(kind, physical, chunk.nulls as u64));
+            .set_statistics(bounds.statistics(physical, nulls as u64));
         let description = ColumnCloseResult {
             bytes_written: bytes.len() as u64,
             rows_written: rows as u64,
             metadata: metadata.build()?,
             bloom_filter: None,
-            column_index: None,
-            offset_index: None,
+            column_index: column_index(&chunk.summaries, physical)?,
+            offset_index: Some(offsets.build()),
         };
         Ok((bytes, description))
     }

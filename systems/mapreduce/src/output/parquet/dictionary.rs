@@ -2,6 +2,7 @@
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::encoding::present_bytes;
 use crate::api::ColumnType;
 use crate::rows::{Value, Values};
 
@@ -47,6 +48,16 @@ impl Dictionary {
             return false;
         }
         self.entries.len() > 0
+    }
+
+    /// The values that some indices stand for, each once.
+    pub(super) fn distinct_bytes(&self, indices: &[u16]) -> impl Iterator<Item = &[u8]> {
+        let mut is_used = vec![false; self.entries.len()];
+        for &index in indices {
+            is_used[usize::from(index)] = true;
+        }
+        let entries = present_bytes(&self.entries).zip(is_used);
+        entries.filter_map(|(bytes, is_used)| is_used.then_some(bytes))
     }
 
     fn insert_all(&mut self, values: &Values, indices: &mut Vec<u16>) -> Option<()> {

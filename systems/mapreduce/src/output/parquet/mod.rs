@@ -5,6 +5,7 @@
 mod chunk;
 mod dictionary;
 mod encoding;
+mod index;
 mod nested;
 mod schema;
 mod statistics;
