@@ -26,7 +26,7 @@ pub(super) fn spec(
 ) -> anyhow::Result<JobDefinition> {
     let mut words = std::mem::take(&mut arguments.arguments);
     let mut spec = match arguments.mapper.take() {
-        Some(mapper) => streaming(mapper, &mut arguments, side_files, is_hadoop)?,
+        Some(mapper) => streaming(mapper, &mut arguments, &properties, side_files, is_hadoop)?,
         None => {
             ensure!(
                 !words.is_empty(),
@@ -81,6 +81,7 @@ pub(super) fn spec(
 fn streaming(
     mapper: String,
     arguments: &mut RunArgs,
+    properties: &Properties,
     side_files: &SideFiles,
     is_hadoop: bool,
 ) -> anyhow::Result<JobDefinition> {
@@ -90,10 +91,14 @@ fn streaming(
     }
     let aggregate =
         arguments.reducer.take_if(|it| classes::is_aggregate(it) && !side_files.has(it));
+    let mut variables = properties.variable_names();
+    variables.extend(
+        arguments.env.iter().filter_map(|given| given.split('=').next()).map(str::to_owned),
+    );
     let command = |line: Option<String>| {
         let line = line.map(classes::command).transpose()?.flatten();
         anyhow::Ok(line.map(|line| {
-            let line = if is_hadoop { shell_line(&line, &arguments.env) } else { line };
+            let line = if is_hadoop { shell_line(&line, &variables) } else { line };
             side_files.by_name(&line, is_hadoop)
         }))
     };

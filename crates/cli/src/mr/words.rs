@@ -8,6 +8,12 @@ use super::warn;
 const SHELL_WORDS: [&str; 9] =
     ["case", "command", "eval", "exec", "exit", "for", "if", "until", "while"];
 
+/// What the variables begin with that describe a task or its job.
+const TASK_PREFIXES: [&str; 5] = ["mapred", "map_", "stream_", "onefold_", "HADOOP_USER_NAME"];
+
+/// The variables that name the folder in which a command runs.
+const FOLDER_VARIABLES: [&str; 3] = ["HOME", "PWD", "TMPDIR"];
+
 /// One argument.
 struct Word<'a> {
     text: &'a str,
@@ -15,10 +21,12 @@ struct Word<'a> {
 }
 
 /// A line with which the shell starts what Hadoop would. A pipeline or script, which fails there, stays one. So does
-/// a command that names one of the job's variables, each of which is `NAME=VALUE`.
+/// a command that names one of the job's variables, or a path in the task's folder.
 pub(super) fn shell_line(command: &str, variables: &[String]) -> String {
     let words = split(command);
-    if is_script(&words) || words.iter().any(|word| names_job_variable(word, variables)) {
+    if is_script(&words)
+        || words.iter().any(|word| names_job_variable(word, variables) || is_in_task_folder(word))
+    {
         warn(format!("a shell runs `{command}`; for Hadoop, write sh -c '…'"));
         return with_literal_quotes(command);
     }
@@ -74,15 +82,24 @@ fn is_name(word: &str) -> bool {
     (begins_well && word.len() > 1) || ["{", "(", "["].contains(&word)
 }
 
-/// Whether it has a variable that `-cmdenv` sets, or one that describes the task.
+/// Whether it has a variable that `-cmdenv` or `-D` sets, or one that describes the task.
 fn names_job_variable(word: &Word<'_>, variables: &[String]) -> bool {
     let is_of_job = |behind_dollar: &str| {
         let ends_name = |character: char| !character.is_ascii_alphanumeric() && character != '_';
         let name = behind_dollar.trim_start_matches('{').split(ends_name).next().unwrap_or("");
-        let is_given = variables.iter().any(|given| given.split('=').next() == Some(name));
-        is_given || name.starts_with("mapred") || name.starts_with("map_")
+        variables.iter().any(|given| given == name)
+            || TASK_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
     };
     !word.is_quoted && word.text.split('$').skip(1).any(is_of_job)
+}
+
+/// Whether it is a path such as `$PWD/map.py`, or a flag with one. No file has that name under Hadoop.
+fn is_in_task_folder(word: &Word<'_>) -> bool {
+    let path = word.text.split_once('=').map_or(word.text, |(_, value)| value);
+    let variable = path.strip_prefix('$').and_then(|path| path.split_once('/'));
+    let is_folder =
+        |(name, _): (&str, &str)| FOLDER_VARIABLES.contains(&name.trim_matches(['{', '}']));
+    !word.is_quoted && variable.is_some_and(is_folder)
 }
 
 fn has_variable(word: &str) -> bool {
@@ -127,12 +144,17 @@ mod tests {
             (r#"printf [%s] -d',' "it's $2" '' | -f ; x"#, "[-d][,][it's $2][|][-f][;][x]"),
             ("printf %s --word=${WORD}", "--word=given"),
             ("printf %s $WORDS '$WORD'", "$WORDS$WORD"),
+            ("printf [%s] $HOME/a --to=${HOME}/b", "[/h/a][--to=/h/b]"),
+            ("printf [%s] $HOME s/$HOME/x/", "[$HOME][s/$HOME/x/]"),
             ("printf ab | tr a c", "cb"),
             (r#"true; printf %s, "{print $2}" '"$x' \" "a\"$b""#, r#"{print $2},"$x,",a"$b,"#),
         ] {
-            let line = shell_line(command, &["WORD=given".to_owned()]);
-            let ran =
-                std::process::Command::new("sh").args(["-c", &line]).env("WORD", "given").output();
+            let line = shell_line(command, &["WORD".to_owned()]);
+            let ran = std::process::Command::new("sh")
+                .args(["-c", &line])
+                .env("WORD", "given")
+                .env("HOME", "/h")
+                .output();
             assert_eq!(String::from_utf8_lossy(&ran.unwrap().stdout), printed);
         }
     }

@@ -260,6 +260,11 @@ pub(super) struct Properties {
 }
 
 impl Properties {
+    /// The variables under which commands see the properties that nothing has heeded yet.
+    pub(super) fn variable_names(&self) -> Vec<String> {
+        self.left.iter().map(|assignment| variable_name(&assignment.name)).collect()
+    }
+
     /// Those of `-conf`, of `-D`, and of the flags that stand for one.
     pub(super) fn of(arguments: &RunArgs) -> anyhow::Result<Self> {
         let mut all = Self::default();
@@ -466,8 +471,7 @@ fn set_variable(
     value: &str,
 ) -> anyhow::Result<Option<String>> {
     let is_among = |beginnings: &[&str]| beginnings.iter().any(|it| name.starts_with(it));
-    // As Hadoop Streaming does it: a shell drops variables with other characters.
-    let variable = name.replace(|character: char| !character.is_ascii_alphanumeric(), "_");
+    let variable = variable_name(name);
     let mut warning = None;
     if let Some(fixed) = FIXED.iter().find(|fixed| fixed.names.contains(&name)) {
         if !value.eq_ignore_ascii_case(fixed.value) {
@@ -490,6 +494,11 @@ fn set_variable(
     spec.environment.insert(name.replace('.', "_"), value.to_owned());
     spec.environment.insert(variable, value.to_owned());
     Ok(warning)
+}
+
+/// As Hadoop Streaming does it: a shell drops variables with other characters.
+fn variable_name(property: &str) -> String {
+    property.replace(|character: char| !character.is_ascii_alphanumeric(), "_")
 }
 
 #[cfg(test)]

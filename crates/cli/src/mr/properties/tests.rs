@@ -122,3 +122,12 @@ fn what_would_change_the_result_is_refused_by_name() {
         assert!(error.contains(name), "{error}");
     }
 }
+
+#[test]
+fn a_command_of_hadoop_may_name_the_variable_of_a_property() {
+    let mut properties = Properties::default();
+    properties.add("my.first-lines=3").expect("a property");
+    let line =
+        crate::mr::words::shell_line("head -n $my_first_lines", &properties.variable_names());
+    assert_eq!(line, "head -n $my_first_lines");
+}
