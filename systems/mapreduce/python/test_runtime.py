@@ -12,7 +12,19 @@ import unittest
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 
-from onefold_job import JobError, Step, count, counters, describe, keys, lines, pipe, run, shuffle
+from onefold_job import (
+    JobError,
+    Step,
+    count,
+    counters,
+    describe,
+    keys,
+    lines,
+    nested,
+    pipe,
+    run,
+    shuffle,
+)
 
 
 def job(**names):
@@ -116,6 +128,15 @@ class Pairs(unittest.TestCase):
         self.assertEqual(line((("a\t\\", None), (True, 3e-7))), b"a\\t\\\\\t\\N\ttrue\t3e-07\n")
         self.assertEqual(line("C:\\temp\udcff"), b"C:\\temp\xff\n")
         self.assertEqual(line({"on": date(2026, 1, 2)}), b'{"on":"2026-01-02"}\n')
+        awkward = {date(2026, 1, 2): [float("nan"), 0.5, Decimal("1.0")]}
+        self.assertEqual(line({"a": awkward}), b'{"a":{"2026-01-02":["NaN",0.5,"1.0"]}}\n')
+
+    def test_values_within_lists_and_maps_get_their_types(self):
+        moments = {"type": "list", "parts": [{"type": "timestamp", "is_utc": True}]}
+        convert = nested.converter({"type": "map", "parts": [{"type": "decimal"}, moments]})
+        moment = datetime(2026, 1, 2, 3, 4, 5, 600_000, timezone.utc)
+        found = convert(b'{"0.1":["2026-01-02T03:04:05.6Z",null]}')
+        self.assertEqual(found, {Decimal("0.1"): [moment, None]})
 
 
 class Files(unittest.TestCase):

@@ -44,7 +44,7 @@ def values(column: Column) -> list[Any]:
             return raw if convert is None else list(map(convert, raw))
         convert = convert or (lambda value: value)
         return [convert(value) if has else None for value, has in zip(raw, column.present)]
-    except OverflowError as error:
+    except (OverflowError, ValueError) as error:
         raise JobError(
             f"the column {column.about['name']} has a value that Python's type cannot hold"
             f" ({error}); read it with map_batches, or leave it out with --columns"
@@ -52,6 +52,10 @@ def values(column: Column) -> list[Any]:
 
 
 def _converter(about: dict[str, Any]) -> Callable[[Any], Any] | None:
+    if "parts" in about:
+        from . import nested
+
+        return nested.converter(about)
     if about["type"] == "uuid":
         from uuid import UUID
 

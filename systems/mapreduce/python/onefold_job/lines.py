@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import binascii
 import json
+import math
 import numbers
 from datetime import date, time
 from decimal import Decimal
@@ -35,7 +36,27 @@ def plain(value: Any) -> Any:
     )
 
 
-to_json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), default=plain).encode
+_encode = json.JSONEncoder(
+    ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=plain
+).encode
+
+
+def to_json(value: Any) -> str:
+    try:
+        return _encode(value)
+    except (ValueError, TypeError):
+        return _encode(_as_json(value))
+
+
+def _as_json(value: Any) -> Any:
+    """NaN, the infinities and all keys as their text, since JSON has no other form for them."""
+    if isinstance(value, dict):
+        return {text(key): _as_json(item) for key, item in value.items()}
+    if isinstance(value, (list, tuple)):
+        return [_as_json(item) for item in value]
+    if isinstance(value, float):
+        return value if math.isfinite(value) else text(value)
+    return value if value is None or isinstance(value, (str, int)) else _as_json(plain(value))
 
 
 def text(value: Any) -> str | None:

@@ -85,9 +85,13 @@ def _find_column(wanted: str, names: list[str]) -> str:
     if wanted in names:
         return wanted
     for number, name in enumerate(names, 1):
-        if wanted.lower() in (name.strip().lower(), str(number)):
+        if _folded(wanted) in (_folded(name), str(number)):
             return name
     raise JobError(f"it has no column {wanted!r}; its columns are {', '.join(names)}")
+
+
+def _folded(name: str) -> str:
+    return name.strip().lower().replace(" ", "_")
 
 
 class NodeOutput(io.RawIOBase):

@@ -12,6 +12,8 @@ from .errors import JobError, shown
 from .shuffle import results_of
 
 UNITS = {3: "ms", 6: "us", 9: "ns"}
+ALIASES = {name: name for name in ("string", "binary", "float", "double", "null", "boolean")}
+ALIASES["date"] = "date32"
 
 
 def from_records(records: list[Any]) -> pa.Table:
@@ -37,14 +39,34 @@ def _array(column: columns.Column) -> pa.Array:
     if kind in ("float", "double"):
         return _view(column, "double", column.words).cast(kind)
     if kind in ("int", "uint"):
-        return _view(column, f"{kind}64", column.words).cast(f"{kind}{about['bits']}")
+        return _view(column, f"{kind}64", column.words).cast(_type(about))
     if kind == "timestamp":
-        timestamp = pa.timestamp(UNITS[about["digits"]], "UTC" if about["is_utc"] else None)
-        return _view(column, "int64", column.words).cast(timestamp)
+        return _view(column, "int64", column.words).cast(_type(about))
+    if kind == "time":
+        width = "int32" if about["digits"] == 3 else "int64"
+        return _view(column, "int64", column.words).cast(width).cast(_type(about))
+    return pa.array(columns.values(column), _type(about))
+
+
+def _type(about: dict[str, Any]) -> pa.DataType | None:
+    """None where the values have to tell it, as those of JSON do."""
+    kind = about["type"]
+    if "parts" in about:
+        parts = [_type(part) for part in about["parts"]]
+        if any(part is None for part in parts):
+            return None
+        if kind == "struct":
+            return pa.struct([(part["name"], found) for part, found in zip(about["parts"], parts)])
+        return pa.list_(*parts) if kind == "list" else pa.map_(*parts)
+    if kind in ("int", "uint"):
+        return pa.type_for_alias(f"{kind}{about['bits']}")
     if kind == "decimal":
-        return pa.array(columns.values(column), pa.decimal128(about["precision"], about["digits"]))
-    types = {"boolean": pa.bool_(), "date": pa.date32(), "time": pa.time64("us")}
-    return pa.array(columns.values(column), types.get(kind))
+        return pa.decimal128(about["precision"], about["digits"])
+    if kind == "timestamp":
+        return pa.timestamp(UNITS[about["digits"]], "UTC" if about["is_utc"] else None)
+    if kind == "time":
+        return pa.time32("ms") if about["digits"] == 3 else pa.time64(UNITS[about["digits"]])
+    return pa.type_for_alias(ALIASES[kind]) if kind in ALIASES else None
 
 
 def _view(column: columns.Column, alias: str, *buffers: bytes) -> pa.Array:

@@ -19,6 +19,8 @@ IS_LOCAL = sys.argv.pop(1) == "local"
 ROOT = "data" if IS_LOCAL else "/python"
 NUMBERS = itertools.count()
 SAME_TABLE = "def map_batches(table): return table"
+# What the text of a row needs to be read back.
+NAMES = {"datetime": sys.modules["datetime"], "Decimal": Decimal, "inf": float("inf")}
 
 AWKWARD = pa.table(
     {
@@ -113,12 +115,20 @@ class Quick(Case):
             def reduce(key, rows): yield repr(next(rows))
         """
         output = self.job(source, put(AWKWARD), "--input-format parquet --reducers 1")
-        names = {"datetime": sys.modules["datetime"], "Decimal": Decimal, "inf": float("inf")}
-        found = [eval(line, names) for line in lines(output)]
+        found = [eval(line, NAMES) for line in lines(output)]
         self.assertEqual(found, AWKWARD.to_pylist())
 
     def test_tables_come_out_as_they_went_in(self):
         self.assertEqual(pq.read_table(here(self.job(SAME_TABLE, put(AWKWARD)))), AWKWARD)
+
+    def test_values_within_lists_and_structs_keep_their_types(self):
+        rows = AWKWARD.to_struct_array().combine_chunks()
+        table = pa.table({"Row Lists": pa.ListArray.from_arrays([0, 3, 3], rows)})
+        folder = put(table)
+        output = self.job("def map(row): yield repr(row)", folder, "--input-format parquet")
+        self.assertCountEqual([eval(line, NAMES) for line in lines(output)], table.to_pylist())
+        for flags in ["--columns row_lists", "--union-by-name"]:
+            self.assertEqual(pq.read_table(here(self.job(SAME_TABLE, folder, flags))), table)
 
     def test_loads_change_only_their_partitions(self):
         table = new_path()
@@ -139,7 +149,9 @@ class Quick(Case):
         self.start(SAME_TABLE, put(first.set_column(1, "n", [[["x"], []]])), flags, table)
         self.assertIn("as list<string>, and the table has list<bigint>", self.done.stderr)
         self.assertEqual(len(pq.read_table(here(table))), 4)
-        self.job(SAME_TABLE, put(first.append_column("m", [[1, 2]])), f"{flags} --merge-schema", table)
+        self.job(
+            SAME_TABLE, put(first.append_column("m", [[1, 2]])), f"{flags} --merge-schema", table
+        )
 
 
 class Thorough(Case):

@@ -3,7 +3,9 @@
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::api::{Codec, Column, ColumnType, FileRange, JobDefinition, PythonStep, TaskKind};
+use crate::api::{
+    Codec, Column, ColumnType, FileRange, JobDefinition, Nested, PythonStep, TaskKind,
+};
 use crate::attempt::{Attempt, MemoryPool, TaskError};
 use crate::hive::FolderColumn;
 
@@ -113,6 +115,14 @@ fn describe_column(column: &Column) -> Value {
         }
         other => json!({"type": other.to_string()}),
     };
+    if let Some(nested) = &column.nested {
+        let (kind, parts) = match nested {
+            Nested::Struct(fields) => ("struct", fields.as_slice()),
+            Nested::List(item) => ("list", std::slice::from_ref(&**item)),
+            Nested::Map(pair) => ("map", pair.as_slice()),
+        };
+        about = json!({"type": kind, "parts": Vec::from_iter(parts.iter().map(describe_column))});
+    }
     about["name"] = column.name.as_str().into();
     about["is_word"] = column.kind.is_word().into();
     about
