@@ -118,3 +118,28 @@ fn a_user_loads_a_table_with_python_in_a_strict_sandbox() {
     ));
     assert_eq!(said, "b\n");
 }
+
+#[test]
+fn a_user_with_one_folder_runs_steps_there_and_nowhere_else() {
+    let site = site();
+    if onefold_untested::program("/usr/bin/python3").is_none() || !has_sandbox(&site) {
+        return;
+    }
+    add_user(&site, "bob", "member");
+    site.must(
+        r#"echo '{"Statement":[{"Effect":"Allow","Action":"s3:*Object","Resource":"arn:aws:s3:::user/bob/*"},
+             {"Effect":"Deny","Action":"s3:PutObject","Resource":"arn:aws:s3:::user/bob/kept/*"}]}' >policy
+           onefold user policy bob policy; echo a b | onefold fs put - /user/bob/in; seq 200000 >large
+           echo 'from onefold_job import Step
+steps = [Step(lambda line: [tuple(line.split())]), Step(lambda pair: [(pair[0], len(open("large").readlines()))])]' >job.py"#,
+    );
+    let load =
+        "onefold --login bob mr run job.py --file large --partition-by day --append /user/bob/in";
+    site.must(&format!("{load} /user/bob/table"));
+    site.refuses(&format!("{load} /user/bob/kept"), "/user/bob/kept");
+    let said = site.must(
+        "onefold fs ls /user/bob/ | absent _temporary; onefold mr list | absent job-000003
+         onefold fs cat '/user/bob/table/day=a/part-*'",
+    );
+    assert_eq!(said, "200000\n");
+}
