@@ -148,7 +148,7 @@ def measure(cluster: Cluster, given: argparse.Namespace) -> None:
     # Chunks that move for balance would disturb the quiet phase, and count as repair.
     cluster.run("rebalance", "pause")
     store_for_repair(cluster, given.stored_mib)
-    greedy.prepare(cluster.nodes[0].s3, given.loads)
+    greedy.prepare(cluster, given.loads)
     cluster.settle()
     # A planned move would count as a lost election, and could make the victim a leader.
     cluster.await_spread_leaders()

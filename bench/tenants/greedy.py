@@ -5,14 +5,17 @@ import itertools
 import multiprocessing
 import os
 import socket
+import subprocess
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from multiprocessing.connection import Connection
+from pathlib import Path
 
 from clients import BlockingS3, ObjectClient, Tally, closed_after, drive, signed_headers
-from nodes import Cluster, Node
+from nodes import Cluster, Node, wait_until
 
 WRITTEN_BUCKET = "/greedy"
 LISTED_BUCKET = "/listed"
@@ -24,6 +27,9 @@ SORTED_BUCKET = "/sorted"
 MEGABYTE = 10**6
 SORTED_FILE_MEGABYTES = 16
 RECORD_BYTES = 100
+SERVICE_MODULE = Path(__file__).parents[2] / "crates/cli/tests/cluster/modules/counter.wat"
+# Below the first node's etcd port, where `onefold dev` has no port.
+SERVICE_PORT_DISTANCE = 100
 
 
 @dataclass(frozen=True)
@@ -53,7 +59,12 @@ KINDS = {
     "slow": "slow uploads",
     "large": "writers of 8 MiB",
     "sort": "MB sorted again and again",
+    "mount-listers": "listers in a mount",
+    "mount-writers": "writers of 4 KiB in a mount",
+    "service": "clients of a service",
 }
+# The bucket of each load that has a mount.
+MOUNTED = {"mount-listers": LISTED_BUCKET, "mount-writers": WRITTEN_BUCKET}
 
 
 def parse_load(text: str) -> Load:
@@ -73,8 +84,23 @@ def sort_input(megabytes: int) -> str:
     return f"{SORTED_BUCKET}/in-{megabytes}/"
 
 
-def prepare(address: str, loads: list[Load]) -> None:
-    """Creates the buckets, one page of keys to list, and the records to sort."""
+def service_port(cluster: Cluster) -> int:
+    return int(cluster.nodes[0].etcd.split(":")[1]) - SERVICE_PORT_DISTANCE
+
+
+def deploy_service(cluster: Cluster) -> None:
+    flags = ["--name=counter", f"--port={service_port(cluster)}"]
+    cluster.run("service", "deploy", str(SERVICE_MODULE), *flags)
+    wait_until(
+        "it has a backup", lambda: "protected" in cluster.run("service", "status", "counter")
+    )
+
+
+def prepare(cluster: Cluster, loads: list[Load]) -> None:
+    """Creates the service, the buckets, one page of keys to list, and the records to sort."""
+    if any(load.kind == "service" for load in loads):
+        deploy_service(cluster)
+    address = cluster.nodes[0].s3
     store = BlockingS3(address)
     for bucket in (WRITTEN_BUCKET, LISTED_BUCKET, SORTED_BUCKET):
         store.request("PUT", bucket)
@@ -113,6 +139,61 @@ def closed_loop(clients: list[Insistent]) -> Runner:
         return Phase(done / (time.monotonic() - began), failed)
 
     return run
+
+
+class ServiceClient(Insistent):
+    """Takes an answer of any length."""
+
+    def __init__(self, address: str) -> None:
+        super().__init__(address, "PUT", lambda: "/", b"")
+
+
+def mount_point(cluster: Cluster) -> Path:
+    return cluster.folder / "mount"
+
+
+@contextmanager
+def mounted(cluster: Cluster, node: Node, bucket: str) -> Iterator[None]:
+    folder = mount_point(cluster)
+    folder.mkdir(exist_ok=True)
+    command = [cluster.program, f"--endpoint={node.peer}", "fs", "mount", bucket, str(folder)]
+    with subprocess.Popen(command, env=cluster.variables, stdout=subprocess.DEVNULL) as mount:
+        try:
+            wait_until("it is mounted", lambda: mount.poll() is not None or folder.is_mount())
+            if mount.poll() is not None:
+                raise SystemExit("the loads in a mount need FUSE, and root or fusermount3")
+            yield
+        finally:
+            mount.terminate()
+
+
+def threads(count: int, step: Callable[[int], object]) -> Runner:
+    """Each thread repeats the step with its own number."""
+
+    def repeat(number: int, until: float) -> int:
+        done = 0
+        while time.monotonic() < until:
+            step(number)
+            done += 1
+        return done
+
+    def run(seconds: float) -> Phase:
+        began = time.monotonic()
+        with ThreadPoolExecutor(count) as pool:
+            done = sum(pool.map(repeat, range(count), [began + seconds] * count))
+        return Phase(done / (time.monotonic() - began), 0)
+
+    return run
+
+
+def mount_writers(folder: Path, count: int) -> Runner:
+    """The kernel creates one file at a time in a directory, so each writer has its own."""
+    folders = [folder / f"{os.getpid()}-{number}" for number in range(count)]
+    for own in folders:
+        own.mkdir()
+    content = os.urandom(4 << 10)
+    names = itertools.count()
+    return threads(count, lambda number: (folders[number] / str(next(names))).write_bytes(content))
 
 
 def sorts(cluster: Cluster, megabytes: int) -> Runner:
@@ -196,6 +277,13 @@ def runner_of(load: Load, cluster: Cluster, address: str) -> Runner:
         return sorts(cluster, load.size)
     if load.kind == "slow":
         return SlowUploads(address, load.size).run
+    if load.kind == "mount-listers":
+        return threads(load.size, lambda _: os.listdir(mount_point(cluster)))
+    if load.kind == "mount-writers":
+        return mount_writers(mount_point(cluster), load.size)
+    if load.kind == "service":
+        port = f"127.0.0.1:{service_port(cluster)}"
+        return closed_loop([ServiceClient(port) for _ in range(load.size)])
     if load.kind == "listers":
         path = f"{LISTED_BUCKET}?list-type=2"
         page = BlockingS3(address).request("GET", path)
@@ -224,10 +312,6 @@ def running_load(
     """
     near, far = multiprocessing.Pipe()
     process = multiprocessing.Process(target=run_phases, args=(load, cluster, node, phases, far))
-    process.start()
-    far.close()
-    if yields and process.pid:
-        os.sched_setscheduler(process.pid, os.SCHED_IDLE, os.sched_param(0))
 
     def next_phase() -> Phase:
         try:
@@ -236,8 +320,13 @@ def running_load(
             raise SystemExit(f"the load has ended early: {load}") from None
         return phase
 
-    try:
+    with ExitStack() as stack:
+        if load.kind in MOUNTED:
+            stack.enter_context(mounted(cluster, node, MOUNTED[load.kind]))
+        process.start()
+        stack.callback(process.join)
+        stack.callback(process.terminate)
+        far.close()
+        if yields and process.pid:
+            os.sched_setscheduler(process.pid, os.SCHED_IDLE, os.sched_param(0))
         yield next_phase
-    finally:
-        process.terminate()
-        process.join()

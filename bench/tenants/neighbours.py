@@ -107,7 +107,7 @@ def prepare(cluster: Cluster, node: Node, loads: list[Load]) -> None:
         has_bucket = ask(node, connection, "PUT", f"/{QUIET}")
         if not has_bucket or not ask(node, connection, "PUT", f"/{QUIET}/read", CONTENT):
             raise SystemExit("the quiet account cannot store an object")
-    greedy.prepare(node.s3, loads)
+    greedy.prepare(cluster, loads)
     # A planned move would count as a lost election.
     cluster.await_spread_leaders()
 
