@@ -14,7 +14,7 @@ use super::writer::{TableWriter, Writer};
 use crate::api::{Column, OutputTable, position_of};
 use crate::attempt::{Attempt, OutputFile, TaskError, TaskFiles, final_name, quoted};
 use crate::hive;
-use crate::rows::{Batch, Values, append_text, decode_row, encode_row};
+use crate::rows::{Batch, RowDecoder, RowEncoder, Values, append_text, steps_of};
 use crate::shuffle::{Collector, CollectorLimits, Merge, Source, SourceBytes};
 
 /// Most folders that one task writes to.
@@ -196,6 +196,7 @@ pub(super) struct FolderRows<'a> {
     /// The others, and where they are in a row.
     stored: Vec<Column>,
     places: Vec<usize>,
+    encoder: RowEncoder,
 }
 
 impl<'a> FolderRows<'a> {
@@ -213,26 +214,26 @@ impl<'a> FolderRows<'a> {
             (0..columns.len()).filter(|place| keys.iter().all(|(_, at)| at != place)),
         );
         let stored = places.iter().map(|place| columns[*place].clone()).collect();
-        Ok(Self { folders: Folders::new(attempt, files, name)?, keys, stored, places })
+        let folders = Folders::new(attempt, files, name)?;
+        Ok(Self { folders, keys, stored, places, encoder: RowEncoder::default() })
     }
 }
 
 impl TableWriter for FolderRows<'_> {
     fn write(&mut self, batch: &Batch) -> Result<(), TaskError> {
         let mut bytes = Vec::new();
-        for row in 0..batch.rows() {
-            for &(name, at) in &self.keys {
-                let values = &batch.columns[at];
-                append_text(values.kind(), values.get(row), &mut bytes)
-                    .map_err(TaskError::input)?;
-                self.folders.descend(name, &bytes)?;
-                bytes.clear();
+        for rows in steps_of(batch) {
+            self.encoder.encode(self.places.iter().map(|at| &batch.columns[*at]), rows.clone());
+            for row in rows {
+                for &(name, at) in &self.keys {
+                    let values = &batch.columns[at];
+                    append_text(values.kind(), values.get(row), &mut bytes)
+                        .map_err(TaskError::input)?;
+                    self.folders.descend(name, &bytes)?;
+                    bytes.clear();
+                }
+                self.folders.emit(self.encoder.row(row))?;
             }
-            for &at in &self.places {
-                encode_row(&batch.columns[at..=at], row, &mut bytes);
-            }
-            self.folders.emit(&bytes)?;
-            bytes.clear();
         }
         Ok(())
     }
@@ -243,8 +244,11 @@ impl TableWriter for FolderRows<'_> {
         folders.finish(|file, folder, rows| {
             let mut file = table_file(&attempt.spec, &stored, file)?;
             let mut batch = Batch::new(&stored);
+            let mut decoder = RowDecoder::default();
             while let Some((_, row)) = rows.peek().filter(|(next, _)| *next == folder) {
-                decode_row(row, &mut batch).expect("this task has encoded it");
+                if decoder.push(row) {
+                    decoder.decode(&mut batch).expect("this task has encoded them");
+                }
                 if batch.is_full() {
                     attempt.stop.proceed()?;
                     file.write(&batch)?;
@@ -252,6 +256,7 @@ impl TableWriter for FolderRows<'_> {
                 }
                 rows.advance()?;
             }
+            decoder.decode(&mut batch).expect("this task has encoded them");
             file.write(&batch)?;
             file.finish()
         })

@@ -6,6 +6,21 @@ use crate::api::{Column, ColumnType};
 const BATCH_ROWS: usize = 8192;
 const BATCH_BYTES: usize = 4 << 20;
 
+/// Values of up to so many bytes are copied with a fixed size, which needs no call.
+pub(super) const SHORT_BYTES: usize = 32;
+
+/// Appends the first bytes of a source, which is best if it has more.
+#[inline(always)]
+pub(crate) fn append_short(out: &mut Vec<u8>, source: &[u8], length: usize) {
+    if let Some(short) = source.first_chunk::<SHORT_BYTES>().filter(|_| length <= SHORT_BYTES) {
+        let end = out.len() + length;
+        out.extend_from_slice(short);
+        out.truncate(end);
+    } else {
+        out.extend_from_slice(&source[..length]);
+    }
+}
+
 /// A value, whose meaning the type of its column gives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Value<'a> {
@@ -27,9 +42,9 @@ impl Value<'_> {
 pub(crate) struct Values {
     kind: ColumnType,
     is_word: bool,
-    present: Vec<bool>,
+    pub(super) present: Vec<bool>,
     /// For each row its value, or where that ends in `bytes`.
-    words: Vec<i64>,
+    pub(super) words: Vec<i64>,
     pub(super) bytes: Vec<u8>,
 }
 
@@ -92,6 +107,24 @@ impl Values {
         self.words.push(word);
     }
 
+    /// Appends rows to a column of words. There is a word for each row that is present.
+    #[inline(always)]
+    pub(crate) fn extend_words(
+        &mut self,
+        present: impl Iterator<Item = bool>,
+        mut words: impl ExactSizeIterator<Item = i64>,
+    ) {
+        let known = self.len();
+        self.present.extend(present);
+        let added = &self.present[known..];
+        if added.len() == words.len() {
+            self.words.extend(words);
+            return;
+        }
+        let word = |is_present: &bool| if *is_present { words.next().unwrap_or(0) } else { 0 };
+        self.words.extend(added.iter().map(word));
+    }
+
     pub(crate) fn truncate(&mut self, rows: usize) {
         if !self.is_word {
             self.bytes.truncate(self.start(rows));
@@ -105,8 +138,9 @@ impl Values {
         self.bytes().len() + size_of_val(self.words()) + self.present.len()
     }
 
+    /// Where the bytes of a row begin.
     #[inline(always)]
-    fn start(&self, row: usize) -> usize {
+    pub(super) fn start(&self, row: usize) -> usize {
         row.checked_sub(1).map_or(0, |before| self.words[before] as usize)
     }
 }

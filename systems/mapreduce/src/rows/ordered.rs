@@ -1,52 +1,77 @@
-//! Rows and keys as bytes that sort as their values do: see `docs/formats/shuffle.md`.
+//! Values and keys as bytes that sort as their values do: see `docs/formats/shuffle.md`.
 //!
 //! No value's encoding is the beginning of another's, so what follows it only decides ties.
 
-use super::batch::{Batch, Value, Values};
+use super::batch::Value;
 use super::json::unquoted;
 use crate::api::ColumnType;
 use crate::api::key_options::{Comparison, invert};
 
 /// The first byte of null, which sorts last.
-const NULL: u8 = 0xff;
+pub(super) const NULL: u8 = 0xff;
 
 /// The first byte of any other value is near this one, and below it for a negative number.
-const ZERO: u8 = 0x80;
+pub(super) const ZERO: u8 = 0x80;
 
 /// What ends bytes, and what stands before a 0 or 1 among them.
-const END: u8 = 0;
-const ESCAPE: u8 = 1;
+pub(super) const END: u8 = 0;
+pub(super) const ESCAPE: u8 = 1;
 
-const SIGN: u64 = 1 << 63;
+pub(super) const SIGN: u64 = 1 << 63;
 
-/// Appends one row of some columns.
-pub(crate) fn encode_row(columns: &[Values], row: usize, out: &mut Vec<u8>) {
-    for values in columns {
-        encode(values.kind(), values.get(row), out);
+/// A tag, and the lowest bytes of some bits.
+#[derive(Clone, Copy)]
+pub(super) struct Number {
+    pub(super) tag: u8,
+    bits: u64,
+    pub(super) length: u8,
+}
+
+impl Number {
+    pub(super) const NULL: Self = Self { tag: NULL, bits: 0, length: 0 };
+
+    /// Its bytes behind the tag, and some more. A copy of a fixed size needs no call.
+    #[inline(always)]
+    pub(super) fn padded(self) -> [u8; 8] {
+        self.bits.unbounded_shl(64 - 8 * u32::from(self.length)).to_be_bytes()
+    }
+
+    #[inline(always)]
+    fn append(self, out: &mut Vec<u8>) {
+        out.push(self.tag);
+        let end = out.len() + usize::from(self.length);
+        out.extend_from_slice(&self.padded());
+        out.truncate(end);
     }
 }
 
-/// Appends an encoded row to a batch. `None` if it is no row of these columns.
-pub(crate) fn decode_row(mut rest: &[u8], batch: &mut Batch) -> Option<()> {
-    for values in &mut batch.columns {
-        let tag = *rest.split_off_first()?;
-        if tag == NULL {
-            values.push(Value::Null);
-        } else if matches!(values.kind(), ColumnType::Float | ColumnType::Double) {
-            let ordered = take_number(&mut rest, 8)?;
-            values
-                .push(Value::Word(if ordered >= SIGN { ordered ^ SIGN } else { !ordered } as i64));
-        } else if !values.kind().is_word() {
-            take_bytes(&mut rest, values)?;
-        } else if tag >= ZERO {
-            values.push(Value::Word(take_number(&mut rest, tag - ZERO)? as i64));
-        } else {
-            let length = ZERO - 1 - tag;
-            let ones = u64::MAX.unbounded_shl(8 * u32::from(length));
-            values.push(Value::Word((ones | take_number(&mut rest, length)?) as i64));
-        }
+#[inline(always)]
+pub(super) fn of_float(word: i64) -> Number {
+    let bits = if word < 0 { !word as u64 } else { word as u64 ^ SIGN };
+    Number { tag: ZERO, bits, length: 8 }
+}
+
+#[inline(always)]
+pub(super) fn of_unsigned(word: i64) -> Number {
+    let length = 8 - (word.leading_zeros() / 8) as u8;
+    Number { tag: ZERO + length, bits: word as u64, length }
+}
+
+#[inline(always)]
+pub(super) fn of_signed(word: i64) -> Number {
+    if word >= 0 {
+        return of_unsigned(word);
     }
-    rest.is_empty().then_some(())
+    let length = 8 - (word.leading_ones() / 8) as u8;
+    Number { tag: ZERO - 1 - length, bits: word as u64, length }
+}
+
+#[inline(always)]
+pub(super) fn tag_of_bytes(kind: ColumnType, bytes: &[u8]) -> u8 {
+    match (kind, bytes) {
+        (ColumnType::Decimal { .. }, [0x80..=0xff, ..]) => ZERO - 1,
+        _ => ZERO,
+    }
 }
 
 /// Appends a value as a part of a key, in which equal numbers have equal bytes. Null is last in either direction.
@@ -85,7 +110,7 @@ pub(crate) fn encode_key(
             let parts = bytes.as_chunks().0.iter().zip([30 * 86_400_000, 86_400_000, 1]);
             let milliseconds =
                 parts.map(|(part, unit)| u64::from(u32::from_le_bytes(*part)) * unit);
-            append_number(ZERO, milliseconds.sum(), 8, out);
+            Number { tag: ZERO, bits: milliseconds.sum(), length: 8 }.append(out);
         }
         _ => encode(kind, value, out),
     }
@@ -99,49 +124,18 @@ pub(crate) fn encode_key(
 fn encode(kind: ColumnType, value: Value<'_>, out: &mut Vec<u8>) {
     match (value, kind) {
         (Value::Null, _) => out.push(NULL),
-        (Value::Word(bits), ColumnType::Float | ColumnType::Double) => {
-            append_number(ZERO, if bits < 0 { !bits as u64 } else { bits as u64 ^ SIGN }, 8, out);
+        (Value::Word(bits), ColumnType::Float | ColumnType::Double) => of_float(bits).append(out),
+        (Value::Word(word), ColumnType::Integer { is_signed: false, .. }) => {
+            of_unsigned(word).append(out);
         }
-        (Value::Word(word @ 0..), _)
-        | (Value::Word(word), ColumnType::Integer { is_signed: false, .. }) => {
-            let length = 8 - (word.leading_zeros() / 8) as u8;
-            append_number(ZERO + length, word as u64, length, out);
-        }
-        (Value::Word(word), _) => {
-            let length = 8 - (word.leading_ones() / 8) as u8;
-            append_number(ZERO - 1 - length, word as u64, length, out);
-        }
-        (Value::Bytes(bytes @ [0x80..=0xff, ..]), ColumnType::Decimal { .. }) => {
-            encode_bytes(ZERO - 1, bytes, out)
-        }
-        (Value::Bytes(bytes), _) => encode_bytes(ZERO, bytes, out),
+        (Value::Word(word), _) => of_signed(word).append(out),
+        (Value::Bytes(bytes), _) => encode_bytes(tag_of_bytes(kind, bytes), bytes, out),
     }
-}
-
-/// Appends a tag and the lowest bytes of a number. A copy of a fixed size needs no call.
-#[inline(always)]
-fn append_number(tag: u8, number: u64, length: u8, out: &mut Vec<u8>) {
-    out.push(tag);
-    let end = out.len() + usize::from(length);
-    out.extend_from_slice(&number.unbounded_shl(64 - 8 * u32::from(length)).to_be_bytes());
-    out.truncate(end);
-}
-
-#[inline(always)]
-fn take_number(rest: &mut &[u8], length: u8) -> Option<u64> {
-    let eight = rest.first_chunk().copied();
-    let bytes = rest.split_off(..usize::from(length))?;
-    Some(match eight {
-        Some(eight) => {
-            u64::from_be_bytes(eight).unbounded_shr(8 * u32::from(8_u8.checked_sub(length)?))
-        }
-        None => bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)),
-    })
 }
 
 /// Where the first [`END`] or [`ESCAPE`] is. Most values are too short to be worth a call of `memchr`.
 #[inline(always)]
-fn find_special(bytes: &[u8]) -> Option<usize> {
+pub(super) fn find_special(bytes: &[u8]) -> Option<usize> {
     const EACH_BYTE: u64 = u64::MAX / 0xff;
     let (words, rest) = bytes.as_chunks();
     for (index, word) in words.iter().enumerate() {
@@ -163,18 +157,6 @@ fn encode_bytes(tag: u8, mut bytes: &[u8], out: &mut Vec<u8>) {
     }
     out.extend_from_slice(bytes);
     out.push(END);
-}
-
-fn take_bytes(rest: &mut &[u8], values: &mut Values) -> Option<()> {
-    loop {
-        let plain = rest.split_off(..find_special(rest)?)?;
-        if *rest.split_off_first()? == END {
-            values.push(Value::Bytes(plain));
-            return Some(());
-        }
-        values.bytes.extend_from_slice(plain);
-        values.bytes.push(*rest.split_off_first()?);
-    }
 }
 
 /// Encodes the number that a text begins with, exactly and with its exponent. As for `sort -n`, no number counts as 0.

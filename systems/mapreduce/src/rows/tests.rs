@@ -15,9 +15,11 @@ fn batch_of(type_name: &str, text: &str) -> Option<Batch> {
 /// The text of a value that has been through the shuffle.
 fn printed(type_name: &str, text: &str) -> Option<String> {
     let mut batch = batch_of(type_name, text)?;
-    let mut row = Vec::new();
-    encode_row(&batch.columns, 0, &mut row);
-    decode_row(&row, &mut batch).unwrap();
+    let mut encoder = RowEncoder::default();
+    encoder.encode(batch.columns.iter(), 0..1);
+    let mut decoder = RowDecoder::default();
+    decoder.push(encoder.row(0));
+    decoder.decode(&mut batch).unwrap();
     let mut text = Vec::new();
     append_text(batch.columns[0].kind(), batch.columns[0].get(1), &mut text).ok()?;
     String::from_utf8(text).ok()
@@ -99,6 +101,42 @@ fn fuzz_a_value_that_is_read_reads_the_same_from_its_own_text() {
 }
 
 proptest! {
+    #[test]
+    fn rows_are_encoded_as_their_keys_and_come_back(
+        rows in prop::collection::vec(any::<(Option<i64>, u8, Option<Vec<u8>>)>(), 0..300),
+        least_byte in prop::sample::select(&[0_u8, 2][..]),
+    ) {
+        let columns = Column::list("a:bigint,b:binary,c:uint64,d:binary").unwrap();
+        let mut batch = Batch::new(&columns);
+        for (number, shift, bytes) in rows {
+            let bytes = bytes.map(|bytes| Vec::from_iter(bytes.iter().map(|byte| least_byte.max(*byte))));
+            let word = number.map_or(Value::Null, |number| Value::Word(number >> (shift % 64)));
+            for pair in batch.columns.chunks_mut(2) {
+                pair[0].push(word);
+                pair[1].push(bytes.as_deref().map_or(Value::Null, Value::Bytes));
+            }
+        }
+        let mut encoder = RowEncoder::default();
+        let mut decoder = RowDecoder::default();
+        let mut decoded = Batch::new(&columns);
+        let ascending = Comparison { is_numeric: false, is_reversed: false };
+        for step in steps_of(&batch) {
+            encoder.encode(batch.columns.iter(), step.clone());
+            for row in step {
+                let mut keys = Vec::new();
+                for values in &batch.columns {
+                    encode_key(values.kind(), values.get(row), ascending, &mut keys);
+                }
+                prop_assert_eq!(encoder.row(row), &keys[..]);
+                decoder.push(&keys);
+            }
+        }
+        prop_assert!(decoder.decode(&mut decoded).is_some());
+        prop_assert_eq!(&decoded, &batch);
+        decoder.push(&[0xff; 3]);
+        prop_assert!(decoder.decode(&mut decoded).is_none());
+    }
+
     #[test]
     fn numbers_in_text_are_read_and_compared_as_floats_are(
         texts in prop::array::uniform2("-?[0129]{1,4}(\\.[0129]{1,9})?(e-?[0-9])?"),

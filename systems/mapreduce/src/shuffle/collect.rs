@@ -8,6 +8,7 @@ use super::partition::partition_of;
 use super::read::{Source, SourceBytes};
 use super::run::{Run, RunWriter};
 use super::sort::SortBuffer;
+use crate::api::JobId;
 use crate::attempt::{Stop, TaskError, TaskLimits};
 
 /// Bounds of a [`Collector`].
@@ -74,6 +75,11 @@ impl<'a> Collector<'a> {
             emitted_bytes: 0,
             spilled_records: 0,
         }
+    }
+
+    /// Lets it sort in the memory that an earlier map task of the job has left. Comes before the first record.
+    pub(crate) fn share_memory(&mut self, job: JobId) {
+        self.buffer.share_memory(job);
     }
 
     /// Takes a record.

@@ -84,7 +84,7 @@ impl Merge {
         winner
     }
 
-    #[inline]
+    #[inline(always)]
     fn is_before(&self, left: usize, right: usize) -> bool {
         let (a, b) = (&self.cursors[left], &self.cursors[right]);
         if a.prefix() != b.prefix() {

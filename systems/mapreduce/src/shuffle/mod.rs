@@ -21,6 +21,7 @@ mod partition;
 mod read;
 mod run;
 mod sort;
+mod spare;
 pub(crate) mod varint;
 
 #[cfg(test)]

@@ -69,7 +69,9 @@ impl RunWriter {
         value: &[u8],
     ) -> Result<(), TaskError> {
         assert!(partition < self.partitions, "partition {partition} of {}", self.partitions);
-        self.open_partition(partition)?;
+        if partition as usize + 1 != self.segments.len() {
+            self.open_partition(partition)?;
+        }
         varint::put(&mut self.raw, key.len() as u64);
         varint::put(&mut self.raw, value.len() as u64);
         self.raw.extend_from_slice(key);

@@ -1,7 +1,11 @@
 //! The sort buffer: what a mapper emitted since the last spill.
 
+use std::sync::Arc;
+
 use super::combine::{Sorted, SortedRecord};
 use super::read::key_prefix;
+use super::spare::Spares;
+use crate::api::JobId;
 use crate::api::limits::SORT_BYTES_RANGE;
 use crate::attempt::{Grant, MemoryPool, TaskError};
 
@@ -39,6 +43,27 @@ pub(super) struct SortBuffer {
     entries: Vec<Entry>,
     bytes_max: usize,
     grant: Grant,
+    /// Where its memory goes at its end.
+    spares: Option<Arc<Spares>>,
+}
+
+/// What an empty buffer holds.
+pub(super) struct SortMemory {
+    arena: Vec<u8>,
+    entries: Vec<Entry>,
+    grant: Grant,
+}
+
+impl Drop for SortBuffer {
+    fn drop(&mut self) {
+        let Some(spares) = self.spares.take() else { return };
+        self.clear();
+        spares.give(SortMemory {
+            arena: std::mem::take(&mut self.arena),
+            entries: std::mem::take(&mut self.entries),
+            grant: std::mem::replace(&mut self.grant, MemoryPool::of_node().grant(0)),
+        });
+    }
 }
 
 impl SortBuffer {
@@ -46,7 +71,19 @@ impl SortBuffer {
     pub(super) fn new(bytes_max: usize) -> Self {
         let bytes_max = bytes_max.min(SORT_BYTES_MAX);
         let grant = MemoryPool::of_node().grant(SORT_BYTES_RANGE.0);
-        Self { arena: Vec::new(), entries: Vec::new(), bytes_max, grant }
+        Self { arena: Vec::new(), entries: Vec::new(), bytes_max, grant, spares: None }
+    }
+
+    /// Lets an empty buffer take the memory that an earlier one of the job has left, and leave its own.
+    pub(super) fn share_memory(&mut self, job: JobId) {
+        assert!(self.is_empty(), "its records would be lost");
+        let spares = Spares::of(job, self.bytes_max);
+        if let Some(memory) = spares.take() {
+            self.arena = memory.arena;
+            self.entries = memory.entries;
+            self.grant = memory.grant;
+        }
+        self.spares = Some(spares);
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -54,6 +91,7 @@ impl SortBuffer {
     }
 
     /// Adds a record; false when it does not fit any more. An empty buffer takes any record.
+    #[inline]
     pub(super) fn push(&mut self, partition: u32, key: &[u8], value: &[u8]) -> bool {
         let bytes = key.len() + value.len() + size_of::<Entry>();
         let used = self.arena.len() + self.entries.len() * size_of::<Entry>();
@@ -166,6 +204,21 @@ impl Sorted for SortedRecords<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn memory_passes_on_empty_and_is_freed_with_the_last_buffer_of_its_job() {
+        let buffer = || {
+            let mut buffer = SortBuffer::new(12_345);
+            buffer.share_memory(JobId(1));
+            buffer
+        };
+        let sibling = buffer();
+        assert!(buffer().push(0, b"key", b"value"));
+        let next = buffer();
+        assert!(next.is_empty() && next.arena.is_empty() && next.grant.bytes() > 0);
+        drop([sibling, next]);
+        assert_eq!(buffer().grant.bytes(), 0);
+    }
 
     #[test]
     fn keys_with_long_common_beginnings_sort_stably() {

@@ -4,6 +4,7 @@
 pub(super) const BYTES_MAX: usize = 10;
 
 /// Appends a number.
+#[inline]
 pub(crate) fn put(out: &mut Vec<u8>, mut value: u64) {
     while value >= 0x80 {
         out.push((value & 0x7f) as u8 | 0x80);
@@ -14,7 +15,11 @@ pub(crate) fn put(out: &mut Vec<u8>, mut value: u64) {
 
 /// Reads a number at the start of `bytes`; the number and the bytes it took. `None` when it is cut
 /// off or does not fit 64 bits.
+#[inline]
 pub(super) fn get(bytes: &[u8]) -> Option<(u64, usize)> {
+    if let [byte @ ..0x80, ..] = bytes {
+        return Some(((*byte).into(), 1));
+    }
     let mut value = 0_u64;
     for (position, &byte) in bytes.iter().take(BYTES_MAX).enumerate() {
         let bits = u64::from(byte & 0x7f);

@@ -76,6 +76,7 @@ fn map_for_reducers(
     let limits = CollectorLimits::of(&attempt.limits);
     let stop = attempt.stop.clone();
     let mut collector = Collector::new(attempt.reduces, combiner, &attempt.scratch, limits, stop);
+    collector.share_memory(attempt.job);
     match &attempt.spec.program {
         JobProgram::Module { .. } => {
             map_by_module(attempt, input, files, Sink::Pairs(&mut collector))?

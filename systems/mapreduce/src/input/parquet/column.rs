@@ -12,6 +12,7 @@ use super::bounds::{BatchPages, ENTRY_BYTES, Reservation};
 use super::fault;
 use super::pages::ParquetFile;
 use super::scalar::{Meaning, Physical, Text, not_of_type};
+use crate::api::ColumnType;
 use crate::rows::{Value, Values};
 
 /// About what is decoded at once. A value keeps its whole page in memory.
@@ -189,6 +190,20 @@ impl<T: DataType, V: Fn(&T::T) -> Physical<'_> + Send> Decoded for Batch<T, V> {
         out: &mut Values,
     ) -> Result<usize> {
         let kind = out.kind();
+        let is_number = matches!(self.get(index), Some(Physical::Integer(_) | Physical::Float(_)));
+        let is_stored_signed = kind == ColumnType::Integer { bits: 32, is_signed: false };
+        if is_number && kind.is_word() && !is_stored_signed {
+            let present = definitions.iter().map(|definition| *definition >= level);
+            let end = index + present.clone().filter(|is_present| *is_present).count();
+            let stored = self.values.get(index..end).ok_or_else(|| fault("a value is missing"))?;
+            let word = |stored| match (self.view)(stored) {
+                Physical::Integer(number) => number,
+                Physical::Float(number) => number.to_bits() as i64,
+                _ => unreachable!("the values of a column have one physical type"),
+            };
+            out.extend_words(present, stored.iter().map(word));
+            return Ok(end);
+        }
         let mut wide = [0; 16];
         for definition in definitions {
             if *definition < level {

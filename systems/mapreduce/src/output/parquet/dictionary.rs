@@ -2,7 +2,7 @@
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::encoding::present_bytes;
+use super::encoding::{present_bytes, present_words};
 use crate::api::ColumnType;
 use crate::rows::{Value, Values};
 
@@ -61,18 +61,34 @@ impl Dictionary {
     }
 
     fn insert_all(&mut self, values: &Values, indices: &mut Vec<u16>) -> Option<()> {
-        for row in 0..values.len() {
-            let value = values.get(row);
-            if matches!(value, Value::Null) {
-                continue;
+        // Each loop knows what its values are.
+        if values.kind().is_word() {
+            for word in present_words(values) {
+                indices.push(self.index_of(Value::Word(word))?);
             }
-            let slot = self.find(value)?;
-            indices.push(match self.slots[slot] {
-                FREE => self.insert(slot, value)?,
-                index => index,
-            });
+        } else {
+            for bytes in present_bytes(values) {
+                indices.push(self.index_of(Value::Bytes(bytes))?);
+            }
         }
         Some(())
+    }
+
+    #[inline(always)]
+    fn index_of(&mut self, value: Value<'_>) -> Option<u16> {
+        let slot = self.find(value)?;
+        match self.slots[slot] {
+            FREE => self.insert(slot, value),
+            index => Some(index),
+        }
+    }
+
+    #[inline(always)]
+    fn has_at(&self, index: usize, value: Value<'_>) -> bool {
+        match value {
+            Value::Word(word) => self.entries.words()[index] == word,
+            _ => self.entries.get(index) == value,
+        }
     }
 
     fn insert(&mut self, slot: usize, value: Value<'_>) -> Option<u16> {
@@ -103,7 +119,7 @@ impl Dictionary {
         let mut slot = (hash >> (64 - self.slots.len().trailing_zeros())) as usize;
         for _ in 0..PROBES_MAX {
             let index = self.slots[slot];
-            if index == FREE || self.entries.get(index.into()) == value {
+            if index == FREE || self.has_at(index.into(), value) {
                 return Some(slot);
             }
             slot = (slot + 1) & (self.slots.len() - 1);

@@ -1,8 +1,10 @@
 //! Two of Parquet's encodings: PLAIN, and the hybrid of runs and packed bits.
 
+use std::ops::Range;
+
 use parquet::basic::Type as Physical;
 
-use crate::rows::{Value, Values};
+use crate::rows::{Values, append_short};
 use crate::shuffle::varint;
 
 /// Numbers that are one run if they are equal, and are packed otherwise. A multiple of 8.
@@ -16,9 +18,16 @@ pub(super) fn present_words(values: &Values) -> impl Iterator<Item = i64> {
 
 /// The same of a column of bytes.
 pub(super) fn present_bytes(values: &Values) -> impl Iterator<Item = &[u8]> {
-    (0..values.len()).filter_map(|row| match values.get(row) {
-        Value::Bytes(bytes) => Some(bytes),
-        _ => None,
+    present_spans(values).map(|span| &values.bytes()[span])
+}
+
+/// Where those lie among the column's bytes.
+fn present_spans(values: &Values) -> impl Iterator<Item = Range<usize>> {
+    let mut end = 0;
+    let rows = values.words().iter().zip(values.present());
+    rows.filter_map(move |(&stop, is_present)| {
+        let start = std::mem::replace(&mut end, stop as usize);
+        is_present.then_some(start..end)
     })
 }
 
@@ -33,9 +42,9 @@ pub(super) fn append_plain(physical: Physical, values: &Values, out: &mut Vec<u8
         Physical::INT64 | Physical::DOUBLE => append_words(values, i64::to_le_bytes, out),
         Physical::FIXED_LEN_BYTE_ARRAY | Physical::INT96 => out.extend_from_slice(values.bytes()),
         Physical::BYTE_ARRAY => {
-            for bytes in present_bytes(values) {
-                out.extend_from_slice(&(bytes.len() as u32).to_le_bytes());
-                out.extend_from_slice(bytes);
+            for span in present_spans(values) {
+                out.extend_from_slice(&(span.len() as u32).to_le_bytes());
+                append_short(out, &values.bytes()[span.start..], span.len());
             }
         }
     }
@@ -46,6 +55,10 @@ fn append_words<const N: usize>(
     stored: impl Fn(i64) -> [u8; N],
     out: &mut Vec<u8>,
 ) {
+    // Without an early end, this loop is vectorised.
+    if values.present().iter().fold(true, |all, is_present| all & is_present) {
+        return out.extend(values.words().iter().flat_map(|word| stored(*word)));
+    }
     for word in present_words(values) {
         out.extend_from_slice(&stored(word));
     }

@@ -10,6 +10,7 @@ mod nested;
 mod schema;
 mod statistics;
 
+use bytes::Bytes;
 use parquet::basic::Compression;
 use parquet::errors::{ParquetError, Result};
 use parquet::file::writer::SerializedFileWriter;
@@ -102,7 +103,14 @@ impl<'a> ParquetFile<'a> {
 
     fn store(&mut self) -> Result<(), TaskError> {
         self.encoder.flush().expect("a vector takes everything");
-        self.file.write(std::mem::take(self.encoder.inner_mut()).into())
+        let bytes = Bytes::from(std::mem::take(self.encoder.inner_mut()));
+        self.file.write(bytes.clone())?;
+        // If the file has kept none of them, the next row group needs no fresh pages.
+        if let Ok(mut room) = bytes.try_into_mut() {
+            room.clear();
+            *self.encoder.inner_mut() = room.into();
+        }
+        Ok(())
     }
 }
 

@@ -56,7 +56,15 @@ impl Boundaries {
     }
 
     pub(super) fn partition_of(&self, key: &[u8]) -> u32 {
-        self.keys.partition_point(|boundary| boundary.as_slice() <= key) as u32
+        let is_passed =
+            |boundary: &Vec<u8>| match (boundary.first_chunk::<8>(), key.first_chunk::<8>()) {
+                // The first bytes decide most comparisons without a call.
+                (Some(theirs), Some(ours)) if theirs != ours => {
+                    u64::from_be_bytes(*theirs) < u64::from_be_bytes(*ours)
+                }
+                _ => boundary.as_slice() <= key,
+            };
+        self.keys.partition_point(is_passed) as u32
     }
 
     /// How many ranges of the input come before this one, if the sort is stable.
@@ -197,6 +205,7 @@ impl Sampler {
             }
             let rows = reader.fill(&mut batch)?;
             for row in (0..rows).step_by(rows.div_ceil(count).max(1)) {
+                self.records.encode_rows(&batch, row..row + 1);
                 keep(self.records.of_row(&batch, row)?);
             }
             return Ok(());

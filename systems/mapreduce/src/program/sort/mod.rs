@@ -11,7 +11,7 @@ use crate::api::FileRange;
 use crate::attempt::{Attempt, TaskError, TaskFiles};
 use crate::input::TablePlan;
 use crate::output::{Part, create_table};
-use crate::rows::{Batch, decode_row};
+use crate::rows::{Batch, RowDecoder, steps_of};
 use crate::shuffle::{Collector, Sorted};
 
 /// The mapper.
@@ -46,9 +46,12 @@ impl Sorter {
         batch: &Batch,
         out: &mut Collector<'_>,
     ) -> Result<(), TaskError> {
-        for row in 0..batch.rows() {
-            let (key, value) = self.records.of_row(batch, row)?;
-            out.emit_to(self.boundaries.partition_of(key), key, value)?;
+        for rows in steps_of(batch) {
+            self.records.encode_rows(batch, rows.clone());
+            for row in rows {
+                let (key, value) = self.records.of_row(batch, row)?;
+                out.emit_to(self.boundaries.partition_of(key), key, value)?;
+            }
         }
         Ok(())
     }
@@ -87,16 +90,21 @@ pub(crate) fn reduce_rows(
     let columns = &plan.columns[..plan.width];
     let mut out = create_table(attempt, files, columns)?;
     let mut batch = Batch::new(columns);
+    let mut decoder = RowDecoder::default();
+    let changed = || TaskError::input("the job's columns were changed while it ran");
     let mut distinct = Distinct::new(&attempt.spec);
     while let Some((_, key, value)) = input.next()? {
         let Some(row) = distinct.content(key, value) else { continue };
-        decode_row(row, &mut batch)
-            .ok_or_else(|| TaskError::input("the job's columns were changed while it ran"))?;
+        if !decoder.push(row) {
+            continue;
+        }
+        decoder.decode(&mut batch).ok_or_else(changed)?;
         if batch.is_full() {
             out.write(&batch)?;
             batch.clear();
         }
     }
+    decoder.decode(&mut batch).ok_or_else(changed)?;
     out.write(&batch)?;
     attempt.count("output_records", distinct.count);
     attempt.count("output_bytes", out.finish()?);

@@ -2,6 +2,8 @@
 //!
 //! A record's key is the encoded sort keys, and then what decides ties. Its value begins with the length of the former.
 
+use std::ops::Range;
+
 use super::row_keys::RowKeys;
 use crate::api::JobDefinition;
 use crate::api::key_options::{KeyPart, invert};
@@ -9,7 +11,7 @@ use crate::attempt::TaskError;
 use crate::input::TablePlan;
 use crate::program::keys::KeyParts;
 use crate::program::streaming::Order;
-use crate::rows::{Batch, encode_row};
+use crate::rows::{Batch, RowEncoder};
 
 /// What follows each record, in the input and the output.
 pub(super) fn terminator(spec: &JobDefinition) -> &'static [u8] {
@@ -52,6 +54,7 @@ pub(super) struct SortRecords {
     /// The rank of the range that is read, and how many records the task has read.
     range: u32,
     read: u64,
+    rows: RowEncoder,
     key: Vec<u8>,
     value: Vec<u8>,
 }
@@ -70,6 +73,7 @@ impl SortRecords {
             terminator_bytes: terminator(spec).len(),
             range: 0,
             read: 0,
+            rows: RowEncoder::default(),
             key: Vec::new(),
             value: Vec::new(),
         })
@@ -85,9 +89,15 @@ impl SortRecords {
             LineKeys::Plain(ref mut order) => return order.record(line, b""),
             LineKeys::Flagged(ref parts) => parts.encode(line, &mut self.key),
         }
-        self.complete(|out| out.extend_from_slice(line))
+        self.complete(|out, _| out.extend_from_slice(line))
     }
 
+    /// Comes before [`Self::of_row`] is asked for any of these rows.
+    pub(super) fn encode_rows(&mut self, batch: &Batch, rows: Range<usize>) {
+        self.rows.encode(batch.columns[..self.row_keys.width].iter(), rows);
+    }
+
+    #[inline]
     pub(super) fn of_row(
         &mut self,
         batch: &Batch,
@@ -95,25 +105,28 @@ impl SortRecords {
     ) -> Result<(&[u8], &[u8]), TaskError> {
         self.key.clear();
         self.row_keys.encode(batch, row, &mut self.key).map_err(TaskError::input)?;
-        let columns = &batch.columns[..self.row_keys.width];
-        Ok(self.complete(|out| encode_row(columns, row, out)))
+        Ok(self.complete(|out, rows| out.extend_from_slice(rows.row(row))))
     }
 
     /// Makes a record of the sort keys in `self.key` and some content.
-    fn complete(&mut self, append_content: impl FnOnce(&mut Vec<u8>)) -> (&[u8], &[u8]) {
-        let Self { key, value, .. } = self;
+    #[inline]
+    fn complete(
+        &mut self,
+        append_content: impl FnOnce(&mut Vec<u8>, &RowEncoder),
+    ) -> (&[u8], &[u8]) {
+        let Self { key, value, rows, .. } = self;
         let key_bytes = key.len();
         value.clear();
         value.extend((key_bytes as u32).to_le_bytes());
         match self.ties {
-            Ties::Ascending => append_content(key),
+            Ties::Ascending => append_content(key, rows),
             Ties::Descending => {
-                append_content(value);
+                append_content(value, rows);
                 KeyPart::default().encode(&value[size_of::<u32>()..], key);
                 invert(&mut key[key_bytes..]);
             }
             Ties::AsRead => {
-                append_content(value);
+                append_content(value, rows);
                 key.extend(self.range.to_be_bytes());
                 key.extend(self.read.to_be_bytes());
                 self.read += 1;
@@ -149,6 +162,7 @@ impl Distinct {
     }
 
     /// `None` for a record that `-u` leaves out.
+    #[inline]
     pub(super) fn content<'r>(&mut self, key: &'r [u8], value: &'r [u8]) -> Option<&'r [u8]> {
         let (keys, rest) = split_key(key, value);
         if self.is_unique {
