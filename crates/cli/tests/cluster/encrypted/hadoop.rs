@@ -136,7 +136,7 @@ steps = [Step(lambda line: [tuple(line.split())]), Step(lambda pair: [(pair[0], 
     let load =
         "onefold --login bob mr run job.py --file large --partition-by day --append /user/bob/in";
     site.must(&format!("{load} /user/bob/table"));
-    site.refuses(&format!("{load} /user/bob/kept"), "/user/bob/kept");
+    site.refuses(&format!("{load} /user/bob/kept"), "s3:PutObject on arn:aws:s3:::user/bob/kept");
     let said = site.must(
         "onefold fs ls /user/bob/ | absent _temporary; onefold mr list | absent job-000003
          onefold fs cat '/user/bob/table/day=a/part-*'",
