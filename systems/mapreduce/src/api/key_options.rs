@@ -20,33 +20,28 @@ pub(crate) enum SortKey<'a> {
 }
 
 impl<'a> SortKey<'a> {
-    /// What follows a `-k`: numbers of fields, or `NAME[:FLAGS]`.
-    pub(super) fn parse(text: &'a str) -> Self {
+    /// What follows a `-k`: numbers of fields, or `NAME[:FLAGS]`. `general` is what `-n` and `-r` say.
+    pub(super) fn parse(text: &'a str, general: Comparison) -> Self {
         if let Some(part) = KeyPart::parse(text) {
-            return Self::Fields(part);
+            return Self::numbered(part, general);
         }
         let (name, flags) = match text.rsplit_once(':') {
             Some((name, flags @ ("" | "n" | "r" | "nr" | "rn"))) => (name, flags),
-            Some((name, "asc")) => (name, ""),
+            Some((name, "asc")) => {
+                return Self::Named(name, Comparison { is_reversed: false, ..general });
+            }
             Some((name, "desc")) => (name, "r"),
             _ => (text, ""),
         };
-        Self::Named(
-            name,
-            Comparison { is_numeric: flags.contains('n'), is_reversed: flags.contains('r') },
-        )
+        let is_numeric = general.is_numeric || flags.contains('n');
+        let is_reversed = general.is_reversed || flags.contains('r');
+        Self::Named(name, Comparison { is_numeric, is_reversed })
     }
 
-    /// The key under `-n` and `-r`. As for `sort`, numbered fields with flags of their own keep these alone.
-    pub(super) fn with(mut self, flags: Comparison) -> Self {
-        match &mut self {
-            Self::Fields(part) => part.inherit(flags),
-            Self::Named(_, own) => {
-                own.is_numeric |= flags.is_numeric;
-                own.is_reversed |= flags.is_reversed;
-            }
-        }
-        self
+    /// As for `sort`, numbered fields with flags of their own take no general ones.
+    pub(super) fn numbered(mut part: KeyPart, general: Comparison) -> Self {
+        part.inherit(general);
+        Self::Fields(part)
     }
 }
 

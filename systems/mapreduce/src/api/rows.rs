@@ -150,14 +150,14 @@ impl JobDefinition {
     pub(crate) fn sort_keys(&self) -> Vec<SortKey<'_>> {
         let settings = &self.settings;
         let parts = settings.sort_by.as_deref().and_then(key_options::parse).unwrap_or_default();
-        let mut keys = Vec::from_iter(parts.into_iter().map(SortKey::Fields));
-        keys.extend(settings.sort_columns.iter().map(|key| SortKey::parse(key)));
-        if keys.is_empty() && settings.has_sort_flags() {
-            keys.push(SortKey::Fields(KeyPart::default()));
-        }
         let flags =
             Comparison { is_numeric: settings.sort_numeric, is_reversed: settings.sort_reverse };
-        keys.into_iter().map(|key| key.with(flags)).collect()
+        let mut keys = Vec::from_iter(parts.into_iter().map(|part| SortKey::numbered(part, flags)));
+        keys.extend(settings.sort_columns.iter().map(|key| SortKey::parse(key, flags)));
+        if keys.is_empty() && settings.has_sort_flags() {
+            keys.push(SortKey::numbered(KeyPart::default(), flags));
+        }
+        keys
     }
 
     /// The columns that these name.
