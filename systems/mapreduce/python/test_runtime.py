@@ -123,6 +123,14 @@ class Pairs(unittest.TestCase):
             with self.subTest(said), self.assertRaisesRegex(JobError, said):
                 run(job(**{"map": same, "reduce": total, **names}), [record, record])
 
+    def test_a_reducer_that_would_never_run_is_refused(self):
+        module = job()
+        exec("def reducer(a, b): return a + b\ndef map(line): yield line, 1", vars(module))
+        with self.assertRaisesRegex(JobError, "call it `reduce`"):
+            run(module, ["a"])
+        exec("def map(line): yield from ((line, reducer(n, 1)) for n in [1])", vars(module))
+        self.assertEqual(list(run(module, ["a"])), [("a", 2)])
+
     def test_results_become_lines(self):
         line = lines.LineFormat([], []).line
         self.assertEqual(line((("a\t\\", None), (True, 3e-7))), b"a\\t\\\\\t\\N\ttrue\t3e-07\n")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Collection, Iterable, Iterator
-from types import ModuleType
+from types import CodeType, FunctionType, ModuleType
 from typing import Any, Callable, NamedTuple, Optional
 
 from .errors import JobError
@@ -13,6 +13,8 @@ Mapper = Callable[[Any], Optional[Iterable[Any]]]
 Reducer = Callable[[Any, Iterator[Any]], Optional[Iterable[Any]]]
 
 FUNCTIONS = ("map", "combine", "reduce", "map_batches")
+# What mrjob calls the functions that a job may lack.
+MRJOB_NAMES = {"combine": "combiner", "reduce": "reducer"}
 STEPS_MAX = 1000
 # Pickle finds a job's classes by the name of their module, which must not be that of a library.
 MODULE_NAME = "__job__"
@@ -53,6 +55,9 @@ def steps_of(module: ModuleType) -> list[Step]:
         own = {name: names[name] for name in FUNCTIONS if name in names}
         if getattr(own.get("reduce"), "__module__", "") == "_functools":
             del own["reduce"]
+        for name, other in MRJOB_NAMES.items():
+            if name not in own and is_unused_function(module, other):
+                raise JobError(f"`{other}` would never run; call it `{name}`, or remove it")
         steps = [Step(**own)]
     is_list = isinstance(steps, (list, tuple)) and all(isinstance(step, Step) for step in steps)
     if not is_list or not 1 <= len(steps) <= STEPS_MAX:
@@ -66,6 +71,21 @@ def steps_of(module: ModuleType) -> list[Step]:
             if not step.reduce or type(step.reducers) is not int or step.reducers < 1:
                 raise JobError(f"`reducers` of step {index + 1} needs reduce and a number from 1")
     return list(steps)
+
+
+def is_unused_function(module: ModuleType, name: str) -> bool:
+    """Whether the job has a function of this name, which none of its functions names."""
+    functions = {
+        key: value for key, value in vars(module).items() if isinstance(value, FunctionType)
+    }
+    if name not in functions or functions[name].__module__ != module.__name__:
+        return False
+    return not any(has_name(function.__code__, name) for function in functions.values())
+
+
+def has_name(code: CodeType, name: str) -> bool:
+    inner = (constant for constant in code.co_consts if isinstance(constant, CodeType))
+    return name in code.co_names or any(has_name(nested, name) for nested in inner)
 
 
 def check_functions(names: Collection[str], index: int) -> None:
