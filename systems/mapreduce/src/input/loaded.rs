@@ -55,7 +55,11 @@ pub(crate) fn check_load(
         return file.finish();
     }
     if has_rows {
-        let plan = TablePlan::load(files)?;
+        let mut plan = TablePlan::load(files)?;
+        if spec.reads_json_lines() && spec.writes_parquet() {
+            table.settle_inferred_types(&mut plan);
+            plan.store(files)?;
+        }
         return table.check(spec, &plan.columns[..plan.width]);
     }
     let declared = spec.output_table().map_err(TaskError::user)?;
@@ -92,6 +96,23 @@ fn header(
 }
 
 impl LoadedTable {
+    /// A day's sample of JSON may have only whole numbers, or only nulls, which make a `string`. Such columns get the
+    /// table's type. They stay undeclared, so a value of another type is still a bad row.
+    fn settle_inferred_types(&self, plan: &mut TablePlan) {
+        use ColumnType::{Boolean, Double, Integer};
+        for (column, origin) in plan.columns.iter_mut().zip(&plan.origins) {
+            let Some(at) = Column::position(&self.columns, &column.name) else { continue };
+            let stored = self.columns[at].kind;
+            let is_open = matches!(
+                (column.kind, stored),
+                (Integer { .. }, Double) | (ColumnType::String, Boolean | Double | Integer { .. })
+            );
+            if is_open && !origin.is_declared {
+                column.kind = stored;
+            }
+        }
+    }
+
     fn check(&self, spec: &JobDefinition, written: &[Column]) -> Result<(), TaskError> {
         let folders = Vec::from_iter(spec.partition_columns().into_iter().map(str::to_owned));
         let is_stored = |column: &&Column| position_of(&folders, &column.name).is_none();
@@ -161,7 +182,14 @@ fn fits(one: &Column, other: &Column, merges: bool) -> bool {
     let stored = |kind| if kind == ColumnType::Member { ColumnType::Json } else { kind };
     match (&one.nested, &other.nested) {
         _ if one.kind == ColumnType::Null || other.kind == ColumnType::Null => true,
-        (None, None) if merges => stored(one.kind).widened(stored(other.kind)).is_some(),
+        (None, None) if merges => {
+            let widened = stored(one.kind).widened(stored(other.kind));
+            let has_long_integer = [one, other]
+                .iter()
+                .any(|column| matches!(column.kind, ColumnType::Integer { bits: 64, .. }));
+            // A double has 53 bits.
+            widened.is_some_and(|kind| kind != ColumnType::Double || !has_long_integer)
+        }
         (None, None) => stored(one.kind) == stored(other.kind),
         (Some(Nested::List(one)), Some(Nested::List(other))) => fits(one, other, merges),
         (Some(Nested::Map(one)), Some(Nested::Map(other))) => {

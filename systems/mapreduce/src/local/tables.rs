@@ -126,6 +126,7 @@ fn rows_sort_by_names_numbers_and_types() {
             json!({"sort_columns": ["unit_price:n"], "sort_reverse": true, "sort_stable": true}),
             "daecb",
         ),
+        (json!({"sort_columns": ["key:asc"], "sort_reverse": true}), "abcde"),
         (json!({"sort_by": "-k2n", "sort_unique": true}), "cadb"),
     ] {
         settings["table"] = json!("csv");
@@ -277,6 +278,7 @@ fn a_load_keeps_the_columns_of_its_table_unless_schemas_are_merged() {
         ("parquet", "day,a,c", "a:int", false, "the table has no column \"c\""),
         ("parquet", "day,a", "a:int", false, "writes no column \"b\""),
         ("parquet", "day,a,b,c", "a:bigint", true, ""),
+        ("parquet", "day,a,b,c", "a:double", true, "as double, and the table has bigint"),
         ("csv", "day,a,b", "a:int", false, ""),
         ("csv", "day,a,b", "a:string", false, ""),
         ("csv", "day,b,a", "a:int", false, "write them as a,b"),
@@ -289,6 +291,22 @@ fn a_load_keeps_the_columns_of_its_table_unless_schemas_are_merged() {
         assert!(error.contains(refusal) && error.is_empty() == refusal.is_empty(), "{error}");
     }
     assert_eq!(fs::read_dir(place.path("parquet/day=1")).unwrap().count(), 3);
+}
+
+#[test]
+fn a_load_of_json_takes_the_types_that_its_sample_leaves_open() {
+    let place = Place::new(&[("a", b"")]);
+    for (line, is_loaded) in [
+        (r#"{"v":1.5,"k":1}"#, true),
+        (r#"{"v":2,"k":null}"#, true),
+        (r#"{"v":2,"k":"007"}"#, false),
+        (r#"{"v":2,"k":0.5}"#, false),
+    ] {
+        fs::write(place.path("in/a"), line).unwrap();
+        let settings = json!({"table": "jsonl", "output_format": "parquet", "load": "append"});
+        let outcome = run(&place, Convert, ["in", "table"], settings);
+        assert_eq!(outcome.is_ok(), is_loaded, "{line}");
+    }
 }
 
 #[test]
