@@ -87,6 +87,7 @@ pub use log::{Log, Mark};
 pub use message::{Held, Installed, Message, Records, ReplicaId};
 pub use onefold_types::service::{Epoch, Mode, Position};
 pub use primary::{Primary, PrimaryOutput};
+pub use service::process;
 pub use service::{
     Base, Cause, ChannelId, ChannelKind, Chunk, Delivery, Digest, DivergenceError, Entry,
     EntryError, Environment, Event, Fault, Finding, Host, Image, Inbound, KEYS_EXHAUSTED, ModuleId,

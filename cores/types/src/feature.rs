@@ -93,6 +93,12 @@ pub enum Feature {
     PythonJobs,
     /// Rows keep their types within a job, which can write CSV and JSON Lines.
     TypedRows,
+    /// Services that are ordinary WASI programs, with streams, scratch files and outgoing calls.
+    WasiServices,
+    /// Services have options beyond those of release 0.3.0, such as host names.
+    ServiceOptions,
+    /// Several orders of a service are carried out together.
+    BatchedOrders,
 }
 
 impl Feature {
@@ -131,6 +137,9 @@ impl Feature {
             | Self::FolderQuotas
             | Self::ModesOfPuts
             | Self::TypedRows
+            | Self::WasiServices
+            | Self::ServiceOptions
+            | Self::BatchedOrders
             | Self::Expiry
             | Self::TableLoads
             | Self::PythonJobs

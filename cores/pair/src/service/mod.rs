@@ -16,6 +16,7 @@ mod entry;
 mod events;
 mod image;
 mod keyed;
+pub mod process;
 mod program;
 mod retries;
 mod state;

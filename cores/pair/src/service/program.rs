@@ -9,6 +9,7 @@ pub use onefold_types::service::ModuleId;
 use serde::{Deserialize, Serialize};
 
 use super::image::Image;
+use super::process::Process;
 
 /// What a program calls a connection or a request; never used twice.
 #[derive(
@@ -174,6 +175,16 @@ pub trait Program {
     /// # Errors
     /// When the machine under it lacks what that takes.
     fn restore(&mut self, image: &Image) -> Result<(), Fault>;
+
+    /// The program as a process, if it was written for WASI. It then takes no [`Event`], and neither saves nor loads.
+    fn process(&self) -> Option<&dyn Process> {
+        None
+    }
+
+    /// Like [`Self::process`].
+    fn process_mut(&mut self) -> Option<&mut dyn Process> {
+        None
+    }
 }
 
 /// Makes programs that have not begun.
