@@ -7,8 +7,8 @@ use wasmparser::{
     ExternalKind, FunctionBody, Operator, Parser, Payload, TypeRef, Validator, WasmFeatures,
 };
 
-use crate::imports::{Signatures, signature};
 use crate::limits::MODULE_BYTES_MAX;
+use crate::signatures::{Signatures, signature};
 
 /// Why a module is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -21,6 +21,18 @@ impl ModuleError {
     }
 }
 
+impl From<wasmparser::BinaryReaderError> for ModuleError {
+    fn from(error: wasmparser::BinaryReaderError) -> Self {
+        Self::new(format_args!("it is not a valid WebAssembly module: {error}"))
+    }
+}
+
+impl From<wasm_encoder::reencode::Error> for ModuleError {
+    fn from(error: wasm_encoder::reencode::Error) -> Self {
+        Self::new(format_args!("it is not a valid WebAssembly module: {error}"))
+    }
+}
+
 /// What a module may use of WebAssembly: all that gives the same results everywhere and leaves its state in
 /// its memory, globals and tables.
 pub(crate) const FEATURES: WasmFeatures = WasmFeatures::WASM2
@@ -29,7 +41,11 @@ pub(crate) const FEATURES: WasmFeatures = WasmFeatures::WASM2
     .difference(WasmFeatures::GC_TYPES);
 
 /// What else there is, and what to do about a module that uses it.
-const REFUSED: [(WasmFeatures, &str); 8] = [
+const REFUSED: [(WasmFeatures, &str); 9] = [
+    (
+        WasmFeatures::CM_ASYNC.union(WasmFeatures::CM_ERROR_CONTEXT),
+        "it uses the asynchronous calls of WASI 0.3, which are not supported; build it for WASI 0.2",
+    ),
     (
         WasmFeatures::THREADS.union(WasmFeatures::SHARED_EVERYTHING_THREADS),
         "it uses threads, which do not run alike twice; build it without them (no -pthread, no atomics)",
@@ -129,7 +145,7 @@ impl<'a> Outline<'a> {
              (for instance for wasm32-wasip1 instead of wasm32-wasip2)",
             ));
         }
-        let types = validate(bytes)?;
+        let types = validate(bytes, FEATURES)?;
         let (mut functions, mut found, mut bodies) = (0, Vec::new(), Vec::new());
         for payload in Parser::new(0).parse_all(bytes) {
             match payload.map_err(ModuleError::new)? {
@@ -212,8 +228,9 @@ pub(crate) fn check(bytes: &[u8], known: &Signatures) -> Result<Types, ModuleErr
     Ok(types)
 }
 
-fn validate(bytes: &[u8]) -> Result<Types, ModuleError> {
-    let problem = match Validator::new_with_features(FEATURES).validate_all(bytes) {
+/// Validates a module or component, and names the feature that it must do without.
+pub(crate) fn validate(bytes: &[u8], features: WasmFeatures) -> Result<Types, ModuleError> {
+    let problem = match Validator::new_with_features(features).validate_all(bytes) {
         Ok(types) => return Ok(types),
         Err(problem) => problem,
     };
@@ -226,7 +243,7 @@ fn validate(bytes: &[u8]) -> Result<Types, ModuleError> {
             return Err(ModuleError::new(reason));
         }
     }
-    Err(ModuleError::new(format_args!("it is not a valid WebAssembly module: {problem}")))
+    Err(problem.into())
 }
 
 fn check_import(

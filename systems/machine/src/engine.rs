@@ -5,14 +5,19 @@ use std::sync::Arc;
 
 use onefold_pair::{Fault, ModuleId, Program};
 use sha2::{Digest, Sha256};
-use wasmtime::{Config, InstancePre, Linker, OperatorCost, Store};
+use wasmparser::Parser;
+use wasmtime::{Config, Linker, OperatorCost, Store};
 
-use crate::check::{ModuleError, check, read};
+use crate::check::{FEATURES, ModuleError, check, read, validate};
 use crate::compiled::compile;
-use crate::imports::{self, Signatures};
+use crate::events::{self, EventLoan, Machine};
+use crate::instance::{Data, Prepared};
 use crate::limits::{Limits, STACK_BYTES};
-use crate::program::{Data, Machine};
-use crate::rewrite::{Parts, Rewritten, rewrite};
+use crate::link::{Outline, is_command, link};
+use crate::process::{Template, WasiProcess};
+use crate::rewrite::{Rewritten, rewrite};
+use crate::signatures::Signatures;
+use crate::suspend;
 use crate::trusted::code;
 use crate::trusted::memory::Memories;
 
@@ -22,7 +27,7 @@ pub struct Engine(Arc<Shared>);
 
 struct Shared {
     engine: wasmtime::Engine,
-    linker: Linker<Data>,
+    linker: Linker<Data<EventLoan>>,
     signatures: Signatures,
     memories: Arc<Memories>,
     limits: Limits,
@@ -43,7 +48,7 @@ impl Engine {
         config.with_host_memory(memories.clone());
         let engine = wasmtime::Engine::new(&config)?;
         let mut linker = Linker::new(&engine);
-        imports::define(&mut linker)?;
+        events::define(&mut linker)?;
         let signatures = Signatures::of(&linker, Store::new(&engine, Data::new(0)));
         Ok(Self(Arc::new(Shared { engine, linker, signatures, memories, limits })))
     }
@@ -59,16 +64,16 @@ impl Engine {
         self.0.signatures.get(module, function).is_some()
     }
 
-    /// Compiles a module, in binary or in text form. A large one takes many seconds.
+    /// Compiles a module or component, in binary or in text form. A large one takes many seconds.
     ///
     /// # Errors
     /// When it is none, or one that cannot be a service. The reason says what to do.
     pub fn compile(&self, bytes: &[u8]) -> Result<Module, ModuleError> {
-        let rewritten = self.rewrite(bytes)?;
+        let (rewritten, outline) = self.rewrite(bytes)?;
         let module = compile(&self.0.engine, &rewritten.bytes).map_err(|error| {
             ModuleError::new(format_args!("it is valid, but does not compile: {error:#}"))
         })?;
-        self.link(bytes, rewritten, &module)
+        self.prepare(bytes, rewritten, outline, module)
     }
 
     /// Names the kind of processor and the compiler with its settings. Engines with the same target can
@@ -85,42 +90,58 @@ impl Engine {
     /// The code runs outside of any sandbox. Damage is found, forgery is not: it must come from where only
     /// those can write who may do all that this process may.
     pub fn load(&self, bytes: &[u8], code: &[u8]) -> Option<Module> {
-        let rewritten = self.rewrite(bytes).ok()?;
+        let (rewritten, outline) = self.rewrite(bytes).ok()?;
         let module = code::unpack(&self.0.engine, code, &Sha256::digest(&rewritten.bytes).into())?;
-        self.link(bytes, rewritten, &module).ok()
+        self.prepare(bytes, rewritten, outline, module).ok()
     }
 
-    fn rewrite(&self, bytes: &[u8]) -> Result<Rewritten, ModuleError> {
+    /// The module as it is compiled, with its outline if it is a WASI program.
+    fn rewrite(&self, bytes: &[u8]) -> Result<(Rewritten, Option<Outline>), ModuleError> {
         let binary = read(bytes)?;
-        rewrite(&binary, &check(&binary, &self.0.signatures)?)
+        if !Parser::is_component(&binary) && !is_command(&binary) {
+            return Ok((rewrite(&binary, &check(&binary, &self.0.signatures)?)?, None));
+        }
+        let linked = link(&binary)?;
+        let suspendable = suspend::rewrite(&linked.bytes)?;
+        Ok((rewrite(&suspendable, &validate(&suspendable, FEATURES)?)?, Some(linked.outline)))
     }
 
-    fn link(
+    fn prepare(
         &self,
         bytes: &[u8],
         rewritten: Rewritten,
-        module: &wasmtime::Module,
+        outline: Option<Outline>,
+        code: wasmtime::Module,
     ) -> Result<Module, ModuleError> {
-        let Shared { linker, memories, limits, .. } = &*self.0;
+        let memories = self.0.memories.clone();
+        let parts = rewritten.parts;
+        let interface = if let Some(outline) = outline {
+            let template =
+                Template::new(&code, outline, parts, memories).map_err(ModuleError::new)?;
+            Interface::Wasi(Arc::new(template))
+        } else {
+            let linked = self.0.linker.instantiate_pre(&code).map_err(ModuleError::new)?;
+            Interface::Events(Arc::new(Prepared { linked, parts, memories }))
+        };
         let compiled = Compiled {
             id: ModuleId(Sha256::digest(bytes).into()),
             source: Sha256::digest(&rewritten.bytes).into(),
-            template: linker.instantiate_pre(module).map_err(ModuleError::new)?,
-            parts: rewritten.parts,
-            memories: memories.clone(),
+            code,
+            interface,
         };
-        Ok(Module { compiled: Arc::new(compiled), limits: *limits })
+        Ok(Module { compiled: Arc::new(compiled), limits: self.0.limits })
     }
 }
 
 /// What makes programs run alike: every result that WebAssembly leaves open is fixed here.
-fn config() -> Config {
+pub(crate) fn config() -> Config {
     let mut config = Config::new();
     config
         .cranelift_nan_canonicalization(true)
         .wasm_relaxed_simd(false)
         .wasm_memory64(false)
         .wasm_multi_memory(false)
+        .wasm_branch_hinting(true)
         .consume_fuel(true)
         .operator_cost(operator_cost())
         .max_wasm_stack(STACK_BYTES)
@@ -150,13 +171,18 @@ pub struct Module {
     limits: Limits,
 }
 
-pub(crate) struct Compiled {
+struct Compiled {
     id: ModuleId,
     /// Of what was compiled: the module as it was rewritten.
     source: code::Hash,
-    pub(crate) template: InstancePre<Data>,
-    pub(crate) parts: Parts,
-    pub(crate) memories: Arc<Memories>,
+    code: wasmtime::Module,
+    interface: Interface,
+}
+
+/// What a module was written for.
+enum Interface {
+    Events(Arc<Prepared<EventLoan>>),
+    Wasi(Arc<Template>),
 }
 
 impl Module {
@@ -170,7 +196,7 @@ impl Module {
     /// # Errors
     /// When wasmtime cannot write it down.
     pub fn code(&self) -> Result<Vec<u8>, ModuleError> {
-        code::pack(self.compiled.template.module(), &self.compiled.source).map_err(ModuleError::new)
+        code::pack(&self.compiled.code, &self.compiled.source).map_err(ModuleError::new)
     }
 
     /// The same module, whose programs may have so much memory. It has to be the same on every replica.
@@ -185,6 +211,9 @@ impl Module {
     /// # Errors
     /// When it needs more memory than it may have, or than the machine has.
     pub fn program(&self) -> Result<Box<dyn Program + Send>, Fault> {
-        Ok(Box::new(Machine::new(self.compiled.clone(), self.limits)?))
+        Ok(match &self.compiled.interface {
+            Interface::Events(module) => Box::new(Machine::new(module.clone(), self.limits)?),
+            Interface::Wasi(template) => Box::new(WasiProcess::new(template.clone(), self.limits)?),
+        })
     }
 }

@@ -3,10 +3,11 @@
 //! MapReduce jobs with the same checks and compiler; of the rules below they need only the third.
 //!
 //! ```text
-//!  module ──▶ check ──▶ rewrite ──▶ compiled ──▶ program ◀──▶ imports, wasi ◀──▶ the host of an event
-//!             refuses   exports                  │
-//!             what      all state                └─▶ state: memory, globals, tables ◀──▶ image
-//!             differs                                        of which only changed pages are looked at
+//!  module for events ──▶ check ──────────┐                         ┌─▶ events ◀──▶ the host of an event
+//!                                        ├─▶ rewrite ─▶ compiled ──┤
+//!  WASI program ──▶ link ──▶ suspend ────┘   exports               └─▶ process ◀──▶ abi, wasi, scratch
+//!                   into one  its stack      all state
+//!                   module    becomes data                 state: memory, globals, tables ◀──▶ image
 //! ```
 //!
 //! # Rules
@@ -32,16 +33,24 @@
 //!
 //! Internal to Onefold: this crate has no stable API.
 
+mod abi;
 mod check;
 mod compiled;
 mod engine;
-mod event;
-mod imports;
+mod events;
+mod fault;
+mod instance;
 mod job;
 pub mod limits;
-mod program;
+mod lines;
+mod link;
+mod memory;
+mod process;
 mod rewrite;
+mod scratch;
+mod signatures;
 mod state;
+mod suspend;
 #[cfg(test)]
 mod tests;
 mod trusted;

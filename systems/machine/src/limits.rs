@@ -54,6 +54,55 @@ pub(crate) const FUEL_PER_CALL: u64 = 500;
 /// What it costs to read something of the cluster.
 pub(crate) const FUEL_PER_QUESTION: u64 = 200_000;
 
+/// A WASI program that has used this part of an event's fuel is suspended at its next input or output, and goes on
+/// in another event.
+pub(crate) const SLICES_PER_EVENT: u64 = 16;
+
+/// The fuel of so many events is what a WASI program may use without waiting or taking input.
+pub const BUSY_EVENTS_MAX: u64 = 40;
+
+/// Most bytes of a WASI program's saved call stack.
+pub const SAVED_STACK_BYTES_MAX: usize = 8 << 20;
+
+/// Most bytes that a component passes to the host in one call.
+pub(crate) const ARGUMENT_BYTES_MAX: usize = 64 << 20;
+
+/// Most bytes that one call of WASI reads or is offered to write.
+pub(crate) const TRANSFER_BYTES_MAX: usize = 1 << 20;
+
+/// Most handles or file descriptors of a WASI program.
+pub const HANDLES_MAX: usize = 200_000;
+
+/// Most bytes of the headers and unsent bodies to which a component has handles.
+pub const RESOURCE_BYTES_MAX: usize = 64 << 20;
+
+/// Most bytes of one set of headers, with 32 for each header.
+pub const HEADER_BYTES_MAX: usize = 128 << 10;
+
+/// Requests or connections that wait for a WASI program. Further ones wait at their fronts.
+pub const BACKLOG_MAX: usize = 1024;
+
+/// Unread bytes of one connection or body from which its sender has to wait.
+pub(crate) const INBOX_BYTES_MAX: usize = TRANSFER_BYTES_MAX;
+
+/// Unread bytes of all of them from which only those get more for which the program waits.
+pub const UNREAD_BYTES_MAX: usize = 64 << 20;
+
+/// Most lines that a WASI program logs in one event. Further ones are dropped.
+pub(crate) const LINES_PER_STEP_MAX: usize = 2000;
+
+/// Milliseconds for which a handler may work on a request of which no byte moves.
+pub const HANDLER_STALL_MS_MAX: u64 = 300_000;
+
+/// Milliseconds for which a handler may go on after its client has left.
+pub const HANDLER_GRACE_MS: u64 = 10_000;
+
+/// Traps in a row, without a connection to blame, after which a `main` has failed.
+pub const TRAPS_MAX: u32 = 3;
+
+/// Milliseconds between those tries.
+pub(crate) const TRAP_RETRY_MS: u64 = 200;
+
 /// The bounds that can be set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {

@@ -12,6 +12,9 @@ use crate::check::ModuleError;
 /// What names begin with that are added to a module's exports.
 const ADDED: &str = "onefold:";
 
+/// Names tell where a program failed, and hints how its code is best laid out. What else compilers leave is for debuggers.
+const KEPT_SECTIONS: [&str; 2] = ["name", "metadata.code.branch_hint"];
+
 /// The instruction that does nothing.
 const NOP: u8 = 0x01;
 
@@ -86,8 +89,7 @@ pub(crate) fn rewrite(bytes: &[u8], types: &Types) -> Result<Rewritten, ModuleEr
             Payload::CodeSectionEntry(body) => {
                 changes.read(body, &mut patched).map_err(invalid)?;
             }
-            // Names tell where a program failed. What else compilers leave is for debuggers.
-            Payload::CustomSection(section) if section.name() != "name" => continue,
+            Payload::CustomSection(section) if !KEPT_SECTIONS.contains(&section.name()) => continue,
             _ => {}
         }
         kept.extend(payload.as_section());
@@ -131,17 +133,10 @@ impl Changes {
                 Operator::DataDrop { .. } | Operator::ElemDrop { .. } => {
                     patched[at..operators.original_position()].fill(NOP);
                 }
-                Operator::TableSet { table }
-                | Operator::TableGrow { table }
-                | Operator::TableFill { table }
-                | Operator::TableInit { table, .. }
-                | Operator::TableCopy { dst_table: table, .. } => {
-                    self.tables.insert(table);
-                }
                 Operator::RefFunc { function_index } => {
                     self.functions.insert(function_index);
                 }
-                _ => {}
+                _ => self.tables.extend(changed_table(&operator)),
             }
         }
         Ok(())
@@ -165,6 +160,18 @@ impl Changes {
             functions: functions.map(|it| add("function", ExportKind::Func, it)).collect(),
             start: start.map(|it| add("start", ExportKind::Func, it)),
         }
+    }
+}
+
+/// The table that an instruction changes.
+pub(crate) const fn changed_table(operator: &Operator<'_>) -> Option<u32> {
+    match *operator {
+        Operator::TableSet { table }
+        | Operator::TableGrow { table }
+        | Operator::TableFill { table }
+        | Operator::TableInit { table, .. }
+        | Operator::TableCopy { dst_table: table, .. } => Some(table),
+        _ => None,
     }
 }
 

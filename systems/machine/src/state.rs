@@ -6,7 +6,6 @@ use onefold_pair::limits::CHUNK_BYTES;
 use onefold_pair::{Chunk, Fault, Image};
 use wasmtime::{Instance, Memory, Store};
 
-use crate::program::Data;
 use crate::rewrite::Parts;
 use crate::trusted::memory::{Memories, Region, Written};
 use crate::variables::Variables;
@@ -28,9 +27,9 @@ pub(crate) struct State {
 
 impl State {
     /// The state of a new instance.
-    pub(crate) fn of(
+    pub(crate) fn of<T>(
         instance: &Instance,
-        store: &mut Store<Data>,
+        store: &mut Store<T>,
         memories: &Memories,
         parts: &Parts,
     ) -> Self {
@@ -46,7 +45,7 @@ impl State {
     }
 
     /// The state as it is. Only what was written since the last image is looked at.
-    pub(crate) fn image(&mut self, store: &mut Store<Data>) -> Image {
+    pub(crate) fn image<T>(&mut self, store: &mut Store<T>) -> Image {
         let rest = self.variables.encode(store);
         let written = self.region.written(true);
         let memory = self.memory.data(&*store);
@@ -69,9 +68,9 @@ impl State {
 
     /// Goes back to a state; only what differs is written. Says no, and does nothing, if that takes a new
     /// instance.
-    pub(crate) fn restore(
+    pub(crate) fn restore<T>(
         &mut self,
-        store: &mut Store<Data>,
+        store: &mut Store<T>,
         image: &Image,
     ) -> Result<bool, Fault> {
         let size = image.chunks.len() * CHUNK_BYTES;
@@ -110,7 +109,7 @@ impl State {
         Ok(true)
     }
 
-    fn resize(&mut self, store: &mut Store<Data>, size: usize) -> Result<(), Fault> {
+    fn resize<T>(&mut self, store: &mut Store<T>, size: usize) -> Result<(), Fault> {
         let before = self.memory.data_size(&*store);
         if size < before {
             self.known.truncate(size / CHUNK_BYTES);

@@ -5,7 +5,6 @@ use std::collections::HashMap;
 use onefold_pair::Fault;
 use wasmtime::{Func, Global, Instance, Ref, Store, Table, Val};
 
-use crate::program::Data;
 use crate::rewrite::Parts;
 
 const EXPORTED: &str = "the module was changed to export it";
@@ -24,7 +23,7 @@ pub(crate) struct Values {
 }
 
 impl Variables {
-    pub(crate) fn of(instance: &Instance, store: &mut Store<Data>, parts: &Parts) -> Self {
+    pub(crate) fn of<T>(instance: &Instance, store: &mut Store<T>, parts: &Parts) -> Self {
         let functions = Functions::of(instance, store, &parts.functions);
         let mut global = |name| instance.get_global(&mut *store, name).expect(EXPORTED);
         let globals = parts.globals.iter().map(|name| global(name)).collect();
@@ -34,7 +33,7 @@ impl Variables {
     }
 
     /// All values as bytes.
-    pub(crate) fn encode(&self, store: &mut Store<Data>) -> Vec<u8> {
+    pub(crate) fn encode<T>(&self, store: &mut Store<T>) -> Vec<u8> {
         let mut bytes = Vec::new();
         for global in &self.globals {
             match global.get(&mut *store) {
@@ -62,7 +61,7 @@ impl Variables {
     }
 
     /// Values from their bytes, if they are those of this program.
-    pub(crate) fn decode(&self, store: &mut Store<Data>, mut bytes: &[u8]) -> Option<Values> {
+    pub(crate) fn decode<T>(&self, store: &mut Store<T>, mut bytes: &[u8]) -> Option<Values> {
         let bytes = &mut bytes;
         let mut globals = Vec::new();
         for global in &self.globals {
@@ -86,13 +85,13 @@ impl Variables {
     }
 
     /// Whether a table is longer than it was. None can be made shorter.
-    pub(crate) fn is_longer(&self, store: &Store<Data>, than: &Values) -> bool {
+    pub(crate) fn is_longer<T>(&self, store: &Store<T>, than: &Values) -> bool {
         let mut tables = self.tables.iter().zip(&than.tables);
         tables.any(|(table, elements)| table.size(store) > elements.len() as u64)
     }
 
     /// Makes the values what they were.
-    pub(crate) fn set(&self, store: &mut Store<Data>, values: Values) -> Result<(), Fault> {
+    pub(crate) fn set<T>(&self, store: &mut Store<T>, values: Values) -> Result<(), Fault> {
         for (global, value) in self.globals.iter().zip(values.globals) {
             global.set(&mut *store, value).map_err(Fault::new)?;
         }
@@ -120,7 +119,7 @@ struct Functions {
 }
 
 impl Functions {
-    fn of(instance: &Instance, store: &mut Store<Data>, names: &[String]) -> Self {
+    fn of<T>(instance: &Instance, store: &mut Store<T>, names: &[String]) -> Self {
         let mut function = |name| instance.get_func(&mut *store, name).expect(EXPORTED);
         let functions: Vec<Func> = names.iter().map(|name| function(name)).collect();
         let mut numbers = HashMap::new();
@@ -130,7 +129,7 @@ impl Functions {
         Self { functions, numbers }
     }
 
-    fn number(&self, store: &mut Store<Data>, function: Option<&Func>) -> u32 {
+    fn number<T>(&self, store: &mut Store<T>, function: Option<&Func>) -> u32 {
         let Some(function) = function else { return 0 };
         let number = self.numbers.get(&function.to_raw(store).addr());
         *number.expect("all functions with references are known")

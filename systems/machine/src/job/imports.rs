@@ -5,8 +5,8 @@ use onefold_pair::Fault;
 use wasmtime::{Caller, Extern, Linker};
 
 use super::run::Data;
-use crate::imports::Memory;
 use crate::limits::LINE_BYTES_MAX;
+use crate::memory::Memory;
 
 /// The name of their module, which ends in the interface's version.
 pub(super) const INTERFACE: &str = "onefold_job_1";

@@ -18,8 +18,8 @@ use self::imports::INTERFACE;
 use self::run::{Data, JobModule, Ticker};
 use crate::check::{ModuleError, Outline, read};
 use crate::compiled::compile;
-use crate::imports::Signatures;
 use crate::limits::{JOB_CACHE_BYTES_MAX, JOB_STACK_BYTES};
+use crate::signatures::Signatures;
 
 /// The exports that a module may have, and their types.
 const EXPORTS: [(&str, &str); 4] =

@@ -11,8 +11,8 @@ use wasmtime::{
     UpdateDeadline,
 };
 
+use crate::fault::call_stack;
 use crate::limits::TABLE_ELEMENTS_MAX;
-use crate::program::call_stack;
 use crate::trusted::loan::{Borrower, Lent, Loan, lend};
 
 /// The length of an epoch: how long a module computes before its host is asked whether to go on.

@@ -12,6 +12,7 @@ mod host;
 mod images;
 mod languages;
 mod refusals;
+mod suspension;
 mod wasi;
 
 use onefold_pair::{Event, Fault, Number, Program};

@@ -3,7 +3,24 @@
 use bytes::Bytes;
 use onefold_pair::{Fault, Finding, Host, Question};
 
-use crate::limits::{FOUND_BYTES_MAX, LINE_BYTES_MAX, OUTPUT_BYTES_MAX, SAVED_BYTES_MAX};
+use crate::limits::{FOUND_BYTES_MAX, OUTPUT_BYTES_MAX, SAVED_BYTES_MAX};
+use crate::lines::Lines;
+use crate::trusted::loan::{Borrower, Lent, Loan};
+
+/// Where a program's store has the context of the present event.
+pub(crate) type EventLoan = Loan<EventContext<'static>>;
+
+pub(super) type Data = crate::instance::Data<EventLoan>;
+
+impl Lent for EventContext<'static> {
+    type Context<'a> = EventContext<'a>;
+}
+
+impl Borrower<EventContext<'static>> for wasmtime::Store<Data> {
+    fn loan(&mut self) -> &mut EventLoan {
+        &mut self.data_mut().context
+    }
+}
 
 /// One event's payload, and everything that is forgotten after it.
 pub(crate) struct EventContext<'a> {
@@ -14,10 +31,7 @@ pub(crate) struct EventContext<'a> {
     pub(crate) found: Bytes,
     /// What the next program has to know.
     pub(crate) saved: Vec<u8>,
-    /// What was written to standard output and error since the last end of a line.
-    line: Vec<u8>,
-    /// The last line that was logged, if it can be the reason for giving up.
-    pub(crate) last_line: String,
+    pub(crate) lines: Lines,
     output_bytes: usize,
     found_bytes: usize,
 }
@@ -29,8 +43,7 @@ impl<'a> EventContext<'a> {
             payload,
             found: Bytes::new(),
             saved: Vec::new(),
-            line: Vec::new(),
-            last_line: String::new(),
+            lines: Lines::default(),
             output_bytes: 0,
             found_bytes: 0,
         }
@@ -82,40 +95,15 @@ impl<'a> EventContext<'a> {
         Ok(result)
     }
 
-    /// Takes text of any length as lines of the log.
     pub(crate) fn log(&mut self, text: &[u8]) {
-        for line in text.strip_suffix(b"\n").unwrap_or(text).split(|byte| *byte == b'\n') {
-            for part in line.chunks(LINE_BYTES_MAX) {
-                let line = String::from_utf8_lossy(part);
-                self.host.log(&line);
-                if may_tell_why(&line, &self.last_line) {
-                    self.last_line = line.into_owned();
-                }
-            }
-        }
+        self.lines.log(text, &mut |line| self.host.log(line));
     }
 
-    /// Takes what is written to standard output and error, which comes in pieces.
     pub(crate) fn print(&mut self, text: &[u8]) {
-        for piece in text.split_inclusive(|byte| *byte == b'\n') {
-            self.line.extend_from_slice(piece);
-            if piece.ends_with(b"\n") || self.line.len() >= LINE_BYTES_MAX {
-                self.end_line();
-            }
-        }
+        self.lines.print(text, &mut |line| self.host.log(line));
     }
 
-    /// Logs what has no end of a line yet.
     pub(crate) fn end_line(&mut self) {
-        let line = std::mem::take(&mut self.line);
-        if !line.is_empty() {
-            self.log(&line);
-        }
+        self.lines.end_line(&mut |line| self.host.log(line));
     }
-}
-
-/// Rust follows its reason with advice, and Go with the places where it gave up.
-fn may_tell_why(line: &str, last: &str) -> bool {
-    let is_gos = |it: &str| it.starts_with("panic: ") || it.starts_with("fatal error: ");
-    !line.is_empty() && !line.starts_with("note: ") && (is_gos(line) || !is_gos(last))
 }

@@ -5,8 +5,9 @@
 use onefold_pair::Fault;
 use wasmtime::{Caller, FuncType, Linker, Val, ValType};
 
-use crate::imports::{CALL, Memory, copying, serve};
-use crate::program::Data;
+use super::context::Data;
+use super::imports::{CALL, copying, serve};
+use crate::memory::Memory;
 
 const MODULE: &str = "wasi_snapshot_preview1";
 

@@ -1,67 +1,14 @@
 //! What a program can ask of the machine under it: the functions of the module `onefold`.
 
-use std::collections::HashMap;
-use std::fmt::Display;
-
 use bytes::Bytes;
 use onefold_pair::{Fault, Number, Order, Question};
-use wasmtime::{Caller, Extern, Linker, Store, Trap};
+use wasmtime::{Caller, Linker, Trap};
 
-use crate::event::EventContext;
+use super::context::{Data, EventContext};
 use crate::limits::{FUEL_PER_CALL, FUEL_PER_QUESTION};
-use crate::program::Data;
-
-/// The functions that a program can import, with their types as text.
-pub(crate) struct Signatures(HashMap<(String, String), String>);
-
-impl Signatures {
-    pub(crate) fn get(&self, module: &str, name: &str) -> Option<&String> {
-        self.0.get(&(module.to_string(), name.to_string()))
-    }
-
-    /// The signatures of the functions that a linker defines.
-    pub(crate) fn of<T: 'static>(linker: &Linker<T>, mut store: Store<T>) -> Self {
-        let functions: Vec<_> = linker.iter(&mut store).collect();
-        let functions = functions.into_iter().filter_map(|(module, name, it)| {
-            let Extern::Func(function) = it else { return None };
-            let ty = function.ty(&store);
-            let signature = signature(ty.params(), ty.results());
-            Some(((module.to_string(), name.to_string()), signature))
-        });
-        Self(functions.collect())
-    }
-}
-
-/// A function's type as text.
-pub(crate) fn signature(
-    parameters: impl IntoIterator<Item = impl Display>,
-    results: impl IntoIterator<Item = impl Display>,
-) -> String {
-    let list = |types: Vec<String>| types.join(", ");
-    let parameters = list(parameters.into_iter().map(|it| it.to_string()).collect());
-    let results = list(results.into_iter().map(|it| it.to_string()).collect());
-    if results.is_empty() {
-        format!("({parameters})")
-    } else {
-        format!("({parameters}) -> {results}")
-    }
-}
-
-/// A program's memory.
-pub(crate) struct Memory<'a>(pub(crate) &'a mut [u8]);
+use crate::memory::Memory;
 
 impl Memory<'_> {
-    /// Bytes that a program named.
-    pub(crate) fn at(&mut self, pointer: i32, length: i32) -> Result<&mut [u8], Fault> {
-        let (start, length) = (pointer.cast_unsigned() as usize, length.cast_unsigned() as usize);
-        let size = self.0.len();
-        self.0.get_mut(start..start + length).ok_or_else(|| {
-            Fault::new(format_args!(
-                "it passed {length} bytes at address {start}, but its memory has only {size} bytes"
-            ))
-        })
-    }
-
     fn copy(&mut self, pointer: i32, length: i32) -> Result<Bytes, Fault> {
         self.at(pointer, length).map(|bytes| Bytes::copy_from_slice(bytes))
     }
@@ -112,14 +59,14 @@ pub(crate) fn serve<R>(
     let bytes = u64::from(cost.length.cast_unsigned()).min(memory.data_size(&*caller) as u64);
     caller.set_fuel(fuel.checked_sub(cost.flat + bytes).ok_or(Trap::OutOfFuel)?)?;
     let (memory, data) = memory.data_and_store_mut(caller);
-    Ok(data.loan.with(|context| act(&mut Memory(memory), context))?)
+    Ok(data.context.with(|context| act(&mut Memory(memory), context))?)
 }
 
 /// Defines the functions of `onefold`.
 pub(crate) fn define(linker: &mut Linker<Data>) -> wasmtime::Result<()> {
     define_events(linker)?;
     define_cluster(linker)?;
-    crate::wasi::define(linker)
+    super::wasi::define(linker)
 }
 
 type Call<'a> = Caller<'a, Data>;

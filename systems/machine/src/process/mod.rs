@@ -1,0 +1,207 @@
+//! Runs an ordinary WASI program as a [`Process`].
+
+mod guest;
+mod host;
+mod image;
+mod rollback;
+mod schedule;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use onefold_pair::process::{
+    Input, Launch, Output, Process, ProcessKind, ProcessStatus, Source, StepContext,
+};
+use onefold_pair::{Event, Fault, Host, Image, Program};
+
+use self::guest::Guest;
+use self::host::Context;
+use self::image::{Checkpoint, foreign};
+use self::rollback::Journal;
+use self::schedule::Schedule;
+use crate::instance::Prepared;
+use crate::limits::Limits;
+use crate::link::Outline;
+use crate::rewrite::Parts;
+use crate::scratch::Scratch;
+use crate::trusted::memory::Memories;
+use crate::wasi::preview1;
+
+/// A compiled WASI program.
+pub(crate) struct Template {
+    module: Prepared<Context>,
+    kind: ProcessKind,
+    is_preview1: bool,
+    allocators: usize,
+}
+
+impl Template {
+    pub(crate) fn new(
+        module: &wasmtime::Module,
+        outline: Outline,
+        parts: Parts,
+        memories: Arc<Memories>,
+    ) -> wasmtime::Result<Self> {
+        let Outline { kind, is_preview1, imports, allocators } = outline;
+        let module = Prepared { linked: host::link(module, imports)?, parts, memories };
+        Ok(Self { module, kind, is_preview1, allocators })
+    }
+}
+
+pub(crate) struct WasiProcess {
+    template: Arc<Template>,
+    limits: Limits,
+    guest: Guest,
+    schedule: Schedule,
+    /// The memory of an instance that has not begun.
+    pristine: Image,
+    /// Only a handler has one.
+    journal: Option<Journal>,
+    /// Why the state is void until it is restored.
+    broken: Option<Fault>,
+}
+
+impl WasiProcess {
+    pub(crate) fn new(template: Arc<Template>, limits: Limits) -> Result<Self, Fault> {
+        let mut guest = Guest::new(template.clone(), limits)?;
+        let pristine = guest.memory_image();
+        Ok(Self {
+            template,
+            limits,
+            guest,
+            schedule: Schedule::NEW,
+            pristine,
+            journal: None,
+            broken: None,
+        })
+    }
+
+    fn is_handler(&self) -> bool {
+        self.template.kind == ProcessKind::Handler
+    }
+
+    fn require_whole(&self) -> Result<(), Fault> {
+        self.broken.clone().map_or(Ok(()), Err)
+    }
+}
+
+impl Process for WasiProcess {
+    fn kind(&self) -> ProcessKind {
+        self.template.kind
+    }
+
+    fn launch(&mut self, launch: &Launch, files: Option<&Image>) -> Result<(), Fault> {
+        let room = self.limits.memory_bytes.saturating_sub(self.guest.memory_bytes());
+        let system = self.guest.system_mut();
+        system.outside.launch = launch.clone();
+        if let Some(files) = files {
+            system.files = Scratch::from_image(files).ok_or_else(foreign)?;
+            system.files.close_all();
+            if system.files.bytes() > room {
+                return Err(Fault::new(format_args!(
+                    "the scratch files have {} MiB, and this program's memory leaves them {} MiB; remove some first",
+                    system.files.bytes() >> 20,
+                    room >> 20
+                )));
+            }
+        }
+        if self.template.is_preview1 {
+            preview1::preopen(system);
+        }
+        self.journal = None;
+        Ok(())
+    }
+
+    fn step(
+        &mut self,
+        input: &Input,
+        context: StepContext,
+        outputs: &mut Vec<Output>,
+    ) -> Result<(), Fault> {
+        if self.is_handler() && self.is_checkpoint_due() {
+            self.checkpoint();
+        }
+        self.require_whole()?;
+        let phase = self.schedule.phase;
+        let fuel = self.advance(input, context, outputs)?;
+        if let Some(journal) = &mut self.journal {
+            journal.record(input, context, phase, fuel);
+        }
+        Ok(())
+    }
+
+    fn recover(
+        &mut self,
+        input: &Input,
+        reason: &str,
+        context: StepContext,
+        outputs: &mut Vec<Output>,
+    ) -> Result<(), Fault> {
+        if self.is_handling() {
+            let before_request = self.checkpoint().before_request;
+            self.require_whole()?;
+            self.guest.restore(&before_request.ok_or_else(foreign)?)?;
+        }
+        self.take(input, context);
+        self.blame(reason, context.time_ms);
+        self.guest.system_mut().end_step(outputs);
+        // A replay would run the program on this input.
+        self.journal = None;
+        Ok(())
+    }
+
+    fn wake_at_ms(&self) -> Option<u64> {
+        self.due_ms()
+    }
+
+    fn has_room(&self, source: Source) -> bool {
+        self.guest.system().has_room(source)
+    }
+
+    fn status(&self) -> &ProcessStatus {
+        &self.schedule.status
+    }
+
+    fn files(&mut self) -> Image {
+        let checkpoint = self.checkpoint();
+        checkpoint.before_request.unwrap_or(checkpoint.present).files
+    }
+
+    fn file_bytes(&self) -> u64 {
+        self.guest.system().files.bytes()
+    }
+}
+
+impl Program for WasiProcess {
+    fn handle(&mut self, _: Event<'_>, _: &mut dyn Host) -> Result<(), Fault> {
+        Err(Fault::new("a WASI program takes no events"))
+    }
+
+    fn save(&mut self, _: &mut dyn Host) -> Result<Bytes, Fault> {
+        Err(Fault::new("a WASI program cannot pass on its memory"))
+    }
+
+    fn load(&mut self, _: &[u8], _: &mut dyn Host) -> Result<(), Fault> {
+        Err(Fault::new("a WASI program cannot take over the memory of another"))
+    }
+
+    fn image(&mut self) -> Image {
+        self.checkpoint().to_image()
+    }
+
+    fn restore(&mut self, image: &Image) -> Result<(), Fault> {
+        let checkpoint = Checkpoint::from_image(image)?;
+        self.install(&checkpoint)?;
+        self.begin_journal(&checkpoint);
+        self.broken = None;
+        Ok(())
+    }
+
+    fn process(&self) -> Option<&dyn Process> {
+        Some(self)
+    }
+
+    fn process_mut(&mut self) -> Option<&mut dyn Process> {
+        Some(self)
+    }
+}

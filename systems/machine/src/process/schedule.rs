@@ -1,0 +1,251 @@
+//! When a WASI program runs, for how long, and who bears the cost when it traps.
+
+use onefold_pair::process::{Input, Output, ProcessKind, ProcessStatus, StepContext};
+use onefold_pair::{Fault, Number};
+use serde::{Deserialize, Serialize};
+
+use super::WasiProcess;
+use super::guest::{Entry, Outcome};
+use crate::limits::{
+    BUSY_EVENTS_MAX, HANDLER_GRACE_MS, HANDLER_STALL_MS_MAX, SLICES_PER_EVENT, TRAP_RETRY_MS,
+    TRAPS_MAX,
+};
+use crate::wasi::Peer;
+
+/// Which call of the program is open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Phase {
+    /// None has been made.
+    New,
+    /// The start functions of its modules.
+    Initializing,
+    Main,
+    /// A handler has no request.
+    Idle,
+    /// The request fails at the deadline, which moves on while its bytes do.
+    Handling {
+        request: Number,
+        deadline_ms: u64,
+    },
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Schedule {
+    pub(super) status: ProcessStatus,
+    pub(super) phase: Phase,
+    /// The program can go on, with the subject that it has.
+    has_yielded: bool,
+    /// What it has used since it last waited or took input.
+    busy_fuel: u64,
+    /// Traps of `main` in a row for which no connection was to blame.
+    traps: u32,
+    /// After one of those, it does not run before this time.
+    retry_at_ms: u64,
+}
+
+impl Schedule {
+    pub(super) const NEW: Self = Self {
+        status: ProcessStatus::Starting,
+        phase: Phase::New,
+        has_yielded: false,
+        busy_fuel: 0,
+        traps: 0,
+        retry_at_ms: 0,
+    };
+}
+
+const fn client_of(input: &Input) -> Option<Number> {
+    match input {
+        Input::Request { number, .. }
+        | Input::Opened(number, _)
+        | Input::Data(number, _)
+        | Input::End(number)
+        | Input::Closed(number)
+        | Input::Delivered(number, _) => Some(*number),
+        Input::Wake | Input::Call(..) => None,
+    }
+}
+
+impl WasiProcess {
+    /// When the program can run without further input.
+    pub(super) fn due_ms(&self) -> Option<u64> {
+        let system = self.guest.system();
+        let due_ms = match self.schedule.phase {
+            _ if matches!(self.schedule.status, ProcessStatus::Failed(_)) => None,
+            _ if self.schedule.has_yielded => Some(0),
+            Phase::New => Some(0),
+            Phase::Idle => system.next_client().map(|_| 0),
+            Phase::Initializing | Phase::Main => system.wait_ends_ms(),
+            Phase::Handling { deadline_ms, .. } => {
+                Some(system.wait_ends_ms().unwrap_or(u64::MAX).min(deadline_ms))
+            }
+        };
+        due_ms.map(|due_ms| due_ms.max(self.schedule.retry_at_ms))
+    }
+
+    /// Takes an input, and runs the program if it can go on. Returns the fuel that it has used.
+    pub(super) fn advance(
+        &mut self,
+        input: &Input,
+        context: StepContext,
+        outputs: &mut Vec<Output>,
+    ) -> Result<u64, Fault> {
+        self.take(input, context);
+        // A program that computes gets one slice for each wake-up, so that many inputs do not delay each other.
+        let is_its_turn = !self.schedule.has_yielded || *input == Input::Wake;
+        let is_due = self.due_ms().is_some_and(|due_ms| due_ms <= context.time_ms);
+        let used = if is_its_turn && is_due { self.run(context.time_ms) } else { Ok(0) };
+        self.guest.system_mut().end_step(outputs);
+        used
+    }
+
+    pub(super) fn take(&mut self, input: &Input, context: StepContext) {
+        let system = self.guest.system_mut();
+        system.begin_step(input, context);
+        if let ProcessStatus::Failed(reason) = &self.schedule.status {
+            system.abort_all(reason);
+        }
+        let client = client_of(input);
+        match &mut self.schedule.phase {
+            Phase::Main if !self.schedule.has_yielded => system.outside.subject = client,
+            Phase::Handling { request, deadline_ms } if client == Some(*request) => {
+                let more_ms = if matches!(input, Input::Closed(_)) {
+                    HANDLER_GRACE_MS
+                } else {
+                    HANDLER_STALL_MS_MAX
+                };
+                *deadline_ms = context.time_ms.saturating_add(more_ms);
+            }
+            _ => {}
+        }
+    }
+
+    fn run(&mut self, time_ms: u64) -> Result<u64, Fault> {
+        let fuel = self.limits.fuel_per_event;
+        let slice = fuel / SLICES_PER_EVENT;
+        self.guest.refuel(fuel + slice, slice)?;
+        let outcome = self.enter(time_ms)?;
+        let used = fuel + slice - self.guest.fuel();
+
+        let schedule = &mut self.schedule;
+        let system = self.guest.system_mut();
+        schedule.traps = 0;
+        schedule.has_yielded = outcome == Outcome::Yielded;
+        let is_busy = schedule.has_yielded && !system.step.has_taken_input;
+        schedule.busy_fuel = if is_busy { schedule.busy_fuel + used } else { 0 };
+        if schedule.busy_fuel > fuel.saturating_mul(BUSY_EVENTS_MAX) {
+            return Err(Fault::new(
+                "it worked for too long without waiting for anything; does it loop?",
+            ));
+        }
+        match (outcome, schedule.phase) {
+            (Outcome::Yielded, _) => system.flush_calls(),
+            (Outcome::Waits, _) => {
+                system.flush();
+                schedule.status = ProcessStatus::Running;
+            }
+            (Outcome::Returned | Outcome::Exited, Phase::Main) => {
+                let reason = "its `main` has ended, with exit code 0; a service has to listen, and keep running";
+                system.close_all(reason);
+                system.end_line();
+                system.log(reason);
+                schedule.status = ProcessStatus::Failed(reason.to_owned());
+            }
+            (Outcome::Exited, _) => return Err(Fault::new("it exited with code 0")),
+            (Outcome::Returned, Phase::Handling { .. }) => self.end_request()?,
+            (Outcome::Returned, _) => {
+                schedule.phase = Phase::Idle;
+                schedule.status = ProcessStatus::Running;
+            }
+        }
+        Ok(used)
+    }
+
+    /// Makes or resumes the call that is due. A step works on one request at most, so that a trap has one to blame.
+    fn enter(&mut self, time_ms: u64) -> Result<Outcome, Fault> {
+        let entry = match self.schedule.phase {
+            Phase::New => {
+                self.schedule.phase = Phase::Initializing;
+                Entry::Initialize
+            }
+            Phase::Idle => {
+                let system = self.guest.system_mut();
+                let request = system.next_client().expect("an idle handler is due for a request");
+                self.schedule.phase = Phase::Handling {
+                    request,
+                    deadline_ms: time_ms.saturating_add(HANDLER_STALL_MS_MAX),
+                };
+                Entry::Handler(system.begin_request(request)?)
+            }
+            Phase::Handling { deadline_ms, .. } if time_ms >= deadline_ms => {
+                return Err(Fault::new(format_args!(
+                    "its handler has not returned {} s after its client left, or {} s after the last byte of the request or answer",
+                    HANDLER_GRACE_MS / 1000,
+                    HANDLER_STALL_MS_MAX / 1000
+                )));
+            }
+            Phase::Initializing | Phase::Main | Phase::Handling { .. } => Entry::Resume,
+        };
+        let outcome = self.guest.call(entry)?;
+        let is_initialized =
+            self.schedule.phase == Phase::Initializing && outcome == Outcome::Returned;
+        if is_initialized && self.template.kind == ProcessKind::Command {
+            self.schedule.phase = Phase::Main;
+            return self.guest.call(Entry::Main);
+        }
+        Ok(outcome)
+    }
+
+    fn end_request(&mut self) -> Result<(), Fault> {
+        let system = self.guest.system_mut();
+        system.end_request()?;
+        if system.outside.launch.is_fresh {
+            self.schedule.phase = Phase::New;
+            return self.guest.renew(&self.pristine);
+        }
+        system.reclaim();
+        self.schedule.phase = Phase::Idle;
+        Ok(())
+    }
+
+    /// Draws the consequences of a trap, in the state before the program ran. A handler has been rolled back.
+    pub(super) fn blame(&mut self, reason: &str, time_ms: u64) {
+        let schedule = &mut self.schedule;
+        let system = self.guest.system_mut();
+        match schedule.phase {
+            Phase::Idle => {
+                if let Some(request) = system.next_client() {
+                    system.abort(Peer::Client(request), reason);
+                }
+            }
+            Phase::Handling { request, .. } => {
+                system.abort(Peer::Client(request), reason);
+                system.cancel_calls();
+                *schedule = Schedule {
+                    status: ProcessStatus::Running,
+                    phase: Phase::Idle,
+                    ..Schedule::NEW
+                };
+            }
+            Phase::Main if schedule.status == ProcessStatus::Running => {
+                if system.outside.subject.is_some_and(|subject| system.reset(subject, reason)) {
+                    return;
+                }
+                // The next try is about no connection, so that new clients are not blamed in turn.
+                system.outside.subject = None;
+                schedule.has_yielded = true;
+                schedule.traps += 1;
+                schedule.retry_at_ms = time_ms.saturating_add(TRAP_RETRY_MS);
+                if schedule.traps >= TRAPS_MAX {
+                    self.fail(reason);
+                }
+            }
+            Phase::New | Phase::Initializing | Phase::Main => self.fail(reason),
+        }
+    }
+
+    fn fail(&mut self, reason: &str) {
+        self.guest.system_mut().abort_all(reason);
+        self.schedule.status = ProcessStatus::Failed(reason.to_owned());
+    }
+}

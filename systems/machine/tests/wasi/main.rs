@@ -1,0 +1,7 @@
+//! Ordinary WASI programs as processes, without a cluster.
+
+#![allow(clippy::unwrap_used)]
+
+mod commands;
+mod driver;
+mod handlers;
