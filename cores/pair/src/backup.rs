@@ -237,8 +237,14 @@ impl Backup {
         let unrun_before = self.log.bytes_behind(self.run);
         self.run = self.run.max(up_to);
         // The primary may wait for it. Otherwise the next word tells in time.
-        let is_waited_for = unrun_before >= UNRUN_BYTES_MAX / 2;
-        if is_waited_for && self.is_invited && !self.ended && self.leads.is_none() {
+        if unrun_before >= UNRUN_BYTES_MAX / 2 {
+            self.report_progress();
+        }
+    }
+
+    /// Tells the primary how far the entries have run.
+    pub fn report_progress(&mut self) {
+        if self.is_invited && !self.ended && self.leads.is_none() {
             self.report_due.get_or_insert(false);
         }
     }

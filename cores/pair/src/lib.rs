@@ -59,6 +59,8 @@
 //!   state, [`Cause::Reseed`] is.
 //! - Orders are carried out in their order, each by a compare-and-swap of its [`Guard`]. A primary relies on a value
 //!   that it has not written only after it has seen that it is still the primary.
+//! - An outgoing call leaves once [`Primary::released`] covers it, and once from each primary. A backup that is
+//!   promoted while calls are open makes [`Cause::TakeOver`] its first entry.
 //!
 //! No clock, disk, network, thread or random source: the compiler sees to it.
 //!
@@ -73,6 +75,7 @@ mod guard;
 pub mod limits;
 mod log;
 mod message;
+mod pace;
 mod partner;
 mod primary;
 mod service;
@@ -90,7 +93,8 @@ pub use primary::{Primary, PrimaryOutput};
 pub use service::process;
 pub use service::{
     Base, Cause, ChannelId, ChannelKind, Chunk, Delivery, Digest, DivergenceError, Entry,
-    EntryError, Environment, Event, Fault, Finding, Host, Image, Inbound, KEYS_EXHAUSTED, ModuleId,
-    Modules, Number, Order, Ordered, Orders, Program, Question, Reply, Service, ServiceState, Step,
+    EntryError, Environment, Event, Fault, Finding, Frame, Host, Image, Inbound, KEYS_EXHAUSTED,
+    ModuleId, Modules, Number, OpenCall, Order, Ordered, Orders, ProcessReport, ProcessState,
+    Program, Question, Reply, Service, ServiceState, Step,
 };
 pub use view::View;

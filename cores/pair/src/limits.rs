@@ -7,6 +7,10 @@ pub const LAG_BYTES_MAX: u64 = 32 << 20;
 /// Most bytes of entries that a backup holds and has not run.
 pub const UNRUN_BYTES_MAX: u64 = 64 << 20;
 
+/// Microseconds of a process's work by which the primary is ahead of what its backup runs. A failover waits
+/// until the backup has done them.
+pub const UNRUN_WORK_MICROS_MAX: u64 = 100_000;
+
 /// Most bytes of entries that are kept for a new backup and for undoing a fault. A checkpoint is due
 /// long before.
 pub const LOG_BYTES_MAX: u64 = 256 << 20;
@@ -74,8 +78,32 @@ pub const KEYED_MAX: usize = 1_000_000;
 /// Most bytes of answers that are kept by key.
 pub const KEYED_BYTES_MAX: usize = 256 << 20;
 
+/// Longest streamed answer that is kept by key, in bytes. The key of a longer one only stays used.
+pub const KEYED_STREAM_BYTES_MAX: usize = 1 << 20;
+
+/// Milliseconds for which the streamed answer to a request with a key goes on after its client has left.
+pub const DETACHED_MS: u64 = 10_000;
+
 /// Longest key of a request in bytes.
 pub const KEY_BYTES_MAX: usize = 255;
 
 /// Bytes in which an image divides a program's memory: what one write makes the next image copy.
 pub const CHUNK_BYTES: usize = 16 << 10;
+
+/// Bytes of one client that a front sends to a process before it waits for credit.
+pub const INPUT_WINDOW_BYTES: usize = 512 << 10;
+
+/// Fewest bytes by which a window opens, in either direction: far less than any window.
+pub const CREDIT_BYTES_MIN: usize = 64 << 10;
+
+/// Bytes of input that wait for a process, beyond which only what it reads at once is taken.
+pub const BACKLOG_BYTES_MAX: usize = 128 << 20;
+
+/// Most bytes of a process's stream in one reply.
+pub const PIECE_BYTES_MAX: usize = 256 << 10;
+
+/// Most bytes of the bodies of outgoing calls that have no response yet.
+pub const CALLS_BYTES_MAX: usize = 128 << 20;
+
+/// Time slices for which a new process runs on trial. If it is still starting then, it replaces the old one.
+pub const START_STEPS_MAX: usize = 32;

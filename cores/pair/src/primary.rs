@@ -9,6 +9,7 @@ use crate::limits::{
     CONTACT_MS, LAG_BYTES_MAX, LOG_BYTES_MAX, MESSAGE_BYTES_MAX, QUIET_MS, RESEND_MS, SILENCE_MS,
     UNRUN_BYTES_MAX,
 };
+use crate::pace::Pace;
 use crate::partner::Partner;
 use crate::{Backup, Installed, Log, Message, Mode, Position, Records, ReplicaId, View};
 
@@ -53,6 +54,7 @@ pub struct Primary {
     /// A state as of this position is on its way to a node, which will need what follows.
     promised: Option<Position>,
     log: Log,
+    pace: Pace,
     durable: Position,
     /// When the store was asked that last said that the view holds.
     contact_at: u64,
@@ -95,6 +97,7 @@ impl Primary {
             promised: None,
             durable,
             log,
+            pace: Pace::default(),
             contact_at,
             asked_at: None,
             unanswered_since: None,
@@ -187,7 +190,17 @@ impl Primary {
             }
         });
         let is_behind = self.mode == Mode::Durable && self.lag_bytes() >= LAG_BYTES_MAX;
-        self.runs() && !is_slowed && !is_behind
+        self.runs() && !is_slowed && !is_behind && !self.is_ahead_in_work()
+    }
+
+    fn is_ahead_in_work(&self) -> bool {
+        self.partner.as_ref().is_some_and(|partner| self.pace.is_ahead_of(partner.run))
+    }
+
+    /// The entries since the last call took so long to run. A backup is kept from falling far behind in
+    /// that work, and should [report](Backup::report_progress) as it does it.
+    pub fn worked(&mut self, micros: u64) {
+        self.pace.add(self.log.end(), micros);
     }
 
     /// Bytes of entries that answers still wait for.
@@ -263,6 +276,7 @@ impl Primary {
             up_to = up_to.min(self.durable);
         }
         self.log.forget(up_to);
+        self.pace.forget(up_to);
         if self.partner.as_ref().is_some_and(|it| it.held < self.log.forgotten()) {
             // It got too little too slowly, and would have to begin anew.
             self.lose_partner();
@@ -292,6 +306,7 @@ impl Primary {
             return false;
         }
         self.promised = None;
+        self.pace.begin(mark.position);
         self.partner = Some(Partner::candidate(node, replica, mark.position));
         self.send_entries(now);
         self.send_view(now);
@@ -350,6 +365,7 @@ impl Primary {
                     return;
                 }
                 partner.hear(&said, end, now);
+                self.pace.hear(said.run);
                 self.send_entries(now);
                 self.answer_call(now);
             }
@@ -404,7 +420,8 @@ impl Primary {
         if self.hands_over {
             self.keep_contact(now);
         }
-        let (end, resend_ms) = (self.log.end(), if self.hands_over { 0 } else { RESEND_MS });
+        let end = self.log.end();
+        let resend_ms = if self.hands_over || self.is_ahead_in_work() { 0 } else { RESEND_MS };
         if let Some(partner) = &mut self.partner
             && partner.is_resend_due(end, resend_ms, now)
         {

@@ -10,6 +10,7 @@
 //! hedged       a keyspace on other nodes, some of which may be silent
 //! owner        whose rights a service has
 //! maintenance  background work: snapshots and garbage collection
+//! orphans      finds the clients of nodes that are gone
 //! ports, admin, status   a node's ports, administrative calls, and the status of services
 //! modules, bucket   modules and their machine code, and where modules and snapshots are stored
 //! ```
@@ -31,6 +32,7 @@ mod maintenance;
 mod methods;
 mod modules;
 mod node;
+mod orphans;
 mod owner;
 mod placement;
 mod ports;

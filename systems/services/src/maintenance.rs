@@ -1,19 +1,17 @@
-//! Background work: snapshots, and the removal of orphaned channels, old logs and unused modules.
+//! Background work: snapshots, and the removal of old logs and unused modules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures::future::join_all;
 use futures::{StreamExt, stream};
 use onefold_pair::Mark;
-use onefold_transport::Class;
-use onefold_types::{NodeId, Timestamp};
+use onefold_types::Timestamp;
 use onefold_worker::Worker;
 
 use crate::catalog::{Known, Services};
 use crate::host::Member;
-use crate::methods::{GetFront, ModuleFile, NOTHING};
+use crate::methods::ModuleFile;
 use crate::state::snapshots;
 use crate::supervisor::Supervisor;
 
@@ -32,14 +30,8 @@ const CHECKED_BYTES_PER_SECOND: u64 = 64 << 20;
 /// Most services of a node whose snapshots are written at once.
 const SNAPSHOTS_MAX: usize = 4;
 
-/// How often dead fronts are looked for.
-const FRONTS_INTERVAL: Duration = Duration::from_secs(10);
-
-/// How long a node may take to say which front it is.
-const FRONT_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// How long a node is silent until its clients count as gone.
-const FRONT_SILENCE: Duration = Duration::from_secs(60);
+/// How often unused modules and states are looked for.
+const UNUSED_INTERVAL: Duration = Duration::from_secs(10);
 
 /// What was written of a service last.
 #[derive(Default)]
@@ -59,16 +51,9 @@ impl Written {
     }
 }
 
-/// A node's front, and when it said so.
-#[derive(Clone, Copy)]
-struct KnownFront {
-    front: u64,
-    at: Instant,
-}
-
 /// Works for as long as the future is polled.
 pub(crate) async fn run(supervisor: Arc<Supervisor>, worker: Worker) {
-    let (mut written, mut fronts) = (BTreeMap::<_, Written>::new(), BTreeMap::new());
+    let mut written = BTreeMap::<_, Written>::new();
     let (mut looked_at, mut news) = (Instant::now(), supervisor.catalog.subscribe());
     news.mark_changed();
     loop {
@@ -89,9 +74,8 @@ pub(crate) async fn run(supervisor: Arc<Supervisor>, worker: Worker) {
         if written.values().all(|it| !it.has_failed) {
             worker.recover();
         }
-        if looked_at.elapsed() >= FRONTS_INTERVAL {
+        if looked_at.elapsed() >= UNUSED_INTERVAL {
             looked_at = Instant::now();
-            close_orphans(&supervisor, &mut fronts).await;
             let running: BTreeSet<_> =
                 supervisor.all().iter().filter_map(|it| it.module()).collect();
             supervisor.context.modules.retain(|module| running.contains(&module));
@@ -184,32 +168,5 @@ async fn snapshot(
         && let Err(error) = journal.forget(mark.position).await
     {
         tracing::debug!(service, "its log stays as long as it is: {error}");
-    }
-}
-
-/// Has services close the channels of fronts that are gone.
-async fn close_orphans(supervisor: &Supervisor, known: &mut BTreeMap<NodeId, KnownFront>) {
-    let serving: Vec<_> =
-        supervisor.all().into_iter().filter(|it| it.leads() && it.has_clients()).collect();
-    if serving.is_empty() {
-        return;
-    }
-    let nodes = supervisor.topology.lock().nodes.clone();
-    let peers = &supervisor.context.peers;
-    let asking = nodes.iter().map(|node| async move {
-        let call = peers.call::<GetFront>(*node, Class::Call, &(), NOTHING, FRONT_TIMEOUT);
-        (*node, call.await.ok().map(|(front, _)| front))
-    });
-    for (node, front) in join_all(asking).await {
-        if let Some(front) = front {
-            known.insert(node, KnownFront { front, at: Instant::now() });
-        }
-    }
-    known.retain(|node, front| nodes.contains(node) && front.at.elapsed() < FRONT_SILENCE);
-    let is_everybody_known = nodes.iter().all(|node| known.contains_key(node));
-    let is_settled = serving.iter().all(|member| member.age() >= FRONT_SILENCE);
-    if is_everybody_known || is_settled {
-        let alive: BTreeSet<u64> = known.values().map(|known| known.front).collect();
-        serving.iter().for_each(|member| member.close_orphans(alive.clone()));
     }
 }

@@ -133,6 +133,8 @@ impl ServicesNode {
         tasks.spawn(boxed(async move { token.run_until_cancelled(upkeeping).await }));
         let (prefetching, token) = (maintenance::prefetch(Arc::clone(&supervisor)), stop.clone());
         tasks.spawn(boxed(async move { token.run_until_cancelled(prefetching).await }));
+        let closing = crate::orphans::run(Arc::clone(&supervisor));
+        tasks.spawn(boxed(stop.clone().run_until_cancelled_owned(closing)));
         let (prober, token) = (Arc::clone(&supervisor), stop.clone());
         tasks.spawn(boxed(async move { token.run_until_cancelled(prober.probe()).await }));
         let (catalog, token) = (supervisor.catalog.clone(), stop.clone());

@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::catalog::{Known, Services};
-use crate::front::Front;
+use crate::front::{Front, Routes};
 use crate::router::Router;
 use crate::supervisor::Supervisor;
 
@@ -140,7 +140,8 @@ impl Ports {
             Router { supervisor, service: name.to_owned(), durations: Arc::clone(&durations) };
         let (stop, protocol) = (CancellationToken::new(), known.deployment.protocol);
         let listener = Listener::new(listener, self.listening.acceptor.clone());
-        let serving = self.front.clone().serve(listener, Arc::new(router), protocol, stop.clone());
+        let route = self.front.route(Arc::new(router), protocol, None);
+        let serving = self.front.clone().serve(listener, Routes::Only(route).fixed(), stop.clone());
         Port::Open { token: known.deployment.token, stop, serving: spawn(serving), durations }
     }
 

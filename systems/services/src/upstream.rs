@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use onefold_pair::process::ProcessKind;
 use onefold_pair::{ChannelId, Inbound, Reply};
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +22,16 @@ pub enum UpstreamError {
         /// What is known of it.
         reason: String,
     },
+    /// The channel is not made for the program that runs, which is this kind of process or none.
+    #[error("the service runs another kind of program now; connect again")]
+    OtherKind(Option<ProcessKind>),
+}
+
+impl UpstreamError {
+    /// Whether the same exchange may succeed later.
+    pub(crate) fn may_pass(&self) -> bool {
+        matches!(self, Self::Overloaded | Self::Unavailable { .. })
+    }
 }
 
 /// Passes messages of clients to a service and its replies back. It finds the primary, and finds the next

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::aging::Aging;
 use super::digest::{Digested, fold, fold_all};
+use super::process::ProcessKind;
 use super::program::Number;
 use crate::Position;
 use crate::limits::{ANSWERS_BYTES_MAX, CHANNEL_BYTES_MAX, CLOSED_MAX, CLOSED_MS};
@@ -33,6 +34,21 @@ pub enum ChannelKind {
     Requests,
     /// Bytes, either way at any time.
     Stream,
+    /// Requests for a handler, one after the other, as [`Frame`](super::Frame)s. Of format level 4.
+    Handler,
+    /// One connection to a command, as frames. Of format level 4.
+    Command,
+}
+
+impl ChannelKind {
+    /// The kind of process that it leads to, or `None` for a program that is written for events.
+    pub const fn process(self) -> Option<ProcessKind> {
+        match self {
+            Self::Requests | Self::Stream => None,
+            Self::Handler => Some(ProcessKind::Handler),
+            Self::Command => Some(ProcessKind::Command),
+        }
+    }
 }
 
 /// Something for a client.
@@ -44,15 +60,37 @@ pub enum Reply {
     Failed(String),
     /// The service closes the connection.
     End,
+    /// The head of a streamed answer. This reply and those below are of format level 4.
+    Head(Bytes),
+    /// The next bytes of a streamed answer, or of a command's connection.
+    Piece(Bytes),
+    /// A streamed answer is complete.
+    Complete,
+    /// The front may send [frames](super::Frame::cost) for so many more bytes.
+    Credit(usize),
+    /// The channel is cut off for this reason, and the client may try again on another.
+    Interrupted(String),
+    /// A request with this key reached the program before, and its answer is not kept.
+    NotKept,
 }
 
 impl Reply {
-    pub(super) fn len(&self) -> usize {
+    /// The bytes or the text that it carries.
+    pub fn payload(&self) -> &[u8] {
         match self {
-            Self::Bytes(bytes) => bytes.len(),
-            Self::Failed(reason) => reason.len(),
-            Self::End => 0,
+            Self::Bytes(bytes) | Self::Head(bytes) | Self::Piece(bytes) => bytes,
+            Self::Failed(reason) | Self::Interrupted(reason) => reason.as_bytes(),
+            Self::End | Self::Complete | Self::Credit(_) | Self::NotKept => &[],
         }
+    }
+
+    /// Whether a request that gets it gets nothing more.
+    pub const fn ends_request(&self) -> bool {
+        !matches!(self, Self::Head(_) | Self::Piece(_) | Self::Credit(_))
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.payload().len()
     }
 }
 
@@ -168,15 +206,21 @@ impl Channels {
         Some(channel)
     }
 
-    /// Takes the next message of a channel, whose front has the replies up to `received`.
-    pub(super) fn take(&mut self, number: Number, received: u64) {
-        let Some(channel) = self.channels.get_mut(&number) else { return };
+    /// Takes the next message of a channel, whose front has the replies up to `received`. Says how many
+    /// bytes of pieces that acknowledges.
+    pub(super) fn take(&mut self, number: Number, received: u64) -> usize {
+        let Some(channel) = self.channels.get_mut(&number) else { return 0 };
         let channel = Arc::make_mut(channel);
         channel.taken += 1;
+        let mut delivered_bytes = 0;
         while let Some(had) = channel.waiting.pop_front_if(|it| it.sequence <= received) {
             channel.waiting_bytes -= had.reply.len();
             self.bytes -= had.reply.len();
+            if let Reply::Piece(piece) = &had.reply {
+                delivered_bytes += piece.len();
+            }
         }
+        delivered_bytes
     }
 
     /// The message that was taken last wants an answer; `request` is what the program calls it.
@@ -205,20 +249,27 @@ impl Channels {
         reply: Reply,
         position: Position,
     ) -> Option<(ChannelId, u64, Reply)> {
-        let (number, is_request) = match self.requests.remove(&to) {
-            Some(number) => (number, true),
-            None => (to, false),
-        };
+        let asking = self.requests.get(&to).copied();
+        let number = asking.unwrap_or(to);
         let channel = self.channels.get(&number)?;
-        if channel.is_ended || (!is_request && channel.kind == ChannelKind::Requests) {
+        let is_of_requests = matches!(channel.kind, ChannelKind::Requests | ChannelKind::Handler);
+        if channel.is_ended || (asking.is_none() && is_of_requests) {
             return None;
         }
         let fits =
             self.has_room(&reply) && channel.waiting_bytes + reply.len() <= CHANNEL_BYTES_MAX;
-        let reply = if fits { reply } else { Reply::End };
         let channel = Arc::make_mut(self.channels.get_mut(&number)?);
-        channel.request = None;
-        channel.is_ended = reply == Reply::End;
+        if reply.ends_request() {
+            // Otherwise the request stays with its channel, whose close tells the process.
+            self.requests.remove(&to);
+            channel.request = None;
+        }
+        let reply = match channel.kind.process() {
+            _ if fits => reply,
+            Some(_) => Reply::Interrupted("too many bytes wait for the service's clients".into()),
+            None => Reply::End,
+        };
+        channel.is_ended = matches!(reply, Reply::End | Reply::Interrupted(_));
         channel.made += 1;
         channel.waiting_bytes += reply.len();
         self.bytes += reply.len();
@@ -245,6 +296,12 @@ impl Digested for Reply {
             Self::Bytes(bytes) => bytes.digest(),
             Self::Failed(reason) => !reason.as_str().digest(),
             Self::End => 1,
+            Self::Head(bytes) => fold([2, bytes.digest()]),
+            Self::Piece(bytes) => fold([3, bytes.digest()]),
+            Self::Complete => 4,
+            Self::Credit(bytes) => fold([5, *bytes as u64]),
+            Self::Interrupted(reason) => fold([6, reason.as_str().digest()]),
+            Self::NotKept => 7,
         }
     }
 }

@@ -1,7 +1,9 @@
 //! Hashes of what a service has beside its program's memory. They are the same on every machine.
 
 use bytes::Bytes;
-use xxhash_rust::xxh3::xxh3_64;
+use postcard::ser_flavors::Flavor;
+use serde::Serialize;
+use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
 /// Something that replicas compare.
 pub(super) trait Digested {
@@ -22,6 +24,31 @@ pub(super) fn fold(numbers: impl IntoIterator<Item = u64>) -> u64 {
 /// One number for a list.
 pub(super) fn fold_all<T: Digested>(things: impl IntoIterator<Item = T>) -> u64 {
     fold(things.into_iter().map(|thing| thing.digest()))
+}
+
+/// The hash of something as it is stored, without making those bytes.
+pub(super) fn digest_serialized(thing: &impl Serialize) -> u64 {
+    postcard::serialize_with_flavor(thing, Hashing(Xxh3Default::new()))
+        .expect("plain data always serializes")
+}
+
+struct Hashing(Xxh3Default);
+
+impl Flavor for Hashing {
+    type Output = u64;
+
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        self.0.update(bytes);
+        Ok(())
+    }
+
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.try_extend(&[byte])
+    }
+
+    fn finalize(self) -> postcard::Result<u64> {
+        Ok(self.0.digest())
+    }
 }
 
 impl Digested for () {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::channels::{ChannelId, ChannelKind};
 use super::image::Digest;
+use super::process::{CallProgress, Launch};
 use super::program::{Finding, ModuleId, Number};
 
 /// Why an entry was made.
@@ -72,6 +73,31 @@ pub enum Cause {
         /// As in [`Anew`](Self::Anew).
         seed: [u8; 32],
     },
+    /// A service with a process begins. This cause and those below are of format level 4.
+    Launch {
+        /// What the process is started with.
+        launch: Launch,
+    },
+    /// Another program takes over, without the memory. Replicas take an image, as at a checkpoint.
+    Replace {
+        /// Its module, which is the same in a restart.
+        module: ModuleId,
+        /// What it is started with, if it is a process.
+        launch: Launch,
+    },
+    /// The time has come at which the process wants to run.
+    Wake,
+    /// The process has room for an input that waited.
+    Feed,
+    /// News of an outgoing call.
+    Call {
+        /// The service's number of the call.
+        call: Number,
+        /// The news.
+        progress: CallProgress,
+    },
+    /// A backup became the primary while calls were open. Those that it must not repeat fail.
+    TakeOver,
 }
 
 /// One step of a service.

@@ -1,6 +1,5 @@
-//! What each entry does to a service.
+//! What each entry does to a service whose program is written for events.
 
-use alloc::boxed::Box;
 use alloc::string::{String, ToString};
 
 use bytes::Bytes;
@@ -8,15 +7,12 @@ use bytes::Bytes;
 use super::channels::{ChannelKind, Reply};
 use super::entry::Cause;
 use super::keyed::{KEYS_EXHAUSTED, Known};
-use super::program::{Event, Fault, ModuleId, Modules, Number, Program};
+use super::program::{Event, Fault, Number, Program};
 use super::turn::Turn;
-
-type BoxedProgram = Box<dyn Program + Send>;
 
 /// Does what a cause asks for, with the program's help.
 pub(super) fn handle(
-    modules: &mut impl Modules,
-    program: &mut BoxedProgram,
+    program: &mut dyn Program,
     turn: &mut Turn<'_>,
     cause: &Cause,
 ) -> Result<(), Fault> {
@@ -27,13 +23,13 @@ pub(super) fn handle(
             turn.state.channels.open(number, *id, *kind);
             match kind {
                 ChannelKind::Stream => program.handle(Event::Opened(number), turn),
-                ChannelKind::Requests => Ok(()),
+                ChannelKind::Requests | ChannelKind::Handler | ChannelKind::Command => Ok(()),
             }
         }
         Cause::Message { channel, received, key, bytes } => {
             let Some(taken) = take(turn, *channel, *received, bytes) else { return Ok(()) };
             match taken {
-                Taken::Request(request) => ask(&mut **program, turn, request, key.as_ref(), bytes),
+                Taken::Request(request) => ask(program, turn, request, key.as_ref(), bytes),
                 Taken::Data => program.handle(Event::Data(*channel, bytes), turn),
             }
         }
@@ -48,7 +44,6 @@ pub(super) fn handle(
             Some(done) => program.handle(Event::Done(done.number, problem.as_deref()), turn),
             None => Ok(()),
         },
-        Cause::Upgrade { module } => upgrade(modules, program, turn, *module),
         Cause::Anew { seed } => {
             turn.state.restart_after_loss(*seed);
             Ok(())
@@ -57,7 +52,7 @@ pub(super) fn handle(
             turn.state.reseed(*seed);
             Ok(())
         }
-        Cause::Timer { .. } | Cause::Checkpoint | Cause::Compare { .. } => Ok(()),
+        _ => Ok(()),
     }
 }
 
@@ -80,12 +75,7 @@ pub(super) fn skip(turn: &mut Turn<'_>, cause: &Cause, reason: String) {
         // Only in logs of earlier releases, which did not try a timer again.
         Cause::Timer { timer } => drop(turn.state.timers.remove(*timer)),
         Cause::Done { .. } => drop(turn.state.orders.waiting.pop_front()),
-        Cause::Start
-        | Cause::Upgrade { .. }
-        | Cause::Anew { .. }
-        | Cause::Reseed { .. }
-        | Cause::Checkpoint
-        | Cause::Compare { .. } => {}
+        _ => {}
     }
 }
 
@@ -112,6 +102,7 @@ fn take(turn: &mut Turn<'_>, channel: Number, received: u64, bytes: &Bytes) -> O
     }
     match known.kind {
         ChannelKind::Stream => Some(Taken::Data),
+        ChannelKind::Handler | ChannelKind::Command => None,
         ChannelKind::Requests => {
             let request = state.next_number();
             state.channels.ask(channel, request);
@@ -127,6 +118,8 @@ fn close(turn: &mut Turn<'_>, channel: Number) -> Option<Number> {
     let closed = state.channels.close(channel, state.age_ms)?;
     match closed.kind {
         ChannelKind::Stream => Some(channel),
+        // Left from the process that the program replaced.
+        ChannelKind::Handler | ChannelKind::Command => None,
         ChannelKind::Requests => {
             closed.request.filter(|request| !state.answers.leave(*request, state.age_ms))
         }
@@ -157,19 +150,4 @@ fn ask(
             Ok(())
         }
     }
-}
-
-/// Puts a new program in the place of the old one, which stays if either of them fails.
-fn upgrade(
-    modules: &mut impl Modules,
-    program: &mut BoxedProgram,
-    turn: &mut Turn<'_>,
-    module: ModuleId,
-) -> Result<(), Fault> {
-    let mut next = modules.make(module)?;
-    let saved = program.save(turn)?;
-    next.load(&saved, turn)?;
-    *program = next;
-    turn.state.module = module;
-    Ok(())
 }

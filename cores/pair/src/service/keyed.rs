@@ -81,6 +81,34 @@ impl Answers {
         Known::No
     }
 
+    /// The same for a process. It ends every request, so the key of one that takes long is not forgotten.
+    pub(super) fn ask_process(&mut self, key: &Bytes, request: Number, now_ms: u64) -> Known {
+        while let Some((key, asked)) = self.next_overdue(now_ms) {
+            self.by_key.put(key, Keyed::Open(asked), now_ms);
+        }
+        let known = self.ask(key, request, now_ms);
+        self.end_event(now_ms);
+        known
+    }
+
+    /// Whether a request has a key that waits for its answer.
+    pub(super) fn is_open(&self, request: Number) -> bool {
+        self.keys.contains_key(&request)
+    }
+
+    /// A request has changed nothing, so its key may be used again. Says who else waits for it.
+    pub(super) fn free(&mut self, request: Number) -> Vec<Number> {
+        let former = self.keys.remove(&request).and_then(|key| self.by_key.remove(&key));
+        self.repetitions(former, request)
+    }
+
+    /// Frees the keys of all requests that wait.
+    pub(super) fn free_all(&mut self) {
+        for key in core::mem::take(&mut self.keys).values() {
+            self.by_key.remove(key);
+        }
+    }
+
     /// The event is over that asked.
     pub(super) fn end_event(&mut self, now_ms: u64) {
         if let Some((request, key)) = self.present.take() {
@@ -95,6 +123,11 @@ impl Answers {
         let Some(key) = present.or_else(|| self.keys.remove(&request)) else { return Vec::new() };
         self.bytes += key.len() + reply.len();
         let former = self.by_key.put(key, Keyed::Answered(reply.clone()), now_ms);
+        self.repetitions(former, request)
+    }
+
+    /// Takes the requests that waited together with one whose key is no longer open.
+    fn repetitions(&mut self, former: Option<Keyed>, request: Number) -> Vec<Number> {
         let Some(Keyed::Open(mut asked)) = former else { return Vec::new() };
         asked.retain(|other| *other != request);
         for other in &asked {
@@ -117,14 +150,24 @@ impl Answers {
     }
 
     fn forget(&mut self, now_ms: u64) {
+        while let Some((_, asked)) = self.next_overdue(now_ms) {
+            // The program may still answer it; nobody would hear that.
+            for request in &asked {
+                self.keys.remove(request);
+            }
+        }
+    }
+
+    /// Removes old keys up to the first that is still open, and returns that one with its requests.
+    fn next_overdue(&mut self, now_ms: u64) -> Option<(Bytes, Vec<Number>)> {
         let is_due = |at_ms| now_ms.saturating_sub(at_ms) >= KEYED_MS;
         while let Some((key, keyed)) = self.by_key.remove_oldest(is_due) {
             match keyed {
                 Keyed::Answered(reply) => self.bytes -= key.len() + reply.len(),
-                // The program may still answer it; nobody would hear that.
-                Keyed::Open(asked) => asked.iter().for_each(|it| drop(self.keys.remove(it))),
+                Keyed::Open(asked) => return Some((key, asked)),
             }
         }
+        None
     }
 }
 

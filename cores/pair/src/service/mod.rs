@@ -6,20 +6,30 @@
 //!
 //! An event is all or nothing. A program that traps goes back to the last checkpoint and repeats what
 //! came after it, but for that event. Since that takes time, the entry that says so is a checkpoint too.
+//!
+//! A program is written for events (`events`), or is an ordinary [`process`] (`steps`, with `clients`,
+//! `backlog` and `calls`).
 
 mod aging;
+mod backlog;
 mod base;
+mod calls;
 mod channels;
+mod clients;
 mod clock;
+mod delivery;
 mod digest;
 mod entry;
 mod events;
+mod frame;
 mod image;
 mod keyed;
 pub mod process;
 mod program;
 mod retries;
 mod state;
+mod steps;
+mod succession;
 #[cfg(test)]
 mod tests;
 mod turn;
@@ -31,8 +41,12 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 pub use base::Base;
+pub use calls::OpenCall;
 pub use channels::{ChannelId, ChannelKind, Reply};
+pub use clients::ProcessState;
+pub use delivery::{Delivery, Inbound};
 pub use entry::{Cause, Entry, EntryError};
+pub use frame::Frame;
 pub use image::{Chunk, Digest, Image};
 pub use keyed::KEYS_EXHAUSTED;
 pub use program::{
@@ -41,41 +55,27 @@ pub use program::{
 pub use state::{Ordered, Orders, ServiceState};
 pub use turn::Environment;
 
-use crate::limits::{ANSWERS_BYTES_MAX, CHANNELS_MAX, KEY_BYTES_MAX};
 use crate::{Mark, Position};
 use clock::Clock;
+use process::{Launch, Process, ProcessKind, ProcessStatus, Source};
 use retries::Retries;
 use turn::{Recorded, Turn};
 
-/// What a front passes on from a client.
+/// How the process of a service is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Inbound {
-    /// The channel.
-    pub channel: ChannelId,
-    /// What it carries.
-    pub kind: ChannelKind,
-    /// The number of the message on the channel, from 1.
-    pub sequence: u64,
-    /// The front has the replies up to this one.
-    pub received: u64,
-    /// What makes the request the same as an earlier one.
-    pub key: Option<Bytes>,
-    /// The message. One without bytes only says what the front has.
-    pub bytes: Bytes,
-}
-
-/// What becomes of a message.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Delivery {
-    /// Entries have to be made for these causes, in this order.
-    New(Vec<Cause>),
-    /// It was taken before: its replies are there, or will be.
-    Taken,
-    /// The channel is not known any more, or a message before this one is missing. The client has to
-    /// connect again.
-    Broken,
-    /// There are too many channels.
-    Overloaded,
+pub struct ProcessReport {
+    /// How it gets its clients.
+    pub kind: ProcessKind,
+    /// Whether it starts, serves or has failed.
+    pub status: ProcessStatus,
+    /// Bytes of its scratch files.
+    pub file_bytes: u64,
+    /// Outgoing calls whose response is not complete.
+    pub open_calls: u64,
+    /// Requests or connections that it has not ended.
+    pub clients: u64,
+    /// Those of them that its program has not accepted yet.
+    pub waiting_clients: u64,
 }
 
 /// What an entry did.
@@ -119,10 +119,12 @@ pub struct Service<M: Modules> {
     base: Base,
     clock: Clock,
     retries: Retries,
+    /// Whether a wake that is due goes before the backlog. The two take turns.
+    is_wake_next: bool,
 }
 
 impl<M: Modules> Service<M> {
-    /// A service that has not begun: its first entry is [`Cause::Start`]. Random bytes come from the
+    /// A service that has not begun: its first entry has [`Self::first_cause`]. Random bytes come from the
     /// seed, which nobody else shall know.
     ///
     /// # Errors
@@ -156,7 +158,15 @@ impl<M: Modules> Service<M> {
         state: ServiceState,
         base: Base,
     ) -> Self {
-        Self { modules, program, state, base, clock: Clock::default(), retries: Retries::default() }
+        Self {
+            modules,
+            program,
+            state,
+            base,
+            clock: Clock::default(),
+            retries: Retries::default(),
+            is_wake_next: true,
+        }
     }
 
     /// The entries that made the present state.
@@ -180,6 +190,75 @@ impl<M: Modules> Service<M> {
         let (due_ms, timer) = self.retries.next(&self.state.timers)?;
         let time_ms = self.clock.read(now_ms, self.state.time_ms);
         Some((due_ms.saturating_sub(time_ms), timer))
+    }
+
+    /// In how many milliseconds the service wants an entry that nothing outside causes, and its cause.
+    pub fn next_due(&mut self, now_ms: u64) -> Option<(u64, Cause)> {
+        let Some((process, state)) = self.process() else {
+            let (wait_ms, timer) = self.next_timer(now_ms)?;
+            return Some((wait_ms, Cause::Timer { timer }));
+        };
+        let has_input = state.backlog.is_ready(process, state.admits());
+        let wake_at_ms = process.wake_at_ms();
+        let time_ms = self.clock.read(now_ms, self.state.time_ms);
+        match wake_at_ms.map(|at_ms| at_ms.saturating_sub(time_ms)) {
+            Some(0) if self.is_wake_next => Some((0, Cause::Wake)),
+            _ if has_input => Some((0, Cause::Feed)),
+            wait_ms => Some((wait_ms?, Cause::Wake)),
+        }
+    }
+
+    /// The cause of a new service's first entry. Only a process takes the launch.
+    pub fn first_cause(&self, launch: Launch) -> Cause {
+        if self.program.process().is_some() { Cause::Launch { launch } } else { Cause::Start }
+    }
+
+    fn process(&self) -> Option<(&dyn Process, &ProcessState)> {
+        let state = self.state.process.as_ref()?;
+        Some((self.program.process()?, state))
+    }
+
+    /// The kind of its process, or `None` for a program that is written for events.
+    pub fn process_kind(&self) -> Option<ProcessKind> {
+        self.state.process.as_ref().map(|state| state.kind)
+    }
+
+    /// How its process is, if it has one.
+    pub fn process_report(&self) -> Option<ProcessReport> {
+        let (process, state) = self.process()?;
+        Some(ProcessReport {
+            kind: state.kind,
+            status: process.status().clone(),
+            file_bytes: process.file_bytes(),
+            open_calls: state.calls.open.len() as u64,
+            clients: state.clients() as u64,
+            waiting_clients: (state.backlog.arrivals() + process.unaccepted_clients()) as u64,
+        })
+    }
+
+    /// The open calls, each with its number for [`Cause::Call`].
+    pub fn calls(&self) -> impl Iterator<Item = (Number, &OpenCall)> {
+        let open = self.state.process.iter().flat_map(|state| &state.calls.open);
+        open.map(|(number, call)| (*number, call))
+    }
+
+    /// Whether more of a call's response may be logged: it is open, and the process has had all before.
+    pub fn wants_progress(&self, call: Number) -> bool {
+        let Some(state) = &self.state.process else { return false };
+        state.calls.open.get(&call).is_some_and(|open| !state.backlog.has(Source::Call(open.id)))
+    }
+
+    /// Checks the clients and the backlog of a process against the channels. For simulators and tests.
+    ///
+    /// # Panics
+    /// When an invariant does not hold.
+    pub fn check_invariants(&self) {
+        let Some(state) = &self.state.process else { return };
+        let kind = self.program.process().map(Process::kind);
+        assert_eq!(kind, Some(state.kind), "the state is that of the program");
+        let channels = &self.state.channels;
+        state
+            .check_invariants(|client| channels.is_asked(client) || channels.get(client).is_some());
     }
 
     /// The module that handles the next event.
@@ -206,40 +285,6 @@ impl<M: Modules> Service<M> {
     /// How many channels are open.
     pub fn channels(&self) -> usize {
         self.state.channels.len()
-    }
-
-    /// What is to be done about a client's message.
-    pub fn deliver(&self, inbound: Inbound) -> Delivery {
-        let Inbound { channel: id, kind, sequence, received, key, bytes } = inbound;
-        let channels = &self.state.channels;
-        let is_full = channels.bytes() >= ANSWERS_BYTES_MAX / 2 && !bytes.is_empty();
-        let known = channels.number(id).and_then(|number| Some((number, channels.get(number)?)));
-        let Some((channel, known)) = known else {
-            // What was closed may be asked for again by who is late, and must not happen twice.
-            if sequence != 1 || channels.was_closed(id) || is_too_long(key.as_ref()) {
-                return Delivery::Broken;
-            }
-            if is_full || channels.len() >= CHANNELS_MAX {
-                return Delivery::Overloaded;
-            }
-            let channel = self.state.coming_number();
-            let message = Cause::Message { channel, received, key, bytes };
-            return Delivery::New([Cause::Open { id, kind }, message].into());
-        };
-        if self.state.is_broken(channel) {
-            return Delivery::Broken;
-        }
-        if sequence <= known.taken {
-            return Delivery::Taken;
-        }
-        let is_out_of_turn = known.request.is_some() && !bytes.is_empty();
-        if sequence != known.taken + 1 || is_out_of_turn || is_too_long(key.as_ref()) {
-            return Delivery::Broken;
-        }
-        if is_full {
-            return Delivery::Overloaded;
-        }
-        Delivery::New([Cause::Message { channel, received, key, bytes }].into())
     }
 
     /// The number of an open channel.
@@ -271,6 +316,7 @@ impl<M: Modules> Service<M> {
         since: impl FnOnce(Position) -> Vec<Bytes>,
     ) -> Result<Step, DivergenceError> {
         let elapsed_ms = self.clock.read(now_ms, self.state.time_ms) - self.state.time_ms;
+        self.is_wake_next = !matches!(cause, Cause::Wake);
         let mut entry = Entry { elapsed_ms, cause, findings: Vec::new(), fault: None };
         let handled = self.handle(&entry, environment);
         let replies = match handled {
@@ -288,7 +334,7 @@ impl<M: Modules> Service<M> {
                     entry.cause = Cause::Checkpoint;
                     self.retries.postpone(due, self.state.time_ms.saturating_add(elapsed_ms));
                 }
-                self.skip(&entry)
+                self.skip(&entry, environment)?
             }
         };
         let bytes = entry.encode();
@@ -307,7 +353,7 @@ impl<M: Modules> Service<M> {
     ) -> Result<Vec<(ChannelId, u64, Reply)>, DivergenceError> {
         let entry = Entry::decode(bytes)?;
         let replies = if entry.fault.is_some() {
-            self.skip(&entry)
+            self.skip(&entry, &mut Recorded::new(Vec::new()))?
         } else {
             let mut recorded = Recorded::new(entry.findings.clone());
             let handled = self.handle(&entry, &mut recorded);
@@ -337,7 +383,10 @@ impl<M: Modules> Service<M> {
             Cause::Compare { digest } if digest != self.base.digest => {
                 Err(DivergenceError::Different { position: self.base.state.mark.position })
             }
-            Cause::Checkpoint | Cause::Upgrade { .. } | Cause::Anew { .. } => {
+            Cause::Checkpoint
+            | Cause::Upgrade { .. }
+            | Cause::Replace { .. }
+            | Cause::Anew { .. } => {
                 self.base = Base::of(self.program.as_mut(), &self.state);
                 Ok(())
             }
@@ -356,20 +405,36 @@ impl<M: Modules> Service<M> {
         environment: &mut dyn Environment,
     ) -> Result<Handled, Fault> {
         let Self { modules, program, state, .. } = self;
-        in_turn(state, entry, environment, |turn| {
-            events::handle(modules, program, turn, &entry.cause)
+        in_turn(state, entry, environment, |turn| match &entry.cause {
+            Cause::Launch { launch } => succession::launch(program.as_mut(), turn, launch),
+            Cause::Upgrade { module } => succession::upgrade(modules, program, turn, *module),
+            Cause::Replace { module, launch } => {
+                succession::replace(modules, program, turn, *module, launch)
+            }
+            cause => match program.process_mut() {
+                Some(process) => steps::handle(process, turn, cause, None),
+                None => events::handle(program.as_mut(), turn, cause),
+            },
         })
     }
 
-    /// Does an entry without the program, which failed at it.
-    fn skip(&mut self, entry: &Entry) -> Vec<(ChannelId, u64, Reply)> {
+    /// Does an entry without running the program, which failed at it.
+    fn skip(
+        &mut self,
+        entry: &Entry,
+        environment: &mut dyn Environment,
+    ) -> Result<Vec<(ChannelId, u64, Reply)>, DivergenceError> {
         let reason = entry.fault.clone().unwrap_or_default();
-        let mut nobody = Recorded::new(Vec::new());
-        let skipped = in_turn(&mut self.state, entry, &mut nobody, |turn| {
+        let position = self.state.mark.position.next();
+        let skipped = in_turn(&mut self.state, entry, environment, |turn| {
+            if let Some(process) = self.program.process_mut() {
+                return steps::handle(process, turn, &entry.cause, Some(&reason));
+            }
             events::skip(turn, &entry.cause, reason);
             Ok(())
         });
-        skipped.map(|(_, replies)| replies).unwrap_or_default()
+        let (_, replies) = skipped.map_err(|fault| DivergenceError::Failed { position, fault })?;
+        Ok(replies)
     }
 }
 
@@ -389,8 +454,4 @@ fn in_turn(
     let made = (turn.findings, turn.replies);
     state.mark = before;
     done.map(|()| made)
-}
-
-fn is_too_long(key: Option<&Bytes>) -> bool {
-    key.is_some_and(|key| key.len() > KEY_BYTES_MAX)
 }

@@ -122,7 +122,7 @@ pub enum CallProgress {
 }
 
 /// Something that a process is told. It ignores numbers that it does not know, or no longer.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Input {
     /// [`Process::wake_at_ms`] has come. The first one starts the program.
     Wake,
@@ -180,7 +180,7 @@ pub struct StepContext {
 }
 
 /// Where input comes from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Source {
     /// A request or connection that the process does not have yet.
     NewClient,
@@ -240,8 +240,14 @@ pub trait Process {
     /// When it wants [`Input::Wake`]. A time that has passed means at once, in turns with other inputs.
     fn wake_at_ms(&self) -> Option<u64>;
 
-    /// Whether it has room for more input from a source. The primary holds that input back until it has.
+    /// Whether it has room for more input from a source. The service holds that input back until it has.
+    /// Every replica asks, so the answer may depend only on what is in the image.
     fn has_room(&self, source: Source) -> bool;
+
+    /// The clients that it was given, and that its program has not accepted yet.
+    fn unaccepted_clients(&self) -> usize {
+        0
+    }
 
     /// How it is.
     fn status(&self) -> &ProcessStatus;

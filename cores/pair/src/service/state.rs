@@ -6,7 +6,8 @@ use core::ops::Bound;
 use serde::{Deserialize, Serialize};
 
 use super::channels::Channels;
-use super::digest::{Digested, fold, fold_all};
+use super::clients::ProcessState;
+use super::digest::{Digested, digest_serialized, fold, fold_all};
 use super::keyed::Answers;
 use super::program::{ModuleId, Number, Order};
 use crate::limits::{ORDERS_MAX, TIMERS_MAX};
@@ -41,6 +42,9 @@ pub struct ServiceState {
     pub(super) answers: Answers,
     pub(super) timers: Timers,
     pub(super) orders: Orders,
+    /// Whoever stores the state stores this beside it, since the format of the rest is released.
+    #[serde(skip)]
+    pub process: Option<ProcessState>,
 }
 
 /// An order that was given, and not reported as done.
@@ -133,6 +137,7 @@ impl ServiceState {
             answers: Answers::default(),
             timers: Timers::default(),
             orders: Orders { next: 1, waiting: VecDeque::new() },
+            process: None,
         }
     }
 
@@ -198,7 +203,7 @@ impl Digested for ServiceState {
     fn digest(&self) -> u64 {
         let Self { mark, module, time_ms, age_ms, seed, random_words, numbers, .. } = self;
         let timers = self.timers.next.iter().copied();
-        fold([
+        let common = fold([
             mark.position.0,
             mark.chain,
             xxhash_rust::xxh3::xxh3_64(&module.0),
@@ -213,6 +218,7 @@ impl Digested for ServiceState {
             fold_all(timers),
             self.orders.next,
             fold_all(&self.orders.waiting),
-        ])
+        ]);
+        self.process.as_ref().map_or(common, |process| fold([common, digest_serialized(process)]))
     }
 }

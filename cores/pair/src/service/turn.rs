@@ -8,6 +8,7 @@ use chacha20::ChaCha20Rng;
 use rand_core::{Rng, SeedableRng};
 
 use super::channels::{ChannelId, Reply};
+use super::process::StepContext;
 use super::program::{Fault, Finding, Host, Number, Order, Question};
 use super::state::ServiceState;
 use crate::limits::{CHANNEL_BYTES_MAX, ORDERS_MAX, TIMERS_MAX};
@@ -39,12 +40,34 @@ impl<'a> Turn<'a> {
 
     /// Gives a reply to a request or on a connection, and to whoever repeated the request.
     pub(super) fn reply(&mut self, to: Number, reply: &Reply) {
-        let (position, age_ms) = (self.state.mark.position, self.state.age_ms);
-        let repeated = self.state.answers.answer(to, reply, age_ms);
-        for number in core::iter::once(to).chain(repeated) {
-            let made = self.state.channels.reply(number, reply.clone(), position);
-            self.replies.extend(made);
+        self.reply_only(to, reply.clone());
+        self.settle_key(to, reply);
+    }
+
+    /// Gives a reply that is not for whoever repeats the request.
+    pub(super) fn reply_only(&mut self, to: Number, reply: Reply) {
+        let made = self.state.channels.reply(to, reply, self.state.mark.position);
+        self.replies.extend(made);
+    }
+
+    /// Whoever repeats a request with a key gets this reply, now and later.
+    pub(super) fn settle_key(&mut self, request: Number, reply: &Reply) {
+        for repeated in self.state.answers.answer(request, reply, self.state.age_ms) {
+            self.reply_only(repeated, reply.clone());
         }
+    }
+
+    /// Whoever has repeated a request gets this reply, and the next request with its key is a new one.
+    pub(super) fn free_key(&mut self, request: Number, reply: &Reply) {
+        for repeated in self.state.answers.free(request) {
+            self.reply_only(repeated, reply.clone());
+        }
+    }
+
+    pub(super) fn step_context(&mut self) -> StepContext {
+        let mut seed = [0; 32];
+        self.random(&mut seed);
+        StepContext { time_ms: self.state.time_ms, seed }
     }
 }
 

@@ -10,8 +10,12 @@ pub struct Limits {
     /// Most bytes that are held for the clients of all services, not counting the first
     /// [`Self::UNCOUNTED_BYTES`] of each connection. Shared in the same way.
     pub bytes_max: usize,
-    /// Most bytes of a request's body.
+    /// Most bytes of a request's body for a program that is written for events.
     pub body_bytes_max: usize,
+    /// Most bytes of a body that are gathered for a handler. A larger one is streamed.
+    pub gather_bytes_max: usize,
+    /// How long a body of unknown length is gathered for a handler before it is streamed.
+    pub gather_time: Duration,
     /// Longest time in which a request's body comes.
     pub body_time: Duration,
     /// Longest time in which a program answers a request.
@@ -19,9 +23,10 @@ pub struct Limits {
     /// Longest time from an HTTP connection's start, or from its last answer, to a request's last
     /// header line. It ends idle connections too, and may take twice as long.
     pub request_time: Duration,
-    /// Longest time for which nothing comes or goes on a plain connection.
+    /// Longest time for which nothing comes or goes on a plain connection, or in a streamed answer.
     pub idle_time: Duration,
-    /// Longest time in which a client takes no byte of what is there for it.
+    /// Longest time in which a client takes no byte of what is there for it, or sends none of a
+    /// streamed body.
     pub stall_time: Duration,
     /// How long a client says nothing until it is taken for one that waits to be spoken to.
     pub greeting_pause: Duration,
@@ -46,6 +51,9 @@ impl Limits {
 
     /// Most bytes of a request's line and headers.
     pub(super) const HEAD_BYTES_MAX: usize = 64 << 10;
+
+    /// Most headers of a request or an answer.
+    pub(super) const HEADERS_MAX: usize = 100;
 
     /// Bytes of answers up to which a silent client's service may keep them, though they are here.
     pub(super) const KEPT_BYTES_SMALL: usize = 4 << 10;
@@ -80,6 +88,9 @@ impl Limits {
     /// How long telling a service that a client is gone may take.
     pub(super) const CLOSE_TIME: Duration = Duration::from_secs(5);
 
+    /// How long that is tried for a process.
+    pub(super) const PROCESS_CLOSE_TIME: Duration = Duration::from_secs(3600);
+
     /// How long a client is silent until its machine is asked whether it still lives.
     pub(super) const KEEP_ALIVE_TIME: Duration = Duration::from_secs(60);
 
@@ -96,6 +107,8 @@ impl Default for Limits {
             connections_max: 10_000,
             bytes_max: 512 << 20,
             body_bytes_max: 16 << 20,
+            gather_bytes_max: 4 << 20,
+            gather_time: Duration::from_secs(1),
             body_time: Duration::from_secs(120),
             answer_time: Duration::from_secs(300),
             request_time: Duration::from_secs(60),

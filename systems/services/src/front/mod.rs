@@ -1,9 +1,9 @@
 //! A service's own port, which is the same on every node: clients connect to whichever they like.
 //!
 //! ```text
-//!            ┌─ http     requests, each a message with one answer ─┐
-//! client ── first bytes                                            ├─▶ Upstream ─▶ present primary
-//!            └─ stream   bytes, either way at any time ────────────┘
+//!                    ┌─ http         requests; a handler's may stream ───┐
+//! client ── route ───┼─ stream       bytes, for a module with events ────┼─ channel ─▶ Upstream ─▶ primary
+//!           (hosts)  └─ connection   bytes within windows, for a command ┘
 //! ```
 //!
 //! A connection is one task and one channel of the service. What waits at a front waits nowhere else: it
@@ -11,31 +11,40 @@
 //! reads. A front keeps nothing that counts. Its messages are numbered, so whatever is asked again after a
 //! fail-over happens once.
 
+mod channel;
+mod connection;
+mod hosts;
 mod http;
 mod limits;
 mod output;
+mod route;
 mod sniff;
 mod stream;
 
 use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use onefold_pair::{ChannelId, ChannelKind, Inbound, Reply};
+use bytes::BytesMut;
+use onefold_pair::process::ProcessKind;
+use onefold_pair::{ChannelId, Inbound, Reply};
 use onefold_tls::{Listener, Stream as Connection};
-use onefold_types::share::{Pool, Share};
+use onefold_types::share::{Pool, Share, Taken};
 use onefold_worker::{Yielding, boxed};
 use rustix::net::sockopt;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 pub use limits::Limits;
 pub use onefold_types::service::Protocol;
+pub use route::{Route, Routes};
 
 use crate::{Upstream, UpstreamError};
 use stream::{Ended, Stream};
@@ -58,11 +67,21 @@ struct Shared {
     limits: Limits,
 }
 
-/// What the connections to one service share.
+/// What the connections to one port share.
 struct Port {
     front: Front,
-    protocol: Protocol,
-    bytes: Share,
+    routes: watch::Receiver<Routes>,
+    /// The places of clients that have not named a service.
+    unrouted: Share,
+    refused: Share,
+    shutdown: CancellationToken,
+}
+
+/// Where a connection comes from.
+#[derive(Clone, Copy)]
+struct Peer {
+    address: SocketAddr,
+    is_encrypted: bool,
 }
 
 impl Front {
@@ -92,77 +111,105 @@ impl Front {
         self.shared.id
     }
 
-    /// Serves the clients of one service until `shutdown`, and then those whose requests are open for up
+    fn limits(&self) -> &Limits {
+        &self.shared.limits
+    }
+
+    /// Serves the clients of one port until `shutdown`, and then those whose requests are open for up
     /// to [`Limits::shutdown_time`].
     pub async fn serve(
         self,
         listener: impl Into<Listener>,
-        upstream: Arc<dyn Upstream>,
-        protocol: Protocol,
+        routes: watch::Receiver<Routes>,
         shutdown: CancellationToken,
     ) {
         let listener = listener.into();
         watch_for_dead_machines(listener.socket());
-        let (places, refused) = (self.shared.connections.share(), self.shared.refused.share());
-        let yielding = self.yielding.clone();
-        let port = Arc::new(Port { bytes: self.shared.bytes.share(), front: self, protocol });
-        let crowded: Arc<dyn Upstream> = Arc::new(Overloaded);
+        let port = Arc::new(Port {
+            front: self.clone(),
+            routes,
+            unrouted: self.shared.connections.share(),
+            refused: self.shared.refused.share(),
+            shutdown: shutdown.clone(),
+        });
         let mut connections = JoinSet::new();
         loop {
-            let (client, _) = tokio::select! {
+            let (client, address) = tokio::select! {
                 accepted = listener.accept() => accepted,
                 Some(_) = connections.join_next() => continue,
                 () = shutdown.cancelled() => break,
             };
-            let (upstream, place) = match places.take(1) {
-                Some(place) => (Arc::clone(&upstream), place),
-                None => match refused.take(1) {
-                    Some(place) => (Arc::clone(&crowded), place),
-                    None => continue,
-                },
-            };
-            let (port, shutdown) = (Arc::clone(&port), shutdown.clone());
-            let serving = boxed(async move {
-                port.connection(&*upstream, client, &shutdown).await;
-                drop(place);
-            });
-            connections.spawn(match yielding.clone() {
+            let route = port.routes.borrow().find(None);
+            let Some(admitted) = port.admit(route) else { continue };
+            let port = Arc::clone(&port);
+            let serving = boxed(async move { port.serve(client, address, admitted).await });
+            connections.spawn(match self.yielding.clone() {
                 Some(yielding) => boxed(async move { yielding.run(serving).await }),
                 None => serving,
             });
         }
         drop(listener);
         let ended = async { while connections.join_next().await.is_some() {} };
-        if timeout(port.limits().shutdown_time, ended).await.is_err() {
+        if timeout(self.limits().shutdown_time, ended).await.is_err() {
             tracing::warn!("requests to a service were cut off, since its port was closed");
         }
     }
 }
 
+/// A client that has a place.
+struct Admitted {
+    /// Its service, once that is known.
+    route: Option<Arc<Route>>,
+    /// Where its HTTP requests go.
+    routes: watch::Receiver<Routes>,
+    _place: Taken,
+}
+
 impl Port {
-    fn limits(&self) -> &Limits {
-        &self.front.shared.limits
-    }
-
-    fn next_channel(&self) -> ChannelId {
-        let number = self.front.shared.channels.fetch_add(1, Ordering::Relaxed) + 1;
-        ChannelId { front: self.front.shared.id, number }
-    }
-
-    async fn connection(
-        &self,
-        upstream: &dyn Upstream,
-        client: Connection,
-        shutdown: &CancellationToken,
-    ) {
-        if self.protocol == Protocol::Http {
-            return http::serve(self, upstream, client, bytes::Bytes::new(), shutdown).await;
+    /// Gives a client one of its service's places, or one in which it is told that there is none.
+    fn admit(&self, route: Option<Arc<Route>>) -> Option<Admitted> {
+        let places = route.as_ref().map_or(&self.unrouted, |route| &route.connections);
+        if let Some(place) = places.take(1) {
+            return Some(Admitted { route, routes: self.routes.clone(), _place: place });
         }
-        let stream = Stream::new(self, upstream, client);
-        if let Ended::Http { client, first, opened } = stream.run(shutdown).await {
-            // In a box, so that plain connections do not carry the room for it.
-            let http = Box::pin(http::serve(self, upstream, client, first, shutdown));
-            tokio::join!(http, close(upstream, opened));
+        let place = self.refused.take(1)?;
+        let protocol = route.map_or(Protocol::Http, |route| route.protocol());
+        let refusing = self.front.route(Arc::new(Overloaded), protocol, None);
+        let routes = Routes::Only(Arc::clone(&refusing)).fixed();
+        Some(Admitted { route: Some(refusing), routes, _place: place })
+    }
+
+    async fn serve(&self, mut client: Connection, address: SocketAddr, mut admitted: Admitted) {
+        let address = SocketAddr::new(address.ip().to_canonical(), address.port());
+        let mut first = BytesMut::new();
+        if admitted.route.is_none() {
+            let reading = hosts::read_host(&mut client, &mut first);
+            let reading = timeout(self.front.limits().request_time, reading);
+            let Some(Ok(host)) = self.shutdown.run_until_cancelled(reading).await else { return };
+            let route = self.routes.borrow().find(host.as_deref());
+            drop(admitted);
+            let Some(routed) = self.admit(route) else { return };
+            admitted = routed;
+        }
+        let peer = Peer { address, is_encrypted: client.is_encrypted() };
+        // Each protocol is in a box, so that a connection does not carry the room for the others.
+        let http = |client, first| {
+            Box::pin(http::serve(self, admitted.routes.clone(), client, peer, first))
+        };
+        let Some(route) =
+            admitted.route.as_ref().filter(|route| route.protocol() != Protocol::Http)
+        else {
+            return http(client, first.freeze()).await;
+        };
+        if route.kind() == Some(ProcessKind::Command) {
+            let serving = connection::serve(route, client, address, first, &self.shutdown);
+            route.closed.run_until_cancelled(Box::pin(serving)).await;
+            return;
+        }
+        let serving = Box::pin(Stream::new(route, client, first).run(&self.shutdown));
+        let ended = route.closed.run_until_cancelled(serving).await;
+        if let Some(Ended::Http { client, first, channel }) = ended {
+            tokio::join!(http(client, first), channel.close());
         }
     }
 }
@@ -179,17 +226,11 @@ fn watch_for_dead_machines(listener: &TcpListener) {
     }
 }
 
-/// A mere question for replies behind those that a front has.
-fn poll_message(channel: ChannelId, kind: ChannelKind, received: u64) -> Inbound {
-    Inbound { channel, kind, sequence: 0, received, key: None, bytes: bytes::Bytes::new() }
-}
-
-/// Tells a service that a client is gone, if it ever heard of it.
-async fn close(upstream: &dyn Upstream, channel: Option<ChannelId>) {
-    if let Some(channel) = channel
-        && timeout(Limits::CLOSE_TIME, upstream.close(channel)).await.is_err()
-    {
-        tracing::debug!(?channel, "a service was not told in time that a client is gone");
+/// Chooses whether closing the socket resets the connection, or ends it in order.
+fn set_reset_on_close(client: &Connection, resets: bool) {
+    let linger = resets.then_some(Duration::ZERO);
+    if let Err(error) = sockopt::set_socket_linger(client.socket(), linger) {
+        tracing::debug!(%error, "SO_LINGER was refused");
     }
 }
 

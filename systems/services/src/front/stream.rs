@@ -1,4 +1,4 @@
-//! A plain connection: bytes both ways, cut anywhere.
+//! A plain connection to a program that is written for events: bytes both ways, cut anywhere.
 //!
 //! One exchange is in flight. It takes what the client sent meanwhile, all at once, and brings the answer
 //! back with it; so does a client with many requests in one write. Only when the connection is quiet does
@@ -7,23 +7,24 @@
 use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use onefold_pair::{ChannelId, ChannelKind, Inbound, Reply};
+use onefold_pair::{ChannelKind, Inbound, Reply};
 use onefold_tls::Stream as Connection;
 use onefold_types::share::Taken;
-use rustix::net::sockopt;
 use tokio::io::AsyncWrite;
 use tokio::time::{Instant, Sleep, sleep};
 use tokio_util::io::{poll_read_buf, poll_write_buf};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFuture};
 
+use super::channel::{Answer, Channel, persist};
 use super::output::Output;
+use super::route::Route;
 use super::sniff::{Guess, guess};
-use super::{Limits, Port, close, close_gracefully, poll_message};
-use crate::{Upstream, UpstreamError};
+use super::{Limits, close_gracefully, set_reset_on_close};
 
 /// Room that a read finds at least, and that is made for it.
 const READ_BYTES_MIN: usize = 4 << 10;
@@ -38,8 +39,8 @@ pub(super) enum Ended {
         client: Connection,
         /// What it sent already.
         first: Bytes,
-        /// The channel that was opened while it was silent.
-        opened: Option<ChannelId>,
+        /// The channel that may have been opened while it was silent.
+        channel: Channel,
     },
 }
 
@@ -59,8 +60,6 @@ enum CutShort {
     PortClosed,
 }
 
-type Answer = Result<Vec<(u64, Reply)>, UpstreamError>;
-
 struct Exchange<'a> {
     /// What the service is given; `None` for a question, which may be given up at any time.
     message: Option<Inbound>,
@@ -79,15 +78,10 @@ enum Event {
 
 /// A plain connection, or one whose client has not said yet what it speaks.
 pub(super) struct Stream<'a> {
-    port: &'a Port,
-    upstream: &'a dyn Upstream,
+    route: &'a Route,
     client: Connection,
-    channel: ChannelId,
+    channel: Channel,
     may_be_http: bool,
-    /// Messages that the service was given.
-    sent: u64,
-    /// Replies that came.
-    received: u64,
     /// From the client, not sent yet.
     input: BytesMut,
     /// Nothing more is read.
@@ -102,8 +96,6 @@ pub(super) struct Stream<'a> {
     cut_short: Option<CutShort>,
     /// The last message was handled without a reply.
     is_owed: bool,
-    /// Bytes of replies that the service keeps, since it has not heard that they are here.
-    kept_bytes: usize,
     /// The service probably has more to say than it just did.
     is_talking: bool,
     exchange: Option<Exchange<'a>>,
@@ -118,30 +110,26 @@ pub(super) struct Stream<'a> {
 }
 
 impl<'a> Stream<'a> {
-    pub(super) fn new(port: &'a Port, upstream: &'a dyn Upstream, client: Connection) -> Self {
+    pub(super) fn new(route: &'a Arc<Route>, client: Connection, first: BytesMut) -> Self {
         let now = Instant::now();
         Self {
-            port,
-            upstream,
+            route,
             client,
-            channel: port.next_channel(),
-            may_be_http: port.protocol == super::Protocol::Any,
-            sent: 0,
-            received: 0,
-            input: BytesMut::new(),
+            channel: Channel::new(Arc::clone(route), ChannelKind::Stream),
+            may_be_http: route.protocol() == super::Protocol::Any,
+            input: first,
             is_input_over: false,
             output: Output::default(),
             is_gone: false,
             is_ended: false,
             cut_short: None,
             is_owed: false,
-            kept_bytes: 0,
             is_talking: false,
             exchange: None,
             active_at: now,
             asked_at: now,
-            alarm: Box::pin(sleep(port.limits().greeting_pause)),
-            held: port.bytes.hold(0),
+            alarm: Box::pin(sleep(route.limits().greeting_pause)),
+            held: route.bytes.hold(0),
             held_bytes: 0,
         }
     }
@@ -158,19 +146,18 @@ impl<'a> Stream<'a> {
         if !matches!(ending, Ending::Broken(_)) {
             set_reset_on_close(&self.client, false);
         }
-        let opened = (self.sent > 0).then_some(self.channel);
-        let Self { client, upstream, input, exchange, .. } = self;
+        let Self { client, channel, input, exchange, .. } = self;
         drop(exchange);
         match ending {
-            Ending::Http => return Ended::Http { client, first: input.freeze(), opened },
+            Ending::Http => return Ended::Http { client, first: input.freeze(), channel },
             Ending::Over => {
-                tokio::join!(close_gracefully(client), close(upstream, opened));
+                tokio::join!(close_gracefully(client), channel.close());
             }
             Ending::Broken(reason) => {
                 tracing::debug!(reason, "a client's connection to a service was broken off");
                 // It ends with an error, as if the service's machine had: not all was said.
                 drop(client);
-                close(upstream, opened).await;
+                channel.close().await;
             }
         }
         Ended::Over
@@ -210,7 +197,7 @@ impl<'a> Stream<'a> {
                 Event::Due if self.output.has_remaining() => {
                     return Ending::Broken("the client takes nothing".to_owned());
                 }
-                Event::Due if self.active_at.elapsed() >= self.port.limits().idle_time => {
+                Event::Due if self.active_at.elapsed() >= self.route.limits().idle_time => {
                     return Ending::Over;
                 }
                 Event::Due => is_due = true,
@@ -235,7 +222,7 @@ impl<'a> Stream<'a> {
             return (!self.output.has_remaining()).then_some(Ending::Over);
         }
         if !self.input.is_empty() {
-            if self.has_room_for(self.output.remaining(), Limits::OUTPUT_BYTES_MAX) {
+            if self.route.has_room_for(self.output.remaining(), Limits::OUTPUT_BYTES_MAX) {
                 let message = self.input.split().freeze();
                 self.send(message);
             }
@@ -244,12 +231,14 @@ impl<'a> Stream<'a> {
         if self.exchange.is_some() || self.output.has_remaining() {
             return None;
         }
-        match (self.is_input_over, self.sent) {
+        match (self.is_input_over, self.channel.sent) {
             (true, 0) => return Some(Ending::Over),
             (true, _) if self.is_gone => return Some(Ending::Over),
             // A message without bytes lets the service forget replies that are here.
-            _ if self.kept_bytes >= Limits::KEPT_BYTES_LARGE => self.send(Bytes::new()),
-            _ if is_due && self.kept_bytes > Limits::KEPT_BYTES_SMALL => self.send(Bytes::new()),
+            _ if self.channel.kept_bytes >= Limits::KEPT_BYTES_LARGE => self.send(Bytes::new()),
+            _ if is_due && self.channel.kept_bytes > Limits::KEPT_BYTES_SMALL => {
+                self.send(Bytes::new())
+            }
             (true, _) if self.is_owed => self.ask(Limits::LAST_ANSWER_PAUSE),
             (true, _) => self.ask(Limits::LINGER_PAUSE),
             // It waits for the service to speak first.
@@ -266,23 +255,14 @@ impl<'a> Stream<'a> {
     }
 
     fn send(&mut self, bytes: Bytes) {
-        self.sent += 1;
-        self.kept_bytes = 0;
-        let message = Inbound {
-            channel: self.channel,
-            kind: ChannelKind::Stream,
-            sequence: self.sent,
-            received: self.received,
-            key: None,
-            bytes,
-        };
-        let answer = self.upstream.exchange(message.clone(), Limits::QUESTION_WAIT);
+        let message = self.channel.message(bytes);
+        let answer = self.route.upstream.exchange(message.clone(), Limits::QUESTION_WAIT);
         self.exchange = Some(Exchange { message: Some(message), answer, is_last_try: false });
     }
 
     fn ask(&mut self, wait: Duration) {
-        let question = poll_message(self.channel, ChannelKind::Stream, self.received);
-        let answer = self.upstream.exchange(question, wait);
+        let question = self.channel.question();
+        let answer = self.route.upstream.exchange(question, wait);
         self.exchange = Some(Exchange { message: None, answer, is_last_try: false });
     }
 
@@ -295,23 +275,21 @@ impl<'a> Stream<'a> {
             Ok(replies) => replies,
             Err(error) => {
                 let is_first = message.as_ref().is_some_and(|message| message.sequence == 1);
-                if error == UpstreamError::Broken || is_first || is_last_try {
+                self.route.learn_from(&error);
+                if !error.may_pass() || is_first || is_last_try {
                     return Err(error.to_string());
                 }
                 self.try_again(message);
                 return Ok(());
             }
         };
-        let (received, kept_bytes) = (self.received, self.kept_bytes);
+        let Channel { received, kept_bytes, .. } = self.channel;
         for (number, reply) in replies {
-            match number.checked_sub(self.received) {
-                None | Some(0) => continue,
-                Some(1) => self.received = number,
-                Some(_) => return Err("replies of the service are missing".to_owned()),
+            if !self.channel.accept(number, &reply).map_err(|error| error.to_string())? {
+                continue;
             }
             match reply {
                 Reply::Bytes(bytes) => {
-                    self.kept_bytes += bytes.len();
                     if !self.is_gone {
                         self.output.push(bytes);
                     }
@@ -325,10 +303,12 @@ impl<'a> Stream<'a> {
                     self.cut_short.take_if(|why| *why == CutShort::PortClosed);
                     self.is_ended = true;
                 }
+                Reply::Interrupted(reason) => return Err(reason),
+                _ => return Err("a reply of the service is not one for a connection".to_owned()),
             }
         }
-        let is_silent = self.received == received;
-        let is_much = self.kept_bytes - kept_bytes >= Limits::KEPT_BYTES_LARGE;
+        let is_silent = self.channel.received == received;
+        let is_much = self.channel.kept_bytes - kept_bytes >= Limits::KEPT_BYTES_LARGE;
         self.is_owed = is_silent && message.as_ref().is_some_and(|it| !it.bytes.is_empty());
         self.is_talking = is_much
             || match &message {
@@ -346,20 +326,11 @@ impl<'a> Stream<'a> {
 
     /// Gives the service more time: the same message with the same number, so it is handled once.
     fn try_again(&mut self, message: Option<Inbound>) {
-        let (upstream, upstream_timeout) = (self.upstream, self.port.limits().upstream_timeout);
-        let again = message
-            .clone()
-            .unwrap_or_else(|| poll_message(self.channel, ChannelKind::Stream, self.received));
+        let route = self.route;
+        let again = message.clone().unwrap_or_else(|| self.channel.question());
         let answer = Box::pin(async move {
-            let until = Instant::now() + upstream_timeout;
-            loop {
-                sleep(Limits::RETRY_PAUSE).await;
-                match upstream.exchange(again.clone(), Limits::QUESTION_WAIT).await {
-                    Err(UpstreamError::Overloaded | UpstreamError::Unavailable { .. })
-                        if Instant::now() < until => {}
-                    answer => return answer,
-                }
-            }
+            sleep(Limits::RETRY_PAUSE).await;
+            persist(route, again, Limits::QUESTION_WAIT, route.limits().upstream_timeout).await
         });
         self.exchange = Some(Exchange { message, answer, is_last_try: true });
     }
@@ -377,11 +348,7 @@ impl<'a> Stream<'a> {
 
     /// Whether the client has sent something that may be the beginning of an HTTP request.
     fn is_undecided(&self) -> bool {
-        self.may_be_http && self.received == 0 && !self.input.is_empty()
-    }
-
-    fn has_room_for(&self, held: usize, held_max: usize) -> bool {
-        held < Limits::UNCOUNTED_BYTES || (held < held_max && self.port.bytes.has_room())
+        self.may_be_http && self.channel.received == 0 && !self.input.is_empty()
     }
 
     /// Tells the node what this connection holds, in large steps: most never hold that much.
@@ -419,7 +386,7 @@ impl<'a> Stream<'a> {
         }
         let wants_input = !self.is_input_over && !self.is_ended;
         if wants_input
-            && self.has_room_for(self.input.len(), Limits::INPUT_BYTES_MAX)
+            && self.route.has_room_for(self.input.len(), Limits::INPUT_BYTES_MAX)
             && let Poll::Ready(outcome) = self.poll_read(context)
         {
             return Poll::Ready(Event::Read(outcome));
@@ -455,25 +422,17 @@ impl<'a> Stream<'a> {
 
     /// When something has to be done if nothing happens until then.
     fn due(&self) -> Instant {
-        let limits = self.port.limits();
+        let limits = self.route.limits();
         if self.output.has_remaining() {
             self.active_at + limits.stall_time
         } else if self.is_undecided() && !self.is_sending() {
             self.active_at + limits.line_pause
         } else if self.exchange.is_some() {
             self.active_at + limits.idle_time
-        } else if self.sent == 0 {
+        } else if self.channel.sent == 0 {
             self.active_at + limits.greeting_pause
         } else {
             self.active_at.max(self.asked_at) + Limits::QUESTION_PAUSE
         }
-    }
-}
-
-/// Chooses whether closing the socket resets the connection, or ends it in order.
-fn set_reset_on_close(client: &Connection, resets: bool) {
-    let linger = resets.then_some(Duration::ZERO);
-    if let Err(error) = sockopt::set_socket_linger(client.socket(), linger) {
-        tracing::debug!(%error, "SO_LINGER was refused");
     }
 }

@@ -84,7 +84,7 @@ impl Cluster {
     pub(super) fn begin(&mut self, cause: &Cause, module: ModuleId) {
         self.modules.clear();
         self.modules.push(module);
-        if let Cause::Upgrade { module: next } = cause {
+        if let Cause::Upgrade { module: next } | Cause::Replace { module: next, .. } = cause {
             self.modules.push(*next);
         }
         let taken = if let Cause::Message { bytes, .. } = cause { bytes.len() } else { 0 };

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use onefold_pair::process::Launch;
 use onefold_pair::{
     Backup, BackupOutput, Base, Cause, ChannelId, Epoch, Inbound, Installed, Log, Mark, Message,
-    ModuleId, Orders, Position, Primary, ReplicaId, Service, View,
+    ModuleId, Orders, Position, Primary, ProcessReport, ReplicaId, Service, View,
 };
 use onefold_types::service::{ServiceLine, ServiceReport};
 use onefold_types::{NodeId, Timestamp};
@@ -120,13 +121,13 @@ pub(super) struct Counts {
     pub(super) faults: AtomicU64,
     pub(super) snapshot_ms: AtomicU64,
     pub(super) module: Mutex<Option<ModuleId>>,
+    pub(super) process: Mutex<Option<ProcessReport>>,
 }
 
 /// A replica of a service. Cheap to clone behind its `Arc`.
 pub(crate) struct Member {
     pub(crate) deployment: Deployment,
     pub(crate) context: Arc<Context>,
-    started: Instant,
     pub(super) queue: Queue,
     pub(super) core: Mutex<Core>,
     pub(super) lines: Arc<Lines>,
@@ -186,7 +187,6 @@ impl Member {
         let member = Arc::new(Self {
             deployment,
             context,
-            started: Instant::now(),
             queue: Queue::default(),
             core: Mutex::new(Core {
                 role,
@@ -366,11 +366,6 @@ impl Member {
         self.counts.connections.load(Ordering::Relaxed) > 0
     }
 
-    /// How long the replica has been here.
-    pub(crate) fn age(&self) -> Duration {
-        self.started.elapsed()
-    }
-
     /// Closes the channels of fronts that are not among these, if they were not the last time either.
     pub(crate) fn close_orphans(&self, alive: BTreeSet<u64>) {
         self.queue.push_task(Task::CloseOrphans { alive });
@@ -419,8 +414,21 @@ impl Member {
     /// Puts another module in the place of the present one; says why that failed. `None` when it is not
     /// known which one holds.
     pub(crate) async fn upgrade(self: &Arc<Self>, module: ModuleId) -> Option<Option<String>> {
+        self.change_program(Cause::Upgrade { module }).await
+    }
+
+    /// Like [`Self::upgrade`], but the memory is lost. A process gets the files of the one before, and `launch`.
+    pub(crate) async fn replace(
+        self: &Arc<Self>,
+        module: ModuleId,
+        launch: Launch,
+    ) -> Option<Option<String>> {
+        self.change_program(Cause::Replace { module, launch }).await
+    }
+
+    async fn change_program(self: &Arc<Self>, cause: Cause) -> Option<Option<String>> {
         let (answer, upgraded) = oneshot::channel();
-        self.queue.push_task(Task::Upgrade { module, answer });
+        self.queue.push_task(Task::Upgrade { cause, answer });
         match upgraded.await.ok()? {
             Ok(position) => self.is_safe(position).await.then_some(None),
             Err(reason) => Some(Some(reason)),
@@ -472,6 +480,11 @@ impl Member {
     /// The module that runs.
     pub(crate) fn module(&self) -> Option<ModuleId> {
         *self.counts.module.lock()
+    }
+
+    /// How the process is, if the program is one.
+    pub(crate) fn process(&self) -> Option<ProcessReport> {
+        self.counts.process.lock().clone()
     }
 
     /// What this replica says of itself.

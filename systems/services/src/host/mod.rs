@@ -9,6 +9,7 @@
 //! Messages of the other member step the core at once, on the task that reads them: an acknowledgement
 //! lets replies go while the program is at its next event.
 
+mod calls;
 mod effect;
 mod envelope;
 mod environment;
@@ -26,4 +27,4 @@ pub(crate) use effect::forget as forget_orders;
 pub(crate) use envelope::{Envelope, MESSAGES};
 pub(crate) use environment::cluster;
 pub(crate) use member::{Member, MemberEnd, Start, StartRole, SupervisorRequest};
-pub(crate) use output_buffer::{Answer, Refusal, Replies};
+pub(crate) use output_buffer::{Refusal, Replies};

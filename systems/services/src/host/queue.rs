@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bytes::Bytes;
-use onefold_pair::{Base, ChannelId, Inbound, ModuleId, Position, View};
+use onefold_pair::{Base, Cause, ChannelId, Inbound, Position, View};
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::oneshot;
 
@@ -43,8 +43,8 @@ pub(super) enum Task {
     CloseOrphans { alive: BTreeSet<u64> },
     /// The first of the service's orders was carried out, or was not.
     Done { number: u64, problem: Option<String> },
-    /// Put another module in the place of this one; the answer is the entry that did it, or why that failed.
-    Upgrade { module: ModuleId, answer: oneshot::Sender<Result<Position, String>> },
+    /// Put another program in the place of this one; the answer is the entry that did it, or why that failed.
+    Upgrade { cause: Cause, answer: oneshot::Sender<Result<Position, String>> },
     /// Take an image of the present state.
     Image { answer: oneshot::Sender<Base> },
     /// Let the backup lead.
@@ -57,7 +57,7 @@ pub(super) enum Task {
 pub(super) enum Next {
     Task(Task),
     Messages(Vec<ClientMessage>),
-    /// Nothing came, but a timer may be due.
+    /// Nothing came, but a timer, a process or a call may be due.
     Nothing,
     /// The replica ends.
     End,
@@ -69,8 +69,8 @@ struct Lists {
     messages: VecDeque<ClientMessage>,
     /// Whether messages may be handled now.
     accepts: bool,
-    /// It accepts again, and the thread has not looked at its timers since.
-    has_resumed: bool,
+    /// Something may have become due since the thread last looked.
+    is_nudged: bool,
     ended: bool,
 }
 
@@ -107,13 +107,30 @@ impl Queue {
         Ok(())
     }
 
+    /// Takes back the rest of a batch, which comes first again.
+    pub(super) fn put_back(&self, messages: impl DoubleEndedIterator<Item = ClientMessage>) {
+        let mut lists = self.lists.lock();
+        if !lists.ended {
+            for message in messages.rev() {
+                lists.messages.push_front(message);
+            }
+        }
+    }
+
     /// Whether messages may be handled: not while the backup is too far behind.
     pub(super) fn set_accepts(&self, accepts: bool) {
         let mut lists = self.lists.lock();
         if lists.accepts != accepts {
-            (lists.accepts, lists.has_resumed) = (accepts, accepts);
+            lists.accepts = accepts;
+            lists.is_nudged |= accepts;
             self.has_work.notify_one();
         }
+    }
+
+    /// Has the thread look at what is due.
+    pub(super) fn nudge(&self) {
+        self.lists.lock().is_nudged = true;
+        self.has_work.notify_one();
     }
 
     /// Ends the thread, whatever else was to be done.
@@ -143,10 +160,11 @@ impl Queue {
                 let count = lists.messages.iter().take(BATCH_MAX).take_while(fits).count().max(1);
                 return Next::Messages(lists.messages.drain(..count).collect());
             }
-            if std::mem::take(&mut lists.has_resumed) {
+            if std::mem::take(&mut lists.is_nudged) {
                 return Next::Nothing;
             }
             match timeout {
+                Some(Duration::ZERO) => return Next::Nothing,
                 None => self.has_work.wait(&mut lists),
                 Some(timeout) if self.has_work.wait_for(&mut lists, timeout).timed_out() => {
                     return Next::Nothing;

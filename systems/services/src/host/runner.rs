@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use onefold_pair::{
-    Cause, ChannelId, ChannelKind, Delivery, DivergenceError, ModuleId, Orders, Position, Reply,
-    Service, View,
+    Cause, ChannelId, Delivery, DivergenceError, Inbound, Orders, Position, Service, View,
 };
 use tokio::sync::oneshot;
 
+use super::calls::Calls;
 use super::environment::Cluster;
 use super::member::{Member, MemberEnd, Role, SupervisorRequest};
-use super::output_buffer::Refusal;
+use super::output_buffer::{Refusal, Waiter};
 use super::queue::{ClientMessage, Next, Task};
 use crate::modules::ModuleLoader;
 use crate::upstream::UpstreamError;
@@ -28,14 +28,25 @@ const CHECKPOINT_BYTES: u64 = 16 << 20;
 /// Time in the program after which a checkpoint is taken.
 const CHECKPOINT_TIME: Duration = Duration::from_millis(250);
 
-/// Timers that are handled before clients get their turn.
-const TIMERS_MAX: usize = 64;
+/// Entries for timers, a process or its calls that are made before clients get their turn.
+const DUE_MAX: usize = 64;
+
+/// Work of a process after which its entries are sent on and clients get their turn, and after which a backup
+/// says how far it is.
+const TURN_TIME: Duration = Duration::from_millis(5);
 
 /// Runs a service's program: from messages as the primary, from the log as the backup.
 pub(super) struct Runner {
     member: Arc<Member>,
     service: Service<ModuleLoader>,
     environment: Cluster,
+    calls: Calls,
+    /// Whether the news of calls goes before what else is due. The two take turns.
+    are_calls_next: bool,
+    /// Work of a process that the pair's core has not been told of.
+    work: Duration,
+    /// Why the program failed at the last entry.
+    last_fault: Option<String>,
     /// What was done since the last checkpoint.
     entries: u64,
     bytes: u64,
@@ -61,6 +72,10 @@ impl Runner {
             Arc::clone(&member.lines),
         );
         Self {
+            calls: Calls::new(Arc::clone(&member)),
+            are_calls_next: true,
+            work: Duration::ZERO,
+            last_fault: None,
             member,
             service,
             environment,
@@ -81,10 +96,10 @@ impl Runner {
             self.member.finish(MemberEnd::Failed(error.to_string()));
         }
         loop {
-            let timeout = self.time_to_next_timer();
+            let timeout = self.time_until_due();
             let done = match self.member.queue.next(timeout) {
                 Next::End => return,
-                Next::Nothing => self.fire_timers(),
+                Next::Nothing => self.run_due(),
                 Next::Messages(messages) => self.answer(messages),
                 Next::Task(task) => self.execute(task),
             };
@@ -98,31 +113,46 @@ impl Runner {
     }
 
     /// How long there is nothing to do if nobody asks.
-    fn time_to_next_timer(&mut self) -> Option<Duration> {
+    fn time_until_due(&mut self) -> Option<Duration> {
         if !self.runs() {
             return None;
         }
-        let (due_in_ms, _) = self.service.next_timer(self.member.context.wall_ms())?;
-        Some(Duration::from_millis(due_in_ms.max(1)))
+        let due_in_ms = if self.calls.has_progress(&self.service) {
+            0
+        } else {
+            self.service.next_due(self.member.context.wall_ms())?.0
+        };
+        let is_at_once = due_in_ms == 0 && self.accepts();
+        Some(if is_at_once { Duration::ZERO } else { Duration::from_millis(due_in_ms.max(1)) })
     }
 
-    /// Ends the timers that are due.
-    fn fire_timers(&mut self) -> Result<(), DivergenceError> {
-        let faults = self.faults();
-        for _ in 0..TIMERS_MAX {
-            match self.service.next_timer(self.member.context.wall_ms()) {
-                // Undoing a fault takes long, so clients get their turn after each.
-                Some((0, timer)) if self.accepts() && self.faults() == faults => {
-                    self.append_entry(Cause::Timer { timer })?;
-                }
-                _ => break,
+    /// Makes the entries that are due without a client.
+    fn run_due(&mut self) -> Result<(), DivergenceError> {
+        for _ in 0..DUE_MAX {
+            let Some(cause) = self.next_due() else { break };
+            if cause == Cause::Wake {
+                // It may take long, and the replies so far should not wait for it.
+                self.send();
+            }
+            self.append_entry(cause)?;
+            // Undoing a fault takes long, so clients get their turn after each.
+            if self.last_fault.is_some() || self.work >= TURN_TIME {
+                break;
             }
         }
         self.flush()
     }
 
-    fn faults(&self) -> u64 {
-        self.member.counts.faults.load(Ordering::Relaxed)
+    fn next_due(&mut self) -> Option<Cause> {
+        let own = self.service.next_due(self.member.context.wall_ms());
+        let own = own.and_then(|(due_in_ms, cause)| (due_in_ms == 0).then_some(cause));
+        let is_call =
+            (self.are_calls_next || own.is_none()) && self.calls.has_progress(&self.service);
+        if !is_call && own.is_none() || !self.accepts() {
+            return None;
+        }
+        self.are_calls_next = !is_call;
+        if is_call { self.calls.take_progress(&self.service) } else { own }
     }
 
     /// Whether this is the primary, and does not hand over.
@@ -136,102 +166,72 @@ impl Runner {
     }
 
     fn answer(&mut self, messages: Vec<ClientMessage>) -> Result<(), DivergenceError> {
-        for asked in messages {
+        let mut messages = messages.into_iter();
+        for asked in messages.by_ref() {
             self.take(asked)?;
+            if self.work >= TURN_TIME {
+                break;
+            }
+        }
+        if messages.len() > 0 {
+            self.member.queue.put_back(messages);
+        }
+        if self.work >= TURN_TIME {
+            self.send();
         }
         // Under load there is no pause in which timers would get their turn.
-        self.fire_timers()
+        self.run_due()
     }
 
-    /// Handles a client's message, or finds the replies to one that was handled.
+    /// Handles a client's message unless that was done before, and has its front wait for the replies.
     fn take(&mut self, asked: ClientMessage) -> Result<(), DivergenceError> {
         let ClientMessage { inbound, front, taken_at } = asked;
-        let (id, received) = (inbound.channel, inbound.received);
-        // Bytes may have no answer, and a message without any has none; a request has one, and who only asks
-        // waits for something.
-        let may_be_silent = inbound.sequence > 0
-            && (inbound.kind == ChannelKind::Stream || inbound.bytes.is_empty());
-        let refuse = |front: oneshot::Sender<_>, why| {
-            // Whoever gave up meanwhile needs no answer.
-            let _ = front.send(Err(why));
+        let Inbound { channel, sequence, received, .. } = inbound;
+        let awaits_reply = inbound.awaits_reply();
+        let causes = match self.service.deliver(inbound) {
+            _ if !self.runs() => Err(Refusal::NotHere),
+            Delivery::New(causes) => Ok(causes),
+            Delivery::Taken => Ok(Vec::new()),
+            Delivery::Broken => Err(Refusal::Final(UpstreamError::Broken)),
+            Delivery::Overloaded => Err(Refusal::Final(UpstreamError::Overloaded)),
+            Delivery::OtherKind(kind) => Err(Refusal::Final(UpstreamError::OtherKind(kind))),
         };
-        if !self.runs() {
-            refuse(front, Refusal::NotHere);
-            return Ok(());
+        let causes = match causes {
+            Ok(causes) => causes,
+            Err(refusal) => {
+                // Whoever gave up meanwhile needs no answer.
+                let _ = front.send(Err(refusal));
+                return Ok(());
+            }
+        };
+        for cause in causes {
+            self.append_entry(cause)?;
         }
-        match self.service.deliver(inbound) {
-            Delivery::New(causes) => {
-                self.member.core.lock().output_buffer.wait(id, front);
-                let mut position = Position::ZERO;
-                for cause in causes {
-                    position = self.append_entry(cause)?;
-                }
-                taken_at.store(position.0, Ordering::Release);
-                if may_be_silent {
-                    self.member.core.lock().output_buffer.hold(position, id, None);
-                }
+        let position = self.service.mark().position;
+        taken_at.store(position.0, Ordering::Release);
+        let mut waiter =
+            Waiter::new(front, received, (sequence > 0).then_some(position), awaits_reply);
+        for (sequence, position, reply) in self.service.replies(channel, received) {
+            if !waiter.hold(position, sequence, reply.clone()) {
+                break;
             }
-            Delivery::Taken => {
-                taken_at.store(self.service.mark().position.0, Ordering::Release);
-                self.find(id, received, may_be_silent, front);
-            }
-            Delivery::Broken => refuse(front, Refusal::Final(UpstreamError::Broken)),
-            Delivery::Overloaded => refuse(front, Refusal::Final(UpstreamError::Overloaded)),
+        }
+        let mut core = self.member.core.lock();
+        if matches!(core.role, Role::Primary(_)) {
+            core.output_buffer.wait(channel, waiter);
         }
         Ok(())
-    }
-
-    /// Gives a front what it lacks of a channel, now or when it is safe.
-    fn find(
-        &self,
-        id: ChannelId,
-        received: u64,
-        is_answered_by_silence: bool,
-        front: oneshot::Sender<super::Answer>,
-    ) {
-        let now = self.member.context.now();
-        let mut core = self.member.core.lock();
-        let released = match &core.role {
-            Role::Primary(primary) => primary.released(now),
-            _ => Position::ZERO,
-        };
-        let replies = self.service.replies(id, received);
-        let safe: Vec<(u64, Reply)> = replies
-            .take_while(|(_, position, _)| *position <= released)
-            .map(|(sequence, _, reply)| (sequence, reply.clone()))
-            .collect();
-        if safe.is_empty() {
-            core.output_buffer.wait(id, front);
-            // A front gets some of them twice, and knows them by their numbers.
-            for (sequence, position, reply) in self.service.replies(id, received) {
-                core.output_buffer.hold(position, id, Some((sequence, reply.clone())));
-            }
-            if is_answered_by_silence {
-                core.output_buffer.hold(self.service.mark().position, id, None);
-            }
-        } else {
-            let _ = front.send(Ok(safe));
-        }
     }
 
     fn execute(&mut self, task: Task) -> Result<(), DivergenceError> {
         match task {
             Task::Repeat(entries) => self.repeat(&entries),
-            Task::Lead(view) => {
-                self.recover(view);
-                Ok(())
+            Task::Lead(view) => self.recover(view),
+            Task::Begin { view, durable } => self.lead(view, durable),
+            Task::Close(id) => {
+                self.close(id)?;
+                self.flush()
             }
-            Task::Begin { view, durable } => {
-                self.lead(view, durable);
-                Ok(())
-            }
-            Task::Close(id) => match self.service.channel(id).filter(|_| self.runs()) {
-                Some(channel) => {
-                    self.append_entry(Cause::Close { channel })?;
-                    self.flush()
-                }
-                None => Ok(()),
-            },
             Task::CloseOrphans { alive } => self.close_orphans(&alive),
             Task::Done { number, problem } => {
                 let first = self.service.orders().waiting.front();
@@ -244,7 +244,7 @@ impl Runner {
                 }
                 self.flush()
             }
-            Task::Upgrade { module, answer } => self.upgrade(module, answer),
+            Task::Upgrade { cause, answer } => self.upgrade(cause, answer),
             Task::Image { answer } => {
                 if self.runs() {
                     self.checkpoint()?;
@@ -264,6 +264,14 @@ impl Runner {
         }
     }
 
+    fn close(&mut self, id: ChannelId) -> Result<(), DivergenceError> {
+        if let Some(channel) = self.service.channel(id).filter(|_| self.runs()) {
+            self.append_entry(Cause::Close { channel })?;
+            self.member.core.lock().output_buffer.forget(id);
+        }
+        Ok(())
+    }
+
     /// Closes the channels of fronts that are gone. One that was missed once may have just started.
     fn close_orphans(&mut self, alive: &BTreeSet<u64>) -> Result<(), DivergenceError> {
         let missing: BTreeSet<u64> =
@@ -272,10 +280,9 @@ impl Runner {
         self.missing = missing;
         for front in gone {
             let channels: Vec<_> = self.service.channels_of(front).collect();
-            for (_, channel) in channels {
-                if self.runs() {
-                    self.append_entry(Cause::Close { channel })?;
-                }
+            // The youngest first, so that a process is not given those that only wait.
+            for (id, _) in channels.into_iter().rev() {
+                self.close(id)?;
             }
         }
         self.flush()
@@ -284,27 +291,45 @@ impl Runner {
     /// Runs what the primary ran.
     fn repeat(&mut self, entries: &[Bytes]) -> Result<(), DivergenceError> {
         for entry in entries {
+            let began = self.service.process_kind().map(|_| Instant::now());
             self.service.repeat(entry)?;
             self.member.provenance.lock().note(self.service.module(), self.service.orders());
-        }
-        let (position, base) = (self.service.mark().position, self.service.base().state.mark());
-        self.member.step(|role, _| {
-            if let Role::Backup(backup) = role {
-                backup.ran(position);
-                backup.forget(base.position);
+            self.work += began.map_or(Duration::ZERO, |began| began.elapsed());
+            if self.work >= TURN_TIME {
+                self.note_repeated();
             }
-        });
+        }
+        self.note_repeated();
         self.count();
         Ok(())
     }
 
+    fn note_repeated(&mut self) {
+        let position = self.service.mark().position;
+        let base = self.service.base().state.mark();
+        let has_worked = self.take_work().is_some();
+        self.member.step(|role, _| {
+            if let Role::Backup(backup) = role {
+                backup.ran(position);
+                backup.forget(base.position);
+                if has_worked {
+                    backup.report_progress();
+                }
+            }
+        });
+    }
+
+    /// The work since the last time, once it is worth telling.
+    fn take_work(&mut self) -> Option<Duration> {
+        (self.work >= TURN_TIME).then(|| std::mem::take(&mut self.work))
+    }
+
     /// Gets what a majority has on disk and this node lacks.
-    fn recover(&mut self, view: View) {
+    fn recover(&mut self, view: View) -> Result<(), DivergenceError> {
         // Everything that was held has run: the queue keeps its order.
         let held = self.service.mark().position;
         let Some(journal) = self.member.journal.clone() else {
-            self.lead(view, held);
-            return;
+            return self.lead(view, held);
         };
         let reading = async {
             match journal.fence(view.epoch).await {
@@ -316,7 +341,7 @@ impl Runner {
         // The log may have no majority for any time.
         let Some(read) = self.member.context.runtime.block_on(self.member.unless_ended(reading))
         else {
-            return;
+            return Ok(());
         };
         match read {
             Ok((entries, durable)) => {
@@ -329,10 +354,11 @@ impl Runner {
             }
             Err(reason) => self.member.finish(MemberEnd::Failed(reason)),
         }
+        Ok(())
     }
 
     /// Goes on as the primary.
-    fn lead(&mut self, view: View, durable: Position) {
+    fn lead(&mut self, view: View, durable: Position) -> Result<(), DivergenceError> {
         self.member.fenced.store(view.epoch.0, Ordering::Relaxed);
         self.member.first_own_order.store(self.service.orders().next, Ordering::Release);
         // What is shown may be from a time when this replica led before.
@@ -349,22 +375,24 @@ impl Runner {
         if view.backup.is_none() {
             self.member.notify_supervisor(SupervisorRequest::Count);
         }
+        self.calls.abandon();
+        if self.service.calls().next().is_some() && self.runs() {
+            self.append_entry(Cause::TakeOver)?;
+        }
+        self.flush()
     }
 
     fn upgrade(
         &mut self,
-        module: ModuleId,
+        cause: Cause,
         answer: oneshot::Sender<Result<Position, String>>,
     ) -> Result<(), DivergenceError> {
         if !self.runs() {
             let _ = answer.send(Err("the service is busy or moves; try again".to_owned()));
             return Ok(());
         }
-        let faults = self.faults();
-        let position = self.append_entry(Cause::Upgrade { module })?;
-        let has_failed = self.faults() > faults;
-        let reason = || self.member.lines().pop().map(|line| line.text).unwrap_or_default();
-        let outcome = if has_failed { Err(reason()) } else { Ok(position) };
+        let position = self.append_entry(cause)?;
+        let outcome = self.last_fault.take().map_or(Ok(position), Err);
         // So that undoing a later fault does not repeat the upgrade.
         self.checkpoint()?;
         self.count();
@@ -384,27 +412,44 @@ impl Runner {
         let step =
             self.service.run(cause, self.member.context.wall_ms(), &mut self.environment, since)?;
         member.provenance.lock().note(self.service.module(), self.service.orders());
-        if let Some(fault) = &step.fault {
+        self.last_fault =
+            step.fault.map(|fault| format!("the program could not handle an event: {fault}"));
+        if let Some(line) = &self.last_fault {
             member.counts.faults.fetch_add(1, Ordering::Relaxed);
-            member.lines.add(&format!("the program could not handle an event: {fault}"));
+            member.lines.add(line);
         }
         self.entries += 1;
         self.bytes += step.entry.len() as u64;
-        self.time += began.elapsed();
+        let elapsed = began.elapsed();
+        self.time += elapsed;
+        if self.service.process_kind().is_some() {
+            self.work += elapsed;
+        }
         let mut core = member.core.lock();
         let Role::Primary(primary) = &mut core.role else { return Ok(Position::ZERO) };
         let position = primary.append(step.entry);
         for (channel, sequence, reply) in step.replies {
-            core.output_buffer.hold(position, channel, Some((sequence, reply)));
+            core.output_buffer.hold(position, channel, sequence, reply);
         }
         Ok(position)
     }
 
-    /// Sends what was made, and takes a checkpoint if one is due.
-    fn flush(&mut self) -> Result<(), DivergenceError> {
+    /// Sends the entries that were made on their way.
+    fn send(&mut self) {
+        if let Some(work) = self.take_work()
+            && let Role::Primary(primary) = &mut self.member.core.lock().role
+        {
+            primary.worked(u64::try_from(work.as_micros()).unwrap_or(u64::MAX));
+        }
+        self.calls.follow(&self.service);
         self.publish();
         self.member.flush();
         self.member.unwritten.notify_one();
+    }
+
+    /// Sends what was made, and takes a checkpoint if one is due.
+    fn flush(&mut self) -> Result<(), DivergenceError> {
+        self.send();
         let is_due = self.entries >= CHECKPOINT_ENTRIES
             || self.bytes >= CHECKPOINT_BYTES
             || self.time >= CHECKPOINT_TIME;
@@ -448,6 +493,7 @@ impl Runner {
     fn count(&self) {
         let counts = &self.member.counts;
         *counts.module.lock() = Some(self.service.base().state.module());
+        *counts.process.lock() = self.service.process_report();
         counts.position.store(self.service.mark().position.0, Ordering::Relaxed);
         counts.connections.store(self.service.channels() as u64, Ordering::Relaxed);
     }

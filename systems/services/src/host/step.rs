@@ -121,6 +121,8 @@ impl Member {
             *role = Role::Backup(primary.demote());
         }
         self.queue.set_accepts(false);
+        // Its thread breaks off the outgoing calls.
+        self.queue.nudge();
         None
     }
 

@@ -8,6 +8,8 @@
 //! zeros are left out. Whoever installs it checks the state as a whole by its digest.
 //!
 //! An increment has only the chunks that differ from an earlier state; length 0 stands for zeros.
+//!
+//! The state of a process begins with `OFSTATE2`. Its head goes on with what the service has for a process.
 
 use std::sync::Arc;
 
@@ -17,6 +19,13 @@ use onefold_pair::{Base, Chunk, Digest, Image, ServiceState};
 use serde::{Deserialize, Serialize};
 
 const MAGIC: &[u8; 8] = b"OFSTATE1";
+const PROCESS_MAGIC: &[u8; 8] = b"OFSTATE2";
+
+/// Most chunks of a memory.
+const CHUNKS_MAX: usize = (1 << 32) / CHUNK_BYTES;
+
+/// A process has memory and files, and both again from before the request that it is at.
+const PROCESS_CHUNKS_MAX: usize = 4 * CHUNKS_MAX;
 
 /// Bytes in one piece.
 const PIECE_BYTES: usize = 4 << 20;
@@ -64,11 +73,18 @@ pub(crate) fn encode_since(base: &Base, earlier: &Outline) -> impl Iterator<Item
     let Base { image, state, digest } = base.clone();
     let chunks = u32::try_from(image.chunks.len()).expect("a memory has less than 2^32 chunks");
     let head = Head { state, digest, chunks, rest: image.rest.clone() };
-    let head = postcard::to_allocvec(&head).expect("plain data always serializes");
-    let mut first = BytesMut::with_capacity(MAGIC.len() + 4 + head.len());
-    first.put_slice(MAGIC);
+    let (magic, head) = match &head.state.process {
+        Some(process) => (PROCESS_MAGIC, postcard::to_allocvec(&(&head, process))),
+        None => (MAGIC, postcard::to_allocvec(&head)),
+    };
+    let head = head.expect("plain data always serializes");
+    let mut first = BytesMut::with_capacity(magic.len() + 4 + head.len());
+    first.put_slice(magic);
     first.put_u32_le(u32::try_from(head.len()).expect("the answers that wait are bounded"));
     first.put_slice(&head);
+    let first = std::iter::from_fn(move || {
+        (!first.is_empty()).then(|| first.split_to(first.len().min(PIECE_BYTES)).freeze())
+    });
     let mut places = earlier.changes(&image).into_iter();
     let rest = std::iter::from_fn(move || {
         let mut piece = BytesMut::new();
@@ -83,7 +99,7 @@ pub(crate) fn encode_since(base: &Base, earlier: &Outline) -> impl Iterator<Item
         }
         (!piece.is_empty()).then(|| piece.freeze())
     });
-    std::iter::once(first.freeze()).chain(rest)
+    first.chain(rest)
 }
 
 /// Takes a state in pieces, cut anywhere.
@@ -130,7 +146,8 @@ impl Decoder {
     fn take_head(&mut self) -> Result<bool, DecodeError> {
         let start = MAGIC.len() + 4;
         let known = self.buffer.len().min(MAGIC.len());
-        if self.buffer[..known] != MAGIC[..known] {
+        let is_process = self.buffer.starts_with(PROCESS_MAGIC);
+        if !is_process && self.buffer[..known] != MAGIC[..known] {
             return Err(DecodeError("it begins otherwise, or was written by a newer program"));
         }
         if self.buffer.len() < start {
@@ -144,10 +161,14 @@ impl Decoder {
         if self.buffer.len() < end {
             return Ok(false);
         }
-        let head = postcard::from_bytes::<Head>(&self.buffer[start..end]);
-        let head = head.map_err(|_| DecodeError("its head does not decode"))?;
-        let memory_max = (1_usize << 32) / CHUNK_BYTES;
-        if head.chunks as usize > memory_max {
+        let undecodable = |_| DecodeError("its head does not decode");
+        let head = postcard::take_from_bytes::<Head>(&self.buffer[start..end]);
+        let (mut head, behind) = head.map_err(undecodable)?;
+        if is_process {
+            head.state.process = Some(postcard::from_bytes(behind).map_err(undecodable)?);
+        }
+        let chunks_max = if is_process { PROCESS_CHUNKS_MAX } else { CHUNKS_MAX };
+        if head.chunks as usize > chunks_max {
             return Err(DecodeError("its memory is too large"));
         }
         self.chunks.resize(head.chunks as usize, None);
@@ -198,6 +219,23 @@ mod tests {
     }
 
     #[test]
+    fn a_process_has_its_own_version_more_chunks_and_a_head_of_several_pieces() {
+        let mut before = base();
+        // A command without clients, input and calls.
+        let stored = [1, 0, 0, 0, 0, 0, 0, 0];
+        before.state.process = Some(postcard::from_bytes(&stored).unwrap());
+        before.image.chunks.resize(CHUNKS_MAX + 1, None);
+        before.image.rest = vec![1; PIECE_BYTES].into();
+        let pieces: Vec<_> = encode(&before).collect();
+        assert!(pieces[0].starts_with(b"OFSTATE2"));
+        assert!(pieces.iter().all(|piece| piece.len() <= PIECE_BYTES));
+        let after = decode(&pieces.concat(), PIECE_BYTES).unwrap();
+        assert!(after.image == before.image);
+        assert_eq!(postcard::to_allocvec(&after.state.process.unwrap()).unwrap(), stored);
+        assert!(encode(&base()).next().unwrap().starts_with(b"OFSTATE1"));
+    }
+
+    #[test]
     fn an_increment_has_only_what_changed() {
         let mut later = base();
         later.image.chunks[0] = None;
@@ -215,7 +253,7 @@ mod tests {
         for length in [0, 5, 11, 40, bytes.len() - 1] {
             assert!(decode(&bytes[..length], 1000).is_err(), "{length} bytes");
         }
-        let newer = [b"OFSTATE2", &bytes[8..]].concat();
+        let newer = [b"OFSTATE3", &bytes[8..]].concat();
         assert!(decode(&newer, 1000).unwrap_err().to_string().contains("newer"));
         let mut beyond = bytes.clone();
         let last = bytes.len() - CHUNK_BYTES - 8;

@@ -172,7 +172,7 @@ async fn initial_service(
     let beginning = tokio::task::spawn_blocking(move || {
         let mut cluster = cluster;
         let mut service = Service::new(loader, module, rand::random())?;
-        for cause in [Cause::Start, Cause::Checkpoint] {
+        for cause in [service.first_cause(Default::default()), Cause::Checkpoint] {
             let step = service.run(cause, now_ms, &mut cluster, |_| Vec::new());
             if let Some(fault) = step.map_err(Fault::new)?.fault {
                 return Err(Fault(fault));

@@ -65,9 +65,26 @@ impl Client {
         answer
     }
 
+    /// The next chunk of a body; the last one is empty.
+    pub(crate) async fn chunk(&mut self) -> String {
+        let length = usize::from_str_radix(self.line().await.trim_end(), 16).unwrap();
+        let mut chunk = vec![0; length];
+        self.0.read_exact(&mut chunk).await.unwrap();
+        assert_eq!(self.line().await, "\r\n");
+        String::from_utf8(chunk).unwrap()
+    }
+
     pub(crate) async fn request(&mut self, head: &str, body: &str) -> Answer {
         let length = body.len();
         self.send(format!("{head} HTTP/1.1\r\ncontent-length: {length}\r\n\r\n{body}")).await;
         self.answer().await
     }
+}
+
+/// Bytes whose period fits no buffer, so that a piece in the wrong place shows.
+pub(crate) fn pattern(length: usize) -> Vec<u8> {
+    let period: Vec<u8> = (0..25_013_u32).flat_map(u32::to_le_bytes).collect();
+    let mut bytes = period.repeat(length.div_ceil(period.len()));
+    bytes.truncate(length);
+    bytes
 }

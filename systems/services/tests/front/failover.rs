@@ -5,9 +5,7 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::client::Client;
-use crate::service::{Faults, Mock, Port};
-
-const FAULTS: Faults = Faults { lost: 10, unanswered: 10, deaths: 10, pauses: 10 };
+use crate::service::{FAULTS, Faults, Mock, Port};
 
 #[tokio::test]
 async fn requests_are_done_once() {

@@ -4,9 +4,13 @@
 
 mod bounds;
 mod client;
+mod commands;
 mod failover;
+mod handlers;
+mod hosts;
 mod http;
 mod page;
+mod process;
 mod program;
 mod service;
 mod streams;

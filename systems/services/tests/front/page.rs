@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use onefold_pair::limits::{CHANNEL_BYTES_MAX, CHANNELS_MAX, KEY_BYTES_MAX, KEYED_MS};
+use onefold_pair::limits::{
+    BACKLOG_BYTES_MAX, CHANNEL_BYTES_MAX, CHANNELS_MAX, KEY_BYTES_MAX, KEYED_MS,
+};
 use onefold_services::UpstreamError;
 use onefold_services::front::Limits;
 use tokio::process::Command;
@@ -21,6 +23,9 @@ fn the_limits_are_those_of_the_code() {
     for (what, limit) in [
         ("body of a request", mib(limits.body_bytes_max)),
         ("body of a request", seconds(limits.body_time)),
+        ("body for a handler", mib(limits.gather_bytes_max)),
+        ("body for a handler", seconds(limits.stall_time)),
+        ("input that waits", mib(BACKLOG_BYTES_MAX)),
         ("time for the program", seconds(limits.answer_time)),
         ("answer, and what waits", mib(CHANNEL_BYTES_MAX)),
         ("HTTP connection without", format!("{request_time} to {} s", 2 * request_time)),

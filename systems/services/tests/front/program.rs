@@ -6,6 +6,8 @@ use bytes::Bytes;
 use onefold_pair::{Event, Fault, Host, Image, ModuleId, Modules, Number, Program};
 use serde::{Deserialize, Serialize};
 
+use crate::process::{COMMAND, HANDLER, Streamer};
+
 /// What a client hears first from a service that greets.
 pub(crate) const GREETING: &[u8] = b"hello\n";
 
@@ -28,6 +30,9 @@ pub(crate) struct Testers;
 
 impl Modules for Testers {
     fn make(&mut self, module: ModuleId) -> Result<Box<dyn Program + Send>, Fault> {
+        if module == HANDLER || module == COMMAND {
+            return Ok(Box::new(Streamer::new(module)));
+        }
         Ok(Box::new(Tester { greets: module.0[0] == 1, ..Tester::default() }))
     }
 }

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use onefold_pair::process::{Launch, ProcessKind};
 use onefold_pair::{
     Cause, ChannelId, Delivery, Entry, Environment, Finding, Inbound, ModuleId, Question, Reply,
     Service,
 };
-use onefold_services::front::{Front, Limits, Protocol};
+use onefold_services::front::{Front, Limits, Protocol, Routes};
 use onefold_services::{Upstream, UpstreamError};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
@@ -43,6 +44,8 @@ pub(crate) struct Faults {
     /// Time passes.
     pub(crate) pauses: u64,
 }
+
+pub(crate) const FAULTS: Faults = Faults { lost: 10, unanswered: 10, deaths: 10, pauses: 10 };
 
 struct State {
     module: ModuleId,
@@ -99,7 +102,14 @@ impl State {
         let since =
             |position: onefold_pair::Position| log[usize::try_from(position.0).unwrap()..].to_vec();
         let step = self.service.run(cause, now_ms, &mut Nothing, since).unwrap();
+        self.service.check_invariants();
         self.log.push(step.entry);
+    }
+
+    fn run_due(&mut self, now_ms: u64) {
+        while let Some((0, cause)) = self.service.next_due(now_ms) {
+            self.run(cause, now_ms);
+        }
     }
 
     /// The backup takes over, with what it has.
@@ -122,9 +132,9 @@ impl Mock {
         Self::of(ModuleId([1; 32]), 0, Faults::default())
     }
 
-    fn of(module: ModuleId, seed: u64, faults: Faults) -> Arc<Self> {
+    pub(crate) fn of(module: ModuleId, seed: u64, faults: Faults) -> Arc<Self> {
         let mut state = State::new(module, seed);
-        state.run(Cause::Start, 0);
+        state.run(state.service.first_cause(Launch::default()), 0);
         state.safe = 1;
         let (changed, runs) = (Notify::new(), watch::Sender::new(true));
         Arc::new(Self { state: Mutex::new(state), faults, changed, runs, began: Instant::now() })
@@ -146,6 +156,16 @@ impl Mock {
     /// The next exchanges fail so.
     pub(crate) fn fail_next(&self, errors: impl IntoIterator<Item = UpstreamError>) {
         self.state().errors.extend(errors);
+    }
+
+    pub(crate) fn kind(&self) -> Option<ProcessKind> {
+        self.state().service.process_kind()
+    }
+
+    /// Puts another program in the place of the present one.
+    pub(crate) fn replace(&self, module: ModuleId) {
+        self.state().run(Cause::Replace { module, launch: Launch::default() }, self.now_ms());
+        self.changed.notify_waiters();
     }
 
     pub(crate) fn deaths(&self) -> u64 {
@@ -198,14 +218,13 @@ impl Mock {
         if state.happens(self.faults.lost) {
             return None;
         }
-        while let Some((0, timer)) = state.service.next_timer(now_ms) {
-            state.run(Cause::Timer { timer }, now_ms);
-        }
+        state.run_due(now_ms);
         match state.service.deliver(inbound.clone()) {
             Delivery::New(causes) => causes.into_iter().for_each(|cause| state.run(cause, now_ms)),
             Delivery::Taken => {}
             Delivery::Broken => return Some(Err(UpstreamError::Broken)),
             Delivery::Overloaded => return Some(Err(UpstreamError::Overloaded)),
+            Delivery::OtherKind(kind) => return Some(Err(UpstreamError::OtherKind(kind))),
         }
         if state.happens(self.faults.deaths) {
             state.fail_over();
@@ -253,7 +272,7 @@ impl Upstream for Mock {
             if !replies.is_empty() || inbound.sequence > 0 {
                 return Ok(replies);
             }
-            let next_timer = self.state().service.next_timer(self.now_ms());
+            let next_timer = self.state().service.next_due(self.now_ms());
             let wait = next_timer.map(|(wait_ms, _)| Duration::from_millis(wait_ms));
             let due = wait.map_or(until, |wait| Instant::now() + wait);
             tokio::select! {
@@ -285,10 +304,14 @@ pub(crate) struct Port {
 
 impl Port {
     pub(crate) async fn of(front: &Front, upstream: Arc<dyn Upstream>, protocol: Protocol) -> Self {
+        Self::routing(front, Routes::Only(front.route(upstream, protocol, None))).await
+    }
+
+    pub(crate) async fn routing(front: &Front, routes: Routes) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let shutdown = CancellationToken::new();
-        let served = front.clone().serve(listener, upstream, protocol, shutdown.clone());
+        let served = front.clone().serve(listener, routes.fixed(), shutdown.clone());
         Self { address, shutdown, served: tokio::spawn(served) }
     }
 
@@ -297,7 +320,9 @@ impl Port {
     }
 
     pub(crate) async fn with(upstream: &Arc<Mock>, limits: Limits) -> Self {
-        Self::of(&Front::new(limits), Arc::clone(upstream) as Arc<_>, Protocol::Any).await
+        let front = Front::new(limits);
+        let route = front.route(upstream.clone(), Protocol::Any, upstream.kind());
+        Self::routing(&front, Routes::Only(route)).await
     }
 
     pub(crate) const fn address(&self) -> std::net::SocketAddr {

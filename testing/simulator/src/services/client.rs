@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use onefold_pair::{ChannelId, ChannelKind, Inbound, Mark, Reply};
+use onefold_pair::{ChannelId, ChannelKind, Frame, Inbound, Mark, Reply, process::ProcessKind};
 use onefold_types::NodeId;
 
 use super::{
@@ -56,6 +56,8 @@ struct Asking {
     bytes: Bytes,
     /// What is to be sent of it on the present connection.
     pieces: VecDeque<Bytes>,
+    /// What has come of a streamed answer on it.
+    streamed: Vec<u8>,
     attempts: u64,
     /// It was asked on an earlier connection.
     is_repeated: bool,
@@ -131,14 +133,20 @@ impl World {
         let running = self.running(front).expect("it runs");
         running.channels += 1;
         let channel = ChannelId { front: running.front, number: running.channels };
-        let kind = if is_stream { ChannelKind::Stream } else { ChannelKind::Requests };
+        let kind = match self.plan.process {
+            Some(ProcessKind::Handler) => ChannelKind::Handler,
+            Some(ProcessKind::Command) => ChannelKind::Command,
+            None if is_stream => ChannelKind::Stream,
+            None => ChannelKind::Requests,
+        };
         let connection =
             Connection { front, process, channel, kind, sent: 0, received: 0, primary };
         let this = &mut self.clients[client];
         this.connection = Some(connection);
         if let Some(asks) = &mut this.asks {
             (asks.is_repeated, asks.attempts) = (true, 0);
-            asks.pieces = [asks.bytes.clone()].into();
+            asks.pieces = messages(kind, &asks.bytes, asks.bytes.len());
+            asks.streamed.clear();
         }
         Ok(true)
     }
@@ -167,7 +175,7 @@ impl World {
         self.requests += 1;
         let (op, plan) = (self.requests, &self.plan);
         let this = &mut self.clients[client];
-        let kind = this.connection.as_ref().expect("it is connected").kind;
+        let Connection { kind, sent, .. } = *this.connection.as_ref().expect("it is connected");
         let random = &mut this.random;
         let register = random.within(1..=plan.registers) as u8;
         let act = match random.within(0..=99) {
@@ -183,17 +191,19 @@ impl World {
             },
             76..86 => Act::Sum,
             86..91 => Act::Draw,
-            91..95 => Act::Look,
+            91..95 if plan.process.is_none() => Act::Look,
             _ => Act::Order,
         };
         let fails = plan.failing > 0 && random.chance(plan.failing);
         let bytes = random.within(plan.weight_max / 2..=plan.weight_max);
         let request = encode(&Request { op, act, fails, weight: weight(bytes) });
-        let is_keyed = kind == ChannelKind::Requests && random.chance(plan.keyed);
+        let is_keyed = matches!(kind, ChannelKind::Requests | ChannelKind::Handler)
+            && random.chance(plan.keyed);
         let key = is_keyed.then(|| Bytes::copy_from_slice(&op.to_le_bytes()));
         let (bytes, pieces) = match kind {
             ChannelKind::Requests => (Bytes::from(request), 1),
-            ChannelKind::Stream => {
+            ChannelKind::Handler => (Bytes::from(request), random.within(1..=2)),
+            ChannelKind::Stream | ChannelKind::Command => {
                 let length = (request.len() as u32).to_le_bytes();
                 (Bytes::from([&length[..], &request].concat()), random.within(1..=2))
             }
@@ -203,9 +213,19 @@ impl World {
         } else {
             random.within(1..=bytes.len() as u64 - 1) as usize
         };
-        let pieces = [bytes.slice(..cut), bytes.slice(cut..)];
-        let pieces = pieces.into_iter().filter(|piece| !piece.is_empty()).collect();
-        this.asks = Some(Asking { op, key, bytes, pieces, attempts: 0, is_repeated: false });
+        let mut pieces = messages(kind, &bytes, cut);
+        if kind == ChannelKind::Command && sent == 0 {
+            pieces.push_front(Frame::Connect(([192, 0, 2, 1], 1).into()).encode());
+        }
+        this.asks = Some(Asking {
+            op,
+            key,
+            bytes,
+            pieces,
+            streamed: Vec::new(),
+            attempts: 0,
+            is_repeated: false,
+        });
         let now = self.now;
         self.explain(|| {
             format!("client {client} asks {op}: {act:?}{}", if fails { ", to fail" } else { "" })
@@ -311,27 +331,38 @@ impl World {
             format!("client {client} got {sequence} after {}", connection.received)
         })?;
         connection.received = sequence;
-        if *reply == Reply::End {
-            // The program failed, and the service ended the connection.
+        if *reply == Reply::NotKept {
+            self.coverage.hit(Branch::OutcomeUnknown);
+            this.asks = None;
+        }
+        if matches!(reply, Reply::End | Reply::Interrupted(_) | Reply::NotKept) {
             self.clients[client].turn += 1;
             return self.disconnect(client);
         }
-        let asks = this.asks.take();
-        let Some(asks) = asks else {
+        let Some(mut asks) = this.asks.take() else {
             return ensure(false, "only who asks is answered", || format!("client {client}"));
         };
         // Whoever is answered was heard.
-        connection.sent += asks.pieces.len() as u64;
+        connection.sent += std::mem::take(&mut asks.pieces).len() as u64;
         this.turn += 1;
+        if connection.kind == ChannelKind::Handler && !reply.ends_request() {
+            asks.streamed.extend_from_slice(reply.payload());
+            this.asks = Some(asks);
+            self.coverage.hit(Branch::Streamed);
+            self.client_later(client, 1);
+            return Ok(());
+        }
         let delay = this.random.within(1..=2 * think_time);
         let is_leaving = this.random.chance(100);
         if asks.is_repeated {
             self.coverage.hit(Branch::KeyRepeated);
         }
         let answer = match reply {
-            Reply::Bytes(bytes) => Some(Answer::decode(bytes).expect("programs answer well")),
-            Reply::Failed(_) | Reply::End => None,
+            Reply::Failed(_) => None,
+            Reply::Complete => Some(&asks.streamed[..]),
+            reply => Some(reply.payload()),
         };
+        let answer = answer.map(|bytes| Answer::decode(bytes).expect("programs answer well"));
         self.explain(|| format!("client {client} is answered {}: {answer:?}", asks.op));
         self.longest_pause = self.longest_pause.max(now - self.answered_at);
         self.answered_at = now;
@@ -342,4 +373,18 @@ impl World {
         self.client_later(client, delay);
         Ok(())
     }
+}
+
+/// The messages that carry a request which is cut at a place, or at its end.
+fn messages(kind: ChannelKind, request: &Bytes, cut: usize) -> VecDeque<Bytes> {
+    let first = request.slice(..cut);
+    let rest = request.slice(cut..);
+    let pieces = [first.clone(), rest.clone()].into_iter().filter(|piece| !piece.is_empty());
+    let frames = match kind {
+        ChannelKind::Requests | ChannelKind::Stream => return pieces.collect(),
+        ChannelKind::Command => pieces.map(Frame::Data).collect(),
+        ChannelKind::Handler if rest.is_empty() => vec![Frame::Request(first)],
+        ChannelKind::Handler => vec![Frame::Head(first), Frame::Data(rest), Frame::End],
+    };
+    frames.iter().map(Frame::encode).collect()
 }

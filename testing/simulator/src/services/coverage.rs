@@ -66,6 +66,12 @@ counted! {
     InstalledTooLate,
     /// A replica that had come apart was found and replaced.
     ApartFound,
+    /// A process got an input that had waited for room.
+    Fed,
+    /// An answer came in pieces.
+    Streamed,
+    /// A new primary repeated an outgoing call.
+    CallRepeated,
 }
 
 counted! {

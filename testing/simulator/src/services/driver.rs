@@ -66,10 +66,10 @@ impl World {
         let (now_ms, wall_ms) = (self.now_ms(id), self.wall_ms(id));
         while let Some(member) = self.member(id)
             && member.is_primary()
-            && let Some((0, timer)) = member.service.next_timer(wall_ms)
+            && let Some((0, cause)) = member.service.next_due(wall_ms)
             && member.primary().is_some_and(|primary| primary.runs())
         {
-            self.make(id, Cause::Timer { timer })?;
+            self.make(id, cause)?;
         }
         match self.member(id).map(|member| &mut member.role) {
             Some(Role::Primary(primary)) => primary.tick(now_ms),
@@ -99,6 +99,7 @@ impl World {
                     }
                     self.check_bounds(id)?;
                     self.release(id)?;
+                    self.release_calls(id)?;
                     let Some(primary) = self.member(id).and_then(Member::primary) else { continue };
                     let outputs = primary.take_outputs();
                     if outputs.is_empty() {
@@ -348,6 +349,7 @@ impl World {
         self.note_others(id);
         self.ambush(id);
         self.check_leader(view, life, mark)?;
+        self.take_calls_over(id)?;
         self.settle(id)
     }
 

@@ -1,7 +1,7 @@
 //! What can happen next in the world, and what nodes say to each other.
 
 use bytes::Bytes;
-use onefold_pair::{Base, ChannelId, Inbound, Installed, Mark, Message, Reply, View};
+use onefold_pair::{Base, ChannelId, Inbound, Installed, Mark, Message, Number, Reply, View};
 use onefold_replica_core::liveness::Beat;
 use onefold_types::NodeId;
 
@@ -25,6 +25,8 @@ pub(super) enum Event {
     Overdue { node: NodeId, process: Process, question: u64 },
     /// A backup has time for its next entries.
     Run { node: NodeId, process: Process, member: u64 },
+    /// A part of the response to an outgoing call arrives.
+    Response { node: NodeId, process: Process, call: Number, connection: u64 },
     /// A client goes on.
     Client { client: usize, turn: u64 },
     /// A node starts.
@@ -105,6 +107,7 @@ impl Event {
             Self::Tick { node, process }
             | Self::StoreReply { node, process, .. }
             | Self::Overdue { node, process, .. }
+            | Self::Response { node, process, .. }
             | Self::Run { node, process, .. }
             | Self::Ambush { node, process } => Some((*node, Some(*process))),
             Self::Deliver { to, .. } => Some((*to, None)),
@@ -121,6 +124,7 @@ impl Event {
             Self::StoreReply { node, question, .. } => ("hears from the store", node.0, *question),
             Self::Overdue { node, question, .. } => ("asks once more", node.0, *question),
             Self::Run { node, member, .. } => ("runs entries", node.0, *member),
+            Self::Response { node, call, .. } => ("hears of a call", node.0, call.0),
             Self::Client { client, turn } => ("a client goes on", *client as u64, *turn),
             Self::Start { node, .. } => ("starts", node.0, 0),
             Self::Ambush { node, .. } => ("is ambushed", node.0, 0),

@@ -145,7 +145,7 @@ impl World {
     /// Somebody moves the service, or gives it another module.
     pub(super) fn operate(&mut self) -> Checked {
         let id = self.store.view.primary;
-        let is_upgrade = self.random.chance(300);
+        let is_upgrade = self.random.chance(300) && self.plan.process.is_none();
         let module = self.random.pick(&MODULES);
         if self.node(id).paused_until > self.now {
             return Ok(());

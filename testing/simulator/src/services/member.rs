@@ -7,18 +7,22 @@ use std::{
 
 use bytes::Bytes;
 use onefold_pair::{
-    Backup, Base, Cause, ChannelId, DivergenceError, Environment, Finding, Position, Primary,
-    Question, Service, View, limits::SILENCE_MS,
+    Backup, Base, Cause, ChannelId, DivergenceError, Environment, Finding, Number, Position,
+    Primary, Question, Service, View, limits::SILENCE_MS,
 };
 use onefold_types::NodeId;
 
 use super::{
-    coverage::Branch, event::Asked, program::TestModules, sabotage::Sabotage, world::World,
+    calls::Made, coverage::Branch, event::Asked, program::TestModules, sabotage::Sabotage,
+    world::World,
 };
 use crate::{
     clock::{MILLISECOND, Micros},
     violation::{Checked, Violation},
 };
+
+/// The work that each entry of a process counts as.
+const STEP_MICROS: u64 = 2_000;
 
 pub(super) enum Role {
     Primary(Primary),
@@ -48,6 +52,8 @@ pub(super) struct Member {
     pub(super) waiting: BTreeMap<ChannelId, Waiting>,
     /// When each channel was last heard of here.
     pub(super) heard: BTreeMap<ChannelId, u64>,
+    /// The open calls that it has made since it was promoted.
+    pub(super) calls: BTreeMap<Number, Made>,
     /// Entries that came and did not run yet.
     pub(super) unrun: VecDeque<Bytes>,
     pub(super) is_running: bool,
@@ -140,6 +146,7 @@ impl World {
             queue: VecDeque::new(),
             waiting: BTreeMap::new(),
             heard: BTreeMap::new(),
+            calls: BTreeMap::new(),
             unrun: VecDeque::new(),
             is_running: false,
             entries: 0,
@@ -185,11 +192,15 @@ impl World {
         if !primary.runs() {
             return Ok(());
         }
+        if cause == Cause::Feed {
+            coverage.hit(Branch::Fed);
+        }
         let before = service.mark();
         let mut present = Present { now, handled: Vec::new() };
         let since = |position| primary.log().behind(position).cloned().collect();
         let step = service.run(cause, wall_ms, &mut present, since);
         let step = step.map_err(|error| apart(&error))?;
+        service.check_invariants();
         let after = service.mark();
         if step.fault.is_some() {
             coverage.hit(Branch::FaultUndone);
@@ -203,6 +214,9 @@ impl World {
         trace.add(&(id.0, *life, after.position.0, after.chain));
         *entries += 1;
         primary.append(step.entry);
+        if service.process_kind().is_some() {
+            primary.worked(STEP_MICROS);
+        }
         let base = service.base();
         if base.state.mark() == after {
             history.checkpoint(after, base.digest)?;

@@ -16,11 +16,13 @@
 //! | keepers | take living nodes for dead, begin the service anew although its members live |
 //! | operators | move the service, give it another module |
 //! | program | fail in the middle, set timers, draw random bytes, read and change the cluster |
+//! | process | in every third world the program is one: it streams, lets input wait, and calls another host |
 //! | clients | speak HTTP or not, repeat requests with keys elsewhere, give up, leave |
 //!
 //! [`history`] knows every entry that any replica ran, and looks at whatever is released. At the end
 //! [`recovery`] demands that a healed service becomes whole.
 
+mod calls;
 mod client;
 mod coverage;
 mod driver;
@@ -30,6 +32,7 @@ mod history;
 mod member;
 mod node;
 mod plan;
+mod process;
 mod program;
 mod recovery;
 mod requests;

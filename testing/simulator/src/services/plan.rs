@@ -1,6 +1,6 @@
 //! How a seed's world is: drawn once, at its beginning.
 
-use onefold_pair::Mode;
+use onefold_pair::{Mode, process::ProcessKind};
 
 use crate::{
     clock::{MILLISECOND, Micros, SECOND},
@@ -15,6 +15,8 @@ pub(super) const WEIGHT_MAX: u64 = 7 << 20;
 pub(super) struct Plan {
     pub(super) nodes: u64,
     pub(super) mode: Mode,
+    /// As what the program runs, unless it is given events.
+    pub(super) process: Option<ProcessKind>,
     /// Time until everything is healed.
     pub(super) duration: Micros,
     /// Packets that are lost, doubled, or take many times as long.
@@ -55,13 +57,21 @@ pub(super) struct Plan {
 
 impl Plan {
     /// Draws a world. Some seeds are calm in some respect, so that rare faults are also seen alone.
-    pub(super) fn draw(random: &mut Random) -> Self {
+    pub(super) fn draw(seed: u64, random: &mut Random) -> Self {
         let mut calm_or = |max: u64| if random.chance(400) { 0 } else { random.within(0..=max) };
         let (loss, doubled, straggler) = (calm_or(50), calm_or(100), calm_or(30));
         let (store_loss, failing) = (calm_or(200), calm_or(100));
         let ambushes = calm_or(250);
         let is_heavy = random.chance(30);
+        let process = match seed % 9 {
+            // The simulated fronts keep no windows, which heavy requests would need.
+            _ if is_heavy => None,
+            2 | 5 => Some(ProcessKind::Handler),
+            8 => Some(ProcessKind::Command),
+            _ => None,
+        };
         Self {
+            process,
             nodes: random.pick(&[2, 3, 3, 3, 3, 4, 5]),
             mode: if random.chance(300) { Mode::Durable } else { Mode::Pair },
             duration: SECOND * if is_heavy { 10 } else { random.within(30..=120) },

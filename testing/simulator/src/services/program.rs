@@ -11,12 +11,13 @@ use std::sync::{
 
 use bytes::Bytes;
 use onefold_checker::linearizability::{RegisterInput, RegisterOutput};
+use onefold_pair::process::ProcessKind;
 use onefold_pair::{
     Chunk, Event, Fault, Finding, Host, Image, ModuleId, Modules, Number, Order, Program, Question,
 };
 use serde::{Deserialize, Serialize};
 
-use super::sabotage::Sabotage;
+use super::{process::TestProcess, sabotage::Sabotage};
 
 /// Accounts of the bank.
 pub(super) const ACCOUNTS: u8 = 6;
@@ -299,15 +300,19 @@ impl Program for TestProgram {
 
 /// Makes programs. Two modules exist, which do the same.
 pub(super) struct TestModules {
+    process: Option<ProcessKind>,
     sabotage: Option<Sabotage>,
     flaw: Arc<AtomicBool>,
 }
 
 impl TestModules {
     /// A shelf, and what makes its programs go wrong.
-    pub(super) fn new(sabotage: Option<Sabotage>) -> (Self, Arc<AtomicBool>) {
+    pub(super) fn new(
+        process: Option<ProcessKind>,
+        sabotage: Option<Sabotage>,
+    ) -> (Self, Arc<AtomicBool>) {
         let flaw = Arc::<AtomicBool>::default();
-        (Self { sabotage, flaw: Arc::clone(&flaw) }, flaw)
+        (Self { process, sabotage, flaw: Arc::clone(&flaw) }, flaw)
     }
 }
 
@@ -318,13 +323,17 @@ impl Modules for TestModules {
         if !MODULES.contains(&module) {
             return Err(Fault::new("there is no such module"));
         }
-        Ok(Box::new(TestProgram {
+        let program = TestProgram {
             memory: Memory::default(),
             globals: Globals::default(),
             chunks: Vec::new(),
             is_fresh: true,
             flaw: Arc::clone(&self.flaw),
             sabotage: self.sabotage,
-        }))
+        };
+        Ok(match self.process {
+            Some(kind) => Box::new(TestProcess::new(kind, program)),
+            None => Box::new(program),
+        })
     }
 }

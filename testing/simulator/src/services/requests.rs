@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use onefold_pair::{
-    Cause, ChannelId, ChannelKind, Delivery, Mode, Position,
+    Cause, ChannelId, Delivery, Mode, Position,
     limits::{LAG_BYTES_MAX, LOG_BYTES_MAX, MESSAGE_BYTES_MAX, UNRUN_BYTES_MAX},
 };
 use onefold_types::NodeId;
@@ -69,7 +69,7 @@ impl World {
                 causes.into_iter().try_for_each(|cause| self.make(id, cause))?;
             }
             Delivery::Taken => self.coverage.hit(Branch::RetryTaken),
-            Delivery::Broken => {
+            Delivery::Broken | Delivery::OtherKind(_) => {
                 self.coverage.hit(Branch::ChannelBroken);
                 self.answer(id, front, by, Outcome::Broken);
                 return Ok(());
@@ -101,15 +101,19 @@ impl World {
     /// Closes channels that nobody asks for: their fronts are gone, or could not say that their clients are.
     pub(super) fn close_silent(&mut self, id: NodeId) -> Checked {
         let now_ms = self.now_ms(id);
+        let alive: BTreeSet<u64> =
+            self.nodes.iter().filter_map(|node| Some(node.running.as_ref()?.front)).collect();
         let Some(member) = self.member(id).filter(|member| member.is_primary()) else {
             return Ok(());
         };
         let Member { service, heard, .. } = member;
         let fronts: BTreeSet<u64> = service.fronts().collect();
         let open = fronts.into_iter().flat_map(|front| service.channels_of(front));
-        let is_silent = |(id, channel)| {
+        let is_silent = |(id, channel): (ChannelId, _)| {
+            // A handler serves nobody else while it waits for a client that is gone.
+            let is_in_the_way = service.process_kind().is_some() && !alive.contains(&id.front);
             let heard_at = *heard.entry(id).or_insert(now_ms);
-            (now_ms - heard_at > CHANNEL_SILENCE_MS).then_some((id, channel))
+            (is_in_the_way || now_ms - heard_at > CHANNEL_SILENCE_MS).then_some((id, channel))
         };
         let silent: Vec<_> = open.filter_map(is_silent).collect();
         heard.retain(|id, _| service.channel(*id).is_some());
@@ -161,7 +165,7 @@ impl World {
                 known.map(|(sequence, at, reply)| (sequence, at, reply.clone())).collect();
             let inbound = &front.asked.inbound;
             // Bytes may have no answer; then it is enough that they were taken.
-            let may_be_silent = inbound.kind == ChannelKind::Stream && inbound.sequence > 0;
+            let may_be_silent = !inbound.awaits_reply();
             is_waiting |= may_be_silent || !replies.is_empty();
             let is_silent = replies.is_empty() && may_be_silent && front.taken <= released;
             let safe: Vec<_> =

@@ -26,5 +26,9 @@ crate::counted::listed! {
         Unfenced,
         /// An order is carried out as often as it is asked for.
         OrdersUnguarded,
+        /// An outgoing call leaves before the entry that made it is safe.
+        CallBeforeAck,
+        /// A new primary treats the calls that are open as if nobody had made them.
+        CallsNotTakenOver,
     }
 }

@@ -4,7 +4,7 @@ use std::sync::{Arc, atomic::AtomicBool};
 
 use onefold_pair::{
     Backup, Base, Cause, Installed, Log, Mark, Mode, Primary, ReplicaId, Service, View,
-    limits::ABANDONED_MS,
+    limits::ABANDONED_MS, process::Launch,
 };
 use onefold_types::NodeId;
 
@@ -151,7 +151,7 @@ impl World {
             return Ok(());
         }
         self.end_member(id, Some(from));
-        let (shelf, flaw) = TestModules::new(self.sabotage);
+        let (shelf, flaw) = TestModules::new(self.plan.process, self.sabotage);
         let service = Service::install(shelf, base).map_err(uninstallable)?;
         let replica = ReplicaId(self.random.any());
         let backup = Backup::new(id, replica, self.plan.mode, view, Log::after(mark));
@@ -210,9 +210,8 @@ impl World {
             }
             (Then::Begin(next), StoreReply::Snapshot(None)) => {
                 // What it is before its first entry has to outlive it, too.
-                let seed = self.random.any();
-                let (shelf, _) = TestModules::new(self.sabotage);
-                let seed: [u8; 32] = std::array::from_fn(|at| (seed >> (at % 8 * 8)) as u8);
+                let seed = self.draw_seed();
+                let (shelf, _) = TestModules::new(self.plan.process, self.sabotage);
                 let service = Service::new(shelf, MODULES[0], seed).map_err(uninstallable)?;
                 let snapshot = Box::new(Snapshot { base: service.base().clone(), life: 0 });
                 let call = Call::Save { epoch: next.epoch, snapshot };
@@ -271,7 +270,7 @@ impl World {
     fn begin(&mut self, id: NodeId, next: View, snapshot: Snapshot) -> Checked {
         let Snapshot { base, life } = snapshot;
         let mark = base.state.mark();
-        let (shelf, flaw) = TestModules::new(self.sabotage);
+        let (shelf, flaw) = TestModules::new(self.plan.process, self.sabotage);
         let service = Service::install(shelf, base).map_err(uninstallable)?;
         let log = Log::after(mark);
         if self.plan.mode == Mode::Durable {
@@ -294,9 +293,15 @@ impl World {
         if !is_first && self.sabotage != Some(Sabotage::SilenceBroken) {
             self.stay_silent(id);
         }
-        let seed = self.random.any().to_le_bytes();
-        self.make(id, Cause::Anew { seed: std::array::from_fn(|at| seed[at % 8]) })?;
-        self.start_if_new(id, mark)
+        self.start_if_new(id, mark)?;
+        let seed = self.draw_seed();
+        self.make(id, Cause::Anew { seed })?;
+        self.settle(id)
+    }
+
+    fn draw_seed(&mut self) -> [u8; 32] {
+        let drawn = self.random.any().to_le_bytes();
+        std::array::from_fn(|at| drawn[at % 8])
     }
 
     /// Goes on where the durable log ends.
@@ -324,13 +329,17 @@ impl World {
         let primary = Primary::new(id, Mode::Durable, next, log, end, begins_at);
         self.host(id, life, Role::Primary(primary), service, flaw, Some(end));
         self.note_others(id);
-        self.start_if_new(id, mark)
+        self.start_if_new(id, mark)?;
+        let seed = self.draw_seed();
+        self.make(id, Cause::Reseed { seed })?;
+        self.settle(id)
     }
 
     fn start_if_new(&mut self, id: NodeId, mark: Mark) -> Checked {
-        if mark == Mark::default() {
-            self.make(id, Cause::Start)?;
-        }
-        self.settle(id)
+        let Some(member) = self.member(id).filter(|_| mark == Mark::default()) else {
+            return Ok(());
+        };
+        let cause = member.service.first_cause(Launch::default());
+        self.make(id, cause)
     }
 }

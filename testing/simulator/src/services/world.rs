@@ -4,6 +4,7 @@ use onefold_replica_core::liveness::LivenessChange;
 use onefold_types::NodeId;
 
 use super::{
+    calls::Callee,
     client::Client,
     coverage::{Coverage, FaultKind, Faults},
     event::{Event, Packet},
@@ -50,6 +51,7 @@ pub(super) struct World {
     pub(super) nodes: Vec<Node>,
     pub(super) network: Network,
     pub(super) store: Store,
+    pub(super) callee: Callee,
     pub(super) clients: Vec<Client>,
     pub(super) history: History,
     /// Replicas that there ever were, and requests.
@@ -70,7 +72,7 @@ impl World {
     /// A cluster in which a service was deployed just now.
     pub(super) fn new(seed: u64, sabotage: Option<Sabotage>, trace: Trace) -> Self {
         let mut random = Random::new(seed);
-        let plan = Plan::draw(&mut random);
+        let plan = Plan::draw(seed, &mut random);
         trace.show(|| format!("{plan:#?}"));
         let drift = plan.drift_ppm_max;
         let mut node = |id| {
@@ -97,6 +99,7 @@ impl World {
             nodes,
             network: Network::default(),
             store: Store::new(NodeId(1), sabotage),
+            callee: Callee::default(),
             clients,
             history: History::default(),
             members: 0,
@@ -217,6 +220,9 @@ impl World {
                 Ok(())
             }
             Event::Run { node, member, .. } => self.run_entries(node, member),
+            Event::Response { node, call, connection, .. } => {
+                self.responded(node, call, connection)
+            }
             Event::Client { client, turn } => self.client_turn(client, turn),
             Event::Start { node, process } => {
                 if self.node(node).process == process && self.node(node).running.is_none() {

@@ -1,50 +1,81 @@
 //! A program's answer, which it gives as the text of an HTTP message.
 
 use bytes::Bytes;
-use http_body_util::Full;
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{Either, Full};
 use hyper::header::{
     CONNECTION, CONTENT_LENGTH, HeaderName, HeaderValue, TE, TRAILER, TRANSFER_ENCODING, UPGRADE,
 };
 use hyper::{Response, StatusCode};
+use onefold_pair::Reply;
 use onefold_types::share::{Share, Taken};
 
 use super::refusal::Refusal;
 use crate::front::Limits;
 
-/// Most headers of an answer.
-const HEADERS_MAX: usize = 100;
+/// The body of a response: whole, or streamed.
+pub(super) type Body = Either<Full<Bytes>, UnsyncBoxBody<Bytes, Refusal>>;
 
 /// Headers that only the front can know. A program may still close the connection.
 static OWN: [HeaderName; 5] =
     [TE, TRAILER, UPGRADE, CONTENT_LENGTH, HeaderName::from_static("keep-alive")];
 
-/// Makes a response of an answer, which is held among the bytes of `share` until it is written.
-pub(super) fn response(
-    answer: Bytes,
+/// Makes a response of a request's only reply, which is held among the bytes of `share` until it is written.
+pub(super) fn whole(
+    reply: Reply,
     is_to_head: bool,
     share: &Share,
-) -> Result<Response<Full<Bytes>>, Refusal> {
-    parse(answer, is_to_head, share).map_err(|problem| {
-        let reason = format!("the service's answer is no HTTP message: {problem}");
-        Refusal::of_program(StatusCode::BAD_GATEWAY, reason)
-    })
+) -> Result<Response<Body>, Refusal> {
+    let Reply::Bytes(answer) = reply else { return Err(Refusal::of_reply(reply)) };
+    match parse(answer, is_to_head, share) {
+        Ok(response) => Ok(response.map(Either::Left)),
+        Err(problem) => Err(Refusal::of_program(StatusCode::BAD_GATEWAY, malformed(&problem))),
+    }
+}
+
+/// The head of an answer whose body follows, and the length that it promises.
+pub(super) fn streamed_head(head: &Bytes) -> Result<(Response<()>, Option<usize>), Refusal> {
+    let refuse = |problem: &str| Refusal::new(StatusCode::BAD_GATEWAY, malformed(problem));
+    let mut response = split(head, true).map_err(|problem| refuse(&problem))?.map(drop);
+    if has_no_body(response.status()) {
+        response.headers_mut().remove(CONTENT_LENGTH);
+    }
+    let mut lengths = response.headers().get_all(CONTENT_LENGTH).iter();
+    let Some(length) = lengths.next() else { return Ok((response, None)) };
+    let length = length.to_str().ok().and_then(|length| length.parse().ok());
+    let length = length.filter(|_| lengths.next().is_none());
+    let length: usize = length.ok_or_else(|| refuse("its content-length is not one number"))?;
+    response.headers_mut().insert(CONTENT_LENGTH, length.into());
+    Ok((response, Some(length)))
+}
+
+pub(super) fn has_no_body(status: StatusCode) -> bool {
+    matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED)
+}
+
+fn malformed(problem: &str) -> String {
+    format!("the service's answer is no HTTP message: {problem}")
 }
 
 fn parse(answer: Bytes, is_to_head: bool, share: &Share) -> Result<Response<Full<Bytes>>, String> {
-    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+    // Whoever asks for headers alone may be told a length without being given a body.
+    Ok(split(&answer, is_to_head)?.map(|body| Full::new(hold(body, share))))
+}
+
+/// Splits an answer into head and body. The program's length counts only for a body that is elsewhere.
+fn split(answer: &Bytes, may_lack_body: bool) -> Result<Response<Bytes>, String> {
+    let mut headers = [httparse::EMPTY_HEADER; Limits::HEADERS_MAX];
     let mut head = httparse::Response::new(&mut headers);
-    let parsed = head.parse(&answer).map_err(|error| error.to_string())?;
+    let parsed = head.parse(answer).map_err(|error| error.to_string())?;
     let httparse::Status::Complete(head_bytes) = parsed else {
         return Err("no empty line ends its headers".to_owned());
     };
     let status = StatusCode::from_u16(head.code.unwrap_or_default());
     let status = status.ok().filter(|status| !status.is_informational());
     let status = status.ok_or("its status is none that ends a request")?;
-    let has_no_body = matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
-    let body = if has_no_body { Bytes::new() } else { answer.slice(head_bytes..) };
-    // Whoever asks for headers alone may be told a length without being given a body.
-    let keeps_length = is_to_head && body.is_empty();
-    let mut response = Response::new(Full::default());
+    let body = if has_no_body(status) { Bytes::new() } else { answer.slice(head_bytes..) };
+    let keeps_length = may_lack_body && body.is_empty();
+    let mut response = Response::new(body);
     *response.status_mut() = status;
     for header in head.headers.iter() {
         let invalid = || format!("its header {:?} is none", header.name);
@@ -59,12 +90,11 @@ fn parse(answer: Bytes, is_to_head: bool, share: &Share) -> Result<Response<Full
             response.headers_mut().append(name, value.map_err(|_| invalid())?);
         }
     }
-    *response.body_mut() = Full::new(hold(body, share));
     Ok(response)
 }
 
 /// Counts the bytes of a large body until the last of them is written.
-fn hold(body: Bytes, share: &Share) -> Bytes {
+pub(super) fn hold(body: Bytes, share: &Share) -> Bytes {
     struct Held {
         body: Bytes,
         _taken: Taken,
@@ -85,7 +115,7 @@ fn hold(body: Bytes, share: &Share) -> Bytes {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use http_body_util::BodyExt;
-    use hyper::body::Body;
+    use hyper::body::Body as _;
     use onefold_types::share::Pool;
 
     use super::*;

@@ -1,6 +1,7 @@
-//! An HTTP connection: its requests go to the service one after the other, each as one message.
+//! An HTTP connection: its requests go to their services one after the other.
 
 mod answer;
+mod handler;
 mod refusal;
 mod request;
 mod session;
@@ -13,38 +14,33 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use onefold_tls::{StallGuard, Stream as Connection};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-use tokio_util::sync::CancellationToken;
 
-use super::{Limits, Port, close, close_gracefully};
-use crate::Upstream;
+use super::{Limits, Peer, Port, Routes, close_gracefully, set_reset_on_close};
 use session::Session;
 
 /// Serves a client that speaks HTTP and has sent `first` already.
 pub(super) async fn serve(
     port: &Port,
-    upstream: &dyn Upstream,
+    routes: watch::Receiver<Routes>,
     client: Connection,
+    peer: Peer,
     first: Bytes,
-    shutdown: &CancellationToken,
 ) {
-    let session = Session::new(port, upstream);
-    let client = StallGuard::new(client, port.limits().stall_time).beginning_with(first);
-    let client = serve_requests(&session, client, shutdown).await;
+    let session = Session::new(routes, peer);
+    let client = StallGuard::new(client, port.front.limits().stall_time).beginning_with(first);
+    let client = serve_requests(port, &session, client).await;
     let parted = async {
         if let Some(client) = client {
             close_gracefully(client).await;
         }
     };
-    tokio::join!(parted, close(upstream, session.end()));
+    tokio::join!(parted, session.end());
 }
 
 /// Answers a client's requests until either side has enough. The client is left if it may still be reading.
-async fn serve_requests(
-    session: &Session<'_>,
-    client: StallGuard,
-    shutdown: &CancellationToken,
-) -> Option<Connection> {
+async fn serve_requests(port: &Port, session: &Session, client: StallGuard) -> Option<Connection> {
     let written = client.writes();
     let mut connection = http1::Builder::new()
         .header_read_timeout(None)
@@ -56,22 +52,28 @@ async fn serve_requests(
             error = session.release() => {
                 tracing::debug!(%error, "a service does not know an HTTP connection any more");
             }
-            () = shutdown.cancelled() => {}
+            () = port.shutdown.cancelled() => {}
         }
     });
     let mut is_closing = false;
     // One timer for a connection's life, instead of one for each request.
-    let request_time = session.request_time();
+    let request_time = port.front.limits().request_time;
     let mut alarm = pin!(sleep(request_time));
     let mut seen = 0;
     loop {
         tokio::select! {
             biased;
             outcome = &mut connection => {
+                let client = connection.into_parts().io.into_inner().into_stream();
                 if let Err(error) = outcome {
                     tracing::debug!(%error, "an HTTP connection to a service ended");
+                    // A streamed answer broke off. In HTTP/1.0 a clean close would say that it is complete.
+                    if error.is_user() {
+                        set_reset_on_close(&client, true);
+                        return None;
+                    }
                 }
-                return Some(connection.into_parts().io.into_inner().into_stream());
+                return Some(client);
             }
             () = &mut closing, if !is_closing => {
                 is_closing = true;

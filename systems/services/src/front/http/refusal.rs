@@ -1,16 +1,20 @@
 //! Answers that the front gives itself.
 
 use std::borrow::Cow;
+use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::Full;
+use http_body_util::{Either, Full};
 use hyper::header::{CONNECTION, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use hyper::{Response, StatusCode};
+use onefold_pair::{KEYS_EXHAUSTED, Reply};
 
+use super::answer::Body;
 use crate::UpstreamError;
 
 /// A line that says what is wrong.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{reason}")]
 pub(super) struct Refusal {
     pub(super) status: StatusCode,
     reason: Cow<'static, str>,
@@ -29,10 +33,45 @@ impl Refusal {
         Self { status, reason: reason.into(), is_last: false }
     }
 
-    pub(super) fn into_response(self) -> Response<Full<Bytes>> {
+    /// For a reply that is not the answer.
+    pub(super) fn of_reply(reply: Reply) -> Self {
+        match reply {
+            Reply::Failed(reason) if reason == KEYS_EXHAUSTED => {
+                Self::new(StatusCode::SERVICE_UNAVAILABLE, reason)
+            }
+            Reply::Failed(reason) => {
+                let reason = format!("the service failed at this request: {reason}");
+                Self::of_program(StatusCode::INTERNAL_SERVER_ERROR, reason)
+            }
+            Reply::Interrupted(reason) => {
+                Self::new(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}; try again"))
+            }
+            Reply::NotKept => {
+                let reason = "a request with this Idempotency-Key has reached the service, and was cut off or \
+                              has an answer too long to keep; check its effect before you send it with a new key";
+                Self::new(StatusCode::CONFLICT, reason)
+            }
+            _ => {
+                let reason = "the service closed the connection instead of answering";
+                Self::new(StatusCode::BAD_GATEWAY, reason)
+            }
+        }
+    }
+
+    pub(super) fn unanswered(time: Duration) -> Self {
+        let reason = format!("the service has not answered within {} s", time.as_secs());
+        Self::new(StatusCode::GATEWAY_TIMEOUT, reason)
+    }
+
+    pub(super) fn slow_body(time: Duration) -> Self {
+        let reason = format!("the request's body did not come within {} s", time.as_secs());
+        Self::new(StatusCode::REQUEST_TIMEOUT, reason)
+    }
+
+    pub(super) fn into_response(self) -> Response<Body> {
         let mut line = self.reason.lines().collect::<Vec<_>>().join(" ");
         line.push('\n');
-        let mut response = Response::new(Full::new(Bytes::from(line)));
+        let mut response = Response::new(Either::Left(Full::new(Bytes::from(line))));
         *response.status_mut() = self.status;
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));

@@ -1,5 +1,5 @@
-//! A request as the text that a program gets: never longer than what the client sent, since each byte of
-//! it goes through the service's log.
+//! A request as the text that a program gets. It is kept short, since each byte of it goes through the
+//! service's log.
 
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
@@ -9,15 +9,19 @@ use hyper::header::{
     UPGRADE,
 };
 use hyper::http::request::Parts;
-use hyper::{Request, StatusCode, Version};
+use hyper::{Method, Request, StatusCode, Version};
+use onefold_pair::ChannelKind;
 use onefold_pair::limits::KEY_BYTES_MAX;
 use onefold_types::share::{Share, Taken};
 use tokio::time::timeout;
 
 use super::refusal::Refusal;
-use crate::front::{Limits, Port};
+use crate::front::{Limits, Peer, Route};
 
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
+
+/// Room for the headers that name a client.
+const FORWARDED_BYTES_MAX: usize = 192;
 
 /// Headers that concern one connection (RFC 9110, section 7.6.1), or that the front answers itself.
 static NOT_PASSED_ON: [HeaderName; 10] = [
@@ -37,61 +41,82 @@ static NOT_PASSED_ON: [HeaderName; 10] = [
 pub(super) struct PendingRequest {
     /// What makes it the same as an earlier one.
     pub(super) key: Option<Bytes>,
+    pub(super) kind: ChannelKind,
+    pub(super) is_head: bool,
     text: BytesMut,
-    body: Option<Incoming>,
+    /// What is not read of the body.
+    pub(super) body: Option<Incoming>,
     /// The place of a large one among the bytes that the node holds.
     held: Option<Taken>,
 }
 
 impl PendingRequest {
     /// Reads the head of a request.
-    pub(super) fn new(request: Request<Incoming>, port: &Port) -> Result<Self, Refusal> {
+    pub(super) fn new(
+        request: Request<Incoming>,
+        route: &Route,
+        peer: Peer,
+    ) -> Result<Self, Refusal> {
         let (head, body) = request.into_parts();
+        let limits = route.limits();
         let key = key(&head.headers)?;
-        let length = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
-        if length > port.limits().body_bytes_max {
-            return Err(too_large(port.limits()));
+        let is_for_handler = route.kind().is_some();
+        let mut length = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
+        if is_for_handler {
+            length = length.min(limits.gather_bytes_max) + FORWARDED_BYTES_MAX;
+        } else if length > limits.body_bytes_max {
+            return Err(too_large(limits));
         }
-        check_room(&port.bytes)?;
+        check_room(&route.bytes)?;
         let mut text = BytesMut::with_capacity(head_bytes_max(&head) + length);
-        write_head(&head, &mut text)?;
-        Ok(Self { key, text, body: (!body.is_end_stream()).then_some(body), held: None })
+        write_head(&head, is_for_handler.then_some(peer), &mut text)?;
+        Ok(Self {
+            key,
+            kind: if is_for_handler { ChannelKind::Handler } else { ChannelKind::Requests },
+            is_head: head.method == Method::HEAD,
+            text,
+            body: (!body.is_end_stream()).then_some(body),
+            held: None,
+        })
     }
 
-    /// The whole request, once its body is there.
-    pub(super) async fn text(&mut self, port: &Port) -> Result<Bytes, Refusal> {
-        if let Some(body) = self.body.take() {
-            let limits = port.limits();
+    /// The whole request, once its body is there. For a handler it may be the beginning, with the rest left in
+    /// [`Self::body`].
+    pub(super) async fn text(&mut self, route: &Route) -> Result<Bytes, Refusal> {
+        if let Some(body) = &self.body {
+            let length = body.size_hint().exact();
             // In a box, so that requests without a body do not carry the room for it.
-            let read =
-                Box::pin(timeout(limits.body_time, self.read_body(body, limits, &port.bytes)));
-            read.await.unwrap_or_else(|_| {
-                let seconds = limits.body_time.as_secs();
-                let reason = format!("the request's body did not come within {seconds} s");
-                Err(Refusal::new(StatusCode::REQUEST_TIMEOUT, reason))
-            })?;
+            Box::pin(self.gather(length, route)).await?;
         }
         Ok(self.text.split().freeze())
     }
 
-    async fn read_body(
-        &mut self,
-        mut body: Incoming,
-        limits: &Limits,
-        share: &Share,
-    ) -> Result<(), Refusal> {
-        let bytes_max = self.text.len() + limits.body_bytes_max;
+    async fn gather(&mut self, length: Option<u64>, route: &Route) -> Result<(), Refusal> {
+        let limits = route.limits();
+        let may_stream = self.kind == ChannelKind::Handler;
+        let bytes_max = if may_stream { limits.gather_bytes_max } else { limits.body_bytes_max };
+        if may_stream && length.is_none() {
+            // Its client may send no more until it has seen some of the answer.
+            let reading = self.read_body(bytes_max, &route.bytes);
+            return timeout(limits.gather_time, reading).await.unwrap_or(Ok(()));
+        }
+        if length.is_none_or(|length| length <= bytes_max as u64) {
+            let read = timeout(limits.body_time, self.read_body(bytes_max, &route.bytes)).await;
+            read.map_err(|_| Refusal::slow_body(limits.body_time))??;
+        }
+        if self.body.is_some() && !may_stream {
+            return Err(too_large(limits));
+        }
+        Ok(())
+    }
+
+    /// Reads until the body ends, or has more than so many bytes.
+    async fn read_body(&mut self, bytes_max: usize, share: &Share) -> Result<(), Refusal> {
+        let end = self.text.len() + bytes_max;
         let mut counted = 0;
-        while let Some(frame) = body.frame().await {
-            let frame = frame.map_err(|error| {
-                let reason = format!("the request's body cannot be read: {error}");
-                Refusal::new(StatusCode::BAD_REQUEST, reason)
-            })?;
-            // Trailers are not for programs.
-            let Ok(data) = frame.into_data() else { continue };
-            if self.text.len() + data.len() > bytes_max {
-                return Err(too_large(limits));
-            }
+        while self.text.len() <= end
+            && let Some(data) = next_data(&mut self.body).await?
+        {
             self.text.extend_from_slice(&data);
             if self.text.len() - counted > Limits::UNCOUNTED_BYTES {
                 check_room(share)?;
@@ -101,6 +126,24 @@ impl PendingRequest {
         }
         Ok(())
     }
+}
+
+/// The next bytes of a body, which is taken away at its end. Dropping the future loses none.
+pub(super) async fn next_data(body: &mut Option<Incoming>) -> Result<Option<Bytes>, Refusal> {
+    while let Some(incoming) = body
+        && let Some(frame) = incoming.frame().await
+    {
+        let frame = frame.map_err(|error| {
+            let reason = format!("the request's body cannot be read: {error}");
+            Refusal::new(StatusCode::BAD_REQUEST, reason)
+        })?;
+        // Trailers are not for programs.
+        if let Ok(data) = frame.into_data() {
+            return Ok(Some(data));
+        }
+    }
+    *body = None;
+    Ok(None)
 }
 
 fn check_room(share: &Share) -> Result<(), Refusal> {
@@ -134,8 +177,9 @@ fn head_bytes_max(head: &Parts) -> usize {
     head.method.as_str().len() + target + " HTTP/1.1 \r\n\r\n".len() + headers.sum::<usize>()
 }
 
-/// Writes the request line, the headers that are for the program, and an empty line.
-fn write_head(head: &Parts, text: &mut BytesMut) -> Result<(), Refusal> {
+/// Writes the request line, the headers that are for the program, and an empty line. With a `peer`,
+/// the front says who the client is, and the client has no say in that.
+fn write_head(head: &Parts, peer: Option<Peer>, text: &mut BytesMut) -> Result<(), Refusal> {
     let Some(target) = head.uri.path_and_query() else {
         let reason = "this is no proxy: name a path, not a host";
         return Err(Refusal::new(StatusCode::BAD_REQUEST, reason));
@@ -150,14 +194,39 @@ fn write_head(head: &Parts, text: &mut BytesMut) -> Result<(), Refusal> {
         names.any(|it| it.trim_ascii().eq_ignore_ascii_case(name.as_str().as_bytes()))
     };
     for (name, value) in &head.headers {
-        if !NOT_PASSED_ON.contains(name) && !is_named(name) {
+        let is_forged = peer.is_some() && is_about_client(name);
+        if !NOT_PASSED_ON.contains(name) && !is_named(name) && !is_forged {
             for part in [name.as_str().as_bytes(), b": ", value.as_bytes(), b"\r\n"] {
                 text.extend_from_slice(part);
             }
         }
     }
+    if let Some(peer) = peer {
+        text.extend_from_slice(forwarded(peer).as_bytes());
+    }
     text.extend_from_slice(b"\r\n");
     Ok(())
+}
+
+/// Whether programs take a header for a proxy's word. CGI and WSGI do not tell `_` from `-`.
+fn is_about_client(name: &HeaderName) -> bool {
+    let mut words = name.as_str().split(['-', '_']);
+    matches!(
+        [words.next(), words.next(), words.next()],
+        [Some("forwarded"), None, _]
+            | [Some("x"), Some("forwarded"), _]
+            | [Some("x"), Some("real"), Some("ip")]
+    )
+}
+
+/// The header of RFC 7239, and the two older ones that more frameworks read.
+fn forwarded(peer: Peer) -> String {
+    let address = peer.address;
+    let ip = address.ip();
+    let scheme = if peer.is_encrypted { "https" } else { "http" };
+    format!(
+        "forwarded: for=\"{address}\";proto={scheme}\r\nx-forwarded-for: {ip}\r\nx-forwarded-proto: {scheme}\r\n"
+    )
 }
 
 #[cfg(test)]
@@ -168,7 +237,7 @@ mod tests {
     fn head(request: hyper::http::request::Builder) -> String {
         let head = request.body(()).unwrap().into_parts().0;
         let mut text = BytesMut::new();
-        write_head(&head, &mut text).unwrap();
+        write_head(&head, None, &mut text).unwrap();
         assert!(text.len() <= head_bytes_max(&head), "no second allocation");
         String::from_utf8(text.to_vec()).unwrap()
     }
@@ -195,7 +264,7 @@ mod tests {
         assert_eq!(line("http://bank:7100"), "GET / HTTP/1.1");
         assert_eq!(line("*"), "GET * HTTP/1.1");
         let connect = Request::builder().method("CONNECT").uri("bank:7100").body(()).unwrap();
-        let refusal = write_head(&connect.into_parts().0, &mut BytesMut::new()).unwrap_err();
+        let refusal = write_head(&connect.into_parts().0, None, &mut BytesMut::new()).unwrap_err();
         assert_eq!(refusal.status, StatusCode::BAD_REQUEST);
     }
 }

@@ -1,70 +1,53 @@
-//! The channel of one HTTP connection.
+//! The requests of one HTTP connection, and the channel to the service that they name.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::Full;
 use hyper::body::Incoming;
-use hyper::{Method, Request, Response, StatusCode};
-use onefold_pair::{ChannelId, ChannelKind, Inbound, KEYS_EXHAUSTED, Reply};
-use tokio::sync::{Mutex, Notify};
+use hyper::header::{HOST, HeaderValue};
+use hyper::{Request, Response, StatusCode};
+use onefold_pair::{ChannelKind, Inbound};
+use tokio::sync::{Mutex, Notify, OwnedMutexGuard, watch};
 use tokio::time::{Instant, sleep};
 
-use super::answer;
+use super::answer::{self, Body};
+use super::handler::{self, HeldChannel};
 use super::refusal::Refusal;
 use super::request::PendingRequest;
-use crate::front::{Limits, Port, poll_message};
-use crate::{Upstream, UpstreamError};
-
-/// What the service was given, and what it gave.
-#[derive(Default)]
-struct Exchanged {
-    /// Messages.
-    sent: u64,
-    /// Replies.
-    received: u64,
-    /// Bytes of replies that the service keeps, since it has not heard that they are here.
-    kept_bytes: usize,
-}
+use crate::UpstreamError;
+use crate::front::channel::Channel;
+use crate::front::{Limits, Peer, Protocol, Route, Routes};
 
 /// The requests of one connection, and their answers.
-pub(super) struct Session<'a> {
-    port: &'a Port,
-    upstream: &'a dyn Upstream,
-    channel: ChannelId,
-    /// Held by whoever sends a message: they go one after the other.
-    exchanged: Mutex<Exchanged>,
-    /// The service keeps an answer that is worth a message.
+pub(super) struct Session {
+    routes: watch::Receiver<Routes>,
+    peer: Peer,
+    /// That of the last request. Held by whoever sends a message: they go one after the other.
+    channel: Arc<Mutex<Option<Channel>>>,
+    /// The service may keep an answer that is worth a message.
     has_kept: Notify,
     is_busy: AtomicBool,
 }
 
-impl<'a> Session<'a> {
-    pub(super) fn new(port: &'a Port, upstream: &'a dyn Upstream) -> Self {
-        Self {
-            port,
-            upstream,
-            channel: port.next_channel(),
-            exchanged: Mutex::default(),
-            has_kept: Notify::new(),
-            is_busy: AtomicBool::new(false),
+impl Session {
+    pub(super) fn new(routes: watch::Receiver<Routes>, peer: Peer) -> Self {
+        let is_busy = AtomicBool::new(false);
+        Self { routes, peer, channel: Arc::default(), has_kept: Notify::new(), is_busy }
+    }
+
+    /// Tells the service that the client is gone.
+    pub(super) async fn end(self) {
+        if let Some(channel) = self.channel.lock().await.take() {
+            channel.close().await;
         }
-    }
-
-    /// The channel, if the service heard of it.
-    pub(super) fn end(self) -> Option<ChannelId> {
-        (self.exchanged.into_inner().sent > 0).then_some(self.channel)
-    }
-
-    pub(super) fn request_time(&self) -> Duration {
-        self.port.limits().request_time
     }
 
     /// Whether a request is being read or answered.
     pub(super) fn is_busy(&self) -> bool {
-        self.is_busy.load(Ordering::Relaxed)
+        // A streamed answer holds the channel until it ends.
+        self.is_busy.load(Ordering::Relaxed) || self.channel.try_lock().is_err()
     }
 
     /// Answers a request. What is known of it at once is taken from it at once: the less the rest has to
@@ -72,24 +55,12 @@ impl<'a> Session<'a> {
     pub(super) fn answer(
         &self,
         request: Request<Incoming>,
-    ) -> impl Future<Output = Result<Response<Full<Bytes>>, Infallible>> {
+    ) -> impl Future<Output = Result<Response<Body>, Infallible>> {
         self.is_busy.store(true, Ordering::Relaxed);
-        let is_head = request.method() == Method::HEAD;
-        let asked = PendingRequest::new(request, self.port);
+        let routed = self.route(request);
         async move {
-            let answered = match self.ask(asked).await {
-                Ok(Reply::Bytes(answer)) => answer::response(answer, is_head, &self.port.bytes),
-                Ok(Reply::Failed(reason)) if reason == KEYS_EXHAUSTED => {
-                    Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, reason))
-                }
-                Ok(Reply::Failed(reason)) => {
-                    let reason = format!("the service failed at this request: {reason}");
-                    Err(Refusal::of_program(StatusCode::INTERNAL_SERVER_ERROR, reason))
-                }
-                Ok(Reply::End) => {
-                    let reason = "the service closed the connection instead of answering";
-                    Err(Refusal::new(StatusCode::BAD_GATEWAY, reason))
-                }
+            let answered = match routed {
+                Ok((route, request)) => self.ask(route, request).await,
                 Err(refusal) => Err(refusal),
             };
             self.is_busy.store(false, Ordering::Relaxed);
@@ -97,40 +68,45 @@ impl<'a> Session<'a> {
         }
     }
 
-    async fn ask(&self, asked: Result<PendingRequest, Refusal>) -> Result<Reply, Refusal> {
-        let mut asked = asked?;
-        let text = asked.text(self.port).await?;
-        let mut exchanged = self.exchanged.lock().await;
-        let received = exchanged.received;
-        let answer_time = self.port.limits().answer_time;
-        let until = Instant::now() + answer_time;
-        let message = self.next_message(&mut exchanged, asked.key.take(), text);
-        let wait = answer_time.min(Limits::QUESTION_WAIT);
-        let mut replies = self.upstream.exchange(message, wait).await?;
-        loop {
-            if let Some((number, reply)) = replies.into_iter().find(|(it, _)| *it > received) {
-                exchanged.received = number;
-                if let Reply::Bytes(bytes) = &reply {
-                    exchanged.kept_bytes = bytes.len();
-                }
-                if exchanged.kept_bytes > Limits::KEPT_BYTES_SMALL {
-                    self.has_kept.notify_one();
-                }
-                return Ok(reply);
-            }
-            // The program took it and answers later.
-            let left = until.saturating_duration_since(Instant::now());
-            if left.is_zero() {
-                let seconds = answer_time.as_secs();
-                let reason = format!("the service has not answered within {seconds} s");
-                return Err(Refusal::new(StatusCode::GATEWAY_TIMEOUT, reason));
-            }
-            let question = poll_message(self.channel, ChannelKind::Requests, received);
-            replies = self.upstream.exchange(question, left.min(Limits::QUESTION_WAIT)).await?;
-            if replies.is_empty() {
-                sleep(Limits::QUESTION_PAUSE).await;
-            }
+    fn route(&self, request: Request<Incoming>) -> Result<(Arc<Route>, PendingRequest), Refusal> {
+        let host = request.headers().get(HOST).map(HeaderValue::as_bytes);
+        let Some(route) = self.routes.borrow().find(host) else {
+            let reason = "no service on this port has that host name; check the Host header";
+            return Err(Refusal::new(StatusCode::NOT_FOUND, reason));
+        };
+        if route.protocol() == Protocol::Tcp {
+            let reason = "this service needs a connection of its own; connect again";
+            return Err(Refusal::new(StatusCode::MISDIRECTED_REQUEST, reason));
         }
+        let request = PendingRequest::new(request, &route, self.peer)?;
+        Ok((route, request))
+    }
+
+    async fn ask(
+        &self,
+        route: Arc<Route>,
+        request: PendingRequest,
+    ) -> Result<Response<Body>, Refusal> {
+        let mut channel = self.channel_to(route, request.kind).await;
+        if request.kind == ChannelKind::Handler {
+            self.has_kept.notify_one();
+            // In a box, so that other requests do not carry the room for it.
+            return Box::pin(handler::ask(channel, request)).await;
+        }
+        let answered = ask_as_event(&mut channel, request).await;
+        if channel.kept_bytes > Limits::KEPT_BYTES_SMALL {
+            self.has_kept.notify_one();
+        }
+        answered
+    }
+
+    async fn channel_to(&self, route: Arc<Route>, kind: ChannelKind) -> HeldChannel {
+        let mut held = Arc::clone(&self.channel).lock_owned().await;
+        let is_other = |last: &mut Channel| !Arc::ptr_eq(&last.route, &route) || last.kind != kind;
+        if let Some(other) = held.take_if(is_other) {
+            other.close_idle();
+        }
+        OwnedMutexGuard::map(held, |held| held.get_or_insert_with(|| Channel::new(route, kind)))
     }
 
     /// Lets the service forget answers that are here. The next request does so, too, but it may be long in
@@ -138,29 +114,50 @@ impl<'a> Session<'a> {
     pub(super) async fn release(&self) -> UpstreamError {
         loop {
             self.has_kept.notified().await;
-            if self.exchanged.lock().await.kept_bytes < Limits::KEPT_BYTES_LARGE {
+            let kept_bytes = self.channel.lock().await.as_ref().map_or(0, |last| last.kept_bytes);
+            if kept_bytes < Limits::KEPT_BYTES_LARGE {
                 sleep(Limits::KEPT_TIME).await;
             }
-            let mut exchanged = self.exchanged.lock().await;
-            if exchanged.kept_bytes > Limits::KEPT_BYTES_SMALL {
-                let message = self.next_message(&mut exchanged, None, Bytes::new());
-                if let Err(error) = self.upstream.exchange(message, Limits::QUESTION_WAIT).await {
+            if let Some(channel) = &mut *self.channel.lock().await
+                && channel.kept_bytes > Limits::KEPT_BYTES_SMALL
+            {
+                let message = channel.message(Bytes::new());
+                let upstream = &channel.route.upstream;
+                if let Err(error) = upstream.exchange(message, Limits::QUESTION_WAIT).await {
                     return error;
                 }
             }
         }
     }
+}
 
-    fn next_message(&self, exchanged: &mut Exchanged, key: Option<Bytes>, bytes: Bytes) -> Inbound {
-        exchanged.sent += 1;
-        exchanged.kept_bytes = 0;
-        Inbound {
-            channel: self.channel,
-            kind: ChannelKind::Requests,
-            sequence: exchanged.sent,
-            received: exchanged.received,
-            key,
-            bytes,
+/// Asks a program that is written for events: one message, and one reply.
+async fn ask_as_event(
+    channel: &mut Channel,
+    mut request: PendingRequest,
+) -> Result<Response<Body>, Refusal> {
+    let text = request.text(&channel.route).await?;
+    let answer_time = channel.route.limits().answer_time;
+    let until = Instant::now() + answer_time;
+    let message = Inbound { key: request.key.take(), ..channel.message(text) };
+    let wait = answer_time.min(Limits::QUESTION_WAIT);
+    let replies = channel.route.upstream.exchange(message, wait).await;
+    let mut replies = replies.inspect_err(|error| channel.route.learn_from(error))?;
+    loop {
+        for (number, reply) in replies {
+            if channel.accept(number, &reply)? {
+                return answer::whole(reply, request.is_head, &channel.route.bytes);
+            }
+        }
+        // The program took it and answers later.
+        let left = until.saturating_duration_since(Instant::now());
+        if left.is_zero() {
+            return Err(Refusal::unanswered(answer_time));
+        }
+        let wait = left.min(Limits::QUESTION_WAIT);
+        replies = channel.route.upstream.exchange(channel.question(), wait).await?;
+        if replies.is_empty() {
+            sleep(Limits::QUESTION_PAUSE).await;
         }
     }
 }

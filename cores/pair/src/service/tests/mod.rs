@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod processes;
+mod puppet;
+
 use alloc::boxed::Box;
 use alloc::format;
 use alloc::vec::Vec;
@@ -388,4 +391,25 @@ fn a_failed_timer_holds_up_no_other_and_outlives_its_primary() {
     running.now_ms += 100;
     assert!(running.run(Cause::Timer { timer: 2 }).fault.is_some());
     assert_eq!(running.service.next_timer(running.now_ms), Some((1_000, 2)));
+}
+
+/// The two members of a pair may be of different releases.
+#[test]
+fn the_log_the_state_and_the_digest_of_a_program_with_events_are_a_format() {
+    let mut running = Running::new();
+    for text in ["5", "draw", "fail", "order", "ask", "tick"] {
+        running.ask(text);
+    }
+    for (number, text) in [(1, "7"), (2, "later"), (3, "later")] {
+        let key = Some(Bytes::from_static(text.as_bytes()));
+        running.deliver(Inbound { key, ..requests(ChannelId { front: 6, number }, 1, 0, text) });
+    }
+    let bytes = requests(ChannelId { front: 7, number: 1 }, 1, 0, "bytes");
+    running.deliver(Inbound { kind: ChannelKind::Stream, ..bytes });
+    running.run(Cause::Close { channel: Number(1) });
+    running.run(Cause::Timer { timer: 1 });
+    let Base { state, digest, .. } = running.service.present();
+    let stored = Bytes::from(postcard::to_allocvec(&state).unwrap());
+    let released = [5756224625550763646, 6489298393103899972, 10138165103478598825];
+    assert_eq!([state.mark.chain, stored.digest(), digest.0], released);
 }

@@ -1,0 +1,119 @@
+//! Which service a client of a port reaches.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use onefold_pair::process::ProcessKind;
+use onefold_types::share::Share;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::{Front, Limits, Protocol};
+use crate::{Upstream, UpstreamError};
+
+/// The services behind one port.
+#[derive(Clone)]
+pub enum Routes {
+    /// One service gets all clients.
+    Only(Arc<Route>),
+    /// Clients name their service by one of these hosts, which are in lower case and have no port.
+    ByHost(BTreeMap<String, Arc<Route>>),
+}
+
+impl Routes {
+    /// The routes of a port on which they never change.
+    pub fn fixed(self) -> watch::Receiver<Self> {
+        watch::channel(self).1
+    }
+
+    /// The service for the value of a `Host` header, or for a TLS server name.
+    pub(super) fn find(&self, authority: Option<&[u8]>) -> Option<Arc<Route>> {
+        match self {
+            Self::Only(route) => Some(Arc::clone(route)),
+            Self::ByHost(hosts) => hosts.get(&host_of(authority?)?).cloned(),
+        }
+    }
+}
+
+fn host_of(authority: &[u8]) -> Option<String> {
+    let authority = str::from_utf8(authority).ok()?;
+    let host = match authority.rsplit_once(':') {
+        Some((host, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => host,
+        _ => authority,
+    };
+    Some(host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase())
+}
+
+/// The way to one service, and what its connections on this node share.
+pub struct Route {
+    pub(super) front: Front,
+    pub(super) upstream: Arc<dyn Upstream>,
+    protocol: Protocol,
+    kind: Mutex<Option<ProcessKind>>,
+    pub(super) connections: Share,
+    pub(super) bytes: Share,
+    pub(super) closed: CancellationToken,
+}
+
+impl Front {
+    /// A route to a service. `kind` is `None` for a module that is written for events.
+    pub fn route(
+        &self,
+        upstream: Arc<dyn Upstream>,
+        protocol: Protocol,
+        kind: Option<ProcessKind>,
+    ) -> Arc<Route> {
+        Arc::new(Route {
+            front: self.clone(),
+            upstream,
+            protocol,
+            kind: Mutex::new(kind),
+            connections: self.shared.connections.share(),
+            bytes: self.shared.bytes.share(),
+            closed: CancellationToken::new(),
+        })
+    }
+}
+
+impl Route {
+    /// Notes that a program of another kind has taken the service over.
+    pub fn set_kind(&self, kind: Option<ProcessKind>) {
+        *self.kind.lock() = kind;
+    }
+
+    /// Ends the plain connections of a service that is removed, and tells it nothing more.
+    pub fn close(&self) {
+        self.closed.cancel();
+    }
+
+    pub(super) fn kind(&self) -> Option<ProcessKind> {
+        *self.kind.lock()
+    }
+
+    /// What the front speaks with the service's clients.
+    pub(super) fn protocol(&self) -> Protocol {
+        match self.kind() {
+            Some(ProcessKind::Handler) => Protocol::Http,
+            Some(ProcessKind::Command) => Protocol::Tcp,
+            None => self.protocol,
+        }
+    }
+
+    /// The catalog can name another kind than runs: it lags, or the service went back to a snapshot from
+    /// before an upgrade. The primary knows better.
+    pub(super) fn learn_from(&self, error: &UpstreamError) {
+        if let UpstreamError::OtherKind(kind) = error {
+            self.set_kind(*kind);
+        }
+    }
+
+    /// Whether a buffer of a connection may grow.
+    pub(super) fn has_room_for(&self, held: usize, held_max: usize) -> bool {
+        held < Limits::UNCOUNTED_BYTES || (held < held_max && self.bytes.has_room())
+    }
+
+    pub(super) fn limits(&self) -> &Limits {
+        self.front.limits()
+    }
+}
