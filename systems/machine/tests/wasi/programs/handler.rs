@@ -11,7 +11,8 @@ use std::{fs, mem, thread};
 use wasip2::exports::http::incoming_handler::Guest;
 use wasip2::http::outgoing_handler;
 use wasip2::http::types::{
-    Fields, IncomingRequest, Method, OutgoingBody, OutgoingRequest, OutgoingResponse, OutputStream, ResponseOutparam,
+    Fields, IncomingRequest, Method, OutgoingBody, OutgoingRequest, OutgoingResponse, OutputStream,
+    ResponseOutparam,
 };
 
 static COUNT: AtomicU64 = AtomicU64::new(0);
@@ -41,12 +42,21 @@ fn run(commands: &str, request: &IncomingRequest, output: &mut OutputStream) -> 
         match command {
             "count" => write!(output, "{}", COUNT.fetch_add(1, Ordering::Relaxed) + 1)?,
             "file" => {
-                fs::File::options().append(true).create(true).open("/tmp/marks")?.write_all(b"x")?;
+                fs::File::options()
+                    .append(true)
+                    .create(true)
+                    .open("/tmp/marks")?
+                    .write_all(b"x")?;
                 output.write_all(&fs::read("/tmp/marks")?)?;
             }
             "head" => {
                 let authority = request.authority().unwrap();
-                write!(output, "{:?} {authority} {:?}", request.method(), request.headers().entries())?;
+                write!(
+                    output,
+                    "{:?} {authority} {:?}",
+                    request.method(),
+                    request.headers().entries()
+                )?;
             }
             "split" => write!(output, "{:?}", Fields::new().append("a", b"1\r\nb: 2"))?,
             "echo" => drop(io::copy(&mut request.consume().unwrap().stream().unwrap(), output)?),
@@ -54,7 +64,9 @@ fn run(commands: &str, request: &IncomingRequest, output: &mut OutputStream) -> 
             "call" => call(output)?,
             "sleep" => thread::sleep(Duration::from_secs(1)),
             "hang" => thread::sleep(Duration::from_secs(100_000)),
-            "forget" => (0..4000).map(|_| output.subscribe()).fold((), |(), handle| mem::forget(handle)),
+            "forget" => {
+                (0..4000).map(|_| output.subscribe()).fold((), |(), handle| mem::forget(handle))
+            }
             "leak" => loop {
                 mem::forget(Fields::new());
             },
@@ -71,11 +83,17 @@ fn run(commands: &str, request: &IncomingRequest, output: &mut OutputStream) -> 
 }
 
 fn recurse(depth: u64) -> u64 {
-    if COUNT.load(Ordering::Relaxed) == u64::MAX { 0 } else { recurse(depth + 1) / recurse(depth + 2).max(1) }
+    if COUNT.load(Ordering::Relaxed) == u64::MAX {
+        0
+    } else {
+        recurse(depth + 1) / recurse(depth + 2).max(1)
+    }
 }
 
 fn call(output: &mut OutputStream) -> io::Result<()> {
-    let request = OutgoingRequest::new(Fields::from_list(&[("Accept".to_owned(), b"text/plain".to_vec())]).unwrap());
+    let request = OutgoingRequest::new(
+        Fields::from_list(&[("Accept".to_owned(), b"text/plain".to_vec())]).unwrap(),
+    );
     request.set_method(&Method::Post).unwrap();
     request.set_authority(Some("other.test")).unwrap();
     request.set_path_with_query(Some("/path?query")).unwrap();
@@ -85,7 +103,9 @@ fn call(output: &mut OutputStream) -> io::Result<()> {
     OutgoingBody::finish(body, None).unwrap();
     pending.subscribe().block();
     match pending.get().unwrap().unwrap() {
-        Ok(response) => io::copy(&mut response.consume().unwrap().stream().unwrap(), output).map(drop),
+        Ok(response) => {
+            io::copy(&mut response.consume().unwrap().stream().unwrap(), output).map(drop)
+        }
         Err(error) => write!(output, "{error:?}"),
     }
 }
