@@ -153,6 +153,7 @@ fn with_system<R>(
         .files
         .set_limit((data.growth.memory_bytes_max as u64).saturating_sub(memory.len() as u64));
     let result = work(system, Memory(memory));
+    system.step.work += system.files.take_work();
     data.growth.file_bytes = system.files.bytes() as usize;
     result
 }

@@ -83,8 +83,10 @@ impl Scratch {
         }
         let blocks = (offset / BLOCK_BYTES) as u32..end.div_ceil(BLOCK_BYTES) as u32;
         let present = self.index.extents.range((id, blocks.start)..(id, blocks.end)).count();
+        self.charge_rows(present);
         let holes = blocks.len() - present;
         self.blocks.require_room(holes + self.extents.blocks_for(holes))?;
+        self.charge_rows(holes);
         for block in blocks {
             self.index.extents.entry((id, block)).or_insert_with(|| {
                 let extent = Extent { inode: id, block, slot: self.blocks.allocate() };

@@ -1,5 +1,6 @@
 //! The file system as an image, and the checks that an image passes before it is used.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use onefold_pair::Image;
@@ -51,6 +52,7 @@ impl Scratch {
             extents: Table::load(&extents, &mut blocks)?,
             blocks,
             index: Index::default(),
+            work: Cell::new(0),
         };
         scratch.index_extents()?;
         scratch.index_entries()?;

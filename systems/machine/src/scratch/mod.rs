@@ -25,6 +25,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
@@ -53,6 +54,9 @@ const SCRATCH_DEPTH_MAX: usize = 128;
 
 /// Largest file with its holes, in bytes.
 const SCRATCH_FILE_BYTES_MAX: u64 = 1 << 40;
+
+/// The fuel for looking at one name or extent. A short call can have many: a path of links, or a large range.
+const FUEL_PER_ROW: u64 = 200;
 
 /// Why an operation was refused. It has changed nothing then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,6 +95,8 @@ pub(crate) struct Scratch {
     entries: Table<Entry>,
     extents: Table<Extent>,
     index: Index,
+    /// Fuel that the caller has not taken yet.
+    work: Cell<u64>,
 }
 
 /// Finds rows. It follows from the tables, and is not in the image.
@@ -112,11 +118,13 @@ impl Default for Scratch {
             entries: Table::default(),
             extents: Table::default(),
             index: Index::default(),
+            work: Cell::new(0),
         };
         let root = Inode { links: 1, ..Inode::new(FileKind::Directory, 0) };
         let row = scratch.inodes.insert(root, &mut scratch.blocks);
         assert_eq!(InodeId(row), InodeId::ROOT);
         scratch.create_directory(InodeId::ROOT, "tmp", 0).expect("there is no limit yet");
+        scratch.take_work();
         scratch
     }
 }
@@ -130,6 +138,15 @@ impl Scratch {
     /// Sets how far [`Self::bytes`] may grow. What needs no new block also works above the limit.
     pub(crate) fn set_limit(&mut self, bytes: u64) {
         self.blocks.set_limit(bytes);
+    }
+
+    /// The fuel that operations have cost since the last call, beyond the bytes that they copied.
+    pub(crate) fn take_work(&mut self) -> u64 {
+        self.work.take()
+    }
+
+    fn charge_rows(&self, rows: usize) {
+        self.work.update(|work| work + rows as u64 * FUEL_PER_ROW);
     }
 
     /// What `stat` tells.

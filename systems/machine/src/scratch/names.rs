@@ -34,6 +34,7 @@ impl Scratch {
     fn children(&self, directory: InodeId, first: u32) -> impl Iterator<Item = DirectoryEntry<'_>> {
         let rows = (directory, RowId(first))..=(directory, RowId(u32::MAX));
         self.index.listings.range(rows).map(|(_, row)| {
+            self.charge_rows(1);
             let entry = &self.entries[*row];
             let kind = self.inodes[entry.inode.0].kind;
             DirectoryEntry {

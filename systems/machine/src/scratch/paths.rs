@@ -56,13 +56,6 @@ pub(super) fn check_path(path: &str) -> Result<(), FileError> {
     }
 }
 
-/// Puts the names of a path on a stack, with the first on top.
-fn push_names(path: &str, pending: &mut Vec<String>) -> Result<(), FileError> {
-    check_path(path)?;
-    pending.extend(path.rsplit('/').filter(|name| !name.is_empty()).map(str::to_owned));
-    Ok(())
-}
-
 impl Scratch {
     /// The inode at a path.
     pub(crate) fn lookup(
@@ -92,6 +85,14 @@ impl Scratch {
         String::from_utf8(bytes).map_err(|_| FileError::Invalid)
     }
 
+    /// Puts the names of a path on a stack, with the first on top.
+    fn push_names(&self, path: &str, pending: &mut Vec<String>) -> Result<(), FileError> {
+        check_path(path)?;
+        self.charge_rows(path.split('/').count());
+        pending.extend(path.rsplit('/').filter(|name| !name.is_empty()).map(str::to_owned));
+        Ok(())
+    }
+
     pub(super) fn resolve(
         &self,
         base: InodeId,
@@ -102,7 +103,7 @@ impl Scratch {
             return Err(FileError::NotDirectory);
         }
         let mut pending = Vec::new();
-        push_names(path, &mut pending)?;
+        self.push_names(path, &mut pending)?;
         let mut needs_directory = path.ends_with('/');
         let mut directory = base;
         let mut symlinks = 0;
@@ -135,7 +136,7 @@ impl Scratch {
                     }
                     let target = self.target(found)?;
                     needs_directory |= is_last && target.ends_with('/');
-                    push_names(&target, &mut pending)?;
+                    self.push_names(&target, &mut pending)?;
                 }
                 FileKind::Directory if is_last => return Ok(Resolved::Entry(row)),
                 FileKind::Directory => directory = found,

@@ -195,6 +195,7 @@ fn images_and_refusals_leave_no_trace() {
             let result = operation.on_scratch(&mut moved, &mut files.clone(), step);
             assert_eq!(result, operation.on_scratch(&mut stayed, &mut files, step));
             assert!(result.is_ok() || moved.image() == image, "{seed}: {operation:?}");
+            assert_eq!(moved.take_work(), stayed.take_work());
             refused_for_space += usize::from(result == Err(FileError::NoSpace));
             image = moved.image();
             assert!(image.bytes() <= moved.bytes() && moved.bytes() <= limit);
