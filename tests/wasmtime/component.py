@@ -100,9 +100,9 @@ class Server(http.server.HTTPServer):
         self.open_output = export(store, streams, "output")
         for name, imported in component.type.imports(store.engine).items():
             if name.startswith("wasi:http/"):
-                assert isinstance(imported.ty, model.ComponentInstanceType)
+                assert isinstance(imported, model.ComponentInstanceType)
                 with linker.root() as top, top.add_instance(name) as interface:
-                    self.define(interface, list(imported.ty.exports(store.engine)))
+                    self.define(interface, list(imported.exports(store.engine)))
         instance = linker.instantiate(store, component)
         self.call_handler = export(store, instance, "wasi:http/incoming-handler@0.2.0", "handle")
 

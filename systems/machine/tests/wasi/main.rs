@@ -4,4 +4,7 @@
 
 mod commands;
 mod driver;
+mod files;
 mod handlers;
+mod languages;
+mod plain;
