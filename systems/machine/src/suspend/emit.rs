@@ -1,7 +1,6 @@
 //! Writes a flat function as WebAssembly again, with the code that saves and resumes it.
 //!
-//! The function and each of its loops is a *level*. The blocks for all labels of a level begin at its head, so one
-//! jump table there reaches each of its sites, and the head of each inner loop, which has a table of its own.
+//! The blocks for all labels of a [`Level`] begin at its head, so a jump from there reaches each of its sites.
 //!
 //! ```text
 //!  block $unwind
@@ -15,22 +14,18 @@
 //!  call save, and return
 //! ```
 
-use std::ops::Range;
-
 use wasm_encoder::{BlockType, BranchHint, Function, InstructionSink, ValType};
 
 use super::flatten::{Flat, Instruction, Label, Local};
+use super::layout::{Entry, Layout, Level};
 use super::liveness::Live;
 use super::registers::{Registers, words, zero};
-use super::{Budget, SAVE, too_complex};
+use super::{SAVE, too_complex};
 use crate::check::ModuleError;
 
 /// The largest function that wasmtime takes, in bytes, and its most locals.
 const FUNCTION_BYTES_MAX: usize = 7_654_321;
 const LOCALS_MAX: usize = 50_000;
-
-/// Locals for the arguments of `save` behind the first.
-const SAVE_LOCALS: u32 = 3;
 
 pub(super) struct Emitted {
     pub(super) function: Function,
@@ -38,85 +33,30 @@ pub(super) struct Emitted {
     pub(super) hints: Vec<BranchHint>,
 }
 
-/// The function itself, or one of its loops.
-#[derive(Default)]
-struct Level<'a> {
-    /// In their order.
-    labels: Vec<Label>,
-    entries: Vec<Entry<'a>>,
-    /// The numbers of its sites and those of inner loops. The first of a function is 1.
-    sites: Range<u32>,
-}
-
-/// Where the jump table of a level leads.
-enum Entry<'a> {
-    Site(Label, &'a [Local]),
-    Loop { head: Label, sites: usize },
-}
-
-/// The label before the loop with this head.
-const fn before(flat: &Flat<'_>, head: Label) -> Label {
-    flat.labels + head
-}
-
-/// The levels in the order in which they begin.
-fn levels<'a>(flat: &'a Flat<'_>) -> Vec<Level<'a>> {
-    let mut levels = vec![Level { sites: 1..1, ..Level::default() }];
-    let mut present = 0;
-    let mut enclosing = Vec::new();
-    for instruction in &flat.instructions {
-        let level = &mut levels[present];
-        match instruction {
-            Instruction::Label(label) => level.labels.push(*label),
-            Instruction::Site(label, results) => {
-                level.labels.push(*label);
-                level.entries.push(Entry::Site(*label, results));
-                level.sites.end += 1;
-            }
-            Instruction::Loop(head) => {
-                let sites = level.sites.end..level.sites.end;
-                enclosing.push((present, *head));
-                present = levels.len();
-                levels.push(Level { sites, ..Level::default() });
-            }
-            Instruction::EndLoop => {
-                let sites = level.sites.clone();
-                let (outer, head) = enclosing.pop().expect("each loop has begun");
-                present = outer;
-                if !sites.is_empty() {
-                    levels[outer].labels.push(before(flat, head));
-                    levels[outer].entries.push(Entry::Loop { head, sites: sites.len() });
-                    levels[outer].sites.end = sites.end;
-                }
-            }
-            _ => {}
-        }
-    }
-    levels
-}
-
 /// `number` is the function's place among those that can be resumed.
 pub(super) fn emit(
     flat: &Flat<'_>,
     live: &Live,
+    layout: &Layout,
     number: usize,
     registers: &mut Registers,
-    budget: &mut Budget,
 ) -> Result<Emitted, ModuleError> {
-    if flat.locals.len() + SAVE_LOCALS as usize > LOCALS_MAX {
+    if flat.locals.len() > LOCALS_MAX {
         return Err(too_complex());
     }
-    let locals = flat.locals[flat.ty.params().len()..].iter().copied();
     let function =
-        Function::new_with_locals_types(locals.chain([ValType::I32; SAVE_LOCALS as usize]));
+        Function::new_with_locals_types(flat.locals[flat.ty.params().len()..].iter().copied());
     let mut emitter = Emitter {
         flat,
         live,
+        layout,
         registers,
         function,
         hints: Vec::new(),
         depths: vec![0; 2 * flat.labels],
         depth: 0,
+        level: Open { level: &layout.levels[0], unwind_depth: 0 },
+        outer_levels: Vec::new(),
         sites: 0,
     };
     emitter.code().block(BlockType::Empty);
@@ -124,25 +64,33 @@ pub(super) fn emit(
     emitter.code().unreachable().end();
     emitter.unwind(number);
     emitter.check_size()?;
-    // Output costs memory and the compiler's time, so it counts more than a step of the analysis.
-    budget.spend(4 * emitter.function.byte_len())?;
     Ok(Emitted { function: emitter.function, hints: emitter.hints })
+}
+
+/// A level that has begun, and the block behind which it saves its invariant locals.
+#[derive(Clone, Copy)]
+struct Open<'a> {
+    level: &'a Level,
+    unwind_depth: u32,
 }
 
 struct Emitter<'a> {
     flat: &'a Flat<'a>,
     live: &'a Live,
+    layout: &'a Layout,
     registers: &'a mut Registers,
     function: Function,
     hints: Vec<BranchHint>,
     /// How deeply the block of each label is nested. That of `$unwind` has depth 0.
     depths: Vec<u32>,
     depth: u32,
+    level: Open<'a>,
+    outer_levels: Vec<Open<'a>>,
     /// Sites so far.
     sites: u32,
 }
 
-impl Emitter<'_> {
+impl<'a> Emitter<'a> {
     fn code(&mut self) -> InstructionSink<'_> {
         self.function.instructions()
     }
@@ -163,6 +111,10 @@ impl Emitter<'_> {
 
     fn if_state_is_set(&mut self) {
         self.function.instructions().global_get(self.registers.state);
+        self.if_unlikely();
+    }
+
+    fn if_unlikely(&mut self) {
         self.hints.push(BranchHint {
             branch_func_offset: self.function.byte_len() as u32,
             branch_hint_value: 0,
@@ -180,18 +132,18 @@ impl Emitter<'_> {
     }
 
     fn body(&mut self) -> Result<(), ModuleError> {
-        let levels = levels(self.flat);
-        self.begin_level(&levels[0])?;
+        self.begin_level()?;
         let mut loops = 0;
         for instruction in &self.flat.instructions {
             match instruction {
                 Instruction::Plain(range) | Instruction::Exit(range) => {
                     self.function.raw(self.flat.module[range.clone()].iter().copied());
                 }
-                Instruction::Label(_) | Instruction::EndLoop => self.end(),
+                Instruction::Label(_) => self.end(),
+                Instruction::EndLoop => self.end_loop()?,
                 Instruction::Loop(head) => {
                     loops += 1;
-                    self.begin_loop(*head, &levels[loops])?;
+                    self.begin_loop(*head, &self.layout.levels[loops])?;
                 }
                 Instruction::Site(label, results) => {
                     self.save(*label, results)?;
@@ -222,113 +174,127 @@ impl Emitter<'_> {
         };
     }
 
-    fn begin_loop(&mut self, head: Label, level: &Level<'_>) -> Result<(), ModuleError> {
-        if !level.sites.is_empty() {
-            // The label before it.
+    fn begin_loop(&mut self, head: Label, level: &'a Level) -> Result<(), ModuleError> {
+        if !level.entries.is_empty() {
+            // The label before it ends. The blocks are for leaving it, and for unwinding.
             self.end();
+            self.block();
+            self.block();
         }
+        // Cranelift sees that a value stays the same in a loop only if an instruction has made it, and not a join
+        // of paths such as that with a resumed call. It removes this `select` afterwards.
+        for local in level.invariant.difference(&self.level.level.invariant) {
+            let ty = self.type_of(*local);
+            self.code()
+                .local_get(*local)
+                .local_get(*local)
+                .i32_const(1)
+                .typed_select(ty)
+                .local_set(*local);
+        }
+        self.outer_levels.push(self.level);
+        self.level = Open { level, unwind_depth: self.depth };
         self.code().loop_(BlockType::Empty);
         self.depth += 1;
         self.depths[head] = self.depth;
-        self.begin_level(level)
+        self.begin_level()
     }
 
-    fn begin_level(&mut self, level: &Level<'_>) -> Result<(), ModuleError> {
+    fn end_loop(&mut self) -> Result<(), ModuleError> {
+        let inner = self.level.level;
+        self.level = self.outer_levels.pop().expect("each loop has begun");
+        self.end();
+        if !inner.entries.is_empty() {
+            self.code().br(1);
+            self.end();
+            self.store_and_unwind(inner.invariant.iter().copied())?;
+            self.end();
+        }
+        Ok(())
+    }
+
+    fn begin_level(&mut self) -> Result<(), ModuleError> {
+        let level = self.level.level;
         for label in level.labels.iter().rev() {
             self.block();
             self.depths[*label] = self.depth;
         }
-        if level.entries.is_empty() {
-            return Ok(());
-        }
+        let Some((first, others)) = level.entries.split_first() else { return Ok(()) };
         self.if_state_is_set();
-        if let [entry] = &level.entries[..] {
+        // The last entry comes first. Cranelift orders blocks depth-first, and so puts each entry beside its site. In
+        // any other order the loaded values would all be alive at once, and each would get a stack slot of its own.
+        for entry in others.iter().rev() {
+            let mut code = self.function.instructions();
+            code.global_get(self.registers.state)
+                .i32_const(entry.first_site.cast_signed())
+                .i32_ge_u();
+            self.if_unlikely();
             self.enter(entry)?;
-        } else {
-            self.dispatch(level)?;
+            self.end();
         }
+        self.enter(first)?;
         self.end();
         Ok(())
     }
 
-    fn dispatch(&mut self, level: &Level<'_>) -> Result<(), ModuleError> {
-        let mut table = Vec::new();
-        for (entry, depth) in level.entries.iter().zip(0..) {
-            let sites = if let Entry::Loop { sites, .. } = entry { *sites } else { 1 };
-            table.extend(std::iter::repeat_n(depth, sites));
-            self.block();
-        }
-        let mut code = self.function.instructions();
-        code.global_get(self.registers.state).i32_const(level.sites.start.cast_signed()).i32_sub();
-        code.br_table(table, 0);
-        for entry in &level.entries {
-            self.end();
-            self.enter(entry)?;
-        }
+    fn load(&mut self, local: Local, word: Option<u32>) -> Result<(), ModuleError> {
+        let ty = self.type_of(local);
+        self.registers.load(&mut self.function.instructions(), ty, word)?;
+        self.code().local_set(local);
         Ok(())
     }
 
-    fn enter(&mut self, entry: &Entry<'_>) -> Result<(), ModuleError> {
-        match *entry {
-            Entry::Site(label, results) => {
-                let mut word = 0;
-                for local in results.iter().copied().chain(self.frame(label, results)) {
-                    let ty = self.type_of(local);
-                    self.registers.load(&mut self.function.instructions(), ty, word)?;
-                    self.code().local_set(local);
-                    word += words([ty]);
-                }
-                self.function.instructions().i32_const(0).global_set(self.registers.state);
-                self.jump(label);
-            }
-            Entry::Loop { head, .. } => {
-                // Without this, the compiler would keep their earlier values alive for a path that never reads them.
-                for local in self.live.at(head) {
-                    let ty = self.type_of(local);
-                    zero(&mut self.code(), ty);
-                    self.code().local_set(local);
-                }
-                self.jump(before(self.flat, head));
+    fn enter(&mut self, entry: &Entry) -> Result<(), ModuleError> {
+        let results = entry.results.as_deref().unwrap_or_default();
+        for local in self.live.at(entry.live_at) {
+            if !self.level.level.restored.contains(&local) && !results.contains(&local) {
+                self.load(local, self.layout.registers.get(&local).copied())?;
             }
         }
+        let mut word = 0;
+        for result in results {
+            self.load(*result, Some(word))?;
+            word += words([self.type_of(*result)]);
+        }
+        if entry.results.is_some() {
+            self.function.instructions().i32_const(0).global_set(self.registers.state);
+        }
+        self.jump(entry.label);
         self.check_size()
-    }
-
-    /// The locals that are saved at a site. In the registers they follow the results of its call.
-    fn frame(&self, label: Label, results: &[Local]) -> Vec<Local> {
-        let mut locals = self.live.at(label);
-        locals.retain(|local| !results.contains(local));
-        locals
     }
 
     fn save(&mut self, label: Label, results: &[Local]) -> Result<(), ModuleError> {
         self.sites += 1;
         self.if_state_is_set();
-        let first = words(results.iter().map(|local| self.type_of(*local)));
-        let mut word = first;
-        for local in self.frame(label, results) {
+        self.function
+            .instructions()
+            .i32_const(self.sites.cast_signed())
+            .global_set(self.registers.state);
+        self.store_and_unwind(
+            self.live.at(label).into_iter().filter(|local| !results.contains(local)),
+        )?;
+        self.end();
+        Ok(())
+    }
+
+    /// Stores those of the locals that the present level does not save itself, and goes on to where it does.
+    fn store_and_unwind(&mut self, locals: impl Iterator<Item = Local>) -> Result<(), ModuleError> {
+        let Open { level, unwind_depth } = self.level;
+        for local in locals.filter(|local| !level.invariant.contains(local)) {
+            let Some(word) = self.layout.registers.get(&local) else { continue };
             let ty = self.type_of(local);
             self.code().local_get(local);
-            self.registers.store(&mut self.function.instructions(), ty, word, local)?;
-            word += words([ty]);
+            self.registers.store(&mut self.function.instructions(), ty, *word, local)?;
         }
-        for (value, local) in
-            [self.sites, first, word - first].into_iter().zip(self.flat.locals.len() as Local..)
-        {
-            self.code().i32_const(value.cast_signed()).local_set(local);
-        }
-        self.function.instructions().br(self.depth);
-        self.end();
+        self.function.instructions().br(self.depth - unwind_depth);
         self.check_size()
     }
 
     fn unwind(&mut self, number: usize) {
-        let first = self.flat.locals.len() as Local;
+        let frame = &self.layout.frame;
         let mut code = self.function.instructions();
-        code.i32_const(number as i32);
-        for local in first..first + SAVE_LOCALS {
-            code.local_get(local);
-        }
+        code.i32_const(number as i32).global_get(self.registers.state);
+        code.i32_const(frame.start.cast_signed()).i32_const(frame.len() as i32);
         code.call(SAVE);
         for result in self.flat.ty.results() {
             zero(&mut code, *result);

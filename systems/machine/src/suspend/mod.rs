@@ -13,7 +13,7 @@
 //! with sites.
 //!
 //! ```text
-//!  reach: which calls are sites ──▶ flatten: labels and jumps ──▶ liveness ──▶ emit
+//!  reach: which calls are sites ──▶ flatten: labels and jumps ──▶ liveness ──▶ layout ──▶ emit
 //! ```
 //!
 //! The numbers of functions and sites, the order of a frame's words and the fuel that the code uses are a stored
@@ -21,10 +21,13 @@
 
 mod emit;
 mod flatten;
+mod layout;
 mod liveness;
 mod reach;
 mod registers;
 mod stack;
+
+use std::collections::BTreeMap;
 
 use wasm_encoder::reencode::{Reencode, RoundtripReencoder};
 use wasm_encoder::{
@@ -101,10 +104,13 @@ pub(crate) fn rewrite(bytes: &[u8]) -> Result<Vec<u8>, ModuleError> {
         let validator = function.into_validator(FuncValidatorAllocations::default());
         let flat = flatten::flatten(bytes, &body, validator, &reach, &mut budget)?;
         let live = liveness::analyse(&flat, &mut budget)?;
-        let emitted = emit::emit(&flat, &live, resumable.len(), &mut registers, &mut budget)?;
+        let layout = layout::plan(&flat, &live, &mut budget)?;
+        let emitted = emit::emit(&flat, &live, &layout, resumable.len(), &mut registers)?;
+        // Output costs memory and the compiler's time, so it counts more than a step of the analysis.
+        budget.spend(4 * emitted.function.byte_len())?;
         code.function(&emitted.function);
         hints.function_hints(index, emitted.hints);
-        resumable.push(index);
+        resumable.push(Resumable { index, registers: layout.registers });
     }
     let groups = resumable.chunks(FUNCTIONS_PER_RESUMER);
     let resumers = groups.len();
@@ -114,9 +120,15 @@ pub(crate) fn rewrite(bytes: &[u8]) -> Result<Vec<u8>, ModuleError> {
     assemble(bytes, &reach, &Additions { code, hints, resumers, registers })
 }
 
+/// A function with sites, and the registers of its locals.
+struct Resumable {
+    index: u32,
+    registers: BTreeMap<flatten::Local, u32>,
+}
+
 /// The function that calls one of these, by its place, and puts the results into the registers.
 fn resumer(
-    functions: &[u32],
+    functions: &[Resumable],
     reach: &Reach,
     registers: &mut Registers,
 ) -> Result<Function, ModuleError> {
@@ -128,12 +140,12 @@ fn resumer(
     }
     code.local_get(0).br_table(0..functions.len() as u32, 0);
     for function in functions {
-        let ty = reach.type_of(*function);
+        let ty = reach.type_of(function.index);
         code.end();
-        for parameter in ty.params() {
-            registers::zero(&mut code, *parameter);
+        for (parameter, local) in ty.params().iter().zip(0..) {
+            registers.load(&mut code, *parameter, function.registers.get(&local).copied())?;
         }
-        code.call(*function);
+        code.call(function.index);
         let mut word = registers::words(ty.results().iter().copied());
         for result in ty.results().iter().rev() {
             word -= registers::words([*result]);

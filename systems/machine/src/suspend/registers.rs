@@ -68,13 +68,17 @@ impl Registers {
         Ok(())
     }
 
-    /// Pushes the value that [`Self::store`] has put there.
+    /// Pushes the value that [`Self::store`] has put there. A local without a register is live at no site.
     pub(super) fn load(
         &mut self,
         code: &mut InstructionSink<'_>,
         ty: ValType,
-        word: u32,
+        word: Option<u32>,
     ) -> Result<(), ModuleError> {
+        let Some(word) = word else {
+            zero(code, ty);
+            return Ok(());
+        };
         let global = self.reserve(ty, word);
         code.global_get(global);
         match ty {
