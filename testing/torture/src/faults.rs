@@ -73,11 +73,9 @@ impl<'a> Injector<'a> {
 
     /// Waits until both members of the service in mode pair have its state, if there is such a service.
     pub async fn protected_pair(&self, _: &Suspension<'_>) -> anyhow::Result<Option<View>> {
-        if !self.run.systems.contains(&System::Pair) {
-            return Ok(None);
-        }
-        let view = timeout(TIMEOUT, self.wait_for_pair()).await.ok().map(Some);
-        view.with_context(|| format!("pair has no backup for {} s", TIMEOUT.as_secs()))
+        let Some(pair) = self.run.pair() else { return Ok(None) };
+        let view = timeout(TIMEOUT, self.wait_for_pair(pair)).await.ok().map(Some);
+        view.with_context(|| format!("{pair} has no backup for {} s", TIMEOUT.as_secs()))
     }
 
     /// Does the steps of one lane between `began` and `ends`. Each step mends what it broke.
@@ -158,18 +156,18 @@ impl<'a> Injector<'a> {
             return node_faults::inject(self.run, fault, &hit, lasting).await;
         }
         let mut protected = None;
-        if self.run.systems.contains(&System::Pair)
+        if let Some(pair) = self.run.pair()
             && matches!(
                 fault,
                 Fault::Kill | Fault::KillBoth | Fault::PowerCut | Fault::TornCut | Fault::SkipHour
             )
         {
             // Within a skipped hour the service would give up on members that are cut off.
-            let spares = self.run.systems == [System::Pair] || fault == Fault::SkipHour;
+            let spares = self.run.systems == [pair] || fault == Fault::SkipHour;
             let give_up = if spares { ends } else { Instant::now() + VIEW_TIMEOUT };
             let waiting = async {
                 let quiet = self.network.lock().await;
-                (self.wait_for_pair().await, quiet)
+                (self.wait_for_pair(pair).await, quiet)
             };
             protected = timeout_at(give_up, waiting).await.ok();
             if spares && protected.is_none() {
@@ -241,10 +239,10 @@ impl<'a> Injector<'a> {
 
     /// Waits until both members of the service in mode pair have its state; the caller keeps the network
     /// undisturbed. What is known of them may be old, so it has to stay the same for a while.
-    async fn wait_for_pair(&self) -> View {
+    async fn wait_for_pair(&self, pair: System) -> View {
         let (mut before, mut since) = (None, Instant::now());
         loop {
-            let now = roles::protected(&self.run.cluster, System::Pair).await;
+            let now = roles::protected(&self.run.cluster, pair).await;
             match now {
                 Some(view) if now == before && since.elapsed() >= VIEW_SETTLE => return view,
                 _ if now == before => {}

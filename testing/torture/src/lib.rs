@@ -15,6 +15,7 @@
 //! workloads  for each system: its load, its probe and its judge; also the load of a greedy `neighbour`
 //! etcd       the clients of the etcd API
 //! ledger     a service, its clients and their judge
+//! journal    the same for an ordinary WASI server
 //! cluster    the nodes as clients reach them; joining and leaving; `certificates` that outlast wrong clocks
 //! machines   their processes, on `disks` that can lose power, also `tearing`, with an `interposer` for clocks and syncs
 //! network    the relays between them; `client_faults` has those between them and their clients
@@ -40,6 +41,7 @@ mod findings;
 mod foreign;
 pub mod http;
 mod interposer;
+mod journal;
 pub mod ledger;
 mod liveness;
 mod machines;
@@ -139,10 +141,15 @@ async fn torture(
     if !settings.resize.is_empty() && !sets_patience {
         node_flags.push(format!("--replace-dead-after={}", resize::REPLACE_DEAD_AFTER));
     }
-    let with_standby = machines + usize::from(systems.contains(&System::Standby));
-    let base_port = settings.base_port.map_or_else(|| free_base_port(with_standby), Ok)?;
+    // After the cluster's machines come that of a standby, and that on which backups are restored.
+    let sites = if systems.contains(&System::Backups) {
+        2
+    } else {
+        usize::from(systems.contains(&System::Standby))
+    };
+    let base_port = settings.base_port.map_or_else(|| free_base_port(machines + sites), Ok)?;
     // The ports of the services on the last machine lie below those of a further one.
-    Ports::of(with_standby, Some(base_port))?;
+    Ports::of(machines + sites, Some(base_port))?;
     let program = match settings.node_program {
         Some(program) => std::fs::canonicalize(&program)
             .with_context(|| format!("--node-program {} cannot be used", program.display()))?,
@@ -184,6 +191,7 @@ async fn torture(
         folder,
         report: Report { seed, nodes, encrypted, workloads, liveness, ..Report::default() }.into(),
         pair_losses: Mutex::default(),
+        journals: Mutex::default(),
         foreign: Arc::default(),
     };
     let outcome = tokio::select! {

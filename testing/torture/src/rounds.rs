@@ -219,7 +219,7 @@ impl Run {
     ) -> anyhow::Result<()> {
         let Outage { fault, victim, detail } = outage;
         // A service in mode pair that may have lost both memories waits a minute for their nodes.
-        let is_exempt = |system| fault == Fault::KillBoth && system == System::Pair;
+        let is_exempt = |system: System| fault == Fault::KillBoth && system.is_pair();
         let asked: Vec<_> =
             workloads.iter().copied().filter(|it| !is_exempt(it.system())).collect();
         let lasting = async |hit: &Hit| {

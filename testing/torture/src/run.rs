@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 
 use crate::cluster::Cluster;
 use crate::foreign::ForeignCluster;
+use crate::journal::Journal;
 use crate::plan::Fault;
 use crate::report::Report;
 use crate::system::System;
@@ -34,6 +35,8 @@ pub struct Run {
     pub report: Mutex<Report>,
     /// The times of those faults of this round that may have taken both memories of a service.
     pub pair_losses: Mutex<Vec<Range<Nanos>>>,
+    /// The WASI services, by which backups and a standby are judged too.
+    pub journals: Mutex<Vec<Arc<Journal>>>,
     pub foreign: Arc<ForeignCluster>,
 }
 
@@ -48,6 +51,11 @@ impl Run {
     /// The services among the systems.
     pub fn services(&self) -> Vec<System> {
         self.systems.iter().copied().filter(|system| system.mode().is_some()).collect()
+    }
+
+    /// The service in mode pair. There is at most one, since faults wait until it has a backup.
+    pub fn pair(&self) -> Option<System> {
+        self.systems.iter().copied().find(|system| system.is_pair())
     }
 
     /// How long a node may take to stop.

@@ -28,7 +28,8 @@ const HARDENED_FAULTS: [Fault; 8] = [
     Fault::KillTolerated,
     Fault::GreedyNeighbour,
 ];
-const HARDENED_SYSTEMS: [System; 2] = [System::Orders, System::Quotas];
+const HARDENED_SYSTEMS: [System; 4] =
+    [System::Orders, System::Quotas, System::Wasi, System::WasiPair];
 
 const JOBS_NEED_ROOM: &str =
     "jobs fail in a cluster that is full; give --workloads without jobs, or other --faults";
@@ -188,6 +189,15 @@ impl Settings {
             system != System::Jobs || !self.all_workloads || !self.faults.contains(&Fault::FillAll),
             JOBS_NEED_ROOM
         );
+        let pair = if self.workloads.contains(&System::WasiPair) {
+            System::WasiPair
+        } else {
+            System::Pair
+        };
+        ensure!(
+            !system.is_pair() || system == pair,
+            "a run has one service in mode pair; give --workloads either pair or wasi-pair"
+        );
         if system == System::Mounts {
             ensure!(
                 machine.has_fuse && machine.can_compile,
@@ -282,7 +292,7 @@ impl Settings {
 
 /// A service in mode pair that is tortured alone is to lose nothing, so no fault may take both its memories.
 fn is_survived(fault: Fault, systems: &[System]) -> bool {
-    systems != [System::Pair] || !fault.may_take_both_memories()
+    !matches!(systems, [only] if only.is_pair()) || !fault.may_take_both_memories()
 }
 
 #[cfg(test)]
@@ -311,7 +321,7 @@ mod tests {
     fn all_leaves_out_only_what_excludes_something_else() {
         assert_eq!(
             left_out(&everything(), ABLE),
-            "damage-disk fill-all fill-disk grow pull-disk replace-disk shrink"
+            "damage-disk fill-all fill-disk grow pull-disk replace-disk shrink wasi-pair"
         );
         assert_eq!(
             left_out(&Settings { encrypted: true, ..everything() }, ABLE),
@@ -319,7 +329,7 @@ mod tests {
         );
         assert_eq!(
             left_out(&Settings { disks: 2, ..everything() }, ABLE),
-            "fill-all grow power-cut power-cut-all shrink torn-cut torn-cut-all"
+            "fill-all grow power-cut power-cut-all shrink torn-cut torn-cut-all wasi-pair"
         );
     }
 
@@ -328,7 +338,7 @@ mod tests {
         let settings = Settings { faults: vec![Fault::Grow, Fault::FillAll], ..everything() };
         assert_eq!(
             left_out(&settings, ABLE),
-            "boot-unmounted damage-disk fill-disk jobs pull-disk replace-disk"
+            "boot-unmounted damage-disk fill-disk jobs pull-disk replace-disk wasi-pair"
         );
     }
 

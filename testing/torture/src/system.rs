@@ -42,6 +42,10 @@ pub enum System {
     Standby,
     /// An account that keeps its quota full.
     Quotas,
+    /// An ordinary WASI server with a scratch file, in mode durable.
+    Wasi,
+    /// The same in mode pair. It excludes the workload pair.
+    WasiPair,
 }
 
 impl System {
@@ -52,10 +56,15 @@ impl System {
     /// The mode, if it is a service.
     pub fn mode(self) -> Option<Mode> {
         match self {
-            Self::Pair => Some(Mode::Pair),
-            Self::Durable | Self::Orders | Self::Timers => Some(Mode::Durable),
+            Self::Pair | Self::WasiPair => Some(Mode::Pair),
+            Self::Durable | Self::Orders | Self::Timers | Self::Wasi => Some(Mode::Durable),
             _ => None,
         }
+    }
+
+    /// Whether it is a service in mode pair.
+    pub(crate) fn is_pair(self) -> bool {
+        self.mode() == Some(Mode::Pair)
     }
 
     /// The roles whose loss it has to survive.
@@ -68,7 +77,12 @@ impl System {
             Self::Backups | Self::Standby | Self::Quotas => {
                 &[Victim::FilesLeader, Victim::SystemLeader]
             }
-            Self::Pair | Self::Durable | Self::Orders | Self::Timers => {
+            Self::Pair
+            | Self::Durable
+            | Self::Orders
+            | Self::Timers
+            | Self::Wasi
+            | Self::WasiPair => {
                 &[Victim::Primary, Victim::Primary, Victim::Backup, Victim::SystemLeader]
             }
         }

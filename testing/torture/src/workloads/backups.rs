@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use async_trait::async_trait;
+use onefold_admin::Mode;
 use onefold_checker::Guarantee;
 use onefold_checker::history::Nanos;
 use onefold_files::FilesError;
@@ -13,6 +14,7 @@ use onefold_local::retry_for;
 use tokio::time::Instant;
 
 use super::sequence::Sequence;
+use super::site::{Purpose, Site};
 use super::{Callers, System, Workload, remove_files};
 use crate::cluster::{Cluster, Node, TIMEOUT};
 use crate::findings::Findings;
@@ -30,6 +32,7 @@ struct Made {
     name: String,
     /// The steps that were acknowledged before it began.
     steps_before: u64,
+    began: Nanos,
 }
 
 /// The folder of backups, and who writes there.
@@ -66,14 +69,33 @@ impl Backups {
         held.check(made.steps_before)?;
         retry_for(TIMEOUT, || self.sequence.compare(node, copy, &held.objects)).await
     }
+
+    /// Judges the WASI services of a backup, if there are any. Services are restored only into an empty cluster.
+    async fn check_services(&self, run: &Run, made: &Made) -> anyhow::Result<()> {
+        let journals = run.journals.lock().clone();
+        if journals.is_empty() {
+            return Ok(());
+        }
+        let (site, node) = Site::start(run, Purpose::Restore).await?;
+        site.program
+            .run(&["backup", "restore", &self.target.folder, "--backup", &made.name])
+            .await?;
+        for journal in journals {
+            // Of mode pair a backup has some snapshot, in which memory and file still have to agree.
+            let moment = if journal.mode == Mode::Durable { made.began } else { 0 };
+            journal.check_copy(&node, moment).await?;
+            run.report.lock().count(System::Backups, "services compared", 1);
+        }
+        site.remove().await
+    }
 }
 
 impl Target {
-    async fn back_up(&self, sequence: &Sequence) -> anyhow::Result<Made> {
+    async fn back_up(&self, sequence: &Sequence, began: Nanos) -> anyhow::Result<Made> {
         let steps_before = sequence.acknowledged();
         let printed = self.program.run(&["backup", "create", &self.folder]).await?;
         let name = printed["name"].as_str().context("the backup has no name")?.to_owned();
-        Ok(Made { name, steps_before })
+        Ok(Made { name, steps_before, began })
     }
 }
 
@@ -95,7 +117,7 @@ impl Workload for Backups {
         self.callers.spawn(run, round, |mut caller| async move {
             let mut made = Vec::new();
             while caller.rest(REST_MAX).await {
-                made.extend(target.back_up(&sequence).await.ok());
+                made.extend(target.back_up(&sequence, caller.now()).await.ok());
             }
             made
         });
@@ -112,7 +134,7 @@ impl Workload for Backups {
         run.report.lock().count(System::Backups, "made under faults", made.len());
         made.drain(..made.len().saturating_sub(RESTORED_MAX));
         let mut found = Findings::default();
-        match retry_for(TIMEOUT, || self.target.back_up(&self.sequence)).await {
+        match retry_for(TIMEOUT, || self.target.back_up(&self.sequence, cluster.now())).await {
             Ok(last) => made.push(last),
             Err(error) => found.add(Guarantee::Live, || format!("after all faults: {error:#}")),
         }
@@ -126,6 +148,10 @@ impl Workload for Backups {
                 checked.with_context(|| format!("the backup {}", made.name))?;
                 run.report.lock().count(System::Backups, "restored", 1);
                 remove_copy(cluster, &copy).await?;
+            }
+            if let Some(oldest) = made.first() {
+                let checked = self.check_services(run, oldest).await;
+                checked.with_context(|| format!("the backup {}", oldest.name))?;
             }
             // The next round verifies that this took nothing from the others.
             program.run(&["backup", "prune", folder, &keep]).await

@@ -16,9 +16,11 @@ mod rights;
 pub mod s3_client;
 mod sequence;
 mod service;
+mod site;
 mod standby;
 mod timers;
 mod versions;
+mod wasi;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -95,6 +97,8 @@ pub async fn prepare(system: System, run: &Run) -> anyhow::Result<Box<dyn Worklo
         System::Mounts => Box::new(mounts::Mounts::prepare(run).await?),
         System::Standby => Box::new(standby::Standby::prepare(run).await?),
         System::Quotas => Box::new(quotas::Quotas::prepare(run).await?),
+        System::Wasi => Box::new(wasi::Wasi::prepare(run, system, Mode::Durable).await?),
+        System::WasiPair => Box::new(wasi::Wasi::prepare(run, system, Mode::Pair).await?),
     })
 }
 

@@ -34,7 +34,7 @@ const CLIENTS_ALONE: u64 = 64;
 const CLIENTS_AMONG_OTHERS: u64 = 4;
 
 /// Which of a node's ten ports the services have; the first four are its own.
-const PAIR_PORT: u16 = 4;
+pub(super) const PAIR_PORT: u16 = 4;
 const DURABLE_PORT: u16 = 5;
 
 /// How much older than the time of a snapshot, which is when it was written, its state may be.

@@ -11,19 +11,17 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use async_trait::async_trait;
+use onefold_admin::Mode;
 use onefold_checker::Guarantee;
 use onefold_checker::history::Nanos;
-use onefold_client::Client;
-use onefold_local::{NodeEntry, NodeProcess, retry_for};
-use tokio::sync::Mutex;
+use onefold_local::retry_for;
 use tokio::time::{Instant, timeout};
 
 use super::sequence::{Held, Sequence};
+use super::site::{Purpose, Site};
 use super::{Caller, Callers, System, Workload};
 use crate::cluster::{Node, TIMEOUT};
 use crate::findings::Findings;
-use crate::machines::Machines;
-use crate::program::Program;
 use crate::run::{Round, Run};
 
 /// Of the bucket and the keyspace that are compared.
@@ -37,13 +35,6 @@ const STEPS_SHOWN: u64 = 3;
 /// The steps around the changes of sites lie beside those of all rounds.
 const LAST_ROUND: u64 = u64::MAX;
 
-/// The second site. Its machine comes after those of the cluster, and has none of their faults.
-struct Site {
-    program: Program,
-    entry: NodeEntry,
-    process: Mutex<Option<NodeProcess>>,
-}
-
 /// The standby of a run.
 pub struct Standby {
     site: Arc<Site>,
@@ -56,18 +47,8 @@ pub struct Standby {
 impl Standby {
     pub async fn prepare(run: &Run) -> anyhow::Result<Self> {
         Sequence::prepare(&run.cluster, NAME).await?;
-        let id = run.cluster.nodes.len() as u64 + 1;
-        let entry = NodeEntry::new(&run.folder, id, Some(run.base_port))?;
+        let (site, node) = Site::start(run, Purpose::Standby).await?;
         let primary = &run.cluster.program;
-        let endpoints = vec![entry.peer.clone()];
-        let node = Node::new(&entry, &Client::new(endpoints.clone())?, None)?;
-        // The cluster will follow this site, and could not follow one of a later level.
-        let path = run.cluster.machines.older_program().unwrap_or(&primary.path).to_owned();
-        let program = Program { path, endpoints, login: None, ..primary.clone() };
-        let site = Site { program, entry, process: Mutex::default() };
-        site.restart().await?;
-        retry_for(TIMEOUT, || node.check("/readyz")).await?;
-
         let from = format!("--from={}", primary.endpoints.join(","));
         let login = primary.login.as_ref().map(|path| format!("--from-login={}", path.display()));
         let mut words = vec!["standby", "follow", &from];
@@ -90,6 +71,7 @@ impl Standby {
         switched?;
         let acknowledged = self.sequence.acknowledged();
         self.check(&self.node, acknowledged).await.context("after the switch")?;
+        continue_journals(run, &self.node).await.context("after the switch")?;
         run.report.lock().count(System::Standby, "switches", 1);
 
         self.begin_writing(run, &second_site).await.context("after the switch")?;
@@ -103,10 +85,12 @@ impl Standby {
         switched?;
         let acknowledged = self.sequence.acknowledged();
         self.check(&first_site[0], acknowledged).await.context("after the switch back")?;
+        continue_journals(run, &first_site[0]).await.context("after the switch back")?;
         run.report.lock().count(System::Standby, "switches", 1);
 
         self.begin_writing(run, &first_site).await.context("after the switch back")?;
-        let copied = retry_for(TIMEOUT, || self.steps_beyond(acknowledged)).await?;
+        // The next step may have been done before the switch, without an acknowledgement.
+        let copied = retry_for(TIMEOUT, || self.steps_beyond(acknowledged + 1)).await?;
         cluster.machines.kill(&cluster.machines.in_use()).await;
         self.callers.finish().await;
         // It may be in the middle of a round, of which it has to keep all or nothing.
@@ -114,6 +98,10 @@ impl Standby {
         retry_for(TIMEOUT, || self.node.check("/readyz")).await?;
         self.site.program.run(&["standby", "promote"]).await?;
         let held = self.check(&self.node, copied).await.context("after the promotion")?;
+        for journal in run.journals.lock().iter().filter(|journal| journal.mode == Mode::Pair) {
+            journal.excuse_before(cluster.now());
+        }
+        continue_journals(run, &self.node).await.context("after the promotion")?;
         run.report.lock().count(System::Standby, "promotions", 1);
 
         self.sequence.go_back_to(&held);
@@ -153,27 +141,6 @@ impl Standby {
         held.check(steps_min)?;
         retry_for(TIMEOUT, || self.sequence.compare(node, NAME, &held.objects)).await?;
         Ok(held)
-    }
-}
-
-impl Site {
-    /// Kills the node if it runs, and starts it.
-    async fn restart(&self) -> anyhow::Result<()> {
-        let mut process = self.process.lock().await;
-        if let Some(mut running) = process.take() {
-            if let Some(reason) = running.ended() {
-                anyhow::bail!("its node ended by itself: {reason}");
-            }
-            running.kill().await;
-        }
-        let mut command = NodeProcess::command(&self.program.path, &self.entry);
-        command
-            .arg(format!("--keyspace-port-offset={}", Machines::port_offset(self.entry.id)))
-            .arg("--undelete-hours=0")
-            .env("XDG_CONFIG_HOME", &self.program.config_home)
-            .kill_on_drop(true);
-        *process = Some(NodeProcess::spawn(command, &self.entry)?);
-        Ok(())
     }
 }
 
@@ -237,6 +204,19 @@ impl Workload for Standby {
         run.report.lock().add(System::Standby, found.into_violations());
         Ok(())
     }
+}
+
+/// Fails unless the WASI services at this node have all that they have answered, and take a further request.
+async fn continue_journals(run: &Run, node: &Node) -> anyhow::Result<()> {
+    let journals = run.journals.lock().clone();
+    for journal in journals {
+        retry_for(TIMEOUT, || journal.append_at(node))
+            .await
+            .context("the WASI service does not answer")?;
+        journal.check_copy(node, run.cluster.now()).await?;
+        run.report.lock().count(System::Standby, "services compared", 1);
+    }
+    Ok(())
 }
 
 /// Lists the standby again and again, and returns the objects that it had and then lacked. Keys are left
