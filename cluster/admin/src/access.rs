@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_authz::grants::{Grant, Rights};
+use onefold_service_api::NetworkGrant;
 use onefold_tls::{Connector, Role, Token};
 use onefold_transport::{
     AnyNode, Attempts, CallError, Class, Identity, IdentityCell, Limits, Peers, Persistence,
@@ -39,6 +40,12 @@ methods! {
     357 pub RemoveGroup "group.remove" String => bool, Administer on Cluster;
     /// Creates an access key that may do what its user may.
     358 pub CreateUserKey "s3.user_key_create" (String, NewS3Key) => S3Key, Write on User;
+    /// Gives a user or a group rights on the network.
+    747 pub GrantNetwork "rights.grant_network" (Holder, Vec<NetworkGrant>) => (), Administer on Cluster;
+    /// Takes these very rights away.
+    748 pub RevokeNetwork "rights.revoke_network" (Holder, Vec<NetworkGrant>) => (), Administer on Cluster;
+    /// Users and groups that have such rights, a page of those after the given one.
+    749 pub ListNetworkGrants "rights.list_network" Option<Holder> => Vec<(Holder, Vec<NetworkGrant>)>, Read on User;
 }
 
 /// Who has rights, by name.

@@ -30,9 +30,9 @@ mod upgrade;
 pub mod words;
 
 pub use access::{
-    AddUser, ChangeRights, Claim, Claimant, CreateUserKey, Holder, HolderInfo, InviteNode,
-    ListRights, ListUsers, Redeem, RemoveGroup, RemoveUser, RightsChange, TOKEN_LIFETIME_MAX, User,
-    redeem,
+    AddUser, ChangeRights, Claim, Claimant, CreateUserKey, GrantNetwork, Holder, HolderInfo,
+    InviteNode, ListNetworkGrants, ListRights, ListUsers, Redeem, RemoveGroup, RemoveUser,
+    RevokeNetwork, RightsChange, TOKEN_LIFETIME_MAX, User, redeem,
 };
 pub use accounts::{
     AccountLimit, AccountLimitChanges, AccountLimits, AccountQuota, AccountUsage, GetAccountUsage,
@@ -63,6 +63,11 @@ pub use logins::{Explain, Explanation, ListLogins, LoginInfo, Logins, RevokeLogi
 pub use onefold_authz::LoginId;
 pub use onefold_authz::grants::{Access, Grant, Kind, Rights};
 pub use onefold_node_core::api::*;
+pub use onefold_service_api::{
+    AllServiceDetails, DeployRequest, Destination, HostName, HostPattern, InvalidOption,
+    MODULE_BYTES_MAX, ModulePiece, NetworkGrant, OptionChange, OptionsSummary, Origin,
+    OriginHeader, ProgramReport, SecretText, ServiceChange, ServiceDetails, ServiceKind, UploadId,
+};
 pub use onefold_types::service::{
     Compilation, Epoch, Mode, ModuleId, NewService, Position, Protocol, ServiceEndpoint,
     ServiceInfo, ServiceLine, ServiceReport, ServiceState,
@@ -78,8 +83,9 @@ pub use report::{
     StandbyProgress,
 };
 pub use services::{
-    DeployService, GetCompilation, GetServiceLog, ListServices, MoveService, RemoveService,
-    UpgradeService,
+    DeployService, DeployServiceWith, GetCompilation, GetServiceLog, GetServiceOptions,
+    ListServiceDetails, ListServices, MoveService, RemoveService, RestartService,
+    SetServiceOptions, UpgradeService, UpgradeServiceWith, UploadModule,
 };
 pub use space::{FullNodes, Shortage};
 pub use status::{GetScopedStatus, StatusScope};

@@ -1,7 +1,11 @@
 //! Services: programs that survive their machine.
 
+use onefold_service_api::{
+    AllServiceDetails, DeployRequest, ModulePiece, OptionsSummary, ServiceChange,
+};
 use onefold_transport::methods;
 use onefold_types::service::{Compilation, NewService, ServiceInfo, ServiceLine};
+use onefold_types::tagged::Tagged;
 
 methods! {
     /// Deploys a service, whose module travels in the body; answers once it runs.
@@ -18,4 +22,18 @@ methods! {
     389 pub RemoveService "service.remove" String => (), Delete on Service;
     /// Who compiles a module for a service of this name, which need not exist yet.
     399 pub GetCompilation "service.compilation" String => Option<Compilation>, Read on Service;
+    /// A piece, in the body, of a module that is too large for one call.
+    740 pub UploadModule "service.upload" ModulePiece => (), Write on Service;
+    /// [`DeployService`] with options, or with a module that was uploaded.
+    741 pub DeployServiceWith "service.deploy_with" Tagged<DeployRequest> => ServiceInfo, Own on Service;
+    /// [`UpgradeService`] with the same.
+    742 pub UpgradeServiceWith "service.upgrade_with" Tagged<ServiceChange> => ServiceInfo, Write on Service;
+    /// Starts a WASI program anew with its scratch files.
+    743 pub RestartService "service.restart" Tagged<ServiceChange> => ServiceInfo, Write on Service;
+    /// Changes options that need no restart.
+    744 pub SetServiceOptions "service.set" Tagged<ServiceChange> => ServiceInfo, Write on Service;
+    /// The options of a service, without the values of its secrets.
+    745 pub GetServiceOptions "service.options" String => Tagged<OptionsSummary>, Read on Service;
+    /// What is known of the services beside [`ListServices`].
+    746 pub ListServiceDetails "service.details" () => Tagged<AllServiceDetails>, Monitor on Service;
 }

@@ -238,6 +238,14 @@ interface Service {
   } | null;
 }
 
+interface ServiceDetails {
+  kind: string;
+  hosts: string[];
+  nodes_without_certificate: number[];
+  program: { failure: string | null; scratch_bytes: number; waiting_orders: number; open_calls: number } | null;
+}
+type DetailedService = Service & Partial<ServiceDetails>;
+
 interface Holder {
   user?: string;
   group?: string;
@@ -354,9 +362,14 @@ interface Calls {
   ];
   "call/mapreduce.cancel": [number, null];
   "call/service.list": [null, Service[]];
+  "call/service.details": [null, Record<string, ServiceDetails>];
+  "call/service.restart": [string, Service];
   "call/service.log": [string, { time: number; text: string }[]];
   "call/service.move": [string, Service];
   "call/service.remove": [string, null];
+  "call/rights.list_network": [Holder | null, [Holder, string[]][]];
+  "call/rights.grant_network": [[Holder, string[]], null];
+  "call/rights.revoke_network": [[Holder, string[]], null];
   "call/rights.list": [Holder | null, HolderInfo[]];
   "call/rights.change": [[Holder, Record<string, string[] | string | null>], null];
   "call/user.add": [[{ name: string; role: string }, Duration], string];

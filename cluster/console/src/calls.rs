@@ -77,6 +77,7 @@ impl Calls {
         pass_on!(DescribeMethod);
         pass_on!(ListServices, GetServiceLog, MoveService, RemoveService);
         pass_on!(ListRights, AddUser, RemoveUser, RemoveGroup, ChangeRights);
+        pass_on!(ListNetworkGrants, GrantNetwork, RevokeNetwork);
         pass_on!(ListS3Keys, CreateS3Key, CreateUserKey, RemoveS3Key);
         let (peers, addresses) = self.nodes();
         let files = RemoteFiles::new(peers, addresses);
@@ -95,6 +96,14 @@ impl Calls {
             GetAccountUsage::NAME => {
                 let answer = self.ask::<GetAccountUsage>(&()).await?;
                 json(&answer.decode().map_err(Refusal::unavailable)?)
+            }
+            ListServiceDetails::NAME => {
+                let answer = self.ask::<ListServiceDetails>(&()).await?;
+                json(&answer.decode().map_err(Refusal::unavailable)?.services)
+            }
+            RestartService::NAME => {
+                let change = ServiceChange::new(&parse::<String>(body)?);
+                json(&self.ask::<RestartService>(&Tagged::new(&change)).await?)
             }
             "files.buckets" => json(&files.list_buckets().await.map_err(Refusal::unavailable)?),
             "files.totals" => {

@@ -9,8 +9,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use onefold_accounts::Accounts;
 use onefold_admin::{
-    ClusterEvent, ClusterReport, Delays, GetClusterReport, GetMemberReport, MemberReport, NodeInfo,
-    ReportParts, ServiceInfo, WorkerState,
+    AllServiceDetails, ClusterEvent, ClusterReport, Delays, GetClusterReport, GetMemberReport,
+    MemberReport, NodeInfo, ReportParts, ServiceInfo, WorkerState,
 };
 use onefold_membership::STATUS_TIMEOUT;
 use onefold_membership::fan_out::ask_each;
@@ -123,6 +123,7 @@ impl Reporter {
         let mut being_restored = None;
         let mut standby_lags = None;
         let mut is_paused = None;
+        let mut services = Default::default();
         let files = local.files.clone();
         let redundancy = apart(STATUS_TIMEOUT, async move { files.redundancy().await.ok() });
         tokio::join!(
@@ -135,12 +136,15 @@ impl Reporter {
             fill(parts.health, &mut report.refusal, doctor.refusal()),
             fill(parts.health, &mut being_restored, in_time(local.files.buckets_being_restored())),
             fill(parts.health, &mut standby_lags, in_time(doctor.standby.lags())),
-            fill(parts.services, &mut report.services, self.services()),
+            fill(parts.services, &mut services, self.services()),
             fill(parts.delays, &mut is_paused, in_time(rebalancing::is_paused(member))),
             fill(parts.placement, &mut report.placement, some(self.placement.last_status())),
             fill(parts.events, &mut report.events, some(self.events())),
         );
 
+        let (infos, details) = services;
+        report.services = infos;
+        report.service_details = details.services;
         report.cluster = member.cluster;
         report.answered_by = member.id;
         report.keyspaces = local.keyspace_names();
@@ -224,10 +228,10 @@ impl Reporter {
         report
     }
 
-    async fn services(&self) -> Vec<ServiceInfo> {
+    async fn services(&self) -> (Vec<ServiceInfo>, AllServiceDetails) {
         match &self.local.services {
-            Some(services) => services.list().await,
-            None => Vec::new(),
+            Some(services) => services.list_with_details().await,
+            None => Default::default(),
         }
     }
 

@@ -6,10 +6,11 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use onefold_admin::NetworkGrant;
 use onefold_authz::s3::{self, Attributes, Bucket};
 use onefold_authz::{
     Action, Actor, Agent, AuditEvent, AuditLog, Authorizer, Context, Decision, Denial, Origin,
-    Outcome, Permissions, Request, RequestContext, Resource, decide,
+    Outcome, Permissions, Principal, Request, RequestContext, Resource, decide,
 };
 use onefold_etcd::Authorization;
 use onefold_files::{FilesNode, LocalFiles};
@@ -18,11 +19,12 @@ use onefold_kv::{
     TxnRequest,
 };
 use onefold_node_core::catalog::DEFAULT_NAME;
+use onefold_services::NetworkRights;
 use serde_json::json;
 
 use crate::audit::AuditFiles;
-use crate::directory::Latest;
-use crate::{Security, now};
+use crate::directory::{Directory, Latest};
+use crate::{Security, network, now};
 
 /// The one implementation of [`Authorizer`].
 pub(crate) struct NodeAuthorizer {
@@ -49,6 +51,12 @@ impl Security {
     ) -> Option<Arc<dyn Authorizer>> {
         let stores = || Stores { system: system.clone(), kv: kv.clone(), files: files.files() };
         self.authorizer.stores.get_or_init(stores);
+        self.ports.peer.as_ref()?;
+        Some(self.authorizer.clone())
+    }
+
+    /// What decides on the outgoing calls of services. None on a plain cluster.
+    pub fn network_rights(&self) -> Option<Arc<dyn NetworkRights>> {
         self.ports.peer.as_ref()?;
         Some(self.authorizer.clone())
     }
@@ -106,6 +114,47 @@ impl Authorizer for NodeAuthorizer {
     }
 }
 
+#[async_trait]
+impl NetworkRights for NodeAuthorizer {
+    async fn authorize(
+        &self,
+        owner: &Principal,
+        service: &str,
+        needed: &NetworkGrant,
+    ) -> Result<(), Denial> {
+        if self.directory.is_unread() {
+            self.directory.load(&self.stores()?.system, true).await.map_err(unavailable)?;
+        }
+        let decision = self.directory.with(|directory| {
+            let user = directory
+                .permissions_of_owner(owner)
+                .ok_or_else(|| without_rights(directory, owner))?;
+            network::require(directory, &user, needed).map(drop)
+        });
+        if let Err(Denial::Denied(reason)) = &decision {
+            let target = json!({ "service": service, "grant": needed });
+            let outcome = Outcome::Refused(reason);
+            self.record(AuditEvent::new(&context_of(owner), "service.call", target, outcome));
+        }
+        decision
+    }
+}
+
+/// Why an owner has no permissions at all.
+fn without_rights(directory: &Directory, owner: &Principal) -> Denial {
+    let damage = directory.damage_against(&owner.subject());
+    Denial::Denied(damage.unwrap_or_else(|| format!("its owner {} was removed", owner.name)))
+}
+
+/// How the audit log names an owner.
+fn context_of(owner: &Principal) -> RequestContext {
+    RequestContext {
+        subject: Some(owner.subject()),
+        user: None,
+        origin: Origin::Host(owner.address),
+    }
+}
+
 /// The principal of a request, given what [`NodeAuthorizer::permissions_of`] found.
 pub(crate) fn actor<'a>(request: &RequestContext, user: Option<&'a Permissions>) -> Actor<'a> {
     match (user, request.role()) {
@@ -145,10 +194,7 @@ impl NodeAuthorizer {
         Request { principal, action, resource, .. }: Request<'_>,
     ) -> Result<(), Denial> {
         let Some(owner) = owner else {
-            let subject = principal.subject();
-            let damage = self.directory.with(|directory| directory.damage_against(&subject));
-            let removed = || format!("its owner {} was removed", principal.name);
-            return Err(Denial::Denied(damage.unwrap_or_else(removed)));
+            return Err(self.directory.with(|directory| without_rights(directory, principal)));
         };
         let stores = self.stores()?;
         let rules = BucketRules::load(&stores.files, &owner, resource, principal.address).await?;
@@ -185,9 +231,7 @@ impl NodeAuthorizer {
             }
             Agent::BackupSchedule => "backup.run".to_owned(),
         };
-        let (subject, origin) = (Some(principal.subject()), Origin::Host(principal.address));
-        let context = RequestContext { subject, user: None, origin };
-        self.record(AuditEvent::new(&context, &operation, target, outcome));
+        self.record(AuditEvent::new(&context_of(principal), &operation, target, outcome));
     }
 }
 

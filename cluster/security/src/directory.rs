@@ -319,7 +319,13 @@ mod tests {
 
     fn directory(role: Role, revocations: Option<Revocations>) -> Directory {
         let user = User { name: "ann".to_owned(), role };
-        let record = UserRecord { user, number: 7, rights: Rights::default(), revocations };
+        let record = UserRecord {
+            user,
+            number: 7,
+            rights: Rights::default(),
+            network: BTreeSet::new(),
+            revocations,
+        };
         let entry = Entry { record, permissions: OnceLock::new() };
         Directory { users: [("ann".to_owned(), entry)].into(), ..Directory::default() }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use onefold_transport::Router;
 
 use crate::{AccessControl, access_keys, audit, authentication, console, explain, logins, rpc};
-use crate::{owners, propagation, tokens, users};
+use crate::{network, owners, propagation, tokens, users};
 
 impl AccessControl {
     /// Enters its methods into the node's router, and has every call of that router authorized.
@@ -16,6 +16,7 @@ impl AccessControl {
         console::register(self, router);
         explain::register(self, router);
         logins::register(self, router);
+        network::register(self, router);
         owners::register(self, router);
         propagation::register(self, router);
         tokens::register(self, router);

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use onefold_admin::{Explain, Explanation};
+use onefold_admin::{Explain, Explanation, NetworkGrant};
 use onefold_authz::s3::Requester;
 use onefold_authz::{
     Action, Actor, Decision, Denial, Permissions, Principal, Resource, UnknownAction,
@@ -16,9 +16,9 @@ use onefold_transport::{RemoteError, Router};
 
 use crate::authorizer::{BucketRules, ask_etcd_roles, etcd_user};
 use crate::directory::root;
-use crate::rpc::READS_OF_A_MODULE;
+use crate::rpc::reads_of_a_module;
 use crate::users::{absent, current};
-use crate::{AccessControl, invalid, to_remote};
+use crate::{AccessControl, invalid, network, to_remote};
 
 pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
     let control = control.clone();
@@ -41,9 +41,6 @@ async fn explain(
     action: &str,
     resource: &str,
 ) -> Result<Explanation, RemoteError> {
-    let action: Action =
-        action.parse().or_else(|error: UnknownAction| invalid(error.to_string()))?;
-    let (mut resource, within) = parse(action, resource)?;
     let directory = current(control).await?;
     let user = match directory.users.get(name) {
         Some(entry) => {
@@ -60,6 +57,19 @@ async fn explain(
             format!("a policy of {name} or of one of its groups cannot be read; set it again");
         return Ok(Explanation::new(false, reason));
     };
+    if matches!(action, "call" | "serve") {
+        let needed = format!("{action}:{resource}").parse::<NetworkGrant>();
+        let needed = needed.or_else(|error| invalid(error.to_string()))?;
+        return Ok(match network::require(&directory, &user, &needed) {
+            Ok(source) => Explanation::new(true, format!("by {source}")),
+            Err(Denial::Denied(reason) | Denial::Unavailable(reason)) => {
+                Explanation::new(false, reason)
+            }
+        });
+    }
+    let action: Action =
+        action.parse().or_else(|error: UnknownAction| invalid(error.to_string()))?;
+    let (mut resource, within) = parse(action, resource)?;
     if let Resource::Job { id, is_own } = &mut resource {
         let job: JobId =
             id.parse().or_else(|_| invalid(format!("{id:?} is no job; see `onefold mr list`")))?;
@@ -95,7 +105,7 @@ async fn explain(
                 .to_owned(),
         ),
         (true, Action::Write | Action::Own, Resource::Service(_)) => {
-            for read in READS_OF_A_MODULE {
+            for read in reads_of_a_module(control).await {
                 let also = describe(rules.decide(Actor::User(&user), Action::Read, read));
                 if !also.is_allowed {
                     explanation

@@ -30,6 +30,7 @@ mod entry_points;
 mod explain;
 mod key_cache;
 mod logins;
+mod network;
 mod owners;
 mod ports;
 mod propagation;

@@ -4,10 +4,12 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, SystemTime};
 
+use onefold_services::CertificateCheck;
 use onefold_tls::{
     Acceptor, Authenticator, CertificateAuthority, Connector, KeyFiles, Keys, Protocol, Role,
     Subject, TlsError,
 };
+use parking_lot::Mutex;
 
 use super::Encryption;
 use super::admin_login::AdminLogin;
@@ -26,6 +28,8 @@ pub struct Ports {
     pub etcd: Option<Acceptor>,
     /// S3, HTTP and services.
     pub https: Option<Acceptor>,
+    /// Which names the certificate of those has.
+    pub https_certificate: Option<Arc<dyn CertificateCheck>>,
     expiries: Vec<Arc<AtomicI64>>,
     /// Its drop ends the renewals.
     _renewing: mpsc::Sender<()>,
@@ -63,6 +67,7 @@ impl Ports {
             connector: node.as_mut().map(KeyRotation::connector).transpose()?,
             etcd: serve(etcd.as_mut().or(node.as_mut()), Protocol::Grpc, !is_auto)?,
             https: serve(https.as_mut().or(node.as_mut()), Protocol::Web, false)?,
+            https_certificate: https.as_mut().or(node.as_mut()).map(KeyRotation::certificate),
             expiries: [&node, &etcd, &https]
                 .into_iter()
                 .flatten()
@@ -84,6 +89,14 @@ impl Ports {
     /// When the first of the certificates in use ends, in seconds since 1970.
     pub fn expiry(&self) -> Option<u64> {
         self.expiries.iter().map(|it| it.load(Ordering::Relaxed)).min()?.try_into().ok()
+    }
+}
+
+struct CurrentKeys(Mutex<Keys>);
+
+impl CertificateCheck for CurrentKeys {
+    fn covers(&self, host: &str) -> bool {
+        self.0.lock().is_valid_at(&format!("{host}:443"))
     }
 }
 
@@ -140,6 +153,16 @@ impl KeyRotation {
         let subscriber = connector.clone();
         self.subscribers.push(Box::new(move |keys| subscriber.replace(keys)));
         Ok(connector)
+    }
+
+    fn certificate(&mut self) -> Arc<dyn CertificateCheck> {
+        let current = Arc::new(CurrentKeys(Mutex::new(self.keys.clone())));
+        let subscriber = Arc::clone(&current);
+        self.subscribers.push(Box::new(move |keys| {
+            *subscriber.0.lock() = keys.clone();
+            Ok(())
+        }));
+        current
     }
 
     fn poll(&mut self) {

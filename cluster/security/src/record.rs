@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use onefold_admin::{Rights, User};
+use onefold_admin::{NetworkGrant, Rights, User};
 use onefold_authz::{Revocations, Subject};
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +16,7 @@ pub(crate) struct UserRecord {
     pub(crate) user: User,
     pub(crate) number: u64,
     pub(crate) rights: Rights,
+    pub(crate) network: BTreeSet<NetworkGrant>,
     /// Present from the first change of role or revocation on: the user's certificates no longer tell the truth.
     pub(crate) revocations: Option<Revocations>,
 }
@@ -59,6 +60,8 @@ struct StoredUser {
     rights: Option<Rights>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     amended: Option<Amended>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    network: BTreeSet<NetworkGrant>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -68,22 +71,22 @@ struct Amended {
 }
 
 impl From<UserRecord> for StoredUser {
-    fn from(UserRecord { user, number, rights, revocations }: UserRecord) -> Self {
+    fn from(UserRecord { user, number, rights, network, revocations }: UserRecord) -> Self {
         let (rights, amended) = match revocations {
             Some(revocations) => (None, Some(Amended { rights, revocations })),
             None => (Some(rights), None),
         };
-        Self { user, number, rights, amended }
+        Self { user, number, rights, amended, network }
     }
 }
 
 impl From<StoredUser> for UserRecord {
-    fn from(StoredUser { user, number, rights, amended }: StoredUser) -> Self {
+    fn from(StoredUser { user, number, rights, amended, network }: StoredUser) -> Self {
         let (rights, revocations) = match amended {
             Some(Amended { rights, revocations }) => (rights, Some(revocations)),
             None => (rights.unwrap_or_default(), None),
         };
-        Self { user, number, rights, revocations }
+        Self { user, number, rights, network, revocations }
     }
 }
 
@@ -91,6 +94,8 @@ impl From<StoredUser> for UserRecord {
 pub(crate) struct GroupRecord {
     pub(crate) members: BTreeSet<u64>,
     pub(crate) rights: Rights,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) network: BTreeSet<NetworkGrant>,
 }
 
 #[cfg(test)]

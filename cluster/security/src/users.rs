@@ -27,16 +27,20 @@ use crate::{invalid, json, logins, propagated, unavailable};
 /// Of users, of groups, and of the records of removed administrators.
 const HOLDERS_MAX: usize = 10_000;
 /// Of each of them.
-const GRANTS_MAX: usize = 1000;
+pub(crate) const GRANTS_MAX: usize = 1000;
 const KEYS_MAX: usize = 100;
 /// X.509's bound for a common name.
 const NAME_CHARACTERS_MAX: usize = 64;
 /// A page of a listing ends with the holder that takes it beyond this.
-const PAGE_BYTES: usize = 512 << 10;
+pub(crate) const PAGE_BYTES: usize = 512 << 10;
 
 pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
     router.answer(AddUser, control, async |control, (user, lifetime)| {
-        let record = UserRecord { rights: Rights::default(), ..add(&control, user).await? };
+        let record = UserRecord {
+            rights: Rights::default(),
+            network: BTreeSet::new(),
+            ..add(&control, user).await?
+        };
         if control.security.ca.is_none() {
             return Ok(String::new());
         }
@@ -85,7 +89,7 @@ fn check_new(kind: &str, name: &str, count: usize) -> Result<(), RemoteError> {
 }
 
 /// Replaces a record by what `change` makes of it, again if somebody was faster. This node knows afterwards.
-async fn update<T: Serialize + DeserializeOwned>(
+pub(crate) async fn update<T: Serialize + DeserializeOwned>(
     control: &AccessControl,
     key: String,
     change: impl Fn(Option<T>) -> Result<T, RemoteError>,
@@ -201,6 +205,7 @@ async fn add(control: &AccessControl, user: User) -> Result<UserRecord, RemoteEr
             user: user.clone(),
             number: rand::random(),
             rights: Rights::default(),
+            network: BTreeSet::new(),
             revocations: None,
         }),
     })

@@ -92,6 +92,12 @@ pub enum ClientError {
     Call(#[from] CallError),
 }
 
+impl ClientError {
+    fn has_code(&self, code: RemoteCode) -> bool {
+        matches!(self, Self::Call(error) if error.remote_code() == Some(code))
+    }
+}
+
 /// A cluster, seen from outside. Cheap to clone; clones share their connections.
 #[derive(Clone)]
 pub struct Client {

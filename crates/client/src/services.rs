@@ -1,12 +1,19 @@
 //! Deploying and running services.
 
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_admin::{
-    Compilation, DeployService, GetCompilation, GetServiceLog, ListServices, MoveService,
-    NewService, RemoveService, ServiceInfo, ServiceLine, UpgradeService,
+    Compilation, DeployRequest, DeployService, DeployServiceWith, GetCompilation, GetServiceLog,
+    GetServiceOptions, ListServiceDetails, ListServices, ModulePiece, MoveService, NewService,
+    OptionChange, OptionsSummary, RemoveService, RestartService, ServiceChange, ServiceDetails,
+    ServiceInfo, ServiceLine, SetServiceOptions, UpgradeService, UpgradeServiceWith, UploadId,
+    UploadModule,
 };
+use onefold_transport::{Method, RemoteCode};
+use onefold_types::tagged::Tagged;
 
 use crate::{Client, ClientError};
 
@@ -16,6 +23,16 @@ const DEPLOY_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// How long a service may take to move.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// Largest module that travels with its call: a frame holds it.
+const BODY_BYTES_MAX: usize = 19 << 20;
+
+/// Bytes of a larger module in one call, and how long that may take.
+const PIECE_BYTES: usize = 2 << 20;
+const PIECE_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// How often such a module is sent at most, when the node that has its pieces is lost.
+const UPLOADS_MAX: usize = 3;
 
 impl Client {
     /// Deploys a service; its module is WebAssembly. Answers once it runs.
@@ -27,7 +44,63 @@ impl Client {
         new: NewService,
         module: Bytes,
     ) -> Result<ServiceInfo, ClientError> {
-        self.ask_with::<DeployService>(&new, module, DEPLOY_TIMEOUT).await
+        self.deploy_service_with(new, module, Vec::new()).await
+    }
+
+    /// Deploys a service with options, such as its environment and the hosts that it may call.
+    ///
+    /// # Errors
+    /// As [`deploy_service`](Self::deploy_service), and when the module would not heed an option, or the user lacks
+    /// the grant for one.
+    pub async fn deploy_service_with(
+        &self,
+        new: NewService,
+        module: Bytes,
+        options: Vec<OptionChange>,
+    ) -> Result<ServiceInfo, ClientError> {
+        // Nodes of earlier releases know only this call.
+        if options.is_empty() && module.len() <= BODY_BYTES_MAX {
+            return self.ask_with::<DeployService>(&new, module, DEPLOY_TIMEOUT).await;
+        }
+        let service = new.name.clone();
+        let mut request = DeployRequest::new(new, options);
+        request.upload = upload_for(&module);
+        self.ask_with_module::<DeployServiceWith>(
+            &Tagged::new(&request),
+            &service,
+            request.upload,
+            module,
+        )
+        .await
+    }
+
+    /// Makes a call with a module: in its body, or uploaded before it.
+    async fn ask_with_module<M: Method>(
+        &self,
+        request: &M::Request,
+        service: &str,
+        upload: Option<UploadId>,
+        module: Bytes,
+    ) -> Result<M::Response, ClientError> {
+        let Some(upload) = upload else {
+            return self.ask_with::<M>(request, module, DEPLOY_TIMEOUT).await;
+        };
+        let attempt = || async {
+            for offset in (0..module.len()).step_by(PIECE_BYTES) {
+                let piece =
+                    ModulePiece { service: service.to_owned(), upload, offset: offset as u64 };
+                let bytes = module.slice(offset..module.len().min(offset + PIECE_BYTES));
+                self.ask_with::<UploadModule>(&piece, bytes, PIECE_TIMEOUT).await?;
+            }
+            self.ask_with::<M>(request, Bytes::new(), DEPLOY_TIMEOUT).await
+        };
+        for _ in 1..UPLOADS_MAX {
+            match attempt().await {
+                Err(error) if error.has_code(RemoteCode::NotFound) => {}
+                outcome => return outcome,
+            }
+        }
+        attempt().await
     }
 
     /// Who compiles the module of a service that is being deployed or upgraded, if anybody does.
@@ -66,7 +139,69 @@ impl Client {
         service: &str,
         module: Bytes,
     ) -> Result<ServiceInfo, ClientError> {
-        self.ask_with::<UpgradeService>(&service.to_owned(), module, DEPLOY_TIMEOUT).await
+        self.upgrade_service_with(ServiceChange::new(service), module).await
+    }
+
+    /// Upgrades a service, and changes its options with that. A WASI program keeps only its scratch files.
+    ///
+    /// # Errors
+    /// As [`upgrade_service`](Self::upgrade_service), and when memory would be lost without
+    /// [`ServiceChange::may_lose_memory`].
+    pub async fn upgrade_service_with(
+        &self,
+        mut change: ServiceChange,
+        module: Bytes,
+    ) -> Result<ServiceInfo, ClientError> {
+        change.upload = upload_for(&module);
+        let ServiceChange { service, options, may_lose_memory, upload, .. } = &change;
+        if options.is_empty() && !may_lose_memory && upload.is_none() {
+            return self.ask_with::<UpgradeService>(service, module, DEPLOY_TIMEOUT).await;
+        }
+        self.ask_with_module::<UpgradeServiceWith>(&Tagged::new(&change), service, *upload, module)
+            .await
+    }
+
+    /// Starts a WASI program anew with its scratch files, and changes its options with that.
+    ///
+    /// # Errors
+    /// When memory would be lost without [`ServiceChange::may_lose_memory`], the program fails at its start, or no
+    /// node answers.
+    pub async fn restart_service(&self, change: ServiceChange) -> Result<ServiceInfo, ClientError> {
+        self.ask_with::<RestartService>(&Tagged::new(&change), Bytes::new(), DEPLOY_TIMEOUT).await
+    }
+
+    /// Changes the allow-list, the secret headers or the host names of a service, which keeps its memory.
+    ///
+    /// # Errors
+    /// When an option is refused or [needs a restart](OptionChange::needs_restart), or no node answers.
+    pub async fn set_service_options(
+        &self,
+        service: &str,
+        options: Vec<OptionChange>,
+    ) -> Result<ServiceInfo, ClientError> {
+        let mut change = ServiceChange::new(service);
+        change.options = options;
+        self.ask::<SetServiceOptions>(&Tagged::new(&change)).await
+    }
+
+    /// The options of a service, without the values of its secrets.
+    ///
+    /// # Errors
+    /// When there is no such service, the user may not read it, or no node answers.
+    pub async fn service_options(&self, service: &str) -> Result<OptionsSummary, ClientError> {
+        self.ask_tagged::<GetServiceOptions, _>(&service.to_owned()).await
+    }
+
+    /// The kind, the host names and the program of each service, by name. Empty if the node runs a release
+    /// without them.
+    ///
+    /// # Errors
+    /// When no node answers.
+    pub async fn service_details(&self) -> Result<BTreeMap<String, ServiceDetails>, ClientError> {
+        match self.ask_tagged::<ListServiceDetails, _>(&()).await {
+            Err(error) if error.has_code(RemoteCode::Unsupported) => Ok(BTreeMap::new()),
+            answer => Ok(answer?.services),
+        }
     }
 
     /// Lets a service's backup lead, without losing a request.
@@ -84,4 +219,9 @@ impl Client {
     pub async fn remove_service(&self, service: &str) -> Result<(), ClientError> {
         self.ask::<RemoveService>(&service.to_owned()).await
     }
+}
+
+/// A new name for the upload of a module that needs one.
+fn upload_for(module: &[u8]) -> Option<UploadId> {
+    (module.len() > BODY_BYTES_MAX).then(|| UploadId(RandomState::new().hash_one(())))
 }

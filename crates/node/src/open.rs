@@ -270,6 +270,7 @@ fn start_services(
         kv: Arc::new(kv.clone()),
         files: Arc::new(files.files()),
         authorizer: security.authorizer(system, kv, files),
+        network_rights: security.network_rights(),
         engine: config.engine.clone()?,
         liveness: host.liveness_watch(),
         leader: Box::new(move || match leadership.borrow().leader {

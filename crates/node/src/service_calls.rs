@@ -2,15 +2,18 @@
 
 use bytes::Bytes;
 use onefold_admin::{
-    DeployService, GetCompilation, GetServiceLog, ListServices, MoveService, RemoveService,
-    UpgradeService,
+    DeployRequest, DeployService, DeployServiceWith, GetCompilation, GetServiceLog,
+    GetServiceOptions, ListServiceDetails, ListServices, MoveService, RemoveService,
+    RestartService, ServiceChange, SetServiceOptions, UpgradeService, UpgradeServiceWith,
+    UploadModule,
 };
 use onefold_services::ServicesNode;
-use onefold_transport::{Method, RemoteError, Router};
+use onefold_transport::{Method, RemoteCode, RemoteError, Router};
+use onefold_types::tagged::{Record, Tagged};
 
 pub(crate) fn register(services: &ServicesNode, router: &mut Router) {
     route::<DeployService, _>(services, router, async |node, new, module| {
-        node.deploy(new, module, None).await
+        node.deploy(DeployRequest::new(new, Vec::new()), module, None).await
     });
     route::<ListServices, _>(services, router, async |node, (), _| Ok(node.list().await));
     route::<GetCompilation, _>(services, router, async |node, name, _| {
@@ -18,12 +21,37 @@ pub(crate) fn register(services: &ServicesNode, router: &mut Router) {
     });
     route::<GetServiceLog, _>(services, router, async |node, name, _| node.log(&name).await);
     route::<UpgradeService, _>(services, router, async |node, name, module| {
-        node.upgrade(&name, module, None).await
+        node.upgrade(ServiceChange::new(&name), module, None).await
     });
     route::<MoveService, _>(services, router, async |node, name, _| node.hand_over(&name).await);
     route::<RemoveService, _>(services, router, async |node, name, _| {
         node.remove_named(&name).await
     });
+    route::<UploadModule, _>(services, router, async |node, piece, bytes| {
+        node.upload(piece, &bytes, None)
+    });
+    route::<DeployServiceWith, _>(services, router, async |node, request, body| {
+        node.deploy(decode(&request)?, body, None).await
+    });
+    route::<UpgradeServiceWith, _>(services, router, async |node, change, body| {
+        node.upgrade(decode(&change)?, body, None).await
+    });
+    route::<RestartService, _>(services, router, async |node, change, _| {
+        node.restart(decode(&change)?, None).await
+    });
+    route::<SetServiceOptions, _>(services, router, async |node, change, _| {
+        node.set_options(decode(&change)?, None).await
+    });
+    route::<GetServiceOptions, _>(services, router, async |node, name, _| {
+        Ok(Tagged::new(&node.options(&name).await?))
+    });
+    route::<ListServiceDetails, _>(services, router, async |node, (), _| {
+        Ok(Tagged::new(&node.details().await))
+    });
+}
+
+fn decode<T: Record>(request: &Tagged<T>) -> Result<T, RemoteError> {
+    request.decode().map_err(|error| RemoteError::new(RemoteCode::Invalid, error.to_string()))
 }
 
 fn route<M: Method, F>(

@@ -216,6 +216,7 @@ pub(crate) fn services(process: &Process, parts: &Parts, tasks: &mut Tasks) {
             .to_owned(),
         offset: config.keyspace_port_offset,
         acceptor: security.ports.https.clone(),
+        certificate: security.ports.https_certificate.clone(),
     };
     let limits = front::Limits { connections_max: open_files.services, ..front::Limits::default() };
     let front = Front::new(limits).yielding(yielding_to_etcd(process, parts));

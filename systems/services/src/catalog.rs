@@ -11,11 +11,13 @@ use std::time::Duration;
 
 use onefold_kv::{EventKind, KvError};
 use onefold_pair::View;
+use onefold_types::Revision;
 use onefold_worker::Worker;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::store::{Deployment, ENTRIES, FAIL_OVERS, LOG_SHARDS, Store, VIEWS, decode};
+use crate::options::{Profile, decode_tagged};
+use crate::store::{Deployment, ENTRIES, FAIL_OVERS, LOG_SHARDS, PROFILES, Store, VIEWS, decode};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
@@ -31,6 +33,7 @@ pub(crate) struct Known {
     pub(crate) fail_overs: u64,
     /// Which keyspace has its log, if it is durable.
     pub(crate) log_shard: u16,
+    pub(crate) profile: Profile,
 }
 
 /// All services by name.
@@ -67,9 +70,19 @@ struct Learned {
     views: Records<View>,
     fail_overs: Records<u64>,
     log_shards: Records<u16>,
+    profiles: Records<Profile>,
 }
 
 impl Learned {
+    async fn read(store: &Store) -> Result<(Self, Revision), KvError> {
+        let (pairs, revision) = store.all().await?;
+        let mut learned = Self::default();
+        for (key, value) in &pairs {
+            learned.learn(key, Some(value));
+        }
+        Ok((learned, revision))
+    }
+
     fn learn(&mut self, key: &[u8], value: Option<&[u8]>) {
         let Ok(key) = std::str::from_utf8(key) else { return };
         if let Some(name) = key.strip_prefix(ENTRIES) {
@@ -80,6 +93,12 @@ impl Learned {
             set(&mut self.fail_overs, name, key, value);
         } else if let Some(name) = key.strip_prefix(LOG_SHARDS) {
             set(&mut self.log_shards, name, key, value);
+        } else if let Some(name) = key.strip_prefix(PROFILES) {
+            if let Some(value) = value {
+                self.profiles.insert(name.to_owned(), decode_tagged(key.as_bytes(), value));
+            } else {
+                self.profiles.remove(name);
+            }
         }
     }
 
@@ -109,12 +128,17 @@ impl Learned {
             Some(Ok(shard)) => *shard,
             Some(Err(_)) => before?.log_shard,
         };
+        let profile = match self.profiles.get(name) {
+            None => Profile::default(),
+            Some(Ok(profile)) => profile.clone(),
+            Some(Err(_)) => before?.profile.clone(),
+        };
         // It is only shown, and the next fail-over writes it anew.
         let fail_overs = match self.fail_overs.get(name) {
             Some(Ok(count)) => *count,
             Some(Err(_)) | None => 0,
         };
-        Some(Known { deployment: deployment.clone(), view, fail_overs, log_shard })
+        Some(Known { deployment: deployment.clone(), view, fail_overs, log_shard, profile })
     }
 
     fn damage(&self) -> Damage {
@@ -122,6 +146,7 @@ impl Learned {
         add_damage(&mut damage, &self.entries);
         add_damage(&mut damage, &self.views);
         add_damage(&mut damage, &self.log_shards);
+        add_damage(&mut damage, &self.profiles);
         damage
     }
 }
@@ -150,6 +175,12 @@ fn add_damage<T>(damage: &mut Damage, records: &Records<T>) {
 impl Catalog {
     pub(crate) fn get(&self) -> Arc<Services> {
         Arc::clone(&self.current.borrow())
+    }
+
+    /// The services with every change that was acknowledged, and the revision that they are from.
+    pub(crate) async fn read(&self, store: &Store) -> Result<(Services, Revision), KvError> {
+        let (learned, revision) = Learned::read(store).await?;
+        Ok((learned.services(&self.get()), revision))
     }
 
     /// The services with a damaged record, whether this node knows them or not.
@@ -203,9 +234,7 @@ impl Catalog {
     }
 
     async fn follow_once(&self, store: &Store, worker: &Worker) -> Result<(), KvError> {
-        let (pairs, revision) = store.all().await?;
-        let mut learned = Learned::default();
-        pairs.iter().for_each(|(key, value)| learned.learn(key, Some(value)));
+        let (mut learned, revision) = Learned::read(store).await?;
         self.note_damage(&learned);
         let services = learned.services(&self.get());
         self.current.send_replace(Arc::new(services));
@@ -262,7 +291,7 @@ mod tests {
 
     #[test]
     fn a_damaged_record_neither_ends_a_service_nor_starts_it_wrongly() {
-        for prefix in [ENTRIES, VIEWS, LOG_SHARDS] {
+        for prefix in [ENTRIES, VIEWS, LOG_SHARDS, PROFILES] {
             let mut learned = Learned::default();
             deploy(&mut learned, "bank");
             deploy(&mut learned, "other");

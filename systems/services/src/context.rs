@@ -11,6 +11,7 @@ use onefold_types::{Feature, NodeId, Timestamp};
 use tokio::runtime::Handle;
 
 use crate::modules::ModuleStore;
+use crate::outgoing::Outgoing;
 use crate::store::Store;
 
 /// What members of pairs work with.
@@ -25,6 +26,7 @@ pub(crate) struct Context {
     /// None on a plain cluster.
     pub(crate) authorizer: Option<Arc<dyn Authorizer>>,
     pub(crate) modules: Arc<ModuleStore>,
+    pub(crate) outgoing: Arc<Outgoing>,
     pub(crate) runtime: Handle,
     pub(crate) started: Instant,
     pub(crate) time: Box<dyn Fn() -> Timestamp + Send + Sync>,

@@ -7,6 +7,8 @@
 //! supervisor   starts and ends this node's replicas as the views say, and gives each primary a backup
 //! state        state outside the replicas: transfers, snapshots, saved states, the durable log
 //! catalog, store   which services exist and who serves them, in the system keyspace
+//! options      their options and host names, in the same place
+//! outgoing     the HTTP calls of programs
 //! hedged       a keyspace on other nodes, some of which may be silent
 //! owner        whose rights a service has
 //! maintenance  background work: snapshots and garbage collection
@@ -32,7 +34,9 @@ mod maintenance;
 mod methods;
 mod modules;
 mod node;
+mod options;
 mod orphans;
+mod outgoing;
 mod owner;
 mod placement;
 mod ports;
@@ -47,8 +51,9 @@ mod upstream;
 
 pub use modules::{Compiled, Engine};
 pub use node::{Parts, ServicesNode};
+pub use outgoing::NetworkRights;
 pub use placement::Topology;
-pub use ports::Listening;
+pub use ports::{CertificateCheck, Listening};
 pub use state::journal::Journals;
 pub use supervisor::SystemLeader;
 pub use upstream::{Upstream, UpstreamError};

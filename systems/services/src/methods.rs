@@ -1,11 +1,13 @@
-//! The calls between nodes (401 to 416). Those of clients are `onefold-admin`'s.
+//! The calls between nodes (401 to 416, and from 750). Those of clients are `onefold-admin`'s.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_pair::{ChannelId, ChannelKind, Installed, ModuleId, Reply, View};
+use onefold_service_api::{AllServiceDetails, ServiceOptions};
 use onefold_transport::methods;
 use onefold_types::service::{Compilation, ServiceEndpoint, ServiceLine, ServiceReport};
+use onefold_types::tagged::Tagged;
 use serde::{Deserialize, Serialize};
 
 use crate::bucket;
@@ -43,6 +45,13 @@ methods! {
     415 pub(crate) ListCompilations "service.compilations" () => Vec<Compilation>, Peer on Cluster;
     /// Succeeds if the node leads the system group, and the caller answers a call of it.
     416 pub(crate) CallBack "service.call_back" () => (), Peer on Cluster;
+    /// What a node adds to the port of a service.
+    750 pub(crate) GetPortOffset "service.port_offset" () => u16, Peer on Cluster;
+    /// What a node's primaries and its certificate add to the details of services.
+    751 pub(crate) ReportDetails "service.report_details" () => Tagged<AllServiceDetails>, Peer on Cluster;
+    /// Has a primary start a process of this module with the files of the present one, and with these options.
+    /// The answer is why that failed.
+    752 pub(crate) Relaunch "service.relaunch" (Deployment, Tagged<ServiceOptions>) => Option<String>, Peer on Cluster;
 }
 
 /// A client's message on its way to the primary.

@@ -11,6 +11,7 @@ use onefold_kv::{Keyspaces, Kv};
 use onefold_pair::{Inbound, Mode};
 use onefold_replica::LivenessWatch;
 use onefold_transport::{Class, Peers, RemoteCode, RemoteError, Router};
+use onefold_types::tagged::Tagged;
 use onefold_types::{DurationCounts, NodeId};
 use onefold_worker::{Worker, boxed};
 use tokio::sync::mpsc;
@@ -23,17 +24,19 @@ use crate::front::Front;
 use crate::host::{Envelope, MESSAGES};
 use crate::maintenance;
 use crate::methods::{
-    CallBack, CloseChannel, Exchange, ExchangeRequest, GetFront, HandOver, Holds, Install, Lines,
-    NOTHING, Piece, Replace, Report,
+    CallBack, CloseChannel, Exchange, ExchangeRequest, GetFront, GetPortOffset, HandOver, Holds,
+    Install, Lines, NOTHING, Piece, Relaunch, Replace, Report, ReportDetails,
 };
 use crate::modules::{Cache, Engine, ModuleStore};
+use crate::options::launch;
+use crate::outgoing::{NetworkRights, Outgoing};
 use crate::placement::Topology;
 use crate::ports::{Listening, Ports};
 use crate::router::to_remote;
 use crate::state::journal::{Journals, LogKeyspaces};
 use crate::state::saved::SavedStates;
 use crate::state::transfer::IncomingTransfers;
-use crate::store::Store;
+use crate::store::{Deployment, Store};
 use crate::supervisor::{Supervisor, SystemLeader};
 
 /// Requests of replicas that wait for the supervisor: a few of each service that there can be.
@@ -53,6 +56,8 @@ pub struct Parts {
     pub files: Arc<LocalFiles>,
     /// What decides on the reads and orders of programs; none on a plain cluster.
     pub authorizer: Option<Arc<dyn Authorizer>>,
+    /// What decides on their outgoing calls; none on a plain cluster.
+    pub network_rights: Option<Arc<dyn NetworkRights>>,
     /// What runs modules.
     pub engine: Arc<dyn Engine>,
     /// Tells which nodes are silent.
@@ -91,6 +96,7 @@ impl ServicesNode {
             kv,
             files,
             authorizer,
+            network_rights,
             engine,
             liveness,
             leader,
@@ -102,6 +108,7 @@ impl ServicesNode {
         let cache = Cache::new(vault.clone(), folder.join("compiled"));
         let modules = ModuleStore::new(node, peers.clone(), engine, files.clone(), cache);
         let store = Store::new(node, peers.clone(), &keyspaces);
+        let outgoing = Outgoing::new(store.clone(), peers.clone(), network_rights);
         let context = Arc::new(Context {
             node,
             peers,
@@ -110,6 +117,7 @@ impl ServicesNode {
             files,
             authorizer,
             modules,
+            outgoing,
             runtime: tokio::runtime::Handle::current(),
             started: std::time::Instant::now(),
             time,
@@ -211,6 +219,9 @@ impl ServicesNode {
             let reports = node.reports();
             async move { Ok((reports, NOTHING)) }
         });
+        router.answer_node(ReportDetails, self, async |node, _, ()| {
+            Ok(Tagged::new(&node.own_details()))
+        });
         self.supervisor.context.modules.register(router);
         crate::halt::register(&self.supervisor, router);
     }
@@ -255,6 +266,22 @@ impl ServicesNode {
                     NOTHING,
                 ))
             }
+        });
+        router.answer_node(Relaunch, &self.supervisor, async |supervisor, _, request| {
+            let (Deployment { name, token, module, .. }, options) = request;
+            let options = options
+                .decode()
+                .map_err(|error| RemoteError::new(RemoteCode::Invalid, error.to_string()))?;
+            let member = supervisor.member(&name);
+            let member = member.filter(|member| member.leads() && member.deployment.token == token);
+            let relaunched =
+                member.ok_or_else(not_here)?.replace(module, launch(&name, &options)).await;
+            let unknown =
+                "the service moved meanwhile, and may or may not have started anew; try again";
+            relaunched.ok_or_else(|| RemoteError::new(RemoteCode::Unavailable, unknown))
+        });
+        router.answer_node(GetPortOffset, &self.ports, async |ports, _, ()| {
+            ports.get().map(|ports| ports.offset()).ok_or_else(not_here)
         });
         router.answer_node(CallBack, &self.supervisor, async |supervisor, asker, ()| {
             let called = supervisor.call_back(asker).await;

@@ -3,22 +3,31 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use onefold_pair::process::ProcessKind;
+use onefold_service_api::ServiceKind;
 use onefold_tls::{Acceptor, Listener};
 use onefold_types::service::ServiceEndpoint;
 use onefold_types::{DurationCounts, DurationHistogram, NodeId};
 use onefold_worker::spawn;
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::catalog::{Known, Services};
-use crate::front::{Front, Routes};
+use crate::front::{Front, Route, Routes};
 use crate::router::Router;
 use crate::supervisor::Supervisor;
 
+/// Knows the certificate that a node shows to the clients of services.
+pub trait CertificateCheck: Send + Sync {
+    /// Whether it is valid for a host name.
+    fn covers(&self, host: &str) -> bool;
+}
+
 /// Where a node listens for the clients of services.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Listening {
     /// The host to listen on.
     pub host: String,
@@ -28,33 +37,33 @@ pub struct Listening {
     pub offset: u16,
     /// How the ports are encrypted, if they are.
     pub acceptor: Option<Acceptor>,
+    /// Their certificate, if they are.
+    pub certificate: Option<Arc<dyn CertificateCheck>>,
 }
 
-impl Listening {
-    fn port(&self, known: &Known) -> Option<u16> {
-        known.deployment.port.checked_add(self.offset)
-    }
+struct OpenPort {
+    routes: watch::Sender<Routes>,
+    stop: CancellationToken,
+    serving: JoinHandle<()>,
 }
 
-enum Port {
-    Open {
-        token: u64,
-        stop: CancellationToken,
-        serving: JoinHandle<()>,
-        durations: Arc<DurationHistogram>,
-    },
-    Failed {
-        token: u64,
-        problem: String,
-    },
+/// The way from this node's clients to one service.
+#[derive(Clone)]
+struct Entrance {
+    token: u64,
+    kind: ServiceKind,
+    route: Arc<Route>,
+    durations: Arc<DurationHistogram>,
+    /// Why no client comes in.
+    problem: Option<String>,
 }
 
-/// The ports by service.
+/// The ports of all services. Those with host names may share one.
 pub(crate) struct Ports {
     supervisor: Arc<Supervisor>,
     listening: Listening,
     front: Front,
-    ports: Mutex<BTreeMap<String, Port>>,
+    entrances: Mutex<BTreeMap<String, Entrance>>,
 }
 
 impl Ports {
@@ -63,7 +72,7 @@ impl Ports {
         listening: Listening,
         front: Front,
     ) -> Arc<Self> {
-        Arc::new(Self { supervisor, listening, front, ports: Mutex::default() })
+        Arc::new(Self { supervisor, listening, front, entrances: Mutex::default() })
     }
 
     /// Opens and closes ports as services come and go, until it shall stop; then open requests end first.
@@ -73,6 +82,7 @@ impl Ports {
         news.mark_changed();
         let mut looks = tokio::time::interval(std::time::Duration::from_secs(1));
         looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut open = BTreeMap::new();
         loop {
             tokio::select! {
                 () = stop.cancelled() => break,
@@ -81,15 +91,13 @@ impl Ports {
                 _ = looks.tick(), if self.has_failed() => {}
             }
             let services = Arc::clone(&news.borrow_and_update());
-            self.open(&services).await;
+            self.reconcile(&mut open, &services).await;
         }
-        let ports = std::mem::take(&mut *self.ports.lock());
-        for port in ports.into_values() {
-            if let Port::Open { stop, serving, .. } = port {
-                stop.cancel();
-                // A panic in it was logged by its task.
-                let _ = serving.await;
-            }
+        self.entrances.lock().clear();
+        for port in open.into_values() {
+            port.stop.cancel();
+            // A panic in it was logged by its task.
+            let _ = port.serving.await;
         }
     }
 
@@ -98,62 +106,102 @@ impl Ports {
         self.front.id()
     }
 
+    /// What this node adds to the port of a service.
+    pub(crate) fn offset(&self) -> u16 {
+        self.listening.offset
+    }
+
+    /// Whether clients would refuse this node's certificate under one of a service's host names.
+    pub(crate) fn lacks_certificate_for(&self, known: &Known) -> bool {
+        let Some(certificate) = &self.listening.certificate else { return false };
+        known.profile.hosts.iter().any(|host| !certificate.covers(host.as_str()))
+    }
+
     /// The latency of requests at each open port, by service.
     pub(crate) fn request_durations(&self) -> Vec<(String, DurationCounts)> {
-        let counts = |(name, port): (&String, &Port)| match port {
-            Port::Open { durations, .. } => Some((name.clone(), durations.counts())),
-            Port::Failed { .. } => None,
-        };
-        self.ports.lock().iter().filter_map(counts).collect()
+        let entrances = self.entrances.lock();
+        let open = entrances.iter().filter(|(_, entrance)| entrance.problem.is_none());
+        open.map(|(name, entrance)| (name.clone(), entrance.durations.counts())).collect()
     }
 
     fn has_failed(&self) -> bool {
-        self.ports.lock().values().any(|port| matches!(port, Port::Failed { .. }))
+        self.entrances.lock().values().any(|entrance| entrance.problem.is_some())
     }
 
-    async fn open(&self, services: &Services) {
-        self.close_unless(services);
-        for (name, known) in services {
-            let token = known.deployment.token;
-            let is_open = matches!(self.ports.lock().get(name), Some(Port::Open { .. }));
-            if is_open {
+    /// Makes the open ports, by the number that services name, and their routes what the catalog says.
+    async fn reconcile(&self, open: &mut BTreeMap<u16, OpenPort>, services: &Services) {
+        let mut entrances = self.entrances_for(services);
+        let (wanted, displaced) = routes_by_port(services, &entrances);
+        for (_, port) in open.extract_if(.., |number, _| !wanted.contains_key(number)) {
+            port.stop.cancel();
+        }
+        let mut failures = BTreeMap::new();
+        for (number, routes) in wanted {
+            if let Some(port) = open.get(&number) {
+                port.routes.send_replace(routes);
                 continue;
             }
-            let port = match self.listening.port(known) {
-                Some(port) => match TcpListener::bind((self.listening.host.as_str(), port)).await {
-                    Ok(listener) => self.serve(name, known, listener),
-                    Err(error) => Port::Failed { token, problem: error.to_string() },
-                },
-                None => Port::Failed { token, problem: "there is no such port".to_owned() },
+            match self.listen(number, routes).await {
+                Ok(port) => drop(open.insert(number, port)),
+                Err(problem) => drop(failures.insert(number, problem)),
+            }
+        }
+        for (name, entrance) in &mut entrances {
+            let problem = if displaced.contains(&name.as_str()) {
+                Some("an older service has that port".to_owned())
+            } else {
+                failures.get(&services[name].deployment.port).cloned()
             };
-            let mut ports = self.ports.lock();
-            if let (Port::Failed { problem, .. }, None) = (&port, ports.get(name)) {
+            if let (Some(problem), None) = (&problem, &entrance.problem) {
                 tracing::warn!(service = name, "cannot listen: {problem}");
             }
-            ports.insert(name.clone(), port);
+            entrance.problem = problem;
         }
+        *self.entrances.lock() = entrances;
     }
 
-    fn serve(&self, name: &str, known: &Known, listener: TcpListener) -> Port {
-        let (supervisor, durations) = (Arc::clone(&self.supervisor), Arc::default());
-        let router =
-            Router { supervisor, service: name.to_owned(), durations: Arc::clone(&durations) };
-        let (stop, protocol) = (CancellationToken::new(), known.deployment.protocol);
-        let listener = Listener::new(listener, self.listening.acceptor.clone());
-        let route = self.front.route(Arc::new(router), protocol, None);
-        let serving = self.front.clone().serve(listener, Routes::Only(route).fixed(), stop.clone());
-        Port::Open { token: known.deployment.token, stop, serving: spawn(serving), durations }
-    }
-
-    fn close_unless(&self, services: &Services) {
-        self.ports.lock().retain(|name, port| {
-            let (Port::Open { token, .. } | Port::Failed { token, .. }) = port;
-            let is_wanted = services.get(name).is_some_and(|it| it.deployment.token == *token);
-            if let (Port::Open { stop, .. }, false) = (port, is_wanted) {
-                stop.cancel();
+    /// An entrance for each service. Those of services that are gone are closed.
+    fn entrances_for(&self, services: &Services) -> BTreeMap<String, Entrance> {
+        let mut entrances = BTreeMap::new();
+        for (name, entrance) in self.entrances.lock().iter() {
+            if services.get(name).is_some_and(|known| known.deployment.token == entrance.token) {
+                entrances.insert(name.clone(), entrance.clone());
+            } else {
+                entrance.route.close();
             }
-            is_wanted
-        });
+        }
+        for (name, known) in services {
+            let entrance = entrances.entry(name.clone()).or_insert_with(|| self.entrance(known));
+            if entrance.kind != known.profile.kind {
+                entrance.kind = known.profile.kind;
+                entrance.route.set_kind(process_kind(entrance.kind));
+            }
+        }
+        entrances
+    }
+
+    fn entrance(&self, Known { deployment, profile, .. }: &Known) -> Entrance {
+        let durations = Arc::default();
+        let router = Router {
+            supervisor: Arc::clone(&self.supervisor),
+            service: deployment.name.clone(),
+            durations: Arc::clone(&durations),
+        };
+        let route =
+            self.front.route(Arc::new(router), deployment.protocol, process_kind(profile.kind));
+        Entrance { token: deployment.token, kind: profile.kind, route, durations, problem: None }
+    }
+
+    async fn listen(&self, number: u16, routes: Routes) -> Result<OpenPort, String> {
+        let Listening { host, offset, acceptor, .. } = &self.listening;
+        let port = number.checked_add(*offset).ok_or("there is no such port")?;
+        let socket =
+            TcpListener::bind((host.as_str(), port)).await.map_err(|error| error.to_string())?;
+        let listener = Listener::new(socket, acceptor.clone());
+        let (routes, followed) = watch::channel(routes);
+        let stop = CancellationToken::new();
+        let serving = spawn(self.front.clone().serve(listener, followed, stop.clone()));
+        Ok(OpenPort { routes, stop, serving })
     }
 
     /// Where clients of a service come in here.
@@ -163,12 +211,47 @@ impl Ports {
         name: &str,
         known: &Known,
     ) -> Option<ServiceEndpoint> {
-        let port = self.listening.port(known).unwrap_or_default();
-        let problem = match self.ports.lock().get(name)? {
-            Port::Open { .. } => None,
-            Port::Failed { problem, .. } => Some(problem.clone()),
-        };
+        let port = known.deployment.port.checked_add(self.listening.offset).unwrap_or_default();
+        let problem = self.entrances.lock().get(name)?.problem.clone();
         let address = format!("{}:{port}", self.listening.advertised);
         Some(ServiceEndpoint { node, address, problem })
     }
+}
+
+fn process_kind(kind: ServiceKind) -> Option<ProcessKind> {
+    match kind {
+        ServiceKind::Handler => Some(ProcessKind::Handler),
+        ServiceKind::Command => Some(ProcessKind::Command),
+        _ => None,
+    }
+}
+
+/// The routes of each port, and the services that cannot share theirs with an older one. There are such only if
+/// both were deployed at the same moment.
+fn routes_by_port<'a>(
+    services: &'a Services,
+    entrances: &BTreeMap<String, Entrance>,
+) -> (BTreeMap<u16, Routes>, Vec<&'a str>) {
+    let mut by_age: Vec<&Known> = services.values().collect();
+    by_age.sort_by_key(|known| known.deployment.deployed);
+    let mut ports = BTreeMap::new();
+    let mut displaced = Vec::new();
+    for Known { deployment, profile, .. } in by_age {
+        let route = &entrances[&deployment.name].route;
+        let has_hosts = !profile.hosts.is_empty();
+        let own = profile.hosts.iter().map(|host| (host.to_string(), Arc::clone(route)));
+        match ports.get_mut(&deployment.port) {
+            Some(Routes::ByHost(shared)) if has_hosts => shared.extend(own),
+            Some(_) => displaced.push(deployment.name.as_str()),
+            None => {
+                let routes = if has_hosts {
+                    Routes::ByHost(own.collect())
+                } else {
+                    Routes::Only(Arc::clone(route))
+                };
+                ports.insert(deployment.port, routes);
+            }
+        }
+    }
+    (ports, displaced)
 }

@@ -7,12 +7,15 @@ use futures::future::join_all;
 use onefold_authz::grants::service_log_name;
 use onefold_pair::Mode;
 use onefold_pair::limits::ABANDONED_MS;
+use onefold_pair::process::ProcessStatus;
+use onefold_service_api::{AllServiceDetails, ProgramReport, ServiceDetails};
 use onefold_types::NodeId;
 use onefold_types::service::{Compilation, ServiceInfo, ServiceReport, ServiceState};
 use tokio::time::timeout;
 
 use crate::catalog::{Known, Services};
-use crate::methods::{MemberReport, REPORT_TIMEOUT, Report};
+use crate::host::Member;
+use crate::methods::{MemberReport, REPORT_TIMEOUT, Report, ReportDetails};
 use crate::node::ServicesNode;
 
 /// How long a keyspace may take to show that it has a majority.
@@ -26,6 +29,92 @@ type Reports = BTreeMap<NodeId, Vec<MemberReport>>;
 impl ServicesNode {
     /// How all services are.
     pub async fn list(&self) -> Vec<ServiceInfo> {
+        if self.supervisor.catalog.get().values().any(|known| known.profile.kind.is_process()) {
+            return self.list_with_details().await.0;
+        }
+        self.list_members().await
+    }
+
+    /// The same with [their details](Self::details).
+    pub async fn list_with_details(&self) -> (Vec<ServiceInfo>, AllServiceDetails) {
+        let (mut infos, all) = tokio::join!(self.list_members(), self.details());
+        for info in infos.iter_mut().filter(|info| info.running.is_some()) {
+            let Some(details) = all.services.get(&info.name) else { continue };
+            if let Some(failure) = details.failure() {
+                info.state = ServiceState::Unavailable;
+                info.problem = Some(format!(
+                    "its program has failed: {failure}; `onefold service restart {}` starts it anew with its files",
+                    info.name
+                ));
+            } else if details.program.as_ref().is_some_and(|program| program.is_starting) {
+                info.state = ServiceState::Starting;
+            }
+        }
+        (infos, all)
+    }
+
+    /// What kind each service is, its host names, and how its program is.
+    pub async fn details(&self) -> AllServiceDetails {
+        let context = &self.supervisor.context;
+        let services = self.supervisor.catalog.get();
+        let mut nodes: BTreeSet<NodeId> =
+            services.values().map(|known| known.view.primary).collect();
+        if services.values().any(|known| !known.profile.hosts.is_empty()) {
+            nodes.extend(self.supervisor.topology.lock().nodes.iter());
+        }
+        let asking = nodes.into_iter().map(|node| async move {
+            let answer = context.peers.ask::<ReportDetails>(node, &(), REPORT_TIMEOUT).await;
+            Some((node, answer.ok()?.decode().ok()?))
+        });
+        let mut reports: BTreeMap<NodeId, AllServiceDetails> =
+            join_all(asking).await.into_iter().flatten().collect();
+        let mut all = AllServiceDetails::default();
+        for (name, known) in services.iter() {
+            let details = all.services.entry(name.clone()).or_default();
+            details.kind = known.profile.kind;
+            details.hosts = known.profile.hosts.clone();
+            for (node, report) in &mut reports {
+                let Some(told) = report.services.remove(name) else { continue };
+                details.nodes_without_certificate.extend(told.nodes_without_certificate);
+                if *node == known.view.primary {
+                    details.program = told.program;
+                }
+            }
+            if let Some(ProgramReport { failure: Some(failure), .. }) = &mut details.program {
+                *failure = self.masked(known, failure).await;
+            }
+        }
+        all
+    }
+
+    /// The reason of a failure may quote the program, and so its secrets.
+    async fn masked(&self, known: &Known, failure: &str) -> String {
+        let reading = self.supervisor.context.store.recent_options(&known.deployment);
+        match timeout(REPORT_TIMEOUT, reading).await {
+            Ok(Ok(options)) => options.mask_secrets(failure),
+            _ => "see its log".to_owned(),
+        }
+    }
+
+    /// What this node adds to the details: the programs that it is the primary of, and what its certificate lacks.
+    pub fn own_details(&self) -> AllServiceDetails {
+        let mut own = AllServiceDetails::default();
+        for (name, known) in self.supervisor.catalog.get().iter() {
+            let mut details = ServiceDetails::default();
+            let primary = self.supervisor.member(name).filter(|member| member.leads());
+            details.program = primary.map(|member| program_report(&member));
+            if self.ports.get().is_some_and(|ports| ports.lacks_certificate_for(known)) {
+                details.nodes_without_certificate.insert(self.supervisor.context.node);
+            }
+            if details != ServiceDetails::default() {
+                own.services.insert(name.clone(), details);
+            }
+        }
+        own
+    }
+
+    /// How the members and ports of all services are, whatever their programs do.
+    async fn list_members(&self) -> Vec<ServiceInfo> {
         let context = &self.supervisor.context;
         let nodes = self.supervisor.topology.lock().nodes.clone();
         let asking = nodes.iter().filter(|node| **node != context.node).map(|node| async move {
@@ -121,6 +210,21 @@ impl ServicesNode {
         };
         services.iter().map(report).collect()
     }
+}
+
+fn program_report(primary: &Member) -> ProgramReport {
+    let mut report = ProgramReport::default();
+    report.waiting_orders = primary.waiting_orders();
+    if let Some(process) = primary.process() {
+        report.scratch_bytes = process.file_bytes;
+        report.open_calls = process.open_calls;
+        match process.status {
+            ProcessStatus::Starting => report.is_starting = true,
+            ProcessStatus::Running => {}
+            ProcessStatus::Failed(reason) => report.failure = Some(reason),
+        }
+    }
+    report
 }
 
 /// Says whom a service waits for that would lose its latest state by going on without them.

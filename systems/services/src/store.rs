@@ -5,6 +5,7 @@
 //! services/view/<name>    who serves it, as JSON; changed by test-and-set only
 //! services/fail-overs/<name>   how often a backup took over
 //! services/log/<name>     the shard of its durable log, unless that is the first; never changed
+//! services/profile/<name>, services/options/<name>/<token>   see `options`
 //! ```
 
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use onefold_authz::Principal;
+use onefold_authz::{Denial, Principal};
 use onefold_kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, KeyValue, Keyspaces, Kv, KvError,
     Operation, OperationResponse, PutRequest, RangeRequest, TxnRequest, WatchRequest, Watcher,
@@ -34,6 +35,8 @@ pub(crate) const VIEWS: &str = "services/view/";
 pub(crate) const FAIL_OVERS: &str = "services/fail-overs/";
 /// Beside the entry, which earlier releases send to each other.
 pub(crate) const LOG_SHARDS: &str = "services/log/";
+pub(crate) const PROFILES: &str = "services/profile/";
+pub(crate) const OPTIONS: &str = "services/options/";
 
 /// Pause before a change is tried again whose fate is not known.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
@@ -169,13 +172,15 @@ impl Store {
         view_in(&found.kvs)
     }
 
-    /// Enters a service; false if there is one of that name.
+    /// Enters a service in one transaction with `also`. False if there is one of that name, or a condition of
+    /// `also` fails.
     pub(crate) async fn create(
         &self,
         new: &Deployment,
         view: View,
         log_shard: u16,
         owner: Option<&Principal>,
+        also: TxnRequest,
     ) -> Result<bool, KvError> {
         let (entry, key) = (entry_key(&new.name), view_key(&new.name));
         let mut request = TxnRequest {
@@ -190,6 +195,8 @@ impl Store {
             let put = PutRequest::new(format!("{LOG_SHARDS}{}", new.name), encode(&log_shard));
             request.success.push(Operation::Put(put));
         }
+        request.compare.extend(also.compare);
+        request.success.extend(also.success);
         request.success.extend(owner.map(|owner| put_deployer(new, owner)));
         Ok(self.kv().txn(request).await?.succeeded)
     }
@@ -223,6 +230,8 @@ impl Store {
                 delete(view_key(service)),
                 delete(format!("{FAIL_OVERS}{service}")),
                 delete(format!("{LOG_SHARDS}{service}")),
+                delete(format!("{PROFILES}{service}")),
+                Operation::DeleteRange(DeleteRangeRequest::prefix(format!("{OPTIONS}{service}/"))),
                 delete_owners(service),
             ],
             failure: Vec::new(),
@@ -230,11 +239,48 @@ impl Store {
         Ok(self.kv().txn(request).await?.succeeded)
     }
 
-    /// All keys of all services, and the revision that they are from.
+    /// Whose rights a service has while it runs a module.
+    ///
+    /// One linearizable read: a replica that lags would take a new module for the former owner's.
+    pub(crate) async fn owner(
+        &self,
+        deployment: &Deployment,
+        module: ModuleId,
+    ) -> Result<Option<Principal>, Denial> {
+        let keys =
+            [module_key(deployment, module), deployer_key(deployment), entry_key(&deployment.name)];
+        let success = keys.map(|key| Operation::Range(RangeRequest::key(key))).into();
+        let answer = self.kv().txn(TxnRequest { success, ..TxnRequest::default() }).await;
+        let answer = answer.map_err(|error| Denial::Unavailable(error.to_string()))?;
+        let mut values = answer.responses.into_iter().map(|response| match response {
+            OperationResponse::Range(mut range) => range.kvs.pop().map(|found| found.value),
+            _ => None,
+        });
+        let [of_module, deployer, entry] = [(); 3].map(|()| values.next().flatten());
+        // A replica runs on for a moment after its records were removed, which must not pass for having no owner.
+        let key = entry_key(&deployment.name);
+        let entry = entry.map(|value| decode::<Deployment>(key.as_bytes(), &value)).transpose();
+        let entry = entry.map_err(|damaged| Denial::Unavailable(damaged.to_string()))?;
+        if entry.is_none_or(|entry| entry.token != deployment.token) {
+            return Err(Denial::Unavailable(
+                "the service is not deployed here any more".to_owned(),
+            ));
+        }
+        of_module.or(deployer).map(|stored| Principal::from_json(&stored)).transpose()
+    }
+
+    /// The keys of all services that the catalog needs, and the revision that they are from.
     pub(crate) async fn all(&self) -> Result<(Vec<(Bytes, Bytes)>, Revision), KvError> {
-        let found = self.kv().range(RangeRequest::prefix(PREFIX)).await?;
-        let pairs = found.kvs.into_iter().map(|found| (found.key, found.value)).collect();
-        Ok((pairs, found.header.revision))
+        let prefixes = [ENTRIES, VIEWS, FAIL_OVERS, LOG_SHARDS, PROFILES];
+        let success = prefixes.map(|prefix| Operation::Range(RangeRequest::prefix(prefix))).into();
+        let answer = self.kv().txn(TxnRequest { success, ..TxnRequest::default() }).await?;
+        let mut pairs = Vec::new();
+        for response in answer.responses {
+            if let OperationResponse::Range(range) = response {
+                pairs.extend(range.kvs.into_iter().map(|found| (found.key, found.value)));
+            }
+        }
+        Ok((pairs, answer.header.revision))
     }
 
     /// Follows them from a revision on.

@@ -242,13 +242,28 @@ fn versions(cluster: &ClusterReport, found: &mut Vec<Finding>) {
 
 fn services(cluster: &ClusterReport, found: &mut Vec<Finding>) {
     for service in &cluster.services {
+        let name = &service.name;
+        let details = cluster.service_details.get(name);
+        if let Some(node) = details.and_then(|details| details.nodes_without_certificate.first()) {
+            let problem =
+                format!("the certificate of node {node} lacks a host name of service {name}");
+            let remedy = "add the name to --tls-name, or to the certificate in --https-cert-file";
+            found.push(Finding::new(Warning, Check::Services, problem, remedy));
+        }
+        if details.is_some_and(|details| details.failure().is_some()) {
+            let problem = format!("the program of service {name} has failed");
+            let remedy = format!(
+                "see `onefold service status {name}`, then run `onefold service restart {name}`"
+            );
+            found.push(Finding::new(Failure, Check::Services, problem, &remedy));
+            continue;
+        }
         let (severity, how) = match service.state {
             ServiceState::Protected => continue,
             ServiceState::Starting => (Note, "is starting"),
             ServiceState::Alone => (Warning, "runs without a backup"),
             ServiceState::Unavailable => (Failure, "does not answer"),
         };
-        let name = &service.name;
         let problem = format!("service {name} {how}");
         let remedy = format!("it needs two nodes that run; see `onefold service status {name}`");
         found.push(Finding::new(severity, Check::Services, problem, &remedy));

@@ -27,8 +27,8 @@ use crate::health::{Health, Visitor};
 use crate::status::leaders;
 use crate::{
     AccountQuota, BackupSchedule, BucketLoad, ClusterEvent, Delays, ForcedCluster, FullNodes,
-    NodeInfo, NodeStatus, Ownerless, PlacementStatus, ServiceInfo, SlowPart, StatusScope,
-    WorkerStatus, group_name,
+    NodeInfo, NodeStatus, Ownerless, PlacementStatus, ServiceDetails, ServiceInfo, SlowPart,
+    StatusScope, WorkerStatus, group_name,
 };
 
 methods! {
@@ -158,6 +158,8 @@ pub struct ClusterReport {
     /// The services. Part `services`.
     #[serde(with = "onefold_types::packed")]
     pub services: Vec<ServiceInfo>,
+    /// Their kinds, host names and programs, by name. Part `services`.
+    pub service_details: BTreeMap<String, ServiceDetails>,
     /// What holds the cluster up. Part `delays`.
     pub delays: Option<Delays>,
     /// The controller's last round, or why there is none. Part `placement`.

@@ -26,9 +26,20 @@ async function holders(signal) {
   const all = [];
   for (;;) {
     const page = await call("call/rights.list", all.at(-1)?.holder ?? null, signal);
-    if (page.length === 0) return all;
+    if (page.length === 0) return withNetworkGrants(all, signal);
     all.push(...page);
   }
+}
+
+/** @type {(all: HolderInfo[], signal: AbortSignal) => Promise<HolderInfo[]>} */
+async function withNetworkGrants(all, signal) {
+  const byHolder = new Map(all.map((info) => [JSON.stringify(info.holder), info]));
+  let page = await call("call/rights.list_network", null, signal);
+  while (page.length > 0) {
+    for (const [holder, grants] of page) byHolder.get(JSON.stringify(holder))?.rights.grants.push(...grants);
+    page = await call("call/rights.list_network", page.at(-1)?.[0] ?? null, signal);
+  }
+  return all;
 }
 
 function addUser() {
@@ -64,14 +75,18 @@ function changeRights(info) {
     area("Grants, one a line", "grants", rights.grants.join("\n"), [
       "Such as ",
       h("code", {}, "write:bucket/logs-*"),
-      ": read, write or own; a keyspace, bucket or service.",
+      ": read, write or own; a keyspace, bucket or service. Or call:URL and serve:HOST, for services.",
     ]),
     area("Policy", "policy", rights.policy ?? "", "For less than a bucket, in IAM's language. May be empty."),
   ];
   return ask(`Rights of ${nameOf(info)}`, fields, "Save", async (value) => {
     /** @type {(change: string, all: string[], but: string[]) => Promise<unknown>} */
     const apply = async (change, all, but) => {
-      const some = all.filter((it) => !but.includes(it));
+      const changed = all.filter((word) => !but.includes(word));
+      const isOfGrants = change === "grant" || change === "revoke";
+      const onNetwork = changed.filter((word) => isOfGrants && /^(call|serve):/.test(word));
+      if (isOfGrants && onNetwork.length > 0) await call(`call/rights.${change}_network`, [holder, onNetwork]);
+      const some = changed.filter((word) => !onNetwork.includes(word));
       return some.length > 0 && call("call/rights.change", [holder, { [change]: some }]);
     };
     if (value("policy") !== (rights.policy ?? ""))

@@ -23,9 +23,19 @@ import {
 /** @type {Record<string, Tone>} */
 const TONES = { protected: "good", unavailable: "bad" };
 
-const state = (/** @type {Service} */ it) => badge(TONES[it.state] ?? "warn", it.state);
+const state = (/** @type {DetailedService} */ service) =>
+  service.program?.failure ? badge("bad", "failed") : badge(TONES[service.state] ?? "warn", service.state);
 const backup = (/** @type {Service} */ it) => (it.backup === null ? muted("none") : `Node ${it.backup}`);
 const lag = (/** @type {Service} */ it) => (it.running ? bytes(it.running.lag_bytes) : muted("–"));
+
+/** @type {(signal: AbortSignal) => Promise<DetailedService[]>} */
+async function services(signal) {
+  const [all, details] = await Promise.all([
+    call("call/service.list", null, signal),
+    call("call/service.details", null, signal),
+  ]);
+  return all.map((service) => ({ ...service, ...details[service.name] }));
+}
 
 /** @param {Place} place */
 export function showServices({ root, signal }) {
@@ -39,12 +49,13 @@ export function showServices({ root, signal }) {
           ["Primary", (it) => `Node ${it.primary}`],
           ["Backup", backup],
           ["Lag", lag, "number"],
+          ["Kind", (service) => service.kind, "wide"],
           ["Mode", (it) => it.mode, "wide"],
           ["Port", (it) => it.port, "number wide"],
           ["Memory", (it) => it.running && bytes(it.running.memory_bytes), "number wide"],
           ["Connections", (it) => it.running && whole(it.running.connections), "number wide"],
         ],
-        await call("call/service.list", null, signal),
+        await services(signal),
         ["No services here. ", h("code", {}, "onefold service deploy"), " starts one."],
       ),
     ),
@@ -56,11 +67,13 @@ export function showServices({ root, signal }) {
 export function showService({ root, query, signal }) {
   const name = query.get("name") ?? "";
   const content = live(signal, 3, async () => {
-    const service = (await call("call/service.list", null, signal)).find((it) => it.name === name);
+    const service = (await services(signal)).find((it) => it.name === name);
     if (!service) return card(null, empty("There is no such service."));
-    const { running } = service;
+    const { running, program, hosts = [], nodes_without_certificate: uncertified = [] } = service;
     return [
       service.problem !== null && notice("warn", sentence(service.problem)),
+      !!program?.failure && ifMay({ service: ["write", name] }, button("Restart", restart)),
+      uncertified.map((node) => notice("warn", `The certificate of node ${node} lacks one of its host names.`)),
       tiles([
         ["State", state(service), `in mode ${service.mode}`],
         ["Primary", `Node ${service.primary}`, running && count(running.fail_overs, "fail-over")],
@@ -74,12 +87,17 @@ export function showService({ root, query, signal }) {
             "Reached at",
             service.endpoints.map((it) => h("div", {}, it.address, it.problem !== null && muted(` ${it.problem}`))),
           ],
+          hosts.length > 0 && ["Host names", hosts.join(", ")],
+          ["Kind", service.kind],
           ["Module", h("code", {}, service.module)],
           ["Deployed", moment(service.deployed)],
           !!running && [
             "Now",
             `${bytes(running.memory_bytes)} of memory, ${count(running.connections, "connection")}, ${count(running.faults, "fault")}`,
           ],
+          !!program && service.kind === "events" && ["Waiting orders", whole(program.waiting_orders)],
+          !!program && service.kind !== "events" && ["Scratch files", bytes(program.scratch_bytes)],
+          !!program && service.kind !== "events" && ["Open calls", whole(program.open_calls)],
           !!running?.snapshot && ["Last snapshot", moment(running.snapshot)],
         ]),
       ),
@@ -95,6 +113,11 @@ export function showService({ root, query, signal }) {
       .join("\n");
     return card("Log, the latest first", text ? h("pre", { tabindex: 0 }, text) : empty("It has written nothing."));
   });
+  /** @type {() => Promise<unknown>} */
+  const restart = () =>
+    ask(`Restart ${name}?`, h("p", {}, "Its program starts anew, with its scratch files."), "Restart", () =>
+      call("call/service.restart", name),
+    ).then(content.refresh);
   const move = () =>
     ask(`Move ${name}?`, h("p", {}, "Its backup becomes the primary. No request is lost."), "Move", () =>
       call("call/service.move", name),

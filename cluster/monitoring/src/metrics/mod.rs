@@ -29,7 +29,8 @@ use std::time::Duration;
 use onefold_accounts::{AccountMetrics, Accounts};
 use onefold_admin::doctor::Disk;
 use onefold_admin::{
-    BackupSchedule, KeyspaceUsage, Ownerless, PlacementStatus, ServiceReport, SlowPart,
+    AllServiceDetails, BackupSchedule, KeyspaceUsage, Ownerless, PlacementStatus, ServiceReport,
+    SlowPart,
 };
 use onefold_backup::scheduler::Scheduler;
 use onefold_files::storage::Redundancy;
@@ -119,6 +120,7 @@ impl Metrics {
             s3: Arc::clone(&self.s3),
             accounts: self.accounts.metrics(),
             services: services.as_ref().map(ServicesNode::running).unwrap_or_default(),
+            service_details: services.as_ref().map(ServicesNode::own_details).unwrap_or_default(),
             service_durations: services
                 .as_ref()
                 .map(ServicesNode::request_durations)
@@ -170,6 +172,7 @@ struct Reading {
     accounts: AccountMetrics,
     /// The services that this node is the primary of.
     services: Vec<(String, ServiceReport)>,
+    service_details: AllServiceDetails,
     /// The services whose port is open on this node.
     service_durations: Vec<(String, DurationCounts)>,
     compilations: u64,
@@ -229,6 +232,7 @@ fn collect(reading: &Reading) -> Scrape {
     s3::collect(scope, &reading.s3);
     accounts::collect(scope, &reading.accounts);
     services::collect(scope, &reading.services, reading.compilations);
+    services::collect_programs(scope, &reading.service_details);
     services::collect_requests(scope, &reading.service_durations);
     if let Some(schedule) = &reading.backups {
         backup::collect(scope, schedule, reading.node);

@@ -1,6 +1,6 @@
 //! `onefold_service_*`: replicated services.
 
-use onefold_admin::ServiceReport;
+use onefold_admin::{AllServiceDetails, ServiceReport};
 use onefold_metrics::Scope;
 use onefold_types::DurationCounts;
 
@@ -19,6 +19,32 @@ pub(super) fn collect(scope: &mut Scope, primaries: &[(String, ServiceReport)], 
             ("memory_bytes", "On the primary: bytes of non-zero memory.", report.memory_bytes),
             ("connections", "On the primary: open client connections.", report.connections),
             ("faults_total", "On the primary: events that the program failed on.", report.faults),
+        ]);
+    }
+}
+
+/// `own` is what this node knows by itself.
+pub(super) fn collect_programs(scope: &mut Scope, own: &AllServiceDetails) {
+    let mut scope = scope.prefixed("service");
+    for (name, details) in &own.services {
+        let Some(program) = &details.program else { continue };
+        scope.labelled(&[("service", name)]).table(&[
+            (
+                "failed",
+                "On the primary: 1 if the program has failed.",
+                program.failure.is_some().into(),
+            ),
+            ("scratch_bytes", "On the primary: bytes of scratch files.", program.scratch_bytes),
+            (
+                "waiting_orders",
+                "On the primary: orders not yet carried out.",
+                program.waiting_orders,
+            ),
+            (
+                "open_calls",
+                "On the primary: outgoing calls that have not ended.",
+                program.open_calls,
+            ),
         ]);
     }
 }

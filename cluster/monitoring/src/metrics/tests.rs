@@ -74,6 +74,9 @@ fn reading() -> Reading {
         ..HostMetrics::default()
     };
     let mut ownerless = Ownerless::default();
+    let mut service_details = AllServiceDetails::default();
+    service_details.services.entry("bank".to_owned()).or_default().program =
+        Some(Default::default());
     (ownerless.services, ownerless.backup_schedule) = (vec!["bank".to_owned()], true);
     Reading {
         node: NodeId(1),
@@ -107,7 +110,8 @@ fn reading() -> Reading {
 file_durations: FilesDurations::default(),
 s3: Arc::default(),
         accounts: accounts_with_all_limits(),
-service_durations: vec![("bank".to_owned(), DurationCounts::default())],
+        service_details,
+        service_durations: vec![("bank".to_owned(), DurationCounts::default())],
         compilations: 1,
         backups: Some(BackupSchedule::default()),
         standby: serde_json::from_value(serde_json::json!({

@@ -80,6 +80,8 @@ pub(super) fn describe(control: &AccessControl, call: &PendingCall) -> Option<Au
         RevokeLogins(revoked) => revoked,
         RemoveGroup(name) => name,
         ChangeRights(change) => change,
+        GrantNetwork(change) => change,
+        RevokeNetwork(change) => change,
         CreateKeyspace(new) => new.name,
         SetKeyspace(change) => change,
         SetKeyspaceReplicas(choice) => choice,
@@ -98,6 +100,10 @@ pub(super) fn describe(control: &AccessControl, call: &PendingCall) -> Option<Au
         CancelMethod(job) => job,
         DeployService(new) => new.name,
         UpgradeService(name) => name,
+        DeployServiceWith(request) => request.decode().map(|sent| with_options(&sent.service.name, &sent.options)).ok()?,
+        UpgradeServiceWith(change) => of_change(&change.decode().ok()?),
+        RestartService(change) => of_change(&change.decode().ok()?),
+        SetServiceOptions(change) => of_change(&change.decode().ok()?),
         TakeOverService(name) => name,
         MoveService(name) => name,
         RemoveService(name) => name,
@@ -130,6 +136,16 @@ fn why_not_imported(response: Result<SettingOutcome, String>) -> Option<String> 
         Ok(SettingOutcome::Withheld) => Some("the setting was only compared".to_owned()),
         Err(reason) => Some(reason),
     }
+}
+
+fn of_change(change: &ServiceChange) -> Value {
+    with_options(&change.service, &change.options)
+}
+
+/// Plain variables are left out like secrets, since people put passwords into them.
+fn with_options(service: &str, options: &[OptionChange]) -> Value {
+    let options: Vec<String> = options.iter().map(OptionChange::redacted).collect();
+    json!({ "service": service, "options": options })
 }
 
 fn in_keyspace(control: &AccessControl, group: GroupId, change: Value) -> Value {

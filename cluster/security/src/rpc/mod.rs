@@ -28,7 +28,7 @@ use self::audited::Audited;
 use crate::authorizer::actor;
 use crate::{AccessControl, to_remote};
 
-pub(crate) use services::READS_OF_A_MODULE;
+pub(crate) use services::reads_of_a_module;
 
 type Answer = Result<EncodedAnswer, RemoteError>;
 

@@ -1,66 +1,157 @@
 //! Calls about services. Whoever supplies a module becomes its owner.
 
 use onefold_admin::{
-    DeployService, GetCompilation, GetServiceLog, ListServiceOwners, ListServices, MoveService,
-    RemoveService, TakeOverService, UpgradeService,
+    DeployRequest, DeployService, DeployServiceWith, GetCompilation, GetServiceLog,
+    GetServiceOptions, ListServiceDetails, ListServiceOwners, ListServices, MoveService,
+    NetworkGrant, OptionChange, RemoveService, RestartService, ServiceChange, SetServiceOptions,
+    TakeOverService, UpgradeService, UpgradeServiceWith, UploadModule,
 };
 use onefold_authz::{Action, Resource};
 use onefold_node_core::catalog::DEFAULT_NAME;
-use onefold_transport::{EncodedAnswer, Method, PendingCall};
+use onefold_services::ServicesNode;
+use onefold_transport::{EncodedAnswer, Method, PendingCall, RemoteCode, RemoteError};
+use onefold_types::Feature;
+use onefold_types::tagged::{Record, Tagged};
 
 use super::{Answer, UserCall};
+use crate::{AccessControl, invalid, network, to_remote};
 
-/// What a program can read on a node of an earlier release, and so whoever supplies one must be able to.
-pub(crate) const READS_OF_A_MODULE: [Resource<'static>; 2] =
-    [Resource::Keyspace(DEFAULT_NAME), Resource::AllBuckets];
+/// What a program can read unchecked while nodes of earlier releases may run it, and so whoever supplies one must
+/// be able to.
+pub(crate) async fn reads_of_a_module(control: &AccessControl) -> Vec<Resource<'static>> {
+    if control.cluster.has_feature(Feature::ServiceOptions).await {
+        return Vec::new();
+    }
+    vec![Resource::Keyspace(DEFAULT_NAME), Resource::AllBuckets]
+}
+
+fn decode<T: Record>(value: &Tagged<T>) -> Result<T, RemoteError> {
+    value.decode().or_else(|error| invalid(error.to_string()))
+}
 
 impl UserCall<'_> {
     pub(super) async fn on_service(&self, call: PendingCall) -> Answer {
-        let sees = |name: &str| self.sees(Resource::Service(name));
         let name = match call.method {
-            ListServices::ID => {
-                return call
-                    .run_and_amend::<ListServices>(|all, _| all.retain(|it| sees(&it.name)))
-                    .await;
+            ListServices::ID | ListServiceOwners::ID | ListServiceDetails::ID => {
+                return self.list_services(call).await;
             }
-            ListServiceOwners::ID => {
-                return call
-                    .run_and_amend::<ListServiceOwners>(|all, _| all.retain(|it| sees(&it.service)))
-                    .await;
+            DeployService::ID | DeployServiceWith::ID => return self.deploy(call).await,
+            UpgradeService::ID | UpgradeServiceWith::ID => return self.upgrade(call).await,
+            RestartService::ID => return self.restart(call).await,
+            SetServiceOptions::ID => {
+                let change = decode(&call.request::<SetServiceOptions>()?)?;
+                let services = self.admit(&change.service, &change.options).await?;
+                let info = services.set_options(change, Some(&self.owner())).await?;
+                return EncodedAnswer::new::<SetServiceOptions>(&info);
+            }
+            UploadModule::ID => {
+                let piece = call.request::<UploadModule>()?;
+                let services = self.admit(&piece.service, &[]).await?;
+                services.upload(piece, &call.body, Some(&self.user.name))?;
+                return EncodedAnswer::new::<UploadModule>(&());
+            }
+            TakeOverService::ID => {
+                let name = call.request::<TakeOverService>()?;
+                self.admit(&name, &[]).await?.take_over(&self.owner(), &name).await?;
+                return EncodedAnswer::new::<TakeOverService>(&());
             }
             GetCompilation::ID => call.request::<GetCompilation>()?,
             GetServiceLog::ID => call.request::<GetServiceLog>()?,
+            GetServiceOptions::ID => call.request::<GetServiceOptions>()?,
             MoveService::ID => call.request::<MoveService>()?,
-            UpgradeService::ID => call.request::<UpgradeService>()?,
-            DeployService::ID => call.request::<DeployService>()?.name,
-            TakeOverService::ID => call.request::<TakeOverService>()?,
             RemoveService::ID => call.request::<RemoveService>()?,
             _ => return self.on_everything(call).await,
         };
         self.require_on(Resource::Service(&name))?;
-        if matches!(call.method, DeployService::ID | UpgradeService::ID) {
-            for resource in READS_OF_A_MODULE {
-                self.require(Action::Read, resource)?;
-            }
-        }
-        let (Some(services), owner) = (&self.control.services, self.owner()) else {
-            return call.run().await;
-        };
+        call.run().await
+    }
+
+    async fn list_services(&self, call: PendingCall) -> Answer {
+        let sees = |name: &str| self.sees(Resource::Service(name));
         match call.method {
-            DeployService::ID => {
-                let new = call.request::<DeployService>()?;
-                EncodedAnswer::new::<DeployService>(
-                    &services.deploy_as(&owner, new, call.body).await?,
-                )
+            ListServices::ID => {
+                call.run_and_amend::<ListServices>(|all, _| all.retain(|info| sees(&info.name)))
+                    .await
             }
-            UpgradeService::ID => EncodedAnswer::new::<UpgradeService>(
-                &services.upgrade_as(&owner, &name, call.body).await?,
-            ),
-            TakeOverService::ID => {
-                services.take_over(&owner, &name).await?;
-                EncodedAnswer::new::<TakeOverService>(&())
+            ListServiceOwners::ID => {
+                call.run_and_amend::<ListServiceOwners>(|all, _| {
+                    all.retain(|owner| sees(&owner.service))
+                })
+                .await
             }
-            _ => call.run().await,
+            _ => {
+                let mut all = decode(&call.run().await?.response::<ListServiceDetails>()?)?;
+                all.services.retain(|name, _| sees(name));
+                EncodedAnswer::new::<ListServiceDetails>(&Tagged::new(&all))
+            }
         }
+    }
+
+    async fn deploy(&self, call: PendingCall) -> Answer {
+        let request = if call.method == DeployService::ID {
+            DeployRequest::new(call.request::<DeployService>()?, Vec::new())
+        } else {
+            decode(&call.request::<DeployServiceWith>()?)?
+        };
+        let services = self.admit(&request.service.name, &request.options).await?;
+        self.require_reads_of_a_module().await?;
+        let info = services.deploy(request, call.body, Some(&self.owner())).await?;
+        EncodedAnswer::new::<DeployService>(&info)
+    }
+
+    async fn upgrade(&self, call: PendingCall) -> Answer {
+        let change = if call.method == UpgradeService::ID {
+            ServiceChange::new(&call.request::<UpgradeService>()?)
+        } else {
+            decode(&call.request::<UpgradeServiceWith>()?)?
+        };
+        let services = self.admit(&change.service, &change.options).await?;
+        self.require_reads_of_a_module().await?;
+        let info = services.upgrade(change, call.body, Some(&self.owner())).await?;
+        EncodedAnswer::new::<UpgradeService>(&info)
+    }
+
+    async fn restart(&self, call: PendingCall) -> Answer {
+        let change = decode(&call.request::<RestartService>()?)?;
+        let services = self.admit(&change.service, &change.options).await?;
+        // The arguments of an interpreter are code, which would call with the owner's rights.
+        if change.options.iter().any(OptionChange::needs_restart) {
+            for destination in services.options(&change.service).await?.allowed {
+                self.require_grant(&NetworkGrant::Call(destination))?;
+            }
+        }
+        EncodedAnswer::new::<RestartService>(&services.restart(change, Some(&self.owner())).await?)
+    }
+
+    /// Requires the declared action on a service and the grants for some options. Returns who carries the call out.
+    async fn admit(
+        &self,
+        service: &str,
+        options: &[OptionChange],
+    ) -> Result<&ServicesNode, RemoteError> {
+        self.require_on(Resource::Service(service))?;
+        for grant in options.iter().filter_map(OptionChange::needed_grant) {
+            self.require_grant(&grant)?;
+        }
+        let Some(services) = &self.control.services else {
+            return Err(RemoteError::new(RemoteCode::Unsupported, "this node runs no services"));
+        };
+        services.await_catalog().await?;
+        Ok(services)
+    }
+
+    fn require_grant(&self, needed: &NetworkGrant) -> Result<(), RemoteError> {
+        let latest = &self.control.security.directory;
+        latest
+            .with(|directory| network::require(directory, self.user, needed))
+            .map(drop)
+            .map_err(to_remote)
+    }
+
+    async fn require_reads_of_a_module(&self) -> Result<(), RemoteError> {
+        for resource in reads_of_a_module(self.control).await {
+            self.require(Action::Read, resource)?;
+        }
+        Ok(())
     }
 }

@@ -1,14 +1,14 @@
 //! Calls of users who are no administrators about their own rights, logins and access keys.
 
 use onefold_admin::{
-    CreateS3Key, CreateUserKey, Explain, ListLogins, ListRights, ListS3Accounts, ListS3Keys,
-    NewS3Key, RemoveS3Key,
+    CreateS3Key, CreateUserKey, Explain, ListLogins, ListNetworkGrants, ListRights, ListS3Accounts,
+    ListS3Keys, NewS3Key, RemoveS3Key,
 };
 use onefold_authz::Resource;
 use onefold_transport::{EncodedAnswer, Method, PendingCall};
 
 use super::{Answer, UserCall};
-use crate::users;
+use crate::{network, users};
 
 impl UserCall<'_> {
     pub(super) async fn on_user(&self, call: PendingCall) -> Answer {
@@ -21,6 +21,11 @@ impl UserCall<'_> {
                 return EncodedAnswer::new::<ListRights>(
                     &users::list(self.control, after, self.user.number).await?,
                 );
+            }
+            ListNetworkGrants::ID => {
+                let after = call.request::<ListNetworkGrants>()?;
+                let page = network::list(self.control, after, self.user.number).await?;
+                return EncodedAnswer::new::<ListNetworkGrants>(&page);
             }
             CreateS3Key::ID => {
                 return self.create_key(&self.user.name, call.request::<CreateS3Key>()?).await;

@@ -81,6 +81,14 @@ impl Bundle {
             // It may quote what a user's program said.
             service.problem = None;
         }
+        for details in cluster.service_details.values_mut() {
+            details.hosts.clear();
+            if let Some(failure) =
+                details.program.as_mut().and_then(|program| program.failure.as_mut())
+            {
+                failure.clear();
+            }
+        }
         // They name users and their folders.
         cluster.mounts = None;
         cluster.account_quotas = None;

@@ -1,11 +1,12 @@
 //! `onefold user` and `onefold group`: who there is, and what they may do.
 
 use std::path::{Path, PathBuf};
+use std::str::FromStr;
 
 use anyhow::{Context, ensure};
 use clap::Subcommand;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use onefold_admin::{Explanation, Grant, Holder, HolderInfo, RightsChange, User};
+use onefold_admin::{Explanation, Grant, Holder, HolderInfo, NetworkGrant, RightsChange, User};
 use onefold_client::Client;
 use onefold_tls::Role;
 use serde_json::{Value, json};
@@ -52,10 +53,10 @@ pub enum UserCommand {
     Can {
         /// The user.
         name: String,
-        /// read, write, delete, own, monitor, operate, administer, or an action of S3 such as s3:PutBucketPolicy.
+        /// read, write, delete, own, monitor, operate, administer, call, serve, or an action of S3 such as s3:PutBucketPolicy.
         action: String,
         /// cluster, keyspace/NAME, keyspace/NAME/KEY, bucket/NAME, bucket/NAME/KEY, service/NAME or job/ID. A key that
-        /// ends in * is a prefix.
+        /// ends in * is a prefix. For call a URL, and for serve a host name.
         resource: String,
     },
     #[command(flatten)]
@@ -98,9 +99,10 @@ pub enum RightsCommand {
     Grant {
         /// To whom.
         name: String,
-        /// Each is read, write or own on a keyspace, bucket or service, whose name may end in *.
+        /// Each is read, write or own on a keyspace, bucket or service, whose name may end in *. Or call:URL for
+        /// hosts that services may call, or serve:HOST for their host names.
         #[arg(required = true)]
-        grants: Vec<Grant>,
+        grants: Vec<AnyGrant>,
     },
     /// Take rights back, as they were given.
     Revoke {
@@ -108,7 +110,7 @@ pub enum RightsCommand {
         name: String,
         /// As `list` shows them.
         #[arg(required = true)]
-        grants: Vec<Grant>,
+        grants: Vec<AnyGrant>,
     },
     /// Set a policy in IAM's language, for S3, `fs` and jobs alike.
     Policy {
@@ -121,6 +123,38 @@ pub enum RightsCommand {
         #[arg(long, conflicts_with = "file")]
         none: bool,
     },
+}
+
+/// A grant of either sort.
+#[derive(Clone)]
+pub enum AnyGrant {
+    /// On keyspaces, buckets or services.
+    Data(Grant),
+    /// On the network.
+    Network(NetworkGrant),
+}
+
+impl FromStr for AnyGrant {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if let Some(("call" | "serve", _)) = text.split_once(':') {
+            return text.parse().map(Self::Network).map_err(|error| error.to_string());
+        }
+        text.parse().map(Self::Data).map_err(|error| format!("{error}; or call:URL, or serve:HOST"))
+    }
+}
+
+fn by_sort(grants: Vec<AnyGrant>) -> (Vec<Grant>, Vec<NetworkGrant>) {
+    let mut on_data = Vec::new();
+    let mut on_network = Vec::new();
+    for grant in grants {
+        match grant {
+            AnyGrant::Data(grant) => on_data.push(grant),
+            AnyGrant::Network(grant) => on_network.push(grant),
+        }
+    }
+    (on_data, on_network)
 }
 
 fn roles() -> impl TypedValueParser<Value = Role> {
@@ -219,17 +253,20 @@ async fn run_rights(
 ) -> anyhow::Result<()> {
     let (name, change) = match command {
         RightsCommand::List => {
-            return list(
-                client.rights().await?,
-                matches!(holder(String::new()), Holder::User(_)),
-                format,
-            );
+            return list(client, matches!(holder(String::new()), Holder::User(_)), format).await;
         }
-        RightsCommand::Grant { name, grants } => (name, RightsChange::Grant(grants)),
+        RightsCommand::Grant { name, grants } => {
+            let (grants, on_network) = by_sort(grants);
+            if !on_network.is_empty() {
+                client.grant_network(holder(name.clone()), on_network).await?;
+            }
+            (name, RightsChange::Grant(grants))
+        }
         RightsCommand::Policy { name, file, .. } => {
             (name, RightsChange::Policy(file.as_deref().map(read_policy).transpose()?))
         }
         RightsCommand::Revoke { name, grants } => {
+            let (grants, on_network) = by_sort(grants);
             // Otherwise a typo would look like a right that is gone.
             let known =
                 client.rights().await?.into_iter().find(|it| it.holder == holder(name.clone()));
@@ -238,6 +275,20 @@ async fn run_rights(
                     known.as_ref().is_none_or(|it| it.rights.grants.contains(grant)),
                     "{name} was not given {grant}; `list` shows what was"
                 );
+            }
+            if !on_network.is_empty() {
+                let held = client
+                    .network_grants()
+                    .await?
+                    .remove(&holder(name.clone()))
+                    .unwrap_or_default();
+                for grant in &on_network {
+                    ensure!(
+                        held.contains(grant),
+                        "{name} was not given {grant}; `list` shows what was"
+                    );
+                }
+                client.revoke_network(holder(name.clone()), on_network).await?;
             }
             (name, RightsChange::Revoke(grants))
         }
@@ -253,13 +304,18 @@ pub fn read_policy(file: &Path) -> anyhow::Result<String> {
         .with_context(|| format!("the policy {} cannot be read", file.display()))
 }
 
-fn list(all: Vec<HolderInfo>, of_users: bool, format: Format) -> anyhow::Result<()> {
-    let row = |HolderInfo { holder, role, rights, memberships, access_keys }| match holder {
-        Holder::User(name) => {
-            json!({ "name": name, "role": role, "groups": memberships, "grants": rights.grants, "policy": rights.policy, "keys": access_keys })
-        }
-        Holder::Group(name) => {
-            json!({ "name": name, "users": memberships, "grants": rights.grants, "policy": rights.policy })
+async fn list(client: &Client, of_users: bool, format: Format) -> anyhow::Result<()> {
+    let (all, on_network) = tokio::try_join!(client.rights(), client.network_grants())?;
+    let row = |HolderInfo { holder, role, rights, memberships, access_keys }| {
+        let mut grants: Vec<String> = rights.grants.iter().map(Grant::to_string).collect();
+        grants.extend(on_network.get(&holder).into_iter().flatten().map(NetworkGrant::to_string));
+        match holder {
+            Holder::User(name) => {
+                json!({ "name": name, "role": role, "groups": memberships, "grants": grants, "policy": rights.policy, "keys": access_keys })
+            }
+            Holder::Group(name) => {
+                json!({ "name": name, "users": memberships, "grants": grants, "policy": rights.policy })
+            }
         }
     };
     let rows: Vec<_> =

@@ -13,9 +13,7 @@ use std::time::Duration;
 
 use onefold_admin::doctor::{self, Finding, failing_workers, judge_delays};
 use onefold_admin::words::duration;
-use onefold_admin::{
-    ClusterReport, PlacementStatus, ReportParts, ServiceInfo, ServiceState, WorkerState,
-};
+use onefold_admin::{ClusterReport, PlacementStatus, ReportParts, ServiceState, WorkerState};
 use onefold_client::{CallError, Client, ClientError};
 use onefold_files::mount::MountInfo;
 use onefold_image::Cluster;
@@ -157,7 +155,7 @@ fn print_text(
         println!("{line}");
     }
     mount::print_summary(live_mounts(report), arguments.all);
-    print_services(&report.services);
+    print_services(report);
     if let Some(sites) = &extras.sites {
         println!("{sites}");
     }
@@ -321,7 +319,8 @@ fn print_files(report: &ClusterReport) {
     }
 }
 
-fn print_services(services: &[ServiceInfo]) {
+fn print_services(report: &ClusterReport) {
+    let services = &report.services;
     if services.is_empty() {
         return;
     }
@@ -334,6 +333,17 @@ fn print_services(services: &[ServiceInfo]) {
         count(ServiceState::Starting),
         count(ServiceState::Unavailable),
     );
+    for (name, details) in &report.service_details {
+        if details.failure().is_some() {
+            println!(
+                "the program of service {name} has failed; see `onefold service status {name}`"
+            );
+        }
+        if let Some(program) = details.program.as_ref().filter(|program| program.waiting_orders > 0)
+        {
+            println!("orders of service {name} that wait: {}", program.waiting_orders);
+        }
+    }
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use onefold_pair::process::{CallError, CallProgress};
+use onefold_pair::process::CallProgress;
 use onefold_pair::{Cause, Number, Service};
 use onefold_worker::boxed;
 use tokio::sync::{mpsc, oneshot};
@@ -14,6 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::member::Member;
 use crate::modules::ModuleLoader;
+use crate::outgoing::Caller;
 
 /// How much news of one call waits for the replica's thread. The response is read no further meanwhile.
 const PROGRESS_MAX: usize = 2;
@@ -29,6 +30,7 @@ struct Running {
 /// The calls that this replica has begun since it became the primary.
 pub(super) struct Calls {
     member: Arc<Member>,
+    caller: Arc<Caller>,
     running: BTreeMap<Number, Running>,
     /// The call whose news was logged last. The others come first.
     last: Number,
@@ -36,7 +38,10 @@ pub(super) struct Calls {
 
 impl Calls {
     pub(super) fn new(member: Arc<Member>) -> Self {
-        Self { member, running: BTreeMap::new(), last: Number::default() }
+        let lines = Arc::clone(&member.lines);
+        let caller =
+            member.context.outgoing.caller(&member.deployment, move |line| lines.add(line));
+        Self { member, caller, running: BTreeMap::new(), last: Number::default() }
     }
 
     /// Breaks off all calls: another primary decides what becomes of them.
@@ -47,15 +52,13 @@ impl Calls {
     /// Begins the calls that are new in the service's state, and breaks off those that are gone from it.
     pub(super) fn follow(&mut self, service: &Service<ModuleLoader>) {
         let mut former = std::mem::take(&mut self.running);
-        let Some(_) = service.process_kind().filter(|_| self.member.leads()) else { return };
+        let Some(kind) = service.process_kind().filter(|_| self.member.leads()) else { return };
         for (number, call) in service.calls() {
             if let Some(running) = former.remove(&number) {
                 self.running.insert(number, running);
-            } else if call.request.is_some() {
+            } else if let Some(request) = &call.request {
                 let released = self.member.core.lock().output_buffer.gate(call.position);
-                // No service has an allow-list yet.
-                let response =
-                    futures::stream::iter([CallProgress::Failed(CallError::Denied)]).boxed();
+                let response = self.caller.call(service.module(), kind, request.clone());
                 let (sender, progress) = mpsc::channel(PROGRESS_MAX);
                 let relaying = relay(Arc::clone(&self.member), released, response, sender);
                 let task = self.member.context.runtime.spawn(boxed(relaying));

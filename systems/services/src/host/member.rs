@@ -506,6 +506,11 @@ impl Member {
         }
     }
 
+    /// Orders that are not carried out yet.
+    pub(crate) fn waiting_orders(&self) -> u64 {
+        self.orders.borrow().0.waiting.len() as u64
+    }
+
     /// Ends without its thread's help.
     pub(crate) fn finish(&self, why: MemberEnd) {
         let mut core = self.core.lock();

@@ -10,6 +10,7 @@
 
 mod cache;
 mod peers;
+mod uploads;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,7 +19,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use onefold_files::{FileSystem, FilesError};
+use onefold_pair::process::{Process, ProcessKind};
 use onefold_pair::{Fault, ModuleId, Modules, Program};
+use onefold_service_api::ServiceKind;
 use onefold_transport::Peers;
 use onefold_types::NodeId;
 use onefold_types::service::Compilation;
@@ -28,6 +31,8 @@ use sha2::{Digest as _, Sha256};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, watch};
 
+use self::peers::Offers;
+use self::uploads::Uploads;
 use crate::bucket::{self, BUCKET};
 use crate::methods::ModuleFile;
 use crate::store::Deployment;
@@ -62,6 +67,16 @@ pub trait Engine: std::fmt::Debug + Send + Sync {
 pub type Compiled =
     Arc<dyn Fn(Option<u64>) -> Result<Box<dyn Program + Send>, Fault> + Send + Sync>;
 
+/// Hashes a module, and lets other tasks run meanwhile.
+pub(crate) async fn identify(module: &[u8]) -> ModuleId {
+    let mut hasher = Sha256::new();
+    for piece in module.chunks(256 << 10) {
+        hasher.update(piece);
+        tokio::task::yield_now().await;
+    }
+    ModuleId(hasher.finalize().into())
+}
+
 /// How far this node is with a module.
 #[derive(Clone)]
 enum Phase {
@@ -92,8 +107,8 @@ pub(crate) struct ModuleStore {
     slots: Mutex<BTreeMap<ModuleId, Slot>>,
     compilers: Semaphore,
     compilations: AtomicU64,
-    /// The code that another node asked for last, which it fetches in pieces.
-    offered: Mutex<Option<(ModuleId, Bytes)>>,
+    offers: Offers,
+    pub(crate) uploads: Uploads,
 }
 
 impl ModuleStore {
@@ -113,18 +128,29 @@ impl ModuleStore {
             slots: Mutex::default(),
             compilers: Semaphore::new(COMPILING_MAX),
             compilations: AtomicU64::new(0),
-            offered: Mutex::default(),
+            offers: Offers::default(),
+            uploads: Uploads::default(),
         })
     }
 
-    /// Checks and compiles the module of a deployment. That goes on if the caller gives up.
+    /// Checks and compiles the module of a deployment, and says what it is. That goes on if the caller gives up.
     pub(crate) async fn check(
         self: &Arc<Self>,
         deployment: &Deployment,
         module: Bytes,
-    ) -> Result<(), String> {
+    ) -> Result<ServiceKind, String> {
         let phase = self.begin(&deployment.name, deployment.module, module);
-        self.outcome(deployment.module, phase).await.map(drop)
+        let compiled = self.outcome(deployment.module, phase).await?;
+        let memory_bytes_max = deployment.memory_bytes_max;
+        let making = self.offload(move |_| {
+            compiled(memory_bytes_max).map(|program| program.process().map(Process::kind))
+        });
+        match making.await.ok_or("the program could not be made")? {
+            Ok(None) => Ok(ServiceKind::Events),
+            Ok(Some(ProcessKind::Handler)) => Ok(ServiceKind::Handler),
+            Ok(Some(ProcessKind::Command)) => Ok(ServiceKind::Command),
+            Err(fault) => Err(format!("the program fails when it begins: {fault}")),
+        }
     }
 
     /// Puts a module where all nodes find it.
@@ -165,7 +191,7 @@ impl ModuleStore {
         let missing = |error: FilesError| format!("its module is missing: {error}");
         let opened = self.files.open(BUCKET, &file.key).await.map_err(missing)?;
         let module = opened.read_bytes(0..opened.info().size).await.map_err(missing)?;
-        if Sha256::digest(&module)[..] != file.id.0 {
+        if identify(&module).await != file.id {
             return Err(format!("its module /{BUCKET}/{} was changed; bring it back", file.key));
         }
         Ok(module)
@@ -260,6 +286,7 @@ impl ModuleStore {
         if let Err(error) = self.cache.write(&self.name(id), code) {
             tracing::warn!(module = %id, "its machine code is not kept on this node: {error}");
         }
+        self.offers.withdraw(id);
     }
 
     /// What a module's code is called in the cache.
@@ -298,7 +325,8 @@ impl ModuleStore {
             Phase::Done(_) => slot.used_at.elapsed() < UNUSED_TIME,
             Phase::Looking | Phase::Claimed | Phase::Compiling(_) => true,
         });
-        self.offered.lock().take();
+        self.offers.expire();
+        self.uploads.expire();
     }
 
     /// A blocking handle, for a replica's own thread.

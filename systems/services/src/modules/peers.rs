@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
@@ -16,6 +16,7 @@ use onefold_pair::ModuleId;
 use onefold_transport::{Class, RemoteCode, RemoteError, Router};
 use onefold_types::NodeId;
 use onefold_types::service::Compilation;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::{ModuleStore, Phase};
@@ -39,6 +40,48 @@ const CODE_BYTES_MAX: usize = 1 << 30;
 
 /// How long another node may take to have a module ready. The connection to one that dies ends long before.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// How long code stays in memory after a piece of it was asked for.
+const OFFER_TIME: Duration = Duration::from_secs(5);
+
+/// The code that other nodes are fetching, up to [`CODE_BYTES_MAX`] together. A file is read and decrypted as a
+/// whole, so that is done once for all its pieces and all nodes.
+#[derive(Default)]
+pub(super) struct Offers(Mutex<Vec<Offer>>);
+
+struct Offer {
+    id: ModuleId,
+    code: Bytes,
+    asked_at: Instant,
+}
+
+impl Offers {
+    fn get(&self, id: ModuleId, read: impl FnOnce() -> Option<Bytes>) -> Option<Bytes> {
+        let mut offers = self.0.lock();
+        let code = match offers.iter().position(|offer| offer.id == id) {
+            Some(at) => offers.remove(at).code,
+            None => read()?,
+        };
+        let room_bytes = CODE_BYTES_MAX.saturating_sub(code.len());
+        while offers.iter().map(|offer| offer.code.len()).sum::<usize>() > room_bytes {
+            offers.remove(0);
+        }
+        offers.push(Offer { id, code: code.clone(), asked_at: Instant::now() });
+        Some(code)
+    }
+
+    /// Forgets the code of a file that was replaced.
+    pub(super) fn withdraw(&self, id: ModuleId) {
+        self.0.lock().retain(|offer| offer.id != id);
+    }
+
+    /// Never waits for the disk: while a file is read, the next call will do.
+    pub(super) fn expire(&self) {
+        if let Some(mut offers) = self.0.try_lock() {
+            offers.retain(|offer| offer.asked_at.elapsed() < OFFER_TIME);
+        }
+    }
+}
 
 /// What a node does next that needs the code.
 #[derive(Debug, PartialEq, Eq)]
@@ -183,12 +226,9 @@ impl ModuleStore {
 
     /// A piece of a module's code; an empty one at its end.
     fn piece(&self, id: ModuleId, offset: u64) -> Option<Bytes> {
-        let offered = self.offered.lock().clone().filter(|(it, _)| *it == id && offset > 0);
-        let code = offered.map(|(_, code)| code).or_else(|| self.cache.read(&self.name(id)))?;
+        let code = self.offers.get(id, || self.cache.read(&self.name(id)))?;
         let start = usize::try_from(offset).ok()?.min(code.len());
-        let piece = code.slice(start..code.len().min(start + PIECE_BYTES));
-        *self.offered.lock() = Some((id, code));
-        Some(piece)
+        Some(code.slice(start..code.len().min(start + PIECE_BYTES)))
     }
 }
 

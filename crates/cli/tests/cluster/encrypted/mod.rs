@@ -13,6 +13,7 @@ mod revocation;
 mod rights;
 mod sandbox;
 pub mod site;
+mod tenant_services;
 mod transfers;
 
 use site::Site;

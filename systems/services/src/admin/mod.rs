@@ -1,27 +1,28 @@
 //! What operators ask about services, which any node answers.
 
+mod change;
+mod deploy;
+mod sharing;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
-use futures::future::join_all;
 use onefold_authz::Principal;
 use onefold_kv::{KvError, PutRequest, RangeRequest};
-use onefold_pair::{Epoch, Mode, ModuleId, View};
+use onefold_pair::ModuleId;
+use onefold_service_api::{ModulePiece, OptionsSummary, ServiceKind};
 use onefold_transport::{Class, Method, RemoteCode, RemoteError};
-use onefold_types::Timestamp;
-use onefold_types::service::{Compilation, NewService, ServiceInfo, ServiceLine};
-use sha2::{Digest as _, Sha256};
+use onefold_types::Feature;
+use onefold_types::service::{Compilation, ServiceInfo, ServiceLine};
 use tokio::time::Instant;
 
 use crate::bucket;
 use crate::catalog::Known;
 use crate::context::Context;
 use crate::host::forget_orders;
-use crate::methods::{HandOver, Lines, ModuleFile, NOTHING, REPORT_TIMEOUT, Replace};
+use crate::methods::{HandOver, Lines, NOTHING, REPORT_TIMEOUT};
 use crate::node::ServicesNode;
-use crate::placement::log_shard;
 use crate::store::{Deployment, OWNERS, deployer_key, module_key};
 
 /// How long a node may take to learn which services there are.
@@ -36,22 +37,23 @@ const PORTS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Pause between two looks at a service that begins.
 const LOOK_PAUSE: Duration = Duration::from_millis(10);
 
-/// Longest wait for a primary to take another module.
-const UPGRADE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a WASI program may compute before it first waits.
+const START_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Most services of a cluster.
-const SERVICES_MAX: usize = 1_000;
+/// Pause between two looks at such a program.
+const START_PAUSE: Duration = Duration::from_millis(100);
 
-/// What a service's memory can be bounded to.
-const MEMORY_BYTES: std::ops::RangeInclusive<u64> = 64 << 10..=4 << 30;
-
-/// Longest name.
-const NAME_CHARACTERS_MAX: usize = 63;
+/// Lines of its log that are quoted when it does not start.
+const QUOTED_LINES: usize = 5;
 
 type Outcome<T> = Result<T, RemoteError>;
 
 fn refuse(code: RemoteCode, reason: impl std::fmt::Display) -> RemoteError {
     RemoteError::new(code, reason.to_string())
+}
+
+fn invalid(reason: impl std::fmt::Display) -> RemoteError {
+    refuse(RemoteCode::Invalid, reason)
 }
 
 fn unanswered(error: impl std::fmt::Display) -> RemoteError {
@@ -80,120 +82,41 @@ impl ServicesNode {
         all.into_iter().find(|compilation| compilation.service == service)
     }
 
-    /// Checks and compiles the module of a deployment.
-    async fn compile(&self, deployment: &Deployment, module: Bytes) -> Outcome<()> {
+    /// Takes a piece of a module that is too large for one call.
+    ///
+    /// # Errors
+    /// When the pieces before it are not here, or the module or the number of uploads is too large.
+    pub fn upload(&self, piece: ModulePiece, bytes: &[u8], user: Option<&str>) -> Outcome<()> {
+        self.supervisor.context.modules.uploads.add(piece, bytes, user)
+    }
+
+    /// Refuses `what` until the cluster's level has its feature.
+    async fn require(&self, feature: Feature, what: &str) -> Outcome<()> {
+        let has_feature = self.supervisor.context.has(feature).await;
+        if has_feature.ok_or_else(|| unanswered("its format level is not known; try again"))? {
+            return Ok(());
+        }
+        let reason = format!(
+            "{what} is off, so that nodes can go back to the release before; when all are upgraded, run \
+             `onefold upgrade finish`"
+        );
+        Err(refuse(RemoteCode::Conflict, reason))
+    }
+
+    /// Checks and compiles the module of a deployment, and says what it is.
+    async fn compile(&self, deployment: &Deployment, module: Bytes) -> Outcome<ServiceKind> {
         let checked = self.supervisor.context.modules.check(deployment, module).await;
-        checked.map_err(|reason| refuse(RemoteCode::Invalid, reason))
+        let kind = checked.map_err(invalid)?;
+        if kind.is_process() {
+            self.require(Feature::WasiServices, &format!("running {}", kind.description())).await?;
+        }
+        Ok(kind)
     }
 
     /// Puts it where all nodes find it.
     async fn publish_module(&self, deployment: &Deployment, module: Bytes) -> Outcome<()> {
         let kept = self.supervisor.context.modules.publish(deployment, module).await;
         kept.map_err(|error| unanswered(format_args!("its module is not stored: {error}")))
-    }
-
-    /// Deploys a service, and answers once it runs. It has no owner on a plain cluster.
-    ///
-    /// # Errors
-    /// When it is invalid, its name or port is taken, or the cluster does not answer.
-    pub fn deploy<'a>(
-        &'a self,
-        new: NewService,
-        module: Bytes,
-        owner: Option<&'a Principal>,
-    ) -> BoxFuture<'a, Outcome<ServiceInfo>> {
-        Box::pin(async move {
-            validate(&new)?;
-            if self.is_entered(&new).await? {
-                return self.until_begun(&new.name).await;
-            }
-            let deployment = Deployment {
-                name: new.name.clone(),
-                token: new.token,
-                port: new.port,
-                mode: new.mode,
-                protocol: new.protocol,
-                module: ModuleId(Sha256::digest(&module).into()),
-                memory_bytes_max: new.memory_bytes_max,
-                deployed: Timestamp(self.supervisor.context.wall_ms()),
-                problem: None,
-            };
-            self.compile(&deployment, module.clone()).await?;
-            // That may have taken minutes.
-            if self.is_entered(&new).await? {
-                return self.until_begun(&new.name).await;
-            }
-            self.publish_module(&deployment, module).await?;
-            let context = &self.supervisor.context;
-            let chosen = self.supervisor.choose(self.supervisor.absent(), None).await;
-            let primary = chosen.unwrap_or(context.node);
-            context.modules.prepare(primary, &ModuleFile::of(&deployment, deployment.module)).await;
-            let view = View { epoch: Epoch(0), primary, backup: None };
-            let log_shard = match new.mode {
-                Mode::Pair => 0,
-                Mode::Durable => {
-                    log_shard(self.supervisor.logs.shards(), &self.supervisor.catalog.get())
-                }
-            };
-            if !context
-                .store
-                .create(&deployment, view, log_shard, owner)
-                .await
-                .map_err(unanswered)?
-            {
-                return taken(format!("there is a service {:?} already", new.name));
-            }
-            let begun = self.until_begun(&new.name).await;
-            // What never served has nothing to lose.
-            if begun.is_err()
-                && let Err(left) =
-                    self.remove(&Known { deployment, view, fail_overs: 0, log_shard }).await
-            {
-                tracing::warn!(service = new.name, "stays although it did not begin: {left}");
-            }
-            begun
-        })
-    }
-
-    /// Whether this very service is there already, since its client asks again. Refuses one that has no place.
-    async fn is_entered(&self, new: &NewService) -> Outcome<bool> {
-        let services = self.supervisor.catalog.get();
-        if let Some(known) = services.get(&new.name) {
-            if known.deployment.token == new.token {
-                return Ok(true);
-            }
-            let name = &new.name;
-            return taken(format!(
-                "there is a service {name:?} already; `onefold service upgrade {name}` gives it another \
-                 module, `onefold service remove {name}` ends it"
-            ));
-        }
-        if let Some(other) = services.values().find(|it| it.deployment.port == new.port) {
-            return taken(format!(
-                "port {} is that of the service {:?}; choose another one",
-                new.port, other.deployment.name
-            ));
-        }
-        if let Some((other, address)) =
-            self.list().await.iter().find_map(|it| Some((&it.name, overlap(it, new.port)?)))
-        {
-            return taken(format!(
-                "nodes that share a host add offsets to port {}, and {address} is that of the service \
-                 {other:?}; choose a port further away",
-                new.port
-            ));
-        }
-        if services.len() >= SERVICES_MAX {
-            let reason = format!("there are {SERVICES_MAX} services already, which is the most");
-            return Err(refuse(RemoteCode::Overloaded, reason));
-        }
-        Ok(false)
-    }
-
-    /// Waits until a service that was just entered serves.
-    async fn until_begun(&self, name: &str) -> Outcome<ServiceInfo> {
-        self.until(name, |known| known.view.epoch.0 > 0).await?;
-        self.until_running(name).await
     }
 
     /// Waits until a service meets a condition.
@@ -241,6 +164,32 @@ impl ServicesNode {
         }
     }
 
+    /// Waits until a WASI program that was just launched is running. Otherwise the error has its last words.
+    async fn until_started(&self, name: &str) -> Outcome<()> {
+        let deadline = Instant::now() + START_TIMEOUT;
+        let mut reason = loop {
+            let details =
+                self.details().await.services.remove(name).ok_or_else(|| no_such(name))?;
+            if let Some(failure) = details.failure() {
+                break format!("the program fails when it begins: {failure}");
+            }
+            if details.program.is_some_and(|program| !program.is_starting) {
+                return Ok(());
+            }
+            if Instant::now() >= deadline {
+                break format!("the program has not begun to serve within {START_TIMEOUT:?}");
+            }
+            tokio::time::sleep(START_PAUSE).await;
+        };
+        let lines = self.log(name).await.unwrap_or_default();
+        let last = &lines[lines.len().saturating_sub(QUOTED_LINES)..];
+        if !last.is_empty() {
+            let texts: Vec<&str> = last.iter().map(|line| line.text.as_str()).collect();
+            reason = format!("{reason}; its log ends with {texts:?}");
+        }
+        Err(invalid(reason))
+    }
+
     pub(crate) async fn info(&self, name: &str) -> Outcome<ServiceInfo> {
         let found = self.list().await.into_iter().find(|info| info.name == name);
         found.ok_or_else(|| no_such(name))
@@ -283,55 +232,33 @@ impl ServicesNode {
     /// # Errors
     /// When there is no such service, or its primary does not answer.
     pub async fn log(&self, service: &str) -> Outcome<Vec<ServiceLine>> {
-        let backup = self.known(service)?.view.backup;
+        let known = self.known(service)?;
         let (name, timeout) = (service.to_owned(), REPORT_TIMEOUT * 5);
         let mut lines = self.ask_primary::<Lines>(service, &name, timeout).await?;
-        if let Some(backup) = backup {
+        if let Some(backup) = known.view.backup {
             let peers = &self.supervisor.context.peers;
             let call = peers.call::<Lines>(backup, Class::Call, &name, NOTHING, REPORT_TIMEOUT);
             lines.extend(call.await.map(|(others, _)| others).unwrap_or_default());
             lines.sort_by_key(|line| line.time);
         }
+        if known.profile.kind.is_process() {
+            let store = &self.supervisor.context.store;
+            let options = store.recent_options(&known.deployment).await.map_err(unanswered)?;
+            for line in &mut lines {
+                line.text = options.mask_secrets(&line.text);
+            }
+        }
         Ok(lines)
     }
 
-    /// Has another module take over a service's state.
+    /// The options of a service, without the values of its secrets.
     ///
     /// # Errors
-    /// When there is no such service, the module is invalid or refuses the state, or the cluster does not answer.
-    pub async fn upgrade(
-        &self,
-        service: &str,
-        module: Bytes,
-        owner: Option<&Principal>,
-    ) -> Outcome<ServiceInfo> {
-        let Known { deployment, .. } = self.known(service)?;
-        let id = ModuleId(Sha256::digest(&module).into());
-        let is_new = id != deployment.module;
-        let upgraded = Deployment { module: id, problem: None, ..deployment };
-        self.compile(&upgraded, module.clone()).await?;
-        self.publish_module(&upgraded, module).await?;
-        // Or the service would stand still while its members get the code.
-        let (modules, file) = (&self.supervisor.context.modules, ModuleFile::of(&upgraded, id));
-        join_all(self.known(service)?.view.members().map(|node| modules.prepare(node, &file)))
-            .await;
-        // Compiling may have taken minutes, and a new service of the name has another owner.
-        if self.known(service)?.deployment.token != upgraded.token {
-            let reason = format!("{service:?} was deployed anew meanwhile; upgrade it again");
-            return Err(refuse(RemoteCode::Conflict, reason));
-        }
-        // Before the module can run; but the one that runs already changes hands only if the upgrade succeeds.
-        record_owner(&self.supervisor.context, &upgraded, id, owner.filter(|_| is_new)).await?;
-        let request = (service.to_owned(), id);
-        if let Some(reason) =
-            self.ask_primary::<Replace>(service, &request, UPGRADE_TIMEOUT).await?
-        {
-            let reason = format!("{service:?} goes on with its old module: {reason}");
-            return Err(refuse(RemoteCode::Conflict, reason));
-        }
-        record_owner(&self.supervisor.context, &upgraded, id, owner.filter(|_| !is_new)).await?;
-        self.supervisor.context.store.update(&upgraded).await.map_err(unanswered)?;
-        self.info(service).await
+    /// When there is no such service, or they cannot be read.
+    pub async fn options(&self, service: &str) -> Outcome<OptionsSummary> {
+        let known = self.known(service)?;
+        let options = self.supervisor.context.store.recent_options(&known.deployment).await;
+        Ok(options.map_err(unanswered)?.summary())
     }
 
     /// Lets a service's backup lead, without losing a request.
@@ -390,16 +317,6 @@ impl ServicesNode {
     }
 }
 
-/// An address of a service that some node would also take for another one at `port`.
-fn overlap(service: &ServiceInfo, port: u16) -> Option<String> {
-    service.endpoints.iter().find_map(|endpoint| {
-        let (host, taken) = onefold_types::address::split(&endpoint.address)?;
-        let offset = taken.checked_sub(service.port)?;
-        let wanted = format!("{host}:{}", port.checked_add(offset)?);
-        service.endpoints.iter().any(|it| it.address == wanted).then_some(wanted)
-    })
-}
-
 fn taken<T>(reason: String) -> Outcome<T> {
     Err(refuse(RemoteCode::AlreadyExists, reason))
 }
@@ -408,32 +325,6 @@ fn no_such(name: &str) -> RemoteError {
     let reason =
         format!("there is no service {name:?}; `onefold service list` shows those there are");
     refuse(RemoteCode::NotFound, reason)
-}
-
-fn validate(new: &NewService) -> Outcome<()> {
-    let name = new.name.as_bytes();
-    let is_allowed =
-        |byte: &u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || *byte == b'-';
-    let is_valid = name.len() <= NAME_CHARACTERS_MAX
-        && name.first().is_some_and(u8::is_ascii_lowercase)
-        && name.last() != Some(&b'-')
-        && name.iter().all(is_allowed);
-    if !is_valid {
-        let reason = format!(
-            "{:?} cannot be a service's name: take 1 to {NAME_CHARACTERS_MAX} lower-case letters, digits \
-             and hyphens, with a letter first and no hyphen last",
-            new.name
-        );
-        return Err(refuse(RemoteCode::Invalid, reason));
-    }
-    if new.memory_bytes_max.is_some_and(|bytes| !MEMORY_BYTES.contains(&bytes)) {
-        let reason = "a service's memory can be bounded to something from 64K to 4G";
-        return Err(refuse(RemoteCode::Invalid, reason));
-    }
-    if new.port == 0 {
-        return Err(refuse(RemoteCode::Invalid, "port 0 is none; choose one from 1 to 65535"));
-    }
-    Ok(())
 }
 
 /// Records whose rights a service has while it runs this module.
@@ -448,36 +339,8 @@ async fn record_owner(
     context.store.kv().put(put).await.map(drop).map_err(unanswered)
 }
 
-/// The calls of an authenticated user, who becomes the service's owner.
+/// The owners of services.
 impl ServicesNode {
-    /// Deploys a service.
-    ///
-    /// # Errors
-    /// As [`deploy`](Self::deploy).
-    pub async fn deploy_as(
-        &self,
-        owner: &Principal,
-        new: NewService,
-        module: Bytes,
-    ) -> Result<ServiceInfo, RemoteError> {
-        self.await_catalog().await?;
-        self.deploy(new, module, Some(owner)).await
-    }
-
-    /// Gives a service another module.
-    ///
-    /// # Errors
-    /// As [`upgrade`](Self::upgrade).
-    pub async fn upgrade_as(
-        &self,
-        owner: &Principal,
-        service: &str,
-        module: Bytes,
-    ) -> Result<ServiceInfo, RemoteError> {
-        self.await_catalog().await?;
-        self.upgrade(service, module, Some(owner)).await
-    }
-
     /// Leaves a service the module that it runs.
     ///
     /// # Errors

@@ -1,17 +1,22 @@
 //! `onefold service`: programs that survive their machine.
 
-use std::path::PathBuf;
+mod env_file;
+mod options;
+mod show;
+
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use clap::{Subcommand, ValueEnum};
-use onefold_admin::{
-    Compilation, Mode, NewService, Protocol, ServiceInfo, ServiceOwner, ServiceState,
-};
+use onefold_admin::{Compilation, MODULE_BYTES_MAX, Mode, NewService, Protocol, ServiceState};
 use onefold_client::Client;
 
-use crate::output::{Format, bytes, parse_bytes, print_json, print_outcome, print_rows, time};
+use self::options::{LaunchArgs, NetworkArgs, NetworkChangeArgs, RelaunchArgs};
+use crate::output::{Format, bytes, parse_bytes, print_json, print_outcome, time};
 
 /// How often a compilation is reported.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
@@ -21,7 +26,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 pub enum ServiceCommand {
     /// Deploy a WebAssembly module: a program that keeps its memory when its machine dies.
     Deploy {
-        /// The module: `.wasm`, or `.wat` in text form.
+        /// The module, as `.wasm` or `.wat`: a wasi:http component, a WASI program with main, or one for
+        /// Onefold's own interface.
         module: PathBuf,
         /// Its name: lower-case letters, digits and hyphens.
         #[arg(long, env = "ONEFOLD_NAME")]
@@ -39,6 +45,10 @@ pub enum ServiceCommand {
         /// Most bytes of its memory, such as 256M.
         #[arg(long, env = "ONEFOLD_MEMORY", value_name = "BYTES", value_parser = parse_bytes)]
         memory: Option<u64>,
+        #[command(flatten)]
+        launch: LaunchArgs,
+        #[command(flatten)]
+        network: NetworkArgs,
     },
     /// List the services.
     List,
@@ -58,6 +68,22 @@ pub enum ServiceCommand {
         name: String,
         /// The new module.
         module: PathBuf,
+        #[command(flatten)]
+        relaunch: RelaunchArgs,
+    },
+    /// Start a WASI program anew, with its scratch files: after it has failed, or with other arguments or variables.
+    Restart {
+        /// Its name.
+        name: String,
+        #[command(flatten)]
+        relaunch: RelaunchArgs,
+    },
+    /// Change whom a service may call, its secret headers or its host names. It keeps its memory.
+    Set {
+        /// Its name.
+        name: String,
+        #[command(flatten)]
+        network: NetworkChangeArgs,
     },
     /// Let a service's backup take over, without losing a request.
     Move {
@@ -112,7 +138,8 @@ pub async fn run(
     format: Format,
 ) -> anyhow::Result<ExitCode> {
     match command {
-        ServiceCommand::Deploy { module, name, port, mode, protocol, memory } => {
+        ServiceCommand::Deploy { module, name, port, mode, protocol, memory, launch, network } => {
+            let options = [launch.changes()?, network.changes()?].concat();
             let new = NewService {
                 name,
                 port,
@@ -127,9 +154,9 @@ pub async fn run(
             };
             crate::upgrade::check_no_older_node(client, "services").await?;
             let name = new.name.clone();
-            let deploying = client.deploy_service(new, read(&module)?);
+            let deploying = client.deploy_service_with(new, read(&module)?, options);
             let info = with_progress(client, &name, deploying).await?;
-            show(&info, format)?;
+            show::outcome(info.clone(), client, format).await?;
             let is_open = info.endpoints.iter().any(|endpoint| endpoint.problem.is_none());
             ensure!(
                 is_open || info.endpoints.is_empty(),
@@ -138,13 +165,13 @@ pub async fn run(
                 info.name
             );
         }
-        ServiceCommand::List => print_rows(format, &HEAD, &client.services().await?, row)?,
+        ServiceCommand::List => show::list(client, format).await?,
         ServiceCommand::Status { name } => {
             let services = client.services().await?;
             let found = services.into_iter().find(|service| service.name == name);
             let found = found.with_context(|| format!("there is no service {name:?}"))?;
-            show_with_owner(&found, client, format).await?;
             let serves = matches!(found.state, ServiceState::Protected | ServiceState::Alone);
+            show::status(found, client, format).await?;
             return Ok(if serves { ExitCode::SUCCESS } else { ExitCode::FAILURE });
         }
         ServiceCommand::Logs { name } => {
@@ -158,11 +185,25 @@ pub async fn run(
                 }
             }
         }
-        ServiceCommand::Upgrade { name, module } => {
-            let upgrading = client.upgrade_service(&name, read(&module)?);
-            show(&with_progress(client, &name, upgrading).await?, format)?;
+        ServiceCommand::Upgrade { name, module, relaunch } => {
+            let upgrading = client.upgrade_service_with(relaunch.change(&name)?, read(&module)?);
+            show::outcome(with_progress(client, &name, upgrading).await?, client, format).await?;
         }
-        ServiceCommand::Move { name } => show(&client.move_service(&name).await?, format)?,
+        ServiceCommand::Restart { name, relaunch } => {
+            let info = client.restart_service(relaunch.change(&name)?).await?;
+            show::outcome(info, client, format).await?;
+        }
+        ServiceCommand::Set { name, network } => {
+            let changes = network.changes()?;
+            ensure!(
+                !changes.is_empty(),
+                "nothing is to be changed; see `onefold service set --help`"
+            );
+            show::status(client.set_service_options(&name, changes).await?, client, format).await?;
+        }
+        ServiceCommand::Move { name } => {
+            show::outcome(client.move_service(&name).await?, client, format).await?;
+        }
         ServiceCommand::TakeOver { name } => {
             client.take_over_service(&name).await?;
             let text = format!("the service {name} runs with your rights now");
@@ -199,92 +240,16 @@ async fn with_progress<T>(client: &Client, service: &str, call: impl Future<Outp
     }
 }
 
-fn read(path: &PathBuf) -> anyhow::Result<bytes::Bytes> {
-    let module = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+fn read(path: &Path) -> anyhow::Result<bytes::Bytes> {
+    let mut module = Vec::new();
+    let reading = File::open(path)
+        .and_then(|file| file.take(MODULE_BYTES_MAX as u64 + 1).read_to_end(&mut module));
+    reading.with_context(|| format!("cannot read {}", path.display()))?;
     ensure!(
         module.len() <= MODULE_BYTES_MAX,
-        "{} has {}, and a module may have {}; build it with optimisations and without debug information",
+        "{} is too large: a module may have {}; build it with optimisations and without debug information",
         path.display(),
-        bytes(module.len() as u64),
         bytes(MODULE_BYTES_MAX as u64)
     );
     Ok(module.into())
-}
-
-/// Largest module that is sent to a node: a frame holds it.
-const MODULE_BYTES_MAX: usize = 19 << 20;
-
-/// What a table of services shows.
-const HEAD: [&str; 9] =
-    ["name", "state", "mode", "port", "primary", "backup", "epoch", "memory", "clients"];
-
-fn row(info: &ServiceInfo) -> Vec<String> {
-    let addresses = info.endpoints.iter().filter(|it| it.problem.is_none());
-    let addresses: Vec<_> = addresses.map(|endpoint| endpoint.address.as_str()).collect();
-    let mode = match info.mode {
-        Mode::Pair => "pair",
-        Mode::Durable => "durable",
-    };
-    vec![
-        info.name.clone(),
-        info.state.name().to_owned(),
-        mode.to_owned(),
-        info.port.to_string(),
-        info.primary.to_string(),
-        info.backup.map(|node| node.to_string()).unwrap_or_default(),
-        info.epoch.to_string(),
-        info.running.as_ref().map(|it| bytes(it.memory_bytes)).unwrap_or_default(),
-        addresses.join(","),
-    ]
-}
-
-async fn show_with_owner(
-    info: &ServiceInfo,
-    client: &Client,
-    format: Format,
-) -> anyhow::Result<()> {
-    let owner = client.service_owners().await?.into_iter().find(|it| it.service == info.name);
-    if format == Format::Json {
-        #[derive(serde::Serialize)]
-        struct Status<'a> {
-            #[serde(flatten)]
-            info: &'a ServiceInfo,
-            owner: Option<ServiceOwner>,
-        }
-        return print_json(&Status { info, owner });
-    }
-    show(info, format)?;
-    if let Some(finding) = owner.as_ref().and_then(ServiceOwner::finding) {
-        println!("! {finding}");
-    } else if let Some(user) = owner.and_then(|it| it.user) {
-        println!("it runs with the rights of {}", user.escape_debug());
-    }
-    Ok(())
-}
-
-fn show(info: &ServiceInfo, format: Format) -> anyhow::Result<()> {
-    if format == Format::Json {
-        return print_json(info);
-    }
-    print_rows(format, &HEAD, &[info], |info| row(info))?;
-    if let Some(running) = &info.running {
-        let snapshot = running.snapshot.map_or("none yet".to_owned(), |at| time(at.get()));
-        println!(
-            "\n{} events, {} faults, {} fail-overs; {} behind; {} connections; last snapshot: {snapshot}",
-            running.position,
-            running.faults,
-            running.fail_overs,
-            bytes(running.lag_bytes),
-            running.connections,
-        );
-    }
-    for endpoint in &info.endpoints {
-        if let Some(problem) = &endpoint.problem {
-            println!("! node {} does not serve {}: {problem}", endpoint.node, endpoint.address);
-        }
-    }
-    if let Some(problem) = &info.problem {
-        println!("! {problem}");
-    }
-    Ok(())
 }
