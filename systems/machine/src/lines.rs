@@ -41,8 +41,19 @@ impl Lines {
     }
 }
 
-/// Rust follows its reason with advice, and Go with the places where it gave up.
+/// How lines begin that runtimes print after their reason: places, advice, and that they abort.
+const AFTER_THE_REASON: [&str; 6] = [
+    " ",
+    "note: ",
+    "thread '",
+    "Stack:",
+    "Redirecting call to abort()",
+    "Python function threw an unexpected exception",
+];
+
+/// Go follows its reason with places that begin in any way.
 fn may_tell_why(line: &str, last: &str) -> bool {
     let is_gos = |line: &str| line.starts_with("panic: ") || line.starts_with("fatal error: ");
-    !line.is_empty() && !line.starts_with("note: ") && (is_gos(line) || !is_gos(last))
+    let follows = !last.is_empty() && AFTER_THE_REASON.iter().any(|start| line.starts_with(start));
+    !follows && (is_gos(line) || !is_gos(last))
 }

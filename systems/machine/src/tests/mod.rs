@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod code;
+mod components;
 mod counter;
 mod determinism;
 mod events;
