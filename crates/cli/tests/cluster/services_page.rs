@@ -62,7 +62,7 @@ fn ten_minutes_lead_to_a_service_that_survives() {
     build(&cluster, folder.path(), &here("cargo new"));
     let tally = folder.path().join("tally");
 
-    let said = must(&cluster, &tally, &here("service deploy"));
+    let said = must(&cluster, &tally, &here("--name tally"));
     assert!(said.contains("\n1\n2\n") && said.contains("protected"), "{said}");
     assert_eq!(status(&cluster, "tally")["primary"], 1, "{said}");
 
