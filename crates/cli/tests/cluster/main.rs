@@ -57,6 +57,7 @@ mod services_compiling;
 mod services_liveness;
 mod services_orders;
 mod services_page;
+mod services_unchanged;
 mod slow;
 mod standby;
 mod surface;
