@@ -6,6 +6,7 @@
 #   bench/mount/run.sh cache [FLAG]...      a second pass through --cache-dir; the flags of large.py
 #   bench/mount/run.sh copy [FLAG]...       the space that cp takes; the flags of large.py
 #   bench/mount/run.sh short [FLAG]...      these three with less data, in about two minutes
+#   bench/mount/run.sh counts [FLAG]...     the requests of each everyday step; the flags of counts.py
 #   bench/mount/run.sh growth [FLAG]...     Onefold alone; the flags of scaling.py
 #
 # BENCH_SEAWEEDFS and BENCH_SEAWEEDFS_VERSION are as in bench/s3/run.sh, other settings in bench/common/record.sh.
@@ -29,6 +30,10 @@ command -v ip >/dev/null || install_package iproute2
 if [ "${1:-}" = growth ]; then
   shift
   name=mount-growth script=scaling.py
+elif [ "${1:-}" = counts ]; then
+  shift
+  name=mount-counts script=counts.py
+  command -v strace >/dev/null || install_package strace
 elif [[ ${1:-} =~ ^(cache|copy)$ ]]; then
   name=mount-$1 script=large.py
   set -- --only "$@"
