@@ -13,6 +13,8 @@ from pathlib import Path
 from calls import same_trees, tree
 from rig import BASE_PORT, FILES_GROUP, PATIENCE_S, PROGRAM, Rig, outcome, run, until
 
+Process = subprocess.Popen[bytes]
+
 # Counts in one row and adds another, until the file `stop` is there; then says how often.
 LEDGER = """
 import os, sqlite3, sys, time
@@ -35,7 +37,7 @@ exec(input())
 """
 
 
-def tell(caller, line):
+def tell(caller: Process, line: str, quiet_s: float = 0.3) -> None:
     """Returns once the caller has not run for a while."""
     caller.stdin.write(line.encode())
     caller.stdin.close()
@@ -43,7 +45,7 @@ def tell(caller, line):
 
     def is_asleep():
         before = status.read_text()
-        time.sleep(0.3)
+        time.sleep(quiet_s)
         return "(running)" not in before and status.read_text() == before
 
     until(is_asleep)
@@ -88,6 +90,59 @@ class Outage(Rig):
             self.assertEqual(exiting.wait(PATIENCE_S), 7)
             self.assertEqual(living.wait(PATIENCE_S), 1)
         until(lambda: outcome((at / "again").write_text, "text") == 4)
+
+    def queue_up(self, at: Path, first: str, second: str) -> tuple[Process, Process]:
+        """Freezes the node while the kernel has the names of `at`, so that one call waits behind another."""
+        pid = self.nodes()[0]["pid"]
+        for _ in range(20):
+            living, queued = self.caller(at), self.caller(at)
+            self.addCleanup(os.kill, pid, signal.SIGCONT)
+            (at / "old").touch()
+            at.chmod(0o755)
+            os.kill(pid, signal.SIGSTOP)
+            until(lambda: "(stopped)" in Path(f"/proc/{pid}/status").read_text())
+            tell(living, first, 0.1)
+            tell(queued, second)
+            if "(disk sleep)" in Path(f"/proc/{queued.pid}/status").read_text():
+                return living, queued
+            # The names had expired, and both wait without a lock.
+            os.kill(pid, signal.SIGCONT)
+            living.wait()
+            queued.wait()
+        self.fail("the kernel has not queued the second call")
+
+    def test_a_lookup_makes_way_for_a_killed_process_and_goes_on(self) -> None:
+        box = ["unshare", "--pid", "--kill-child"]
+        mkdir, create = "os.mkdir(str(os.getpid()))", "open(str(os.getpid()), 'x')"
+        for under, call in [((), mkdir), (box, mkdir), ((), create)]:
+            at = self.mount("--timeout-seconds=3000", under=under)
+            living, queued = self.queue_up(at, call, "os.stat('none')")
+            queued.kill()
+            self.assertEqual(queued.wait(PATIENCE_S), -signal.SIGKILL)
+            os.kill(self.nodes()[0]["pid"], signal.SIGCONT)
+            self.assertEqual(living.wait(PATIENCE_S), 0)
+            self.assertTrue((self.b / str(living.pid)).exists())
+
+    def test_a_process_that_is_queued_by_its_path_can_be_killed(self) -> None:
+        at = self.mount("--timeout-seconds=3000")
+        _, queued = self.queue_up(at, "os.unlink('old')", f"os.chdir('/'); os.stat('{at}/none')")
+        queued.kill()
+        self.assertEqual(queued.wait(PATIENCE_S), -signal.SIGKILL)
+
+    def test_a_killed_process_fails_no_call_on_other_files_or_mounts(self) -> None:
+        at, other = (self.mount("--timeout-seconds=3000") for _ in range(2))
+        (at / "d").mkdir()
+        living, queued = self.caller(at), self.caller(at)
+        bystanders = [self.caller(other), self.caller(at / "d")]
+        with self.frozen(self.nodes()[0]["pid"]):
+            for caller in (*bystanders, living):
+                tell(caller, "os.write(file, b'x'); os.fsync(file)")
+                # The other mount's outage begins first, so it sees the killed process for long enough.
+                time.sleep(2)
+            tell(queued, "os.write(file, b'y')")
+            queued.kill()
+            self.assertEqual(queued.wait(PATIENCE_S), -signal.SIGKILL)
+        self.assertEqual([caller.wait(PATIENCE_S) for caller in bystanders], [0, 0])
 
 
 class Faults(Rig):

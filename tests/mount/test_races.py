@@ -99,6 +99,73 @@ class Races(Rig):
 
         at_once(resize, lambda: os.pwrite(near, b"x", 0))
 
+    def test_a_writer_that_opens_or_locks_sees_a_truncation_beside_another_writer(self) -> None:
+        far = self.open(self.a / "f")
+        near, locked = self.open(self.b / "f"), self.open(self.b / "f")
+
+        def open_and_read() -> bytes:
+            with open(self.b / "f", "r+b", buffering=0) as file:
+                return file.read(9000)
+
+        def lock_and_read() -> bytes:
+            fcntl.flock(locked, fcntl.LOCK_EX)
+            found = os.pread(locked, 9000, 0)
+            fcntl.flock(locked, fcntl.LOCK_UN)
+            return found
+
+        def resize() -> None:
+            for read in [open_and_read, lock_and_read] * repetitions(40):
+                for size in (9000, 100):
+                    fcntl.flock(far, fcntl.LOCK_EX)
+                    os.pwrite(far, b"x" * size, 0)
+                    os.ftruncate(far, size)
+                    fcntl.flock(far, fcntl.LOCK_UN)
+                    self.assertEqual(read(), b"x" * size)
+
+        at_once(resize, lambda: os.pwrite(near, b"x", 0))
+
+    def test_an_open_descriptor_reads_no_zeros_after_a_truncation_beside_a_writer(self) -> None:
+        for name, flags in {"written": 0, "appended": os.O_APPEND}.items():
+            far = self.open(self.a / name)
+            near, reader = self.open(self.b / name, flags), self.open(self.b / name)
+
+            def resize() -> None:
+                for _ in range(repetitions(60)):
+                    os.pwrite(far, b"x" * 9000, 0)
+                    for size in (9000, 100):
+                        os.ftruncate(far, size)
+                        # The other mount hears of it now, and not within half a second.
+                        os.close(os.open(self.b / name, os.O_RDONLY))
+
+            def read() -> None:
+                self.assertEqual(os.pread(reader, 9000, 0).count(0), 0, name)
+
+            at_once(resize, read, lambda: os.pwrite(near, b"x", 0))
+
+    def test_a_truncation_that_waits_for_the_cluster_shows_no_zeros(self) -> None:
+        (self.a / "f").write_bytes(b"x" * 1000)
+        file = self.open(self.b / "f")
+        with ThreadPoolExecutor() as pool, self.frozen(self.nodes()[0]["pid"]):
+            pool.submit(os.ftruncate, file, 10)
+            time.sleep(LOOK_S)
+            self.assertEqual(os.pread(file, 1000, 0), b"x" * 1000)
+        os.pwrite(file, b"y", 12)
+        self.assertEqual(os.pread(file, 1000, 0), b"x" * 10 + b"\0\0y")
+
+    def test_showing_a_truncation_changes_nothing_and_needs_no_right_to_write(self) -> None:
+        for top in (self.b, self.mount("--read-only"), self.mount("--root-squash")):
+            (self.a / "f").write_bytes(NOISE[:9000])
+            (self.a / "f").chmod(0o4755)
+            with open(top / "f", "rb", buffering=0) as file:
+                os.truncate(self.a / "f", 100)
+                before = (self.a / "f").stat()
+                self.assertEqual((top / "f").read_bytes(), NOISE[:100])
+                self.assertEqual(file.read(9000), NOISE[:100])
+                after = os.fstat(file.fileno())
+            self.assertEqual(after.st_mode, before.st_mode)
+            self.assertEqual(after.st_ctime_ns, before.st_ctime_ns)
+            self.assertFalse((top / f"%file%%inode{after.st_ino}").exists())
+
     def test_exclusive_creations_in_a_row_meet_the_names_of_another_mount(self):
         (self.b / "file").write_text("kept")
         (self.b / "link").symlink_to("nowhere")

@@ -12,10 +12,11 @@ use onefold_files_api::mount::{Rules, Stamp, Stat, Update};
 
 use crate::ranges::{Ranges, Span};
 use crate::sync::{Charge, Promise};
+use crate::truncation::Former;
 use crate::{Error, Host, Original};
 
 /// What a write counts beside its bytes. This also bounds the ranges of one commit.
-const SPAN_BYTES: usize = 512;
+pub(crate) const SPAN_BYTES: usize = 512;
 
 /// Bytes that are in the cluster, or on their way there.
 pub(crate) type Stored<H> = Arc<Promise<H, Arc<<H as Host>::Source>>>;
@@ -210,6 +211,8 @@ pub(crate) struct File<H: Host> {
     /// Those that have added to `clean`; each keeps its chunks by itself.
     pub(crate) commits: usize,
     pub(crate) dirty: Option<Dirty<H>>,
+    /// Kept from a truncation until the kernel knows of that.
+    pub(crate) former: Option<Former<H>>,
     /// Of the whole file, as long as it is written from its start to its end.
     pub(crate) md5: Option<Md5>,
     /// The file whose first bytes it has, as long as it is copied from its start to its end.
@@ -235,6 +238,7 @@ impl<H: Host> File<H> {
             readers_wait_until: Duration::ZERO,
             commits: 0,
             dirty: None,
+            former: None,
             md5: (stat.size == 0).then(Md5::new),
             prefix_of: None,
             is_new: false,

@@ -121,6 +121,9 @@ pub trait Host: Send + Sync + 'static {
     /// Has the kernel take a file to be at least so long. It does so at once, and may then wait for a locked page.
     fn raise_size(&self, ino: Ino, size: u64) -> BoxFuture<'_, ()>;
 
+    /// Has the kernel take the size that a file has now, also a smaller one. It waits for the calls on the file.
+    fn refresh_size(&self, ino: Ino) -> BoxFuture<'_, ()>;
+
     /// A clock that never goes back.
     fn now(&self) -> Duration;
 

@@ -12,6 +12,7 @@ use crate::file::{Dirty, File};
 use crate::locks::Locks;
 use crate::pages::Pages;
 use crate::sync::Gate;
+use crate::truncation::Truncations;
 use crate::{Error, Host, Mutex, Result};
 
 /// How long names and attributes are used, counted from when they were asked for.
@@ -45,6 +46,8 @@ pub(crate) struct Inode<H: Host> {
     pub(crate) ino: Ino,
     /// Held for whatever changes its bytes, attributes or locks.
     pub(crate) gate: Gate<H>,
+    /// Held while the kernel is given a smaller size.
+    pub(crate) resizing: Gate<H>,
     pub(crate) state: Mutex<H, State<H>>,
 }
 
@@ -61,6 +64,7 @@ pub(crate) struct State<H: Host> {
     /// [Pages](crate::writeback) that were accepted and wait for the gate.
     pub(crate) queued_writes: usize,
     pub(crate) pages: Pages,
+    pub(crate) truncations: Truncations,
     /// The handles that [retries](crate::retries) have of it.
     pub(crate) pins: usize,
     pub(crate) file: Option<Box<File<H>>>,
@@ -78,11 +82,12 @@ impl<H: Host> Inode<H> {
             is_committing: false,
             queued_writes: 0,
             pages: Pages::default(),
+            truncations: Truncations::default(),
             pins: 0,
             file: None,
             locks: Locks::default(),
         };
-        Arc::new(Self { ino, gate: Gate::new(), state: state.into() })
+        Arc::new(Self { ino, gate: Gate::new(), resizing: Gate::new(), state: state.into() })
     }
 
     /// Works on its state.
@@ -182,6 +187,12 @@ impl<H: Host> State<H> {
             file.note_foreign_change();
         }
         self.pages.note_resize(self.stat.size, stat.size);
+        if stat.size < self.stat.size {
+            self.truncations.seen += 1;
+            if let Some(file) = &mut self.file {
+                file.keep_former();
+            }
+        }
         (self.stat, self.as_of, self.removed_by) = (stat, as_of, None);
     }
 

@@ -217,6 +217,9 @@ impl<H: Host> Mount<H> {
             for inodes in open.chunks(CHECKS_MAX) {
                 let _ = self.revalidate(inodes).await;
                 join_all(inodes.iter().map(|inode| self.settled_attr(inode))).await;
+                for inode in inodes {
+                    self.show_truncations_soon(inode);
+                }
             }
         }
     }

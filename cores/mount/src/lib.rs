@@ -9,7 +9,7 @@
 //! locks     `flock` and `fcntl`, here and in the cluster            pages    what the kernel has to forget
 //! retries   calls on a name that others replace meanwhile           owners   the owners and modes that are shown
 //! access    what a squashed root may do                             cache    which blocks the local disk keeps
-//! copy      ranges that files share
+//! copy      ranges that files share                                 truncation  files that the kernel takes for longer
 //! ```
 //!
 //! It must never acknowledge a `close` or an `fsync` whose bytes are not durable, nor write for a program whose lock
@@ -41,6 +41,7 @@ mod read;
 mod retries;
 mod sync;
 mod tree;
+mod truncation;
 mod write;
 mod writeback;
 

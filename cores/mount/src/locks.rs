@@ -149,7 +149,10 @@ impl<H: Host> Mount<H> {
             self.host.sleep(pause).await;
             pause = PAUSE_MAX.min(2 * pause);
         }
+        // The kernel is to hear of no size whose bytes a truncation could take away unseen. A read asks again.
+        let _ = self.reload_if_needed(&inode).await;
         self.show_whole_file(&inode).await;
+        self.show_truncations(&inode).await;
         Ok(())
     }
 

@@ -18,7 +18,7 @@ use crate::listing::Listing;
 use crate::read::Handle;
 use crate::retries::Retries;
 use crate::sync::{Budget, Gate};
-use crate::{Error, Host, Mutex, Result};
+use crate::{Error, Host, Mutex, Result, names};
 
 /// How often one request follows an inode that keeps moving.
 const RELOCATIONS_MAX: usize = 32;
@@ -100,6 +100,33 @@ impl<H: Host> Mount<H> {
             Outcome::Space(used, quota) => Ok((used, quota)),
             _ => Err(Error::unexpected()),
         }
+    }
+
+    /// The path under which an inode was seen last, from a slash for the top of the mount.
+    pub fn path_of(&self, ino: Ino) -> Result<Vec<u8>> {
+        let mut path = Vec::from(b"/");
+        for (entry, _) in self.inode(ino)?.path() {
+            path.extend(names::shown(&entry, false));
+            if entry.ends_with('/') {
+                path.push(b'/');
+            }
+        }
+        Ok(path)
+    }
+
+    /// Whether an inode is a file that has a handle.
+    pub fn is_open(&self, ino: Ino) -> bool {
+        self.inode(ino).is_ok_and(|inode| inode.is_open())
+    }
+
+    /// Whether the kernel has an inode that was last seen under a name. This looks at all of them.
+    pub fn knows_name(&self, parent: Ino, name: &[u8]) -> bool {
+        let name = names::stored(name);
+        self.inodes.lock().values().any(|(inode, _)| {
+            let state = inode.state.lock();
+            let Some((above, entry)) = &state.place else { return false };
+            above.ino == parent && entry.trim_end_matches('/') == name
+        })
     }
 
     /// Gives back references to an inode.

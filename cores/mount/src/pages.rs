@@ -56,8 +56,6 @@ pub(crate) struct Pages {
     may_have_end: bool,
     /// Others have made the file longer, and the kernel may have missed that.
     has_grown: bool,
-    /// The largest size from which others have cut the file, and in which the kernel may still believe.
-    former_size: u64,
     /// Larger sizes that are on their way to the kernel.
     raises: usize,
 }
@@ -66,9 +64,6 @@ impl Pages {
     /// Others have left the file with a size.
     pub(crate) fn note_resize(&mut self, before: u64, after: u64) {
         self.has_grown |= after > before;
-        if after < before {
-            self.former_size = self.former_size.max(before);
-        }
     }
 
     /// The attributes have changed, and the bytes from an offset on may have.
@@ -125,17 +120,7 @@ impl<H: Host> Mount<H> {
         while inode.with(|state| state.pages.raises > 0) && self.host.now() < until {
             self.host.sleep(RAISE_PAUSE).await;
         }
-        inode.with(|state| state.pages.former_size = 0);
         inode.attr(self.host.now())
-    }
-
-    /// Whether a new reader has to pass the kernel's pages by. Nothing lowers the kernel's size while writes go on,
-    /// and it would serve zeros up to the former end.
-    pub fn must_read_directly(&self, handle: HandleId) -> bool {
-        let Ok(handle) = self.handle(handle) else { return false };
-        let state = handle.inode.state.lock();
-        let is_written = state.file.as_ref().is_some_and(|file| file.writers > 0);
-        !handle.is_writable && is_written && state.pages.former_size > state.size()
     }
 
     /// Where an append would go now.
@@ -162,14 +147,11 @@ impl<H: Host> Mount<H> {
         let attr = inode.attr(self.host.now());
         if inode.is_open() {
             self.tell_kernel(inode).await;
-        } else {
-            // No write overlaps this answer.
-            inode.with(|state| state.pages.former_size = 0);
         }
         attr
     }
 
-    async fn reload_if_needed(&self, inode: &Inode<H>) -> Result<()> {
+    pub(crate) async fn reload_if_needed(&self, inode: &Inode<H>) -> Result<()> {
         let turn = inode.gate.enter().await;
         if inode.with(|state| state.needs_reload()) {
             self.reload(inode, &turn).await?;

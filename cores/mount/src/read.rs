@@ -112,9 +112,12 @@ pub(crate) async fn fetch_span<H: Host>(
 }
 
 /// Where the bytes of a range are.
-type Plan<H> = Vec<Span<Data<H>>>;
+pub(crate) type Plan<H> = Vec<Span<Data<H>>>;
 
-async fn fetch_plan<H: Host>(plan: Plan<H>, handle: Option<&Handle<H>>) -> Result<Bytes> {
+pub(crate) async fn fetch_plan<H: Host>(
+    plan: Plan<H>,
+    handle: Option<&Handle<H>>,
+) -> Result<Bytes> {
     try_join_all(plan.into_iter().map(|span| fetch_span(span, handle))).await.map(joined)
 }
 

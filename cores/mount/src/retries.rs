@@ -133,16 +133,30 @@ impl<H: Host> Mount<H> {
         own.flat_map(|(_, retry)| &retry.pins).any(|(pinned, _)| *pinned == ino)
     }
 
-    /// As [`open`](Self::open), but a file that the caller's lookup has pinned is never stale.
+    /// As [`open`](Self::open), but a file that the caller's lookup has pinned is never stale. The kernel knows
+    /// of all truncations when this returns.
     pub async fn open_for(
         &self,
         caller: Caller,
         ino: Ino,
         is_for_writing: bool,
     ) -> Result<HandleId> {
-        if !self.has_pinned(caller, ino) {
-            return self.open(ino, is_for_writing).await;
-        }
+        let inode = self.inode(ino)?;
+        let handle = if self.has_pinned(caller, ino) {
+            self.open_pinned(caller, ino, is_for_writing).await?
+        } else {
+            self.open(ino, is_for_writing).await?
+        };
+        self.show_truncations(&inode).await;
+        Ok(handle)
+    }
+
+    async fn open_pinned(
+        &self,
+        caller: Caller,
+        ino: Ino,
+        is_for_writing: bool,
+    ) -> Result<HandleId> {
         let opened = self.reopen(ino, is_for_writing).await;
         if caller.0.is_some()
             && let Some(retry) = self.retries.lock().get_mut(&(caller, String::new()))

@@ -85,10 +85,12 @@ impl<H: Host> Mount<H> {
         let update = Update { ctime: Some(self.host.wall_time()), ..update };
         let turn = inode.gate.enter().await;
         if let Some(size) = size {
-            self.truncate(&inode, &turn, size, update).await?;
+            let truncated = self.truncate(&inode, &turn, size, update).await;
             drop(turn);
             // The kernel writes no page back until it has this answer, so it could not forget a dirty one.
-            return Ok(self.truncated_attr(&inode).await);
+            let attr = self.truncated_attr(&inode).await;
+            inode.drop_former();
+            return truncated.map(|()| attr);
         }
         self.update(&inode, &turn, update).await?;
         drop(turn);

@@ -14,7 +14,7 @@ use onefold_files_api::mount::{
     Edit, Operation, Outcome, PIECES_MAX, Piece, Refusal, Stamp, Stat, Update,
 };
 
-use crate::file::{Data, Dirty, Stored};
+use crate::file::{Data, Dirty, File, Stored};
 use crate::inode::Inode;
 use crate::pages::{Pages, Placement};
 use crate::ranges::{Ranges, Span};
@@ -126,7 +126,10 @@ impl<H: Host> Mount<H> {
         )?;
         if offset.is_some() {
             self.place_appended(inode, turn).await?;
+        } else {
+            inode.with_file(|file| file.append_to_former(placement.offset, &bytes))?;
         }
+        self.show_truncations_soon(inode);
         self.edit(inode, handle.epoch, |dirty, size, md5, pages| {
             pages.note_write(placement, size);
             md5.take_if(|_| offset.is_some_and(|offset| offset != size));
@@ -191,6 +194,7 @@ impl<H: Host> Mount<H> {
             self.reload(inode, turn).await?;
         }
         self.place_appended(inode, turn).await?;
+        inode.with_file(File::keep_former)?;
         self.edit(inode, self.epoch(), |dirty, before, md5, pages| {
             pages.note_use();
             *md5 = md5.take().filter(|_| size == before).or((size == 0).then(Md5::new));
@@ -418,6 +422,7 @@ impl<H: Host> Mount<H> {
 
         let state = &mut *inode.state.lock();
         state.is_committing = false;
+        let shown_size = state.size();
         let ((Outcome::Written { stat, before, .. }, stored), Some(file)) =
             (answer?, &mut state.file)
         else {
@@ -440,6 +445,10 @@ impl<H: Host> Mount<H> {
             file.note_foreign_change();
             state.pages.note_change(0);
             state.pages.note_resize(file.size(), stat.size);
+            if stat.size < shown_size {
+                state.truncations.seen += 1;
+                file.keep_former();
+            }
         }
         (file.is_new, file.clean_stamp) = (stat.size == 0, Stamp::default());
         if edit.encryption.is_empty() {

@@ -38,7 +38,7 @@ fn has_one_pid(status: &str) -> bool {
 }
 
 /// A caller outside the mount's PID namespace has the number 0.
-fn is_in_proc(pid: u32) -> bool {
+pub(crate) fn is_in_proc(pid: u32) -> bool {
     pid != 0 && *IS_PROC_OURS
 }
 
@@ -62,7 +62,7 @@ pub(crate) async fn life_of(pid: u32) -> Life {
 }
 
 /// A file of `/proc`. The name of a program in it need not be UTF-8.
-fn read_of_thread(pid: u32, name: &str) -> Option<String> {
+pub(crate) fn read_of_thread(pid: u32, name: &str) -> Option<String> {
     let bytes = fs::read(format!("/proc/{pid}/task/{pid}/{name}")).ok()?;
     Some(String::from_utf8_lossy(&bytes).into_owned())
 }
@@ -86,15 +86,18 @@ fn read_life(pid: u32) -> Life {
 
 /// The threads that are killed or exit, and that sleep where no signal wakes them, but not in a request of FUSE.
 pub(crate) fn blocked_dying_threads() -> Vec<u32> {
+    all_threads().into_iter().filter(|thread| is_blocked_and_dying(*thread)).collect()
+}
+
+pub(crate) fn all_threads() -> Vec<u32> {
     let mut threads = Vec::new();
     for process in numbers_in("/proc") {
         threads.extend(numbers_in(&format!("/proc/{process}/task")));
     }
-    threads.retain(|thread| is_blocked_and_dying(*thread));
     threads
 }
 
-fn numbers_in(directory: &str) -> Vec<u32> {
+pub(crate) fn numbers_in(directory: &str) -> Vec<u32> {
     let Ok(entries) = fs::read_dir(directory) else { return Vec::new() };
     entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok()).collect()
 }
@@ -110,8 +113,12 @@ fn is_blocked_and_dying(pid: u32) -> bool {
     // A thread gives up its memory before its files, and is then in no execve(2).
     let is_exiting =
         field("VmSize:").is_none() && matches!(read_life(pid), Life::Exiting | Life::Killed);
-    (is_killed || is_exiting)
-        && read_of_thread(pid, "wchan").as_deref() != Some("request_wait_answer")
+    (is_killed || is_exiting) && !waits_for_answer(pid)
+}
+
+/// Whether a thread has a request at some FUSE mount.
+pub(crate) fn waits_for_answer(pid: u32) -> bool {
+    read_of_thread(pid, "wchan").as_deref() == Some("request_wait_answer")
 }
 
 /// Whether a thread is known to be gone.

@@ -5,6 +5,7 @@ use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use bytes::Bytes;
@@ -15,9 +16,7 @@ use fuser::{
     ReplyWrite, ReplyXattr, Request, RequestId, TimeOrNow, WriteFlags,
 };
 use onefold_files::mount::{Ino, Posix, Refusal, Update, mode};
-use onefold_mount_core::{
-    Access, Attr, Error, Existing, HandleId, NAME_BYTES_MAX, Position, right,
-};
+use onefold_mount_core::{Attr, Existing, HandleId, NAME_BYTES_MAX, Position, right};
 
 use crate::Mount;
 use crate::convert::{
@@ -27,6 +26,7 @@ use crate::convert::{
 use crate::dispatch::{Calls, GENERATION};
 use crate::requests::CallKind;
 use crate::writes::Write;
+use crate::xattrs::{check_xattr, is_stored_xattr, send_sized};
 
 /// Most bytes of one write, and so of an append that stays in one piece.
 const WRITE_BYTES_MAX: u32 = 1 << 20;
@@ -38,40 +38,6 @@ const BACKGROUND_MAX: u16 = 64;
 const BLOCK_BYTES: u64 = 4096;
 const UNBOUNDED_BYTES: u64 = 1 << 50;
 const UNBOUNDED_FILES: u64 = 1 << 32;
-
-fn send_sized(reply: ReplyXattr, room: u32, bytes: &[u8]) {
-    match room as usize {
-        0 => reply.size(bytes.len() as u32),
-        room if room < bytes.len() => reply.error(Errno::ERANGE),
-        _ => reply.data(bytes),
-    }
-}
-
-/// Access control lists and capabilities would be stored and not heeded. The kernel asks for the latter before
-/// each write.
-fn is_stored_xattr(name: &OsStr) -> bool {
-    name != "security.capability"
-        && ["user.", "trusted.", "security."]
-            .iter()
-            .any(|it| name.as_bytes().starts_with(it.as_bytes()))
-}
-
-/// Only root may change extended attributes outside `user.`, and read those in `trusted.`.
-fn check_xattr(
-    access: &Access,
-    mount: &Mount,
-    ino: Ino,
-    name: &[u8],
-    rights: u32,
-) -> Result<(), Error> {
-    if name.starts_with(b"user.") {
-        access.check(mount, ino, rights)
-    } else if name.starts_with(b"security.") && rights == right::READ {
-        Ok(())
-    } else {
-        access.check_privilege()
-    }
-}
 
 impl Filesystem for Calls {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
@@ -94,10 +60,15 @@ impl Filesystem for Calls {
     }
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        if let Some(ino) = self.mount.host().resized_by(request.pid()) {
+            let work = |mount: Arc<Mount>| async move { mount.refreshed_entry(ino).await };
+            return self.serve_entry(request, parent, CallKind::Repeatable, reply, work);
+        }
         let name = owned(name);
         let caller = caller(request);
+        let kind = CallKind::Lookup(name.clone());
         let access = self.access(request);
-        self.serve_entry(request, CallKind::Repeatable, reply, |mount| async move {
+        self.serve_entry(request, parent, kind, reply, |mount| async move {
             access.check(&mount, Ino(parent.0), right::SEARCH)?;
             mount.look_up_for(caller, Ino(parent.0), &name).await
         });
@@ -134,6 +105,13 @@ impl Filesystem for Calls {
         _: bool,
         reply: ReplyAttr,
     ) {
+        if self.mount.host().resized_by(request.pid()).is_some() {
+            let owners = self.owners;
+            return self.serve_repeatable(request, ino, reply, |mount, reply| async move {
+                let attr = mount.refreshed_attr(Ino(ino.0)).await?;
+                reply.send(|reply| reply.attr(&attr.valid_for, &file_attr(&attr, &owners)))
+            });
+        }
         let times = times([atime, mtime], size.is_some());
         let now = SystemTime::now();
         let time = |time| nanos(if let TimeOrNow::SpecificTime(time) = time { time } else { now });
@@ -224,7 +202,7 @@ impl Filesystem for Calls {
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = owned(name);
         let access = self.access(request);
-        self.serve_empty(request, reply, |mount| async move {
+        self.serve_empty(request, parent, reply, |mount| async move {
             access.check_removal(&mount, Ino(parent.0), &name).await?;
             mount.remove(Ino(parent.0), &name, false).await
         });
@@ -233,7 +211,7 @@ impl Filesystem for Calls {
     fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = owned(name);
         let access = self.access(request);
-        self.serve_empty(request, reply, |mount| async move {
+        self.serve_empty(request, parent, reply, |mount| async move {
             access.check_removal(&mount, Ino(parent.0), &name).await?;
             mount.remove(Ino(parent.0), &name, true).await
         });
@@ -255,7 +233,7 @@ impl Filesystem for Calls {
         }
         let (from, to) = (owned(from), owned(to));
         let access = self.access(request);
-        self.serve_empty(request, reply, |mount| async move {
+        self.serve_empty(request, source, reply, |mount| async move {
             access.check_removal(&mount, Ino(source.0), &from).await?;
             access.check_removal(&mount, Ino(target.0), &to).await?;
             mount.rename((Ino(source.0), &from), (Ino(target.0), &to), flags.is_empty()).await
@@ -272,7 +250,7 @@ impl Filesystem for Calls {
     ) {
         let name = owned(name);
         let access = self.access(request);
-        self.serve_entry(request, CallKind::Change, reply, |mount| async move {
+        self.serve_entry(request, parent, CallKind::Change, reply, |mount| async move {
             access.check(&mount, Ino(parent.0), right::CHANGE_NAMES)?;
             mount.link(Ino(ino.0), Ino(parent.0), &name).await
         });
@@ -288,7 +266,7 @@ impl Filesystem for Calls {
             let handle = mount.open_for(caller, Ino(ino.0), is_for_writing(flags.0)).await?;
             copies.note_open(handle, flags.0);
             let mut answer = open_flags(flags.0);
-            if is_direct || mount.must_read_directly(handle) {
+            if is_direct {
                 answer |= FopenFlags::FOPEN_DIRECT_IO;
             }
             if reply.send(|reply| reply.opened(FileHandle(handle.0), answer)).is_err() {
@@ -316,7 +294,7 @@ impl Filesystem for Calls {
         let owners = self.owners;
         let owner = self.creator(request, owner);
         let copies = self.copies.clone();
-        self.serve(request, reply, |mount, reply| async move {
+        self.serve(request, parent, reply, |mount, reply| async move {
             let (parent, posix) = (Ino(parent.0), posix(mode, owner));
             access.check(&mount, parent, right::CHANGE_NAMES)?;
             let existing = Existing {
@@ -349,16 +327,22 @@ impl Filesystem for Calls {
     fn read(
         &self,
         request: &Request,
-        _: INodeNo,
+        ino: INodeNo,
         handle: FileHandle,
         offset: u64,
         size: u32,
         _: OpenFlags,
-        _: Option<LockOwner>,
+        owner: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        self.serve_repeatable(request, reply, |mount, reply| async move {
-            let bytes = mount.read(HandleId(handle.0), offset, size).await?;
+        self.serve_repeatable(request, ino, reply, |mount, reply| async move {
+            let handle = HandleId(handle.0);
+            // The kernel names an owner only for bytes that go straight to the caller's memory.
+            let bytes = if owner.is_some() {
+                mount.read(handle, offset, size).await?
+            } else {
+                mount.read_pages(handle, offset, size).await?
+            };
             reply.send(|it| it.data(&bytes))
         });
     }
@@ -385,7 +369,9 @@ impl Filesystem for Calls {
             flags: flags.0,
             has_owner: owner.is_some(),
         };
-        self.serve(request, reply, |mount, reply| write.serve(mount, self.habits.clone(), reply));
+        self.serve(request, ino, reply, |mount, reply| {
+            write.serve(mount, self.habits.clone(), reply)
+        });
     }
 
     fn copy_file_range(
@@ -394,7 +380,7 @@ impl Filesystem for Calls {
         _: INodeNo,
         source: FileHandle,
         source_offset: u64,
-        _: INodeNo,
+        ino: INodeNo,
         target: FileHandle,
         target_offset: u64,
         length: u64,
@@ -404,13 +390,15 @@ impl Filesystem for Calls {
         let from = Position { handle: HandleId(source.0), offset: source_offset };
         let to = Position { handle: HandleId(target.0), offset: target_offset };
         let copies = self.copies.clone();
-        self.serve(request, reply, |mount, reply| copies.serve(mount, from, to, length, reply));
+        self.serve(request, ino, reply, |mount, reply| {
+            copies.serve(mount, from, to, length, reply)
+        });
     }
 
     fn fallocate(
         &self,
         request: &Request,
-        _: INodeNo,
+        ino: INodeNo,
         handle: FileHandle,
         offset: u64,
         length: u64,
@@ -422,7 +410,7 @@ impl Filesystem for Calls {
             return reply.error(Errno::EOPNOTSUPP);
         }
         let range = offset..offset.saturating_add(length);
-        self.serve_empty(request, reply, |mount| async move {
+        self.serve_empty(request, ino, reply, |mount| async move {
             mount.allocate(HandleId(handle.0), range, is_hole).await
         });
     }
@@ -430,12 +418,12 @@ impl Filesystem for Calls {
     fn flush(
         &self,
         request: &Request,
-        _: INodeNo,
+        ino: INodeNo,
         handle: FileHandle,
         owner: LockOwner,
         reply: ReplyEmpty,
     ) {
-        self.requests.start(request, CallKind::Close, reply, |mount, reply| async move {
+        self.requests.start(request, ino, CallKind::Close, reply, |mount, reply| async move {
             mount.flush(HandleId(handle.0), owner.0).await?;
             reply.send(ReplyEmpty::ok)
         });
@@ -444,7 +432,7 @@ impl Filesystem for Calls {
     fn release(
         &self,
         request: &Request,
-        _: INodeNo,
+        ino: INodeNo,
         handle: FileHandle,
         _: OpenFlags,
         _: Option<LockOwner>,
@@ -453,24 +441,27 @@ impl Filesystem for Calls {
     ) {
         self.habits.forget(HandleId(handle.0));
         self.copies.forget(HandleId(handle.0));
-        self.serve_empty(
-            request,
-            reply,
-            |mount| async move { mount.release(HandleId(handle.0)).await },
-        );
+        self.serve_empty(request, ino, reply, |mount| async move {
+            mount.release(HandleId(handle.0)).await
+        });
     }
 
-    fn fsync(&self, request: &Request, _: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.serve_empty(
-            request,
-            reply,
-            |mount| async move { mount.sync(HandleId(handle.0)).await },
-        );
+    fn fsync(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        handle: FileHandle,
+        _: bool,
+        reply: ReplyEmpty,
+    ) {
+        self.serve_empty(request, ino, reply, |mount| async move {
+            mount.sync(HandleId(handle.0)).await
+        });
     }
 
     fn opendir(&self, request: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
         let access = self.access(request);
-        self.serve(request, reply, |mount, reply| async move {
+        self.serve(request, ino, reply, |mount, reply| async move {
             access.check(&mount, Ino(ino.0), right::READ)?;
             let handle = mount.open_directory(Ino(ino.0))?;
             reply.send(|it| it.opened(FileHandle(handle.0), FopenFlags::empty()))
@@ -480,13 +471,13 @@ impl Filesystem for Calls {
     fn readdirplus(
         &self,
         request: &Request,
-        _: INodeNo,
+        ino: INodeNo,
         handle: FileHandle,
         position: u64,
         reply: ReplyDirectoryPlus,
     ) {
         let owners = self.owners;
-        self.serve_repeatable(request, reply, |mount, reply| async move {
+        self.serve_repeatable(request, ino, reply, |mount, reply| async move {
             let take = |name: &[u8], attr: Attr, next| {
                 let (name, file) = (OsStr::from_bytes(name), file_attr(&attr, &owners));
                 let is_full = reply
@@ -516,7 +507,7 @@ impl Filesystem for Calls {
     }
 
     fn statfs(&self, request: &Request, ino: INodeNo, reply: ReplyStatfs) {
-        self.serve_repeatable(request, reply, |mount, reply| async move {
+        self.serve_repeatable(request, ino, reply, |mount, reply| async move {
             let (used, quota) = mount.space(Ino(ino.0)).await?;
             let bytes = quota.bytes.unwrap_or(used.bytes + UNBOUNDED_BYTES);
             let files = quota.files.unwrap_or(used.files + UNBOUNDED_FILES);
@@ -545,7 +536,7 @@ impl Filesystem for Calls {
         let (name, value) = (owned(name), Some(Bytes::copy_from_slice(value)));
         let exists = (flags != 0).then_some(flags == libc::XATTR_REPLACE);
         let access = self.access(request);
-        self.serve_empty(request, reply, |mount| async move {
+        self.serve_empty(request, ino, reply, |mount| async move {
             check_xattr(&access, &mount, Ino(ino.0), &name, right::WRITE)?;
             mount.set_xattr(Ino(ino.0), name, value, exists).await
         });
@@ -557,7 +548,7 @@ impl Filesystem for Calls {
         }
         let name = owned(name);
         let access = self.access(request);
-        self.serve_empty(request, reply, |mount| async move {
+        self.serve_empty(request, ino, reply, |mount| async move {
             check_xattr(&access, &mount, Ino(ino.0), &name, right::WRITE)?;
             mount.set_xattr(Ino(ino.0), name, None, Some(true)).await
         });
@@ -576,7 +567,7 @@ impl Filesystem for Calls {
         }
         let name = owned(name);
         let access = self.access(request);
-        self.serve_repeatable(request, reply, |mount, reply| async move {
+        self.serve_repeatable(request, ino, reply, |mount, reply| async move {
             check_xattr(&access, &mount, Ino(ino.0), &name, right::READ)?;
             let all = mount.xattrs(Ino(ino.0)).await?;
             let (_, value) = all.iter().find(|it| it.0 == name).ok_or(Refusal::NoXattr)?;
@@ -585,7 +576,7 @@ impl Filesystem for Calls {
     }
 
     fn listxattr(&self, request: &Request, ino: INodeNo, room: u32, reply: ReplyXattr) {
-        self.serve_repeatable(request, reply, |mount, reply| async move {
+        self.serve_repeatable(request, ino, reply, |mount, reply| async move {
             let all = mount.xattrs(Ino(ino.0)).await?;
             let names =
                 Vec::from_iter(all.into_iter().flat_map(|(name, _)| name.into_iter().chain([0])));
@@ -596,7 +587,7 @@ impl Filesystem for Calls {
     fn getlk(
         &self,
         request: &Request,
-        _: INodeNo,
+        ino: INodeNo,
         handle: FileHandle,
         owner: LockOwner,
         start: u64,
@@ -605,7 +596,7 @@ impl Filesystem for Calls {
         pid: u32,
         reply: ReplyLock,
     ) {
-        self.serve_repeatable(request, reply, |mount, reply| async move {
+        self.serve_repeatable(request, ino, reply, |mount, reply| async move {
             let Some((lock, pid)) =
                 mount.test_lock(owned_lock(handle, owner, Some((start, last)), kind, pid)).await?
             else {
@@ -619,7 +610,7 @@ impl Filesystem for Calls {
     fn setlk(
         &self,
         request: &Request,
-        _: INodeNo,
+        ino: INodeNo,
         handle: FileHandle,
         owner: LockOwner,
         start: u64,
@@ -631,6 +622,7 @@ impl Filesystem for Calls {
     ) {
         self.set_lock(
             request,
+            ino,
             owned_lock(handle, owner, Some((start, last)), kind, pid),
             kind,
             waits,
@@ -641,7 +633,7 @@ impl Filesystem for Calls {
     fn flock(
         &self,
         request: &Request,
-        _: INodeNo,
+        ino: INodeNo,
         handle: FileHandle,
         owner: LockOwner,
         kind: i32,
@@ -649,6 +641,6 @@ impl Filesystem for Calls {
         waits: bool,
         reply: ReplyEmpty,
     ) {
-        self.set_lock(request, owned_lock(handle, owner, None, kind, pid), kind, waits, reply);
+        self.set_lock(request, ino, owned_lock(handle, owner, None, kind, pid), kind, waits, reply);
     }
 }

@@ -10,6 +10,7 @@ use onefold_mount_core::{Access, Attr, Error, Locker, OwnedLock, Owners, User, r
 
 use crate::convert::{caller, file_attr, owned};
 use crate::copies::Copies;
+use crate::mountpoint::Device;
 use crate::requests::{CallKind, Pending, Reply, Requests};
 use crate::writes::Habits;
 use crate::{Mount, Options};
@@ -28,14 +29,14 @@ pub(crate) struct Calls {
 }
 
 impl Calls {
-    pub(crate) fn new(mount: Arc<Mount>, options: &Options) -> Self {
+    pub(crate) fn new(mount: Arc<Mount>, device: Device, options: &Options) -> Self {
         let Options { uid, gid, umask, squashed_root, .. } = *options;
         let mounter = User {
             uid: rustix::process::geteuid().as_raw(),
             gid: rustix::process::getegid().as_raw(),
         };
         Self {
-            requests: Requests::new(mount.clone()),
+            requests: Requests::new(mount.clone(), device),
             mount,
             habits: Arc::default(),
             copies: Copies::new(options.is_synchronous),
@@ -59,24 +60,26 @@ impl Calls {
     pub(crate) fn serve<R: Reply, F>(
         &self,
         request: &Request,
+        ino: INodeNo,
         reply: R,
         work: impl FnOnce(Arc<Mount>, Pending<R>) -> F,
     ) where
         F: Future<Output = Result<(), Error>> + Send + 'static,
     {
-        self.requests.start(request, CallKind::Change, reply, work);
+        self.requests.start(request, ino, CallKind::Change, reply, work);
     }
 
     /// For a call that a program may repeat.
     pub(crate) fn serve_repeatable<R: Reply, F>(
         &self,
         request: &Request,
+        ino: INodeNo,
         reply: R,
         work: impl FnOnce(Arc<Mount>, Pending<R>) -> F,
     ) where
         F: Future<Output = Result<(), Error>> + Send + 'static,
     {
-        self.requests.start(request, CallKind::Repeatable, reply, work);
+        self.requests.start(request, ino, CallKind::Repeatable, reply, work);
     }
 
     /// For a call that the kernel repeats with a new lookup if its inode is stale.
@@ -90,7 +93,7 @@ impl Calls {
         F: Future<Output = Result<(), Error>> + Send + 'static,
     {
         let caller = caller(request);
-        self.serve_repeatable(request, reply, |mount, reply| {
+        self.serve_repeatable(request, ino, reply, |mount, reply| {
             let work = work(mount.clone(), reply);
             async move {
                 work.await.inspect_err(|error| {
@@ -105,13 +108,14 @@ impl Calls {
     pub(crate) fn serve_empty<F>(
         &self,
         request: &Request,
+        ino: INodeNo,
         reply: ReplyEmpty,
         work: impl FnOnce(Arc<Mount>) -> F,
     ) where
         F: Future<Output = Result<(), Error>> + Send + 'static,
     {
         let work = work(self.mount.clone());
-        self.serve(request, reply, |_, reply| async move {
+        self.serve(request, ino, reply, |_, reply| async move {
             work.await.and_then(|()| reply.send(ReplyEmpty::ok))
         });
     }
@@ -119,6 +123,7 @@ impl Calls {
     pub(crate) fn serve_entry<F>(
         &self,
         request: &Request,
+        ino: INodeNo,
         kind: CallKind,
         reply: ReplyEntry,
         work: impl FnOnce(Arc<Mount>) -> F,
@@ -127,7 +132,7 @@ impl Calls {
     {
         let work = work(self.mount.clone());
         let owners = self.owners;
-        self.requests.start(request, kind, reply, |mount, reply| async move {
+        self.requests.start(request, ino, kind, reply, |mount, reply| async move {
             let attr = work.await?;
             let shown = file_attr(&attr, &owners);
             let sent = reply.send(|reply| reply.entry(&attr.valid_for, &shown, GENERATION));
@@ -145,7 +150,7 @@ impl Calls {
     ) {
         let (parent, name) = (Ino(at.0.0), owned(at.1));
         let access = self.access(request);
-        self.serve_entry(request, CallKind::Change, reply, |mount| async move {
+        self.serve_entry(request, at.0, CallKind::Change, reply, |mount| async move {
             access.check(&mount, parent, right::CHANGE_NAMES)?;
             if posix.is(libc::S_IFCHR) || posix.is(libc::S_IFBLK) {
                 access.check_privilege()?;
@@ -157,6 +162,7 @@ impl Calls {
     pub(crate) fn set_lock(
         &self,
         request: &Request,
+        ino: INodeNo,
         lock: OwnedLock,
         kind: i32,
         waits: bool,
@@ -164,7 +170,7 @@ impl Calls {
     ) {
         let id = request.request_id().0;
         let requests = self.requests.clone();
-        self.requests.start(request, CallKind::Lock, reply, |mount, reply| async move {
+        self.requests.start(request, ino, CallKind::Lock, reply, |mount, reply| async move {
             if kind == libc::F_UNLCK {
                 mount.unlock(lock).await?;
                 return reply.send(ReplyEmpty::ok);

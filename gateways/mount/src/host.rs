@@ -12,11 +12,15 @@ use onefold_files::encryption::FileKey;
 use onefold_files::mount::{Ino, Nanos, Operation, Outcome, Question, Token};
 use onefold_files::{Attributes, Extent, MountClient, MountError, StoredBytes, etag};
 use onefold_mount_core::{Cipher, Error, Host, Original, Source};
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::cache::{Cache, Remote, Version};
 use crate::convert::nanos;
 use crate::kernel::Kernel;
+
+/// Each refresh of a size takes a blocking thread, and its answers need another. They must not take all.
+const REFRESHES_MAX: usize = 32;
 
 type Answer = Result<(Outcome, Option<Stored>), Error>;
 
@@ -24,6 +28,7 @@ pub(crate) struct ClusterHost {
     client: MountClient,
     cache: Option<Arc<Cache>>,
     kernel: OnceLock<Arc<Kernel>>,
+    refreshes: Semaphore,
     began: Instant,
     answers: AtomicU64,
 }
@@ -76,6 +81,7 @@ impl ClusterHost {
             client,
             cache: cache.map(Arc::new),
             kernel: OnceLock::new(),
+            refreshes: Semaphore::new(REFRESHES_MAX),
             began: Instant::now(),
             answers: AtomicU64::new(0),
         }
@@ -89,6 +95,11 @@ impl ClusterHost {
     fn notify(&self, tell: impl FnOnce(&Kernel) + Send + 'static) -> BoxFuture<'_, ()> {
         let kernel = self.kernel.get().cloned();
         tokio::task::spawn_blocking(move || kernel.as_deref().map(tell)).map(drop).boxed()
+    }
+
+    /// The file whose size a thread refreshes, if it is one of the mount's own.
+    pub(crate) fn resized_by(&self, thread: u32) -> Option<Ino> {
+        self.kernel.get()?.resizer.file_of(thread)
     }
 
     /// How many calls the cluster has answered.
@@ -165,6 +176,13 @@ impl Host for ClusterHost {
 
     fn raise_size(&self, ino: Ino, size: u64) -> BoxFuture<'_, ()> {
         self.notify(move |kernel| kernel.raise_size(ino, size))
+    }
+
+    fn refresh_size(&self, ino: Ino) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let _permit = self.refreshes.acquire().await;
+            self.notify(move |kernel| kernel.refresh_size(ino)).await;
+        })
     }
 
     fn now(&self) -> Duration {

@@ -5,6 +5,8 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use fuser::{INodeNo, Notifier};
 use onefold_files::mount::Ino;
 
+use crate::resize::Resizer;
+
 /// `FUSE_NOTIFY_STORE`, and the length of `fuse_out_header` with `fuse_notify_store_out`.
 const NOTIFY_STORE: i32 = 4;
 const STORE_HEAD_BYTES: u32 = 40;
@@ -12,6 +14,7 @@ const STORE_HEAD_BYTES: u32 = 40;
 pub(crate) struct Kernel {
     pub(crate) notifier: Notifier,
     pub(crate) device: OwnedFd,
+    pub(crate) resizer: Resizer,
 }
 
 /// Announces one byte for an offset of a file.
@@ -33,6 +36,14 @@ impl Kernel {
     pub(crate) fn invalidate(&self, ino: Ino, from: u64) {
         // It fails only if the kernel has nothing of the inode.
         let _ = self.notifier.inval_inode(INodeNo(ino.0), i64::try_from(from).unwrap_or(0), 0);
+    }
+
+    pub(crate) fn refresh_size(&self, ino: Ino) {
+        if let Err(error) = self.resizer.refresh(ino) {
+            tracing::warn!(
+                "the kernel may miss that another machine has truncated a file: {error}"
+            );
+        }
     }
 
     /// Announces the last byte of a file, and does not deliver it. The kernel raises the size first, and then fails

@@ -21,8 +21,11 @@ mod host;
 mod kernel;
 mod mountpoint;
 mod outage;
+mod queued;
 mod requests;
+mod resize;
 mod writes;
+mod xattrs;
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -43,6 +46,8 @@ use crate::dispatch::Calls;
 pub use crate::guard::run_if_guard;
 use crate::host::ClusterHost;
 use crate::kernel::Kernel;
+use crate::mountpoint::Device;
+use crate::resize::Resizer;
 
 type Mount = onefold_mount_core::Mount<ClusterHost>;
 
@@ -91,7 +96,7 @@ pub struct Attached {
     mount: Arc<Mount>,
     directory: PathBuf,
     /// Tells this mount from a later one on the same directory.
-    device: Option<(u32, u32)>,
+    device: Option<Device>,
     session: JoinHandle<io::Result<()>>,
 }
 
@@ -126,7 +131,7 @@ pub async fn attach(files: RemoteFiles, options: Options) -> Result<Attached, Mo
         })
     })?;
 
-    let session = match connect(Calls::new(mount.clone(), &options), &directory, &options) {
+    let session = match connect(&mount, &directory, &options) {
         Ok(session) => session,
         Err(error) => {
             // Nothing is open, and a lease that stays runs out.
@@ -149,9 +154,9 @@ pub async fn attach(files: RemoteFiles, options: Options) -> Result<Attached, Mo
     })
 }
 
-fn connect(calls: Calls, directory: &Path, options: &Options) -> io::Result<Session<Calls>> {
+fn connect(mount: &Arc<Mount>, directory: &Path, options: &Options) -> io::Result<Session<Calls>> {
     let device = device::mount(directory, options)?;
-    let session = start_session(calls, device);
+    let session = start_session(mount, device, directory, options);
     if session.is_err() {
         // The first error says more, and the next mount removes one that has died.
         let _ = mountpoint::detach(directory);
@@ -159,11 +164,18 @@ fn connect(calls: Calls, directory: &Path, options: &Options) -> io::Result<Sess
     session
 }
 
-fn start_session(calls: Calls, device: OwnedFd) -> io::Result<Session<Calls>> {
-    let mount = calls.mount.clone();
+fn start_session(
+    mount: &Arc<Mount>,
+    device: OwnedFd,
+    directory: &Path,
+    options: &Options,
+) -> io::Result<Session<Calls>> {
+    let numbers = mountpoint::device(directory)?;
+    let calls = Calls::new(mount.clone(), numbers, options);
+    let resizer = Resizer::new(directory.to_owned(), numbers);
     let config = fuser::Config::default();
     let session = Session::from_fd(calls, device.try_clone()?, SessionACL::All, config)?;
-    mount.host().attach(Kernel { notifier: session.notifier(), device });
+    mount.host().attach(Kernel { notifier: session.notifier(), device, resizer });
     Ok(session)
 }
 

@@ -23,6 +23,9 @@ const CACHED_AHEAD_BYTES: usize = 4 * PIECE_BYTES_MAX;
 
 pub(crate) const DEVICE: &str = "/dev/fuse";
 
+/// The major and the minor device number of a mount.
+pub(crate) type Device = (u32, u32);
+
 /// The real path of a directory, freed of a mount whose process has died.
 pub(crate) fn prepare(given: &Path) -> Result<PathBuf, MountFailure> {
     let unusable = |error| {
@@ -71,8 +74,7 @@ pub(crate) fn detach(directory: &Path) -> io::Result<()> {
         .ok_or_else(|| io::Error::other(String::from_utf8_lossy(&output.stderr)))
 }
 
-/// The major and the minor device number of a mount.
-pub(crate) fn device(directory: &Path) -> io::Result<(u32, u32)> {
+pub(crate) fn device(directory: &Path) -> io::Result<Device> {
     // Nobody answers the kernel's requests yet.
     let found = statx(CWD, directory, AtFlags::STATX_DONT_SYNC, StatxFlags::empty())?;
     Ok((found.stx_dev_major, found.stx_dev_minor))

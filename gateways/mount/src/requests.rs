@@ -10,12 +10,16 @@
 //! has queued behind another request. They are freed in an [outage](crate::outage).
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
-use fuser::{Errno, Request, RequestId};
+use bytes::Bytes;
+use fuser::{Errno, INodeNo, Request, RequestId};
 use futures::future::BoxFuture;
+use onefold_files::mount::{Ino, Refusal};
 use onefold_mount_core::Error;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -23,13 +27,20 @@ use tokio::runtime::Handle;
 use crate::Mount;
 use crate::callers::{Life, has_ended, life_of};
 use crate::convert::{errno, reason};
+use crate::mountpoint::Device;
 use crate::outage::Outage;
+use crate::queued::Subject;
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// Looks for which the cluster has to be silent before a caller that cannot be seen is let go. Most changes of a
 /// leader take less time.
 const SILENT_LOOKS_MAX: u32 = 6;
+
+/// How long a dying process is blocked before the changes that may be in its way are given up; it may only wait for a
+/// disk. Other requests seldom hold a lock, so they are given up only if that has not helped.
+const BEHIND_CHANGE_TIME: Duration = Duration::from_secs(2);
+const BEHIND_READ_TIME: Duration = Duration::from_secs(10);
 
 /// The reason for an error is logged at most so often.
 const LOG_EVERY: Duration = Duration::from_secs(1);
@@ -72,8 +83,9 @@ impl<R> Pending<R> {
 }
 
 /// Decides when and how the caller of a request is let go.
-#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CallKind {
+    /// The lookup of a name. It is repeatable too.
+    Lookup(Bytes),
     /// It may be carried out once more, as programs have it done after `EINTR`.
     Repeatable,
     /// A second append would add its bytes again, and a second `fsync` would not hear of the first one's failure.
@@ -85,11 +97,12 @@ pub(crate) enum CallKind {
 }
 
 /// What is known of a request beside its work.
-#[derive(Clone, Copy)]
 struct Origin {
     id: u64,
     /// The calling thread.
     pid: u32,
+    /// The file, or the directory of the name.
+    ino: Ino,
     kind: CallKind,
 }
 
@@ -115,16 +128,19 @@ pub(crate) struct Requests {
     runtime: Handle,
     /// Those that wait, each with whether a signal has come. The kernel's limit on threads bounds them.
     waiting: Mutex<BTreeMap<u64, bool>>,
+    /// By directory, the caller of mkdir(2) that holds its lock and is about to send its next request.
+    restarting: Mutex<BTreeMap<Ino, u32>>,
     outage: Outage,
 }
 
 impl Requests {
-    pub(crate) fn new(mount: Arc<Mount>) -> Arc<Self> {
+    pub(crate) fn new(mount: Arc<Mount>, device: Device) -> Arc<Self> {
         Arc::new(Self {
             mount,
             runtime: Handle::current(),
             waiting: Mutex::default(),
-            outage: Outage::default(),
+            restarting: Mutex::default(),
+            outage: Outage::new(device),
         })
     }
 
@@ -143,13 +159,18 @@ impl Requests {
     pub(crate) fn start<R: Reply, F>(
         self: &Arc<Self>,
         request: &Request,
+        ino: INodeNo,
         kind: CallKind,
         reply: R,
         work: impl FnOnce(Arc<Mount>, Pending<R>) -> F,
     ) where
         F: Future<Output = Result<(), Error>> + Send + 'static,
     {
-        let origin = Origin { id: request.request_id().0, pid: request.pid(), kind };
+        let origin =
+            Origin { id: request.request_id().0, pid: request.pid(), ino: Ino(ino.0), kind };
+        if self.take_restart(&origin) {
+            return reply.fail(Errno::ESTALE);
+        }
         let pending = Pending(Arc::new(Mutex::new(Some(reply))));
         let work = Box::pin(work(self.mount.clone(), Pending(pending.0.clone())));
         self.run(
@@ -175,8 +196,9 @@ impl Requests {
         if let Poll::Ready(outcome) = work.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             return outcome.unwrap_or_else(fail);
         }
+        let id = origin.id;
         // Before this returns: fuser then repeats an interrupt that has come too early.
-        self.waiting.lock().insert(origin.id, false);
+        self.waiting.lock().insert(id, false);
         let requests = self.clone();
         onefold_worker::spawn(async move {
             let outcome = tokio::select! {
@@ -186,7 +208,7 @@ impl Requests {
                     work.await
                 }
             };
-            requests.waiting.lock().remove(&origin.id);
+            requests.waiting.lock().remove(&id);
             outcome.unwrap_or_else(fail);
         });
     }
@@ -197,7 +219,7 @@ impl Requests {
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
             // Reading ahead outlives its caller, and keeps pages locked for which others wait past any signal.
-            let is_repeatable = origin.kind == CallKind::Repeatable;
+            let is_repeatable = matches!(origin.kind, CallKind::Lookup(_) | CallKind::Repeatable);
             if is_repeatable && has_ended(origin.pid) {
                 return Error::Interrupted;
             }
@@ -207,21 +229,68 @@ impl Requests {
             }
             let answers = self.mount.host().answers();
             let is_outage = self.outage.has_begun(answers, Instant::now());
+            if is_outage && let Some(refusal) = self.restart(&origin).await {
+                return refusal.into();
+            }
             let may_be_killed =
                 life == Life::Unseen && silence.is_too_long(self.is_signalled(origin.id), answers);
-            if may_be_killed || is_outage && self.may_hold_up_exit(origin.kind, life).await {
+            if may_be_killed || is_outage && self.may_hold_up_exit(&origin, life).await {
                 return if is_repeatable { Error::Interrupted } else { Error::Unanswered };
             }
         }
     }
 
-    /// Whether a request may keep its caller, or another process, from ending.
-    async fn may_hold_up_exit(&self, kind: CallKind, caller: Life) -> bool {
-        match kind {
-            CallKind::Close => caller != Life::Living,
-            CallKind::Lock => false,
-            CallKind::Repeatable | CallKind::Change => self.outage.holds_dying_process().await,
+    /// The answer with which a lookup gets out of a dying process's way, and its system call goes on.
+    ///
+    /// After a stale lookup the kernel unlocks the directory and starts the call again. That then waits for the
+    /// directory's attributes, which have expired, and holds no lock. But mkdir(2) starts again only if the request
+    /// behind its lookup is stale. It can be told that the name is free, since only the cluster's command decides that.
+    async fn restart(&self, origin: &Origin) -> Option<Refusal> {
+        let CallKind::Lookup(name) = &origin.kind else { return None };
+        let directory = self.subject(origin.ino)?;
+        let is_in_the_way = self.outage.holds_dying_process(&directory, BEHIND_CHANGE_TIME).await;
+        // The kernel would drop a name that it knows, with whatever is mounted on it.
+        if !is_in_the_way || self.mount.knows_name(origin.ino, name) {
+            return None;
         }
+        let path = directory.path.join(OsStr::from_bytes(name));
+        let is_alone = self.waiting.lock().len() == 1;
+        if !self.outage.is_making(origin.pid, path, is_alone).await {
+            return Some(Refusal::Stale);
+        }
+        self.restarting.lock().insert(origin.ino, origin.pid);
+        Some(Refusal::NotFound)
+    }
+
+    /// Whether this is the request behind the lookup of a mkdir(2) that is to [start again](Self::restart).
+    fn take_restart(&self, origin: &Origin) -> bool {
+        let mut restarting = self.restarting.lock();
+        let is_next = restarting.get(&origin.ino) == Some(&origin.pid);
+        if is_next {
+            restarting.remove(&origin.ino);
+        }
+        is_next
+    }
+
+    fn subject(&self, ino: Ino) -> Option<Subject> {
+        let path = self.mount.path_of(ino).ok()?;
+        Some(Subject {
+            ino,
+            path: OsStr::from_bytes(&path).into(),
+            is_open: self.mount.is_open(ino),
+        })
+    }
+
+    /// Whether a request may keep its caller, or another process, from ending.
+    async fn may_hold_up_exit(&self, origin: &Origin, caller: Life) -> bool {
+        let time = match origin.kind {
+            CallKind::Close => return caller != Life::Living,
+            CallKind::Lock => return false,
+            CallKind::Change => BEHIND_CHANGE_TIME,
+            CallKind::Lookup(_) | CallKind::Repeatable => BEHIND_READ_TIME,
+        };
+        let Some(subject) = self.subject(origin.ino) else { return false };
+        self.outage.holds_dying_process(&subject, time).await
     }
 }
 

@@ -105,6 +105,10 @@ impl Host for Node {
         Box::pin(async {})
     }
 
+    fn refresh_size(&self, _: Ino) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
     fn invalidate(&self, _: Ino, _: u64) -> BoxFuture<'_, ()> {
         ready(()).boxed()
     }

@@ -390,6 +390,10 @@ impl Host for Machine {
         Box::pin(async {})
     }
 
+    fn refresh_size(&self, _: Ino) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
     fn invalidate(&self, ino: Ino, _: u64) -> BoxFuture<'_, ()> {
         if self.shared.lock().sabotage != Some(Sabotage::StaleCacheAfterClose) {
             self.forget_pages(ino);
