@@ -84,3 +84,19 @@ fn alive(nodes: &BTreeMap<NodeId, Probed>, silence: Duration) -> Option<BTreeSet
     let may_live = |probed: &&Probed| probed.silent_since.is_none_or(|at| at.elapsed() < silence);
     nodes.values().filter(may_live).map(|probed| probed.front).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_silent_node_keeps_its_clients_for_a_while_even_if_its_front_is_not_known() {
+        let answering = Probed { front: Some(7), silent_since: None };
+        for (front, at_first) in [(Some(8), Some([7, 8].into())), (None, None)] {
+            let silent = Probed { front, silent_since: Some(Instant::now()) };
+            let nodes = [(NodeId(1), answering), (NodeId(2), silent)].into();
+            assert_eq!(alive(&nodes, Duration::MAX), at_first);
+            assert_eq!(alive(&nodes, Duration::ZERO), Some([7].into()));
+        }
+    }
+}

@@ -77,7 +77,16 @@ mod tests {
 
     fn service(name: &str, primary: u64, backup: u64) -> (String, Known) {
         let view = View { epoch: Epoch(2), primary: NodeId(primary), backup: Some(NodeId(backup)) };
-        (name.to_owned(), Known { deployment: deployment(name), view, fail_overs: 0, log_shard: 0 })
+        (
+            name.to_owned(),
+            Known {
+                deployment: deployment(name),
+                view,
+                fail_overs: 0,
+                log_shard: 0,
+                profile: Default::default(),
+            },
+        )
     }
 
     #[test]

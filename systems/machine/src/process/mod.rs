@@ -158,6 +158,10 @@ impl Process for WasiProcess {
         self.guest.system().has_room(source)
     }
 
+    fn unaccepted_clients(&self) -> usize {
+        self.guest.system().unaccepted_clients()
+    }
+
     fn status(&self) -> &ProcessStatus {
         &self.schedule.status
     }

@@ -145,6 +145,10 @@ impl System {
     pub(crate) fn next_client(&self) -> Option<Number> {
         self.outside.channels.backlog.front().copied()
     }
+
+    pub(crate) fn unaccepted_clients(&self) -> usize {
+        self.outside.channels.backlog.len()
+    }
 }
 
 /// Time, random bytes and the log.

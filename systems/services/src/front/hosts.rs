@@ -79,6 +79,7 @@ mod tests {
     const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nx-a: 1\r\nHOST: chat.test\r\n\r\n";
 
     fn client_hello(server: &'static str) -> Vec<u8> {
+        #[expect(deprecated, reason = "it is the provider that Onefold has")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
@@ -99,6 +100,15 @@ mod tests {
                 assert_eq!(named_in(&first[..length]), Named::NotYet, "after {length} bytes");
             }
         }
+    }
+
+    #[test]
+    fn fuzz_host() {
+        let seeds = [REQUEST.to_vec(), client_hello("chat.test")];
+        onefold_fuzz::Target::new("host", seeds).run(|bytes| match named_in(bytes) {
+            Named::Host(host) => Ok(host),
+            _ => Err("it names no host"),
+        });
     }
 
     #[test]
