@@ -132,10 +132,8 @@ fn a_program_gets_its_options_shows_no_secret_and_loses_memory_only_with_consent
 
     site.refuses(&get(&site, "/exit"), "curl");
     site.refuses(&format!("{ANN} status ann-a"), "its program has failed");
-    site.refuses(
-        "onefold doctor --bundle bundle.tar.gz",
-        "the program of service ann-a has failed",
-    );
+    site.must("onefold doctor --bundle bundle.tar.gz");
+    site.refuses("onefold doctor", "the program of service ann-a has failed");
     site.must(&format!("{CURL} https://$HTTP1/metrics | grep '^onefold_service_failed.* 1$'"));
     site.must(&format!("{ANN} restart ann-a --no-arguments"));
     assert_eq!(answer(), "ann-a | A=007;KEY=sesame; | start 3, request 1");

@@ -1,5 +1,5 @@
 //! A server that answers with what it was started with, how often it was started, and how often it was asked since.
-//! It exits at `/exit`, and at once with the argument `fail`.
+//! It ends at `/exit`, and fails at once with the argument `fail`.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -19,7 +19,7 @@ fn main() -> io::Result<()> {
         let lines = BufReader::new(&connection).lines().map_while(Result::ok);
         let head: String = lines.take_while(|line| !line.is_empty()).collect();
         if head.starts_with("GET /exit") {
-            process::exit(1);
+            return Ok(());
         }
         let body = format!("{arguments} | {variables} | start {starts}, request {request}");
         let length = body.len();
