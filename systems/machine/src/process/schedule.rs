@@ -142,6 +142,11 @@ impl WasiProcess {
             (Outcome::Yielded, _) => system.flush_calls(),
             (Outcome::Waits, _) => {
                 system.flush();
+                if system.step.has_streamed
+                    && let Phase::Handling { deadline_ms, .. } = &mut schedule.phase
+                {
+                    *deadline_ms = time_ms.saturating_add(HANDLER_STALL_MS_MAX);
+                }
                 schedule.status = ProcessStatus::Running;
             }
             (Outcome::Returned | Outcome::Exited, Phase::Main) => {

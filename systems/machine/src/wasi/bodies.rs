@@ -240,6 +240,7 @@ impl System {
         }
         self.step.outputs.extend(head.map(|head| Output::Head(answer.request, head.into())));
         if !piece.is_empty() {
+            self.step.has_streamed = true;
             self.step.outputs.push(Output::Data(answer.request, piece.into()));
         }
     }

@@ -88,6 +88,8 @@ pub(crate) struct Step {
     /// What was written to each connection. It leaves in one piece.
     unsent: BTreeMap<Number, Vec<u8>>,
     pub(crate) has_taken_input: bool,
+    /// A piece of an answer has left.
+    pub(crate) has_streamed: bool,
     /// Fuel for what the present call has done beyond copying its arguments and results, about one for each byte.
     pub(crate) work: u64,
 }

@@ -124,6 +124,15 @@ fn a_call_leaves_whole_and_its_response_streams() {
 }
 
 #[test]
+fn a_slow_stream_of_events_has_no_time_limit() {
+    let Some(mut driver) = start() else { return };
+    let request = driver.request("GET /count/pause/count/pause/count/pause", "", true);
+    driver.pass(3 * HANDLER_STALL_MS_MAX);
+    assert_eq!(driver.read(request), "123");
+    assert_eq!(driver.end(request), Some(Ok(())));
+}
+
+#[test]
 fn a_handler_that_hangs_loses_its_request() {
     let Some(mut driver) = start() else { return };
     let calling = driver.request("GET /count/call", "", true);

@@ -63,6 +63,7 @@ fn run(commands: &str, request: &IncomingRequest, output: &mut OutputStream) -> 
             "large" => output.write_all(&vec![b'.'; 20 << 20])?,
             "call" => call(output)?,
             "sleep" => thread::sleep(Duration::from_secs(1)),
+            "pause" => thread::sleep(Duration::from_secs(200)),
             "hang" => thread::sleep(Duration::from_secs(100_000)),
             "forget" => {
                 (0..4000).map(|_| output.subscribe()).fold((), |(), handle| mem::forget(handle))
