@@ -18,6 +18,12 @@ pub const LOG_BYTES_MAX: u64 = 256 << 20;
 /// Bytes of entries in one message.
 pub const MESSAGE_BYTES_MAX: u64 = 1 << 20;
 
+/// Milliseconds after a message to the backup of a durable service in which entries are gathered for the next.
+pub const GATHER_MS: u64 = 20;
+
+/// Most bytes of entries that are gathered so.
+pub const GATHER_BYTES_MAX: u64 = 256 << 10;
+
 /// Milliseconds after which something is tried again that got no answer.
 pub const RESEND_MS: u64 = 200;
 

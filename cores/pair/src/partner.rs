@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use onefold_types::NodeId;
 
-use crate::limits::{RESEND_MS, STUCK_MS};
+use crate::limits::{GATHER_BYTES_MAX, GATHER_MS, RESEND_MS, STUCK_MS};
 use crate::{Held, Log, Message, Position, PrimaryOutput, Records, ReplicaId, View};
 
 #[derive(Clone, Debug)]
@@ -91,6 +91,12 @@ impl Partner {
         let since = *self.progress_at.get_or_insert(now);
         self.is_lost |= now.saturating_sub(since) >= STUCK_MS;
         !self.is_lost && now.saturating_sub(self.sent_at) >= resend_ms
+    }
+
+    /// Whether the entries that were gathered for it are old or large enough to be sent.
+    pub(crate) fn is_feed_due(&self, log: &Log, now: u64) -> bool {
+        now.saturating_sub(self.sent_at) >= GATHER_MS
+            || log.bytes_behind(self.sent) >= GATHER_BYTES_MAX
     }
 
     /// Whether it may be told once more that the primary cannot reach the store.

@@ -229,6 +229,17 @@ impl Primary {
         self.send_entries(now);
     }
 
+    /// As [`Self::flush`], but in [`Mode::Durable`] entries are gathered for a while. No answer waits for the
+    /// backup there, and it reads what it lacks from the durable log before it leads.
+    pub fn feed(&mut self, now: u64) {
+        let may_gather = self.mode == Mode::Durable && self.view.backup.is_some() && self.accepts();
+        let is_due =
+            self.partner.as_ref().is_some_and(|partner| partner.is_feed_due(&self.log, now));
+        if is_due || !may_gather {
+            self.send_entries(now);
+        }
+    }
+
     /// The output rule: answers that entries up to this position caused may leave at this moment.
     pub fn released(&self, now: u64) -> Position {
         if self.ended {
@@ -366,7 +377,7 @@ impl Primary {
                 }
                 partner.hear(&said, end, now);
                 self.pace.hear(said.run);
-                self.send_entries(now);
+                self.feed(now);
                 self.answer_call(now);
             }
             Message::Withdrawn { replica, .. } => {
@@ -428,6 +439,7 @@ impl Primary {
             self.send_entries(now);
             self.send_view(now);
         }
+        self.feed(now);
         if self.partner.is_none() && now.saturating_sub(self.contact_at) >= QUIET_MS {
             // With nobody to tell it, it would look for a backup long after it was deposed.
             self.ask(now);

@@ -9,7 +9,8 @@ use bytes::Bytes;
 use onefold_types::NodeId;
 
 use crate::limits::{
-    CONTACT_MS, LOG_BYTES_MAX, MESSAGE_BYTES_MAX, QUIET_MS, RESEND_MS, SILENCE_MS, STUCK_MS,
+    CONTACT_MS, GATHER_BYTES_MAX, GATHER_MS, LOG_BYTES_MAX, MESSAGE_BYTES_MAX, QUIET_MS, RESEND_MS,
+    SILENCE_MS, STUCK_MS,
 };
 use crate::{
     Backup, BackupOutput, Epoch, Held, Installed, Log, Mark, Message, Mode, Position, Primary,
@@ -94,6 +95,24 @@ fn pair() -> (Primary, Backup) {
     talk(&mut primary, &mut backup);
     assert_eq!((backup.view(), backup.log().end()), (BOTH, Position(3)));
     (primary, backup)
+}
+
+#[test]
+fn entries_are_gathered_only_for_a_backup_that_no_answer_waits_for() {
+    let of_mode = |mode| Primary::new(FIRST, mode, BOTH, Log::default(), Position::ZERO, 0);
+    let messages_after = |primary: &mut Primary, bytes: u64| {
+        primary.append(vec![0; bytes as usize].into());
+        primary.feed(1);
+        sent_by_primary(primary).0.len()
+    };
+    assert_eq!(messages_after(&mut of_mode(Mode::Pair), 1), 1);
+
+    let mut primary = of_mode(Mode::Durable);
+    assert_eq!(messages_after(&mut primary, 1), 0);
+    assert_eq!(messages_after(&mut primary, GATHER_BYTES_MAX), 1);
+    assert_eq!(messages_after(&mut primary, 1), 0);
+    primary.tick(1 + GATHER_MS);
+    assert_eq!(sent_by_primary(&mut primary).0.len(), 1, "the last entries wait for no others");
 }
 
 #[test]

@@ -27,7 +27,7 @@ impl Member {
             if let Role::Primary(primary) = role
                 && !is_full
             {
-                primary.flush(now);
+                primary.feed(now);
             }
         });
     }

@@ -91,7 +91,7 @@ impl World {
                         self.checkpoint(id)?;
                         continue;
                     }
-                    primary.flush(now_ms);
+                    primary.feed(now_ms);
                     primary.check_invariants();
                     if member.is_moving && primary.runs() {
                         member.is_moving = false;
