@@ -10,8 +10,8 @@ use onefold_admin::{NewNode, NodeRemoval, NodeState};
 use onefold_etcd::{ClusterControl, ControlError};
 use onefold_kv::{DeleteRangeRequest, Kv, KvError, PutRequest, RangeRequest};
 use onefold_membership::error::MembershipError;
+use onefold_membership::pinned::PinnedLeaders;
 use onefold_membership::placement::controller::TRANSFER_TIMEOUT;
-use onefold_membership::placement::pinned::PinnedLeaders;
 use onefold_membership::placement::{Placement, nodes};
 use onefold_membership::records::RecordsError;
 use onefold_node_core::placement::CAUGHT_UP_ENTRIES;
@@ -119,7 +119,8 @@ impl ClusterControl for Control {
         Box::pin(async move {
             let replica =
                 self.placement.member.host.group(self.group).filter(|it| !it.is_retired());
-            transfer(&replica.ok_or(ControlError::NotLeader)?, to, &self.placement.pinned).await
+            transfer(&replica.ok_or(ControlError::NotLeader)?, to, &self.placement.member.pinned)
+                .await
         })
     }
 

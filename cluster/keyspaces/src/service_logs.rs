@@ -8,6 +8,7 @@ use onefold_admin::{
     CreateKeyspace, FindKeyspace, History, KeyspaceLimits, NewKeyspace, NodeState,
 };
 use onefold_membership::Membership;
+use onefold_membership::placement::claims::LeaderClaims;
 use onefold_node_core::catalog::{change, service_log_shards};
 use onefold_node_core::grants::service_log_name;
 use onefold_services::Journals;
@@ -24,15 +25,18 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const REVISIONS: u64 = 1;
 
 /// The keyspaces for the logs of services. Each is created when the first service needs it.
-pub struct ServiceLogs(pub Arc<Membership>);
+pub struct ServiceLogs {
+    member: Arc<Membership>,
+    claims: LeaderClaims,
+}
 
 impl Journals for ServiceLogs {
     fn shards(&self) -> u16 {
         // An earlier release would look for every log in the first shard.
-        if !self.0.level.has(Feature::ServiceLogShards) {
+        if !self.member.level.has(Feature::ServiceLogShards) {
             return 1;
         }
-        service_log_shards(self.0.registry.get().having(|it| it == NodeState::Active).count())
+        service_log_shards(self.member.registry.get().having(|it| it == NodeState::Active).count())
     }
 
     fn group(&self, shard: u16) -> BoxFuture<'_, Result<GroupId, String>> {
@@ -42,11 +46,20 @@ impl Journals for ServiceLogs {
             opened.map_err(|error| format!("its log's keyspace {name} cannot be had: {error}"))
         })
     }
+
+    fn note_write(&self, group: GroupId) {
+        self.claims.note_write(&self.member, group);
+    }
 }
 
 impl ServiceLogs {
+    /// Those of this node's cluster.
+    pub fn new(member: Arc<Membership>) -> Self {
+        Self { member, claims: LeaderClaims::default() }
+    }
+
     async fn open(&self, name: &String) -> Result<GroupId, CallError> {
-        let Membership { id, peers, catalog, .. } = &*self.0;
+        let Membership { id, peers, catalog, .. } = &*self.member;
         if let Ok(group) = change::serving(&catalog.get(), name) {
             return Ok(group);
         }
@@ -69,7 +82,7 @@ impl ServiceLogs {
         let history = Some(History::Revisions(REVISIONS));
         let limits = KeyspaceLimits { quota_bytes: Some(0), history };
         let new = NewKeyspace { name: name.to_owned(), port: None, limits };
-        match self.0.peers.ask::<CreateKeyspace>(self.0.id, &new, OPEN_TIMEOUT).await {
+        match self.member.peers.ask::<CreateKeyspace>(self.member.id, &new, OPEN_TIMEOUT).await {
             Err(CallError::Remote(error)) if error.code != RemoteCode::AlreadyExists => {
                 Err(error.into())
             }

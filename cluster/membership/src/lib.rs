@@ -25,6 +25,7 @@ pub mod groups;
 pub mod joining;
 pub mod level;
 pub mod member;
+pub mod pinned;
 pub mod placement;
 pub mod records;
 pub mod routes;

@@ -15,6 +15,7 @@ use onefold_types::{ClusterId, ClusterTime, Feature, GroupId, NodeId};
 use crate::fan_out::ask_each;
 use crate::groups::common_group;
 use crate::level::{Level, STATUS_TIMEOUT};
+use crate::pinned::PinnedLeaders;
 use crate::records::WatchedRecords;
 use crate::routes::OwnRoutes;
 
@@ -44,6 +45,8 @@ pub struct Membership {
     pub assignments: WatchedRecords<Assignment>,
     /// Which formats the cluster may write.
     pub level: Level,
+    /// The leaders that were chosen on purpose through this node.
+    pub pinned: PinnedLeaders,
 }
 
 impl Membership {
@@ -80,6 +83,7 @@ impl Membership {
             catalog,
             assignments,
             level,
+            pinned: PinnedLeaders::default(),
         }
     }
 

@@ -15,7 +15,6 @@ use onefold_keyspaces::ServedKeyspaces;
 use onefold_kv::{Keyspaces, LocalKv};
 use onefold_log::Log;
 use onefold_membership::placement::LocalNode;
-use onefold_membership::placement::pinned::PinnedLeaders;
 use onefold_membership::{Membership, STATUS_TIMEOUT};
 use onefold_node_core::placement::Contents;
 use onefold_node_core::registry::Registry;
@@ -57,8 +56,6 @@ pub struct LocalStatus {
     pub stores: Keyspaces,
     /// The keyspaces whose clients it serves.
     pub served: ServedKeyspaces,
-    /// The leaders that operators have moved through it.
-    pub pinned: Arc<PinnedLeaders>,
     /// Its file system.
     pub files: LocalFiles,
     /// Its disks for chunks.
@@ -118,7 +115,7 @@ impl LocalNode for LocalStatus {
             groups: self.member.host.status().into_iter().map(report).collect(),
             client_ports: self.served.ports(scope),
             serving: self.served.groups(scope),
-            held: self.pinned.held(),
+            held: self.member.pinned.held(),
             log_bytes: log.bytes,
             log_writing_s: log.writing_for.as_secs(),
             table_bytes: self.storage.table.size_bytes(),

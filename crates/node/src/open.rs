@@ -263,11 +263,14 @@ fn start_services(
     let Membership { peers, host, system, .. } = &**member;
     let (node, leadership) = (member.id, member.routes.system.leadership());
     let system_group = member.routes.system.clone();
+    let level = member.level.clone();
+    let batching =
+        RoutedKv::batching(stores, GroupId::KV, peers.clone(), move |feature| level.has(feature));
     Some(ServicesNode::start(onefold_services::Parts {
         node,
         peers: peers.clone(),
         keyspaces: stores.clone(),
-        kv: Arc::new(kv.clone()),
+        kv: Arc::new(batching),
         files: Arc::new(files.files()),
         authorizer: security.authorizer(system, kv, files),
         network_rights: security.network_rights(),
@@ -279,7 +282,7 @@ fn start_services(
             None => SystemLeader::Unknown,
         }),
         time: Box::new(move || system_group.recent_time().latest()),
-        journals: Box::new(ServiceLogs(member.clone())),
+        journals: Box::new(ServiceLogs::new(member.clone())),
         folder: data_dir.part("services"),
         vault: data_dir.vault().clone(),
     }))

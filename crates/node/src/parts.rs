@@ -99,7 +99,6 @@ impl Parts {
             },
             stores: systems.stores.clone(),
             served: Default::default(),
-            pinned: Default::default(),
             files: systems.files.files(),
             disks: systems.files.disks().clone(),
             services: systems.services.clone(),
@@ -108,7 +107,6 @@ impl Parts {
         let placement = Arc::new(Placement {
             member: member.clone(),
             addresses: Default::default(),
-            pinned: local.pinned.clone(),
             local: local.clone(),
             last_round: Default::default(),
         });

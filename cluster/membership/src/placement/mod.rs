@@ -1,9 +1,10 @@
 //! Placement: which nodes hold each group, and who leads it.
 //!
 //! Operators' calls about [`nodes`] and [`keyspaces`] only record what shall be. The [`controller`] observes
-//! the cluster, has the core plan steps, and takes them; it does not move [`pinned`] leaders, and leaves its seats
+//! the cluster, has the core plan steps, and takes them; it does not move [pinned](crate::pinned) leaders, and leaves its seats
 //! to a node under maintenance. It keeps a log of events.
 
+pub mod claims;
 pub mod controller;
 mod counts;
 pub mod events;
@@ -11,7 +12,6 @@ pub mod keyspaces;
 pub mod maintenance;
 mod namespace;
 pub mod nodes;
-pub mod pinned;
 pub mod rebalancing;
 mod steps;
 
@@ -30,7 +30,6 @@ use onefold_transport::{CallError, RemoteCode, RemoteError, Router};
 use onefold_types::{Feature, GroupId, NodeId, Timestamp};
 use parking_lot::Mutex;
 
-use self::pinned::PinnedLeaders;
 use crate::addresses::ClientAddresses;
 use crate::fan_out::ask_each;
 use crate::level::STATUS_TIMEOUT;
@@ -67,8 +66,6 @@ pub struct Placement {
     pub member: Arc<Membership>,
     /// Where the etcd clients of each node connect.
     pub addresses: ClientAddresses,
-    /// The leaders that operators have moved through this node.
-    pub pinned: Arc<PinnedLeaders>,
     /// The systems on this node.
     pub local: Arc<dyn LocalNode>,
     /// What the controller saw in its last round, while it runs on this node.

@@ -174,7 +174,12 @@ async fn drain_clients(member: &Membership, id: NodeId) {
     }
 }
 
-async fn order_hand_over(member: &Membership, group: GroupId, from: NodeId, to: NodeId) -> Outcome {
+pub(super) async fn order_hand_over(
+    member: &Membership,
+    group: GroupId,
+    from: NodeId,
+    to: NodeId,
+) -> Outcome {
     if from == member.id {
         return Ok(hand_over(member, group, to).await?);
     }

@@ -46,18 +46,21 @@ pub trait Journals: Send + Sync {
 
     /// Finds the keyspace of a shard, and makes it if there is none.
     fn group(&self, shard: u16) -> BoxFuture<'_, Result<GroupId, String>>;
+
+    /// This node has written to such a keyspace. The node that writes most should lead it.
+    fn note_write(&self, group: GroupId);
 }
 
 /// The keyspaces for durable logs. All services of a node share one client of each.
 pub(crate) struct LogKeyspaces {
-    journals: Box<dyn Journals>,
+    journals: Arc<dyn Journals>,
     keyspaces: Keyspaces,
     clients: Mutex<BTreeMap<u16, Arc<HedgedKv>>>,
 }
 
 impl LogKeyspaces {
     pub(crate) fn new(journals: Box<dyn Journals>, keyspaces: Keyspaces) -> Self {
-        Self { journals, keyspaces, clients: Mutex::default() }
+        Self { journals: journals.into(), keyspaces, clients: Mutex::default() }
     }
 
     pub(crate) fn shards(&self) -> u16 {
@@ -79,13 +82,14 @@ impl LogKeyspaces {
         if client.group() != group {
             *client = new();
         }
-        Ok(Journal { keyspace: Arc::clone(client), token })
+        Ok(Journal { journals: Arc::clone(&self.journals), keyspace: Arc::clone(client), token })
     }
 }
 
 /// The durable log of one service. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Journal {
+    journals: Arc<dyn Journals>,
     keyspace: Arc<HedgedKv>,
     token: u64,
 }
@@ -185,7 +189,9 @@ impl Journal {
             success: vec![Operation::Put(PutRequest::new(key, value))],
             failure: Vec::new(),
         };
-        Ok(self.kv().txn(request).await?.succeeded)
+        let answer = self.kv().txn(request).await?;
+        self.journals.note_write(self.keyspace.group());
+        Ok(answer.succeeded)
     }
 
     /// Tries until the store answers.

@@ -1,4 +1,4 @@
-//! Leaders that an operator has moved: for a while the controller does not move them back for balance.
+//! Leaders that an operator has moved, or that make most writes of their group: for a while the controller does not move them back for balance.
 //!
 //! Each node remembers the moves that were made through it, and reports them in its status. A node that
 //! restarts has forgotten them, so those leaders may be rebalanced sooner.
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use onefold_types::GroupId;
 use parking_lot::Mutex;
 
-/// How long a leadership stays where an operator moved it, unless its node goes.
+/// How long a leadership stays where it was pinned, unless its node goes.
 const HOLD: Duration = Duration::from_secs(600);
 
 /// The moves made through this node: at most one entry for each of its groups.
@@ -19,7 +19,7 @@ pub struct PinnedLeaders {
 }
 
 impl PinnedLeaders {
-    /// Records that an operator moves the leader of a group now.
+    /// Records that the leader of a group is chosen on purpose now.
     pub fn pin(&self, group: GroupId) {
         self.pin_at(group, Instant::now());
     }
