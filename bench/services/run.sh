@@ -3,9 +3,10 @@
 # beside Redis with a replica. Builds and installs what is needed, runs the named programs (all by default)
 # one after the other, and keeps what they print in bench/results/.
 #
-#   bench/services/run.sh [ledger|pinned|failover|transfer|log|idle|redis|all]...
+#   bench/services/run.sh [ledger|pinned|failover|python|transfer|log|idle|redis|all]...
 #
 # BENCH_BASE_PORT   the first of a thousand ports that nobody uses (default: 27000)
+# BENCH_PYTHON      the Python example as a component, if it is not to be built here
 # BENCH_FIRST       a command that runs the servers and the load, such as "nice -n -10"
 #
 # The other settings are those of bench/common/record.sh.
@@ -33,7 +34,7 @@ measure() {
     --onefold "$onefold" --data-dir "$data" --base-port "$base_port" $extra
 }
 
-programs=(ledger pinned failover transfer log idle redis)
+programs=(ledger pinned failover python transfer log idle redis)
 [ $# -gt 0 ] || set -- all
 for name; do
   case " ${programs[*]} all " in
@@ -51,6 +52,10 @@ for name; do
     ledger) measure ledger ledger --module "$examples/bank.wasm" ;;
     pinned) measure pinned ledger --pin --clients 64 --only alone,pair --module "$examples/bank.wasm" ;;
     failover | log) measure "$name" "$name" --module "$examples/bank.wasm" ;;
+    python)
+      [ -n "${BENCH_PYTHON:-}" ] || bash "$root/examples/services/build.sh" python
+      measure python failover --python-mib 256 --module "${BENCH_PYTHON:-$root/target/services/python.wasm}"
+      ;;
     transfer | redis) measure "$name" "$name" --module "$examples/redis.wasm" ;;
     idle) measure idle idle --module "$root/crates/cli/tests/cluster/modules/counter.wat" ;;
   esac

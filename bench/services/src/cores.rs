@@ -1,4 +1,4 @@
-//! Cores instead of machines: one for the process that serves, one for everybody else.
+//! Where the threads of processes run, and how often they are woken.
 
 use std::fs;
 
@@ -22,4 +22,19 @@ pub(crate) fn divide(processes: &[u32]) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// How often the living threads of these processes have slept, and so had to be woken.
+pub(crate) fn wake_ups(processes: &[u32]) -> Result<u64> {
+    let mut total = 0;
+    for process in processes {
+        for thread in fs::read_dir(format!("/proc/{process}/task"))? {
+            // A thread may end meanwhile.
+            let Ok(status) = fs::read_to_string(thread?.path().join("status")) else { continue };
+            let count =
+                status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));
+            total += count.context("no count of context switches")?.trim().parse::<u64>()?;
+        }
+    }
+    Ok(total)
 }

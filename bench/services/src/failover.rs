@@ -8,6 +8,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use clap::Args;
 use onefold_bench_common::fleet::Fleet;
 use onefold_bench_common::statistics::Summary;
+use rand::distr::{Alphanumeric, SampleString};
 
 use crate::cluster::{Cluster, address, node};
 use crate::load::transfers;
@@ -21,13 +22,22 @@ const AFTER: Duration = Duration::from_secs(4);
 /// What a node needs after its start to take part in everything.
 const REST: Duration = Duration::from_secs(3);
 
+/// Bytes of each path with which the Python example is filled.
+const PATH_BYTES: usize = 32 << 10;
+
 #[derive(Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
     common: Common,
-    /// The ledger, compiled.
+    /// The ledger, compiled; with --python-mib, the Python example.
     #[arg(long)]
     module: PathBuf,
+    /// Fill the Python example, which counts the visits of each path, with so many MiB of random paths.
+    #[arg(long)]
+    python_mib: Option<usize>,
+    /// The service's mode.
+    #[arg(long, default_value = "pair")]
+    mode: String,
     #[arg(long, default_value_t = 12)]
     kills: u32,
     /// How many clients there are, half of them at each of the nodes that live.
@@ -36,10 +46,17 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<()> {
-    let Arguments { common, module, kills, clients } = arguments;
+    let Arguments { common, module, python_mib, mode, kills, clients } = arguments;
     let cluster = Cluster::start(&common.onefold, &common.data_dir, common.base_port, 3)?;
-    cluster.deploy(module, "bank", 0, &[])?;
-    println!("{clients} clients; SIGKILL of the primary's process, all settings at their defaults");
+    cluster.deploy(module, "bank", 0, &["--mode", mode])?;
+    let status = cluster.wait_for_state("bank", "protected")?;
+    let front = address(&status, node(&status, "primary")?)?;
+    match python_mib {
+        Some(mib) => fill(&front, *mib)?,
+        None => open_accounts(&front)?,
+    }
+    println!("{clients} clients; mode {mode}; SIGKILL of the primary's process");
+    let mut answered = 0;
     let (mut plain, mut leading) = (Vec::new(), Vec::new());
     for kill in 0..*kills {
         let mut status = cluster.wait_for_state("bank", "protected")?;
@@ -57,11 +74,6 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
             .filter(|it| *it != primary)
             .map(|it| address(&status, it))
             .collect::<Result<_>>()?;
-        if kill == 0 {
-            for account in ["a", "b"] {
-                ask(&living[0], "PUT", &format!("/accounts/{account}?balance=1000000000"), "")?;
-            }
-        }
         let addresses = living.iter().map(String::as_str).cycle().take(*clients);
         let mut fleet = Fleet::<Http>::connect(addresses)?;
         let start = Instant::now();
@@ -76,6 +88,14 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         });
         let (seen, killed_at) = (seen?, killed_at.map_err(|_| anyhow!("nobody was killed"))??);
         ensure!(seen.failed == 0, "{} transfers failed", seen.failed);
+        if python_mib.is_some() {
+            answered += seen.micros.len() + 1;
+            let visits = ask(&living[0], "GET", "/transfers", "")?;
+            ensure!(
+                visits.trim() == answered.to_string(),
+                "{answered} answers, but a count of {visits}"
+            );
+        }
         let after = seen.gaps.iter().filter(|(since, gap)| *since + *gap >= killed_at);
         let gap = after.map(|(_, gap)| gap.as_secs_f64() * 1e3).fold(0.0, f64::max);
         let leads = primary == leader;
@@ -92,6 +112,22 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
             println!("median where the node {name} the system group: {:.0} ms", Summary::of(gaps));
         }
     }
+    Ok(())
+}
+
+fn open_accounts(front: &str) -> Result<()> {
+    for account in ["a", "b"] {
+        ask(front, "PUT", &format!("/accounts/{account}?balance=1000000000"), "")?;
+    }
+    Ok(())
+}
+
+fn fill(front: &str, mib: usize) -> Result<()> {
+    for _ in 0..(mib << 20) / PATH_BYTES {
+        let name = Alphanumeric.sample_string(&mut rand::rng(), PATH_BYTES);
+        ask(front, "GET", &format!("/{name}"), "")?;
+    }
+    println!("Python, with {mib} MiB of keys in a dictionary");
     Ok(())
 }
 

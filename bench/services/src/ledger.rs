@@ -15,7 +15,7 @@ use crate::cores;
 use crate::load::{Seen, transfers};
 use crate::redis::Pair;
 use crate::wire::{Http, Ledger, Redis};
-use crate::{Common, ask};
+use crate::{Common, ask, syncs};
 
 /// Coins of each account at the start.
 const BALANCE: u64 = 1_000_000_000;
@@ -57,12 +57,17 @@ struct Turn {
     serving_micros: f64,
     all_micros: f64,
     client_micros: f64,
+    /// Of all processes, for one operation.
+    wake_ups: f64,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let Arguments { common, turns, module, clients, pin, only } = arguments;
     let wants = |name: &str| only.is_empty() || only.iter().any(|it| it == name);
     limits::print(&common.data_dir)?;
+    if wants("durable") {
+        syncs::print(&common.data_dir)?;
+    }
     let start = |at: u16, nodes| {
         Cluster::start(&common.onefold, &common.data_dir, common.base_port + PORTS * at, nodes)
     };
@@ -127,6 +132,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
             }
         }
         summarize(&contenders, &all);
+        compare_with_redis(&contenders, &all);
     }
     for contender in contenders.iter().filter(|it| !it.is_redis) {
         let sum = ask(&contender.address, "GET", "/sum", "")?;
@@ -165,12 +171,15 @@ fn measure<W: Ledger>(contender: &Contender, clients: usize, turns: Turns) -> Re
     during(turns.warm_up())?;
     let serving = *contender.processes.first().context("nobody serves")?;
     let before = process::cpu_time(serving)?;
+    let wake_ups_before = cores::wake_ups(&contender.processes)?;
     let meter = Meter::start(|| contender.processes.iter().copied().map(process::cpu_time).sum())?;
     let Seen { micros, failed, .. } = during(turns.duration())?;
     let outcome = meter.stop(micros)?;
     ensure!(failed == 0, "{failed} transfers failed at {}", contender.name);
     let serving = process::cpu_time(serving)? - before;
+    let wake_ups = cores::wake_ups(&contender.processes)?.saturating_sub(wake_ups_before);
     Ok(Turn {
+        wake_ups: wake_ups as f64 / outcome.done as f64,
         per_second: outcome.per_second(),
         p50_ms: outcome.p50_ms,
         p99_ms: outcome.p99_ms,
@@ -189,13 +198,14 @@ fn summarize(contenders: &[Contender], all: &[Vec<Turn>]) {
             Summary::of(turns.iter().zip(first).map(|(own, first)| figure(own) / figure(first)))
         };
         println!(
-            "median {}: {:.0} per s; p50 {:.3} ms; p99 {:.2} ms; CPU of who serves {:.1} µs, of all {:.1} µs",
+            "median {}: {:.0} per s; p50 {:.3} ms; p99 {:.2} ms; CPU of who serves {:.1} µs, of all {:.1} µs; {:.2} wake-ups",
             contender.name,
             of(|it| it.per_second),
             of(|it| it.p50_ms),
             of(|it| it.p99_ms),
             of(|it| it.serving_micros),
             of(|it| it.all_micros),
+            of(|turn| turn.wake_ups),
         );
         if !std::ptr::eq(turns, first) {
             println!(
@@ -206,5 +216,16 @@ fn summarize(contenders: &[Contender], all: &[Vec<Turn>]) {
                 of(|it| it.p50_ms).median - Summary::of(first.iter().map(|it| it.p50_ms)).median,
             );
         }
+    }
+}
+
+/// Prints the rate of mode `durable` as a multiple of that of Redis in the same round, if both have run.
+fn compare_with_redis(contenders: &[Contender], all: &[Vec<Turn>]) {
+    let turns_of = |name| all.get(contenders.iter().position(|contender| contender.name == name)?);
+    if let Some(durable) = turns_of("durable")
+        && let Some(redis) = turns_of("redis")
+    {
+        let ratios = durable.iter().zip(redis).map(|(own, peer)| own.per_second / peer.per_second);
+        println!("durable ÷ redis: {:.2}", Summary::of(ratios));
     }
 }

@@ -9,6 +9,7 @@ mod load;
 mod log;
 mod redis;
 mod resp;
+mod syncs;
 mod transfer;
 mod wire;
 

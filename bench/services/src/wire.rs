@@ -1,5 +1,7 @@
 //! Clients of services and of Redis: bytes in and bytes out, one request at a time.
 
+use std::borrow::Cow;
+
 use anyhow::{Context, Result, bail, ensure};
 use onefold_bench_common::fleet::{Event, Protocol};
 
@@ -57,17 +59,37 @@ impl Protocol for Http {
             name.eq_ignore_ascii_case("content-length")
                 .then(|| value.trim().parse::<usize>().ok())?
         });
-        let whole = end + 4 + length.context("an answer without a length")?;
-        if self.partial.len() < whole {
-            return Ok(());
-        }
-        ensure!(self.partial.len() == whole, "more than one answer to one request");
+        let rest = &self.partial[end + 4..];
+        let body = match length {
+            Some(length) => {
+                ensure!(rest.len() <= length, "more than one answer to one request");
+                rest.get(..length).map(Cow::Borrowed)
+            }
+            None => join_chunks(rest)?.map(Cow::Owned),
+        };
+        let Some(body) = body else { return Ok(()) };
         let succeeded = head.split(' ').nth(1).is_some_and(|status| status.starts_with('2'));
-        on(0, Event::Message(&self.partial[end + 4..]));
+        on(0, Event::Message(&body));
         on(0, Event::End { succeeded });
         self.partial.clear();
         Ok(())
     }
+}
+
+/// A chunked body without trailers, once all of it is there.
+fn join_chunks(mut rest: &[u8]) -> Result<Option<Vec<u8>>> {
+    let mut body = Vec::new();
+    while let Some(end) = rest.windows(2).position(|pair| pair == b"\r\n") {
+        let length = usize::from_str_radix(std::str::from_utf8(&rest[..end])?, 16);
+        let length = length.context("an answer with neither a length nor chunks")?;
+        let Some((chunk, later)) = rest[end + 2..].split_at_checked(length + 2) else { break };
+        if length == 0 {
+            return Ok(Some(body));
+        }
+        body.extend_from_slice(&chunk[..length]);
+        rest = later;
+    }
+    Ok(None)
 }
 
 /// A client of Redis, whose answer counts once a replica has it, too.
