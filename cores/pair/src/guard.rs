@@ -12,6 +12,9 @@ pub struct Guard {
     pub number: u64,
     /// The token of the service that gave it. Guards from before format level 4 have none.
     pub service: Option<u64>,
+    /// Drawn at random by the replica that carried it out, so that no other replica or history has the same guard:
+    /// the next order of a batch is sent before this one has succeeded. Only beside a token.
+    pub executor: Option<u64>,
 }
 
 /// Who may have carried out an order already.
@@ -20,7 +23,10 @@ pub enum Tried {
     /// It was given under this primary, and no attempt can have succeeded.
     Never,
     /// It was given under this primary, and the fate of an attempt is unknown.
-    ByThisPrimary,
+    ByThisPrimary {
+        /// What this primary puts into its guards.
+        executor: u64,
+    },
     /// It waited when this primary took over. The one before may have carried out later orders, too.
     ByFormerPrimary,
 }
@@ -30,8 +36,10 @@ impl Guard {
     pub fn parse(value: &[u8]) -> Option<Self> {
         let mut words = str::from_utf8(value).ok()?.split(' ');
         let number = words.next()?.parse().ok()?;
-        let service = words.next().map(|word| u64::from_str_radix(word, 16)).transpose().ok()?;
-        Some(Self { number, service })
+        let mut tokens = words.map(|word| u64::from_str_radix(word, 16));
+        let service = tokens.next().transpose().ok()?;
+        let executor = tokens.next().transpose().ok()?;
+        Some(Self { number, service, executor })
     }
 
     /// Whether it proves that an order of a service was carried out.
@@ -41,7 +49,10 @@ impl Guard {
         }
         match tried {
             Tried::Never => false,
-            Tried::ByThisPrimary => self.number == number,
+            Tried::ByThisPrimary { executor } => match self.executor {
+                Some(found) => found == executor && self.number >= number,
+                None => self.number == number,
+            },
             Tried::ByFormerPrimary => self.number >= number,
         }
     }
@@ -49,10 +60,11 @@ impl Guard {
 
 impl fmt::Display for Guard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.service {
-            Some(service) => write!(f, "{} {service:016x}", self.number),
-            None => write!(f, "{}", self.number),
+        write!(f, "{}", self.number)?;
+        for token in [self.service, self.executor].into_iter().flatten() {
+            write!(f, " {token:016x}")?;
         }
+        Ok(())
     }
 }
 
@@ -64,8 +76,12 @@ mod tests {
 
     #[test]
     fn a_guard_has_its_format() {
-        for (text, service) in [("12", None), ("12 00000000000000ff", Some(255))] {
-            let guard = Guard { number: 12, service };
+        for (text, service, executor) in [
+            ("12", None, None),
+            ("12 00000000000000ff", Some(255), None),
+            ("12 00000000000000ff 0000000000000010", Some(255), Some(16)),
+        ] {
+            let guard = Guard { number: 12, service, executor };
             assert_eq!(guard.to_string(), text);
             assert_eq!(Guard::parse(text.as_bytes()), Some(guard));
         }
@@ -75,8 +91,8 @@ mod tests {
     #[test]
     fn a_guard_proves_only_what_may_have_been_done() {
         let proved = |service, number| {
-            let guard = Guard { number: 50, service };
-            [Tried::Never, Tried::ByThisPrimary, Tried::ByFormerPrimary]
+            let guard = Guard { number: 50, service, executor: None };
+            [Tried::Never, Tried::ByThisPrimary { executor: 1 }, Tried::ByFormerPrimary]
                 .map(|tried| guard.proves(7, number, tried))
         };
         for service in [Some(7), None] {
@@ -85,5 +101,14 @@ mod tests {
             assert_eq!(proved(service, 51), [false; 3]);
         }
         assert_eq!(proved(Some(8), 50), [false; 3], "it is another service's");
+    }
+
+    #[test]
+    fn a_batch_in_doubt_is_proved_only_by_a_guard_of_its_own_executor() {
+        let guard = Guard { number: 50, service: Some(7), executor: Some(1) };
+        let proved = |tried| [49, 50, 51].map(|number| guard.proves(7, number, tried));
+        assert_eq!(proved(Tried::ByThisPrimary { executor: 1 }), [true, true, false]);
+        assert_eq!(proved(Tried::ByThisPrimary { executor: 2 }), [false; 3]);
+        assert_eq!(proved(Tried::ByFormerPrimary), [true, true, false]);
     }
 }

@@ -1,8 +1,11 @@
 //! What one order does to the cluster's keys or files, together with the swap of its guard.
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use onefold_authz::{Action, Resource};
-use onefold_files::{CreateOptions, FilePath, FileSystem, FilesError, FinishOptions, GuardSwap};
+use onefold_files::{
+    CreateOptions, FilePath, FileSystem, FilesError, FinishOptions, GuardSwap, LocalFiles,
+};
 use onefold_kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, KvError, Operation, PutRequest,
     RangeRequest, TxnRequest,
@@ -15,7 +18,14 @@ use crate::store::Deployment;
 /// What begins the guards' keys in the users' keyspace.
 const GUARDS: &str = "onefold/services/";
 
+/// Most bytes of a key and its value in a batch: the store puts larger writes into entries of their own.
+const BATCHED_KEY_BYTES_MAX: usize = 32 << 10;
+
+/// Most bytes of a file in a batch: a larger one goes to chunks first, and would be overtaken meanwhile.
+const BATCHED_FILE_BYTES_MAX: usize = 4 << 10;
+
 /// Why an attempt at an order did not succeed.
+#[derive(Debug, PartialEq, Eq)]
 pub(super) enum Failure {
     /// The guard has another value than expected. Nothing was changed.
     GuardChanged,
@@ -50,6 +60,9 @@ impl From<FilesError> for Failure {
         }
     }
 }
+
+/// The one command that carries an order out. It is sent when this is first polled.
+pub(super) type Commit<'a> = BoxFuture<'a, Result<(), Failure>>;
 
 /// Where the guard of an order is.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -106,6 +119,16 @@ impl<'a> Effect<'a> {
         }
     }
 
+    /// Whether it may be in a batch with others.
+    pub(super) fn is_small(&self) -> bool {
+        match self {
+            Self::Key { key, value } => {
+                key.len() + value.map_or(0, Bytes::len) <= BATCHED_KEY_BYTES_MAX
+            }
+            Self::File { bytes, .. } => bytes.map_or(0, Bytes::len) <= BATCHED_FILE_BYTES_MAX,
+        }
+    }
+
     pub(super) fn guard_place(&self, buckets_have_guards: bool) -> GuardPlace {
         match self {
             Self::Key { .. } => GuardPlace::Keyspace,
@@ -116,15 +139,16 @@ impl<'a> Effect<'a> {
         }
     }
 
-    /// Carries it out if its guard is as `expected`, and sets that to `next` in the same step.
-    pub(super) async fn carry_out(
-        &self,
-        context: &Context,
+    /// Does all that changes nothing yet. The commit carries it out if its guard is as `expected`, and sets that
+    /// to `next` in the same step.
+    pub(super) async fn prepare<'b>(
+        &'b self,
+        context: &'b Context,
         service: &Deployment,
         place: &GuardPlace,
         expected: Option<Bytes>,
         next: Bytes,
-    ) -> Result<(), Failure> {
+    ) -> Result<Commit<'b>, Failure> {
         match (self, place) {
             (Self::Key { key, value }, _) => {
                 let guard = guard_key(&service.name);
@@ -136,16 +160,18 @@ impl<'a> Effect<'a> {
                     ],
                     failure: Vec::new(),
                 };
-                let answer = context.kv.txn(request).await?;
-                if answer.succeeded { Ok(()) } else { Err(Failure::GuardChanged) }
+                Ok(Box::pin(async move {
+                    let answer = context.kv.txn(request).await?;
+                    if answer.succeeded { Ok(()) } else { Err(Failure::GuardChanged) }
+                }))
             }
             (Self::File { path, bytes }, GuardPlace::Bucket(bucket)) => {
                 let swap =
                     GuardSwap { bucket: bucket.clone(), owner: service.token, expected, next };
-                Ok(change_file(&context.files.guarded(swap), path, *bytes).await?)
+                prepare_file(context.files.guarded(swap), path, *bytes).await
             }
             (Self::File { path, bytes }, _) => {
-                Ok(change_file(&*context.files, path, *bytes).await?)
+                prepare_file(LocalFiles::clone(&context.files), path, *bytes).await
             }
         }
     }
@@ -165,15 +191,23 @@ fn change_key(key: &Bytes, value: Option<&Bytes>) -> Operation {
     }
 }
 
-async fn change_file(
-    files: &dyn FileSystem,
-    path: &FilePath,
+async fn prepare_file<'a>(
+    files: LocalFiles,
+    path: &'a FilePath,
     bytes: Option<&Bytes>,
-) -> Result<(), FilesError> {
-    let Some(bytes) = bytes else { return files.remove(path.bucket(), path.key()).await.map(drop) };
+) -> Result<Commit<'a>, Failure> {
+    let Some(bytes) = bytes else {
+        return Ok(Box::pin(async move {
+            files.remove(path.bucket(), path.key()).await?;
+            Ok(())
+        }));
+    };
     let mut writer = files.create(path.bucket(), path.key(), CreateOptions::default()).await?;
     writer.write(bytes.clone()).await?;
-    writer.finish(FinishOptions::default()).await.map(drop)
+    Ok(Box::pin(async move {
+        writer.finish(FinishOptions::default()).await?;
+        Ok(())
+    }))
 }
 
 fn guard_key(service: &str) -> String {

@@ -41,7 +41,7 @@ pub(super) enum Task {
     Close(ChannelId),
     /// Close the channels of fronts that are not among these.
     CloseOrphans { alive: BTreeSet<u64> },
-    /// The first of the service's orders was carried out, or was not.
+    /// The orders up to this one were carried out, but for the last if it has a problem.
     Done { number: u64, problem: Option<String> },
     /// Put another program in the place of this one; the answer is the entry that did it, or why that failed.
     Upgrade { cause: Cause, answer: oneshot::Sender<Result<Position, String>> },

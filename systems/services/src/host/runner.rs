@@ -6,9 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use onefold_pair::{
-    Cause, ChannelId, Delivery, DivergenceError, Inbound, Orders, Position, Service, View,
-};
+use onefold_pair::{Cause, ChannelId, Delivery, DivergenceError, Inbound, Position, Service, View};
 use tokio::sync::oneshot;
 
 use super::calls::Calls;
@@ -234,8 +232,11 @@ impl Runner {
             }
             Task::CloseOrphans { alive } => self.close_orphans(&alive),
             Task::Done { number, problem } => {
-                let first = self.service.orders().waiting.front();
-                if first.is_some_and(|first| first.number == number) && self.runs() {
+                while let Some(first) = self.service.orders().waiting.front()
+                    && first.number <= number
+                    && self.runs()
+                {
+                    let problem = problem.clone().filter(|_| first.number == number);
                     let is_refused = problem.is_some();
                     let position = self.append_entry(Cause::Done { problem })?;
                     if is_refused {
@@ -478,16 +479,7 @@ impl Runner {
     /// Shows the orders that wait.
     fn publish(&self) {
         let orders = self.service.orders();
-        let outline = |orders: &Orders| {
-            (orders.waiting.front().map(|first| first.number), orders.waiting.len())
-        };
-        self.member.orders.send_if_modified(|(shown, _)| {
-            let is_news = outline(shown) != outline(orders);
-            if is_news {
-                shown.clone_from(orders);
-            }
-            is_news
-        });
+        self.member.orders.send_if_modified(|(shown, _)| super::orders::mirror(shown, orders));
     }
 
     fn count(&self) {
