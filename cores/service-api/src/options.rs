@@ -74,7 +74,7 @@ impl ServiceKind {
 pub enum OptionChange {
     /// Replaces the arguments that follow the program's name.
     Arguments(Vec<String>),
-    /// Sets an environment variable.
+    /// Sets an environment variable. One that is a secret stays a secret.
     Variable(String, String),
     /// Sets an environment variable whose value no status shows.
     Secret(String, SecretText),
@@ -259,8 +259,11 @@ impl ServiceOptions {
             }
             OptionChange::Variable(name, value) => {
                 check_variable(&name, &value)?;
-                self.secrets.remove(&name);
-                self.variables.insert(name, value);
+                if let Some(secret) = self.secrets.get_mut(&name) {
+                    *secret = SecretText::new(value);
+                } else {
+                    self.variables.insert(name, value);
+                }
             }
             OptionChange::Secret(name, value) => {
                 check_variable(&name, value.expose())?;
@@ -396,6 +399,13 @@ mod tests {
         let shown = format!("{:?} {:?} {redacted:?} {summary:?}", all(), options(&all()));
         assert!(!shown.contains("hidden"), "{shown}");
         assert_eq!(options(&all()).mask_secrets("A=1 B=hidden"), "A=1 B=***");
+    }
+
+    #[test]
+    fn a_secret_that_is_set_like_a_variable_stays_secret() {
+        let changed = options(&all()).changed(&[Variable("B".into(), "next".into())]).unwrap();
+        assert_eq!(changed.secrets["B"].expose(), "next");
+        assert!(!changed.variables.contains_key("B"));
     }
 
     #[test]
