@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_authz::grants::{Grant, Rights};
-use onefold_service_api::NetworkGrant;
 use onefold_tls::{Connector, Role, Token};
 use onefold_transport::{
     AnyNode, Attempts, CallError, Class, Identity, IdentityCell, Limits, Peers, Persistence,
     methods,
 };
+use onefold_types::service_options::NetworkGrant;
 use serde::{Deserialize, Serialize};
 
 use crate::{NewS3Key, S3Key};

@@ -63,14 +63,14 @@ pub use logins::{Explain, Explanation, ListLogins, LoginInfo, Logins, RevokeLogi
 pub use onefold_authz::LoginId;
 pub use onefold_authz::grants::{Access, Grant, Kind, Rights};
 pub use onefold_node_core::api::*;
-pub use onefold_service_api::{
-    AllServiceDetails, DeployRequest, Destination, HostName, HostPattern, InvalidOption,
-    MODULE_BYTES_MAX, ModulePiece, NetworkGrant, OptionChange, OptionsSummary, Origin,
-    OriginHeader, ProgramReport, SecretText, ServiceChange, ServiceDetails, ServiceKind, UploadId,
-};
 pub use onefold_types::service::{
     Compilation, Epoch, Mode, ModuleId, NewService, Position, Protocol, ServiceEndpoint,
     ServiceInfo, ServiceLine, ServiceReport, ServiceState,
+};
+pub use onefold_types::service_options::{
+    AllServiceDetails, DeployRequest, Destination, HostName, HostPattern, InvalidOption,
+    MODULE_BYTES_MAX, ModulePiece, NetworkGrant, OptionChange, OptionsSummary, Origin,
+    OriginHeader, ProgramReport, SecretText, ServiceChange, ServiceDetails, ServiceKind, UploadId,
 };
 pub use onefold_types::worker::{WorkerError, WorkerState, WorkerStatus};
 pub use owners::{ListServiceOwners, ServiceOwner, TakeOverService};

@@ -1,10 +1,10 @@
 //! Services: programs that survive their machine.
 
-use onefold_service_api::{
-    AllServiceDetails, DeployRequest, ModulePiece, OptionsSummary, ServiceChange,
-};
 use onefold_transport::methods;
 use onefold_types::service::{Compilation, NewService, ServiceInfo, ServiceLine};
+use onefold_types::service_options::{
+    AllServiceDetails, DeployRequest, ModulePiece, OptionsSummary, ServiceChange,
+};
 use onefold_types::tagged::Tagged;
 
 methods! {

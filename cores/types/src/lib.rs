@@ -28,6 +28,7 @@ pub mod packed;
 mod seldom;
 mod serialized;
 pub mod service;
+pub mod service_options;
 mod session;
 pub mod share;
 #[doc(hidden)]

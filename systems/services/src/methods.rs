@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_pair::{ChannelId, ChannelKind, Installed, ModuleId, Reply, View};
-use onefold_service_api::{AllServiceDetails, ServiceOptions};
 use onefold_transport::methods;
 use onefold_types::service::{Compilation, ServiceEndpoint, ServiceLine, ServiceReport};
+use onefold_types::service_options::{AllServiceDetails, ServiceOptions};
 use onefold_types::tagged::Tagged;
 use serde::{Deserialize, Serialize};
 

@@ -13,7 +13,7 @@ use onefold_kv::{
     Compare, CompareResult, CompareTarget, KvError, Operation, PutRequest, RangeRequest, TxnRequest,
 };
 use onefold_pair::process::Launch;
-use onefold_service_api::{HostName, ServiceKind, ServiceOptions};
+use onefold_types::service_options::{HostName, ServiceKind, ServiceOptions};
 use onefold_types::tagged::{self, Record};
 use onefold_types::{Feature, Revision};
 use serde::{Deserialize, Serialize};

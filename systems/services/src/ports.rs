@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use onefold_pair::process::ProcessKind;
-use onefold_service_api::ServiceKind;
 use onefold_tls::{Acceptor, Listener};
 use onefold_types::service::ServiceEndpoint;
+use onefold_types::service_options::ServiceKind;
 use onefold_types::{DurationCounts, DurationHistogram, NodeId};
 use onefold_worker::spawn;
 use parking_lot::Mutex;

@@ -8,9 +8,9 @@ use onefold_authz::grants::service_log_name;
 use onefold_pair::Mode;
 use onefold_pair::limits::ABANDONED_MS;
 use onefold_pair::process::ProcessStatus;
-use onefold_service_api::{AllServiceDetails, ProgramReport, ServiceDetails};
 use onefold_types::NodeId;
 use onefold_types::service::{Compilation, ServiceInfo, ServiceReport, ServiceState};
+use onefold_types::service_options::{AllServiceDetails, ProgramReport, ServiceDetails};
 use tokio::time::timeout;
 
 use crate::catalog::{Known, Services};

@@ -5,12 +5,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
 use onefold_authz::Principal;
-use onefold_service_api::{
-    InvalidOption, OptionChange, ServiceChange, ServiceKind, ServiceOptions,
-};
 use onefold_transport::{RemoteCode, RemoteError};
 use onefold_types::Feature;
 use onefold_types::service::ServiceInfo;
+use onefold_types::service_options::{
+    InvalidOption, OptionChange, ServiceChange, ServiceKind, ServiceOptions,
+};
 use onefold_types::tagged::Tagged;
 
 use super::sharing::Claim;

@@ -5,10 +5,10 @@ use futures::future::BoxFuture;
 use onefold_authz::Principal;
 use onefold_kv::TxnRequest;
 use onefold_pair::{Epoch, Mode, View};
-use onefold_service_api::{DeployRequest, ServiceOptions};
 use onefold_transport::RemoteCode;
 use onefold_types::Timestamp;
 use onefold_types::service::{NewService, ServiceInfo};
+use onefold_types::service_options::{DeployRequest, ServiceOptions};
 
 use super::sharing::Claim;
 use super::{Outcome, invalid, refuse, taken, unanswered};

@@ -11,10 +11,10 @@ use bytes::Bytes;
 use onefold_authz::Principal;
 use onefold_kv::{KvError, PutRequest, RangeRequest};
 use onefold_pair::ModuleId;
-use onefold_service_api::{ModulePiece, OptionsSummary, ServiceKind};
 use onefold_transport::{Class, Method, RemoteCode, RemoteError};
 use onefold_types::Feature;
 use onefold_types::service::{Compilation, ServiceInfo, ServiceLine};
+use onefold_types::service_options::{ModulePiece, OptionsSummary, ServiceKind};
 use tokio::time::Instant;
 
 use crate::bucket;

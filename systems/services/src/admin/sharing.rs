@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use onefold_authz::{Principal, Role};
-use onefold_service_api::HostName;
 use onefold_types::service::ServiceInfo;
+use onefold_types::service_options::HostName;
 
 use super::{Outcome, taken};
 use crate::catalog::Services;

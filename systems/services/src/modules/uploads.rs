@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use onefold_service_api::{MODULE_BYTES_MAX, ModulePiece, UploadId};
 use onefold_transport::{RemoteCode, RemoteError};
+use onefold_types::service_options::{MODULE_BYTES_MAX, ModulePiece, UploadId};
 use parking_lot::Mutex;
 
 /// Most unfinished uploads at a node, and how many of them one user may have.

@@ -17,7 +17,7 @@ use hyper::header::CONNECTION;
 use hyper::{HeaderMap, Request};
 use hyper_util::rt::TokioIo;
 use onefold_pair::process::{CallError, CallProgress, CallTimeouts};
-use onefold_service_api::{Origin, is_connection_header};
+use onefold_types::service_options::{Origin, is_connection_header};
 use rustls::RootCertStore;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};

@@ -23,8 +23,10 @@ use futures::{StreamExt, stream};
 use onefold_authz::{Denial, Principal};
 use onefold_pair::ModuleId;
 use onefold_pair::process::{Call, CallError, CallProgress, ProcessKind};
-use onefold_service_api::{Destination, NetworkGrant, Origin, Restriction, ServiceOptions};
 use onefold_transport::Peers;
+use onefold_types::service_options::{
+    Destination, NetworkGrant, Origin, Restriction, ServiceOptions,
+};
 use onefold_types::share::{Pool, Share, Taken};
 use tokio::time::timeout;
 

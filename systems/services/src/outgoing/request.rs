@@ -5,7 +5,7 @@ use http_body_util::Full;
 use hyper::header::{CONTENT_LENGTH, HOST, HeaderName, HeaderValue};
 use hyper::{Method, Request, Uri};
 use onefold_pair::process::{Call, CallError};
-use onefold_service_api::{Origin, ServiceOptions, is_connection_header};
+use onefold_types::service_options::{Origin, ServiceOptions, is_connection_header};
 
 use super::Failure;
 

@@ -6,7 +6,7 @@ use std::thread::JoinHandle;
 
 use bytes::Bytes;
 use onefold_pair::process::CallTimeouts;
-use onefold_service_api::{OptionChange, SecretText};
+use onefold_types::service_options::{OptionChange, SecretText};
 
 use super::*;
 

@@ -3,7 +3,7 @@
 use core::fmt;
 use core::str::FromStr;
 
-use crate::{Destination, HostPattern, InvalidOption, invalid};
+use super::{Destination, HostPattern, InvalidOption, invalid};
 
 /// A right that only administrators have without being given it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,7 +7,7 @@ use core::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{InvalidOption, Origin, invalid};
+use super::{InvalidOption, Origin, invalid};
 
 /// Text that no node tells a client, and that `Debug` does not show.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,8 +6,8 @@ use core::fmt;
 use core::net::IpAddr;
 use core::str::FromStr;
 
-use crate::address::Network;
-use crate::{HostPattern, InvalidOption, invalid};
+use super::address::Network;
+use super::{HostPattern, InvalidOption, invalid};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Hosts {

@@ -7,12 +7,12 @@ use alloc::{format, vec};
 use core::cmp::Reverse;
 use core::fmt::Display;
 
-use onefold_types::Feature;
-use onefold_types::service::Protocol;
-use onefold_types::tagged::{self, Record};
+use crate::Feature;
+use crate::service::Protocol;
+use crate::tagged::{self, Record};
 use serde::{Deserialize, Serialize};
 
-use crate::{
+use super::{
     Destination, HostName, HostPattern, InvalidOption, NetworkGrant, OriginHeader, SecretText,
     invalid,
 };

@@ -10,12 +10,6 @@
 //! ```
 //!
 //! Clients and nodes share these types. None of them shows a secret in an error or in `Debug`.
-//!
-//! Internal to Onefold: this crate has no stable API.
-
-#![no_std]
-
-extern crate alloc;
 
 /// Stores and sends a type as the text that people write, and checks it when it is read.
 macro_rules! serde_as_text {

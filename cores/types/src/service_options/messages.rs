@@ -4,12 +4,12 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use onefold_types::NodeId;
-use onefold_types::service::NewService;
-use onefold_types::tagged::Record;
+use crate::NodeId;
+use crate::service::NewService;
+use crate::tagged::Record;
 use serde::{Deserialize, Serialize};
 
-use crate::{HostName, OptionChange, ServiceKind};
+use super::{HostName, OptionChange, ServiceKind};
 
 /// Largest module of a service.
 pub const MODULE_BYTES_MAX: usize = 128 << 20;
