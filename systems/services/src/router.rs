@@ -20,6 +20,12 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// How much later than asked for the primary may say that there are no replies.
 const LATENESS: Duration = Duration::from_secs(1);
 
+/// A node that fails only after this time has held the exchange, and has not refused it.
+const HELD_TIME: Duration = Duration::from_secs(1);
+
+/// How often the wait of one exchange begins anew.
+const RENEWALS_MAX: u32 = 3;
+
 /// How long the front of a client that went away tries to tell.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -75,13 +81,15 @@ impl Router {
         }
     }
 
-    /// Asks the primary, and its successors, until one answers or `wait` is over.
+    /// Asks the primary, and its successors, until one answers or `wait` is over. The wait begins anew when a primary
+    /// is lost that has held the exchange: a long poll that was about to end must outlast the failover too.
     async fn ask_primary(
         &self,
         inbound: Inbound,
         wait: Duration,
     ) -> Result<Vec<(u64, Reply)>, UpstreamError> {
-        let deadline = Instant::now() + wait;
+        let mut deadline = Instant::now() + wait;
+        let mut renewals = 0;
         let mut news = self.supervisor.catalog.subscribe();
         loop {
             let node = self.primary()?;
@@ -93,17 +101,25 @@ impl Router {
                     }
                 }
             };
-            let left = deadline.saturating_duration_since(Instant::now());
+            let asked_at = Instant::now();
+            let left = deadline.saturating_duration_since(asked_at);
             // Who is asked says by itself when the time is over. Who stands still says nothing.
             let late = deadline + LATENESS;
-            let asked = tokio::select! {
-                asked = timeout_at(late, self.ask(node, &inbound, left)) => asked,
-                () = moved => continue,
+            let has_moved = tokio::select! {
+                asked = timeout_at(late, self.ask(node, &inbound, left)) => match asked {
+                    Ok(Ok(replies)) => return Ok(replies),
+                    Ok(Err(Refusal::Final(error))) => return Err(error),
+                    Ok(Err(Refusal::NotHere)) | Err(_) => false,
+                },
+                () = moved => true,
             };
-            match asked {
-                Ok(Ok(replies)) => return Ok(replies),
-                Ok(Err(Refusal::Final(error))) => return Err(error),
-                Ok(Err(Refusal::NotHere)) | Err(_) => {}
+            let was_held = (asked_at + HELD_TIME..late).contains(&Instant::now());
+            if was_held && renewals < RENEWALS_MAX {
+                renewals += 1;
+                deadline = Instant::now() + wait;
+            }
+            if has_moved {
+                continue;
             }
             if Instant::now() >= deadline {
                 let reason = "nobody runs it at the moment".to_owned();

@@ -1,8 +1,11 @@
 //! A standard `wasi:http` component, as cargo builds it, outlives its machines and its cluster.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write};
-use std::net::TcpStream;
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::Command;
+use std::thread::sleep;
+use std::time::Duration;
 
 use serde_json::Value;
 
@@ -103,4 +106,53 @@ fn a_component_counts_on_through_two_kills_and_a_restore() {
     restored.must(&["backup", "restore", target]);
     visit(&protected(&mut restored), 1, &mut visits);
     restored.stop();
+}
+
+#[test]
+#[ignore = "waits for a long poll of 30 s"]
+fn idle_connections_outlast_a_failover_as_their_long_polls_end() {
+    let Some(handler) = build_handler() else { return };
+    let module = handler.replace("rust-handler", "rust-server");
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let mut cluster = LocalCluster::start(folder.path(), 3);
+    let port = (cluster.base_port() + 60).to_string();
+    cluster.must(&["service", "deploy", &module, "--name", "handler", "--port", &port]);
+    let status = protected(&mut cluster);
+    let mut connections = Vec::new();
+    for _ in 0..80 {
+        connections.push(connect(&status, node(&status, "backup")).expect("the node listens"));
+        sleep(Duration::from_millis(50));
+    }
+    sleep(Duration::from_secs(27));
+    cluster.act("kill", node(&status, "primary"));
+    sleep(Duration::from_secs(3));
+    for connection in &mut connections {
+        connection.set_read_timeout(Some(TIMEOUT)).expect("the time is not zero");
+        connection.write_all(b"line\n").expect("it is open");
+        connection.shutdown(Shutdown::Write).expect("it is open");
+    }
+    let answer = |connection| io::read_to_string(connection).expect("it is open");
+    let counts: BTreeSet<String> = connections.into_iter().map(answer).collect();
+    assert_eq!(counts, (1..=80).map(|count| format!("{count}\n")).collect());
+    cluster.stop();
+}
+
+#[test]
+#[ignore = "waits for a call's time limit of 30 s"]
+fn a_handler_whose_call_hangs_gives_its_own_answer() {
+    let Some(module) = build_handler() else { return };
+    let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let host = silent.local_addr().expect("it is bound");
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let mut cluster = LocalCluster::start(folder.path(), 3);
+    let port = (cluster.base_port() + 60).to_string();
+    let allow = format!("--allow=http://{host}");
+    cluster.must(&["service", "deploy", &module, "--name", "handler", "--port", &port, &allow]);
+    let request = send(&protected(&mut cluster), 1, &format!("/fetch/{host}/"), "");
+    request
+        .set_read_timeout(Some(TIMEOUT + Duration::from_secs(30)))
+        .expect("the time is not zero");
+    let answer = io::read_to_string(request).expect("the answer ends");
+    assert!(answer.contains(" 502 ") && answer.contains("HttpResponseTimeout"), "{answer}");
+    cluster.stop();
 }

@@ -237,7 +237,7 @@ impl Member {
 
     /// Passes a client's message to the program, and waits for replies for as long as `wait`. Whatever it
     /// says but a refusal means that the message is safe.
-    pub(crate) async fn ask(&self, inbound: Inbound, wait: Duration) -> Answer {
+    pub(crate) async fn ask(self: &Arc<Self>, inbound: Inbound, wait: Duration) -> Answer {
         let check = || self.halted.current().map_or(Ok(()), |_| Err(Refusal::NotHere));
         check()?;
         let answer = self.enqueue(inbound, wait).await;
@@ -245,7 +245,7 @@ impl Member {
         check().and(answer)
     }
 
-    async fn enqueue(&self, inbound: Inbound, wait: Duration) -> Answer {
+    async fn enqueue(self: &Arc<Self>, inbound: Inbound, wait: Duration) -> Answer {
         let is_question = inbound.sequence == 0;
         let (front, answer) = oneshot::channel();
         let taken_at = Arc::new(AtomicU64::new(u64::MAX));
@@ -260,8 +260,9 @@ impl Member {
             // Who lets go of it without a word has ended.
             return answer.unwrap_or(Err(Refusal::NotHere));
         }
-        let released = self.released().unwrap_or_default();
-        if is_question || taken_at.load(Ordering::Acquire) <= released.0 {
+        // A primary with nothing to release has let its contact with the store lapse, and has to renew it first.
+        let taken_at = taken_at.load(Ordering::Acquire);
+        if is_question || (taken_at != u64::MAX && self.is_safe(Position(taken_at)).await) {
             return Ok(Replies::new());
         }
         let reason = "it takes longer than usual to make a request safe".to_owned();
