@@ -10,6 +10,8 @@ use crate::rewrite::Parts;
 use crate::state::State;
 use crate::trusted::memory::Memories;
 
+const MIB: f64 = 1024.0 * 1024.0;
+
 /// A compiled module with its imports, which work on a context `C`.
 pub(crate) struct Prepared<C> {
     pub(crate) linked: InstancePre<Data<C>>,
@@ -30,8 +32,8 @@ impl<C: Default + 'static> Prepared<C> {
         if least > limits.memory_bytes {
             return Err(Fault::new(format_args!(
                 "it begins with {} MiB of memory, and the service may have {} MiB; allow it more",
-                least >> 20,
-                limits.memory_bytes >> 20
+                least as f64 / MIB,
+                limits.memory_bytes as f64 / MIB
             )));
         }
         let data = Data::new(limits.memory_bytes.min(MEMORY_BYTES_MAX));

@@ -180,7 +180,8 @@ pub async fn run(
                 Format::Json => print_json(&lines)?,
                 Format::Table => {
                     for line in lines {
-                        println!("{}  {}", time(line.time.get()), line.text.escape_debug());
+                        let text = crate::terminal::escaped(&line.text).replace('\n', "\\n");
+                        println!("{}  {text}", time(line.time.get()));
                     }
                 }
             }

@@ -170,7 +170,7 @@ impl ServicesNode {
                 if details.failure().is_some() || self.stored_options(known).await?.is_fresh {
                     return Ok(());
                 }
-                "loses its memory and its connections, and only a WASI program gets its scratch files".to_owned()
+                "loses its memory and its connections; its scratch files stay unless the next program is not one for WASI".to_owned()
             }
             _ => format!("to {} loses all its state", next.description()),
         };
