@@ -59,6 +59,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let mut answered = 0;
     let (mut plain, mut leading) = (Vec::new(), Vec::new());
     for kill in 0..*kills {
+        // A snapshot that was written while a node was dead has to be repaired first.
+        cluster.wait_for("healthy cluster", || Ok(cluster.run(&["status"]).is_ok()))?;
         let mut status = cluster.wait_for_state("bank", "protected")?;
         // Every other time that node leads the cluster's own group, too, where the members allow it.
         let leader = leader(&cluster)?;
