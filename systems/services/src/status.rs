@@ -102,7 +102,7 @@ impl ServicesNode {
         for (name, known) in self.supervisor.catalog.get().iter() {
             let mut details = ServiceDetails::default();
             let primary = self.supervisor.member(name).filter(|member| member.leads());
-            details.program = primary.map(|member| program_report(&member));
+            details.program = primary.map(|member| program_report(&member, known));
             if self.ports.get().is_some_and(|ports| ports.lacks_certificate_for(known)) {
                 details.nodes_without_certificate.insert(self.supervisor.context.node);
             }
@@ -212,9 +212,10 @@ impl ServicesNode {
     }
 }
 
-fn program_report(primary: &Member) -> ProgramReport {
+fn program_report(primary: &Member, known: &Known) -> ProgramReport {
     let mut report = ProgramReport::default();
     report.waiting_orders = primary.waiting_orders();
+    let has_begun = primary.report().position.0 > 0;
     if let Some(process) = primary.process() {
         report.scratch_bytes = process.file_bytes;
         report.open_calls = process.open_calls;
@@ -223,6 +224,9 @@ fn program_report(primary: &Member) -> ProgramReport {
             ProcessStatus::Running => {}
             ProcessStatus::Failed(reason) => report.failure = Some(reason),
         }
+    } else {
+        // The replica's thread has not told of the process yet, which `deploy` must not take for a running one.
+        report.is_starting = known.profile.kind.is_process() && !has_begun;
     }
     report
 }
