@@ -87,8 +87,7 @@ impl Client {
         };
         let attempt = || async {
             for offset in (0..module.len()).step_by(PIECE_BYTES) {
-                let piece =
-                    ModulePiece { service: service.to_owned(), upload, offset: offset as u64 };
+                let piece = ModulePiece::new(service.to_owned(), upload, offset as u64);
                 let bytes = module.slice(offset..module.len().min(offset + PIECE_BYTES));
                 self.ask_with::<UploadModule>(&piece, bytes, PIECE_TIMEOUT).await?;
             }

@@ -58,6 +58,7 @@ impl fmt::Display for Network {
 
 /// Why it is not enough that the name of a host is allowed: its address has to be allowed too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Restriction {
     /// The node's own machine.
     Loopback,

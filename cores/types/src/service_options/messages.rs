@@ -21,6 +21,7 @@ pub struct UploadId(pub u64);
 
 /// Where a piece of a module belongs.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct ModulePiece {
     /// The service, which need not exist yet.
     pub service: String,
@@ -28,6 +29,13 @@ pub struct ModulePiece {
     pub upload: UploadId,
     /// Bytes of the module before this piece.
     pub offset: u64,
+}
+
+impl ModulePiece {
+    /// The piece of `upload` that begins at byte `offset` of the module.
+    pub fn new(service: String, upload: UploadId, offset: u64) -> Self {
+        Self { service, upload, offset }
+    }
 }
 
 /// A service to be deployed, with its options.

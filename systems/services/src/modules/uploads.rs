@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     fn piece(upload: u64, offset: u64) -> ModulePiece {
-        ModulePiece { service: "shop".to_owned(), upload: UploadId(upload), offset }
+        ModulePiece::new("shop".to_owned(), UploadId(upload), offset)
     }
 
     #[test]
