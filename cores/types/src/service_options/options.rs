@@ -316,7 +316,10 @@ impl ServiceOptions {
             (is_events && !self.variables.is_empty(), "has no environment for --env"),
             (is_events && !self.secrets.is_empty(), "has no environment for --secret"),
             (is_events && !self.allowed.is_empty(), "makes no calls that --allow could permit"),
-            (kind != ServiceKind::Handler && self.is_fresh, "cannot be run with --fresh"),
+            (
+                kind != ServiceKind::Handler && self.is_fresh,
+                "cannot be run with --fresh (--no-fresh takes it back)",
+            ),
             (
                 kind == ServiceKind::Handler && protocol == Protocol::Tcp,
                 "cannot serve --protocol tcp",
