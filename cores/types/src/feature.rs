@@ -99,6 +99,12 @@ pub enum Feature {
     ServiceOptions,
     /// Several orders of a service are carried out together.
     BatchedOrders,
+    /// Each bucket has a journal of its changes.
+    ChangeJournal,
+    /// Buckets send their changes to webhooks.
+    Notifications,
+    /// The master compares digests of a node's chunks, and logs the loss of a disk.
+    ChunkDigests,
 }
 
 impl Feature {
@@ -140,6 +146,9 @@ impl Feature {
             | Self::WasiServices
             | Self::ServiceOptions
             | Self::BatchedOrders
+            | Self::ChangeJournal
+            | Self::Notifications
+            | Self::ChunkDigests
             | Self::Expiry
             | Self::TableLoads
             | Self::PythonJobs
