@@ -64,7 +64,7 @@ pub enum Reply {
     Head(Bytes),
     /// The next bytes of a streamed answer, or of a command's connection.
     Piece(Bytes),
-    /// A streamed answer is complete.
+    /// A streamed answer is complete, or a command has half-closed its connection.
     Complete,
     /// The front may send [frames](super::Frame::cost) for so many more bytes.
     Credit(usize),

@@ -187,6 +187,13 @@ impl ProcessState {
         }
     }
 
+    /// Ends the output of a connection, which stays open for input.
+    pub(super) fn half_close(&self, turn: &mut Turn<'_>, number: Number) {
+        if self.clients.contains_key(&number) {
+            turn.reply_only(number, Reply::Complete);
+        }
+    }
+
     /// Completes a streamed answer, or closes a connection.
     pub(super) fn end(&mut self, turn: &mut Turn<'_>, number: Number) {
         let Some(client) = self.finish(number) else { return };

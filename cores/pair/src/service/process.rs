@@ -160,6 +160,8 @@ pub enum Output {
     Data(Number, Bytes),
     /// The answer is complete, or the connection is closed after what was sent.
     End(Number),
+    /// Nothing more is sent on a connection. The client's bytes still arrive.
+    HalfClose(Number),
     /// The request fails with status 500, or is cut off if its head has left; a connection is reset.
     Fail(Number, String),
     /// An outgoing call.

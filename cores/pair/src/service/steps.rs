@@ -118,6 +118,7 @@ pub(super) fn carry_out(
             Output::Head(number, head) => state.head(turn, number, head),
             Output::Data(number, bytes) => state.send(turn, number, bytes),
             Output::End(number) => state.end(turn, number),
+            Output::HalfClose(number) => state.half_close(turn, number),
             Output::Fail(number, reason) => state.fail(turn, number, reason, is_undone),
             Output::Call(id, call) => state.calls.begin(turn, id, call)?,
             Output::Cancel(id) => {

@@ -43,6 +43,8 @@ pub(super) struct Channel {
     pub(super) end: Option<Result<(), CallError>>,
     /// The program wants no more input.
     is_discarding: bool,
+    /// The program has shut down its sending side.
+    pub(super) is_half_closed: bool,
     /// Bytes that were sent and have not reached the client's front.
     pub(super) undelivered: usize,
     pub(super) is_gone: bool,
@@ -60,7 +62,7 @@ impl Channel {
         let credit = window.saturating_sub(self.undelivered + pending);
         let is_reset =
             self.first_lost_write_ms.is_some_and(|first| time_ms > first + RESET_DELAY_MS);
-        let has_failed = is_reset || (self.is_gone && credit == 0);
+        let has_failed = self.is_half_closed || is_reset || (self.is_gone && credit == 0);
         (!has_failed).then_some(credit)
     }
 
@@ -120,6 +122,7 @@ impl Channels {
             inbox: VecDeque::new(),
             end: None,
             is_discarding: false,
+            is_half_closed: false,
             undelivered: 0,
             is_gone: false,
             first_lost_write_ms: None,

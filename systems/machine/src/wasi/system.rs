@@ -1,7 +1,7 @@
 //! The operating system of one program: its clock, random bytes, log, handles and connections.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{Shutdown, SocketAddr};
 
 use chacha20::ChaCha20Rng;
 use onefold_pair::process::{CONNECTION_WINDOW_BYTES, Input, Launch, Output, Source, StepContext};
@@ -298,22 +298,47 @@ impl System {
         let time_ms = self.time_ms();
         let Some(channel) = self.outside.channels.get_mut(Peer::Client(number)) else { return };
         channel.count_sent(bytes.len(), time_ms);
-        if !channel.is_gone && !bytes.is_empty() {
+        if !channel.is_gone && !channel.is_half_closed && !bytes.is_empty() {
             self.step.unsent.entry(number).or_default().extend_from_slice(bytes);
+        }
+    }
+
+    /// Shuts down one direction of a connection, or both.
+    pub(super) fn shut_down(&mut self, number: Number, direction: Shutdown) {
+        match direction {
+            Shutdown::Read => self.outside.channels.discard(Peer::Client(number)),
+            Shutdown::Write => self.half_close(number),
+            Shutdown::Both => self.close(Peer::Client(number)),
+        }
+    }
+
+    fn half_close(&mut self, number: Number) {
+        let Some(channel) = self.outside.channels.get_mut(Peer::Client(number)) else { return };
+        let was_open = !channel.is_half_closed && !channel.is_gone;
+        channel.is_half_closed = true;
+        if was_open {
+            self.flush_connection(number);
+            self.step.outputs.push(Output::HalfClose(number));
+        }
+    }
+
+    fn flush_connection(&mut self, number: Number) {
+        if let Some(bytes) = self.step.unsent.remove(&number) {
+            self.step.outputs.push(Output::Data(number, bytes.into()));
         }
     }
 
     /// Closes a connection after what was sent, or gives up a call.
     pub(super) fn close(&mut self, peer: Peer) {
         let Some(channel) = self.outside.channels.remove(peer) else { return };
-        let Step { outputs, unsent, .. } = &mut self.step;
         match peer {
             Peer::Client(number) if !channel.is_gone => {
-                outputs
-                    .extend(unsent.remove(&number).map(|bytes| Output::Data(number, bytes.into())));
-                outputs.push(Output::End(number));
+                self.flush_connection(number);
+                self.step.outputs.push(Output::End(number));
             }
-            Peer::Call(call) if channel.end.is_none() => outputs.push(Output::Cancel(call)),
+            Peer::Call(call) if channel.end.is_none() => {
+                self.step.outputs.push(Output::Cancel(call))
+            }
             _ => {}
         }
     }

@@ -53,6 +53,20 @@ fn a_server_has_arguments_time_random_bytes_and_connections() {
 }
 
 #[test]
+fn a_program_that_has_half_closed_reads_on_and_cannot_write() {
+    for mut driver in modules().map(Driver::start) {
+        let client = driver.connect();
+        assert_eq!(driver.say(client, "count shut\n"), "1");
+        assert!(driver.clients[&client].is_half_closed);
+        assert_eq!(driver.end(client), None);
+        assert_eq!(driver.say(client, "count\n"), "");
+        assert_eq!(driver.end(client), Some(Ok(())));
+        let next = driver.connect();
+        assert_eq!(driver.say(next, "count\n"), "3");
+    }
+}
+
+#[test]
 fn preview_2_knows_its_client() {
     let Some(mut driver) = PREVIEW2.as_ref().map(Driver::start) else { return };
     let client = driver.connect();

@@ -36,6 +36,7 @@ pub(crate) struct Client {
     /// Status line and headers.
     pub(crate) head: String,
     pub(crate) bytes: Vec<u8>,
+    pub(crate) is_half_closed: bool,
     pub(crate) end: Option<Result<(), String>>,
 }
 
@@ -127,6 +128,7 @@ impl Driver {
             }
             Output::Data(number, bytes) => self.open(number).bytes.extend_from_slice(&bytes),
             Output::End(number) => self.open(number).end = Some(Ok(())),
+            Output::HalfClose(number) => self.open(number).is_half_closed = true,
             Output::Fail(number, reason) => self.open(number).end = Some(Err(reason)),
             Output::Call(id, call) => self.calls.push((id, call)),
             Output::Cancel(cancelled) => self.calls.retain(|(id, _)| *id != cancelled),

@@ -50,6 +50,8 @@ struct Connection<'a> {
     output: Output,
     /// TLS holds written bytes back until they are flushed.
     is_flushed: bool,
+    /// The process has half-closed, so the end follows the output.
+    is_output_complete: bool,
     /// The last exchange brought nothing.
     is_quiet: bool,
     /// Set when the process says nothing more, with the reason if the client has to notice.
@@ -77,6 +79,7 @@ pub(super) async fn serve(
         upload: Upload::Open,
         output: Output::default(),
         is_flushed: true,
+        is_output_complete: false,
         is_quiet: false,
         ending: None,
     };
@@ -127,7 +130,7 @@ impl Connection<'_> {
             let answer = OptionFuture::from(self.exchange.as_mut().map(|open| &mut open.answer));
             tokio::select! {
                 biased;
-                written = write(&mut writer, &mut self.output), if has_output => {
+                written = write(&mut writer, &mut self.output, self.is_output_complete), if has_output => {
                     self.is_flushed = written.map_err(|error| error.to_string())?;
                     active_at = Instant::now();
                 }
@@ -211,6 +214,10 @@ impl Connection<'_> {
             match reply {
                 _ if !is_new || self.ending.is_some() => {}
                 Reply::Piece(bytes) => self.output.push(bytes),
+                Reply::Complete => {
+                    self.is_output_complete = true;
+                    self.is_flushed = false;
+                }
                 Reply::End => self.ending = Some(Ok(())),
                 Reply::Failed(reason) | Reply::Interrupted(reason) => {
                     self.ending = Some(Err(reason))
@@ -222,15 +229,19 @@ impl Connection<'_> {
     }
 }
 
-/// Writes some of the output, or flushes once all is written. Says whether it has flushed.
+/// Writes some of the output, or flushes once all is written, and then half-closes if it is complete. Says whether it has flushed.
 async fn write(
     writer: &mut (impl AsyncWrite + Unpin),
     output: &mut Output,
+    is_complete: bool,
 ) -> std::io::Result<bool> {
     if output.has_remaining() {
         writer.write_buf(output).await?;
         return Ok(false);
     }
     writer.flush().await?;
+    if is_complete {
+        writer.shutdown().await?;
+    }
     Ok(true)
 }

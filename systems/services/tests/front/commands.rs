@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::client::{Client, pattern};
 use crate::process::COMMAND;
-use crate::service::{FAULTS, Faults, Mock, Port};
+use crate::service::{FAULTS, Faults, Mock, Port, eventually};
 
 async fn greeted(port: &Port) -> Client {
     let mut client = Client::new(port.connect().await);
@@ -46,6 +46,20 @@ async fn many_windows_go_both_ways_through_failovers_and_past_a_half_close() {
         "something is lost, doubled or out of order"
     );
     assert!(mock.deaths() > 0);
+}
+
+#[tokio::test]
+async fn a_command_that_has_half_closed_still_gets_the_bytes_of_its_client() {
+    let mock = Mock::of(COMMAND, 0, Faults::default());
+    let port = Port::new(&mock).await;
+    let mut client = greeted(&port).await;
+    client.send("shut").await;
+    let mut rest = String::new();
+    client.0.read_to_string(&mut rest).await.unwrap();
+    assert_eq!(rest, "last");
+    client.send("late").await;
+    let has_arrived = || mock.messages().iter().any(|message| message.ends_with(b"late"));
+    eventually("the service gets the bytes", has_arrived).await;
 }
 
 #[tokio::test]

@@ -103,6 +103,9 @@ impl Process for Streamer {
             }
             Input::Wake => *outputs = self.wake(self.client.unwrap(), context.time_ms)?,
             Input::Data(_, bytes) if bytes == "trap" => return Err(Fault::new("it trapped")),
+            Input::Data(number, bytes) if bytes == "shut" => {
+                outputs.extend([Output::Data(*number, "last".into()), Output::HalfClose(*number)]);
+            }
             Input::Data(number, bytes) => outputs.push(Output::Data(*number, bytes.clone())),
             Input::End(_) if self.is_command => {
                 self.wake_at_ms = Some(context.time_ms + FAREWELL_MS)

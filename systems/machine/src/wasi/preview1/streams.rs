@@ -1,5 +1,7 @@
 //! The calls that work on every kind of descriptor, and those of sockets.
 
+use std::net::Shutdown;
+
 use bytes::Bytes;
 
 use super::{Call, Errno, Failure, Returned, close_descriptor, descriptor, files, open_descriptor};
@@ -21,7 +23,6 @@ const PEEK: u32 = 1;
 const WAIT_FOR_ALL: u32 = 2;
 
 /// Of `sdflags`.
-const SHUTDOWN_READ: u32 = 1;
 
 /// All `rights` but those to seek and tell, by whose absence `isatty` knows a terminal.
 const RIGHTS: u64 = ((1 << 30) - 1) & !(1 << 2 | 1 << 5);
@@ -184,10 +185,12 @@ pub(super) fn accept(system: &mut System, call: &mut Call<'_>) -> Returned {
 
 pub(super) fn shutdown(system: &mut System, call: &mut Call<'_>) -> Returned {
     let (number, _) = connection(system, call)?;
-    match call.u32(1) {
-        0 | 4.. => return Err(Errno::INVAL.into()),
-        SHUTDOWN_READ => system.outside.channels.discard(Peer::Client(number)),
-        _ => system.close(Peer::Client(number)),
-    }
+    let direction = match call.u32(1) {
+        1 => Shutdown::Read,
+        2 => Shutdown::Write,
+        3 => Shutdown::Both,
+        _ => return Err(Errno::INVAL.into()),
+    };
+    system.shut_down(number, direction);
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! `wasi:sockets`. A socket that listens gets the connections to the service's port; none can connect.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr};
 
 use onefold_pair::Fault;
 
@@ -165,12 +165,12 @@ fn shutdown(system: &mut System, arguments: &Arguments) -> Returned {
     let SocketState::Connected(number, _) = socket(system, arguments)?.state else {
         return error("invalid-state");
     };
-    let is_receive_only = arguments[1].case()?.0 == 0;
-    if is_receive_only {
-        system.outside.channels.discard(Peer::Client(number));
-    } else {
-        system.close(Peer::Client(number));
-    }
+    let direction = match arguments[1].case()?.0 {
+        0 => Shutdown::Read,
+        1 => Shutdown::Write,
+        _ => Shutdown::Both,
+    };
+    system.shut_down(number, direction);
     Ok(Value::ok(()))
 }
 

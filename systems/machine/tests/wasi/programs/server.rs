@@ -3,7 +3,7 @@
 use std::hash::{BuildHasher, RandomState};
 use std::hint::black_box;
 use std::io::{self, BufRead, BufReader, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::os::fd::FromRawFd;
 use std::time::{Duration, Instant};
 use std::{env, fs, process, thread};
@@ -54,6 +54,7 @@ fn serve(mut connection: &TcpStream, count: &mut u64) -> io::Result<()> {
                 }
                 "random" => write!(connection, "{}", RandomState::new().hash_one(0))?,
                 "peer" => write!(connection, "{}", connection.peer_addr()?)?,
+                "shut" => connection.shutdown(Shutdown::Write)?,
                 "flood" => loop {
                     connection.write_all(&[b'.'; 1 << 16])?;
                 },
