@@ -28,8 +28,8 @@ const HARDENED_FAULTS: [Fault; 8] = [
     Fault::KillTolerated,
     Fault::GreedyNeighbour,
 ];
-const HARDENED_SYSTEMS: [System; 4] =
-    [System::Orders, System::Quotas, System::Wasi, System::WasiPair];
+const HARDENED_SYSTEMS: [System; 5] =
+    [System::Orders, System::Quotas, System::Wasi, System::WasiHttp, System::WasiPair];
 
 const JOBS_NEED_ROOM: &str =
     "jobs fail in a cluster that is full; give --workloads without jobs, or other --faults";
@@ -198,6 +198,12 @@ impl Settings {
             !system.is_pair() || system == pair,
             "a run has one service in mode pair; give --workloads either pair or wasi-pair"
         );
+        let has_handler = self.workloads.contains(&System::WasiHttp);
+        let displaced = if has_handler { System::Wasi } else { System::WasiHttp };
+        ensure!(
+            system != displaced,
+            "wasi and wasi-http have one port; give --workloads one of them"
+        );
         if system == System::Mounts {
             ensure!(
                 machine.has_fuse && machine.can_compile,
@@ -321,7 +327,7 @@ mod tests {
     fn all_leaves_out_only_what_excludes_something_else() {
         assert_eq!(
             left_out(&everything(), ABLE),
-            "damage-disk fill-all fill-disk grow pull-disk replace-disk shrink wasi-pair"
+            "damage-disk fill-all fill-disk grow pull-disk replace-disk shrink wasi-http wasi-pair"
         );
         assert_eq!(
             left_out(&Settings { encrypted: true, ..everything() }, ABLE),
@@ -329,7 +335,7 @@ mod tests {
         );
         assert_eq!(
             left_out(&Settings { disks: 2, ..everything() }, ABLE),
-            "fill-all grow power-cut power-cut-all shrink torn-cut torn-cut-all wasi-pair"
+            "fill-all grow power-cut power-cut-all shrink torn-cut torn-cut-all wasi-http wasi-pair"
         );
     }
 
@@ -338,7 +344,7 @@ mod tests {
         let settings = Settings { faults: vec![Fault::Grow, Fault::FillAll], ..everything() };
         assert_eq!(
             left_out(&settings, ABLE),
-            "boot-unmounted damage-disk fill-disk jobs pull-disk replace-disk wasi-pair"
+            "boot-unmounted damage-disk fill-disk jobs pull-disk replace-disk wasi-http wasi-pair"
         );
     }
 

@@ -44,7 +44,9 @@ pub enum System {
     Quotas,
     /// An ordinary WASI server with a scratch file, in mode durable.
     Wasi,
-    /// The same in mode pair. It excludes the workload pair.
+    /// A wasi:http handler in mode durable. It excludes the workload wasi.
+    WasiHttp,
+    /// The server of wasi in mode pair. It excludes the workload pair.
     WasiPair,
 }
 
@@ -57,7 +59,9 @@ impl System {
     pub fn mode(self) -> Option<Mode> {
         match self {
             Self::Pair | Self::WasiPair => Some(Mode::Pair),
-            Self::Durable | Self::Orders | Self::Timers | Self::Wasi => Some(Mode::Durable),
+            Self::Durable | Self::Orders | Self::Timers | Self::Wasi | Self::WasiHttp => {
+                Some(Mode::Durable)
+            }
             _ => None,
         }
     }
@@ -82,6 +86,7 @@ impl System {
             | Self::Orders
             | Self::Timers
             | Self::Wasi
+            | Self::WasiHttp
             | Self::WasiPair => {
                 &[Victim::Primary, Victim::Primary, Victim::Backup, Victim::SystemLeader]
             }

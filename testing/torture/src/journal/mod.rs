@@ -1,5 +1,7 @@
-//! The client and judge of `journal.wat`, an ordinary WASI server that appends the ids of requests to a scratch file.
+//! The client and judge of ordinary WASI programs that append the ids of requests to a journal.
 //! They serve for the cluster, and for its copies in backups and on a standby.
+
+mod program;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,20 +9,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use onefold_admin::{Mode, NewService, Protocol};
+use onefold_admin::{Mode, NewService};
 use onefold_checker::history::Nanos;
 use onefold_checker::{Guarantee, Violation};
 use onefold_local::retry_for;
-use onefold_tls::Stream;
 use parking_lot::Mutex;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncReadExt, BufReader};
 use tokio::time::timeout;
 
+use self::program::Client;
+pub use self::program::Program;
 use crate::cluster::{Cluster, Node, TIMEOUT};
 use crate::excuses::Excuses;
 use crate::findings::Findings;
-
-const MODULE: &str = include_str!("journal.wat");
 
 /// The id that asks for the contents.
 const READ_BACK: u64 = 0;
@@ -38,7 +39,7 @@ struct Answered {
     returned: Nanos,
 }
 
-/// What the program has in its memory and in its file.
+/// What the program has in its memory and in its journal.
 struct Contents {
     count: u64,
     ids: Vec<u64>,
@@ -47,6 +48,7 @@ struct Contents {
 /// The service, as all its clients together know it.
 pub struct Journal {
     pub mode: Mode,
+    program: Program,
     port: u16,
     clock: Arc<Excuses>,
     last_id: AtomicU64,
@@ -59,27 +61,41 @@ impl Journal {
         name: String,
         port: u16,
         mode: Mode,
+        program: Program,
     ) -> anyhow::Result<Self> {
         let token = rand::random();
-        let new =
-            NewService { name, port, mode, protocol: Protocol::Tcp, memory_bytes_max: None, token };
+        let new = NewService {
+            name,
+            port,
+            mode,
+            protocol: program.protocol(),
+            memory_bytes_max: None,
+            token,
+        };
         let deploy =
-            || async { Ok(cluster.client.deploy_service(new.clone(), MODULE.into()).await?) };
+            || async { Ok(cluster.client.deploy_service(new.clone(), program.module()).await?) };
         retry_for(TIMEOUT, deploy).await?;
         let clock = cluster.excuses.clone();
-        Ok(Self { mode, port, clock, last_id: AtomicU64::new(0), answered: Mutex::default() })
+        Ok(Self {
+            mode,
+            program,
+            port,
+            clock,
+            last_id: AtomicU64::new(0),
+            answered: Mutex::default(),
+        })
     }
 
-    pub async fn connect(&self, node: &Node) -> anyhow::Result<Stream> {
-        Ok(node.service(self.port).stream().await?)
+    pub async fn connect(&self, node: &Node) -> anyhow::Result<Client> {
+        self.program.connect(node.service(self.port)).await
     }
 
     /// Sends a new id, once. A connection on which this fails is of no further use.
-    pub async fn append(&self, connection: &mut Stream) -> anyhow::Result<()> {
+    pub async fn append(&self, connection: &mut Client) -> anyhow::Result<()> {
         let id = self.last_id.fetch_add(1, Ordering::SeqCst) + 1;
         let called = self.clock.now();
-        let number =
-            timeout(ANSWER_TIMEOUT, ask(connection, id)).await.context("no answer in time")??;
+        let asking = async { anyhow::Ok(connection.ask(id).await?.read_u64_le().await?) };
+        let number = timeout(ANSWER_TIMEOUT, asking).await.context("no answer in time")??;
         self.answered.lock().push(Answered { id, number, called, returned: self.clock.now() });
         Ok(())
     }
@@ -113,8 +129,8 @@ impl Journal {
 
     async fn read_back(&self, node: &Node) -> anyhow::Result<Contents> {
         let mut connection = self.connect(node).await?;
-        let count = ask(&mut connection, READ_BACK).await?;
-        let mut reader = BufReader::new(connection);
+        let mut reader = BufReader::new(connection.ask(READ_BACK).await?);
+        let count = reader.read_u64_le().await?;
         let file_bytes = reader.read_u64_le().await?;
         let mut ids = Vec::new();
         for _ in 0..file_bytes / 8 {
@@ -124,32 +140,28 @@ impl Journal {
     }
 }
 
-async fn ask(connection: &mut Stream, id: u64) -> std::io::Result<u64> {
-    connection.write_u64_le(id).await?;
-    connection.flush().await?;
-    connection.read_u64_le().await
-}
-
 impl Contents {
     fn judge(&self, answered: &[Answered], last_id: u64) -> Vec<Violation> {
         let Self { count, ids } = self;
         let mut found = Findings::default();
         found.check(Guarantee::Durable, *count == ids.len() as u64, || {
-            format!("its memory has counted {count} requests, and its file has {}", ids.len())
+            format!("its memory has counted {count} requests, and its journal has {}", ids.len())
         });
         let mut seen = BTreeSet::new();
         for id in ids {
             found.check(Guarantee::Caused, (1..=last_id).contains(id), || {
-                format!("its file has request {id}, which nobody sent")
+                format!("its journal has request {id}, which nobody sent")
             });
             found.check(Guarantee::ExecutedOnce, seen.insert(id), || {
-                format!("its file has request {id} twice")
+                format!("its journal has request {id} twice")
             });
         }
         for Answered { id, number, .. } in answered {
             let kept = number.checked_sub(1).and_then(|place| ids.get(place as usize));
             found.check(Guarantee::Durable, kept == Some(id), || {
-                format!("request {id} was answered as number {number}, where its file has {kept:?}")
+                format!(
+                    "request {id} was answered as number {number}, where its journal has {kept:?}"
+                )
             });
         }
         found.into_violations()

@@ -97,7 +97,9 @@ pub async fn prepare(system: System, run: &Run) -> anyhow::Result<Box<dyn Worklo
         System::Mounts => Box::new(mounts::Mounts::prepare(run).await?),
         System::Standby => Box::new(standby::Standby::prepare(run).await?),
         System::Quotas => Box::new(quotas::Quotas::prepare(run).await?),
-        System::Wasi => Box::new(wasi::Wasi::prepare(run, system, Mode::Durable).await?),
+        System::Wasi | System::WasiHttp => {
+            Box::new(wasi::Wasi::prepare(run, system, Mode::Durable).await?)
+        }
         System::WasiPair => Box::new(wasi::Wasi::prepare(run, system, Mode::Pair).await?),
     })
 }

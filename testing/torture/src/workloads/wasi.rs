@@ -1,4 +1,4 @@
-//! An ordinary WASI server with a scratch file; its program and judge are in `journal/`.
+//! An ordinary WASI program as a service; the programs and their judge are in `journal/`.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::probe::at_each;
 use super::service::PAIR_PORT;
 use super::{Caller, Callers, System, Workload};
 use crate::cluster::Node;
-use crate::journal::Journal;
+use crate::journal::{Journal, Program};
 use crate::run::{Round, Run};
 
 /// Which of a node's ten ports the service has in mode durable.
@@ -32,8 +32,9 @@ pub struct Wasi {
 impl Wasi {
     pub async fn prepare(run: &Run, system: System, mode: Mode) -> anyhow::Result<Self> {
         let port = run.base_port + if mode == Mode::Pair { PAIR_PORT } else { DURABLE_PORT };
+        let program = if system == System::WasiHttp { Program::Handler } else { Program::Command };
         let journal =
-            Arc::new(Journal::deploy(&run.cluster, system.to_string(), port, mode).await?);
+            Arc::new(Journal::deploy(&run.cluster, system.to_string(), port, mode, program).await?);
         run.journals.lock().push(journal.clone());
         Ok(Self { system, journal, callers: Callers::new() })
     }
