@@ -79,8 +79,8 @@ pub use placement::{
     SetKeyspaceReplicas, SetMaintenance,
 };
 pub use report::{
-    ClusterReport, GetClusterReport, GetMemberReport, MemberReport, ReportParts, StandbyLag,
-    StandbyProgress,
+    ClusterReport, GetClusterReport, GetMemberReport, MemberReport, NodeMemory, ReportParts,
+    StandbyLag, StandbyProgress,
 };
 pub use services::{
     DeployService, DeployServiceWith, GetCompilation, GetServiceLog, GetServiceOptions,

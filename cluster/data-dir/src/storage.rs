@@ -23,13 +23,13 @@ impl DataDir {
         blocking(move || Log::open_in(vault, &path, options)).await
     }
 
-    /// Opens the table, which keeps at most `open_files` files open.
+    /// Opens the table, with this directory as its owner.
     ///
     /// # Errors
     /// When it is damaged, or another directory's.
-    pub async fn open_table(&self, open_files: usize) -> Result<FjallTable, TableError> {
+    pub async fn open_table(&self, options: TableOptions) -> Result<FjallTable, TableError> {
         let (path, owner) = (self.part("table"), self.incarnation());
-        let options = TableOptions { owner, open_files, ..TableOptions::default() };
+        let options = TableOptions { owner, ..options };
         blocking(move || FjallTable::open(&path, options)).await
     }
 }

@@ -181,6 +181,9 @@ impl Reporter {
         report.node = self.local.member.id;
         if parts.status {
             report.status = Some(self.local.status(parts.scope()));
+            let memory = report.memory.get_or_insert_default();
+            memory.budget_bytes = self.local.memory_bytes;
+            memory.resident_bytes = onefold_metrics::process::resident_bytes();
         }
         if parts.details {
             let mut workers = self.details.workers();

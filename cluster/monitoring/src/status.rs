@@ -50,6 +50,8 @@ pub struct LocalStatus {
     pub member: Arc<Membership>,
     /// When it began to open its data.
     pub started: Instant,
+    /// The memory from which it has sized its caches and buffers.
+    pub memory_bytes: u64,
     /// Its ports.
     pub listens: ListenAddresses,
     /// Its replicas of keyspaces.

@@ -11,8 +11,8 @@ use clap::Args;
 use onefold_files::FilesConfig;
 use onefold_local::StopSignals;
 use onefold_node::{
-    DeclaredBucket, DeclaredKey, Encryption, EtcdOptions, NodeConfig, NodeEvent, STOP_TIME_MAX,
-    SecurityConfig, TrustedProxies,
+    DeclaredBucket, DeclaredKey, Encryption, EtcdOptions, MEMORY_BYTES_MIN, MemoryBudget,
+    NodeConfig, NodeEvent, STOP_TIME_MAX, SecurityConfig, TrustedProxies,
 };
 use onefold_types::{LOCATION_NAME_CHARACTERS_MAX, Location, NodeId};
 use onefold_worker::spawn;
@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::engine::LazyEngine;
 use crate::etcd_options::EtcdArgs;
+use crate::output::{bytes, parse_bytes};
 use crate::reach::is_loopback;
 use crate::recovery;
 use crate::security::flags::SecurityArgs;
@@ -162,6 +163,11 @@ pub struct StartArgs {
         value_name = "BYTES"
     )]
     copy_bytes_per_second: u64,
+
+    /// The memory from which the node sizes its caches and buffers, such as 4G; at least 1G. The programs of jobs and
+    /// services have limits of their own [default: that of the machine, or of its cgroup].
+    #[arg(long, value_name = "SIZE", value_parser = parse_memory)]
+    memory: Option<u64>,
 
     /// Hours for which removed files can be brought back, while there is room for them; 0 gives their
     /// space back soon. All nodes should have the same: the one that leads the files' group decides.
@@ -312,6 +318,7 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
     let config = NodeConfig {
         data_dir: arguments.data_dir.clone(),
         chunk_dirs: arguments.chunk_dir.clone(),
+        memory: MemoryBudget::new(arguments.memory),
         listen: listen.clone(),
         advertise: arguments.advertise.clone().unwrap_or_else(|| listen.clone()),
         routes: arguments.route.iter().cloned().collect(),
@@ -400,6 +407,15 @@ fn check_scheme(url: &str, security: &SecurityConfig) -> anyhow::Result<()> {
     };
     ensure!(url.starts_with(scheme), "the etcd API is {how}, so {url} has to begin with {scheme}");
     Ok(())
+}
+
+fn parse_memory(text: &str) -> Result<u64, String> {
+    let memory = parse_bytes(text)?;
+    if memory < MEMORY_BYTES_MIN {
+        let least = bytes(MEMORY_BYTES_MIN);
+        return Err(format!("a node needs at least {least}; give a size such as 4G"));
+    }
+    Ok(memory)
 }
 
 fn place_name(text: &str) -> anyhow::Result<String> {

@@ -22,6 +22,8 @@ use onefold_table::TableError;
 use onefold_transport::{Routes, ServeError};
 use onefold_types::{ClusterId, Location, NodeId};
 
+use crate::memory::MemoryBudget;
+
 /// A node's configuration.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
@@ -29,6 +31,8 @@ pub struct NodeConfig {
     pub data_dir: PathBuf,
     /// Its disks for chunks, beside those that it remembers.
     pub chunk_dirs: Vec<PathBuf>,
+    /// Its memory, divided among caches and buffers.
+    pub memory: MemoryBudget,
     /// Where it listens for other nodes and for clients of the transport.
     pub listen: String,
     /// Where to dial other nodes instead of where they say that they are reached.

@@ -11,13 +11,14 @@
 //! | `start` | the list of all ports and background workers |
 //! | `tasks`, `stop` | running those, and graceful shutdown |
 //! | `security`, `repair`, `settings` | what these need of the configuration |
-//! | `listening`, `open_files` | binding ports; dividing the limit of open files |
+//! | `listening`, `open_files`, `memory` | binding ports; dividing the limit of open files, and the memory |
 //!
 //! Internal to Onefold: this crate has no stable API.
 
 mod client_calls;
 mod config;
 mod listening;
+mod memory;
 mod open;
 mod open_files;
 mod parts;
@@ -37,6 +38,7 @@ pub const QUIET_DIRECTIVES: [&str; 2] =
     [onefold_s3::TRACING_DIRECTIVE, onefold_table::TRACING_DIRECTIVE];
 
 pub use config::{NodeConfig, NodeError, NodeEvent};
+pub use memory::{MEMORY_BYTES_MIN, MemoryBudget};
 pub use onefold_etcd::Options as EtcdOptions;
 pub use onefold_membership::addresses::client_address;
 pub use onefold_monitoring::bundle::RecentLog;

@@ -24,7 +24,7 @@ use onefold_replica::{Formation, Group, GroupSpec, Host, HostConfig, StateMachin
 use onefold_sandbox::{Mode, Sandbox};
 use onefold_security::Security;
 use onefold_services::{ServicesNode, SystemLeader};
-use onefold_table::Table;
+use onefold_table::{Table, TableOptions};
 use onefold_transport::{Peers, RemoteError};
 use onefold_types::{Feature, GroupId, LogIndex};
 use onefold_worker::blocking;
@@ -81,8 +81,13 @@ pub(crate) async fn open(
 
     lifecycle.set(Phase::Opening("opening the table"));
     let logged = recovered.keys().copied().collect();
-    let table =
-        open_or_replace_table(&mut data_dir, open_files.table, formed, logged, peers).await?;
+    let options = TableOptions {
+        cache_bytes: config.memory.block_cache,
+        values_bytes: config.memory.value_cache,
+        open_files: open_files.table,
+        ..TableOptions::default()
+    };
+    let table = open_or_replace_table(&mut data_dir, options, formed, logged, peers).await?;
     let table = decrypted(table, data_dir.vault());
 
     lifecycle.set(Phase::Opening("restoring the groups from the log"));
@@ -228,6 +233,7 @@ async fn start_mapreduce(
     kv: &RoutedKv,
     files: &FilesNode,
 ) -> Result<MapReduceNode, NodeError> {
+    onefold_mapreduce::limit_task_memory(config.memory.tasks);
     let authorizer = security.authorizer(&member.system, kv, files);
     let disks = files.disks().clone();
     let (system, files) = (Arc::new(member.system.clone()), Arc::new(files.files()));

@@ -92,6 +92,7 @@ impl Parts {
         let local = Arc::new(LocalStatus {
             member: member.clone(),
             started,
+            memory_bytes: config.memory.total,
             listens: ListenAddresses {
                 etcd: config.etcd_listen.clone(),
                 s3: config.s3_listen.clone(),
@@ -220,7 +221,7 @@ fn monitoring(
     });
     let sampler = Arc::new(Sampler {
         local: local.clone(),
-        etcd: Capacity::new(open_files.etcd),
+        etcd: Capacity::new(open_files.etcd).with_request_bytes(config.memory.etcd_requests),
         s3: Default::default(),
         inbound: inbound.clone(),
         history: Default::default(),

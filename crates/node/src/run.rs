@@ -193,6 +193,7 @@ async fn join_and_open(
         connector: security.ports.connector.clone(),
         acceptor: security.ports.peer.clone(),
         connections_max: open_files.peers,
+        message_bytes_max: config.memory.peer_messages,
     };
     let force = ForceOptions {
         has_flag: config.force_new_cluster,

@@ -19,6 +19,7 @@ pub(crate) fn for_bundle(
         ("system", system.map(|it| it.to_string_lossy()).join(" ")),
         ("processors", processors.to_string()),
         ("memory-bytes", onefold_sandbox::machine_memory_bytes().to_string()),
+        ("memory", format!("{:?}", config.memory)),
         ("connections", format!("{open_files:?}")),
         ("data-dir", config.data_dir.display().to_string()),
         ("chunk-dir", format!("{:?}", config.chunk_dirs)),

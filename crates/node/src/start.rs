@@ -187,6 +187,7 @@ pub(crate) fn s3(process: &Process, parts: &Parts, listener: Listener, tasks: &m
         domain: process.config.s3_domain.clone(),
         trusted_proxies: process.config.trusted_proxies.clone(),
         connections_max: process.open_files.s3,
+        body_bytes_max: process.config.memory.s3_bodies,
         traffic: parts.monitoring.sampler.s3.clone(),
         ..Default::default()
     };
@@ -218,7 +219,11 @@ pub(crate) fn services(process: &Process, parts: &Parts, tasks: &mut Tasks) {
         acceptor: security.ports.https.clone(),
         certificate: security.ports.https_certificate.clone(),
     };
-    let limits = front::Limits { connections_max: open_files.services, ..front::Limits::default() };
+    let limits = front::Limits {
+        connections_max: open_files.services,
+        bytes_max: config.memory.service_clients,
+        ..front::Limits::default()
+    };
     let front = Front::new(limits).yielding(yielding_to_etcd(process, parts));
     tasks.for_clients("serving the services", async move |until| {
         services.serve(listening, front, until).map(Ok).await

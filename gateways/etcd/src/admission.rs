@@ -13,9 +13,6 @@ use tonic::Status;
 use crate::capacity::{Capacity, Share, Taken};
 use crate::errors;
 
-/// Most bytes of a keyspace's requests in work, where each counts at least [`REQUEST_COST_BYTES_MIN`].
-const KEYSPACE_REQUEST_BYTES_MAX: usize = 256 << 20;
-
 /// What a request costs beside its own bytes.
 const REQUEST_COST_BYTES_MIN: usize = 16 << 10;
 
@@ -34,7 +31,7 @@ impl Admission {
     pub(crate) fn new(capacity: &Capacity) -> Self {
         let share = capacity.request_bytes.share();
         Self {
-            requests: Arc::new(Budget::new(KEYSPACE_REQUEST_BYTES_MAX, share)),
+            requests: Arc::new(Budget::new(capacity.keyspace_request_bytes, share)),
             watches: capacity.watches.share(),
             snapshots: capacity.snapshots.share(),
             range_streams: capacity.range_streams.share(),
@@ -153,8 +150,8 @@ mod tests {
 
     #[test]
     fn requests_are_refused_once_too_many_bytes_are_in_work() {
-        let admission = Admission::new(&Capacity::default());
-        let large = KEYSPACE_REQUEST_BYTES_MAX - REQUEST_COST_BYTES_MIN;
+        let admission = Admission::new(&Capacity::default().with_request_bytes(64 << 20));
+        let large = (32 << 20) - REQUEST_COST_BYTES_MIN;
         let permit = admission.request(client(1), large).expect("the first has all the room");
         let refused = admission.request(client(2), 0).err().expect("nothing is left");
         assert_eq!(refused.code(), Code::ResourceExhausted);
@@ -168,7 +165,7 @@ mod tests {
     fn a_greedy_client_leaves_room_for_polite_ones() {
         let admission = Admission::new(&Capacity::default());
         let greedy_permits = greedy(&admission, client(1));
-        let half = KEYSPACE_REQUEST_BYTES_MAX / REQUEST_COST_BYTES_MIN / 2;
+        let half = admission.requests.bytes_max / REQUEST_COST_BYTES_MIN / 2;
         assert_eq!(greedy_permits.len(), half, "alone it has half of the room");
         let polite: Vec<_> =
             (2..1000).map(|port| admission.request(client(port), 0).map(|_| ())).collect();

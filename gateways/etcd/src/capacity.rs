@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 
 use crate::write_sampler::WriteSampler;
 
-/// Most bytes of requests of all keyspaces in work, twice what one of them alone may have.
+/// Most bytes of requests of all keyspaces in work, unless the node says otherwise.
 const REQUEST_BYTES_IN_WORK_MAX: usize = 512 << 20;
 
 /// Most watches of all keyspaces.
@@ -29,6 +29,8 @@ const CONNECTIONS_MAX: usize = 20_000;
 #[derive(Clone)]
 pub struct Capacity {
     pub(crate) request_bytes: Pool,
+    /// What one keyspace may have of them.
+    pub(crate) keyspace_request_bytes: usize,
     pub(crate) watches: Pool,
     pub(crate) snapshots: Pool,
     pub(crate) range_streams: Pool,
@@ -52,6 +54,7 @@ impl Capacity {
         Self {
             connections: Arc::new(Semaphore::new(connections_max.min(Semaphore::MAX_PERMITS))),
             request_bytes: Pool::new(REQUEST_BYTES_IN_WORK_MAX),
+            keyspace_request_bytes: REQUEST_BYTES_IN_WORK_MAX / 2,
             watches: Pool::new(WATCHES_MAX),
             snapshots: Pool::new(SNAPSHOTS_MAX),
             range_streams: Pool::new(RANGE_STREAMS_MAX),
@@ -59,6 +62,12 @@ impl Capacity {
             writes: Arc::default(),
             demand: Arc::default(),
         }
+    }
+
+    /// Sets the most bytes of requests in work. One keyspace may have half of them.
+    #[must_use]
+    pub fn with_request_bytes(self, bytes_max: usize) -> Self {
+        Self { request_bytes: Pool::new(bytes_max), keyspace_request_bytes: bytes_max / 2, ..self }
     }
 
     /// Whether clients have read or written keys lately.

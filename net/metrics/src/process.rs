@@ -14,7 +14,7 @@ pub fn collect(scope: &mut Scope) {
     let mut scope = scope.prefixed("process");
     let cpu_seconds = stat.cpu_ticks as f64 / TICKS_PER_SECOND;
     scope.counter("cpu_seconds_total", "User and system CPU time, in seconds.", cpu_seconds);
-    if let Some(bytes) = memory("VmRSS:") {
+    if let Some(bytes) = resident_bytes() {
         scope.gauge("resident_memory_bytes", "Resident memory, in bytes.", bytes);
     }
     if let Some(bytes) = memory("VmSize:") {
@@ -35,6 +35,11 @@ pub fn collect(scope: &mut Scope) {
 /// User and system CPU time of this process, where the system tells.
 pub fn processor_time() -> Option<Duration> {
     Some(Duration::from_secs_f64(stat()?.cpu_ticks as f64 / TICKS_PER_SECOND))
+}
+
+/// The resident memory of this process, where the system tells.
+pub fn resident_bytes() -> Option<u64> {
+    memory("VmRSS:")
 }
 
 /// The numbers of `/proc/self/stat`, as in proc(5).

@@ -246,7 +246,8 @@ async fn open(
     open_files: usize,
 ) -> Result<(Log, Replicas), RecoveryError> {
     let (log, recovered) = data_dir.open_log().await?;
-    let table = decrypted(data_dir.open_table(open_files).await?, data_dir.vault());
+    let options = onefold_table::TableOptions { open_files, ..Default::default() };
+    let table = decrypted(data_dir.open_table(options).await?, data_dir.vault());
     let replicas = blocking(move || open_replicas(node, &formed, recovered, &table));
     Ok((log, replicas.await?))
 }

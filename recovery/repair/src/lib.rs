@@ -72,12 +72,12 @@ pub enum RepairError {
 /// When it cannot be opened, and is not replaced.
 pub async fn open_or_replace_table(
     data_dir: &mut DataDir,
-    open_files: usize,
+    options: TableOptions,
     formed: &Formed,
     groups: BTreeSet<GroupId>,
     peers: &Peers,
 ) -> Result<FjallTable, RepairError> {
-    let opened = data_dir.open_table(open_files).await.map_err(RepairError::from);
+    let opened = data_dir.open_table(options).await.map_err(RepairError::from);
     let damage = match &opened {
         Ok(_) if !data_dir.is_table_damaged() => return opened,
         Ok(_) => "the node met damage in it before it stopped".to_owned(),
@@ -99,7 +99,7 @@ pub async fn open_or_replace_table(
          and the other nodes",
         aside.display()
     );
-    Ok(data_dir.open_table(open_files).await?)
+    Ok(data_dir.open_table(options).await?)
 }
 
 /// Checks the others until they can do without this node, or says in the end what they lack.

@@ -69,6 +69,8 @@ pub use api::{
     Phase, Property, PythonStep, ShippedFile, SideFile, StepOutline, TableFormat, TaskCounts,
     TaskKind, TaskName, Warnings, Words, limits,
 };
+#[cfg(feature = "engines")]
+pub use attempt::limit_task_memory;
 pub use compat::{JobSpec, JobStatus, Program, Setting, warnings};
 #[cfg(feature = "engines")]
 pub use coordinator::ClusterLevel;

@@ -31,7 +31,7 @@ use other as system;
 use plan::Plan;
 pub use plan::{Limits, Mode};
 pub use session::{Ended, Session};
-pub use system::{Cgroup, machine_memory_bytes, serve_as_helper};
+pub use system::{Cgroup, machine_memory_bytes, serve_as_helper, usable_memory_bytes};
 
 /// The file of this program, which every sandbox shows; empty if that is not known.
 pub fn program() -> PathBuf {

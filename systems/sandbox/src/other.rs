@@ -23,6 +23,11 @@ pub fn machine_memory_bytes() -> u64 {
     u64::MAX
 }
 
+/// Not known here, so it is that of a small machine.
+pub fn usable_memory_bytes() -> u64 {
+    8 << 30
+}
+
 /// Does nothing here.
 pub fn serve_as_helper() {}
 

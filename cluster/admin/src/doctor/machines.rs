@@ -1,4 +1,4 @@
-//! Each node's machine: disk, open files, clock, certificates.
+//! Each node's machine: disk, memory, open files, clock, certificates.
 
 use std::time::Duration;
 
@@ -13,6 +13,8 @@ pub const OPEN_FILES_WANTED: usize = 48 << 10;
 /// Below this a node serves few clients at once.
 pub const OPEN_FILES_SCARCE: usize = 4 << 10;
 const OPEN_FILES_PERCENT_MAX: u64 = 80;
+
+const MEMORY_PERCENT_MAX: u64 = 90;
 
 /// Fewer syncs say little.
 const SYNCS_MIN: u64 = 20;
@@ -49,8 +51,22 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
         }
         found.extend(own.into_iter().map(|finding| finding.at(node)));
     }
+    found.extend(cluster.nodes.iter().filter_map(memory));
     found.extend(login(cluster));
     found
+}
+
+fn memory(member: &MemberReport) -> Option<Finding> {
+    let budget = member.memory?.budget_bytes;
+    let resident = member.memory?.resident_bytes?;
+    if resident <= budget / 100 * MEMORY_PERCENT_MAX {
+        return None;
+    }
+    let problem =
+        format!("node {} uses {} of its {} of memory", member.node, bytes(resident), bytes(budget));
+    let remedy =
+        "give it more (--memory, or its container's limit), or less to its services and jobs";
+    Some(Finding::new(Warning, Check::Nodes, problem, remedy).at(member.node))
 }
 
 /// What is wrong with the disk and the open files of a machine, which texts call `who`.

@@ -314,6 +314,17 @@ fn slow_syncs_are_named_and_a_single_one_is_not() {
 }
 
 #[test]
+fn a_node_that_has_nearly_used_up_its_memory_is_named() {
+    let mut report = ClusterReport::from(healthy(3));
+    for (member, resident_bytes) in report.nodes.iter_mut().zip([Some(900), Some(901), None]) {
+        member.memory = Some(crate::NodeMemory { budget_bytes: 1000, resident_bytes });
+    }
+    let found = judge_report(&report);
+    assert_eq!(found.len(), 1, "{found:?}");
+    assert!(found[0].problem.starts_with("node 2 uses"), "{found:?}");
+}
+
+#[test]
 fn open_files_are_named_when_few_are_allowed_or_left() {
     second(|it| it.machine.open_files.limit = None, &[]);
     second(|it| it.machine.open_files.limit = Some(0), &[(Warning, "only 0 files")]);

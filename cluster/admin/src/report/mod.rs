@@ -232,6 +232,8 @@ pub struct MemberReport {
     pub workers: Option<Vec<WorkerStatus>>,
     /// Its disks for chunks. Part `details`.
     pub disks: Option<Vec<DiskInfo>>,
+    /// Its memory. Part `status`.
+    pub memory: Option<NodeMemory>,
     /// Its machine. Part `health`.
     pub health: Option<Health>,
     /// What is slow there. Part `delays`.
@@ -244,6 +246,17 @@ pub struct MemberReport {
 
 impl Record for MemberReport {
     const NAME: &'static str = "a node's report";
+}
+
+/// How much memory a node has, and how much it uses.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct NodeMemory {
+    /// What its caches and buffers are sized from.
+    pub budget_bytes: u64,
+    /// The resident memory of its process, where the system tells.
+    pub resident_bytes: Option<u64>,
 }
 
 /// How a standby follows its primary.

@@ -44,6 +44,8 @@ pub struct PeerConfig {
     pub acceptor: Option<Acceptor>,
     /// Most incoming connections at once.
     pub connections_max: usize,
+    /// Most bytes of incoming requests in memory, and as many of their responses.
+    pub message_bytes_max: usize,
 }
 
 /// A member of a cluster before its groups are started.
@@ -95,7 +97,12 @@ impl PeerConfig {
     /// # Errors
     /// When its address cannot be bound.
     pub async fn bind(&self) -> Result<Server, ServeError> {
-        let limits = Limits { connections_max: self.connections_max, ..Limits::default() };
+        let limits = Limits {
+            connections_max: self.connections_max,
+            handler_bytes_max: self.message_bytes_max,
+            response_bytes_max: self.message_bytes_max,
+            ..Limits::default()
+        };
         Server::bind_with(&self.listen, limits).await
     }
 

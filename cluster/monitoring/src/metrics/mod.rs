@@ -94,6 +94,7 @@ impl Metrics {
         Reading {
             node: member.id,
             uptime_s: started.elapsed().as_secs(),
+            memory_bytes: self.local.memory_bytes,
             certificate_expiry_s: (self.certificate_expiry)(),
             clock_s: clock_ms() / 1000,
             cluster_time: Some(member.routes.files.replica())
@@ -141,6 +142,7 @@ impl Metrics {
 struct Reading {
     node: NodeId,
     uptime_s: u64,
+    memory_bytes: u64,
     certificate_expiry_s: Option<u64>,
     clock_s: u64,
     /// On the leader of the files.
@@ -210,6 +212,7 @@ fn collect(reading: &Reading) -> Scrape {
     if let Some(time) = reading.cluster_time {
         node::collect_time(scope, time);
     }
+    node::collect_memory(scope, reading.memory_bytes);
     node::collect_disk(scope, reading.disk, reading.table_bytes);
     node::collect_space(scope, &reading.space);
     node::collect_cluster(scope, reading.is_forced, &reading.ownerless);

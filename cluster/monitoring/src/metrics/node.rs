@@ -68,3 +68,8 @@ pub(super) fn collect_cluster(scope: &mut Scope, is_forced: bool, ownerless: &Ow
         ("ownerless", "Services and backup schedules that run without an owner.", ownerless),
     ]);
 }
+
+pub(super) fn collect_memory(scope: &mut Scope, bytes: u64) {
+    let help = "The memory from which the node has sized its caches and buffers.";
+    scope.prefixed("node").gauge("memory_budget_bytes", help, bytes);
+}

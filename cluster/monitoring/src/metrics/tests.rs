@@ -80,6 +80,7 @@ fn reading() -> Reading {
     (ownerless.services, ownerless.backup_schedule) = (vec!["bank".to_owned()], true);
     Reading {
         node: NodeId(1),
+        memory_bytes: 4 << 30,
         certificate_expiry_s: Some(1),
         uptime_s: 5,
         clock_s: 6,

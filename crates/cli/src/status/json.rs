@@ -44,6 +44,7 @@ fn of_member(member: &MemberReport) -> Value {
         "error": member.error,
         "disks": member.disks,
         "workers": member.workers,
+        "memory": member.memory,
     })
 }
 

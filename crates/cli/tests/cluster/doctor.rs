@@ -12,7 +12,9 @@ use crate::local_cluster::LocalCluster;
 
 #[test]
 fn troubles_are_named_with_their_remedies_until_no_node_is_left() {
-    let mut site = Site::of_three("");
+    let mut site = Site::of_three("--memory 2G");
+    site.refuses("onefold start --memory 512", "a node needs at least 1");
+    site.until("onefold status --output json | grep '\"budget_bytes\": 2147483648'");
     // A busy machine may well deserve a warning.
     site.until("onefold doctor --fail-on failure");
     let report: Value =

@@ -2,22 +2,23 @@
 //!
 //! A buffer always gets its guaranteed size, so no task waits for another. It grows beyond that while the pool has room.
 
-use std::sync::LazyLock;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// The pool is this fraction of the machine's memory. Commands may take half, and storage needs the rest.
+/// Without a node, the pool is this fraction of the machine's memory. Commands may take half.
 const MACHINE_FRACTION: u64 = 4;
 
-/// Where a container finds the limit of its memory, with cgroups of version 2 and 1.
-const CONTAINER_LIMITS: [&str; 2] =
-    ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
+static OF_NODE: OnceLock<MemoryPool> = OnceLock::new();
 
-static OF_NODE: LazyLock<MemoryPool> = LazyLock::new(|| {
-    let limit = |path: &&str| std::fs::read_to_string(path).ok()?.trim().parse().ok();
-    let limits = CONTAINER_LIMITS.iter().filter_map(limit);
-    let bytes = limits.fold(onefold_sandbox::machine_memory_bytes(), u64::min) / MACHINE_FRACTION;
+/// Sets the memory that all tasks of this process share. It has no effect once a task has run.
+#[doc(hidden)]
+pub fn limit_task_memory(bytes: u64) {
+    OF_NODE.get_or_init(|| pool_of(bytes));
+}
+
+fn pool_of(bytes: u64) -> MemoryPool {
     MemoryPool::new(usize::try_from(bytes).unwrap_or(usize::MAX))
-});
+}
 
 /// A bound on the sum of some [`Grant`]s.
 #[derive(Debug)]
@@ -33,7 +34,7 @@ impl MemoryPool {
 
     /// The pool of this process.
     pub(crate) fn of_node() -> &'static Self {
-        &OF_NODE
+        OF_NODE.get_or_init(|| pool_of(onefold_sandbox::usable_memory_bytes() / MACHINE_FRACTION))
     }
 
     /// What each task has if there is one for each core.

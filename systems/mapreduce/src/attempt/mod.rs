@@ -27,6 +27,7 @@ pub(crate) use self::cluster_files::{ClusterFiles, Rights};
 pub(crate) use self::error::{TaskError, quoted};
 pub(crate) use self::files::{InputFile, OutputFile, Pieces, TaskFiles};
 use self::log::Log;
+pub use self::memory::limit_task_memory;
 pub(crate) use self::memory::{Grant, MemoryPool};
 pub(crate) use self::names::{SKIPPED_PREFIX, final_name, stamped_name, temporary_name};
 pub(crate) use self::spool::{download, upload};

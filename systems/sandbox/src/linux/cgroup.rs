@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::processes::OWN_THREADS;
 use crate::Limits;
 
-const MOUNT: &str = "/sys/fs/cgroup";
+pub(super) const MOUNT: &str = "/sys/fs/cgroup";
 const PREFIX: &str = "onefold-job-";
 /// How long killed processes get to leave their cgroup: so many pauses.
 const REMOVALS_MAX: usize = 200;
@@ -31,8 +31,7 @@ impl Folders {
     fn find() -> Option<Self> {
         let listed = fs::read_to_string("/proc/self/cgroup").ok()?;
         let own = |controller: &str| {
-            let (_, path) =
-                listed.lines().find_map(|line| line.split_once(&format!(":{controller}:/")))?;
+            let path = own_path(&listed, controller)?;
             let folder = Path::new(MOUNT).join(controller).join(path);
             rustix::fs::access(folder.join("cgroup.procs"), rustix::fs::Access::WRITE_OK)
                 .ok()
@@ -62,6 +61,12 @@ impl Folders {
     fn each(&self) -> impl Iterator<Item = &PathBuf> {
         [&self.memory, &self.pids].into_iter().skip(self.is_unified().into())
     }
+}
+
+/// This process's cgroup below a controller's root, from the text of `/proc/self/cgroup`.
+pub(super) fn own_path<'a>(listed: &'a str, controller: &str) -> Option<&'a str> {
+    let (_, path) = listed.lines().find_map(|line| line.split_once(&format!(":{controller}:/")))?;
+    Some(path)
 }
 
 /// In version 2 only a cgroup that systemd has delegated is ours, and one with children holds no process.

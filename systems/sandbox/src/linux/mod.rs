@@ -1,6 +1,7 @@
 //! Spawns the helper process, and is its entry point.
 
 mod cgroup;
+mod memory;
 mod privileges;
 mod processes;
 mod requests;
@@ -12,6 +13,7 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 pub use cgroup::Cgroup;
+pub use memory::{machine_memory_bytes, usable_memory_bytes};
 pub(crate) use requests::send;
 
 use crate::Plan;
@@ -23,12 +25,6 @@ const PLAN: &str = "PLAN";
 const OF_JOB: &str = "JOB_";
 /// As with `env` and `timeout`: it was not the command that failed.
 const EXIT_NOT_STARTED: i32 = 125;
-
-/// All memory of this machine.
-pub fn machine_memory_bytes() -> u64 {
-    let system = rustix::system::sysinfo();
-    (system.totalram as u64).saturating_mul(system.mem_unit.into())
-}
 
 /// Without a line, the helper serves a session.
 pub(crate) fn prepare(

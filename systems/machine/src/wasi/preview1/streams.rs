@@ -22,8 +22,6 @@ const NONBLOCK: u32 = 1 << 2;
 const PEEK: u32 = 1;
 const WAIT_FOR_ALL: u32 = 2;
 
-/// Of `sdflags`.
-
 /// All `rights` but those to seek and tell, by whose absence `isatty` knows a terminal.
 const RIGHTS: u64 = ((1 << 30) - 1) & !(1 << 2 | 1 << 5);
 
@@ -185,6 +183,7 @@ pub(super) fn accept(system: &mut System, call: &mut Call<'_>) -> Returned {
 
 pub(super) fn shutdown(system: &mut System, call: &mut Call<'_>) -> Returned {
     let (number, _) = connection(system, call)?;
+    // The bits of `sdflags`.
     let direction = match call.u32(1) {
         1 => Shutdown::Read,
         2 => Shutdown::Write,
