@@ -57,7 +57,9 @@ class Quotas(Rig):
     def test_renaming_a_folder_does_not_free_its_path(self) -> None:
         os.rename(self.a / "home/ann", self.a / "aside")
         (self.a / "home/ann").mkdir()
-        for folder in ["aside", "home/ann"]:
+        os.rename(self.a / "home", self.a / "users")
+        (self.a / "home/ann").mkdir(parents=True)
+        for folder in ["aside", "users/ann", "home/ann"]:
             self.assertEqual(outcome((self.b / folder / "g").write_bytes, bytes(MIB + 1)), "EDQUOT")
 
     @tests_the_nodes
@@ -68,11 +70,11 @@ class Quotas(Rig):
         other = "files" if former != "files" else "files/1"
         self.fs("groups", "--move", "/far", "--to", former)
         self.fs("groups", "--move", self.bucket, "--to", other)
-        self.assertEqual(self.bounded(self.bucket), ["users/ann/"])
+        self.assertEqual(self.bounded(self.bucket), ["home/ann/", "users/ann/"])
 
         self.fs("snapshot", self.bucket + "/users", "/far/copy")
         self.fs("mv", self.bucket + "/users", "/far/people")
-        self.assertEqual(self.bounded(self.bucket), [])
+        self.assertEqual(self.bounded(self.bucket), ["home/ann/", "users/ann/"])
         self.assertEqual(self.bounded("/far"), ["people/ann/"])
         self.refused("fs", "mv", self.bucket + "/words", "/far/people/ann")
 
@@ -82,7 +84,7 @@ class Quotas(Rig):
         self.refused("fs", "put", "-", "/rescued/people/ann/h")
 
         self.fs("mv", "/far/people/ann", self.bucket + "/back")
-        self.assertEqual(self.bounded(self.bucket), ["back/"])
+        self.assertEqual(self.bounded(self.bucket), ["back/", "home/ann/", "users/ann/"])
         self.assertEqual(self.bounded("/far"), ["people/ann/"])
 
 

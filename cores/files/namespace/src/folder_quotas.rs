@@ -203,22 +203,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Answers the quotas that go along with a folder, and removes those below it. Its own also stays: the right to
-    /// write in a folder is enough to rename it and to make it anew.
-    pub(super) fn take_quotas(&mut self, folder: &FilePath) -> Applied<Quotas> {
-        let all = quotas_of(&self.table, self.bucket(folder.bucket())?.id)?;
-        let (taken, mut kept): (Quotas, Quotas) =
-            all.into_iter().partition(|(key, _)| key.starts_with(folder.key()));
-        if let Some(own) = taken.get(folder.key()) {
-            kept.insert(folder.key().to_owned(), *own);
-        }
-        if !taken.is_empty() {
-            self.put_quotas(folder.bucket(), &kept)?;
-        }
-        Ok(taken)
-    }
-
-    /// Is called when something was renamed. A folder takes its quotas along, except to keys that have one.
+    /// Is called when something was renamed. A folder takes its quotas along, except to keys that have one. They
+    /// also stay where they were: the right to write is enough to rename a folder and to make it anew.
     pub(super) fn carry_quotas(&mut self, from: &FilePath, to: &FilePath) -> Applied<()> {
         // A folder that replaces one above it may come to lie in any folder between the two.
         if !(to.is_directory() && from.key().starts_with(to.key())) {
@@ -227,7 +213,8 @@ impl Change<'_> {
         if !from.is_directory() {
             return Ok(());
         }
-        let taken = self.take_quotas(from)?;
+        let mut taken = quotas_of(&self.table, self.bucket(from.bucket())?.id)?;
+        taken.retain(|key, _| key.starts_with(from.key()));
         if taken.is_empty() {
             return Ok(());
         }

@@ -297,7 +297,6 @@ impl Change<'_> {
         if !path.is_directory() {
             return self.remove_latest(bucket, key, false, Removal::Final).map(drop);
         }
-        self.take_quotas(&path)?;
         if self.bucket(bucket)?.versioning == Versioning::Never {
             let directory = self.take_directory(bucket, key)?;
             return directory.map_or(Ok(()), |directory| self.give_up_directory(&directory));

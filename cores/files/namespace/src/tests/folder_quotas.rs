@@ -80,10 +80,11 @@ fn a_folder_beyond_its_quota_shrinks_and_is_renamed_with_it() {
     let from = store.at("home/ann/", "a");
     store.operate(Operation::Rename { from, to: store.at("home/ann/", "b"), may_replace: true });
     store.run(rename("home/", "users/")).unwrap();
-    assert_eq!(store.bounded(), ["users/ann/"]);
+    assert_eq!(store.bounded(), ["home/ann/", "users/ann/"]);
+    assert_refused(store.fill("home/ann/b", 11));
     let from = store.at("users/", "ann/");
     store.operate(Operation::Rename { from, to: store.at("", "anna/"), may_replace: true });
-    assert_eq!(store.bounded(), ["anna/", "users/ann/"]);
+    assert_eq!(store.bounded(), ["anna/", "home/ann/", "users/ann/"]);
     assert_refused(store.fill("users/ann/b", 11));
     assert_refused(store.fill("anna/b", 60));
 }
