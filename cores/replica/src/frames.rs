@@ -58,35 +58,54 @@ const FRAME_FORMAT: u8 = 3;
 /// A frame is sent when it is this long; one message may make it longer.
 const FRAME_BYTES_TARGET: usize = 4 << 20;
 
+/// Deferred messages are sent when they are this long. More would save a follower little.
+const DEFERRED_BYTES_TARGET: usize = 64 << 10;
+
+/// How soon a frame has to leave.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Urgency {
+    /// A majority is likely to answer without it.
+    Deferred,
+    /// It has appends without entries, which tell what is committed.
+    Commit,
+    Now,
+}
+
 /// Raft messages for one node.
 #[derive(Default)]
 pub struct Frame {
     bytes: Vec<u8>,
-    is_urgent: bool,
+    urgency: Option<Urgency>,
 }
 
 impl Frame {
     /// Adds a message. A frame that is long enough is given back, to be sent.
     pub fn push(&mut self, group: GroupId, message: &Message) -> Option<Bytes> {
-        self.is_urgent |=
-            !matches!(&message.body, Body::Append { entries, .. } if entries.is_empty());
+        let only_commits =
+            matches!(&message.body, Body::Append { entries, .. } if entries.is_empty());
+        self.add(group, message, if only_commits { Urgency::Commit } else { Urgency::Now });
+        (self.bytes.len() >= FRAME_BYTES_TARGET).then(|| self.take())
+    }
+
+    /// The same for a message that may wait.
+    pub(crate) fn defer(&mut self, group: GroupId, message: &Message) -> Option<Bytes> {
+        self.add(group, message, Urgency::Deferred);
+        (self.bytes.len() >= DEFERRED_BYTES_TARGET).then(|| self.take())
+    }
+
+    fn add(&mut self, group: GroupId, message: &Message, urgency: Urgency) {
+        self.urgency = self.urgency.max(Some(urgency));
         let mut bytes = core::mem::take(&mut self.bytes);
         if bytes.is_empty() {
             bytes.push(FRAME_FORMAT);
         }
         let encoded = serialize_after(bytes, &(group, message));
         self.bytes = encoded.expect("messages serialize into memory");
-        (self.bytes.len() >= FRAME_BYTES_TARGET).then(|| self.take())
     }
 
-    /// Whether it has no message.
-    pub fn is_empty(&self) -> bool {
-        self.bytes.is_empty()
-    }
-
-    /// Whether it has more than appends without entries, which tell what is committed.
-    pub fn is_urgent(&self) -> bool {
-        self.is_urgent
+    /// That of its most urgent message.
+    pub(crate) fn urgency(&self) -> Option<Urgency> {
+        self.urgency
     }
 
     /// What is left to be sent; empty if there is nothing.
@@ -143,6 +162,17 @@ mod tests {
         let expected: Vec<_> = (0..5).map(|number| (GroupId(number), message(number))).collect();
         assert_eq!(read, Ok(expected));
         assert!(frame.take().is_empty(), "nothing is sent twice");
+    }
+
+    #[test]
+    fn deferred_messages_are_bounded_and_hold_no_other_up() {
+        let mut frame = Frame::default();
+        assert!((0..DEFERRED_BYTES_TARGET).any(|_| frame.defer(GroupId(1), &message(1)).is_some()));
+        frame.defer(GroupId(1), &message(1));
+        assert_eq!(frame.urgency(), Some(Urgency::Deferred));
+        frame.push(GroupId(2), &message(1));
+        frame.defer(GroupId(1), &message(1));
+        assert_eq!(frame.urgency(), Some(Urgency::Now));
     }
 
     #[test]

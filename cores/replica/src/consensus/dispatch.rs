@@ -7,7 +7,10 @@ use onefold_types::GroupId;
 
 use super::{Consensus, Outputs};
 use crate::ReplicaError;
-use crate::frames::{Frame, FrameKind};
+use crate::frames::{FrameKind, Urgency};
+
+/// With more commands under way, followers get them in batches anyway, and whoever is faster should count.
+const THRIFTY_COMMANDS_MAX: usize = 2;
 
 impl<O: Outputs> Consensus<O> {
     /// Puts out what the cores ask for, for all groups at once. The driver then appends to its log.
@@ -29,21 +32,37 @@ impl<O: Outputs> Consensus<O> {
             self.note_activity(out, group)?;
         }
         // Messages that depend on the writes are still inside the cores; these may go first.
-        self.send_frames(out, Frame::is_urgent);
+        self.send_frames(out, Urgency::Now);
         self.send_checkpoints(out);
         self.counters.rounds_total.increment();
         self.counters.groups_quiet.set(self.groups.len() - self.active.len());
         self.counters.retained_bytes.set(self.retained_bytes);
-        Ok(self.frames.values().any(|frame| !frame.is_empty()))
+        Ok(self.has_frames(Urgency::Commit))
     }
 
-    /// Sends what rounds have left.
+    /// Sends the news of commits that rounds have left.
     pub fn send_commits(&mut self, out: &mut O) {
-        self.send_frames(out, |frame| !frame.is_empty());
+        self.send_frames(out, Urgency::Commit);
     }
 
-    fn send_frames(&mut self, out: &mut O, is_due: fn(&Frame) -> bool) {
-        for (&to, frame) in self.frames.iter_mut().filter(|(_, frame)| is_due(frame)) {
+    /// Whether frames are left for followers that no majority needs.
+    pub fn has_deferred(&self) -> bool {
+        self.has_frames(Urgency::Deferred)
+    }
+
+    /// Sends those. A request waits for this if another follower has stopped answering.
+    pub fn send_deferred(&mut self, out: &mut O) {
+        self.send_frames(out, Urgency::Deferred);
+    }
+
+    fn has_frames(&self, urgency: Urgency) -> bool {
+        self.frames.values().any(|frame| frame.urgency() == Some(urgency))
+    }
+
+    fn send_frames(&mut self, out: &mut O, urgency: Urgency) {
+        for (&to, frame) in
+            self.frames.iter_mut().filter(|(_, frame)| frame.urgency() == Some(urgency))
+        {
             self.counters.frames_sent_total.increment();
             out.send(to, FrameKind::Messages, frame.take());
         }
@@ -52,13 +71,21 @@ impl<O: Outputs> Consensus<O> {
     fn dispatch(&mut self, out: &mut O, group: GroupId, output: Output) {
         let counters = &self.counters;
         counters.messages_sent_total.add(output.messages.len());
+        let driven = self.groups.get_mut(&group).expect("its output was taken");
+        let is_thrifty =
+            driven.waiters.len() <= THRIFTY_COMMANDS_MAX && out.may_defer(&driven.handle);
         for (to, message) in &output.messages {
-            if let Some(full) = self.frames.entry(*to).or_default().push(group, message) {
+            let frame = self.frames.entry(*to).or_default();
+            let full = if is_thrifty && driven.thrift.can_spare(*to, &message.body) {
+                frame.defer(group, message)
+            } else {
+                frame.push(group, message)
+            };
+            if let Some(full) = full {
                 counters.frames_sent_total.increment();
                 out.send(*to, FrameKind::Messages, full);
             }
         }
-        let driven = self.groups.get_mut(&group).expect("its output was taken");
         if let Some(persist) = output.persist {
             driven.logged(out, &persist);
             out.persist(&driven.handle, persist);

@@ -13,6 +13,7 @@ use onefold_raft::{
 use onefold_types::{GroupId, LogIndex, NodeId, Term};
 
 use super::retained::Retained;
+use super::thrift::Thrift;
 use super::time::aligned;
 use super::unapplied::Unapplied;
 use super::{Dropped, GroupChange, GroupSetup, Notice, Outputs};
@@ -37,6 +38,7 @@ pub(super) struct ConsensusGroup<O: Outputs> {
     pub(super) last_read: ReadId,
     unapplied: Unapplied,
     retained: Retained,
+    pub(super) thrift: Thrift,
     /// Followers that a snapshot is sent to, and what was applied when that began.
     sending: BTreeMap<NodeId, LogIndex>,
     /// The members as the host knows them, and whether they may have changed since.
@@ -87,6 +89,7 @@ impl<O: Outputs> ConsensusGroup<O> {
             last_read: ReadId(0),
             unapplied,
             retained,
+            thrift: Thrift::default(),
             sending: BTreeMap::new(),
             members: BTreeSet::new(),
             may_have_new_members: true,
@@ -146,6 +149,9 @@ impl<O: Outputs> ConsensusGroup<O> {
             matches!(&message.body, Body::Append { entries, .. } if !entries.is_empty());
         if is_append && self.unapplied.bytes() > backlog_bytes_max {
             return Ok(None);
+        }
+        if self.is_leading && message.term == self.raft.term() {
+            self.thrift.note_answer(self.raft.membership(), from, &message.body);
         }
         let must_stand = matches!(message.body, Body::RequestPreVote { last_index, last_term }
             if self.published.is_retired() && self.log_end() > (last_term, last_index));
@@ -324,6 +330,7 @@ impl<O: Outputs> ConsensusGroup<O> {
     pub(super) fn publish_membership(&mut self, out: &mut O) {
         out.publish(&self.handle, GroupChange::Members(self.raft.membership()));
         self.may_have_new_members = true;
+        self.thrift = Thrift::default();
     }
 
     /// The members before, if they are others now.
@@ -376,6 +383,7 @@ impl<O: Outputs> ConsensusGroup<O> {
         heartbeat_ticks: u32,
     ) {
         let RoleChange { role, leader, .. } = *change;
+        self.thrift = Thrift::default();
         let counters = &self.published.counters;
         let was_standing = core::mem::replace(&mut self.is_standing, is_standing(role));
         if self.is_standing && !was_standing {

@@ -19,6 +19,7 @@ mod neighbours;
 mod outputs;
 mod requests;
 mod retained;
+mod thrift;
 mod time;
 mod unapplied;
 

@@ -62,6 +62,12 @@ pub trait Outputs {
     /// Whether a proposer waits no longer.
     fn has_given_up(proposer: &Self::Proposer) -> bool;
 
+    /// Whether a group's messages to followers that its majority does not need may wait for
+    /// [`send_deferred`](super::Consensus::send_deferred).
+    fn may_defer(&self, _group: &Self::Handle) -> bool {
+        false
+    }
+
     /// All that goes into a Raft core passes here, where the simulator checks its invariants.
     ///
     /// # Errors

@@ -40,7 +40,8 @@ pub trait StateMachine: Send + 'static {
         false
     }
 
-    /// Whether anybody can hear of changes on a follower. If not, a leader need not hurry to tell of commits.
+    /// Whether anybody can hear of changes on a follower. If not, a leader need not hurry to tell of commits,
+    /// nor to send entries to more followers than its majority needs.
     fn is_watchable(&self) -> bool {
         true
     }

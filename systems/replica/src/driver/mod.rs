@@ -3,6 +3,7 @@
 //! It never waits for the disk (but for room in the log's queue) and never for the network.
 
 mod commits;
+mod deferral;
 mod notices;
 mod wiring;
 
@@ -17,6 +18,7 @@ use onefold_replica_core::frames::beat;
 use onefold_types::NodeId;
 
 use self::commits::Commits;
+use self::deferral::Deferral;
 pub(crate) use self::wiring::Wiring;
 use crate::shared::inbox::{Event, Restored, Round};
 use crate::shared::rounds::{Rounds, submit_inline};
@@ -29,6 +31,7 @@ struct Driver {
     out: Wiring,
     next_tick: Instant,
     commits: Commits,
+    deferral: Deferral,
 }
 
 /// Ends the driver, and with it log and apply threads, however the consensus thread ends.
@@ -58,7 +61,8 @@ pub(crate) fn run(
     }
     let now = Instant::now();
     let (next_tick, commits) = (now + shared.config.tick, Commits::new(now));
-    *lock(&shared.driver) = Some(Box::new(Driver { consensus, out, next_tick, commits }));
+    let deferral = Deferral::new(now);
+    *lock(&shared.driver) = Some(Box::new(Driver { consensus, out, next_tick, commits, deferral }));
     let _ending = Ending(&shared.driver);
     loop {
         {
@@ -80,7 +84,7 @@ impl Rounds for Driver {
     }
 
     fn round(&mut self, shared: &Shared, round: Round) -> Result<Instant, HostError> {
-        let Self { consensus, out, next_tick, commits } = self;
+        let Self { consensus, out, next_tick, commits, deferral } = self;
         if shared.config.lease_reads {
             consensus.set_clock(clock::monotonic_micros());
         }
@@ -88,6 +92,7 @@ impl Rounds for Driver {
             step(consensus, out, event)?;
         }
         let has_proposals = !round.arrived.proposals.is_empty();
+        let has_reads = !round.arrived.reads.is_empty();
         consensus.take_in(out, round.arrived)?;
         let (now, tick) = (Instant::now(), shared.config.tick);
         let (due, next) = ticks_due(*next_tick, now, tick);
@@ -95,15 +100,23 @@ impl Rounds for Driver {
         if due > 0 {
             consensus.pass_ticks(out, due, shared.watch_own_clock())?;
         }
-        let has_commits = consensus.end_round(out)?;
+        if has_proposals || has_reads {
+            deferral.note_request(now);
+        }
         if shared.has_follower_asked.swap(false, Ordering::Relaxed) {
             commits.hurry(now);
+            deferral.suspend(now);
         }
+        out.is_deferring = deferral.is_allowed(now);
+        let has_commits = consensus.end_round(out)?;
         if std::mem::take(&mut out.has_watched_commit) {
             commits.note_watched(now);
         }
         if commits.are_due(now, has_proposals, has_commits) {
             consensus.send_commits(out);
+        }
+        if deferral.is_due(now, consensus.has_deferred()) {
+            consensus.send_deferred(out);
         }
         out.append()?;
         out.hand_out();
@@ -113,7 +126,8 @@ impl Rounds for Driver {
             return Err(damage.into());
         }
         let idle_until = next + tick * consensus.idle_ticks();
-        Ok(commits.next_look(now).map_or(idle_until, |look| look.min(idle_until)))
+        let looks = [commits.next_look(now), deferral.next_look()];
+        Ok(looks.into_iter().flatten().fold(idle_until, Instant::min))
     }
 }
 

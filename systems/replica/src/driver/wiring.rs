@@ -35,6 +35,8 @@ pub(crate) struct Wiring {
     unwatched: BTreeSet<GroupId>,
     /// Whether a command that was proposed here has been committed in any other, since the driver looked.
     pub(super) has_watched_commit: bool,
+    /// Whether the unwatched groups may defer messages in this round.
+    pub(super) is_deferring: bool,
     notices: Notices,
     /// The next append.
     writes: Vec<Write>,
@@ -57,6 +59,7 @@ impl Wiring {
             pinned: BTreeMap::new(),
             unwatched: BTreeSet::new(),
             has_watched_commit: false,
+            is_deferring: false,
             notices: Notices::new(),
             writes: Vec::new(),
             persists: Vec::new(),
@@ -212,6 +215,10 @@ impl Outputs for Wiring {
 
     fn log(&mut self, notice: Notice<'_>) {
         self.notices.log(&self.shared, notice);
+    }
+
+    fn may_defer(&self, cell: &Arc<GroupCell>) -> bool {
+        self.is_deferring && self.unwatched.contains(&cell.id)
     }
 
     fn has_given_up(proposer: &Proposer) -> bool {

@@ -28,6 +28,27 @@ async fn every_node_takes_commands_and_shows_all_of_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_thrifty_leader_goes_on_without_either_follower_and_leaves_none_behind() {
+    let mut cluster = Cluster::start(Setup { is_thrifty: true, ..Setup::new(3) }).await;
+    let leader = cluster.leader().await;
+    let group = cluster.group(leader);
+    let mut total = 0;
+    for follower in cluster.running().into_iter().filter(|node| *node != leader) {
+        for number in 0..40 {
+            if number == 20 {
+                cluster.stop(follower).await;
+            }
+            total += 1;
+            propose_once(&group, "add", 1, total).await.expect("a majority runs");
+            let view = group.read(Consistency::Linearizable, LONG).await.expect("a majority runs");
+            assert_eq!(count(&view).expect("a good table"), total);
+        }
+        cluster.restart(follower).await;
+    }
+    assert_eq!(cluster.agreed().await, [(Bytes::from_static(b"count"), Bytes::from_static(b"80"))]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn concurrent_commands_are_executed_once_each() {
     let cluster = Cluster::start(Setup::new(3)).await;
     let mut tasks = Vec::new();

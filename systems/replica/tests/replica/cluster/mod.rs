@@ -40,6 +40,7 @@ pub(crate) struct Counter {
     count: u64,
     applied: LogIndex,
     time: Timestamp,
+    is_thrifty: bool,
     gate: Gate,
 }
 
@@ -97,13 +98,22 @@ impl StateMachine for Counter {
         true
     }
 
+    fn is_watchable(&self) -> bool {
+        !self.is_thrifty
+    }
+
     fn committed(&mut self, applied: LogIndex) {
         assert!(applied > self.applied, "each round goes on");
         self.applied = applied;
     }
 
     fn restored(&mut self, view: &SpaceView) -> Result<(), TableError> {
-        *self = Self { count: count(view)?, gate: self.gate.clone(), ..Self::default() };
+        *self = Self {
+            count: count(view)?,
+            gate: self.gate.clone(),
+            is_thrifty: self.is_thrifty,
+            ..Self::default()
+        };
         Ok(())
     }
 }
@@ -196,6 +206,7 @@ pub(crate) struct Setup {
     pub(crate) limits: Limits,
     pub(crate) election_ticks: u32,
     pub(crate) lease_reads: bool,
+    pub(crate) is_thrifty: bool,
     /// The gate of the first node's state machines.
     pub(crate) gate: Gate,
 }
@@ -210,6 +221,7 @@ impl Setup {
             limits: Limits::default(),
             election_ticks: HostConfig::ELECTION_TICKS,
             lease_reads: false,
+            is_thrifty: false,
             gate: Gate::default(),
         }
     }
@@ -285,7 +297,11 @@ impl Cluster {
         };
         let gate = if place == 0 { self.setup.gate.clone() } else { Gate::default() };
         let specs = self.setup.groups.iter().map(|&id| {
-            let machine = Counter { gate: gate.clone(), ..Counter::default() };
+            let machine = Counter {
+                gate: gate.clone(),
+                is_thrifty: self.setup.is_thrifty,
+                ..Counter::default()
+            };
             GroupSpec::new(id, formed.clone(), Box::new(machine))
         });
         let mut specs: Vec<_> = specs.collect();
