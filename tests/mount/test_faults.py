@@ -125,7 +125,12 @@ class Outage(Rig):
 
     def test_a_process_that_is_queued_by_its_path_can_be_killed(self) -> None:
         at = self.mount("--timeout-seconds=3000")
-        _, queued = self.queue_up(at, "os.unlink('old')", f"os.chdir('/'); os.stat('{at}/none')")
+        # The path enters the mount by one symbolic link, and reaches the directory by another.
+        (at / "d").mkdir()
+        (at / "inner").symlink_to("d")
+        link = at.with_suffix(".link")
+        link.symlink_to(f"{at.name}/inner")
+        _, queued = self.queue_up(link, "os.unlink('old')", f"os.chdir('/'); os.stat('{link}/none')")
         queued.kill()
         self.assertEqual(queued.wait(PATIENCE_S), -signal.SIGKILL)
 

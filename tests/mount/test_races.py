@@ -9,9 +9,10 @@ import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 from calls import LIBC, NOISE, PUNCH_HOLE, libc
-from rig import IS_EMULATED, PATIENCE_S, Rig, outcome, repetitions, run, until
+from rig import PATIENCE_S, Rig, outcome, repetitions, run, until
 
 RWF_NOAPPEND = 0x20
 AT_ONCE = fcntl.LOCK_EX | fcntl.LOCK_NB
@@ -124,26 +125,39 @@ class Races(Rig):
 
         at_once(resize, lambda: os.pwrite(near, b"x", 0))
 
-    def test_an_open_descriptor_reads_no_zeros_after_a_truncation_beside_a_writer(self) -> None:
-        # The kernel clears the rest of the new last page in place, even under a reader that it has
-        # preempted in the middle of a copy. Under emulation that happens often.
-        start = mmap.PAGESIZE if IS_EMULATED else 0
+    def read_beside_truncations(self, top: Path, rounds: int) -> None:
+        """One descriptor of a mount reads and one writes, while another mount cuts and extends."""
         for name, flags in {"written": 0, "appended": os.O_APPEND}.items():
             far = self.open(self.a / name)
-            near, reader = self.open(self.b / name, flags), self.open(self.b / name)
+            near, reader = self.open(top / name, flags), self.open(top / name)
 
             def resize() -> None:
-                for _ in range(repetitions(60)):
+                for _ in range(rounds):
                     os.pwrite(far, b"x" * 9000, 0)
                     for size in (9000, 100):
                         os.ftruncate(far, size)
                         # The other mount hears of it now, and not within half a second.
-                        os.close(os.open(self.b / name, os.O_RDONLY))
+                        os.close(os.open(top / name, os.O_RDONLY))
 
             def read() -> None:
-                self.assertEqual(os.pread(reader, 9000, 0).count(0, start), 0, name)
+                self.assertEqual(os.pread(reader, 9000, 0).count(0), 0, name)
 
             at_once(resize, read, lambda: os.pwrite(near, b"x", 0))
+
+    def test_an_open_descriptor_reads_no_zeros_after_a_truncation_beside_a_writer(self) -> None:
+        self.read_beside_truncations(self.b, 60)
+
+    def test_a_covered_or_detached_mount_shows_no_zeros_either(self) -> None:
+        top = os.open(self.b, os.O_PATH)
+        self.addCleanup(os.close, top)
+        hidden = Path(f"/proc/self/fd/{top}")
+        run("mount", "-t", "tmpfs", "cover", self.b)
+        try:
+            self.read_beside_truncations(hidden, 10)
+        finally:
+            run("umount", self.b)
+        run("umount", "-l", self.b)
+        self.read_beside_truncations(hidden, 10)
 
     def test_a_truncation_that_waits_for_the_cluster_shows_no_zeros(self) -> None:
         (self.a / "f").write_bytes(b"x" * 1000)

@@ -118,6 +118,9 @@ pub trait Host: Send + Sync + 'static {
     /// write the file meanwhile.
     fn invalidate(&self, ino: Ino, from: u64) -> BoxFuture<'_, ()>;
 
+    /// Has the kernel keep none of the attributes that it has asked for so far. Their callers still get them.
+    fn expire_attributes(&self, ino: Ino);
+
     /// Has the kernel take a file to be at least so long. It does so at once, and may then wait for a locked page.
     fn raise_size(&self, ino: Ino, size: u64) -> BoxFuture<'_, ()>;
 

@@ -69,6 +69,8 @@ pub(crate) struct State<H: Host> {
     pub(crate) pins: usize,
     pub(crate) file: Option<Box<File<H>>>,
     pub(crate) locks: Locks,
+    /// Of a symbolic link that the kernel has read.
+    pub(crate) link_target: Option<Box<[u8]>>,
 }
 
 impl<H: Host> Inode<H> {
@@ -86,6 +88,7 @@ impl<H: Host> Inode<H> {
             pins: 0,
             file: None,
             locks: Locks::default(),
+            link_target: None,
         };
         Arc::new(Self { ino, gate: Gate::new(), resizing: Gate::new(), state: state.into() })
     }

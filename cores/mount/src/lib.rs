@@ -10,6 +10,7 @@
 //! retries   calls on a name that others replace meanwhile           owners   the owners and modes that are shown
 //! access    what a squashed root may do                             cache    which blocks the local disk keeps
 //! copy      ranges that files share                                 truncation  files that the kernel takes for longer
+//! scans     files that are read past the kernel's pages
 //! ```
 //!
 //! It must never acknowledge a `close` or an `fsync` whose bytes are not durable, nor write for a program whose lock
@@ -39,6 +40,7 @@ mod pages;
 mod ranges;
 mod read;
 mod retries;
+mod scans;
 mod sync;
 mod tree;
 mod truncation;
@@ -56,6 +58,7 @@ pub use names::NAME_BYTES_MAX;
 pub use owners::{Owners, User};
 pub use pages::{End, Placement};
 pub use retries::{Caller, Existing};
+pub use scans::Scans;
 
 type Result<T> = core::result::Result<T, Error>;
 type Mutex<H, T> = lock_api::Mutex<<H as Host>::Lock, T>;

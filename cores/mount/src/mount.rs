@@ -114,6 +114,21 @@ impl<H: Host> Mount<H> {
         Ok(path)
     }
 
+    /// By [path](Self::path_of), the targets of the symbolic links that the kernel has read. This looks at all inodes.
+    pub fn known_links(&self) -> BTreeMap<Vec<u8>, Vec<u8>> {
+        let inodes = Vec::from_iter(self.inodes.lock().values().map(|(inode, _)| inode.clone()));
+        let mut links = BTreeMap::new();
+        for inode in inodes {
+            if let Some(target) = inode.with(|state| state.link_target.clone())
+                && inode.with(|state| state.removed_by.is_none())
+                && let Ok(path) = self.path_of(inode.ino)
+            {
+                links.insert(path, target.into());
+            }
+        }
+        links
+    }
+
     /// Whether an inode is a file that has a handle.
     pub fn is_open(&self, ino: Ino) -> bool {
         self.inode(ino).is_ok_and(|inode| inode.is_open())

@@ -98,6 +98,10 @@ impl<H: Host> Mount<H> {
             self.host.invalidate(inode.ino, stale_from).await;
             inode.with(|state| state.pages.invalidated = state.pages.invalidated.max(changes));
         }
+        // Only a refresh lowers the kernel's size without showing zeros to a reader.
+        if inode.has_unshown_truncation() {
+            self.host.expire_attributes(inode.ino);
+        }
     }
 
     /// The same, and the kernel's reads and mappings then reach the end of what is committed.

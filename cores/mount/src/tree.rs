@@ -210,7 +210,9 @@ impl<H: Host> Mount<H> {
         let inode = self.inode(ino)?;
         match self.ask_about(&inode, |file| Question::Open { file, is_for_writing: false }).await {
             Ok((Outcome::Opened { stat, .. }, Some(source))) => {
-                source.read(0..stat.size.min(LINK_BYTES_MAX)).await
+                let target = source.read(0..stat.size.min(LINK_BYTES_MAX)).await?;
+                inode.with(|state| state.link_target = Some(target[..].into()));
+                Ok(target)
             }
             Ok(_) => Err(Error::unexpected()),
             // A retry has pinned it, and may give it up meanwhile.

@@ -8,6 +8,7 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
+use core::time::Duration;
 
 use bytes::Bytes;
 use onefold_files_api::mount::Ino;
@@ -20,6 +21,11 @@ use crate::{Attr, HandleId, Host, Mount, Result};
 
 /// Most bytes of appends that are kept for the kernel. It usually has the new size after a few of them.
 const APPENDED_BYTES_MAX: usize = 16 << 20;
+
+/// How long attributes wait for a truncation to be shown, and how often they look. Their caller may hold the lock that
+/// showing it takes.
+const SHOW_TIME_MAX: Duration = Duration::from_millis(100);
+const SHOW_PAUSE: Duration = Duration::from_millis(1);
 
 /// How often others have made a file shorter.
 #[derive(Clone, Copy, Default)]
@@ -74,6 +80,11 @@ impl<H: Host> File<H> {
 }
 
 impl<H: Host> Inode<H> {
+    /// Whether it is open, and the kernel may take it for longer than it is.
+    pub(crate) fn has_unshown_truncation(&self) -> bool {
+        self.with(|state| state.file.is_some() && state.truncations.shown < state.truncations.seen)
+    }
+
     pub(crate) fn drop_former(&self) {
         if let Some(file) = &mut self.state.lock().file {
             file.former = None;
@@ -101,6 +112,21 @@ impl<H: Host> Mount<H> {
         Ok([bytes, former].concat().into())
     }
 
+    /// As [`attributes`](Self::attributes), and a program that sees a smaller size then reads no former bytes.
+    pub async fn shown_attributes(self: &Arc<Self>, ino: Ino) -> Result<Attr> {
+        let inode = self.inode(ino)?;
+        let attr = self.attributes(ino).await?;
+        if !inode.has_unshown_truncation() {
+            return Ok(attr);
+        }
+        let until = self.host.now() + SHOW_TIME_MAX;
+        while inode.has_unshown_truncation() && self.host.now() < until {
+            self.show_truncations_soon(&inode);
+            self.host.sleep(SHOW_PAUSE).await;
+        }
+        Ok(self.settled_attr(&inode).await)
+    }
+
     /// Returns once the kernel knows of all truncations so far. The caller's request must hold no lock of the kernel.
     pub(crate) async fn show_truncations(&self, inode: &Inode<H>) {
         let wanted = inode.with(|state| state.truncations.seen);
@@ -118,7 +144,8 @@ impl<H: Host> Mount<H> {
             }
             state.pages.note_change(0);
         });
-        self.tell_kernel(inode).await;
+        // It may have grown since the refresh took its size.
+        self.show_whole_file(inode).await;
         inode.with(|state| state.truncations.shown = seen);
     }
 
@@ -152,6 +179,6 @@ impl<H: Host> Mount<H> {
     pub async fn refreshed_entry(&self, ino: Ino) -> Result<Attr> {
         let attr = self.refreshed_attr(ino).await?;
         self.retain(&self.inode(ino)?);
-        Ok(Attr { valid_for: core::time::Duration::ZERO, ..attr })
+        Ok(Attr { valid_for: Duration::ZERO, ..attr })
     }
 }

@@ -22,6 +22,9 @@ const QUICK_LOOKS_MAX: usize = 3;
 const LOOKS_MAX: usize = 1000;
 const LOOK_EVERY: Duration = Duration::from_micros(200);
 
+/// A reader for which the kernel reads ahead may not sleep at all.
+const READ_LOOKS_MAX: usize = 10;
+
 /// The line of a system call has nine numbers.
 const CALL_BYTES_MAX: usize = 256;
 
@@ -40,6 +43,10 @@ fn has_one_pid(status: &str) -> bool {
 /// A caller outside the mount's PID namespace has the number 0.
 pub(crate) fn is_in_proc(pid: u32) -> bool {
     pid != 0 && *IS_PROC_OURS
+}
+
+pub(crate) fn own_thread() -> u32 {
+    rustix::thread::gettid().as_raw_nonzero().get().cast_unsigned()
 }
 
 /// How near a thread is to its end.
@@ -142,6 +149,13 @@ pub(crate) async fn write_flags(pid: u32) -> Option<i32> {
     parse_write_flags(&call?)
 }
 
+/// How many bytes a thread asks for, if it next sleeps in read(2) or pread(2). Blocks.
+pub(crate) fn read_length(pid: u32) -> Option<u32> {
+    let call = sleeping_call(pid, READ_LOOKS_MAX, || std::thread::sleep(LOOK_EVERY)).ok()??;
+    let length = parse_argument(&call, &[libc::SYS_read, libc::SYS_pread64], 2)?;
+    Some(u32::try_from(length).unwrap_or(u32::MAX))
+}
+
 /// The system call of a thread, unless it still runs after so many looks.
 fn sleeping_call(pid: u32, looks: usize, pause: fn()) -> io::Result<Option<String>> {
     let file = File::open(format!("/proc/{pid}/syscall"))?;
@@ -156,14 +170,17 @@ fn sleeping_call(pid: u32, looks: usize, pause: fn()) -> io::Result<Option<Strin
     Ok(None)
 }
 
-/// proc_pid_syscall(5): the call's number, and its six arguments in hexadecimal.
 fn parse_write_flags(call: &str) -> Option<i32> {
+    parse_argument(call, &[libc::SYS_pwritev2], 5).map(|flags| flags as i32)
+}
+
+/// proc_pid_syscall(5): the call's number, and its six arguments in hexadecimal. Nothing for other `numbers`.
+fn parse_argument(call: &str, numbers: &[libc::c_long], index: usize) -> Option<u64> {
     let mut words = call.split(' ');
-    if words.next()?.parse() != Ok(libc::SYS_pwritev2) {
+    if !numbers.contains(&words.next()?.parse().ok()?) {
         return None;
     }
-    let flags = u64::from_str_radix(words.nth(5)?.strip_prefix("0x")?, 16).ok()?;
-    Some(flags as i32)
+    u64::from_str_radix(words.nth(index)?.strip_prefix("0x")?, 16).ok()
 }
 
 #[cfg(test)]

@@ -18,6 +18,8 @@ use tokio::time::Instant;
 use crate::cache::{Cache, Remote, Version};
 use crate::convert::nanos;
 use crate::kernel::Kernel;
+use crate::readers::Readers;
+use crate::resize::Refresh;
 
 /// Each refresh of a size takes a blocking thread, and its answers need another. They must not take all.
 const REFRESHES_MAX: usize = 32;
@@ -28,6 +30,7 @@ pub(crate) struct ClusterHost {
     client: MountClient,
     cache: Option<Arc<Cache>>,
     kernel: OnceLock<Arc<Kernel>>,
+    readers: Arc<Readers>,
     refreshes: Semaphore,
     began: Instant,
     answers: AtomicU64,
@@ -81,6 +84,7 @@ impl ClusterHost {
             client,
             cache: cache.map(Arc::new),
             kernel: OnceLock::new(),
+            readers: Arc::default(),
             refreshes: Semaphore::new(REFRESHES_MAX),
             began: Instant::now(),
             answers: AtomicU64::new(0),
@@ -100,6 +104,14 @@ impl ClusterHost {
     /// The file whose size a thread refreshes, if it is one of the mount's own.
     pub(crate) fn resized_by(&self, thread: u32) -> Option<Ino> {
         self.kernel.get()?.resizer.file_of(thread)
+    }
+
+    pub(crate) fn refresh_of(&self, ino: Ino) -> Option<Arc<Refresh>> {
+        self.kernel.get()?.resizer.refresh_of(ino)
+    }
+
+    pub(crate) fn readers(&self) -> &Readers {
+        &self.readers
     }
 
     /// How many calls the cluster has answered.
@@ -171,7 +183,17 @@ impl Host for ClusterHost {
     }
 
     fn invalidate(&self, ino: Ino, from: u64) -> BoxFuture<'_, ()> {
-        self.notify(move |kernel| kernel.invalidate(ino, from))
+        let readers = self.readers.clone();
+        self.notify(move |kernel| {
+            kernel.invalidate(ino, from);
+            readers.wait_for_grace_period(ino);
+        })
+    }
+
+    fn expire_attributes(&self, ino: Ino) {
+        if let Some(kernel) = self.kernel.get() {
+            kernel.expire_attributes(ino);
+        }
     }
 
     fn raise_size(&self, ino: Ino, size: u64) -> BoxFuture<'_, ()> {
@@ -181,7 +203,8 @@ impl Host for ClusterHost {
     fn refresh_size(&self, ino: Ino) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let _permit = self.refreshes.acquire().await;
-            self.notify(move |kernel| kernel.refresh_size(ino)).await;
+            let readers = self.readers.of(ino);
+            self.notify(move |kernel| kernel.refresh_size(ino, readers)).await;
         })
     }
 

@@ -38,8 +38,14 @@ impl Kernel {
         let _ = self.notifier.inval_inode(INodeNo(ino.0), i64::try_from(from).unwrap_or(0), 0);
     }
 
-    pub(crate) fn refresh_size(&self, ino: Ino) {
-        if let Err(error) = self.resizer.refresh(ino) {
+    /// Unlike the others, this never waits.
+    pub(crate) fn expire_attributes(&self, ino: Ino) {
+        // A negative offset leaves the pages alone.
+        let _ = self.notifier.inval_inode(INodeNo(ino.0), -1, 0);
+    }
+
+    pub(crate) fn refresh_size(&self, ino: Ino, readers: Option<Vec<u32>>) {
+        if let Err(error) = self.resizer.refresh(ino, readers) {
             tracing::warn!(
                 "the kernel may miss that another machine has truncated a file: {error}"
             );

@@ -15,17 +15,17 @@ mod calls;
 mod convert;
 mod copies;
 mod device;
-mod dispatch;
 mod guard;
 mod host;
 mod kernel;
 mod mountpoint;
 mod outage;
 mod queued;
+mod readers;
 mod requests;
 mod resize;
+mod scans;
 mod writes;
-mod xattrs;
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -42,7 +42,7 @@ use tokio::task::JoinHandle;
 
 use crate::cache::Cache;
 pub use crate::cache::CacheOptions;
-use crate::dispatch::Calls;
+use crate::calls::Calls;
 pub use crate::guard::run_if_guard;
 use crate::host::ClusterHost;
 use crate::kernel::Kernel;

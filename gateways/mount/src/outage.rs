@@ -5,14 +5,15 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use onefold_worker::blocking;
 use parking_lot::Mutex;
 
-use crate::callers;
 use crate::mountpoint::Device;
 use crate::queued::{Subject, Uses, directory_made_by};
+use crate::{Mount, callers};
 
 /// A shorter silence is a pause, as for a change of leader, and no living process gets an error for it.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
@@ -54,9 +55,13 @@ impl Blocked {
     }
 }
 
-fn scan(device: Device) -> Vec<(u32, Uses)> {
+fn scan(mount: &Mount, device: Device) -> Vec<(u32, Uses)> {
     let threads = callers::blocked_dying_threads();
-    threads.into_iter().map(|thread| (thread, Uses::of(thread, device))).collect()
+    if threads.is_empty() {
+        return Vec::new();
+    }
+    let links = mount.known_links();
+    threads.into_iter().map(|thread| (thread, Uses::of(thread, device, &links))).collect()
 }
 
 impl Outage {
@@ -73,11 +78,17 @@ impl Outage {
     }
 
     /// Whether a dying process that uses an inode has been blocked for some time.
-    pub(crate) async fn holds_dying_process(&self, subject: &Subject, time: Duration) -> bool {
+    pub(crate) async fn holds_dying_process(
+        &self,
+        mount: &Arc<Mount>,
+        subject: &Subject,
+        time: Duration,
+    ) -> bool {
         let mut blocked = self.blocked.lock().await;
         if blocked.scanned_at.is_none_or(|at| at.elapsed() >= SCAN_EVERY) {
             let device = self.device;
-            let found = blocking(move || scan(device)).await;
+            let mount = mount.clone();
+            let found = blocking(move || scan(&mount, device)).await;
             blocked.update(found, Instant::now());
         }
         blocked.queued_for(time).any(|uses| uses.includes(subject))

@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs::{self, File};
+use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
 use std::path::{Component, Path, PathBuf};
 
 use onefold_files::mount::Ino;
+use rustix::fs::{Mode, OFlags, ResolveFlags, open, openat2, readlinkat};
 
 use crate::callers::{numbers_in, read_of_thread, waits_for_answer};
 use crate::mountpoint::Device;
@@ -17,6 +19,12 @@ const MKDIR_CALLS: &[libc::c_long] = &[
     #[cfg(target_arch = "x86_64")]
     libc::SYS_mkdir,
 ];
+
+/// As many as the kernel follows in one path.
+const LINKS_MAX: usize = 40;
+
+/// The targets of the mount's symbolic links, by their paths as in a [`Subject`].
+pub(crate) type Links = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// The inode of a request, whose lock the kernel may hold.
 pub(crate) struct Subject {
@@ -31,8 +39,8 @@ pub(crate) struct Subject {
 pub(crate) struct Uses {
     /// Those that it has open or mapped. Its limits on both bound them.
     files: BTreeSet<Ino>,
-    /// The one that its call names, as in a [`Subject`].
-    path: Option<PathBuf>,
+    /// Those that its call passes, as in a [`Subject`].
+    paths: Vec<PathBuf>,
     /// It closes a file of some FUSE mount, which `/proc` lists no more.
     is_closing: bool,
 }
@@ -45,20 +53,25 @@ struct Binding {
 }
 
 impl Uses {
-    /// Touches no file system but `/proc`, since any other may hang.
-    pub(crate) fn of(thread: u32, device: Device) -> Self {
+    /// Asks only `/proc` and the kernel's caches, since any other file system may hang.
+    pub(crate) fn of(thread: u32, device: Device, links: &Links) -> Self {
         let read = |name: &str| read_of_thread(thread, name).unwrap_or_default();
         let bindings = bindings(&read("mountinfo"), device);
         let mut files = mapped_files(&read("maps"), device);
         for descriptor in numbers_in(&format!("/proc/{thread}/fdinfo")) {
             files.extend(open_file(&read(&format!("fdinfo/{descriptor}")), &bindings));
         }
-        let path = named_path(thread).and_then(|path| within(&path, &bindings));
-        Self { files, path, is_closing: read("wchan") == "fuse_flush" }
+        let target_of = |path: &Path| match within(path, &bindings) {
+            Some(inner) => Some(OsStr::from_bytes(links.get(inner.as_os_str().as_bytes())?).into()),
+            None => cached_link(thread, path),
+        };
+        let passed = walk(named_path(thread).unwrap_or_default(), target_of);
+        let paths = passed.iter().filter_map(|path| within(path, &bindings)).collect();
+        Self { files, paths, is_closing: read("wchan") == "fuse_flush" }
     }
 
     pub(crate) fn includes(&self, subject: &Subject) -> bool {
-        let is_on_path = self.path.as_ref().is_some_and(|path| path.starts_with(&subject.path));
+        let is_on_path = self.paths.iter().any(|path| path.starts_with(&subject.path));
         is_on_path || self.files.contains(&subject.ino) || self.is_closing && subject.is_open
     }
 }
@@ -77,6 +90,7 @@ pub(crate) fn directory_made_by(thread: u32, device: Device) -> Option<PathBuf> 
     if path.components().any(|component| component == Component::ParentDir) {
         return None;
     }
+    let path = walk(path, |path| cached_link(thread, path)).pop()?;
     within(&path, &bindings(&read_of_thread(thread, "mountinfo")?, device))
 }
 
@@ -164,17 +178,50 @@ fn path_at(thread: u32, address: u64) -> Option<PathBuf> {
     None
 }
 
-/// Where an absolute path leads in the mount, if it has no symbolic link.
-fn within(path: &Path, bindings: &BTreeMap<String, Binding>) -> Option<PathBuf> {
-    let mut plain = PathBuf::new();
-    for component in path.components() {
-        if component == Component::ParentDir {
-            plain.pop();
-        } else {
-            plain.push(component);
+/// The symbolic links that an absolute path passes, and last where it leads. None of these has a link above it.
+fn walk(mut rest: PathBuf, target_of: impl Fn(&Path) -> Option<PathBuf>) -> Vec<PathBuf> {
+    let mut passed = Vec::new();
+    let mut reached = PathBuf::new();
+    while passed.len() < LINKS_MAX {
+        let mut components = rest.components();
+        match components.next() {
+            None => break,
+            Some(Component::CurDir) => {}
+            Some(Component::ParentDir) => _ = reached.pop(),
+            Some(component) => reached.push(component),
+        }
+        rest = components.as_path().to_owned();
+        if let Some(target) = target_of(&reached) {
+            passed.push(reached.clone());
+            reached.pop();
+            rest = target.join(rest);
         }
     }
-    bindings.values().find_map(|Binding { root, at }| Some(root.join(plain.strip_prefix(at).ok()?)))
+    passed.push(reached);
+    passed
+}
+
+/// The target of a symbolic link as a thread sees it, if the kernel has its path cached.
+fn cached_link(thread: u32, path: &Path) -> Option<PathBuf> {
+    let flags = OFlags::PATH | OFlags::CLOEXEC;
+    let root = open(format!("/proc/{thread}/root"), flags, Mode::empty()).ok()?;
+    let below = path.strip_prefix("/").ok()?;
+    let link =
+        openat2(root, below, flags | OFlags::NOFOLLOW, Mode::empty(), ResolveFlags::CACHED).ok()?;
+    // FUSE may ask its process for a target although the name is cached.
+    let info = fs::read_to_string(format!("/proc/self/fdinfo/{}", link.as_raw_fd())).ok()?;
+    let id = info.lines().find_map(|line| line.strip_prefix("mnt_id:\t"))?;
+    let table = read_of_thread(thread, "mountinfo")?;
+    if table.lines().any(|line| line.split(' ').next() == Some(id) && line.contains(" - fuse")) {
+        return None;
+    }
+    let target = readlinkat(link, "", Vec::new()).ok()?;
+    Some(OsStr::from_bytes(target.as_bytes()).into())
+}
+
+/// Where an absolute path without `..` and symbolic links leads in the mount.
+fn within(path: &Path, bindings: &BTreeMap<String, Binding>) -> Option<PathBuf> {
+    bindings.values().find_map(|Binding { root, at }| Some(root.join(path.strip_prefix(at).ok()?)))
 }
 
 #[cfg(test)]
@@ -186,8 +233,17 @@ mod tests {
     #[test]
     fn a_path_leads_through_a_bind_mount() {
         let bindings = bindings(TABLE, (0, 47));
-        assert_eq!(within(Path::new("/etc/../my data/f"), &bindings), Some("/sub/f".into()));
-        assert_eq!(within(Path::new("/my data/../f"), &bindings), None);
+        assert_eq!(within(Path::new("/my data/f"), &bindings), Some("/sub/f".into()));
+        assert_eq!(within(Path::new("/f"), &bindings), None);
+    }
+
+    #[test]
+    fn a_walk_follows_links_as_the_kernel_does() {
+        let links = BTreeMap::from([("/a/near", "./../far"), ("/far", "/b/c"), ("/loop", "loop")]);
+        let target_of = |path: &Path| links.get(path.to_str()?).map(PathBuf::from);
+        let passed = walk("/a/near/../f".into(), target_of);
+        assert_eq!(passed, ["/a/near", "/far", "/b/f"].map(PathBuf::from));
+        assert_eq!(walk("/loop".into(), target_of).len(), LINKS_MAX + 1);
     }
 
     #[test]

@@ -248,7 +248,8 @@ impl Requests {
     async fn restart(&self, origin: &Origin) -> Option<Refusal> {
         let CallKind::Lookup(name) = &origin.kind else { return None };
         let directory = self.subject(origin.ino)?;
-        let is_in_the_way = self.outage.holds_dying_process(&directory, BEHIND_CHANGE_TIME).await;
+        let is_in_the_way =
+            self.outage.holds_dying_process(&self.mount, &directory, BEHIND_CHANGE_TIME).await;
         // The kernel would drop a name that it knows, with whatever is mounted on it.
         if !is_in_the_way || self.mount.knows_name(origin.ino, name) {
             return None;
@@ -290,7 +291,7 @@ impl Requests {
             CallKind::Lookup(_) | CallKind::Repeatable => BEHIND_READ_TIME,
         };
         let Some(subject) = self.subject(origin.ino) else { return false };
-        self.outage.holds_dying_process(&subject, time).await
+        self.outage.holds_dying_process(&self.mount, &subject, time).await
     }
 }
 

@@ -101,6 +101,8 @@ impl Host for Node {
         unreachable!()
     }
 
+    fn expire_attributes(&self, _: Ino) {}
+
     fn raise_size(&self, _: Ino, _: u64) -> BoxFuture<'_, ()> {
         Box::pin(async {})
     }

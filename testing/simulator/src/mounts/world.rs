@@ -386,6 +386,8 @@ impl Host for Machine {
     }
 
     /// The modelled kernel ignores no answer with attributes.
+    fn expire_attributes(&self, _: Ino) {}
+
     fn raise_size(&self, _: Ino, _: u64) -> BoxFuture<'_, ()> {
         Box::pin(async {})
     }

@@ -12,6 +12,7 @@ use crate::convert::{caller, file_attr, owned};
 use crate::copies::Copies;
 use crate::mountpoint::Device;
 use crate::requests::{CallKind, Pending, Reply, Requests};
+use crate::scans::ScanSampler;
 use crate::writes::Habits;
 use crate::{Mount, Options};
 
@@ -25,6 +26,8 @@ pub(crate) struct Calls {
     pub(crate) copies: Arc<Copies>,
     pub(crate) owners: Owners,
     pub(crate) reads_directly: bool,
+    /// Only with a cache on the local disk, which is fast enough for the pages to be its bottleneck.
+    pub(crate) scans: Option<Arc<ScanSampler>>,
     squashed_root: Option<User>,
 }
 
@@ -42,6 +45,7 @@ impl Calls {
             copies: Copies::new(options.is_synchronous),
             owners: Owners { mounter, uid, gid, umask },
             reads_directly: options.reads_directly,
+            scans: options.cache.is_some().then(ScanSampler::new),
             squashed_root,
         }
     }

@@ -1,0 +1,44 @@
+//! Reads into the kernel's pages, and past them.
+
+use fuser::{INodeNo, ReplyData, Request};
+use onefold_files::mount::Ino;
+use onefold_mount_core::HandleId;
+
+use super::dispatch::Calls;
+
+/// A request to read.
+pub(super) struct Read {
+    pub(super) handle: HandleId,
+    pub(super) offset: u64,
+    pub(super) size: u32,
+    /// The bytes go straight to the caller's memory.
+    pub(super) is_direct: bool,
+}
+
+impl Calls {
+    pub(super) fn read_file(&self, request: &Request, ino: INodeNo, read: Read, reply: ReplyData) {
+        let Read { handle, offset, size, is_direct } = read;
+        let scans = self.scans.clone();
+        if is_direct {
+            return self.serve_repeatable(request, ino, reply, |mount, reply| async move {
+                let bytes = mount.read(handle, offset, size).await?;
+                if let Some(scans) = scans {
+                    scans.note_direct_read(Ino(ino.0), offset, bytes.len() as u32);
+                }
+                reply.send(|reply| reply.data(&bytes))
+            });
+        }
+        let thread = request.pid();
+        self.mount.host().readers().note(Ino(ino.0), thread);
+        self.serve_repeatable(request, ino, reply, |mount, reply| async move {
+            if let Some(scans) = scans {
+                scans.note_page_read(Ino(ino.0), offset, size, thread);
+            }
+            let bytes = mount.read_pages(handle, offset, size).await?;
+            if let Some(refresh) = mount.host().refresh_of(Ino(ino.0)) {
+                refresh.hold_read(offset..offset.saturating_add(size.into())).await;
+            }
+            reply.send(|reply| reply.data(&bytes))
+        });
+    }
+}
