@@ -34,6 +34,8 @@ def cluster_calls(mount: Onefold) -> Counter[str]:
     for node in mount.nodes:
         found["cluster: reads"] += round(node.metric("onefold_files_mount_reads_total"))
         found["cluster: commands"] += round(node.metric("onefold_files_mount_changes_total"))
+        found["cluster: syncs of logs"] += round(node.metric("onefold_log_fsyncs_total"))
+        found["cluster: Raft frames"] += round(node.metric("onefold_replica_frames_sent_total"))
     return found
 
 
