@@ -11,7 +11,7 @@ use onefold_node_core::catalog::{Catalog, DEFAULT_NAME};
 use onefold_node_core::placement::assignments;
 use onefold_node_core::recovery::{keep_held, keep_only};
 use onefold_node_core::registry::Member;
-use onefold_replica::{Consistency, ReadError};
+use onefold_replica::{Consistency, Group, ReadError};
 use onefold_table::SpaceView;
 use onefold_types::{ClusterId, Feature, GroupId, NodeId, Revision, Timestamp};
 use onefold_worker::blocking;
@@ -73,12 +73,20 @@ pub async fn finish_forcing(
     let views = views(member).await.map_err(RecoveryError::data)?;
     let held: BTreeSet<_> = views.keys().copied().collect();
     let enrolled = Query(&views[&GroupId::NAMESPACE]).groups().map_err(RecoveryError::data)?;
+    let root = member.group(GroupId::NAMESPACE);
     // Release 0.3.0 applies the command differently to a root without further groups.
     let skips_numbers = data_dir.lock().has(Feature::Revival);
     if skips_numbers || !enrolled.is_empty() {
         // At once: the master is about to collect chunks whose pins the root may have lost. And no new chunk may get
         // a number that a lost node has used, since that node's disks may be taken over.
-        tell_root(member, GroupCommand::Recover).await?;
+        tell(&root, GroupCommand::Recover).await?;
+    }
+    if data_dir.lock().has(Feature::ChangeJournal) {
+        // The other groups may also have lost changes that readers of their journals have seen.
+        let others = enrolled.iter().filter(|other| held.contains(&other.group));
+        for group in others.filter_map(|other| member.host.group(other.group)) {
+            tell(&group, GroupCommand::Recover).await?;
+        }
     }
     // The report is stored first: once the catalog has changed, nothing tells which keyspaces were lost.
     let recovery = match Recovery::read(member, false).await? {
@@ -92,7 +100,7 @@ pub async fn finish_forcing(
     };
     if !enrolled.is_empty() {
         let lost = enrolled.iter().map(|it| it.group).filter(|group| !held.contains(group));
-        tell_root(member, GroupCommand::Dismiss(lost.collect())).await?;
+        tell(&root, GroupCommand::Dismiss(lost.collect())).await?;
     }
     let incarnation = data_dir.lock().incarnation();
     rewrite_records(member, incarnation, &recovery.lost, &held).await?;
@@ -100,9 +108,9 @@ pub async fn finish_forcing(
     Ok(data_dir.write(DataDir::end_forcing).await?)
 }
 
-async fn tell_root(member: &Membership, command: GroupCommand) -> Result<(), RecoveryError> {
-    let (root, command) = (member.group(GroupId::NAMESPACE), Command::from(command).encode());
-    root.propose(command, None, REPLAY_TIMEOUT).await.map(drop).map_err(RecoveryError::data)
+async fn tell(group: &Group, command: GroupCommand) -> Result<(), RecoveryError> {
+    let command = Command::from(command).encode();
+    group.propose(command, None, REPLAY_TIMEOUT).await.map(drop).map_err(RecoveryError::data)
 }
 
 /// The states of the groups that go on, with their whole logs applied.

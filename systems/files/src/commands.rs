@@ -206,7 +206,7 @@ impl Commands {
         consistency: Consistency,
     ) -> BoxFuture<'_, Result<Found, FilesError>> {
         Box::pin(async move {
-            let waits = matches!(lookup, Lookup::Change(..));
+            let waits = matches!(lookup, Lookup::Change(..) | Lookup::Changes(_));
             let _timer = (!waits).then(|| Timer::start(&self.histograms().namespace_reads));
             self.count(|| lookup.bucket());
             self.router().look_up(lookup, consistency).await

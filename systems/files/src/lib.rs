@@ -73,8 +73,9 @@ mod versioned;
 #[cfg(feature = "node")]
 mod write;
 
-pub use onefold_files_api::{etag, repairs, storage};
+pub use onefold_files_api::{etag, journal, repairs, storage};
 
+pub use api::ChangeFollower;
 pub use api::{
     AppendRequest, Appended, Attributes, BucketInfo, ByteStream, Condition, CopyOptions,
     CreateOptions, DiskInfo, DiskState, ErrorKind, FileInfo, FilePath, FileReader, FileSystem,
@@ -118,6 +119,12 @@ pub use onefold_files_api::settings::BucketSetting;
 pub use onefold_files_api::{content_types, posix};
 #[doc(hidden)]
 pub use remote::{MountClient, MountError, StoredBytes};
+#[cfg(feature = "node")]
+#[doc(hidden)]
+pub use {
+    local::JournalMetrics,
+    onefold_files_namespace::{Changed, Scope},
+};
 #[cfg(feature = "node")]
 #[doc(hidden)]
 pub use {local::LedLedgers, onefold_files_namespace::FIRST_ACCOUNT};

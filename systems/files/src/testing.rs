@@ -18,6 +18,8 @@ use onefold_table::{MemoryTable, Overlay, Space};
 use onefold_types::limits::CHUNK_BYTES_MAX;
 use onefold_types::{ChunkId, ClusterTime, GroupId, NodeId, Term, Timestamp};
 use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout_at};
 
 use crate::api::{
     AppendRequest, Appended, ByteStream, FileInfo, FileSystem, FileWriter, FilesError,
@@ -25,7 +27,8 @@ use crate::api::{
     WriteTarget,
 };
 use crate::content::{Content, Extent, inline, pieces};
-use crate::versioned::Hosted;
+use crate::journal::{ChangePage, ChangesRequest, WAIT_MAX};
+use crate::versioned::{Hosted, read_changes};
 use crate::write::check_append;
 
 /// Where the namespace believes all chunks to be.
@@ -37,6 +40,7 @@ pub struct MemoryFiles {
     space: Space,
     state: Arc<Mutex<State>>,
     hosts: Arc<[NodeId]>,
+    applied: Arc<Notify>,
 }
 
 #[derive(Default)]
@@ -60,7 +64,7 @@ impl MemoryFiles {
     /// An empty file system whose splits name these nodes in turn.
     pub fn with_hosts(hosts: Vec<NodeId>) -> Self {
         let space = Space::new(Arc::new(MemoryTable::new()), GroupId(0));
-        Self { space, state: Arc::default(), hosts: hosts.into() }
+        Self { space, state: Arc::default(), hosts: hosts.into(), applied: Arc::default() }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -100,6 +104,7 @@ impl Hosted for MemoryFiles {
         let mut overlay = Overlay::new(&self.space);
         let answer = apply((Term(1), Timestamp(state.clock_ms)), &mut overlay, &command.encode())?;
         self.space.write(overlay.into_batch(b""))?;
+        self.applied.notify_waiters();
         answer
     }
 
@@ -126,6 +131,20 @@ impl FileSystem for MemoryFiles {
                 let (files, file_bytes) = (used.files, used.bytes);
                 let usage = Usage { buckets, files, file_bytes, live_bytes, ..Usage::default() };
                 Ok(Response::Usage(usage))
+            }
+        }
+    }
+
+    async fn changes(&self, request: ChangesRequest) -> Result<ChangePage, FilesError> {
+        let until = Instant::now() + request.wait.min(WAIT_MAX);
+        loop {
+            let applied = self.applied.notified();
+            let page = read_changes(self, request.clone()).await?;
+            if !page.is_idle()
+                || request.from.is_none()
+                || timeout_at(until, applied).await.is_err()
+            {
+                return Ok(page);
             }
         }
     }

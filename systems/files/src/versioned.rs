@@ -9,6 +9,7 @@ use onefold_files_namespace::{Command, FileRecord, Found, Lookup, Reply};
 use onefold_replica::Consistency;
 use onefold_types::ClusterTime;
 
+use crate::api::journal::{ChangePage, ChangesRequest, ReaderInfo, ReaderStep, WAIT_MAX};
 use crate::api::settings::BucketSetting;
 use crate::api::{
     BucketInfo, CopyOptions, CreateOptions, FileInfo, FilePath, FileReader, FileSystem, FileWriter,
@@ -129,6 +130,27 @@ impl<F: Hosted> VersionedFiles for F {
     ) -> Result<(), FilesError> {
         let marker = marker.clone();
         self.change(Command::Publish { marker, to: to.to_owned(), replaces_folders }).await
+    }
+
+    async fn update_journal_reader(
+        &self,
+        bucket: &str,
+        name: &str,
+        step: ReaderStep,
+    ) -> Result<(), FilesError> {
+        let mut reader = Some((name.to_owned(), step));
+        // What only this reader has held goes now, since the bucket may never change again.
+        loop {
+            let command = Command::Journal { bucket: bucket.to_owned(), reader: reader.take() };
+            if self.run(command).await? != (Reply::Progress { more: true }) {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn journal_readers(&self, bucket: &str) -> Result<Vec<ReaderInfo>, FilesError> {
+        let lookup = Lookup::JournalReaders(bucket.to_owned());
+        self.look_up(lookup, Consistency::Linearizable).await?.try_into()
     }
 
     async fn copy_version(
@@ -254,6 +276,22 @@ impl<F: Hosted> VersionedFiles for F {
         value: Option<Bytes>,
     ) -> Result<(), FilesError> {
         self.change(Command::SetSetting { bucket: bucket.to_owned(), setting, value }).await
+    }
+}
+
+/// A page of a bucket's journal, which is started if there is none.
+pub(crate) async fn read_changes(
+    files: &impl Hosted,
+    mut request: ChangesRequest,
+) -> Result<ChangePage, FilesError> {
+    request.wait = if request.from.is_some() { request.wait.min(WAIT_MAX) } else { Duration::ZERO };
+    loop {
+        let found =
+            files.look_up(Lookup::Changes(request.clone()), Consistency::Linearizable).await?;
+        if let Some(page) = Option::<ChangePage>::try_from(found)? {
+            return Ok(page);
+        }
+        files.run(Command::Journal { bucket: request.bucket.clone(), reader: None }).await?;
     }
 }
 

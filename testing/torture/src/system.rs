@@ -48,6 +48,8 @@ pub enum System {
     WasiHttp,
     /// The server of wasi in mode pair. It excludes the workload pair.
     WasiPair,
+    /// Listeners that replay the journals of buckets.
+    Changes,
 }
 
 impl System {
@@ -76,7 +78,9 @@ impl System {
         match self {
             Self::Kv => &[Victim::Leader],
             Self::Keyspace => &[Victim::KeyspaceLeader],
-            Self::S3 | Self::Appends | Self::Versions | Self::Mounts => &[Victim::FilesLeader],
+            Self::S3 | Self::Appends | Self::Versions | Self::Mounts | Self::Changes => {
+                &[Victim::FilesLeader]
+            }
             Self::Jobs | Self::Rights => &[Victim::SystemLeader],
             Self::Backups | Self::Standby | Self::Quotas => {
                 &[Victim::FilesLeader, Victim::SystemLeader]

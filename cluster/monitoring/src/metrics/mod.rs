@@ -8,6 +8,7 @@ mod backup;
 mod delays;
 mod disks;
 mod files;
+mod journals;
 mod kv;
 mod log;
 mod mounts;
@@ -34,7 +35,7 @@ use onefold_admin::{
 };
 use onefold_backup::scheduler::Scheduler;
 use onefold_files::storage::Redundancy;
-use onefold_files::{DiskInfo, FilesDurations, FilesMetrics, MountMetrics};
+use onefold_files::{DiskInfo, FilesDurations, FilesMetrics, JournalMetrics, MountMetrics};
 use onefold_kv::RelayStatus;
 use onefold_log::LogStatus;
 use onefold_membership::placement::{LocalNode, Placement};
@@ -116,6 +117,7 @@ impl Metrics {
             is_rebalancing_paused: files.is_rebalancing_paused(),
             redundancy: files.cached_redundancy(),
             degraded_reads: files.degraded_reads(),
+            journals: files.journal_metrics(),
             mounts: files.mount_metrics(),
             file_durations: files.durations(),
             s3: Arc::clone(&self.s3),
@@ -168,6 +170,7 @@ struct Reading {
     /// On the leader of the files.
     redundancy: Option<Redundancy>,
     degraded_reads: u64,
+    journals: JournalMetrics,
     mounts: MountMetrics,
     file_durations: FilesDurations,
     s3: Arc<Traffic>,
@@ -229,6 +232,7 @@ fn collect(reading: &Reading) -> Scrape {
     kv::collect_subscriptions(scope, &reading.subscriptions, &reading.names);
     files::collect(scope, &reading.files, &reading.file_durations);
     redundancy::collect(scope, reading.redundancy.as_ref(), reading.degraded_reads);
+    journals::collect(scope, reading.journals);
     mounts::collect(scope, &reading.mounts);
     disks::collect(scope, &reading.chunk_disks);
     delays::collect(scope, &reading.slow, &reading.probes, reading.is_rebalancing_paused);

@@ -96,6 +96,7 @@ fn reading() -> Reading {
             "problems": [],
         })).unwrap(),
         degraded_reads: 0,
+        journals: Default::default(),
         mounts: Default::default(),
         chunk_disks: vec![DiskInfo::default()],
         slow: Vec::new(),

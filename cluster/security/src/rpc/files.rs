@@ -106,6 +106,7 @@ impl UserCall<'_> {
     pub(super) async fn on_files(&self, call: PendingCall) -> Answer {
         match call.method {
             Call::ID => return self.on_namespace(call).await,
+            ReadChanges::ID => return self.on_changes(call).await,
             OpenWriter::ID => self.require_target(&call.request::<OpenWriter>()?.0).await?,
             ListUnavailable::ID => {
                 let (bucket, _) = call.request::<ListUnavailable>()?;
@@ -158,6 +159,22 @@ impl UserCall<'_> {
             _ => return self.on_everything(call).await,
         }
         call.run().await
+    }
+
+    /// The call waits, so it is decided again before it tells what has happened meanwhile.
+    async fn on_changes(&self, call: PendingCall) -> Answer {
+        let request = call.request::<ReadChanges>()?;
+        let listing = Needed::OnBucket(s3::Action::LIST_BUCKET, &request.bucket, &request.prefix);
+        self.require_files(listing).await?;
+        let answer = call.run().await?;
+        let Some(user) = self.control.security.authorizer.permissions_of(self.context) else {
+            return Err(RemoteError::new(
+                RemoteCode::Denied,
+                "the login was revoked; log in again",
+            ));
+        };
+        UserCall { user: &user, ..*self }.require_files(listing).await?;
+        Ok(answer)
     }
 
     async fn require_target(&self, target: &WriteTarget) -> Result<(), RemoteError> {

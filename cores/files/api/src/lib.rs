@@ -21,6 +21,7 @@ mod groups;
 pub mod image;
 pub mod import;
 mod info;
+pub mod journal;
 pub mod limits;
 pub mod lock;
 // `wide` does not compile for x86-64 without SSE2.

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use onefold_files_api::content::{Content, Extent};
 use onefold_files_api::image::Load;
 use onefold_files_api::import::Import;
+use onefold_files_api::journal::ReaderStep;
 use onefold_files_api::mount::{MountCommand, Outcome, Target};
 use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::{
@@ -303,6 +304,12 @@ pub enum Command {
         to: String,
         replaces_folders: bool,
     },
+    /// Starts a bucket's journal unless it has one, changes the reader of this name, and trims the journal. Answers
+    /// whether more is left to trim. Of format level 4.
+    Journal {
+        bucket: String,
+        reader: Option<(String, ReaderStep)>,
+    },
 }
 
 /// What a command answers when it was carried out.
@@ -409,6 +416,7 @@ impl Command {
                 | Self::Merge { .. }
                 | Self::Relocate { .. }
                 | Self::Join { .. }
+                | Self::Journal { .. }
                 | Self::Settle
                 | Self::Decision { .. }
                 | Self::Load(_)
@@ -432,6 +440,7 @@ impl Command {
             | Self::Append { .. }
             | Self::CreateUpload { .. }
             | Self::AbortUpload { .. }
+            | Self::Journal { .. }
             | Self::Mount(_)
             | Self::Touch { .. } => true,
             _ => false,

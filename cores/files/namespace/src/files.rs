@@ -190,6 +190,7 @@ impl Change<'_> {
         }
         self.forget_settings(record.id)?;
         self.forget_mounts(record.id)?;
+        self.forget_journal(record.id)?;
         self.counters.buckets -= 1;
         let removed = KeyRange::prefix(&keys::removed_under(record.id, ""));
         if self.table.scan(removed, Order::Ascending).next().transpose()?.is_some() {

@@ -13,6 +13,7 @@ use onefold_types::limits::CHUNK_REPLICAS;
 use serde::de::DeserializeOwned;
 
 use super::groups::{INTERNAL, IntentKind};
+use super::journal::{Head, row_bytes};
 use super::keys;
 use super::layers::Entries;
 use super::pages::{expand, extent_count, pages};
@@ -116,6 +117,7 @@ impl Checker<'_> {
                 found.owners.insert(SharedId(journal), 1);
             }
         }
+        self.check_journals(&mut found);
         // The target of a transfer gets a file before its records.
         assert!(
             found.uncovered == 0 || !state.arrivals.is_empty() || self.has_leftovers(),
@@ -129,6 +131,32 @@ impl Checker<'_> {
         }
         self.check_owners(&found.owners, &rows_of);
         self.check_chunks(found);
+    }
+
+    fn check_journals(&self, found: &mut Recount) {
+        let buckets = self.with_tag::<BucketRecord>(b'B');
+        for (bucket, head) in Head::all(self.table).expect(READABLE) {
+            let has_bucket = buckets.iter().any(|(_, record)| record.id == bucket);
+            assert!(has_bucket, "a journal goes with its bucket");
+            found.owners.insert(head.id, 1);
+            let mut next = head.first;
+            let mut bytes = 0;
+            for pair in self.table.scan(KeyRange::prefix(&keys::journal(head.id)), Order::Ascending)
+            {
+                let (key, value) = pair.expect(READABLE);
+                assert_eq!(keys::trailing_number(&key), Some(next), "a journal has no holes");
+                next += 1;
+                bytes += row_bytes(&value);
+            }
+            assert_eq!((head.next, head.bytes), (next, bytes), "a journal counts its rows");
+        }
+        let heads = self.keys_of(b'J');
+        for readers in self.keys_of(b'K') {
+            assert!(
+                heads.iter().any(|head| head[1..] == readers[1..]),
+                "readers go with their journal"
+            );
+        }
     }
 
     fn rows(&self, tag: u8) -> impl Iterator<Item = (Bytes, Bytes)> {

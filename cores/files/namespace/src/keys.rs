@@ -11,6 +11,8 @@
 //! | `F` | | [`Fence`](super::load::Fence): who may load, and why users' changes are refused |
 //! | `G` | time, chunk | sealed chunks without references, since when |
 //! | `H` | chunk | sealed chunks most of whose bytes no file refers to any more |
+//! | `J` | bucket | the [`Head`](super::journal::Head) of its journal of changes |
+//! | `K` | bucket | the named [`Readers`](super::journal_readers::Readers) of that journal |
 //! | `L` | bucket, key (escaped) | where in `V` the key's null version is |
 //! | `M` | layer | the directory whose layers are to become this one |
 //! | `N` | | [`Counters`](super::records::Counters) |
@@ -32,7 +34,7 @@
 //! | `g` | | in the root: the [other groups](super::groups::Enrolled) |
 //! | `h` | bucket, inode, its directory, name | a hint to a name of the inode |
 //! | `i` | | [`GroupState`](super::groups::GroupState): transfers that are under way |
-//! | `j` | journal, number | a [part](super::groups::Scope) of a bucket that has changed while it moves |
+//! | `j` | journal, number | a [change](super::journal::Row); in the journal of a move, a [part](super::groups::Scope) of the bucket that has changed while it moves |
 //! | `k` | [class](Class), chunk | sealed chunks that are coded, or may have to be |
 //! | `l` | bucket; bucket, 0, inode | how many locks it has; the locks on a file, by mount |
 //! | `m` | bucket, mount | its lease |
@@ -66,6 +68,12 @@ pub(super) const CLASSES: &[u8] = b"n";
 
 /// What the keys of all pins start with.
 pub(super) const PINS: &[u8] = b"p";
+
+/// What the keys of the heads of all journals start with.
+pub(super) const JOURNAL_HEADS: &[u8] = b"J";
+
+/// What the keys of the readers of all journals start with.
+pub(super) const JOURNAL_READERS: &[u8] = b"K";
 
 fn key(tag: u8, numbers: &[u64], name: &[u8]) -> Vec<u8> {
     let mut key = Vec::with_capacity(1 + 8 * numbers.len() + name.len());
@@ -122,6 +130,14 @@ pub(super) fn pin(chunk: ChunkId, group: GroupId) -> Vec<u8> {
 /// What the keys of all pins of a chunk start with.
 pub(super) fn pins_of(chunk: ChunkId) -> Vec<u8> {
     key(PINS[0], &[chunk.0], b"")
+}
+
+pub(super) fn journal_head(bucket: BucketId) -> Vec<u8> {
+    key(JOURNAL_HEADS[0], &[bucket.0], b"")
+}
+
+pub(super) fn journal_readers(bucket: BucketId) -> Vec<u8> {
+    key(JOURNAL_READERS[0], &[bucket.0], b"")
 }
 
 pub(super) fn journal_entry(journal: u64, number: u64) -> Vec<u8> {

@@ -10,6 +10,7 @@
 //!                   ├─ removed  what can be brought back
 //!                   ├─ snapshot second directories with the same content, by layers
 //!                   ├─ versions what was replaced and removed, settings of buckets
+//!                   ├─ journal  each bucket's changes in order, for those who follow it
 //!                   ├─ uploads  multipart
 //!                   ├─ accounts quotas over all buckets of an owner; `allowances` divides them
 //!                   ├─ load     copies of another cluster's buckets
@@ -51,6 +52,10 @@ mod image;
 mod imported;
 mod invariants;
 mod join;
+mod journal;
+mod journal_notes;
+mod journal_pages;
+mod journal_readers;
 mod keys;
 mod layers;
 mod load;
@@ -92,6 +97,8 @@ pub use groups::{
 pub use guards::GuardSwap;
 pub use invariants::check_invariants;
 pub use join::{Joined, RUN_EXTENTS_MIN, scattered};
+pub use journal::JournalPart;
+pub use journal_pages::Changed;
 pub use lookup::{Directory, Found, Lookup};
 pub use pin::Pin;
 pub use posix::OtherName;

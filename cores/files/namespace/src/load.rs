@@ -252,6 +252,7 @@ impl Change<'_> {
         let record = self.bucket(hidden)?;
         self.forget_bucket(hidden);
         self.put_bucket(&name, &record);
-        Ok(())
+        // Copies then have a position to start from, even if it never changes.
+        self.append_to_journal(&record, [])
     }
 }

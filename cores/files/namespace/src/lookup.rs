@@ -11,6 +11,7 @@ use core::time::Duration;
 use bytes::Bytes;
 use onefold_files_api::content::Content;
 use onefold_files_api::image::BucketPlace;
+use onefold_files_api::journal::{ChangeCursor, ChangePage, ChangesRequest, ReaderInfo};
 use onefold_files_api::mount::{MountInfo, Outcome, Question, Target};
 use onefold_files_api::request::{Request, Response, WriteTarget};
 use onefold_files_api::settings::BucketSetting;
@@ -24,6 +25,7 @@ use onefold_types::{ChunkId, GroupId, SessionTag, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::groups::Access;
+use super::journal::JournalPart;
 use super::pin::pins_of;
 use super::posix::question_access;
 use super::state::Stop;
@@ -116,6 +118,12 @@ pub enum Lookup {
     Ledgers,
     /// The quotas of a folder, of those above it, and of those below it.
     FolderQuotas(FilePath),
+    /// A page of a bucket's journal, if it has one. The driver does the waiting.
+    Changes(ChangesRequest),
+    /// The named readers of a bucket's journal.
+    JournalReaders(String),
+    /// A part of that journal from a place on, although the bucket may be frozen.
+    JournalPart(String, Option<ChangeCursor>),
 }
 
 /// What the root knows of all buckets, at one moment.
@@ -191,6 +199,9 @@ found! {
     SummariesAndParity((Vec<BucketSummary>, usize)),
     Ledgers(Ledgers),
     FolderQuotas(Vec<FolderQuota>),
+    Changes(Option<ChangePage>),
+    JournalReaders(Vec<ReaderInfo>),
+    JournalPart(Option<JournalPart>),
 }
 
 impl Found {
@@ -222,6 +233,8 @@ impl Lookup {
             | Self::Encrypts(bucket)
             | Self::WriteSettings(bucket)
             | Self::Guard(bucket, _)
+            | Self::Changes(ChangesRequest { bucket, .. })
+            | Self::JournalReaders(bucket)
             | Self::FilesIn(bucket, ..) => Access::settings(bucket),
             Self::Export(Export { bucket, scopes, selection: Selection::Version(_), .. }) => {
                 Access::key(bucket, scopes.first()?.start())
@@ -245,6 +258,7 @@ impl Lookup {
             | Self::State
             | Self::Export(_)
             | Self::Journal(..)
+            | Self::JournalPart(..)
             | Self::NewClaims(..)
             | Self::PossibleAnswerers(..)
             | Self::SummariesAndParity
@@ -345,6 +359,11 @@ impl Lookup {
             Self::SummariesAndParity => Found::SummariesAndParity(query.summaries_and_parity()?),
             Self::Ledgers => Found::Ledgers(query.ledgers()?),
             Self::FolderQuotas(folder) => Found::FolderQuotas(query.folder_quotas(folder)?),
+            Self::Changes(request) => Found::Changes(query.changes(request)?),
+            Self::JournalReaders(bucket) => Found::JournalReaders(query.journal_readers(bucket)?),
+            Self::JournalPart(bucket, from) => {
+                Found::JournalPart(query.journal_part(bucket, from.as_ref())?)
+            }
             Self::Frozen(bucket) => Found::Bucket(query.bucket(bucket)?),
         })
     }

@@ -14,7 +14,7 @@ use super::chores::grace_began_before;
 use super::command::Reply;
 use super::files::{invalid, precondition_failed};
 use super::keys;
-use super::records::{BucketId, RemovedEntry, RemovedRecord, corrupt, decode, encode};
+use super::records::{BucketId, Directory, RemovedEntry, RemovedRecord, corrupt, decode, encode};
 use super::state::{Applied, Change, USED_MAX};
 use super::tree::{components, find_directory, find_file};
 
@@ -60,6 +60,26 @@ pub(super) fn get(
 ) -> Result<RemovedRecord, TableError> {
     let record = view.get(&keys::removed(since, number))?;
     decode("removed", &record.ok_or_else(|| corrupt("removed", "a name without a record"))?)
+}
+
+/// The folder that was removed under a key at a time, if it is among the last things of that name that are kept.
+pub(super) fn folder_removed_at(
+    view: &dyn View,
+    bucket: BucketId,
+    key: &str,
+    time: Timestamp,
+) -> Result<Option<Directory>, TableError> {
+    let names = KeyRange::prefix(&keys::removed_names(bucket, key));
+    for pair in view.scan(names, Order::Descending).take(REPLACED_MAX) {
+        let (row, since) = pair?;
+        let number = keys::trailing_number(&row).ok_or_else(|| corrupt("removed", "short key"))?;
+        if decode::<Timestamp>("removed", &since)? == time
+            && let RemovedEntry::Directory(directory) = get(view, time, number)?.what
+        {
+            return Ok(Some(directory));
+        }
+    }
+    Ok(None)
 }
 
 impl Change<'_> {

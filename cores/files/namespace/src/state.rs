@@ -17,6 +17,7 @@ use super::accounts::Cause;
 use super::command::{Command, DECLINED, Reply, encode_answer};
 use super::folder_quotas::Growth;
 use super::groups::{Access, Declined, GroupState, ROOT, SessionSummary, is_internal};
+use super::journal_notes::Notes;
 use super::keys;
 use super::load::Fence;
 use super::records::{BucketRecord, Counters, corrupt, decode, encode};
@@ -95,6 +96,8 @@ pub(super) struct Change<'a> {
     pub(super) touched: Vec<String>,
     /// By bucket, for the quotas of folders.
     pub(super) growth: BTreeMap<String, Growth>,
+    /// For the journals of its buckets.
+    pub(super) notes: Notes,
 }
 
 impl Change<'_> {
@@ -142,6 +145,7 @@ impl Change<'_> {
     /// Removes a bucket that holds nothing.
     pub(super) fn forget_bucket(&mut self, bucket: &str) {
         self.buckets.remove(bucket);
+        self.notes.forget(bucket);
         self.table.delete(keys::bucket(bucket));
     }
 
@@ -185,6 +189,7 @@ impl Change<'_> {
         let cause = Cause::of(&command);
         let heeds_folder_quotas = command.heeds_folder_quotas();
         let reply = self.dispatch(command)?;
+        self.settle_journals()?;
         self.settle_buckets()?;
         if heeds_folder_quotas {
             self.check_folder_quotas(before)?;
@@ -285,6 +290,7 @@ impl Change<'_> {
             Command::SeparateNames { bucket, file, kept } => {
                 self.separate_names(&bucket, &file, &kept)
             }
+            Command::Journal { bucket, reader } => self.update_journal(&bucket, reader),
             Command::Settle => Ok(Reply::Done),
             Command::Join { row, joined } => self.join(row, &joined),
             Command::Relocate { row, moves } => self.relocate(row, moves),
@@ -358,6 +364,7 @@ pub fn apply_in(
         buckets: BTreeMap::new(),
         touched: Vec::new(),
         growth: BTreeMap::new(),
+        notes: Notes::new(&command),
     };
     let reply = match change.carry_out(command, &*table) {
         Ok(reply) => reply,
@@ -422,7 +429,7 @@ impl StateMachine for NamespaceGroup {
     }
 
     fn may_gather(&self) -> bool {
-        // Nobody is told of changes.
+        // Readers of journals can wait a few milliseconds.
         true
     }
 

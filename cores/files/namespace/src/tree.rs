@@ -9,6 +9,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use onefold_files_api::image::HIDDEN;
+use onefold_files_api::journal::ChangeKind;
 use onefold_files_api::{FilesError, Totals};
 use onefold_table_core::{TableError, View};
 
@@ -237,13 +238,7 @@ impl Change<'_> {
     }
 
     /// Enters something where nothing is.
-    pub(super) fn enter(
-        &mut self,
-        bucket: &str,
-        above: &[&str],
-        name: &str,
-        entry: &Entry,
-    ) -> Applied<()> {
+    fn enter(&mut self, bucket: &str, above: &[&str], name: &str, entry: &Entry) -> Applied<()> {
         if let Entry::Directory(directory) = entry {
             self.merge_later(directory, bucket, &[&above.concat(), name].concat())?;
         }
@@ -254,18 +249,33 @@ impl Change<'_> {
 
     /// Enters a file under its key; the caller has dealt with one that was there.
     pub(super) fn enter_file(&mut self, bucket: &str, key: &str, file: FileRecord) -> Applied<()> {
+        self.enter_noted(bucket, key, ChangeKind::Created, file)
+    }
+
+    /// The same, with what the journal says of it.
+    pub(super) fn enter_noted(
+        &mut self,
+        bucket: &str,
+        key: &str,
+        kind: ChangeKind,
+        file: FileRecord,
+    ) -> Applied<()> {
+        self.note_file(bucket, key, kind, &file.info);
         let (above, name) = components(key);
         self.enter(bucket, &above, name, &Entry::File(file))
     }
 
+    /// Replaces the record of a file by one that differs only in its attributes.
+    pub(super) fn amend_file(&mut self, bucket: &str, key: &str, file: FileRecord) -> Applied<()> {
+        let (above, name) = components(key);
+        // What was taken shares the bytes with what a snapshot has of the file.
+        self.take(bucket, &above, name)?;
+        self.enter_noted(bucket, key, ChangeKind::Metadata, file)
+    }
+
     /// Takes an entry out of the tree, and the directories that this leaves empty. The caller has to
     /// enter it somewhere or to give it up.
-    pub(super) fn take(
-        &mut self,
-        bucket: &str,
-        above: &[&str],
-        name: &str,
-    ) -> Applied<Option<Entry>> {
+    fn take(&mut self, bucket: &str, above: &[&str], name: &str) -> Applied<Option<Entry>> {
         let Some((way, found)) = self.open_path_to(bucket, above, name)? else { return Ok(None) };
         let taken = match found.entry {
             Entry::File(mut file) if found.is_own => {
@@ -305,7 +315,13 @@ impl Change<'_> {
             self.share_file(&file)?;
         }
         let before = file.totals();
+        let etag = file.info.etag.clone();
+        let modified = file.info.modified;
         change(self, &mut file)?;
+        let is_same =
+            file.info.etag == etag && file.info.modified == modified && file.totals() == before;
+        let kind = if is_same { ChangeKind::Metadata } else { ChangeKind::Created };
+        self.note_file(bucket, key, kind, &file.info);
         let after = file.totals();
         self.table.put(keys::entry(way.end().own(), name.as_bytes()), Entry::File(file).encode());
         self.close_path(way, before, after)
@@ -315,7 +331,10 @@ impl Change<'_> {
     pub(super) fn take_file(&mut self, bucket: &str, key: &str) -> Applied<Option<FileRecord>> {
         let (above, name) = components(key);
         Ok(match self.take(bucket, &above, name)? {
-            Some(Entry::File(file)) => Some(file),
+            Some(Entry::File(file)) => {
+                self.note_file(bucket, key, ChangeKind::Deleted, &file.info);
+                Some(file)
+            }
             Some(_) => unreachable!("a directory's name ends in a slash"),
             None => None,
         })
@@ -323,6 +342,12 @@ impl Change<'_> {
 
     /// Takes a directory, or the whole tree for the empty key, with all it holds.
     pub(super) fn take_directory(&mut self, bucket: &str, key: &str) -> Applied<Option<Directory>> {
+        let Some(directory) = self.detach_directory(bucket, key)? else { return Ok(None) };
+        self.note_folder(bucket, key, ChangeKind::Deleted, &directory)?;
+        Ok(Some(directory))
+    }
+
+    fn detach_directory(&mut self, bucket: &str, key: &str) -> Applied<Option<Directory>> {
         let (names, _) = components(key);
         let Some((name, above)) = names.split_last() else {
             if self.bucket(bucket)?.tree.totals.files == 0 {
@@ -346,6 +371,7 @@ impl Change<'_> {
         directory: Directory,
     ) -> Applied<()> {
         self.note_tree(bucket, key);
+        self.note_folder(bucket, key, ChangeKind::Created, &directory)?;
         let (names, _) = components(key);
         let Some((name, above)) = names.split_last() else {
             self.merge_later(&directory, bucket, "")?;

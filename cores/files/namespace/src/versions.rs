@@ -11,6 +11,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
+use onefold_files_api::journal::ChangeKind;
 use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::{
     Attributes, FileInfo, FilesError, HeaderChanges, Removal, RemoveTarget, Removed,
@@ -304,6 +305,9 @@ impl Change<'_> {
             Version::Number(number) => number,
             Version::Null => self.next_id(),
         };
+        if record.file.is_none() {
+            self.note_version(bucket, key, ChangeKind::MarkerCreated, record.version);
+        }
         self.list_version(bucket, key, sequence, record)
     }
 
@@ -315,6 +319,7 @@ impl Change<'_> {
         sequence: u64,
         record: &VersionRecord,
     ) -> Applied<()> {
+        self.note_version(bucket, key, ChangeKind::Metadata, record.version);
         let of_bucket = self.change_bucket(bucket)?;
         if let Some(file) = &record.file {
             of_bucket.older = of_bucket.older + file.totals();
@@ -343,6 +348,7 @@ impl Change<'_> {
         sequence: u64,
         record: VersionRecord,
     ) -> Applied<()> {
+        self.note_version(bucket, key, ChangeKind::VersionDeleted, record.version);
         self.forget_listed(bucket, key, sequence, &record)?;
         record.file.map_or(Ok(()), |file| self.give_up_file(&file))
     }
@@ -354,6 +360,7 @@ impl Change<'_> {
         sequence: u64,
         record: &VersionRecord,
     ) -> Applied<()> {
+        self.note_version(bucket, key, ChangeKind::Metadata, record.version);
         let of_bucket = self.change_bucket(bucket)?;
         if let Some(file) = &record.file {
             of_bucket.older = of_bucket.older - file.totals();
@@ -419,7 +426,7 @@ impl Change<'_> {
         {
             self.forget_listed(bucket, key, sequence, &newest)?;
             let file = newest.file.expect("it was looked at just now");
-            self.enter_file(bucket, key, file)?;
+            self.enter_noted(bucket, key, ChangeKind::Revealed, file)?;
             self.renumber_at(bucket, key)?;
         }
         Ok(removed)
@@ -513,14 +520,11 @@ impl Change<'_> {
         let info = file.info.clone();
         match find_version(&self.table, &record, key, info.attributes.version())? {
             Some(Place::List(sequence, listed)) => {
+                self.note_file(bucket, key, ChangeKind::Metadata, &info);
                 let listed = VersionRecord { file: Some(file), ..listed };
                 self.table.put(keys::version(record.id, key, sequence), encode(&listed));
             }
-            _ => {
-                // What was taken shares the bytes with what a snapshot has of the file.
-                self.take_file(bucket, key)?;
-                self.enter_file(bucket, key, file)?;
-            }
+            _ => self.amend_file(bucket, key, file)?,
         }
         Ok(Reply::File(info))
     }

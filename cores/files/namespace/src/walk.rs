@@ -1,8 +1,10 @@
 //! Walking the tree in the order of keys, from any place.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use onefold_files_api::FileInfo;
 use onefold_table_core::{TableError, View};
 
 use super::layers::{Entries, find_entry};
@@ -91,6 +93,14 @@ impl<'a> Walk<'a> {
 impl Found {
     pub(super) fn entry(&self, view: &dyn View) -> Result<Entry, TableError> {
         Entry::load(view, &self.value)
+    }
+
+    /// Its key and what listings show of it.
+    pub(super) fn described(self) -> Result<(String, FileInfo), TableError> {
+        let EntryHead::File(info, _) = EntryHead::decode(&self.value)? else {
+            return Err(corrupt("directory", "a walk came to a directory"));
+        };
+        Ok((String::from_utf8(self.key).map_err(|error| corrupt("name", error))?, info))
     }
 }
 

@@ -17,6 +17,7 @@ pub mod shell;
 pub mod storage;
 mod sync;
 pub mod uri;
+mod watch;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -145,6 +146,11 @@ pub enum FsCommand {
         #[arg(short, long)]
         follow: bool,
     },
+    /// Print a line for each change of a bucket, in order, until interrupted.
+    ///
+    /// Each line has a cursor from which another run can go on. If changes after a cursor are no longer known, the
+    /// command says so and fails.
+    Watch(watch::WatchArgs),
     /// Write into a file, from an offset on.
     Write {
         /// /BUCKET/KEY, which exists.
@@ -285,6 +291,7 @@ impl FsCommand {
             | Self::Undelete { path, .. }
             | Self::Storage { bucket: Some(path), .. }
             | Self::Quota { path, .. } => (vec![path], 0),
+            Self::Watch(arguments) => (vec![&mut arguments.path], 0),
             Self::Snapshot { source, target } => (vec![source, target], 1),
             _ => (Vec::new(), 0),
         }
@@ -329,6 +336,7 @@ pub async fn run(mut command: FsCommand, client: &Client, format: Format) -> any
             };
             records::tail(&native, &path, start, follow).await
         }
+        FsCommand::Watch(arguments) => watch::run(&files, arguments, format).await,
         FsCommand::Write { path, source, offset } => {
             records::write_at(&native, &path, &source, offset).await
         }

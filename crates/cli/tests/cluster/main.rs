@@ -64,4 +64,5 @@ mod surface;
 mod survival;
 mod tables;
 mod torture;
+mod watching;
 mod wrong_clocks;

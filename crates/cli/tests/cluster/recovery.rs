@@ -100,6 +100,7 @@ fn one_survivor_serves_everything_grows_again_and_ignores_a_flag_that_is_left_in
         &format!("onefold service deploy '{COUNTER}' --name tally --port {port} --mode durable"),
     ));
     let counted: u64 = post(port + 1, "/", "").trim().parse().expect("a number");
+    site.must(&at(1, "onefold fs watch /data --no-wait | cut -d' ' -f1 >cursor"));
 
     site.kill(3);
     site.refuses(&Site::start_command(3, FORCE), "is not lost");
@@ -113,6 +114,7 @@ fn one_survivor_serves_everything_grows_again_and_ignores_a_flag_that_is_left_in
         assert!(said.contains(words), "{words}: {said}");
     }
     site.must(&at(1, IS_FILLED));
+    site.refuses(&at(1, "onefold fs watch /data --no-wait --from $(<cursor)"), "or recovered");
     site.must(&at(1, "(onefold status || true) | grep 'forced with .* from node 1 of cluster'"));
     let status = json_of(&site, &at(1, "onefold status --output json || true"));
     assert_eq!(status["forced"]["survivor"], 1, "{status}");

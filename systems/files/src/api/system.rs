@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
 
+use super::journal::{ChangePage, ChangesRequest};
 use super::{
     AppendRequest, Appended, BucketInfo, Condition, CopyOptions, CreateOptions, FileInfo, FilePath,
     FilesError, FinishOptions, ListPage, ListRequest, PartPage, Removal, Request, Response,
@@ -59,6 +60,14 @@ pub trait FileSystem: Send + Sync {
     /// `NoSuchBucket`, `InvalidKey`, `TooLarge`, `PreconditionFailed`, `WrongOffset`, `QuotaExceeded`;
     /// `Invalid` in a bucket with versions.
     async fn append(&self, request: AppendRequest, bytes: Bytes) -> Result<Appended, FilesError>;
+
+    /// A page of the changes of a bucket. [`ChangeFollower`](super::ChangeFollower) reads one after the other.
+    ///
+    /// # Errors
+    /// `NoSuchBucket`; `Invalid` from a file system without journals, or a cluster whose upgrade is not finished.
+    async fn changes(&self, request: ChangesRequest) -> Result<ChangePage, FilesError> {
+        Err(unsupported(&request))
+    }
 
     /// The same files with their versions, which only a node has.
     #[doc(hidden)]

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use onefold_types::{ClusterTime, Timestamp};
 
+use super::journal::{ReaderInfo, ReaderStep};
 use super::settings::BucketSetting;
 use super::{
     BucketInfo, CopyOptions, CreateOptions, FileInfo, FilePath, FileReader, FileSystem, FileWriter,
@@ -238,6 +239,23 @@ pub trait VersionedFiles: FileSystem {
         _replaces_folders: bool,
     ) -> Result<(), FilesError> {
         Err(FilesError::Invalid { reason: "this file system cannot merge folders".to_owned() })
+    }
+
+    /// Changes a named reader of a bucket's journal, also in a cluster that is full or a standby.
+    #[doc(hidden)]
+    async fn update_journal_reader(
+        &self,
+        _bucket: &str,
+        _name: &str,
+        _step: ReaderStep,
+    ) -> Result<(), FilesError> {
+        Err(FilesError::Invalid { reason: "this file system has no journals".to_owned() })
+    }
+
+    /// The named readers of a bucket's journal, by name.
+    #[doc(hidden)]
+    async fn journal_readers(&self, _bucket: &str) -> Result<Vec<ReaderInfo>, FilesError> {
+        Ok(Vec::new())
     }
 
     /// As [`setting`](Self::setting), also for those that [`Setting`] lacks.

@@ -19,6 +19,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep};
 
 use super::DEADLINE;
+use super::changes::await_changes;
 use super::fallback::Fallback;
 use super::holders::{Answer, Holders, LookUp, LookUpMany, Proposal, Propose, wait_of};
 use crate::api::{FilesError, Response};
@@ -239,6 +240,10 @@ impl GroupAccess {
                     let changed =
                         Box::pin(self.await_change(replica, lookup, etag, *timeout, found)).await;
                     (changed, replica.applied())
+                }
+                (Ok(Ok(Found::Changes(Some(page)))), Lookup::Changes(request)) => {
+                    let found = Box::pin(await_changes(replica, request, page)).await;
+                    (found, replica.applied())
                 }
                 (Ok(found), _) => (found, replica.applied()),
                 (Err(error), _) => (Err(error), LogIndex::ZERO),

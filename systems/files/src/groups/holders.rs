@@ -275,7 +275,11 @@ fn is_point_read(lookup: &Lookup) -> bool {
 
 /// How long a holder may keep a lookup on purpose.
 pub(super) fn wait_of(lookup: &Lookup) -> Duration {
-    if let Lookup::Change(.., timeout) = lookup { *timeout } else { Duration::ZERO }
+    match lookup {
+        Lookup::Change(.., timeout) => *timeout,
+        Lookup::Changes(request) => request.wait,
+        _ => Duration::ZERO,
+    }
 }
 
 fn is_overload(error: &CallError) -> bool {

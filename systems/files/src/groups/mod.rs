@@ -2,6 +2,7 @@
 //! [`Router`](onefold_files_client::router::Router).
 //!
 //! ```text
+//! changes   readers of journals wait at a replica
 //! fallback  other holders, when this node's replica hears no leader
 //! full      what a group does when its nodes have no room
 //! group     commands and reads of one group, here or at a holder
@@ -12,6 +13,7 @@
 //! ```
 
 mod census;
+mod changes;
 mod fallback;
 mod full;
 mod group;
@@ -23,7 +25,7 @@ pub(crate) mod work;
 use std::collections::BTreeMap;
 use std::fmt::Arguments;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -89,6 +91,8 @@ pub struct NamespaceGroups {
     pub(crate) sessions: Sessions,
     level: FormatLevel,
     pub(crate) load: Load,
+    /// Gaps that this node has announced to readers of journals.
+    pub(crate) journal_gaps: AtomicU64,
     voters: voters::KnownVoters,
     began: Instant,
 }
@@ -108,6 +112,7 @@ impl NamespaceGroups {
             sessions: sessions(),
             level,
             load: Load::default(),
+            journal_gaps: 0.into(),
             voters: Default::default(),
             began: Instant::now(),
         }

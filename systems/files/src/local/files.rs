@@ -14,8 +14,9 @@ use onefold_files_namespace::{
 };
 use onefold_replica::Consistency;
 use onefold_transport::Peers;
-use onefold_types::{ClusterTime, NodeId, Timestamp};
+use onefold_types::{ClusterTime, Feature, NodeId, Timestamp};
 
+use crate::api::journal::{ChangePage, ChangesRequest};
 use crate::api::limits::PIECE_BYTES_MAX;
 use crate::api::{
     AppendRequest, Appended, FileInfo, FileSystem, FileWriter, FilesError, FilesMetrics,
@@ -279,6 +280,10 @@ impl FileSystem for LocalFiles {
         }
     }
 
+    async fn changes(&self, request: ChangesRequest) -> Result<ChangePage, FilesError> {
+        self.journal_page(request).await
+    }
+
     async fn writer(&self, target: WriteTarget) -> Result<Box<dyn FileWriter>, FilesError> {
         let (writer, key) = self.open_writer(target, None).await?;
         Ok(match key {
@@ -322,6 +327,9 @@ impl Hosted for LocalFiles {
         match lookup {
             Lookup::Buckets(setting) => {
                 self.commands.router().buckets(setting).await.map(Found::Buckets)
+            }
+            Lookup::JournalReaders(_) if !self.groups().confirm(Feature::ChangeJournal).await? => {
+                Ok(Found::JournalReaders(Vec::new()))
             }
             lookup => self.commands.find(lookup, consistency).await,
         }

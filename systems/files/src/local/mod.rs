@@ -8,6 +8,7 @@ mod guards;
 mod image;
 mod in_place;
 mod joins;
+mod journal;
 mod links;
 mod mounts;
 mod node;
@@ -17,6 +18,7 @@ mod storage;
 mod uploads;
 
 pub use files::LocalFiles;
+pub use journal::JournalMetrics;
 pub use mounts::MountMetrics;
 pub use node::{FilesConfig, FilesNode};
 pub use quotas::LedLedgers;

@@ -209,6 +209,7 @@ impl FilesNode {
         self.files.commands.groups().register(router);
         self.files.register_storage(router);
         self.files.register_folder_quotas(router);
+        self.files.register_journal(router);
         self.remote.register(router);
         MountService::new(self.files.clone()).register(router);
     }

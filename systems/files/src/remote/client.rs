@@ -10,7 +10,7 @@ use onefold_transport::{
 };
 
 use super::failover::Failover;
-use super::methods::{Answer, Append, AppendCall, Call, WriteAt, WriteAtCall};
+use super::methods::{Answer, Append, AppendCall, Call, ReadChanges, WriteAt, WriteAtCall};
 use super::reader::{OpenFile, RemoteSource};
 use super::vouchers::Wallet;
 use super::writer::RemoteWriter;
@@ -19,6 +19,7 @@ use crate::api::{
     NativeFiles, RangeSource, Request, Response, WriteTarget,
 };
 use crate::content::Content;
+use crate::journal::{ChangePage, ChangesRequest};
 use crate::sessions::{Once, sessions};
 
 /// How a small request is tried. It may take longer than a node itself tries.
@@ -65,6 +66,13 @@ pub(super) fn files_error(error: &CallError) -> FilesError {
     }
 }
 
+fn check_addresses(nodes: &AnyNode) -> Result<(), FilesError> {
+    if nodes.addresses().is_empty() {
+        return Err(FilesError::Invalid { reason: "no node's address is given".to_owned() });
+    }
+    Ok(())
+}
+
 /// Asks any node. One of the former release that cannot read the request gets it again as `make_former`
 /// leaves it.
 pub(super) async fn ask_any_release<M: Method>(
@@ -74,9 +82,7 @@ pub(super) async fn ask_any_release<M: Method>(
     attempts: Attempts,
     make_former: fn(&mut M::Request) -> bool,
 ) -> Result<Reply<M::Response>, FilesError> {
-    if nodes.addresses().is_empty() {
-        return Err(FilesError::Invalid { reason: "no node's address is given".to_owned() });
-    }
+    check_addresses(nodes)?;
     loop {
         match nodes.call::<M>(request, body.clone(), attempts).await {
             Err(error)
@@ -151,6 +157,18 @@ impl FileSystem for RemoteFiles {
         let (info, file) = self.find(bucket, key).await?;
         let source = RemoteSource::named(file, bucket, key, info.clone());
         Ok(FileReader::new(info, Arc::new(source)))
+    }
+
+    async fn changes(&self, request: ChangesRequest) -> Result<ChangePage, FilesError> {
+        check_addresses(&self.leader)?;
+        match self.leader.call::<ReadChanges>(&request, Bytes::new(), SMALL).await {
+            Ok(reply) => reply.response,
+            Err(error) if error.remote_code() == Some(RemoteCode::Unsupported) => {
+                let reason = "the nodes run a release without journals of changes; upgrade them";
+                Err(FilesError::Invalid { reason: reason.to_owned() })
+            }
+            Err(error) => Err(files_error(&error)),
+        }
     }
 
     async fn writer(&self, target: WriteTarget) -> Result<Box<dyn FileWriter>, FilesError> {

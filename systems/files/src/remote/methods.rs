@@ -1,5 +1,5 @@
 //! The calls of a client of the file system. Numbers 158 to 175. Those of mounts have 200 to 204, and quotas of folders
-//! 205 and 206.
+//! 205 and 206. The journal has 207.
 
 use bytes::Bytes;
 use onefold_transport::methods;
@@ -12,6 +12,7 @@ use crate::api::{
 };
 use crate::content::{Content, Extent};
 use crate::image::BucketPlace;
+use crate::journal::{ChangePage, ChangesRequest};
 use crate::mount::{MountCommand, MountId, Mounts, Outcome, Question};
 use crate::sessions::Once;
 use crate::storage::{FilesPage, Redundancy, Storage, StorageInfo};
@@ -188,4 +189,9 @@ methods! {
     205 pub ListFolderQuotas "files.folder_quotas" FilePath => Result<Vec<FolderQuota>, FilesError>, Read on Files;
     /// Bounds what a folder may hold.
     206 pub SetFolderQuota "files.set_folder_quota" (FilePath, Quota) => Result<(), FilesError>, Administer on Cluster;
+}
+
+methods! {
+    /// A page of the changes of a bucket, as soon as there are any.
+    207 pub ReadChanges "files.changes" ChangesRequest => Result<ChangePage, FilesError>, Read on Files;
 }

@@ -110,10 +110,9 @@ impl World {
             views.iter().map(|(group, view)| (*group, Query(view).group_state().expect(READABLE)));
         for (group, ids) in unfinished(&states.collect()) {
             self.coverage.hit(Branch::CutFinished);
-            views.insert(
-                group,
-                finished(group, self.view(group), &ids, self.wall_time()).expect(READABLE),
-            );
+            let image = finished(group, self.view(group), &ids, self.wall_time()).expect(READABLE);
+            check_positions(&Query(&self.view(group)), &Query(&image))?;
+            views.insert(group, image);
         }
         let (mut buckets, mut tokens) = (Vec::new(), 0);
         for query in views.values().map(|view| Query(view)) {
@@ -129,4 +128,18 @@ impl World {
             format!("{tokens} tokens in {buckets:?}")
         })
     }
+}
+
+/// An image tells of the files that it has removed in advance, and of no position that the group has not reached.
+fn check_positions(group: &Query<'_>, image: &Query<'_>) -> Checked {
+    for bucket in image.buckets().expect(READABLE) {
+        let name = &bucket.name;
+        let Some(position) = group.journal_position(name).expect(READABLE) else { continue };
+        let changed = image.changed_since(name, &position, 1).expect(READABLE);
+        let is_told = changed.is_some_and(|changed| !changed.scopes.is_empty())
+            || bucket == group.bucket(name).expect(READABLE);
+        let is_kept = image.journal_position(name).expect(READABLE) == Some(position);
+        ensure(is_told && is_kept, "an image agrees with its journals", || name.clone())?;
+    }
+    Ok(())
 }

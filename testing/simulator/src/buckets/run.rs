@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{join, join_all};
+use futures::future::{join_all, join3};
 use onefold_files_api::FilesError;
 use onefold_files_client::router::{Auditor, Balancer, Graces, Rates, Upkeep};
 use onefold_files_namespace::{
@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 
 use super::client::Client;
 use super::coverage::{Coverage, FaultKind, Faults};
+use super::listener::Listener;
 use super::node::Node;
 use super::sabotage::Sabotage;
 use super::script::{self, Script};
@@ -100,6 +101,8 @@ async fn play(client: Client, seed: u64) -> (Vec<tokens::Recorded>, Vec<String>)
     let leaders = Node::new(shared, OUTSIDE);
     enroll(&leaders).await;
     create(&client, &[&tokens::BUCKETS[1..], &script::BUCKETS[1..]].concat()).await;
+    let buckets = tokens::BUCKETS.into_iter().chain(script::BUCKETS);
+    let mut listeners = join_all(buckets.map(|bucket| Listener::register(&client, bucket))).await;
     let mut history = vec![tokens::perform(&client, 0, Input::Put(0, 1)).await];
     {
         let mut world = shared.lock();
@@ -115,9 +118,14 @@ async fn play(client: Client, seed: u64) -> (Vec<tokens::Recorded>, Vec<String>)
         shared.lock().has_faults = true;
         let until = shared.lock().now + TOKEN_TIME;
         let players = join_all((0..TOKEN_CLIENTS).map(|_| tokens::play(client.clone(), until)));
-        history.extend(join(players, run_script(&mut script)).await.0.concat());
+        let following = join_all(listeners.iter_mut().map(|listener| listener.follow(until)));
+        history.extend(join3(players, run_script(&mut script), following).await.0.concat());
         shared.lock().has_faults = false;
         sleep(shared, REST).await;
+        for listener in &mut listeners {
+            let checked = listener.check().await;
+            shared.lock().note(checked);
+        }
     }
     for bucket in tokens::BUCKETS.iter().chain(&script::BUCKETS) {
         script.delete(bucket).await;

@@ -20,6 +20,8 @@ crate::counted::listed! {
         JournalIgnored,
         /// An import that was declined is sent again under another name.
         RetryUnderNewName,
+        /// A move does not copy the bucket's journal of changes.
+        ChangesLeftBehind,
     }
 }
 
@@ -43,6 +45,7 @@ impl Sabotage {
         match (self, found) {
             (Self::PinReleasedEarly, Found::PinnedChunks(chunks)) => chunks.clear(),
             (Self::JournalIgnored, Found::Journal((scopes, _))) => scopes.fill(Scope::Settings),
+            (Self::ChangesLeftBehind, Found::JournalPart(part)) => *part = None,
             _ => {}
         }
     }

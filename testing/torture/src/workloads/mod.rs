@@ -1,6 +1,7 @@
 //! The workloads: for each system of the cluster its load, its probe of liveness and its judge of safety.
 
 mod backups;
+mod changes;
 mod jobs;
 mod kv;
 mod loads;
@@ -96,6 +97,7 @@ pub async fn prepare(system: System, run: &Run) -> anyhow::Result<Box<dyn Worklo
         System::Backups => Box::new(backups::Backups::prepare(run).await?),
         System::Mounts => Box::new(mounts::Mounts::prepare(run).await?),
         System::Standby => Box::new(standby::Standby::prepare(run).await?),
+        System::Changes => Box::new(changes::Changes::prepare(run).await?),
         System::Quotas => Box::new(quotas::Quotas::prepare(run).await?),
         System::Wasi | System::WasiHttp => {
             Box::new(wasi::Wasi::prepare(run, system, Mode::Durable).await?)

@@ -9,13 +9,14 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use onefold_files_api::journal::ChangeCursor;
 use onefold_files_api::{BucketInfo, FilesError};
 use onefold_files_namespace::{
-    Command, Declined, Enrolled, Export, FORMER_MS, GroupCommand, GroupState, Lookup, Prepare,
-    ROOT, Reply, Scope, Selection, TransferId,
+    Command, Declined, Enrolled, Export, FORMER_MS, GroupCommand, GroupState, JournalPart, Lookup,
+    Prepare, ROOT, Reply, Scope, Selection, TransferId,
 };
 use onefold_replica_core::Consistency;
-use onefold_types::{GroupId, SessionTag};
+use onefold_types::{Feature, GroupId, SessionTag};
 
 use super::pins::not_carried_out;
 use super::{GLANCE, PATIENCE, Router, Setback, Step};
@@ -166,6 +167,8 @@ impl Move<'_> {
         }
         self.copy(vec![Scope::Settings, Scope::Prefix(String::new())], false).await?;
         let (mut read, mut patience) = (0, None);
+        let mut changes_copied = None;
+        self.copy_changes(&mut changes_copied, false).await?;
         let copied = router.0.now();
         loop {
             self.catch_up(&mut read, false).await?;
@@ -178,6 +181,11 @@ impl Move<'_> {
                 if router.0.now() > copied + CATCH_UP_TIMEOUT {
                     return unavailable(format!("{bucket:?} changes faster than it is copied"));
                 }
+                continue;
+            }
+            if self.copy_changes(&mut changes_copied, false).await?
+                && router.0.now() < copied + CATCH_UP_TIMEOUT
+            {
                 continue;
             }
             // From here on a driver that dies is missed soon.
@@ -194,6 +202,7 @@ impl Move<'_> {
         }
         let rest = async {
             self.catch_up(&mut read, true).await?;
+            self.copy_changes(&mut changes_copied, true).await?;
             Ok(())
         };
         router
@@ -223,6 +232,29 @@ impl Move<'_> {
             if *read >= *end.get_or_insert(entries) {
                 return Ok(());
             }
+        }
+    }
+
+    /// Copies the bucket's own journal of changes from `copied` on, and says whether it has sent anything. The last
+    /// part, with the final cursors of the readers, waits until the bucket is frozen.
+    async fn copy_changes(self, copied: &mut Option<ChangeCursor>, is_frozen: bool) -> Step<bool> {
+        if !self.router.0.has(Feature::ChangeJournal) {
+            return Ok(false);
+        }
+        let mut has_sent = false;
+        loop {
+            let lookup = Lookup::JournalPart(self.bucket.to_owned(), copied.clone());
+            let part: Option<JournalPart> = self.router.try_read(self.source, lookup).await?;
+            let Some(part) = part.filter(|part| is_frozen || !part.is_last) else {
+                return Ok(has_sent);
+            };
+            let is_last = part.is_last;
+            *copied = Some(part.end());
+            self.router.import(self.id, vec![part.into()], is_frozen).await?;
+            if is_last {
+                return Ok(true);
+            }
+            has_sent = true;
         }
     }
 

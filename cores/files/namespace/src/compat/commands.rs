@@ -39,6 +39,7 @@ impl Command {
         match self {
             Self::Keeping(command) => command.further_feature(),
             Self::SetFolderQuota { .. } => Some(QUOTAS),
+            Self::Journal { .. } => Some((Feature::ChangeJournal, "the journal of changes")),
             Self::Publish { .. } => Some((Feature::TableLoads, "adding to a table in one step")),
             Self::Load(load) => load.steps.iter().any(has_folder_quotas).then_some(QUOTAS),
             Self::PutFile { options, .. } => {

@@ -58,7 +58,7 @@ impl Scope {
         }
     }
 
-    pub(super) fn contains(&self, key: &str) -> bool {
+    pub(crate) fn contains(&self, key: &str) -> bool {
         self.borrowed().overlaps(Borrowed::Key(key))
     }
 }
@@ -186,7 +186,9 @@ impl Command {
                 accesses.push(Access::settings(&swap.bucket).write());
                 accesses
             }
-            Self::SeparateNames { bucket, .. } => vec![Access::settings(bucket)],
+            Self::SeparateNames { bucket, .. } | Self::Journal { bucket, .. } => {
+                vec![Access::settings(bucket)]
+            }
             Self::PutFile { bucket, key: name, .. }
             | Self::MakeDirectory { bucket, key: name, .. }
             | Self::CreateUpload { bucket, key: name, .. }

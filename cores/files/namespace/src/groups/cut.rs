@@ -9,6 +9,7 @@ use onefold_files_api::FilesError;
 use onefold_table_core::{Overlay, SpaceView};
 use onefold_types::{GroupId, Term, Timestamp};
 
+use super::super::journal::keep_positions;
 use super::super::{Command, apply_in};
 use super::{GroupCommand, GroupState, TransferId};
 
@@ -34,10 +35,11 @@ pub fn finished(
     ids: &[TransferId],
     time: Timestamp,
 ) -> Result<SpaceView, FilesError> {
-    let mut overlay = Overlay::owning(Arc::new(view));
+    let mut overlay = Overlay::owning(Arc::new(view.clone()));
     for &id in ids {
         let finish = Command::from(GroupCommand::Finish { id, is_committed: true });
         apply_in(group, (Term::ZERO, time.into()), &mut overlay, &finish.encode())??;
     }
+    keep_positions(&view, &mut overlay)?;
     Ok(SpaceView::whole(Arc::new(overlay)))
 }

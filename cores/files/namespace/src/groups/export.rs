@@ -17,6 +17,7 @@ use onefold_table_core::{KeyRange, Order};
 use onefold_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::super::journal::JournalPart;
 use super::super::keys;
 use super::super::query::Query;
 use super::super::records::{
@@ -112,6 +113,14 @@ pub(super) enum Step {
     EndRemoved(String, Timestamp, bool),
     /// All rows of the leases and locks of its mounts.
     Leases(Vec<(Bytes, Bytes)>),
+    /// Of format level 4.
+    Journal(JournalPart),
+}
+
+impl From<JournalPart> for Item {
+    fn from(part: JournalPart) -> Self {
+        Self(Step::Journal(part))
+    }
 }
 
 impl Item {

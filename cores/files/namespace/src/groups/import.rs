@@ -56,6 +56,7 @@ impl Change<'_> {
                     self.table.put(keys::part(upload, number), encode(&part));
                 }
                 Step::Leases(rows) => self.import_leases(&staging, rows)?,
+                Step::Journal(part) => self.import_journal(&staging, part)?,
                 Step::BeginRemoved => {
                     self.enter_internal_bucket(&scratch)?;
                     if let Some(left) = self.take_directory(&scratch, "")? {

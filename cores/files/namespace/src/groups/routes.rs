@@ -245,6 +245,6 @@ impl Change<'_> {
         if self.table.get(keys::GROUPS)?.is_some() {
             self.state.is_recovering = true;
         }
-        Ok(())
+        self.begin_epochs()
     }
 }

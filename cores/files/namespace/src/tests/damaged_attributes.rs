@@ -42,6 +42,7 @@ impl Store {
         let time = ClusterTime::new(Timestamp(self.time), Timestamp(self.time), true);
         let mut overlay = Overlay::new(&self.table);
         let answer = state::apply_in(crate::ROOT, (TERM, time), &mut overlay, &command.encode());
+        listener::check_journal(&self.query(), &Query(&overlay));
         self.table.write(overlay.into_batch(b"")).unwrap();
         self.check();
         answer.unwrap()

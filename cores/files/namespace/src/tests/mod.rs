@@ -8,6 +8,8 @@ mod flat;
 mod folder_quotas;
 mod guards;
 mod imported;
+mod journal;
+mod listener;
 mod load;
 mod model;
 mod posix;
@@ -53,6 +55,7 @@ impl Store {
         let mut overlay = Overlay::new(&self.table);
         let answer =
             state::apply((TERM, Timestamp(self.time)), &mut overlay, &command.encode()).unwrap();
+        listener::check_journal(&self.query(), &Query(&overlay));
         let batch = overlay.into_batch(b"");
         assert!(answer.is_ok() || batch.is_empty(), "a refused command changes nothing");
         let is_small = encode_answer(&answer).len() <= 8 << 10;
@@ -128,6 +131,7 @@ fn command(request: Request) -> Command {
 fn with_bucket() -> Store {
     let mut store = Store::default();
     store.run(Command::CreateBucket { bucket: "bucket".to_owned() }).unwrap();
+    store.run(Command::Journal { bucket: BUCKET.to_owned(), reader: None }).unwrap();
     store
 }
 

@@ -4,6 +4,7 @@ use onefold_files_api::etag::has_appended;
 use onefold_files_api::{ErrorKind, FileInfo};
 
 use super::flat::{File, Flat, Kept, Outcome, Page, page};
+use super::listener::Listener;
 use super::steps::{Step, native_step, step, versions_step};
 use super::*;
 
@@ -358,14 +359,21 @@ impl Pair {
     /// Takes the steps on both sides, which have to agree all the way.
     fn after(steps: impl IntoIterator<Item = Step>) -> Self {
         let mut pair = Self::new();
-        for step in steps {
+        let mut listeners =
+            ["", "a", "a/b"].map(|prefix| Listener::new(&pair.store.query(), prefix));
+        for (number, step) in steps.into_iter().enumerate() {
             pair.run(step);
+            // They lag, so folders change while their rows are being read.
+            listeners[number % 3].read(&pair.store.query(), 2);
             pair.store.check();
             if pair.model.versioning != Versioning::Never {
                 pair.list_versions(everything(), None);
             }
         }
         pair.list(&everything());
+        for listener in listeners {
+            listener.finish(&pair.store.query());
+        }
         pair
     }
 }

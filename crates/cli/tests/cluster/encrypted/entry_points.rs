@@ -81,6 +81,7 @@ const TABLE: &[(&str, &str)] = &[
     ("peer kv put a 1", "A--C-G---"),
     ("peer fs quota /data/d --files 9", "A--------"),
     ("peer fs quota /data/d", "A-R--G---"),
+    ("peer fs watch /data --no-wait", "A-R--G---"),
     ("peer fs cat /data/a", "A-R--G---"),
     ("peer fs cp /data/a /data/$who", "A----G---"),
     ("finds_no service peer service logs shop", "A-R--G---"),

@@ -75,3 +75,25 @@ fn a_revoked_login_of_root_does_not_come_back() {
          onefold --login own user list",
     );
 }
+
+#[test]
+fn a_watch_shows_only_what_its_user_may_list_and_ends_with_that_right() {
+    let mut site = Site::new();
+    site.start(1, "--tls");
+    site.until("grep 'is ready' n1.log");
+    site.must(
+        r#"onefold user add ann --role member | onefold --login ann login; onefold fs mkdir /data
+         echo '{"Statement":{"Effect":"Allow","Action":"s3:ListBucket","Resource":"arn:aws:s3:::data",
+                "Condition":{"StringLike":{"s3:prefix":"ann/*"}}}}' >policy; onefold user policy ann policy
+         fails onefold --login ann fs watch /data --no-wait
+         timeout 300 onefold --login ann fs watch /data/ann/ >told 2>said &"#,
+    );
+    site.until("grep watching said");
+    site.must("echo a >a; onefold fs put a /data/bob/a; onefold fs put a /data/ann/a");
+    site.until("grep /data/ann/a told");
+    site.must(
+        "sed -i s/ann/cid/ policy; onefold user policy ann policy; onefold fs put a /data/ann/b",
+    );
+    site.until("grep 'permission denied' said");
+    assert_eq!(site.must("cat told").lines().count(), 1);
+}
