@@ -219,6 +219,8 @@ pub(crate) struct File<H: Host> {
     pub(crate) prefix_of: Option<Original>,
     /// It is empty because those who have it open made it so.
     pub(crate) is_new: bool,
+    /// Its last change here told the bucket's journal that it stays open.
+    pub(crate) owes_close: bool,
     /// How often dirty bytes were lost, and why last.
     pub(crate) losses: u64,
     pub(crate) loss: Option<Error>,
@@ -242,6 +244,7 @@ impl<H: Host> File<H> {
             md5: (stat.size == 0).then(Md5::new),
             prefix_of: None,
             is_new: false,
+            owes_close: false,
             losses: 0,
             loss: None,
         }

@@ -10,7 +10,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use onefold_files_api::mount::{Ino, Outcome, Posix, Question, Refusal};
+use onefold_files_api::mount::{Ino, Operation, Outcome, Posix, Question, Refusal};
 
 use crate::file::{Data, File, Stored};
 use crate::inode::{Inode, Remover, State};
@@ -228,12 +228,14 @@ impl<H: Host> Mount<H> {
 
     /// open(2) with `O_CREAT | O_EXCL`.
     pub async fn create(&self, parent: Ino, name: &[u8], posix: Posix) -> Result<(Attr, HandleId)> {
-        let (inode, stat, rules) = self.make_inode(parent, name, posix, Bytes::new()).await?;
+        let create = |place| Operation::CreateOpen { place, posix };
+        let (inode, stat, rules) = self.make_inode(parent, name, posix, create).await?;
         let _turn = inode.gate.enter().await;
         inode.with(|state| {
             let file = state
                 .file
                 .get_or_insert_with(|| Box::new(File { is_new: true, ..File::new(&stat, rules) }));
+            file.owes_close = true;
             if state.stat.stamp != stat.stamp {
                 file.note_foreign_change();
             }

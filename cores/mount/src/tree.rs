@@ -180,15 +180,11 @@ impl<H: Host> Mount<H> {
         parent: Ino,
         name: &[u8],
         posix: Posix,
-        content: Bytes,
+        operation: impl Fn(Place) -> Operation,
     ) -> Result<(Arc<Inode<H>>, Stat, Rules)> {
         let (parent, name) =
             (self.inode(parent)?, names::new_entry(name, posix.is(mode::DIRECTORY))?);
-        let create = |[directory]: [Target; 1]| Operation::Create {
-            place: Place { directory, name: name.clone() },
-            posix,
-            content: content.clone(),
-        };
+        let create = |[directory]: [Target; 1]| operation(Place { directory, name: name.clone() });
         let (as_of, outcome) = (self.moment(), self.change_at([&parent], create).await?);
         let (stat, rules) = self.entered(&[&parent], outcome)?;
         Ok((self.remember(&parent, name, stat, as_of), stat, rules))
@@ -202,7 +198,8 @@ impl<H: Host> Mount<H> {
         posix: Posix,
         content: Bytes,
     ) -> Result<Attr> {
-        Ok(self.make_inode(parent, name, posix, content).await?.0.attr(self.host.now()))
+        let create = |place| Operation::Create { place, posix, content: content.clone() };
+        Ok(self.make_inode(parent, name, posix, create).await?.0.attr(self.host.now()))
     }
 
     /// readlink(2).

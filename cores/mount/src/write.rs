@@ -315,7 +315,7 @@ impl<H: Host> Mount<H> {
         }
         let turn = inode.gate.enter().await;
         let committed = match handle.is_writable {
-            true => self.commit(inode, &turn).await.and(handle.check_losses(false)),
+            true => self.commit_as(inode, &turn, false).await.and(handle.check_losses(false)),
             false => Ok(()),
         };
         self.drop_locks(inode, &turn, |it| !it.lock.is_flock && it.owner == owner).await;
@@ -326,8 +326,12 @@ impl<H: Host> Mount<H> {
     pub async fn release(&self, id: HandleId) -> Result<()> {
         let handle = self.handle(id)?;
         let (inode, turn) = (&handle.inode, handle.inode.gate.enter().await);
-        let committed = if handle.is_writable { self.commit(inode, &turn).await } else { Ok(()) };
+        let committed =
+            if handle.is_writable { self.commit_as(inode, &turn, false).await } else { Ok(()) };
         self.drop_locks(inode, &turn, |it| it.handle == id).await;
+        if handle.is_writable && committed.is_ok() {
+            self.tell_of_close(inode).await;
+        }
         inode.with_file(|file| {
             file.handles -= 1;
             file.writers -= usize::from(handle.is_writable);
@@ -338,6 +342,15 @@ impl<H: Host> Mount<H> {
         committed
     }
 
+    /// Most files have bytes left to commit when they are closed, and need no command for this.
+    async fn tell_of_close(&self, inode: &Inode<H>) {
+        let is_owed = inode.with_file(|file| core::mem::take(&mut file.owes_close)) == Ok(true);
+        if is_owed && inode.with(|state| state.removed_by.is_none()) {
+            // The bytes are durable, and no program waits for this.
+            let _ = self.change_at([inode], |[file]| Operation::Close(file)).await;
+        }
+    }
+
     pub(crate) async fn commit_now(&self, inode: &Inode<H>) -> Result<()> {
         self.commit(inode, &inode.gate.enter().await).await
     }
@@ -345,7 +358,17 @@ impl<H: Host> Mount<H> {
     /// Makes a file's dirty bytes durable, or gives them up. Those of a file without a name stay dirty: nobody else
     /// can ever read them.
     pub(crate) async fn commit(&self, inode: &Inode<H>, turn: &Turn<'_, H>) -> Result<()> {
-        match self.try_commit(inode, turn).await {
+        let stays_open = inode.with_file(|file| file.writers > 0) == Ok(true);
+        self.commit_as(inode, turn, stays_open).await
+    }
+
+    async fn commit_as(
+        &self,
+        inode: &Inode<H>,
+        turn: &Turn<'_, H>,
+        stays_open: bool,
+    ) -> Result<()> {
+        match self.try_commit(inode, turn, stays_open).await {
             Err(Error::Removed) => inode.with_file(|file| {
                 if let Some(dirty) = file.dirty.as_mut().filter(|dirty| dirty.appended_bytes() > 0)
                 {
@@ -356,7 +379,12 @@ impl<H: Host> Mount<H> {
         }
     }
 
-    async fn try_commit(&self, inode: &Inode<H>, turn: &Turn<'_, H>) -> Result<()> {
+    async fn try_commit(
+        &self,
+        inode: &Inode<H>,
+        turn: &Turn<'_, H>,
+        stays_open: bool,
+    ) -> Result<()> {
         for _ in 0..REWRITES_MAX {
             let Some(mut commit) = begin_commit(inode)? else { return Ok(()) };
             let encrypts = inode.with_file(|it| it.rules.encrypts)?;
@@ -364,7 +392,7 @@ impl<H: Host> Mount<H> {
                 true => self.encrypt_whole(inode, &mut commit).await?,
                 false => commit.collect(inode).await?,
             }
-            match self.send(inode, commit).await {
+            match self.send(inode, commit, stays_open).await {
                 Err(Error::Refused(Refusal::MustEncrypt | Refusal::Changed)) => {
                     self.reload(inode, turn).await?
                 }
@@ -411,11 +439,18 @@ impl<H: Host> Mount<H> {
         Ok(())
     }
 
-    async fn send(&self, inode: &Inode<H>, commit: Commit<H>) -> Result<()> {
+    async fn send(&self, inode: &Inode<H>, commit: Commit<H>, stays_open: bool) -> Result<()> {
         let Commit { epoch, update, edit, spans, sources } = commit;
         inode.with(|it| it.is_committing = true);
         let sent_at = self.moment();
-        let write = |file| Operation::Write { file, update, edit: Some(edit.clone()) };
+        let write = |file| {
+            let edit = Some(edit.clone());
+            if stays_open {
+                Operation::WriteOpen { file, update, edit }
+            } else {
+                Operation::Write { file, update, edit }
+            }
+        };
         let answer = self
             .following([inode], |[file]| self.change(epoch, write(file), sources.clone()))
             .await;
@@ -428,6 +463,7 @@ impl<H: Host> Mount<H> {
         else {
             return Err(Error::unexpected());
         };
+        file.owes_close = stays_open;
         // Then the edit does the same here and in the cluster.
         let is_predictable =
             edit.encryption.is_empty() && (before == edit.base || edit.cut == Some(0));

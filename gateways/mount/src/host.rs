@@ -57,7 +57,7 @@ impl Remote for Stored {
 
 fn failed(error: MountError) -> Error {
     match error {
-        MountError::Files(error) => error.into(),
+        MountError::Files(error) | MountError::Unreadable(error) => error.into(),
         MountError::Denied(reason) => Error::Denied(reason),
         _ => Error::Unanswered,
     }

@@ -28,8 +28,14 @@ const HARDENED_FAULTS: [Fault; 8] = [
     Fault::KillTolerated,
     Fault::GreedyNeighbour,
 ];
-const HARDENED_SYSTEMS: [System; 6] =
-    [System::Changes, System::Orders, System::Quotas, System::Wasi, System::WasiHttp, System::WasiPair];
+const HARDENED_SYSTEMS: [System; 6] = [
+    System::Changes,
+    System::Orders,
+    System::Quotas,
+    System::Wasi,
+    System::WasiHttp,
+    System::WasiPair,
+];
 
 const JOBS_NEED_ROOM: &str =
     "jobs fail in a cluster that is full; give --workloads without jobs, or other --faults";

@@ -28,8 +28,9 @@ impl UserCall<'_> {
             return Ok(());
         }
         let (mut command, once) = call.request::<ChangeMount>()?;
-        let (Operation::Write { file, .. } | Operation::SetXattr { file, .. }) =
-            &mut command.operation
+        let (Operation::Write { file, .. }
+        | Operation::WriteOpen { file, .. }
+        | Operation::SetXattr { file, .. }) = &mut command.operation
         else {
             return Ok(());
         };

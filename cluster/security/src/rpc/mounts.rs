@@ -46,7 +46,9 @@ fn of_operation(operation: Operation) -> Vec<Right> {
         Operation::End | Operation::Evict(_) => Vec::new(),
         Operation::Lock { held, probe: None, .. } if held.is_empty() => Vec::new(),
         Operation::Lock { file, .. } => vec![On(Read, file.key)],
-        Operation::Create { place, .. } => vec![On(Write, place.key())],
+        Operation::Create { place, .. } | Operation::CreateOpen { place, .. } => {
+            vec![On(Write, place.key())]
+        }
         // A write under the new name may change the old one too.
         Operation::Link { file, to } => {
             vec![On(Read, file.key.clone()), On(Write, file.key), On(Write, to.key())]
@@ -57,7 +59,10 @@ fn of_operation(operation: Operation) -> Vec<Right> {
             Throughout(Delete, from.key()),
             Throughout(Write, to.key()),
         ],
-        Operation::Write { file, .. } | Operation::SetXattr { file, .. } => {
+        Operation::Write { file, .. }
+        | Operation::WriteOpen { file, .. }
+        | Operation::Close(file)
+        | Operation::SetXattr { file, .. } => {
             vec![On(Write, file.key)]
         }
     }

@@ -337,13 +337,21 @@ pub enum Operation {
     Write { file: Target, update: Update, edit: Option<Edit> },
     /// Sets or removes an extended attribute, if it `exists` as said.
     SetXattr { file: Target, name: Bytes, value: Option<Bytes>, exists: Option<bool> },
+    /// As `Create`, for a regular file that stays open. This and the next two are of format level 4.
+    CreateOpen { place: Place, posix: Posix },
+    /// As `Write`, for a file that stays open.
+    WriteOpen { file: Target, update: Update, edit: Option<Edit> },
+    /// Tells the bucket's journal that a file is complete, if one of those two was its last change.
+    Close(Target),
 }
 
 impl Operation {
     /// The ranges that it writes.
     pub fn pieces(&self) -> &[Piece] {
         match self {
-            Self::Write { edit: Some(edit), .. } => &edit.pieces,
+            Self::Write { edit: Some(edit), .. } | Self::WriteOpen { edit: Some(edit), .. } => {
+                &edit.pieces
+            }
             _ => &[],
         }
     }

@@ -35,7 +35,9 @@ impl Command {
                 import.steps.iter().any(|(_, step)| matches!(step, ImportStep::Put { .. }))
             }
             Self::Mount(command) => match &command.operation {
-                Operation::Create { .. } | Operation::Link { .. } => true,
+                Operation::Create { .. }
+                | Operation::CreateOpen { .. }
+                | Operation::Link { .. } => true,
                 Operation::SetXattr { value, .. } => value.is_some(),
                 operation => !operation.pieces().is_empty(),
             },

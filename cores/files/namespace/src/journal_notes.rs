@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 
 use onefold_files_api::image::HIDDEN;
 use onefold_files_api::journal::{ChangeCause, ChangeKind};
+use onefold_files_api::mount::Operation;
 use onefold_files_api::{FileInfo, HeaderChanges, Version, lock};
 
 use super::command::Command;
@@ -25,6 +26,8 @@ const NAMED_FILES_MAX: u64 = if cfg!(test) { 2 } else { 256 };
 /// What one command has changed so far.
 pub(super) struct Notes {
     cause: ChangeCause,
+    /// It writes a file that a mount keeps open.
+    stays_open: bool,
     buckets: BTreeMap<String, BucketNotes>,
 }
 
@@ -40,7 +43,9 @@ struct BucketNotes {
 
 impl Notes {
     pub(super) fn new(command: &Command) -> Self {
-        Self { cause: cause_of(command), buckets: BTreeMap::new() }
+        let stays_open = matches!(command, Command::Mount(mount)
+            if matches!(mount.operation, Operation::CreateOpen { .. } | Operation::WriteOpen { .. }));
+        Self { cause: cause_of(command), stays_open, buckets: BTreeMap::new() }
     }
 
     pub(super) fn forget(&mut self, bucket: &str) {
@@ -94,6 +99,10 @@ impl Change<'_> {
     }
 
     pub(super) fn note_file(&mut self, bucket: &str, key: &str, kind: ChangeKind, info: &FileInfo) {
+        // The marker that the file's directory may get is complete at once.
+        let is_partial =
+            kind == ChangeKind::Created && self.notes.stays_open && !key.ends_with('/');
+        let kind = if is_partial { ChangeKind::Written } else { kind };
         self.note(bucket, key, kind, Subject::of(kind, info));
     }
 

@@ -30,6 +30,8 @@ struct Node {
     runs_tasks: AtomicBool,
     /// Of each commit, the offsets and lengths of its pieces.
     commits: parking_lot::Mutex<Vec<Vec<Placed>>>,
+    /// The operations that tell the journal of a complete file.
+    closes: parking_lot::Mutex<usize>,
 }
 
 type Placed = (Option<u64>, u64);
@@ -75,15 +77,18 @@ impl Host for Node {
             let pieces = operation.pieces().iter().map(|piece| (piece.offset, piece.length()));
             self.commits.lock().push(pieces.collect());
         }
+        if matches!(operation, Operation::Write { .. } | Operation::Close(_)) {
+            *self.closes.lock() += 1;
+        }
         let empty = stat(FILE, 0);
         let outcome = match operation {
-            Operation::Create { .. } => Outcome::Entered {
+            Operation::CreateOpen { .. } => Outcome::Entered {
                 entry: empty,
                 directories: Vec::new(),
                 replaced: None,
                 rules: self.rules,
             },
-            Operation::Write { .. } => Outcome::Written {
+            Operation::Write { .. } | Operation::WriteOpen { .. } => Outcome::Written {
                 stat: stat(FILE, self.answered_size),
                 before: empty.stamp,
                 extents: 0,
@@ -171,6 +176,25 @@ fn all_that_is_appended_before_a_sync_makes_one_version() {
     assert_eq!(commits, vec![vec![(None, 4 * MIB), (None, 4 * MIB), (None, MIB)]]);
     mount.check_invariants();
     done(mount.release(handle)).unwrap();
+}
+
+#[test]
+fn the_journal_hears_once_that_a_file_is_complete() {
+    for (writes, syncs) in [(false, false), (true, false), (true, true)] {
+        let mount = start(Node { answered_size: 3, ..Node::default() });
+        let (_, handle) = done(mount.create(Ino::ROOT, b"f", stat(FILE, 0).posix)).unwrap();
+        if writes {
+            let placement = Placement { offset: 0, appends: false, is_direct: true };
+            done(mount.write(handle, placement, "abc".into())).unwrap();
+        }
+        if syncs {
+            done(mount.sync(handle)).unwrap();
+        }
+        assert_eq!(*mount.host.closes.lock(), 0);
+        done(mount.flush(handle, 1)).unwrap();
+        done(mount.release(handle)).unwrap();
+        assert_eq!(*mount.host.closes.lock(), 1);
+    }
 }
 
 #[test]

@@ -155,9 +155,16 @@ impl MountService {
     async fn change(&self, mut command: MountCommand, once: Once) -> Answer {
         self.files.mount_counts.lock().changes += 1;
         self.files.groups().require(Feature::Mounts, MOUNTING).await?;
+        if !self.files.groups().has(Feature::ChangeJournal) {
+            let Some(former) = command.operation.into_former() else {
+                return self.answer(Outcome::Done, Content::default());
+            };
+            command.operation = former;
+        }
         let stored = match &mut command.operation {
             Operation::Evict(_) => return Err(invalid("an eviction has a call of its own")),
-            Operation::Write { edit: Some(edit), .. } => {
+            Operation::Write { edit: Some(edit), .. }
+            | Operation::WriteOpen { edit: Some(edit), .. } => {
                 self.store_pieces(&command.bucket, &mut edit.pieces).await?
             }
             _ => Content::default(),
@@ -170,9 +177,11 @@ impl MountService {
         };
         let Reply::Mount(outcome) = reply else { return Err(reply.unexpected()) };
         match (&command.operation, &*outcome) {
-            (Operation::Write { file, edit: Some(edit), .. }, Outcome::Written { extents, .. }) => {
-                self.joins.written(&command.bucket, &file.key, edit.pieces.len(), *extents).await
-            }
+            (
+                Operation::Write { file, edit: Some(edit), .. }
+                | Operation::WriteOpen { file, edit: Some(edit), .. },
+                Outcome::Written { extents, .. },
+            ) => self.joins.written(&command.bucket, &file.key, edit.pieces.len(), *extents).await,
             (Operation::Rename { from, to, .. }, Outcome::Entered { .. }) => {
                 self.joins.renamed(&command.bucket, from.key(), to.key())
             }

@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -44,6 +46,9 @@ pub enum MountError {
     /// Its time is up. A change may still be carried out.
     #[error("the cluster has not answered for {0:?}; see `onefold status`")]
     Unanswered(Duration),
+    /// The node cannot decode it.
+    #[error(transparent)]
+    Unreadable(FilesError),
 }
 
 /// One bucket as a mount reaches it. Internal to Onefold.
@@ -51,6 +56,7 @@ pub struct MountClient {
     files: RemoteFiles,
     bucket: String,
     timeout: Duration,
+    has_met_former: AtomicBool,
 }
 
 /// Bytes in the cluster, which stay there until this is dropped.
@@ -93,7 +99,7 @@ impl From<CallError> for MountError {
                 let reason = "the nodes run a release without mounts; upgrade them".to_owned();
                 Self::Files(FilesError::Invalid { reason })
             }
-            Some(RemoteCode::Invalid) => Self::Files(files_error(&error)),
+            Some(RemoteCode::Invalid) => Self::Unreadable(files_error(&error)),
             _ => Self::Files(FilesError::Unknown { reason: error.to_string() }),
         }
     }
@@ -130,7 +136,7 @@ impl StoredBytes {
 impl MountClient {
     /// A call fails after `timeout`.
     pub fn new(files: RemoteFiles, bucket: String, timeout: Duration) -> Self {
-        Self { files, bucket, timeout }
+        Self { files, bucket, timeout, has_met_former: false.into() }
     }
 
     async fn call<M: Method<Response = Result<MountAnswer, FilesError>>>(
@@ -224,9 +230,8 @@ impl MountClient {
         let lost = Outcome::Refused(Refusal::BytesLost);
         for _ in 0..SENDS_MAX {
             let turn = self.files.sessions.turn();
-            let (answer, vouchers) = self
-                .call::<ChangeMount>(&(command.clone(), Once::from(&turn)), vouchers.clone(), class)
-                .await?;
+            let (answer, vouchers) =
+                self.send(command.clone(), Once::from(&turn), vouchers.clone(), class).await?;
             if answer.outcome != lost {
                 let stored = Some(answer.stored).filter(|it| !it.extents.is_empty());
                 return Ok((
@@ -236,6 +241,33 @@ impl MountClient {
             }
         }
         Ok((lost, None))
+    }
+
+    /// A node of release 0.3.0 that cannot read the command gets its former form, under the same name.
+    async fn send(
+        &self,
+        mut command: MountCommand,
+        once: Once,
+        vouchers: Bytes,
+        class: Class,
+    ) -> Result<(MountAnswer, Bytes), MountError> {
+        if command.operation.needs_journal() && !self.has_met_former.load(Relaxed) {
+            match self.call::<ChangeMount>(&(command.clone(), once), vouchers.clone(), class).await
+            {
+                Err(MountError::Unreadable(_)) => self.has_met_former.store(true, Relaxed),
+                answer => return answer,
+            }
+        }
+        let Some(former) = command.operation.into_former() else {
+            let done = MountAnswer {
+                outcome: Outcome::Done,
+                stored: Content::default(),
+                is_leader: false,
+            };
+            return Ok((done, Bytes::new()));
+        };
+        command.operation = former;
+        self.call::<ChangeMount>(&(command, once), vouchers, class).await
     }
 
     /// Stores bytes for the file of a key. If they are secret, then under a key that only the result has.

@@ -117,7 +117,9 @@ impl World {
         mut operation: Operation,
     ) -> Result<(Outcome, Content), Error> {
         let mut stored = Content::default();
-        if let Operation::Write { edit: Some(edit), .. } = &mut operation {
+        if let Operation::Write { edit: Some(edit), .. }
+        | Operation::WriteOpen { edit: Some(edit), .. } = &mut operation
+        {
             for piece in edit.pieces.iter_mut().filter(|it| it.needs_chunk()) {
                 piece.extents = vec![self.store(piece.bytes.clone())];
                 stored.extents.extend(&piece.extents);

@@ -1,5 +1,6 @@
 //! What exists only because a release has promised it, or because its nodes may still run.
 
+mod mounts;
 mod requests;
 mod settings;
 

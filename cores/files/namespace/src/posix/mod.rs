@@ -34,6 +34,7 @@ use alloc::vec::Vec;
 
 pub use separate::OtherName;
 
+use bytes::Bytes;
 use onefold_files_api::FilesError;
 use onefold_files_api::mount::{MountCommand, Operation, Question, Refusal};
 
@@ -91,7 +92,14 @@ impl Change<'_> {
             Operation::Rename { from, to, may_replace } => {
                 self.rename_node(bucket, &from, &to, may_replace, now)
             }
-            Operation::Write { file, update, edit } => self.write_node(bucket, &file, update, edit),
+            Operation::CreateOpen { place, posix } => {
+                self.create_node(bucket, &place, posix, Bytes::new(), now)
+            }
+            Operation::Close(file) => self.close_node(bucket, &file),
+            Operation::Write { file, update, edit }
+            | Operation::WriteOpen { file, update, edit } => {
+                self.write_node(bucket, &file, update, edit)
+            }
             Operation::SetXattr { file, name, value, exists } => {
                 self.set_xattr(bucket, &file, (&name, value.as_deref()), exists, now)
             }

@@ -3,6 +3,7 @@
 use alloc::string::String;
 
 use onefold_files_api::content::Content;
+use onefold_files_api::journal::ChangeKind;
 use onefold_files_api::limits::ATTRIBUTE_BYTES_MAX;
 use onefold_files_api::mount::{
     EXTENTS_MAX, Edit, Nanos, Outcome, PIECES_MAX, Refusal, Target, Update, mode,
@@ -92,6 +93,18 @@ impl Change<'_> {
             Refusal::RecordFull,
         )?;
         self.amended(bucket, &node)
+    }
+
+    pub(super) fn close_node(&mut self, bucket: &str, file: &Target) -> Applied<Outcome> {
+        let tree = self.tree(bucket)?;
+        let node = tree.target(file)?;
+        require(node.directory.is_none(), Refusal::IsDirectory)?;
+        for name in tree.other_names(&node)?.iter().chain([&node]) {
+            if let Some(info) = &name.info {
+                self.note_file(bucket, &name.key, ChangeKind::Created, info);
+            }
+        }
+        Ok(Outcome::Done)
     }
 
     fn amended(&self, bucket: &str, node: &Node) -> Applied<Outcome> {

@@ -1,13 +1,14 @@
 //! Kinds of changes, large folders, bounds, epochs and moves. That journals are complete is checked by `listener`.
 
 use onefold_files_api::journal::{ChangeCursor, ChangePage, ChangesRequest, Gap, ReaderStep};
+use onefold_files_api::mount::{Edit, Operation, Posix, Update, mode};
 use onefold_types::GroupId;
 
 use super::*;
 use crate::{GroupCommand, Scope};
 
 impl Store {
-    pub(super) fn position(&self) -> ChangeCursor {
+    fn position(&self) -> ChangeCursor {
         self.query().journal_position(BUCKET).unwrap().unwrap()
     }
 
@@ -16,7 +17,7 @@ impl Store {
         self.query().changes(&request).unwrap().unwrap()
     }
 
-    pub(super) fn told(&self, prefix: &str, from: &ChangeCursor) -> Vec<String> {
+    fn told(&self, prefix: &str, from: &ChangeCursor) -> Vec<String> {
         let changes = self.page(prefix, from).changes.into_iter();
         changes.map(|change| format!("{} {}", change.kind.name(), change.key)).collect()
     }
@@ -106,6 +107,22 @@ fn versions_and_tags_have_kinds_of_their_own() {
     assert_eq!(store.tells(remove(changes[3].version)), ["version-deleted a", "revealed a"]);
     assert_eq!(store.tells(remove(changes[1].version)), ["deleted a", "revealed a"]);
     assert_eq!(store.tells(remove(changes[0].version)), ["deleted a"]);
+}
+
+#[test]
+fn a_mounted_file_is_created_under_all_its_names_when_it_is_closed() {
+    let mut store = posix::mounted();
+    let start = store.position();
+    let posix = Posix { mode: mode::FILE, ..Posix::default() };
+    store.operate(Operation::CreateOpen { place: store.at("d/", "a"), posix });
+    assert_eq!(store.told("", &start), ["written d/a", "created d/"]);
+    let file = store.target("d/a");
+    store.operate(Operation::Link { file: file.clone(), to: store.at("", "b") });
+    let linked = store.position();
+    let edit = Some(Edit { size_min: 9, ..Edit::default() });
+    store.operate(Operation::WriteOpen { file: file.clone(), update: Update::default(), edit });
+    store.operate(Operation::Close(file));
+    assert_eq!(store.told("", &linked), ["written b", "written d/a", "created b", "created d/a"]);
 }
 
 #[test]
