@@ -220,6 +220,16 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 60m
         exp_samples: []
+  - name: a webhook
+    interval: 1m
+    input_series:
+      - { series: 'onefold_notifications_lag_seconds{job="onefold",node="1",webhook="a"}', values: 0+60x30 }
+      - { series: 'onefold_notifications_lag_seconds{job="onefold",node="1",webhook="b"}', values: 1x30 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="OnefoldWebhookBehind"}', value: 1 }
   - name: a standby
     interval: 1m
     input_series:

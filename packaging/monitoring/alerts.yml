@@ -206,6 +206,13 @@ groups:
         annotations:
           summary: Two scheduled backups in a row are missing.
           description: "`onefold backup schedule show` says whether one runs, or why it failed."
+      - alert: OnefoldWebhookBehind
+        expr: max by (job, webhook) (onefold_notifications_lag_seconds) > 300
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A webhook is over five minutes behind a bucket.
+          description: "`onefold s3 webhook status` says why."
       - alert: OnefoldStandbyBehind
         expr: max by (job) (onefold_standby_lag_seconds) > 300
         for: 5m

@@ -27,6 +27,7 @@ mod services;
 mod space;
 mod status;
 mod upgrade;
+mod webhooks;
 pub mod words;
 
 pub use access::{
@@ -90,3 +91,7 @@ pub use services::{
 pub use space::{FullNodes, Shortage};
 pub use status::{GetScopedStatus, StatusScope};
 pub use upgrade::{FinishUpgrade, GetLevel, GetUpgrade, LEVEL, LEVEL_2, Upgrade};
+pub use webhooks::{
+    AddWebhook, Deliveries, DeliveryStatus, EventSkip, ListWebhooks, RemoveWebhook, SkipEvents,
+    Webhook, WebhookList,
+};

@@ -98,8 +98,17 @@ interface Mount {
   since: number;
 }
 
+interface Delivery {
+  webhook: string;
+  bucket: string;
+  backlog: number;
+  lag_seconds: number;
+  error: string | null;
+}
+
 interface Health {
   mounts: Mount[];
+  deliveries: Delivery[];
   redundancy: Redundancy | null;
   disks: ChunkDisk[] | null;
   failed_disks: Record<number, number>;

@@ -77,5 +77,6 @@ pub(crate) fn for_page(mut report: ClusterReport, shown: Option<NodeId>) -> Valu
         "failed_disks": failed_disks,
         "redundancy": report.redundancy,
         "mounts": mounts.live,
+        "deliveries": report.notifications.unwrap_or_default().listed,
     })
 }

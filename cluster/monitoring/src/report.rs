@@ -9,8 +9,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use onefold_accounts::Accounts;
 use onefold_admin::{
-    AllServiceDetails, ClusterEvent, ClusterReport, Delays, GetClusterReport, GetMemberReport,
-    MemberReport, NodeInfo, ReportParts, ServiceInfo, WorkerState,
+    AllServiceDetails, ClusterEvent, ClusterReport, Delays, Deliveries, GetClusterReport,
+    GetMemberReport, MemberReport, NodeInfo, ReportParts, ServiceInfo, WorkerState,
 };
 use onefold_membership::STATUS_TIMEOUT;
 use onefold_membership::fan_out::ask_each;
@@ -21,6 +21,7 @@ use onefold_s3::Traffic;
 use onefold_transport::{Peers, RemoteCode, RemoteError, Router};
 use onefold_types::NodeId;
 use onefold_types::tagged::Tagged;
+use onefold_webhooks::Webhooks;
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -62,6 +63,8 @@ pub struct Reporter {
     pub buckets: Arc<Buckets>,
     /// The quotas of accounts.
     pub accounts: Arc<Accounts>,
+    /// What this node sends to webhooks.
+    pub webhooks: Arc<Webhooks>,
     /// What callers may share.
     pub recent: RecentReports,
 }
@@ -101,6 +104,12 @@ impl Reporter {
         report.mounts = mounts;
         report.busiest_buckets = busiest_buckets;
         report.account_quotas = account_quotas;
+        // These come with the nodes' own reports, which saves a round of calls.
+        let mut deliveries = Deliveries::default();
+        for member in &mut report.nodes {
+            deliveries.merge(member.deliveries.take().unwrap_or_default());
+        }
+        report.notifications = (parts.delays && parts.notifications).then_some(deliveries);
         report
     }
 
@@ -195,6 +204,7 @@ impl Reporter {
             report.slow = self.slow.slow_parts();
             report.s3_contention = contention::of_s3_port(report.node, &self.s3);
             report.waiting = waiting.unwrap_or_default();
+            report.deliveries = Some(self.webhooks.deliveries());
         }
         report
     }

@@ -51,6 +51,7 @@ mod transfer;
 mod upgrade;
 mod version;
 mod watchdog;
+mod webhooks;
 
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;

@@ -13,6 +13,7 @@ use serde_json::json;
 use crate::accounts::{self, AccountCommand};
 use crate::output::{Format, print_json, print_outcome, print_rows};
 use crate::security::users::read_policy;
+use crate::webhooks::{self, WebhookCommand};
 
 /// What can be managed.
 #[derive(Subcommand)]
@@ -23,6 +24,9 @@ pub enum S3Command {
     /// Accounts: whose buckets, objects and access keys are.
     #[command(subcommand)]
     Account(AccountCommand),
+    /// Webhooks: where buckets may send their events.
+    #[command(subcommand)]
+    Webhook(WebhookCommand),
     /// Show or set the object ownership of buckets that are created without one. With ObjectWriter they
     /// take ACLs such as public-read.
     ObjectOwnership {
@@ -94,6 +98,7 @@ pub async fn run(command: S3Command, client: &Client, format: Format) -> anyhow:
             return Ok(());
         }
         S3Command::Account(command) => return accounts::run(command, client, format).await,
+        S3Command::Webhook(command) => return webhooks::run(command, client, format).await,
     };
     match command {
         KeyCommand::Create {

@@ -37,6 +37,7 @@ mod placement;
 mod quotas;
 mod services;
 mod storage;
+mod webhooks;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

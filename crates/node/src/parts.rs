@@ -25,6 +25,7 @@ use onefold_monitoring::status::{self, ListenAddresses, LocalStatus};
 use onefold_security::{AccessControl, Security};
 use onefold_standby::StandbyServer;
 use onefold_transport::{Router, TransportStatus};
+use onefold_webhooks::Webhooks;
 
 use crate::config::NodeConfig;
 use crate::open::{Opened, Systems};
@@ -63,6 +64,7 @@ pub(crate) struct MonitoringParts {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) sampler: Arc<Sampler>,
     pub(crate) accounts: Arc<Accounts>,
+    pub(crate) webhooks: Arc<Webhooks>,
 }
 
 /// What a process has before it joins its cluster.
@@ -160,6 +162,7 @@ impl Parts {
         status::register(&monitoring.local, &mut router);
         onefold_monitoring::disks::register(&monitoring.local, &mut router);
         monitoring.accounts.register(self.access.for_s3(), &mut router);
+        monitoring.webhooks.register(&mut router);
         monitoring.space.register(&mut router);
         monitoring.slow.register(&mut router);
         monitoring.reporter.buckets.register(&mut router);
@@ -228,6 +231,7 @@ fn monitoring(
     });
     let meters = sampler.s3.accounts.clone();
     let accounts = Arc::new(Accounts::new(local.member.clone(), local.files.clone(), meters));
+    let webhooks = Arc::new(Webhooks::new(local.member.clone(), local.files.clone()));
     let space = Arc::new(Space::new(local.clone()));
     let slow = Arc::new(SlowWatch::new(local.clone()));
     let reporter = Arc::new(Reporter {
@@ -240,6 +244,7 @@ fn monitoring(
         slow: slow.clone(),
         buckets: Arc::new(Buckets::new(local.member.clone(), sampler.s3.clone())),
         accounts: accounts.clone(),
+        webhooks: webhooks.clone(),
         recent: Default::default(),
     });
     let metrics = Arc::new(Metrics {
@@ -253,9 +258,21 @@ fn monitoring(
         certificate_expiry,
         s3: sampler.s3.clone(),
         accounts: accounts.clone(),
+        webhooks: webhooks.clone(),
         inbound,
     });
-    MonitoringParts { local, details, doctor, space, slow, reporter, metrics, sampler, accounts }
+    MonitoringParts {
+        local,
+        details,
+        doctor,
+        space,
+        slow,
+        reporter,
+        metrics,
+        sampler,
+        accounts,
+        webhooks,
+    }
 }
 
 fn etcd_frontend(

@@ -131,6 +131,15 @@ pub(crate) fn workers(
         accounts.count_quotas(&worker).await
     });
 
+    tasks.worker("webhook-watch", &monitoring.webhooks.targets(), async |targets, worker| {
+        targets.follow(&worker).await
+    });
+    runtimes.data.hosting(|| {
+        tasks.worker("event-delivery", &monitoring.webhooks, async |webhooks, worker| {
+            webhooks.deliver(&worker).await
+        });
+    });
+
     tasks.worker("owner-check", &monitoring.details, async |details, worker| {
         details.watch_owners(&worker).await
     });
@@ -188,6 +197,7 @@ pub(crate) fn s3(process: &Process, parts: &Parts, listener: Listener, tasks: &m
         trusted_proxies: process.config.trusted_proxies.clone(),
         connections_max: process.open_files.s3,
         body_bytes_max: process.config.memory.s3_bodies,
+        destinations: Some(parts.monitoring.webhooks.targets()),
         traffic: parts.monitoring.sampler.s3.clone(),
         ..Default::default()
     };

@@ -7,6 +7,7 @@ use std::time::Duration;
 use onefold_worker::Yielding;
 
 use crate::admission::Limits;
+use crate::destinations::Destinations;
 use crate::proxies::TrustedProxies;
 use crate::traffic::Traffic;
 
@@ -56,6 +57,8 @@ pub struct Config {
     pub traffic: Arc<Traffic>,
     /// Where connections are served while more urgent work needs the listener's runtime.
     pub yielding: Option<Yielding>,
+    /// The webhooks that buckets may name; none without it.
+    pub destinations: Option<Arc<dyn Destinations>>,
 }
 
 impl Config {
@@ -95,6 +98,7 @@ impl Default for Config {
             shutdown_grace: Duration::from_secs(10),
             traffic: Arc::default(),
             yielding: None,
+            destinations: None,
         }
     }
 }

@@ -160,6 +160,7 @@ pub(crate) struct ConnectionAuth {
 struct Found {
     user: Option<Arc<Permissions>>,
     access_key: String,
+    secret_key: SecretKey,
     account: Account,
     policy: Option<Arc<Policy>>,
 }
@@ -201,9 +202,16 @@ impl ConnectionAuth {
             s3_error!(InternalError, "the policy of the access key is damaged; create it again")
         })?;
         let (access_key, account) = (access_key.to_owned(), secret.account);
-        let found = Found { access_key, account, user: secret.user, policy: policy.map(Arc::new) };
+        let secret_key = SecretKey::from(secret.key);
+        let found = Found {
+            access_key,
+            secret_key: secret_key.clone(),
+            account,
+            user: secret.user,
+            policy: policy.map(Arc::new),
+        };
         *self.found.lock() = Some(found);
-        Ok(SecretKey::from(secret.key))
+        Ok(secret_key)
     }
 
     /// Whoever holds the key whose secret was just looked up and verified.
@@ -239,6 +247,18 @@ impl ConnectionAuth {
         let requester =
             self.hold(access_key, secret).and_then(|_| self.requester(access_key, "REST-HEADER"));
         requester.map_err(|error| UnusableKey(error.message().unwrap_or_default().to_owned()))
+    }
+
+    /// The key with which `requester` has signed the request at hand.
+    pub(crate) fn held_key(&self, requester: &Requester) -> HeldKey {
+        let found = self.found.lock();
+        let found = found.as_ref().filter(|_| requester.access_key.is_some());
+        HeldKey {
+            credentials: Arc::clone(&self.credentials),
+            peer: self.peer(),
+            key: found.map(|found| (found.access_key.clone(), found.secret_key.clone())),
+            is_signature_v2: requester.is_signature_v2,
+        }
     }
 
     pub(crate) fn note_operation(&self, name: &str) {
@@ -287,6 +307,31 @@ impl ConnectionAuth {
                 outcome,
             ));
         }
+    }
+}
+
+/// The key in the header of a request whose answer may outlast the key's rights.
+pub(crate) struct HeldKey {
+    credentials: Arc<dyn AccessKeys>,
+    pub(crate) peer: Peer,
+    /// None for an anonymous client.
+    key: Option<(String, SecretKey)>,
+    is_signature_v2: bool,
+}
+
+impl HeldKey {
+    /// Its holder, with the rights that the key and its user have now.
+    ///
+    /// # Errors
+    /// When the key was removed, has another secret, or cannot be looked up.
+    pub(crate) async fn requester(&self) -> S3Result<Requester> {
+        let Some((access_key, secret_key)) = &self.key else { return Ok(Requester::default()) };
+        let auth = ConnectionAuth::new(Arc::clone(&self.credentials), self.peer);
+        if auth.get_secret_key(access_key).await?.expose() != secret_key.expose() {
+            return Err(s3_error!(AccessDenied, "the access key has been replaced"));
+        }
+        let requester = auth.requester(access_key, "REST-HEADER")?;
+        Ok(Requester { is_signature_v2: self.is_signature_v2, ..requester })
     }
 }
 

@@ -3,6 +3,7 @@
 use hyper::StatusCode;
 use hyper::header::{ALLOW, HeaderMap, HeaderValue, LAST_MODIFIED};
 use onefold_files::{ErrorKind, FilesError, VERSION_HEADER, Version};
+use onefold_notifications::InvalidRules;
 use s3s::dto::TimestampFormat;
 use s3s::{S3Error, S3ErrorCode, s3_error};
 
@@ -55,6 +56,14 @@ pub(crate) fn too_large(what: &str, maximum: u64) -> S3Error {
 /// What is asked for exists in S3 and not here.
 pub(crate) fn not_implemented(what: &str) -> S3Error {
     s3_error!(NotImplemented, "{what} is not implemented by Onefold")
+}
+
+/// Why the events that a rule or a listener asks for are refused.
+pub(crate) fn from_rules(error: InvalidRules) -> S3Error {
+    match error {
+        InvalidRules::NeverSent(_) => s3_error!(NotImplemented, "{error}"),
+        _ => s3_error!(InvalidArgument, "{error}"),
+    }
 }
 
 /// The error of the file system, as a client of S3 knows it.

@@ -6,6 +6,7 @@
 //!                forms, what the library's answers lack                forms, response_patch, extra_checksums
 //!                the client behind a proxy, MinIO's probes             proxies, health
 //!     s3s        parsing, SigV4, XML                                    (a crate, behind us)
+//!       listen   a bucket's events as a stream                          notifications
 //!       relaxed  what S3 takes and the library does not                 relaxed
 //!       access   who may do what, headers we must not ignore            access, policy, acl, credentials
 //!                each account's share of the node, and its rates        admission, meters
@@ -36,6 +37,7 @@ mod convert;
 mod cors;
 mod credentials;
 mod declared;
+mod destinations;
 mod errors;
 mod extra_checksums;
 mod forms;
@@ -46,6 +48,7 @@ pub mod import;
 mod ingest;
 mod lifecycle;
 mod meters;
+mod notifications;
 mod object_ownership;
 mod parts;
 mod policy;
@@ -65,8 +68,10 @@ pub use busiest::{BucketRates, BucketTraffic};
 pub use config::Config;
 pub use credentials::{AccessKeys, KeysUnavailable, Secret, UnusableKey};
 pub use declared::DeclaredBucket;
+pub use destinations::{DestinationError, Destinations};
 pub use lifecycle::sweep::{expire, sweep};
 pub use meters::{AccountCounts, AccountMeters, RateUnit, Rates, Spending};
+pub use notifications::{events_body, gap_body};
 pub use object_ownership::{InvalidObjectOwnership, ObjectOwnership};
 pub use onefold_authz::s3::{PolicyError, check_key_policy};
 pub use onefold_tls::StallGuard;

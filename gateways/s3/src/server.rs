@@ -31,6 +31,7 @@ use crate::config::Config;
 use crate::credentials::{AccessKeys, ConnectionAuth, Peer, Secret, UnusableKey};
 use crate::front::{Front, Shared};
 use crate::gateway::Gateway;
+use crate::notifications::{ListenRoute, Listeners};
 use crate::policy::{Action, Needed, Resource};
 use crate::relaxed::Relaxed;
 use crate::verified::Verified;
@@ -64,7 +65,8 @@ async fn accept_all(
 ) {
     let places = Arc::new(Semaphore::new(config.connections_max));
     let grace = config.shutdown_grace;
-    let listening = Arc::new(Listening::new(files, credentials, config));
+    let listeners = Some(Arc::new(Listeners::new(shutdown.clone())));
+    let listening = Arc::new(Listening { listeners, ..Listening::new(files, credentials, config) });
     listening.shared.config.traffic.admission.show(&listening.admission);
     let mut connections = JoinSet::new();
     loop {
@@ -165,6 +167,8 @@ impl Embedded {
 struct Listening {
     gateway: Gateway,
     admission: Arc<Admission>,
+    /// Those that listen to the events of buckets; only on a port.
+    listeners: Option<Arc<Listeners>>,
     credentials: Arc<dyn AccessKeys>,
     library_config: Arc<StaticConfigProvider>,
     shared: Arc<Shared>,
@@ -181,7 +185,12 @@ impl Listening {
         library.xml_max_body_size = config.xml_bytes_max;
         let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Self {
-            gateway: Gateway::new(Arc::clone(&files), Arc::clone(&credentials)),
+            gateway: Gateway::new(
+                Arc::clone(&files),
+                Arc::clone(&credentials),
+                config.destinations.clone(),
+            ),
+            listeners: None,
             admission,
             credentials,
             library_config: Arc::new(StaticConfigProvider::new(Arc::new(library))),
@@ -209,11 +218,16 @@ impl Listening {
             builder
         };
         let mut service = library();
-        service.set_route(Relaxed {
+        let relaxed = Relaxed {
             service: library().build(),
             auth: auth.clone(),
             addressing: self.shared.addressing.clone(),
             xml_bytes_max: self.shared.config.xml_bytes_max,
+        };
+        service.set_route(ListenRoute {
+            next: relaxed,
+            files: Arc::clone(&self.shared.files),
+            listeners: self.listeners.clone(),
         });
         let connection = Arc::new(Connection::new(Arc::clone(&self.admission)));
         Front { service: service.build(), auth, connection, shared: Arc::clone(&self.shared) }

@@ -124,7 +124,13 @@ impl Job {
             // MinIO answers with an example in a comment.
             let document = document.as_ref().and_then(|it| it.split("<!--").next());
             if document.is_some_and(|it| it.matches(element).count() > usual) {
-                self.report.lock().warn(format!("the bucket's {name} setting is not imported"));
+                let mut warning = format!("the bucket's {name} setting is not imported");
+                if name == "notification" {
+                    // Every imported object would be announced as new.
+                    warning +=
+                        "; after the last import, run `onefold s3 webhook add` and set it again";
+                }
+                self.report.lock().warn(warning);
             }
         }
         Ok(())

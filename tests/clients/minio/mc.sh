@@ -64,4 +64,10 @@ mc rm s/shelf/note
 mc ls --versions s/shelf/note | grep DEL
 mc undo s/shelf/note
 mc cat s/shelf/note | grep piped
+timeout 120 mc watch s/shelf --suffix .seen >watched &
+until grep 'ObjectCreated:Put.*a b.seen' watched; do
+  kill -0 $!
+  mc cp policy.json 's/shelf/a b.seen'
+done
+kill $!
 mc rb --force s/shelf

@@ -15,6 +15,7 @@ mod delays;
 mod disks;
 mod machines;
 mod mounts;
+mod notifications;
 mod redundancy;
 mod space;
 mod standbys;
@@ -72,6 +73,7 @@ pub fn judge_report(report: &ClusterReport) -> Vec<Finding> {
     findings.extend(report.mounts.iter().flat_map(judge_mounts));
     findings.extend(report.account_quotas.iter().flatten().filter_map(accounts::judge));
     findings.extend(report.standby_lags.iter().filter_map(standbys::judge));
+    findings.extend(report.notifications.iter().flat_map(notifications::judge));
     findings.sort_by_key(|finding| (Reverse(finding.severity), finding.check));
     findings
 }
@@ -147,6 +149,8 @@ pub enum Check {
     Workers,
     /// Whether they renew their leases.
     Mounts,
+    /// Whether webhooks get the events of their buckets.
+    Notifications,
 }
 
 impl Check {
@@ -167,6 +171,7 @@ impl Check {
         Self::Writes,
         Self::Workers,
         Self::Mounts,
+        Self::Notifications,
     ];
 
     /// What a person calls it.
@@ -187,6 +192,7 @@ impl Check {
             Self::Writes => "writes",
             Self::Workers => "workers",
             Self::Mounts => "mounts",
+            Self::Notifications => "notifications",
         }
     }
 }

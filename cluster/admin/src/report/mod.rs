@@ -26,9 +26,9 @@ use serde::{Deserialize, Serialize};
 use crate::health::{Health, Visitor};
 use crate::status::leaders;
 use crate::{
-    AccountQuota, BackupSchedule, BucketLoad, ClusterEvent, Delays, ForcedCluster, FullNodes,
-    NodeInfo, NodeStatus, Ownerless, PlacementStatus, ServiceDetails, ServiceInfo, SlowPart,
-    StatusScope, WorkerStatus, group_name,
+    AccountQuota, BackupSchedule, BucketLoad, ClusterEvent, Delays, Deliveries, ForcedCluster,
+    FullNodes, NodeInfo, NodeStatus, Ownerless, PlacementStatus, ServiceDetails, ServiceInfo,
+    SlowPart, StatusScope, WorkerStatus, group_name,
 };
 
 methods! {
@@ -68,6 +68,8 @@ pub struct ReportParts {
     pub busiest_buckets: bool,
     /// How full the quotas of accounts are. Left out for a user who may not read all buckets.
     pub account_quotas: bool,
+    /// With `delays`: how far webhooks are behind. Left out for a user who may not read all buckets.
+    pub notifications: bool,
     /// Whether a report will do that was gathered for another caller: up to 100 ms ago for each node, and at most 30 s.
     pub may_be_recent: bool,
 }
@@ -87,6 +89,7 @@ impl ReportParts {
             delays: true,
             mounts: true,
             account_quotas: true,
+            notifications: true,
             ..Self::default()
         }
     }
@@ -102,7 +105,13 @@ impl ReportParts {
     /// These without the parts that only a user gets who may read all buckets.
     #[must_use]
     pub fn without_restricted(self) -> Self {
-        Self { mounts: false, busiest_buckets: false, account_quotas: false, ..self }
+        Self {
+            mounts: false,
+            busiest_buckets: false,
+            account_quotas: false,
+            notifications: false,
+            ..self
+        }
     }
 
     /// How much a node's status says of the keyspaces.
@@ -172,6 +181,8 @@ pub struct ClusterReport {
     pub busiest_buckets: Option<Vec<BucketLoad>>,
     /// The accounts that have a quota, by name. Part `account_quotas`.
     pub account_quotas: Option<Vec<AccountQuota>>,
+    /// The deliveries of events to webhooks. Part `notifications`.
+    pub notifications: Option<Deliveries>,
 
     /// What only the machine knows on which somebody asks. No node fills it in.
     pub visitor: Option<Visitor>,
@@ -242,6 +253,8 @@ pub struct MemberReport {
     pub waiting: Vec<WaitingChunks>,
     /// Whether its S3 port holds back or refuses an account. Part `delays`.
     pub s3_contention: Option<crate::S3Contention>,
+    /// What it sends to webhooks. Part `delays`; the node that gathers moves it to the cluster's `notifications`.
+    pub deliveries: Option<Deliveries>,
 }
 
 impl Record for MemberReport {

@@ -2,7 +2,7 @@
 
 import { call } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
-import { bytes, count, moment, whole } from "../lib/format.js";
+import { bytes, count, duration, moment, whole } from "../lib/format.js";
 import { card, heading, icon, live, muted, sentence, table, tiles } from "../lib/widgets.js";
 import { historyCharts } from "./history.js";
 import { repairs } from "./nodes.js";
@@ -12,6 +12,7 @@ const TONES = /** @type {const} */ ({ note: "info", warning: "warn", failure: "b
 /** Findings of one check that are shown; further ones are only counted. */
 const ALIKE_SHOWN = 5;
 const MOUNTS_SHOWN = 20;
+const DELIVERIES_SHOWN = 20;
 
 /** @param {Finding[]} findings The worst first. */
 function shortened(findings) {
@@ -80,10 +81,26 @@ function mountList(mounts) {
   return card(count(mounts.length, "mount"), [list, rest]);
 }
 
+/** @param {Delivery[]} deliveries */
+function deliveryList(deliveries) {
+  const list = table(
+    [
+      ["Webhook", (delivery) => delivery.webhook],
+      ["Bucket", (delivery) => delivery.bucket],
+      ["Backlog", (delivery) => whole(delivery.backlog), "number"],
+      ["Lag", (delivery) => duration(delivery.lag_seconds), "number"],
+      ["Error", (delivery) => delivery.error ?? muted("–"), "wide"],
+    ],
+    deliveries.slice(0, DELIVERIES_SHOWN),
+  );
+  const rest = deliveries.length > DELIVERIES_SHOWN && muted(sentence("`onefold s3 webhook status` lists more"));
+  return card("Notifications", [list, rest]);
+}
+
 /** @param {Place} place */
 export function showOverview({ root, signal }) {
   const state = live(signal, 3, async () => {
-    const { findings, status, members, mounts } = await call("call/health", null, signal);
+    const { findings, status, members, mounts, deliveries } = await call("call/health", null, signal);
     const { files, nodes } = status;
     const zones = new Set(members.filter((it) => it.state !== "removed").map((it) => it.location.zone));
     const sum = (/** @type {(server: Server) => number} */ part) =>
@@ -115,6 +132,7 @@ export function showOverview({ root, signal }) {
       ]),
       files && files.repairs_running + files.moves_running + files.missing_bytes > 0 && repairs(files),
       mounts.length > 0 && mountList(mounts),
+      deliveries.length > 0 && deliveryList(deliveries),
     ];
   });
   fill(root, heading("Overview"), state.element, historyCharts(null, signal));

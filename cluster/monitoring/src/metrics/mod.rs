@@ -13,6 +13,7 @@ mod kv;
 mod log;
 mod mounts;
 mod node;
+mod notifications;
 mod placement;
 mod redundancy;
 mod replica;
@@ -46,6 +47,7 @@ use onefold_services::ServicesNode;
 use onefold_standby::StandbyServer;
 use onefold_transport::TransportStatus;
 use onefold_types::{ClusterTime, DurationCounts, GroupId, NodeId};
+use onefold_webhooks::{WebhookMetrics, Webhooks};
 
 use crate::details::Details;
 use crate::machine::{CertificateExpiry, clock_ms, disk_of};
@@ -75,6 +77,8 @@ pub struct Metrics {
     pub s3: Arc<Traffic>,
     /// What accounts use, and may use.
     pub accounts: Arc<Accounts>,
+    /// What it sends to webhooks.
+    pub webhooks: Arc<Webhooks>,
     /// Its peer port.
     pub inbound: Arc<TransportStatus>,
 }
@@ -122,6 +126,7 @@ impl Metrics {
             file_durations: files.durations(),
             s3: Arc::clone(&self.s3),
             accounts: self.accounts.metrics(),
+            webhooks: self.webhooks.metrics(),
             services: services.as_ref().map(ServicesNode::running).unwrap_or_default(),
             service_details: services.as_ref().map(ServicesNode::own_details).unwrap_or_default(),
             service_durations: services
@@ -175,6 +180,7 @@ struct Reading {
     file_durations: FilesDurations,
     s3: Arc<Traffic>,
     accounts: AccountMetrics,
+    webhooks: WebhookMetrics,
     /// The services that this node is the primary of.
     services: Vec<(String, ServiceReport)>,
     service_details: AllServiceDetails,
@@ -238,6 +244,7 @@ fn collect(reading: &Reading) -> Scrape {
     delays::collect(scope, &reading.slow, &reading.probes, reading.is_rebalancing_paused);
     s3::collect(scope, &reading.s3);
     accounts::collect(scope, &reading.accounts);
+    notifications::collect(scope, &reading.webhooks);
     services::collect(scope, &reading.services, reading.compilations);
     services::collect_programs(scope, &reading.service_details);
     services::collect_requests(scope, &reading.service_durations);

@@ -112,6 +112,7 @@ fn reading() -> Reading {
 file_durations: FilesDurations::default(),
 s3: Arc::default(),
         accounts: accounts_with_all_limits(),
+        webhooks: WebhookMetrics { deliveries: vec![Default::default()], ..Default::default() },
         service_details,
         service_durations: vec![("bank".to_owned(), DurationCounts::default())],
         compilations: 1,

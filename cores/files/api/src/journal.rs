@@ -21,6 +21,10 @@ use crate::{FilesError, Version};
 /// The longest time that one request waits for a change.
 pub const WAIT_MAX: Duration = Duration::from_secs(10);
 
+/// In front of a webhook's name, this names its reader.
+#[doc(hidden)]
+pub const WEBHOOK_READER: &str = "webhook/";
+
 /// A place in the journal of one bucket. Its text form can be stored and parsed again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

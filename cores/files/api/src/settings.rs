@@ -38,6 +38,8 @@ pub enum BucketSetting {
     Guards,
     /// The quotas of its folders.
     FolderQuotas,
+    /// Which webhooks get its events. The namespace keeps a reader of the journal for each.
+    Notifications,
 }
 
 impl BucketSetting {
@@ -56,6 +58,7 @@ impl BucketSetting {
             | Self::Encryption => None,
             Self::Storage | Self::TopDirectory | Self::Guards => Some(Feature::FurtherSettings),
             Self::FolderQuotas => Some(Feature::FolderQuotas),
+            Self::Notifications => Some(Feature::Notifications),
         }
     }
 

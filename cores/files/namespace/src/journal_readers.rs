@@ -53,6 +53,17 @@ impl Readers {
         }
     }
 
+    pub(super) fn into_names(self) -> impl Iterator<Item = String> {
+        self.by_name.into_keys()
+    }
+
+    /// Makes the next read of each a gap.
+    pub(super) fn leave_epoch(&mut self) {
+        for reader in self.by_name.values_mut() {
+            reader.cursor.epoch = !reader.cursor.epoch;
+        }
+    }
+
     /// The first row that one of them needs.
     pub(super) fn first_unread(&self, head: &Head) -> u64 {
         let rows = self.by_name.values().map(|reader| head.first_unread(&reader.cursor));

@@ -82,6 +82,7 @@ mod uploads;
 mod version_list;
 mod versions;
 mod walk;
+mod webhook_readers;
 mod work;
 
 pub use accounts::{FIRST_ACCOUNT, Ledger, LedgerStep, Ledgers};

@@ -79,7 +79,10 @@ impl Change<'_> {
                 }
                 LoadStep::Numbers(last) => self.counters.last_id = self.counters.last_id.max(last),
                 LoadStep::Bucket(bucket) => self.load_bucket(bucket, exists == Some(true))?,
-                LoadStep::Settings(bucket, settings) => self.load_settings(&bucket, settings)?,
+                LoadStep::Settings(bucket, settings) => {
+                    self.load_settings(&bucket, settings)?;
+                    self.update_webhook_readers(&bucket)?;
+                }
                 LoadStep::Put(bucket, version) => self.load_version(&bucket, version, None)?,
                 LoadStep::Records(bucket, records) => {
                     let key = records.slot.key.clone();
@@ -253,6 +256,7 @@ impl Change<'_> {
         self.forget_bucket(hidden);
         self.put_bucket(&name, &record);
         // Copies then have a position to start from, even if it never changes.
-        self.append_to_journal(&record, [])
+        self.append_to_journal(&record, [])?;
+        self.reveal_webhook_readers(&name)
     }
 }

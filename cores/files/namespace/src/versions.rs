@@ -196,6 +196,9 @@ impl Change<'_> {
             }
             Some(value) => self.table.put(key, value.to_vec()),
         }
+        if setting == BucketSetting::Notifications {
+            self.update_webhook_readers(bucket)?;
+        }
         Ok(Reply::Done)
     }
 

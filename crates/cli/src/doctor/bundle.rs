@@ -92,6 +92,7 @@ impl Bundle {
         // They name users and their folders.
         cluster.mounts = None;
         cluster.account_quotas = None;
+        cluster.notifications = None;
         // The number does not fit into what many readers of JSON take for numbers.
         let id = cluster.cluster.to_string();
 

@@ -101,6 +101,10 @@ impl Report {
         if cluster.account_quotas.is_none() {
             report.skipped.push("the quotas of accounts");
         }
+        if cluster.notifications.is_none() {
+            report.passed.retain(|check| *check != Check::Notifications);
+            report.skipped.push("the webhooks");
+        }
         if cluster.nodes.iter().all(|member| member.workers.is_none()) {
             report.passed.retain(|check| *check != Check::Workers);
         }

@@ -24,6 +24,7 @@ pub(super) fn of_cluster(report: &ClusterReport, arguments: &StatusArgs) -> Valu
         "placement": placement_of(report),
         "delays": report.delays,
         "mounts": mounts,
+        "notifications": report.notifications,
     });
     // The macro would copy them.
     value["nodes"] = Value::Array(nodes);

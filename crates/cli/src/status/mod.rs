@@ -62,6 +62,7 @@ impl StatusArgs {
         parts.placement = true;
         parts.events = self.events;
         parts.mounts = true;
+        parts.notifications = true;
         parts.busiest_buckets = self.placement;
         parts
     }
@@ -155,6 +156,9 @@ fn print_text(
         println!("{line}");
     }
     mount::print_summary(live_mounts(report), arguments.all);
+    if let Some(line) = report.notifications.as_ref().and_then(crate::webhooks::summary) {
+        println!("{line}");
+    }
     print_services(report);
     if let Some(sites) = &extras.sites {
         println!("{sites}");

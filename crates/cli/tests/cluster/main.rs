@@ -44,6 +44,7 @@ mod minio;
 mod mount;
 mod moving;
 mod namespace_groups;
+mod notifications;
 mod packaging;
 mod placement;
 mod planned;

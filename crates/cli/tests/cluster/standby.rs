@@ -15,12 +15,12 @@ use crate::readme::{bash, must};
 
 const COUNTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/counter.wat");
 
-fn until(cluster: &mut LocalCluster, folder: &Path, commands: &str) {
+pub(crate) fn until(cluster: &mut LocalCluster, folder: &Path, commands: &str) {
     cluster.wait_for(commands, |cluster| bash(cluster, folder, commands).status.success());
 }
 
 /// Waits until a standby has all that its primary has now.
-fn caught_up(standby: &mut LocalCluster, folder: &Path) {
+pub(crate) fn caught_up(standby: &mut LocalCluster, folder: &Path) {
     let now = std::time::UNIX_EPOCH.elapsed().expect("after 1970").as_millis() as u64;
     let holds = |cluster: &mut LocalCluster| {
         let status = bash(cluster, folder, "onefold standby status --output json").stdout;
@@ -29,7 +29,7 @@ fn caught_up(standby: &mut LocalCluster, folder: &Path) {
     standby.wait_for("a round", |cluster| holds(cluster) > Some(now));
 }
 
-fn follow(primary: &LocalCluster, flags: &str) -> String {
+pub(crate) fn follow(primary: &LocalCluster, flags: &str) -> String {
     format!("onefold standby follow --from {} --interval 300ms {flags}", primary.nodes[0].peer)
 }
 

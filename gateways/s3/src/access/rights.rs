@@ -213,7 +213,7 @@ impl Rights {
     ///
     /// # Errors
     /// `AccessDenied` for another one.
-    pub(super) fn expect_owner(&self, headers: &HeaderMap, name: &'static str) -> S3Result<()> {
+    pub(crate) fn expect_owner(&self, headers: &HeaderMap, name: &'static str) -> S3Result<()> {
         let expected = headers.get(name).filter(|_| self.0.exists);
         let Some(expected) = expected.map(|value| value.to_str().unwrap_or("?").trim()) else {
             return Ok(());

@@ -16,6 +16,7 @@ mod lifecycle;
 mod listing;
 mod lock;
 mod multipart;
+mod notifications;
 mod pacing;
 mod policy;
 mod public_access;
@@ -38,6 +39,7 @@ pub(crate) use self::policy::check_policy;
 pub(crate) use self::public_access::public_access;
 pub(crate) use self::tagging::bucket_tags;
 use crate::credentials::AccessKeys;
+use crate::destinations::Destinations;
 use crate::errors::from_files;
 use crate::verified::Verified;
 
@@ -48,11 +50,16 @@ type Answer<T> = S3Result<S3Response<T>>;
 pub(crate) struct Gateway {
     files: Arc<dyn VersionedFiles>,
     credentials: Arc<dyn AccessKeys>,
+    destinations: Option<Arc<dyn Destinations>>,
 }
 
 impl Gateway {
-    pub(crate) fn new(files: Arc<dyn VersionedFiles>, credentials: Arc<dyn AccessKeys>) -> Self {
-        Self { files, credentials }
+    pub(crate) fn new(
+        files: Arc<dyn VersionedFiles>,
+        credentials: Arc<dyn AccessKeys>,
+        destinations: Option<Arc<dyn Destinations>>,
+    ) -> Self {
+        Self { files, credentials, destinations }
     }
 }
 
@@ -118,6 +125,10 @@ operations! {
         GetBucketLifecycleConfigurationInput -> GetBucketLifecycleConfigurationOutput = lifecycle;
     put_bucket_lifecycle_configuration:
         PutBucketLifecycleConfigurationInput -> PutBucketLifecycleConfigurationOutput = lifecycle;
+    get_bucket_notification_configuration: GetBucketNotificationConfigurationInput
+        -> GetBucketNotificationConfigurationOutput = notifications;
+    put_bucket_notification_configuration: PutBucketNotificationConfigurationInput
+        -> PutBucketNotificationConfigurationOutput = notifications;
     get_bucket_tagging: GetBucketTaggingInput -> GetBucketTaggingOutput = tagging;
     put_bucket_tagging: PutBucketTaggingInput -> PutBucketTaggingOutput = tagging;
     get_bucket_policy: GetBucketPolicyInput -> GetBucketPolicyOutput = policy;
@@ -174,8 +185,6 @@ operations! {
     delete_bucket_replication:
         DeleteBucketReplicationInput -> DeleteBucketReplicationOutput = empty;
     get_bucket_logging: GetBucketLoggingInput -> GetBucketLoggingOutput = empty;
-    get_bucket_notification_configuration:
-        GetBucketNotificationConfigurationInput -> GetBucketNotificationConfigurationOutput = empty;
     get_bucket_accelerate_configuration:
         GetBucketAccelerateConfigurationInput -> GetBucketAccelerateConfigurationOutput = empty;
     get_bucket_request_payment:
@@ -206,8 +215,6 @@ operations! {
     list_bucket_metrics_configurations:
         ListBucketMetricsConfigurationsInput -> ListBucketMetricsConfigurationsOutput = no_metrics;
     put_bucket_logging: PutBucketLoggingInput -> PutBucketLoggingOutput = keep_logging_off;
-    put_bucket_notification_configuration: PutBucketNotificationConfigurationInput
-        -> PutBucketNotificationConfigurationOutput = keep_notifications_off;
     put_bucket_accelerate_configuration: PutBucketAccelerateConfigurationInput
         -> PutBucketAccelerateConfigurationOutput = keep_acceleration_off;
     put_bucket_request_payment:

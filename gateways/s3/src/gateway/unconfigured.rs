@@ -68,13 +68,6 @@ pub(super) fn keep_logging_off<O: Default>(input: &PutBucketLoggingInput) -> S3R
     keep(input.bucket_logging_status.logging_enabled.is_none(), "access logging")
 }
 
-pub(super) fn keep_notifications_off<O: Default>(
-    input: &PutBucketNotificationConfigurationInput,
-) -> S3Result<O> {
-    let is_off = input.notification_configuration == NotificationConfiguration::default();
-    keep(is_off, "notification of events")
-}
-
 pub(super) fn keep_acceleration_off<O: Default>(
     input: &PutBucketAccelerateConfigurationInput,
 ) -> S3Result<O> {

@@ -19,6 +19,7 @@ mod lock;
 mod minio;
 mod mounted;
 mod multipart;
+mod notifications;
 mod objects;
 mod policies;
 mod proxies;

@@ -2,13 +2,14 @@
 
 use std::cmp::Ordering;
 
+use bytes::Bytes;
 use futures::future::{BoxFuture, ready};
 use futures::stream::FuturesOrdered;
 use futures::{FutureExt, StreamExt};
-use onefold_files::FileInfo;
-use onefold_files::image::{BucketEntry, BucketImage, LoadStep, StoredVersion};
+use onefold_files::image::{BucketEntry, BucketImage, HIDDEN, LoadStep, StoredVersion};
 use onefold_files::limits::FILE_BYTES_MAX;
 use onefold_files::storage::Storage;
+use onefold_files::{BucketSetting, FileInfo};
 
 use super::Plan;
 use crate::loader::{STEP_BYTES, STEP_ITEMS};
@@ -73,6 +74,7 @@ impl Plan<'_> {
                 bucket.name
             )));
         };
+        let settings = settings_under(name, bucket, settings);
         let storage = Storage::among(&settings);
         if !matches!(has.take().await?, Some(BucketEntry::Settings(it)) if it == settings) {
             steps.push(LoadStep::Settings(name.to_owned(), settings)).await?;
@@ -133,6 +135,18 @@ impl Plan<'_> {
             Ok(LoadStep::Put(bucket, version))
         })
     }
+}
+
+/// A copy under another name must not call the webhooks of its original. `place` may be the hidden form of a name.
+fn settings_under(
+    place: &str,
+    original: &BucketImage,
+    mut settings: Vec<(u8, Bytes)>,
+) -> Vec<(u8, Bytes)> {
+    if place.trim_start_matches(HIDDEN).split(HIDDEN).next() != Some(original.name.as_str()) {
+        settings.retain(|(number, _)| *number != BucketSetting::Notifications.number());
+    }
+    settings
 }
 
 /// Whether a key is `path` itself, or lies in the folder of that name. All lie within the empty path.

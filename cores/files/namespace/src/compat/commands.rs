@@ -41,7 +41,10 @@ impl Command {
             Self::SetFolderQuota { .. } => Some(QUOTAS),
             Self::Journal { .. } => Some((Feature::ChangeJournal, "the journal of changes")),
             Self::Publish { .. } => Some((Feature::TableLoads, "adding to a table in one step")),
-            Self::Load(load) => load.steps.iter().any(has_folder_quotas).then_some(QUOTAS),
+            Self::Load(load) if loads(&load.steps, BucketSetting::FolderQuotas) => Some(QUOTAS),
+            Self::Load(load) if loads(&load.steps, BucketSetting::Notifications) => {
+                Some((Feature::Notifications, "keeping notification rules"))
+            }
             Self::PutFile { options, .. } => {
                 let is_exact =
                     matches!(WantedMode::of(&options.attributes), Some(WantedMode::Exact(_)));
@@ -90,9 +93,11 @@ impl Command {
     }
 }
 
-fn has_folder_quotas(step: &LoadStep) -> bool {
-    let LoadStep::Settings(_, settings) = step else { return false };
-    settings.iter().any(|(number, _)| *number == BucketSetting::FolderQuotas.number())
+fn loads(steps: &[LoadStep], setting: BucketSetting) -> bool {
+    steps.iter().any(|step| {
+        let LoadStep::Settings(_, settings) = step else { return false };
+        settings.iter().any(|(number, _)| *number == setting.number())
+    })
 }
 
 /// The number of `Command::Decision`.

@@ -1,0 +1,251 @@
+//! The task that sends one bucket's events to one webhook.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use onefold_files::journal::{ChangeCursor, ChangesRequest, ReaderInfo, ReaderStep, WAIT_MAX};
+use onefold_files::{BucketSetting, FileSystem, FilesError, LocalFiles, VersionedFiles};
+use onefold_notifications::{Checkpoint, Delivery, GAP_EVENT, GapCause, Gaps, Rules, Step};
+use onefold_s3::{events_body, gap_body};
+use onefold_transport::RemoteError;
+use onefold_types::tagged::{self, TaggedError};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::targets::{BATCH_RECORDS_MAX, Target, Targets};
+use crate::{invalid, now};
+
+/// A successor repeats the events of about this long. A node that is cut off cannot store, and so stops sending.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// After an error of the cluster's own.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+/// What all senders of a node share.
+pub(crate) struct Shared {
+    pub(crate) files: LocalFiles,
+    pub(crate) targets: Arc<Targets>,
+    pub(crate) sent_events: AtomicU64,
+    pub(crate) failed_requests: AtomicU64,
+}
+
+/// An administrator's order to give events up.
+pub(crate) struct SkipOrder {
+    pub(crate) all: bool,
+    pub(crate) reply: oneshot::Sender<Result<(), RemoteError>>,
+}
+
+/// Why a sender makes no progress.
+#[derive(Clone)]
+pub(crate) struct Failure {
+    pub(crate) since: Instant,
+    pub(crate) reason: String,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error(transparent)]
+    Files(#[from] FilesError),
+    #[error(transparent)]
+    Rules(#[from] TaggedError),
+    #[error("the bucket no longer names the webhook")]
+    Unsubscribed,
+    #[error("no event of that bucket is held up; see `onefold s3 webhook status`")]
+    NothingToSkip,
+}
+
+/// What a reader has stored. A damaged note may have held a gap.
+pub(crate) fn checkpoint_of(reader: &ReaderInfo) -> Checkpoint {
+    let mut gaps = Gaps::default();
+    if !reader.note.is_empty() {
+        let in_doubt = Gaps { owed: Some(GapCause::Restored), last: None };
+        gaps = tagged::decode(&reader.note).unwrap_or(in_doubt);
+    }
+    Checkpoint { cursor: reader.cursor.clone(), gaps }
+}
+
+pub(crate) struct Sender {
+    shared: Arc<Shared>,
+    bucket: String,
+    webhook: String,
+    reader: String,
+    /// Those for this webhook. They are never older than the page that they judge.
+    rules: Rules,
+    delivery: Delivery,
+    stored: Checkpoint,
+    next_checkpoint: Instant,
+    pub(crate) failure: watch::Sender<Option<Failure>>,
+}
+
+impl Sender {
+    pub(crate) fn new(shared: Arc<Shared>, webhook: &str, reader: &ReaderInfo) -> Self {
+        let stored = checkpoint_of(reader);
+        Self {
+            shared,
+            bucket: reader.bucket.clone(),
+            webhook: webhook.to_owned(),
+            reader: reader.name.clone(),
+            rules: Rules::default(),
+            delivery: Delivery::resume(stored.clone()),
+            stored,
+            next_checkpoint: Instant::now(),
+            failure: watch::Sender::new(None),
+        }
+    }
+
+    /// Never ends. It may be dropped at any point, and so may each step: that repeats events, and loses none.
+    pub(crate) async fn run(mut self, mut orders: mpsc::Receiver<SkipOrder>) {
+        loop {
+            tokio::select! {
+                outcome = self.step() => {
+                    if let Err(error) = outcome {
+                        self.note_failure(error.to_string());
+                        sleep(RETRY_PAUSE).await;
+                    }
+                }
+                Some(order) = orders.recv() => {
+                    // No error invites the client to repeat the call, which could skip a second event.
+                    let outcome = self.skip(order.all).await.map_err(invalid);
+                    let _ = order.reply.send(outcome);
+                }
+            }
+        }
+    }
+
+    async fn step(&mut self) -> Result<(), Error> {
+        let has_work = self.is_ahead_of_stored()
+            || self.stored.gaps.owed.is_some()
+            || self.failure.borrow().is_some();
+        if has_work && self.next_checkpoint <= Instant::now() {
+            self.checkpoint().await?;
+        }
+        let owes_gap = self.delivery.checkpoint().gaps.owed.is_some();
+        let may_announce = owes_gap && self.shared.files.check_open().await.is_ok();
+        let mut changed_targets = self.shared.targets.known.subscribe();
+        let target = self.shared.targets.find(&self.webhook, &self.bucket);
+        let batch_max = target.as_ref().and_then(|target| target.webhook.batch).unwrap_or(1);
+
+        let step = self.delivery.next(&self.rules, batch_max, may_announce);
+        let (body, events) = match &step {
+            Step::Read(from) => return self.read(from).await,
+            Step::Announce(cause) => (self.announcement(*cause), &[][..]),
+            Step::Send(events) => (events_body(&self.bucket, events), &events[..]),
+        };
+        let Err(reason) = post(&self.shared.targets, target, body).await else {
+            self.shared.sent_events.fetch_add(events.len() as u64, Ordering::Relaxed);
+            self.delivery.acknowledge(&step, now());
+            self.failure.send_replace(None);
+            return Ok(());
+        };
+        self.shared.failed_requests.fetch_add(1, Ordering::Relaxed);
+        self.note_failure(match events.first() {
+            Some(event) => format!("{} of {:?}: {reason}", event.name, event.change.key),
+            None => format!("{GAP_EVENT}: {reason}"),
+        });
+        drop(step);
+        // A webhook that was added or repaired is tried at once.
+        let _ = timeout(self.delivery.fail(), changed_targets.changed()).await;
+        Ok(())
+    }
+
+    fn announcement(&self, cause: GapCause) -> String {
+        let dialect = self.rules.all().first().map(|rule| rule.filter.dialect).unwrap_or_default();
+        gap_body(&self.bucket, dialect, cause, &self.delivery.checkpoint().cursor)
+    }
+
+    async fn read(&mut self, from: &ChangeCursor) -> Result<(), Error> {
+        // With the rules' prefix, the journal could not name the files of a folder that was renamed out of it.
+        let mut request = ChangesRequest::new(&self.bucket, "", Some(from.clone()));
+        request.limit = BATCH_RECORDS_MAX;
+        let is_settled = !self.is_ahead_of_stored()
+            && self.stored.gaps.owed.is_none()
+            && self.failure.borrow().is_none();
+        request.wait = if is_settled { WAIT_MAX } else { CHECKPOINT_INTERVAL };
+        let page = self.shared.files.changes(request).await?;
+        if page.gap.is_some() && self.adopt_stored().await? {
+            return Ok(());
+        }
+        if !page.is_idle() {
+            self.load_rules().await?;
+        }
+        self.delivery.receive(page);
+        self.failure.send_replace(None);
+        Ok(())
+    }
+
+    fn is_ahead_of_stored(&self) -> bool {
+        *self.delivery.checkpoint() != self.stored
+    }
+
+    async fn checkpoint(&mut self) -> Result<(), Error> {
+        self.store().await?;
+        self.adopt_stored().await?;
+        self.load_rules().await?;
+        self.next_checkpoint = Instant::now() + CHECKPOINT_INTERVAL;
+        Ok(())
+    }
+
+    async fn store(&mut self) -> Result<(), Error> {
+        if self.is_ahead_of_stored() {
+            let checkpoint = self.delivery.checkpoint().clone();
+            let note = tagged::encode(&checkpoint.gaps);
+            let step = ReaderStep::Advance(checkpoint.cursor.clone(), note);
+            self.shared.files.update_journal_reader(&self.bucket, &self.reader, step).await?;
+            self.stored = checkpoint;
+        }
+        Ok(())
+    }
+
+    /// Starts again from the bucket's cursor if that is not the one that this sender stored, and says so. A former
+    /// leader has then come further, or the rule or the bucket was removed and made again.
+    async fn adopt_stored(&mut self) -> Result<bool, Error> {
+        let readers = self.shared.files.journal_readers(&self.bucket).await?;
+        let reader = readers.iter().find(|reader| reader.name == self.reader);
+        let found = checkpoint_of(reader.ok_or(Error::Unsubscribed)?);
+        if found == self.stored {
+            return Ok(false);
+        }
+        self.delivery = Delivery::resume(found.clone());
+        self.stored = found;
+        Ok(true)
+    }
+
+    async fn load_rules(&mut self) -> Result<(), Error> {
+        let files = &self.shared.files;
+        let stored = files.bucket_setting(&self.bucket, BucketSetting::Notifications).await?;
+        let rules: Rules = tagged::decode(&stored.ok_or(Error::Unsubscribed)?)?;
+        self.rules = rules.for_webhook(&self.webhook);
+        Ok(())
+    }
+
+    async fn skip(&mut self, all: bool) -> Result<(), Error> {
+        let has_skipped = if all {
+            let end = self.shared.files.changes(ChangesRequest::new(&self.bucket, "", None));
+            self.delivery.skip_to(end.await?.next)
+        } else {
+            self.delivery.skip_failed(now())
+        };
+        if !has_skipped {
+            return Err(Error::NothingToSkip);
+        }
+        self.failure.send_replace(None);
+        self.store().await
+    }
+
+    fn note_failure(&self, reason: String) {
+        let since = self.failure.borrow().as_ref().map(|failure| failure.since);
+        tracing::debug!(webhook = self.webhook, reason, "a delivery has failed");
+        let since = since.unwrap_or_else(Instant::now);
+        self.failure.send_replace(Some(Failure { since, reason }));
+    }
+}
+
+async fn post(targets: &Targets, target: Option<Arc<Target>>, body: String) -> Result<(), String> {
+    let target = target.ok_or("this cluster has no such webhook for the bucket")?;
+    let endpoint = target.endpoint().await?;
+    tokio::select! {
+        outcome = endpoint.post(body) => outcome,
+        () = targets.outdated(&target) => Err("the webhook has been replaced or removed".to_owned()),
+    }
+}

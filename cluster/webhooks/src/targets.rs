@@ -1,0 +1,224 @@
+//! The webhooks as the system keyspace has them, and this node's copy.
+//!
+//! Images do not carry these keys, so a standby or a restored cluster calls nobody until its administrator says so.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use onefold_admin::{AddWebhook, ListWebhooks, RemoveWebhook, Webhook, WebhookList};
+use onefold_files::validate_bucket_name;
+use onefold_kv::{
+    Compare, DeleteRangeRequest, Kv, KvError, Operation, PutRequest, RangeRequest, TxnRequest,
+    WatchRequest,
+};
+use onefold_membership::Membership;
+use onefold_s3::{DestinationError, Destinations};
+use onefold_transport::{RemoteError, Router};
+use onefold_types::tagged::{self, Tagged};
+use onefold_types::{Feature, Revision};
+use onefold_worker::{Worker, blocking};
+use tokio::sync::{OnceCell, watch};
+
+use crate::endpoint::Endpoint;
+use crate::{invalid, unavailable};
+
+const PREFIX: &str = "webhooks/";
+
+/// Every node has all of them in memory.
+const WEBHOOKS_MAX: usize = 100;
+const WEBHOOK_BYTES_MAX: usize = 32 << 10;
+const NAME_BYTES_MAX: usize = 80;
+pub(crate) const BATCH_RECORDS_MAX: usize = 250;
+
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// A webhook, and its connections once this node has sent to it.
+pub(crate) struct Target {
+    pub(crate) webhook: Webhook,
+    endpoint: OnceCell<Endpoint>,
+}
+
+impl Target {
+    fn new(webhook: Webhook) -> Self {
+        Self { webhook, endpoint: OnceCell::new() }
+    }
+
+    pub(crate) async fn endpoint(&self) -> Result<&Endpoint, String> {
+        let create = || {
+            let webhook = self.webhook.clone();
+            blocking(move || Endpoint::new(&webhook))
+        };
+        self.endpoint.get_or_try_init(create).await
+    }
+}
+
+/// The webhooks of a cluster.
+pub struct Targets {
+    member: Arc<Membership>,
+    /// This node's copy, by name.
+    pub(crate) known: watch::Sender<BTreeMap<String, Arc<Target>>>,
+}
+
+impl Targets {
+    pub(crate) fn new(member: Arc<Membership>) -> Self {
+        Self { member, known: watch::Sender::default() }
+    }
+
+    pub(crate) fn register(self: &Arc<Self>, router: &mut Router) {
+        router.answer(AddWebhook, self, async |targets, (webhook, may_replace)| {
+            targets.add(webhook.decode().map_err(invalid)?, may_replace).await
+        });
+        router.answer(ListWebhooks, self, async |targets, ()| {
+            let mut list = WebhookList::default();
+            list.webhooks = targets.read(false).await.map_err(unavailable)?.0;
+            for token in list.webhooks.iter_mut().flat_map(|webhook| &mut webhook.token) {
+                token.0.clear();
+            }
+            Ok(Tagged::new(&list))
+        });
+        router.answer(RemoveWebhook, self, async |targets, name| {
+            let request = DeleteRangeRequest::key(format!("{PREFIX}{name}"));
+            let response = targets.member.system.delete_range(request).await;
+            Ok(response.map_err(unavailable)?.deleted > 0)
+        });
+    }
+
+    /// The webhook of this name, if the bucket may use it.
+    pub(crate) fn find(&self, name: &str, bucket: &str) -> Option<Arc<Target>> {
+        self.known.borrow().get(name).filter(|target| target.webhook.allows(bucket)).cloned()
+    }
+
+    /// Returns when the webhook has been replaced or removed.
+    pub(crate) async fn outdated(&self, target: &Arc<Target>) {
+        let mut known = self.known.subscribe();
+        let is_same = |present: &Arc<Target>| Arc::ptr_eq(present, target);
+        let _ = known.wait_for(|all| !all.get(&target.webhook.name).is_some_and(is_same)).await;
+    }
+
+    /// Keeps this node's copy current. Never ends.
+    pub async fn follow(&self, worker: &Worker) {
+        loop {
+            if let Err(error) = self.copy_until_changed(worker).await {
+                worker.fail(&error);
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+
+    async fn copy_until_changed(&self, worker: &Worker) -> Result<(), KvError> {
+        let (mut webhooks, mut revision) = self.read(true).await?;
+        if !webhooks.is_empty() {
+            // A replica that lags must not bring a removed webhook back.
+            (webhooks, revision) = self.read(false).await?;
+        }
+        let mut copy = BTreeMap::new();
+        for webhook in webhooks {
+            let former = self.known.borrow().get(&webhook.name).cloned();
+            let unchanged = former.filter(|target| target.webhook == webhook);
+            let target = unchanged.unwrap_or_else(|| Arc::new(Target::new(webhook)));
+            copy.insert(target.webhook.name.clone(), target);
+        }
+        self.known.send_replace(copy);
+
+        let request =
+            WatchRequest { from_revision: revision.next(), ..WatchRequest::prefix(PREFIX) };
+        let mut watcher = self.member.system.watch(request).await?;
+        worker.recover();
+        watcher.next().await.map(drop)
+    }
+
+    async fn read(&self, serializable: bool) -> Result<(Vec<Webhook>, Revision), KvError> {
+        let request = RangeRequest { serializable, ..RangeRequest::prefix(PREFIX) };
+        let found = self.member.system.range(request).await?;
+        let mut webhooks = Vec::new();
+        for record in &found.kvs {
+            match tagged::decode(&record.value) {
+                Ok(webhook) => webhooks.push(webhook),
+                Err(error) => {
+                    let key = String::from_utf8_lossy(&record.key);
+                    tracing::warn!(%key, %error, "events wait until this webhook is replaced");
+                }
+            }
+        }
+        Ok((webhooks, found.header.revision))
+    }
+
+    async fn add(&self, webhook: Webhook, may_replace: bool) -> Result<(), RemoteError> {
+        self.member.level.require(Feature::Notifications, "adding a webhook").await?;
+        check(&webhook).map_err(invalid)?;
+        Target::new(webhook.clone()).endpoint().await.map_err(invalid)?;
+        let (present, _) = self.read(false).await.map_err(unavailable)?;
+        // So a call may be repeated.
+        if present.contains(&webhook) {
+            return Ok(());
+        }
+        let name = &webhook.name;
+        if present.iter().filter(|other| other.name != *name).count() >= WEBHOOKS_MAX {
+            return Err(invalid(format!("a cluster can have {WEBHOOKS_MAX} webhooks; remove one")));
+        }
+        let key = format!("{PREFIX}{name}");
+        let mut request = TxnRequest::default();
+        if !may_replace {
+            request.compare.push(Compare::absent(key.clone()));
+        }
+        request.success.push(Operation::Put(PutRequest::new(key, tagged::encode(&webhook))));
+        if !self.member.system.txn(request).await.map_err(unavailable)?.succeeded {
+            return Err(invalid(format!("there is a webhook {name} already; add --replace")));
+        }
+        Ok(())
+    }
+}
+
+fn check(webhook: &Webhook) -> Result<(), String> {
+    let name = &webhook.name;
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.bytes().all(is_plain) {
+        return Err(format!(
+            "a webhook's name has 1 to {NAME_BYTES_MAX} letters, digits, hyphens, underscores and dots"
+        ));
+    }
+    if webhook.batch.is_some_and(|records| !(1..=BATCH_RECORDS_MAX).contains(&records)) {
+        return Err(format!("--batch must be 1 to {BATCH_RECORDS_MAX}"));
+    }
+    for pattern in &webhook.buckets {
+        let completed = pattern.strip_suffix('*').map(|prefix| format!("{prefix}any"));
+        if validate_bucket_name(completed.as_ref().unwrap_or(pattern)).is_err() {
+            return Err(format!("{pattern:?} matches no bucket; write a name, or PREFIX*"));
+        }
+    }
+    if tagged::encode(webhook).len() > WEBHOOK_BYTES_MAX {
+        return Err(format!(
+            "a webhook's settings can have {WEBHOOK_BYTES_MAX} bytes; put only the receiver's authority into --ca-bundle"
+        ));
+    }
+    Ok(())
+}
+
+impl Destinations for Targets {
+    fn check<'a>(
+        &'a self,
+        name: &'a str,
+        bucket: &'a str,
+    ) -> BoxFuture<'a, Result<(), DestinationError>> {
+        Box::pin(async move {
+            if self.find(name, bucket).is_some() {
+                return Ok(());
+            }
+            // It may have been added a moment ago, through another node.
+            let read = self.read(false).await;
+            let (all, _) =
+                read.map_err(|error| DestinationError::Unavailable(error.to_string()))?;
+            let exists = all.iter().any(|webhook| webhook.name == name && webhook.allows(bucket));
+            if exists { Ok(()) } else { Err(DestinationError::Unknown) }
+        })
+    }
+}
+
+impl fmt::Debug for Targets {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Targets").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,7 @@
+//! Events of buckets on the wire: their records, and MinIO's stream of them. `onefold-webhooks` delivers to webhooks.
+
+mod listen;
+mod record;
+
+pub(crate) use listen::{ListenRoute, Listeners};
+pub use record::{events_body, gap_body};
