@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use hyper::HeaderMap;
 use onefold_files::lock::{HOLD_HEADER, MODE_HEADER, UNTIL_HEADER};
-use onefold_files::{Attributes, Setting, VersionedFiles};
+use onefold_files::{Attributes, FileInfo, Setting, VersionedFiles};
 use s3s::dto::*;
 use s3s::xml::{Deserialize, Deserializer};
 use s3s::{S3Error, S3Result, s3_error};
@@ -18,6 +18,10 @@ use crate::{AccessKeys, attributes, cors, lifecycle};
 
 /// The header among an object's attributes that has its tags.
 pub const TAGS_HEADER: &str = crate::tags::HEADER;
+/// The one that has its ACL.
+pub const GRANTS_HEADER: &str = crate::acl::GRANTS_HEADER;
+/// What the gateway answers for an object that has no type.
+pub const DEFAULT_CONTENT_TYPE: &str = attributes::DEFAULT_CONTENT_TYPE;
 
 fn reason(error: S3Error) -> String {
     error.message().unwrap_or(error.code().as_str()).to_owned()
@@ -86,6 +90,11 @@ fn sorted_tags(document: &[u8]) -> S3Result<Vec<Tag>> {
 /// The header by which the parts of an object can be read by number; none if they are too irregular.
 pub fn part_sizes_header(sizes: &[u64]) -> Option<(String, String)> {
     PartSizes::new(sizes.iter().copied()).to_header()
+}
+
+/// The sizes that such a header has, if they still fit the object.
+pub fn part_sizes(object: &FileInfo) -> Option<Vec<u64>> {
+    Some(PartSizes::of(object)?.sizes().to_vec())
 }
 
 /// A setting of a bucket from its document, and what of it is left out.

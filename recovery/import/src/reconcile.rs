@@ -247,7 +247,7 @@ impl Pass {
                 if was_retried && self.exhausted.fetch_add(1, Ordering::Relaxed) >= EXHAUSTED_MAX {
                     return Err(error.into());
                 }
-                self.job.probe_source().boxed().await?;
+                self.job.source.probe().boxed().await?;
                 (status != 404).then(|| error.to_string())
             }
         };

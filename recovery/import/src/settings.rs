@@ -57,7 +57,7 @@ impl Job {
 
     /// Creates the bucket, with the settings that protect its objects.
     pub(crate) async fn prepare_bucket(&self) -> Result<Mode, Error> {
-        self.probe_source().await?;
+        self.source.probe().await?;
         let document = self.document("versioning").await;
         if matches!(&document, Ok(Some(it)) if it.contains("<Exclude")) {
             self.report.lock().warn(

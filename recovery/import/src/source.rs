@@ -48,16 +48,6 @@ pub(crate) fn check_etag(listed: &Listed, headers: &HeaderMap) -> Result<(), Ver
 }
 
 impl Job {
-    /// Whether the bucket is there and the credentials work.
-    pub(crate) async fn probe_source(&self) -> Result<(), SourceError> {
-        let prefix = self.source.target().prefix.clone();
-        let query = vec![("list-type", "2".into()), ("max-keys", "1".into()), ("prefix", prefix)];
-        self.source
-            .fetch(&Request { query, ..Request::default() }, DOCUMENT_BYTES_MAX)
-            .await
-            .map(drop)
-    }
-
     async fn subresource(
         &self,
         listed: &Listed,

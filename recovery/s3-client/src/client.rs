@@ -23,6 +23,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// A backup's pack at 100 KiB/s.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(240);
 const REDIRECTS_MAX: u32 = 5;
+const PROBE_BYTES_MAX: usize = 1 << 20;
 const REFUSAL_BYTES_MAX: usize = 64 << 10;
 
 /// What Signature Version 4 encodes.
@@ -39,7 +40,7 @@ pub struct Request<'a> {
     /// Not encoded.
     pub query: Vec<(&'static str, String)>,
     /// Names are in lower case.
-    pub headers: Vec<(&'static str, String)>,
+    pub headers: Vec<(&'a str, String)>,
     /// It is not signed: send a `content-md5` with it.
     pub body: Bytes,
 }
@@ -150,6 +151,16 @@ impl Client {
         }
     }
 
+    /// Finds out whether the bucket is there and the credentials work.
+    ///
+    /// # Errors
+    /// That of the last attempt.
+    pub async fn probe(&self) -> Result<(), Error> {
+        let prefix = self.target.prefix.clone();
+        let query = vec![("list-type", "2".into()), ("max-keys", "1".into()), ("prefix", prefix)];
+        self.fetch(&Request { query, ..Request::default() }, PROBE_BYTES_MAX).await.map(drop)
+    }
+
     async fn follow_redirects(&self, request: &Request<'_>) -> Result<Response, Error> {
         let (mut location, mut redirects) = (None, 0);
         loop {
@@ -210,7 +221,7 @@ impl Client {
             .with_sign_payload(request.body.is_empty())
             .try_authorize(&mut signed, None)
             .map_err(|error| Error::Setup(error.to_string()))?;
-        if request.method == Method::PUT {
+        if matches!(request.method, Method::PUT | Method::POST) {
             // S3 wants it also for an empty body, where hyper leaves it out.
             signed.headers_mut().insert("content-length", request.body.len().into());
         }

@@ -83,6 +83,11 @@ impl Error {
         status == 507 || code.contains("Quota")
     }
 
+    /// Whether the same request may succeed later: the store is unreachable, overloaded or full.
+    pub fn may_pass(&self) -> bool {
+        self.attempts_max() > 1 || self.is_full()
+    }
+
     fn attempts_max(&self) -> u32 {
         match self.refusal() {
             _ if matches!(self, Self::Connection(_)) => ATTEMPTS_MAX,

@@ -1,4 +1,4 @@
-//! A client of other S3 stores, for backups and imports.
+//! A client of other S3 stores, for backups, imports and exports.
 //!
 //! ```text
 //! settings, profile   flags, variables and ~/.aws, in the order of AWS's tools

@@ -7,15 +7,12 @@ use clap::{Args, ValueEnum};
 use onefold_client::Client;
 use onefold_image::Cluster;
 use onefold_import::{Deletions, Depth, Error, Importer, Options, Report};
-use onefold_s3_client::{S3Flags, Settings, environment};
-use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use super::other_store::{self, INTERRUPTED, Signals, StoreArgs};
 use crate::duration;
-use crate::output::{Format, Progress, Unit, bytes, parse_bytes, plain, print_outcome};
+use crate::output::{Format, bytes, parse_bytes, plain, print_outcome};
 
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 const PASS_INTERVAL: Duration = Duration::from_secs(10);
-const INTERRUPTED: &str = "interrupted";
 
 /// What is imported, and how.
 #[derive(Args)]
@@ -48,18 +45,8 @@ pub struct ImportArgs {
     /// Read at most so much a second, like 50M; 0 for no bound.
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes, default_value = "0")]
     bytes_per_second: u64,
-    /// The URL of the source [default: AWS_ENDPOINT_URL, the profile's, or AWS].
-    #[arg(long, value_name = "URL")]
-    s3_endpoint: Option<String>,
-    /// Its region [default: AWS_REGION, the profile's, or us-east-1].
-    #[arg(long)]
-    region: Option<String>,
-    /// The profile in ~/.aws that has the access key [default: AWS_PROFILE].
-    #[arg(long, value_name = "NAME")]
-    profile: Option<String>,
-    /// The authorities to trust there [default: AWS_CA_BUNDLE, the profile's, or the system's].
-    #[arg(long, value_name = "FILE")]
-    ca_bundle: Option<String>,
+    #[command(flatten)]
+    store: StoreArgs,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -81,35 +68,10 @@ fn bucket(text: &str) -> Result<String, String> {
     Ok(name.to_owned())
 }
 
-/// Ctrl-C and SIGTERM.
-struct Signals(Signal, Signal);
-
-impl Signals {
-    /// Does work until one comes.
-    async fn unless_received<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
-        tokio::select! {
-            outcome = work => Some(outcome),
-            _ = self.0.recv() => None,
-            _ = self.1.recv() => None,
-        }
-    }
-}
-
 /// Runs the verb.
 pub async fn run(arguments: ImportArgs, client: &Client, format: Format) -> anyhow::Result<()> {
-    let ImportArgs {
-        source,
-        target,
-        follow,
-        s3_endpoint: endpoint,
-        region,
-        profile,
-        ca_bundle,
-        ..
-    } = arguments;
-    let flags = S3Flags { endpoint, region, profile, ca_bundle };
-    let (place, role) = Settings::load(flags, &environment)?.target(&source)?;
-    let store = onefold_s3_client::Client::new(&place, role, &environment)?;
+    let ImportArgs { source, target, follow, .. } = arguments;
+    let store = arguments.store.client(&source)?;
     let deletions = if arguments.force_delete {
         Deletions::Always
     } else if follow {
@@ -158,7 +120,7 @@ async fn import(
     interval: Option<Duration>,
     depth: Depth,
 ) -> anyhow::Result<()> {
-    let mut signals = Signals(signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let mut signals = Signals::new()?;
     let copying = with_progress(importer, "copying", importer.pass(Depth::Listing));
     signals.unless_received(copying).await.context(INTERRUPTED)??;
     if let Some(interval) = interval {
@@ -202,24 +164,12 @@ async fn follow(importer: &Importer, interval: Duration) -> Result<(), Error> {
 }
 
 async fn with_progress<T>(importer: &Importer, what: &str, work: impl Future<Output = T>) -> T {
-    let mut progress = Progress::new(what, Unit::Items, 0);
-    let show = async {
-        loop {
-            tokio::time::sleep(PROGRESS_INTERVAL).await;
-            let report = importer.report();
-            progress.rename(&format!(
-                "{what}, {} read; versions listed so far",
-                bytes(report.read_bytes)
-            ));
-            progress.set(report.done, report.versions);
-        }
+    let state = || {
+        let report = importer.report();
+        let label = format!("{what}, {} read; versions listed so far", bytes(report.read_bytes));
+        (label, report.done, report.versions)
     };
-    let outcome = tokio::select! {
-        outcome = work => outcome,
-        never = show => never,
-    };
-    progress.finish();
-    outcome
+    other_store::with_progress(what, state, work).await
 }
 
 fn describe_stop(missing: u64) -> String {

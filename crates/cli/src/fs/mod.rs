@@ -2,6 +2,7 @@
 
 mod copies;
 mod disks;
+mod export;
 mod folders;
 mod fstab;
 mod groups;
@@ -9,6 +10,7 @@ pub mod home;
 mod import;
 mod list;
 pub mod mount;
+mod other_store;
 mod paths;
 mod quotas;
 mod records;
@@ -89,6 +91,10 @@ pub enum FsCommand {
     ///
     /// Run again, it copies only what is missing. For administrators.
     Import(import::ImportArgs),
+    /// Keep a copy of a bucket or a folder in another S3 store, with headers, metadata and tags.
+    ///
+    /// Run again, it copies only what differs. It removes nothing without --delete.
+    Export(export::ExportArgs),
     /// Print files.
     Cat {
         /// /BUCKET/KEY or patterns, one or more.
@@ -358,6 +364,7 @@ pub async fn run(mut command: FsCommand, client: &Client, format: Format) -> any
             interruptible(copies::get(&files, &paths, recursive)).await
         }
         FsCommand::Import(arguments) => import::run(arguments, client, format).await,
+        FsCommand::Export(arguments) => export::run(arguments, &files, format).await,
         FsCommand::Sync(arguments) => interruptible(sync::run(&files, arguments, format)).await,
         FsCommand::Cat { paths } => {
             copies::print(&files, &paths::expand_all(&files, &paths).await?).await

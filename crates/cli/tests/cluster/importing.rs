@@ -7,9 +7,9 @@ use crate::encrypted::site::Site;
 use crate::etcd_clients::prepared;
 use crate::s3_clients::python;
 
-const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/clients");
+pub const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/clients");
 /// The access key is the only source of credentials.
-const AWS: &str =
+pub const AWS: &str =
     "unset ${!AWS_@}; export HOME=$PWD AWS_EC2_METADATA_DISABLED=true AWS_CA_BUNDLE=n1/tls/ca.pem \
                    AWS_ACCESS_KEY_ID=mover AWS_SECRET_ACCESS_KEY=mover-secret;
                    onefold s3 key create --access-key mover --secret-key mover-secret;";

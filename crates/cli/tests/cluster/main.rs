@@ -20,6 +20,7 @@ mod etcd_clients;
 mod etcd_programs;
 mod etcdctl;
 mod etcdctl_same;
+mod exporting;
 mod faults;
 mod file_commands;
 #[path = "../../../client/examples/first_steps.rs"]

@@ -1,0 +1,345 @@
+//! Which keys an export looks at, and what it does when one fails.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::time::Instant;
+
+use futures::future::LocalBoxFuture;
+use futures::{StreamExt, TryStreamExt, stream};
+use onefold_files::journal::{ChangeKind, FileChange};
+use onefold_files::{FilePath, FileSystem, ListRequest, Versioning};
+use onefold_files_chunkserver::Throttle;
+use onefold_s3_client::Client;
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+
+use crate::listings::side_by_side;
+use crate::object::Difference;
+use crate::target::Target;
+use crate::upload::BUFFER_BYTES_MAX;
+use crate::{Error, Report};
+
+/// A verifying pass mends what it finds, and then another one has to find nothing.
+const VERIFYING_PASSES_MAX: usize = 3;
+/// When the target fails or forbids so many keys in a row, the fault is not with those keys.
+const FAILURES_IN_A_ROW_MAX: u32 = 20;
+/// Fewer surplus objects than this are no surprise, unless the source is empty.
+const SURPRISE_OBJECTS_MIN: u64 = 10;
+
+/// What is compared of a key that both sides have. Each includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Depth {
+    /// Size and ETag.
+    Listing,
+    /// Headers, metadata and tags, with a request for each object.
+    Metadata,
+    /// Every byte, read again on both sides.
+    Content,
+}
+
+/// What becomes of objects that have no file here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Deletions {
+    /// They stay.
+    Keep,
+    /// They are removed, unless a comparison finds that they are more than a quarter of the target.
+    UnlessMany,
+    /// They are removed, however many they are.
+    Always,
+}
+
+/// How a bucket is exported.
+#[derive(Clone, Copy, Debug)]
+pub struct Options {
+    /// Keys that are worked on at once; at least 1.
+    pub parallel: usize,
+    /// Of reading files; 0 for no bound.
+    pub bytes_per_second: u64,
+    /// What becomes of objects that have no file here.
+    pub deletions: Deletions,
+    /// Whether files under SSE-S3 are stored without asking the target to encrypt them.
+    pub decrypts: bool,
+}
+
+/// Exports one bucket or folder. A *name* is a key without the folder here, or without the prefix there.
+pub struct Exporter {
+    pub(crate) files: Arc<dyn FileSystem>,
+    pub(crate) source: FilePath,
+    pub(crate) target: Target,
+    pub(crate) options: Options,
+    pub(crate) report: Mutex<Report>,
+    /// A permit for each byte.
+    pub(crate) buffers: Semaphore,
+    /// The name of each multipart upload in progress, by its id.
+    pub(crate) uploads: Mutex<BTreeMap<String, String>>,
+    /// Whether the target has given an object another ETag than its MD5, as under SSE-KMS: without and with
+    /// being asked to encrypt.
+    pub(crate) opaque_etags: [AtomicBool; 2],
+    /// What the target is known to make of some headers, so that uploading again would change nothing.
+    pub(crate) rewritten: Mutex<BTreeSet<Difference>>,
+    /// Once removals wait for a person, they do for the rest of the run: what it copies must not outweigh them.
+    has_stopped_removals: AtomicBool,
+    failures_in_a_row: AtomicU32,
+    throttle: Mutex<Throttle>,
+    began: Instant,
+}
+
+type Outcome<'a> = LocalBoxFuture<'a, Result<(), Error>>;
+
+impl Exporter {
+    /// One that copies what is in the folder `source` to the target's prefix.
+    pub fn new(
+        files: Arc<dyn FileSystem>,
+        source: FilePath,
+        target: Client,
+        options: Options,
+    ) -> Self {
+        assert!(source.is_directory(), "names follow a slash");
+        Self {
+            files,
+            source,
+            target: Target(target),
+            options,
+            report: Mutex::default(),
+            buffers: Semaphore::new(BUFFER_BYTES_MAX as usize),
+            uploads: Mutex::default(),
+            opaque_etags: Default::default(),
+            rewritten: Mutex::default(),
+            has_stopped_removals: false.into(),
+            failures_in_a_row: 0.into(),
+            throttle: Throttle::new(options.bytes_per_second).into(),
+            began: Instant::now(),
+        }
+    }
+
+    /// How it stands now.
+    pub fn report(&self) -> Report {
+        self.report.lock().clone()
+    }
+
+    /// Looks at both sides, and creates the target's bucket if it is absent.
+    ///
+    /// # Errors
+    /// When either side fails, the source is missing, or the target is the source itself.
+    pub fn prepare(&self) -> Outcome<'_> {
+        Box::pin(async move {
+            let may_be_empty =
+                self.source.is_bucket() || self.options.deletions == Deletions::Always;
+            if !self.has_files().await? && !may_be_empty {
+                return Err(Error::Refused("there is no such folder; check its name".into()));
+            }
+            let bucket = self.files.head_bucket(self.source.bucket()).await?;
+            if bucket.versioning != Versioning::Never {
+                self.report
+                    .lock()
+                    .warn("the bucket has versions; only the latest of each file is exported");
+            }
+            match self.target.0.probe().await {
+                Err(error) if error.refusal().1 == "NoSuchBucket" => {
+                    self.target.create_bucket().await
+                }
+                Err(error) => Err(error.into()),
+                Ok(()) => self.refuse_itself().await,
+            }
+        })
+    }
+
+    /// An export into its own source would copy its copies, or remove its files. Addresses do not tell, so this looks
+    /// whether an upload that is begun there shows here.
+    async fn refuse_itself(&self) -> Result<(), Error> {
+        let place = self.target.0.target();
+        let folder = self.source.key();
+        let overlaps = folder.starts_with(&place.prefix) || place.prefix.starts_with(folder);
+        if place.bucket != self.source.bucket() || !overlaps {
+            return Ok(());
+        }
+        let within = folder.strip_prefix(&place.prefix).unwrap_or_default();
+        let name = format!("{within}onefold-export-{}", std::process::id());
+        let upload = self.target.begin_upload(&name, &BTreeMap::new()).await?;
+        let here = self.files.list_uploads(&place.bucket, &self.target.key(&name), None, 1).await;
+        self.abort_upload(&name, &upload).await;
+        if here?.uploads.is_empty() {
+            return Ok(());
+        }
+        Err(Error::Refused(
+            "the target is this very bucket; name the other store with --s3-endpoint".into(),
+        ))
+    }
+
+    /// Compares both listings once, and copies what differs.
+    ///
+    /// # Errors
+    /// When either side fails as a whole. What concerns one key goes to the [report](Self::report).
+    pub fn pass(&self, depth: Depth) -> Outcome<'_> {
+        Box::pin(async move {
+            self.report.lock().begin_pass();
+            let mut objects = 0;
+            let pairs = side_by_side(self, "", &self.target.0.target().prefix);
+            pairs
+                .try_for_each_concurrent(self.options.parallel, |pair| {
+                    objects += u64::from(pair.object.is_some());
+                    async move { self.record(&pair.name, self.reconcile_pair(&pair, depth).await).await }
+                })
+                .await?;
+            let Report { surplus, files, .. } = self.report();
+            if surplus == 0 || self.options.deletions == Deletions::Keep {
+                return Ok(());
+            }
+            let is_many = files == 0 || surplus >= SURPRISE_OBJECTS_MIN && surplus > objects / 4;
+            let is_doubtful = is_many || self.has_stopped_removals.load(Ordering::Relaxed);
+            if is_doubtful && self.options.deletions != Deletions::Always {
+                self.has_stopped_removals.store(true, Ordering::Relaxed);
+                self.report.lock().is_removal_stopped = true;
+                return Ok(());
+            }
+            self.remove_surplus("", surplus).await?;
+            self.report.lock().surplus = 0;
+            Ok(())
+        })
+    }
+
+    /// Removes up to so many objects of a folder that have no file. It lists again, to hold no names in memory.
+    async fn remove_surplus(&self, folder: &str, count: u64) -> Result<(), Error> {
+        let begun = &AtomicU64::new(0);
+        let prefix = self.target.key(folder);
+        side_by_side(self, folder, &prefix)
+            .try_for_each_concurrent(self.options.parallel, |pair| async move {
+                let is_surplus = pair.file.is_none() && self.stat(&pair.name).await?.is_none();
+                if !is_surplus || begun.fetch_add(1, Ordering::Relaxed) >= count {
+                    return Ok(());
+                }
+                self.record(&pair.name, self.remove(&pair.name).await).await
+            })
+            .await
+    }
+
+    /// Verifies. If the source still changes, the report has differences.
+    ///
+    /// # Errors
+    /// As [`pass`](Self::pass).
+    pub fn finish(&self, depth: Depth) -> Outcome<'_> {
+        Box::pin(async move {
+            for _ in 0..VERIFYING_PASSES_MAX {
+                self.pass(depth).await?;
+                if self.report.lock().differences == 0 {
+                    break;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Brings the keys of some changes from the journal up to date. It may be repeated.
+    ///
+    /// # Errors
+    /// As [`pass`](Self::pass).
+    pub fn apply<'a>(&'a self, changes: &'a [FileChange]) -> Outcome<'a> {
+        Box::pin(async move {
+            let mut keys = BTreeMap::new();
+            let mut folders = BTreeSet::new();
+            for change in changes {
+                if change.kind == ChangeKind::FolderDeleted {
+                    folders.extend(change.key.strip_prefix(self.source.key()));
+                } else {
+                    keys.insert(change.key.as_str(), change.kind.removes_file());
+                }
+            }
+            // Removals come last, so that a file which these changes rename is not missing under both names.
+            let (gone, present): (Vec<&str>, Vec<&str>) =
+                keys.keys().copied().partition(|key| keys[key]);
+            self.reconcile_keys(present).await?;
+            self.reconcile_keys(gone).await?;
+            if self.options.deletions != Deletions::Keep {
+                for folder in folders {
+                    self.remove_surplus(folder, u64::MAX).await?;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Tries those of the report's failures again that may pass.
+    ///
+    /// # Errors
+    /// As [`pass`](Self::pass).
+    pub fn retry(&self) -> Outcome<'_> {
+        Box::pin(async move {
+            let mut failures = self.report().failures;
+            failures.retain(|finding| finding.may_pass);
+            self.reconcile_keys(failures.iter().map(|finding| finding.key.as_str()).collect()).await
+        })
+    }
+
+    async fn reconcile_keys(&self, keys: Vec<&str>) -> Result<(), Error> {
+        let names = keys.into_iter().filter_map(|key| key.strip_prefix(self.source.key()));
+        stream::iter(names.filter(|name| self.is_exported(name)))
+            .map(Ok)
+            .try_for_each_concurrent(self.options.parallel, |name| async move {
+                self.record(name, self.reconcile(name).await).await
+            })
+            .await
+    }
+
+    /// Notes how one key has fared. Fails if the others would fare no better.
+    async fn record(&self, name: &str, outcome: Result<(), Error>) -> Result<(), Error> {
+        let Err(error) = outcome else {
+            self.failures_in_a_row.store(0, Ordering::Relaxed);
+            self.report.lock().succeed(&self.key(name));
+            return Ok(());
+        };
+        match &error {
+            Error::Target(cause) if cause.is_full() || cause.refusal().1 == "NoSuchBucket" => {
+                return Err(error);
+            }
+            Error::Target(cause)
+                if cause.may_pass() || matches!(cause.refusal().0, 0 | 401 | 403) =>
+            {
+                if self.failures_in_a_row.fetch_add(1, Ordering::Relaxed) >= FAILURES_IN_A_ROW_MAX {
+                    return Err(error);
+                }
+                self.target.0.probe().await?;
+            }
+            Error::Cluster(_) => {
+                self.has_files().await?;
+            }
+            _ => {}
+        }
+        self.report.lock().fail(&self.key(name), &error);
+        Ok(())
+    }
+
+    async fn has_files(&self) -> Result<bool, Error> {
+        let page = self.files.list(ListRequest { limit: 1, ..self.list_request("") }).await?;
+        Ok(!page.entries.is_empty())
+    }
+
+    pub(crate) fn list_request(&self, folder: &str) -> ListRequest {
+        let bucket = self.source.bucket().to_owned();
+        ListRequest {
+            bucket,
+            prefix: self.key(folder),
+            limit: usize::MAX,
+            ..ListRequest::default()
+        }
+    }
+
+    /// The key of a name here.
+    pub(crate) fn key(&self, name: &str) -> String {
+        format!("{}{name}", self.source.key())
+    }
+
+    /// The empty name is the marker of the folder itself, and a bucket has none.
+    pub(crate) fn is_exported(&self, name: &str) -> bool {
+        !name.is_empty() || !self.source.is_bucket() && !self.target.0.target().prefix.is_empty()
+    }
+
+    /// Waits for the turn of these bytes, and counts them.
+    pub(crate) async fn throttle(&self, bytes: u64) {
+        let pause = self.throttle.lock().take(self.began.elapsed(), bytes);
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
+        self.report.lock().read_bytes += bytes;
+    }
+}

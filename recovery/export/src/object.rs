@@ -1,0 +1,160 @@
+//! What a file looks like as an object of another store, and how an object differs from that.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use hyper::HeaderMap;
+use hyper::header::{HeaderName, HeaderValue};
+use onefold_files::{Attributes, FileInfo, encryption, etag, lock, posix};
+use onefold_s3::import::{DEFAULT_CONTENT_TYPE, GRANTS_HEADER, TAGS_HEADER};
+
+use crate::Error;
+
+/// Has the [`identity`] of an object's bytes, where its ETag is not the file's.
+pub(crate) const IDENTITY_HEADER: &str = "x-amz-meta-onefold-etag";
+pub(crate) const ENCRYPTION_HEADER: &str = "x-amz-server-side-encryption";
+const METADATA_HEADERS: &str = "x-amz-meta-";
+const CONTENT_HEADERS: [&str; 6] = [
+    "cache-control",
+    "content-disposition",
+    "content-encoding",
+    "content-language",
+    "content-type",
+    "expires",
+];
+
+/// By their names in lower case.
+pub(crate) type Headers = BTreeMap<String, String>;
+
+/// A header that an object does not have as it was sent. Values are without whitespace, and empty if absent.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Difference {
+    pub(crate) name: String,
+    sent: Vec<u8>,
+    shown: Vec<u8>,
+}
+
+/// What no other bytes have. A file that is changed in place has a counter for its ETag, which a restore sets back.
+pub(crate) fn identity(file: &FileInfo) -> String {
+    if etag::has_appended(&file.etag) {
+        return format!("{} {}", file.etag, file.modified.get());
+    }
+    file.etag.clone()
+}
+
+/// Empty if absent.
+pub(crate) fn header<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {
+    headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
+}
+
+/// Whether the object with these headers has the file's bytes.
+pub(crate) fn has_bytes_of(file: &FileInfo, shown: &HeaderMap) -> bool {
+    header(shown, "content-length").parse() == Ok(file.size)
+        && (header(shown, "etag").trim_matches('"') == file.etag
+            || header(shown, IDENTITY_HEADER) == identity(file))
+}
+
+/// The headers of a file's upload.
+///
+/// # Errors
+/// If the file cannot be exported.
+pub(crate) fn headers_of(attributes: &Attributes, decrypts: bool) -> Result<Headers, Error> {
+    if encryption::needs_customer_key(attributes) {
+        let reason = "it is encrypted with a client's key (SSE-C); copy it with an S3 client that has the key";
+        return Err(Error::Refused(reason.into()));
+    }
+    let mut headers = attributes.headers.clone();
+    headers.retain(|name, _| CONTENT_HEADERS.contains(&name.as_str()) || name == TAGS_HEADER);
+    let content_type = attributes.content_type.as_deref().unwrap_or(DEFAULT_CONTENT_TYPE);
+    headers.insert("content-type".into(), content_type.into());
+    for (name, value) in &attributes.metadata {
+        headers.insert(format!("{METADATA_HEADERS}{}", name.to_lowercase()), encoded_word(value));
+    }
+    // That of an export which was imported again.
+    headers.remove(IDENTITY_HEADER);
+    if attributes.is_encrypted() && !decrypts {
+        headers.insert(ENCRYPTION_HEADER.into(), "AES256".into());
+    }
+    for (name, value) in &headers {
+        if HeaderName::try_from(name).is_err() || HeaderValue::try_from(value).is_err() {
+            return Err(Error::Refused(format!(
+                "HTTP cannot carry its header {name:?}; change or remove that"
+            )));
+        }
+    }
+    Ok(headers)
+}
+
+/// S3 takes metadata beyond ASCII as in RFC 2047.
+fn encoded_word(value: &str) -> String {
+    if value.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+        return value.to_owned();
+    }
+    format!("=?UTF-8?B?{}?=", STANDARD.encode(value))
+}
+
+/// Warnings about what a file has, and its object will not.
+pub(crate) fn losses(attributes: &Attributes) -> impl Iterator<Item = &'static str> {
+    let has = |name: &str| attributes.headers.contains_key(name);
+    let losses = [
+        (
+            posix::is_symlink(attributes),
+            "symbolic links become objects that hold the path which they lead to",
+        ),
+        (
+            has(posix::POSIX_HEADER),
+            "modes, owners and extended attributes are not exported, and hard links become copies",
+        ),
+        (
+            has(lock::MODE_HEADER) || has(lock::HOLD_HEADER),
+            "retentions and legal holds are not exported",
+        ),
+        (has(GRANTS_HEADER), "the ACLs of objects are not exported"),
+    ];
+    losses.into_iter().filter_map(|(applies, warning)| applies.then_some(warning))
+}
+
+/// In content headers, metadata, and encryption if that was asked for.
+pub(crate) fn differences(sent: &Headers, shown: &HeaderMap) -> Vec<Difference> {
+    let squeeze = |value: &[u8]| {
+        Vec::from_iter(value.iter().copied().filter(|byte| !byte.is_ascii_whitespace()))
+    };
+    let mut names: BTreeSet<&str> = sent.keys().map(String::as_str).collect();
+    names.extend(shown.keys().map(HeaderName::as_str));
+    names.retain(|name| match *name {
+        IDENTITY_HEADER => false,
+        ENCRYPTION_HEADER => !shown.contains_key(ENCRYPTION_HEADER),
+        _ => CONTENT_HEADERS.contains(name) || name.starts_with(METADATA_HEADERS),
+    });
+    let both = names.into_iter().map(|name| Difference {
+        name: name.to_owned(),
+        sent: squeeze(sent.get(name).map_or(&[], String::as_bytes)),
+        shown: squeeze(shown.get(name).map_or(&[], HeaderValue::as_bytes)),
+    });
+    both.filter(|values| values.sent != values.shown).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_key_or_other_internal_header_leaves_the_cluster() {
+        let mut attributes = posix::example(0o120_777);
+        encryption::FileKey::create(&mut attributes, None);
+        attributes.metadata.insert("city".into(), "Köln".into());
+        attributes.metadata.insert("onefold-etag".into(), "of other bytes".into());
+        let headers = headers_of(&attributes, false).unwrap();
+        assert_eq!(
+            Vec::from_iter(headers.keys()),
+            ["content-type", "x-amz-meta-city", ENCRYPTION_HEADER]
+        );
+        assert_eq!(headers["x-amz-meta-city"], "=?UTF-8?B?S8O2bG4=?=");
+        assert!(!headers_of(&attributes, true).unwrap().contains_key(ENCRYPTION_HEADER));
+        assert_eq!(losses(&attributes).count(), 2);
+
+        attributes.content_type = Some("a\r\nx-amz-acl: public-read".into());
+        assert!(headers_of(&attributes, false).is_err());
+    }
+}

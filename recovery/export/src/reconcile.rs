@@ -1,0 +1,156 @@
+//! Making one key in the target what it is here now.
+
+use std::collections::BTreeSet;
+
+use hyper::HeaderMap;
+use onefold_files::{FileInfo, FileReader, FilesError};
+use onefold_s3::import::TAGS_HEADER;
+
+use crate::listings::Pair;
+use crate::object::{self, Headers, differences, has_bytes_of, header, headers_of};
+use crate::report::FINDINGS_MAX;
+use crate::{Deletions, Depth, Error, Exporter};
+
+fn unless_missing<T>(found: Result<T, FilesError>) -> Result<Option<T>, Error> {
+    match found {
+        Err(FilesError::NoSuchKey { .. }) => Ok(None),
+        found => Ok(Some(found?)),
+    }
+}
+
+impl Exporter {
+    pub(crate) async fn stat(&self, name: &str) -> Result<Option<FileInfo>, Error> {
+        unless_missing(self.files.stat(self.source.bucket(), &self.key(name)).await)
+    }
+
+    async fn open(&self, name: &str) -> Result<Option<FileReader>, Error> {
+        unless_missing(self.files.open(self.source.bucket(), &self.key(name)).await)
+    }
+
+    /// For a key that the journal names.
+    pub(crate) async fn reconcile(&self, name: &str) -> Result<(), Error> {
+        if let Some(file) = self.stat(name).await? {
+            self.warn_of_losses(&file);
+            return self.update(name, &file, Depth::Metadata).await;
+        }
+        // In a bucket with versions, each further removal would leave a delete marker.
+        if self.options.deletions != Deletions::Keep && self.target.head(name).await?.is_some() {
+            self.remove(name).await?;
+        }
+        Ok(())
+    }
+
+    /// For a key that a listing names. An object without a file is only counted.
+    pub(crate) async fn reconcile_pair(&self, pair: &Pair, depth: Depth) -> Result<(), Error> {
+        let Some(file) = &pair.file else {
+            let is_surplus = self.stat(&pair.name).await?.is_none();
+            self.report.lock().surplus += u64::from(is_surplus);
+            return Ok(());
+        };
+        self.count(file);
+        self.warn_of_losses(file);
+        if pair.is_target_empty {
+            return self.copy(&pair.name).await.map(drop);
+        }
+        let is_listed_alike = pair.object.as_ref().is_some_and(|object| {
+            object.size == file.size && object.etag.as_ref() == Some(&file.etag)
+        });
+        if is_listed_alike && depth == Depth::Listing {
+            return Ok(());
+        }
+        self.update(&pair.name, file, depth).await
+    }
+
+    async fn update(&self, name: &str, file: &FileInfo, depth: Depth) -> Result<(), Error> {
+        let wanted = headers_of(&file.attributes, self.options.decrypts)?;
+        let shown = self.target.head(name).await?;
+        let Some(shown) = shown.filter(|shown| has_bytes_of(file, shown)) else {
+            return self.copy(name).await.map(drop);
+        };
+        if !differences(&wanted, &shown).iter().all(|found| self.rewritten.lock().contains(found)) {
+            return self.replace_headers(name).await;
+        }
+        if depth == Depth::Content
+            && let Some(reader) = self.open(name).await?
+            && (reader.info().size != file.size || !self.has_same_content(name, &reader).await?)
+        {
+            return self.copy(name).await.map(drop);
+        }
+        self.update_tags(name, &wanted, &shown).await
+    }
+
+    /// Uploads the file as it is now, which may be later than its listing. Answers the headers, unless it is gone.
+    async fn copy(&self, name: &str) -> Result<Option<Headers>, Error> {
+        let Some(reader) = self.open(name).await? else {
+            // It may have been renamed to where this pass has already been.
+            self.report.lock().differences += 1;
+            return Ok(None);
+        };
+        let headers = headers_of(&reader.info().attributes, self.options.decrypts)?;
+        Box::pin(self.upload(name, &reader, headers.clone())).await?;
+        let mut report = self.report.lock();
+        report.copied += 1;
+        report.differences += 1;
+        Ok(Some(headers))
+    }
+
+    /// What still differs after a new upload is the target's doing, and no reason for a further one.
+    async fn replace_headers(&self, name: &str) -> Result<(), Error> {
+        let Some(sent) = self.copy(name).await? else { return Ok(()) };
+        let Some(shown) = self.target.head(name).await? else { return Ok(()) };
+        let mut rewritten = self.rewritten.lock();
+        for difference in differences(&sent, &shown) {
+            let finding =
+                format!("the target does not keep the header {} as it is sent", difference.name);
+            if rewritten.len() >= FINDINGS_MAX {
+                return Err(Error::Refused(finding));
+            }
+            self.report.lock().warn(&finding);
+            rewritten.insert(difference);
+        }
+        Ok(())
+    }
+
+    /// Tags cost a request, so they are read only if either side has some.
+    async fn update_tags(
+        &self,
+        name: &str,
+        wanted: &Headers,
+        shown: &HeaderMap,
+    ) -> Result<(), Error> {
+        let wanted = wanted.get(TAGS_HEADER).map_or("", String::as_str);
+        if wanted.is_empty() && matches!(header(shown, "x-amz-tagging-count"), "" | "0") {
+            return Ok(());
+        }
+        let present = self.target.tags(name).await?;
+        if BTreeSet::from_iter(present.split('&')) != BTreeSet::from_iter(wanted.split('&')) {
+            self.target.set_tags(name, wanted).await?;
+            let mut report = self.report.lock();
+            report.updated += 1;
+            report.differences += 1;
+        }
+        Ok(())
+    }
+
+    /// The caller has just been told that there is no such file.
+    pub(crate) async fn remove(&self, name: &str) -> Result<(), Error> {
+        assert_ne!(self.options.deletions, Deletions::Keep, "deletions travel only on request");
+        self.target.delete(name).await?;
+        let mut report = self.report.lock();
+        report.removed += 1;
+        report.differences += 1;
+        Ok(())
+    }
+
+    fn count(&self, file: &FileInfo) {
+        let mut report = self.report.lock();
+        report.files += 1;
+        report.bytes += file.size;
+    }
+
+    fn warn_of_losses(&self, file: &FileInfo) {
+        for warning in object::losses(&file.attributes) {
+            self.report.lock().warn(warning);
+        }
+    }
+}
