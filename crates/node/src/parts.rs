@@ -207,7 +207,7 @@ fn monitoring(
     Process { config, open_files, security, .. }: &Process,
     local: Arc<LocalStatus>,
     placement: &Arc<Placement>,
-    RecoveryParts { backups, standby, fence, .. }: &RecoveryParts,
+    RecoveryParts { images, backups, standby, fence, .. }: &RecoveryParts,
     inbound: Arc<TransportStatus>,
 ) -> MonitoringParts {
     let ports = security.ports.clone();
@@ -254,6 +254,7 @@ fn monitoring(
         details: details.clone(),
         placement: placement.clone(),
         backups: backups.clone(),
+        images: images.clone(),
         standby: standby.clone(),
         certificate_expiry,
         s3: sampler.s3.clone(),

@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 
 use futures::future::BoxFuture;
+use onefold_image::changes::Positions;
 use onefold_image::{Cluster, Image, ImageError, Manifest, Source};
 use onefold_types::{ClusterId, Timestamp};
 
 use crate::batch::Packers;
 use crate::index::Index;
+use crate::layers::Layering;
+use crate::listing::Listings;
 use crate::lock::{Lock, Purpose};
 use crate::piece::{PackId, Piece};
 use crate::repository::{BACKUPS, DAMAGED, PACKS, UNFINISHED};
@@ -122,13 +125,19 @@ impl Repository {
                 lock.wait_for_sweeps().await?;
                 let mut checkpoints = self.names(UNFINISHED).await?;
                 let name = BackupName::after(self.names(BACKUPS).await?.pop(), options.time);
-                let known = match options.is_full {
-                    true => Index::default(),
-                    false => self.known(source, &checkpoints).await?,
+                let positions = match source.journals() {
+                    Some(journals) => journals.positions().await,
+                    None => Positions::new(),
+                };
+                let mut layering = Layering::whole(image, positions);
+                let known = if options.is_full {
+                    Index::default()
+                } else {
+                    self.known(source, &checkpoints, &mut layering).await?
                 };
                 meter.begin(size(image));
-                let backup =
-                    Writer::new(self, &lock, name, source, known, meter, packers).run().await?;
+                let writer = Writer::new(self, &lock, name, source, known, meter, packers);
+                let backup = writer.run(layering).await?;
                 checkpoints.push(name);
                 for name in checkpoints {
                     if let Err(error) = self.delete(&format!("{UNFINISHED}/{name}")).await {
@@ -143,13 +152,20 @@ impl Repository {
         })
     }
 
-    /// What need not be stored again.
-    async fn known(&self, source: &dyn Source, checkpoints: &[BackupName]) -> Result<Index, Error> {
+    /// What need not be stored again. Tells `layering` which listings need not be read again either.
+    async fn known(
+        &self,
+        source: &dyn Source,
+        checkpoints: &[BackupName],
+        layering: &mut Layering,
+    ) -> Result<Index, Error> {
         let mut earlier = Vec::from_iter(self.newest().await?);
         for name in &checkpoints[checkpoints.len().saturating_sub(CHECKPOINTS_MAX)..] {
             earlier.extend(self.head(UNFINISHED, *name).await.ok());
         }
         let mut known = Index::default();
+        let unmetered = &Meter::new(0);
+        let mut chain = None;
         for (at, backup) in earlier.iter().enumerate() {
             // Another cluster has other bytes under the same numbers of chunks, and so has one that was set back.
             let is_own = backup.image.cluster == source.manifest().cluster
@@ -157,24 +173,35 @@ impl Repository {
             let is_taken_over = at == 0 && !is_own;
             match known.read(self, backup, is_own || is_taken_over).await {
                 Err(error) if error.is_damage() => tracing::warn!("{error}; it is stored anew"),
+                // A checkpoint's listings are incomplete, and take the place of the newest backup's in `known`.
+                Ok(()) if is_own && checkpoints.is_empty() => chain = backup.chain.as_ref(),
                 read => read?,
             }
             if is_taken_over {
-                known.blobs =
-                    take_over::translate(self, &known, source).await.unwrap_or_else(|error| {
-                        tracing::warn!("{error}; file data is stored anew");
-                        BTreeMap::new()
-                    });
+                let former = Listings { repository: self, index: &known, meter: unmetered };
+                known.blobs = take_over::translate(former, source).await.unwrap_or_else(|error| {
+                    tracing::warn!("{error}; file data is stored anew");
+                    BTreeMap::new()
+                });
             }
         }
         let (packs, damaged) = (self.packs(PACKS).await?, self.packs(DAMAGED).await?);
+        let is_lost =
+            |piece: &Piece| packs.check(piece).is_err() || damaged.sizes.contains_key(&piece.pack);
+        if let Some((chain, journals)) = chain.zip(source.journals())
+            && !known.pieces.all().iter().any(is_lost)
+        {
+            let newest = Listings { repository: self, index: &known, meter: unmetered };
+            layering.continue_from(chain, newest, source.manifest(), journals).await;
+        }
+        // Listings that are not read may refer to any blob, so none can be given up.
+        if !layering.buckets.is_empty() {
+            return Ok(known);
+        }
         let used = used_bytes(&known);
         // Packs are never rewritten. One that is mostly garbage goes when nothing refers to it any more.
-        let is_given_up = |piece: &Piece| {
-            packs.check(piece).is_err()
-                || damaged.sizes.contains_key(&piece.pack)
-                || used[&piece.pack] * 2 < packs.sizes[&piece.pack]
-        };
+        let is_given_up =
+            |piece: &Piece| is_lost(piece) || used[&piece.pack] * 2 < packs.sizes[&piece.pack];
         known.blobs.retain(|_, place| !is_given_up(&known.pieces.get(place.piece)));
         known.pieces.hide(is_given_up);
         Ok(known)

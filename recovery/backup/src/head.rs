@@ -7,8 +7,9 @@ use onefold_types::Timestamp;
 use onefold_worker::blocking;
 use serde::{Deserialize, Serialize};
 
+use crate::layers::Chain;
 use crate::piece::{Digest, PIECE_BYTES_MAX, Piece};
-use crate::repository::{BACKUPS, FORMAT, SPLIT_BLOBS_FORMAT};
+use crate::repository::{BACKUPS, FORMAT, LAYERS_FORMAT, SPLIT_BLOBS_FORMAT};
 use crate::{BackupName, Error, Repository};
 
 const MAGIC: &str = "onefold backup ";
@@ -30,9 +31,24 @@ pub struct Backup {
     /// How long that took.
     pub duration_ms: u64,
     pub(crate) index: Vec<Piece>,
-    /// Decides the format that the head is written in.
+    /// Nothing unless some bucket had a journal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) chain: Option<Chain>,
+    /// These two decide the format that the head is written in.
     #[serde(skip)]
     pub(crate) has_split_blobs: bool,
+    #[serde(skip)]
+    pub(crate) has_layers: bool,
+}
+
+impl Backup {
+    /// The earliest format that has all it needs, so that earlier releases read as many backups as they can.
+    fn format(&self) -> u32 {
+        if self.has_layers {
+            return LAYERS_FORMAT;
+        }
+        if self.has_split_blobs { SPLIT_BLOBS_FORMAT } else { FORMAT }
+    }
 }
 
 /// A backup in a listing.
@@ -125,7 +141,7 @@ impl Repository {
         let stored = stored.ok_or_else(|| Error::NoBackup(format!("backup {name}")))?;
         let damaged = || Error::damaged(&object, "is cut off or does not match its checksum");
         let (format, rest) = split_format(stored).ok_or_else(damaged)?;
-        if format > SPLIT_BLOBS_FORMAT {
+        if format > LAYERS_FORMAT {
             return Err(Error::Newer(object));
         }
         let (digest, plain_bytes, rest) = split_check(rest).ok_or_else(damaged)?;
@@ -150,7 +166,7 @@ impl Repository {
             return Err(onefold_image::ImageError::Refused(reason.into()).into());
         }
         let codec = self.codec.clone();
-        let format = if backup.has_split_blobs { SPLIT_BLOBS_FORMAT } else { FORMAT };
+        let format = backup.format();
         let stored = blocking(move || {
             let (line, digest) = (format!("{MAGIC}{format}\n"), codec.digest(&plain));
             let length = (plain.len() as u32).to_le_bytes();

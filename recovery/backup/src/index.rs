@@ -23,13 +23,16 @@ pub(crate) enum Entry {
     Page(Piece),
     /// Blobs, each with its offset in the piece.
     Data(Piece, Vec<(Blob, u32)>),
+    /// The scopes and pages that follow are a further [`Layer`] of the part.
+    Layer,
+    Scopes(Piece),
 }
 
 impl Entry {
     pub(crate) fn piece(&self) -> Option<&Piece> {
         match self {
-            Self::Part(_) => None,
-            Self::Page(piece) | Self::Data(piece, _) => Some(piece),
+            Self::Part(_) | Self::Layer => None,
+            Self::Page(piece) | Self::Data(piece, _) | Self::Scopes(piece) => Some(piece),
         }
     }
 }
@@ -109,11 +112,22 @@ impl Pieces {
     }
 }
 
+/// Replaces the settings of a bucket, and all its entries within some scopes.
+#[derive(Clone, Default)]
+pub(crate) struct Layer {
+    /// Pages of scopes.
+    pub(crate) scopes: Vec<Number>,
+    /// Pages of the settings and of what is within the scopes now.
+    pub(crate) pages: Vec<Number>,
+}
+
 /// An index in memory.
 #[derive(Default)]
 pub(crate) struct Index {
     pub(crate) pieces: Pieces,
     pub(crate) pages: BTreeMap<Part, Vec<Number>>,
+    /// Over those pages, the oldest first.
+    pub(crate) layers: BTreeMap<Part, Vec<Layer>>,
     pub(crate) blobs: BTreeMap<Blob, Place>,
 }
 
@@ -137,10 +151,22 @@ impl Index {
             match entry {
                 Entry::Part(next) => {
                     self.pages.insert(next.clone(), Vec::new());
+                    self.layers.remove(&next);
                     part = Some(next);
                 }
                 Entry::Page(piece) => {
-                    self.pages.get_mut(part.as_ref()?)?.push(self.pieces.add(piece));
+                    let number = self.pieces.add(piece);
+                    match self.layers.get_mut(part.as_ref()?) {
+                        Some(layers) => layers.last_mut()?.pages.push(number),
+                        None => self.pages.get_mut(part.as_ref()?)?.push(number),
+                    }
+                }
+                Entry::Layer => {
+                    self.layers.entry(part.clone()?).or_default().push(Layer::default())
+                }
+                Entry::Scopes(piece) => {
+                    let layer = self.layers.get_mut(part.as_ref()?)?.last_mut()?;
+                    layer.scopes.push(self.pieces.add(piece));
                 }
                 Entry::Data(piece, blobs) => {
                     let number = self.pieces.add(piece);
@@ -159,12 +185,26 @@ impl Index {
         Ok(())
     }
 
+    /// The bytes of its pages and blobs.
+    pub(crate) fn bytes(&self) -> u64 {
+        let layered = self.layers.values().flatten().flat_map(|layer| &layer.pages);
+        let pages = self.pages.values().flatten().chain(layered);
+        let lengths = pages.map(|page| self.pieces.get(*page).plain_bytes);
+        lengths.chain(self.blobs.keys().map(|blob| blob.length)).map(u64::from).sum()
+    }
+
     /// What is stored of it: the pages and the blobs, and no piece that neither refers to.
     pub(crate) fn entries(&self) -> Vec<Entry> {
         let mut entries = Vec::new();
         for (part, pages) in &self.pages {
             entries.push(Entry::Part(part.clone()));
             entries.extend(pages.iter().map(|page| Entry::Page(self.pieces.get(*page))));
+            for layer in self.layers.get(part).into_iter().flatten() {
+                entries.push(Entry::Layer);
+                entries
+                    .extend(layer.scopes.iter().map(|page| Entry::Scopes(self.pieces.get(*page))));
+                entries.extend(layer.pages.iter().map(|page| Entry::Page(self.pieces.get(*page))));
+            }
         }
         // Numbers keep the order of the index before, with what is new behind it.
         let mut data: BTreeMap<Number, Vec<(Blob, u32)>> = BTreeMap::new();

@@ -19,6 +19,8 @@ mod create;
 mod error;
 mod head;
 mod index;
+mod layers;
+mod listing;
 mod lock;
 mod meter;
 mod name;

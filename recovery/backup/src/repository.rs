@@ -22,6 +22,8 @@ use crate::store::{self, ARCHIVED, Listed, Store};
 pub(crate) const FORMAT: u32 = 1;
 /// That of a head whose index has some blob in several pieces.
 pub(crate) const SPLIT_BLOBS_FORMAT: u32 = 2;
+/// That of a head whose index has layers.
+pub(crate) const LAYERS_FORMAT: u32 = 3;
 
 const IS_ARCHIVED: &str = "is archived, and must be restored in S3 to be read";
 const PROBES_AT_ONCE: usize = 16;

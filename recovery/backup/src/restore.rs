@@ -12,10 +12,10 @@ use onefold_image::{Blob, ImageError, Manifest, Part, Source};
 use parking_lot::Mutex;
 
 use crate::index::{Index, Number, cover};
+use crate::listing::{Listings, explain};
 use crate::lock::Lock;
 use crate::{Backup, Choice, Error, Meter, Repository};
 
-const PAGES_AHEAD: usize = 8;
 /// Pieces of gathered blobs that are kept. Files in their order come from as many pieces in turn as
 /// backups added to them.
 const CACHED_PIECES: usize = 128;
@@ -91,13 +91,6 @@ impl Stored {
     }
 }
 
-fn explain(error: &Error) -> String {
-    match error.is_damage() {
-        true => format!("{error}; `onefold backup verify` shows which backups are whole"),
-        false => error.to_string(),
-    }
-}
-
 #[async_trait]
 impl Source for Stored {
     fn manifest(&self) -> &Manifest {
@@ -105,14 +98,9 @@ impl Source for Stored {
     }
 
     fn pages(&self, part: &Part) -> BoxStream<'_, Result<Bytes, ImageError>> {
-        let Some(pages) = self.index.pages.get(part) else {
-            return stream::iter([Err(self.lacks(part))]).boxed();
-        };
-        let read = move |page: Number| async move {
-            self.meter.pass(self.index.pieces.get(page).plain_bytes.into()).await;
-            self.read(page).await.map_err(ImageError::Source)
-        };
-        stream::iter(pages.clone()).map(read).buffered(PAGES_AHEAD).boxed()
+        let listings =
+            Listings { repository: &self.repository, index: &self.index, meter: &self.meter };
+        listings.pages(part).unwrap_or_else(|| stream::iter([Err(self.lacks(part))]).boxed())
     }
 
     async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError> {

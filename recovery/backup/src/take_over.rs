@@ -6,33 +6,25 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures::{StreamExt, stream};
 use onefold_files_api::content::{Content, pieces};
 use onefold_files_api::image::{BucketEntry, StoredVersion};
 use onefold_image::pages::Entries;
 use onefold_image::{Blob, ImageError, Part, Source, has_same_bytes};
 
-use crate::Repository;
-use crate::index::{Index, Place, cover};
+use crate::index::{Place, cover};
+use crate::listing::Listings;
 
 /// Where the pieces of `former` have the bytes of the source's chunks.
 pub(crate) async fn translate(
-    repository: &Repository,
-    former: &Index,
+    former: Listings<'_>,
     source: &dyn Source,
 ) -> Result<BTreeMap<Blob, Place>, ImageError> {
     let mut found = BTreeMap::new();
     for bucket in &source.manifest().buckets {
         let part = Part::Bucket(bucket.name.clone());
-        let Some(pages) = former.pages.get(&part) else { continue };
-        let pages = stream::iter(pages.clone()).then(|page| async move {
-            repository
-                .read(former.pieces.get(page))
-                .await
-                .map_err(|it| ImageError::Source(it.to_string()))
-        });
+        let Some(pages) = former.pages(&part) else { continue };
         let (mut olds, mut news) =
-            (Entries::new(Some(pages.boxed())), Entries::new(Some(source.pages(&part))));
+            (Entries::new(Some(pages)), Entries::new(Some(source.pages(&part))));
         // A file that was replaced since is an older version now.
         let mut latest: Option<StoredVersion> = None;
         while let Some(entry) = news.take().await? {
@@ -47,7 +39,7 @@ pub(crate) async fn translate(
                 }
             }
             if let Some(old) = older.iter().chain(&latest).find(|old| has_same_bytes(old, &new)) {
-                translate_file(&former.blobs, &old.content, new.content, &mut found);
+                translate_file(&former.index.blobs, &old.content, new.content, &mut found);
             }
         }
     }

@@ -4,9 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use onefold_image::Part;
+use onefold_files_api::image::BucketEntry;
+use onefold_image::pages::Entries;
+use onefold_image::{Blob, ImageError, Part};
 
 use crate::index::{Index, Number, cover};
+use crate::listing::Listings;
 use crate::lock::Lock;
 use crate::piece::PackId;
 use crate::repository::{BACKUPS, DAMAGED, Packs};
@@ -37,6 +40,8 @@ struct Verifier<'a> {
     meter: &'a Meter,
     depth: Depth,
     packs: Packs,
+    /// The last of the backups that are judged.
+    newest: Option<BackupName>,
     /// Pieces that were read, by pack and offset.
     read: BTreeSet<(PackId, u32)>,
     /// Those of them that are damaged.
@@ -61,13 +66,17 @@ impl Repository {
         // After the heads, so that the packs of each are among them.
         let packs = self.readable_packs().await?;
         let (read, damaged) = Default::default();
-        let mut verifier = Verifier { repository: self, meter, depth, packs, read, damaged };
+        let newest = names.last().copied();
+        let mut verifier =
+            Verifier { repository: self, meter, depth, packs, newest, read, damaged };
         let mut verdicts = Vec::new();
         for name in names {
             let judged = async { verifier.judge(&self.head(BACKUPS, name).await?).await };
             match judged.await {
                 Err(Error::NoBackup(_)) => {}
-                Err(error @ Error::Store { .. }) => return Err(error),
+                Err(error @ (Error::Store { .. } | Error::Image(ImageError::Source(_)))) => {
+                    return Err(error);
+                }
                 judged => verdicts.push(Verdict { name, problem: judged.err() }),
             }
         }
@@ -98,8 +107,39 @@ impl Verifier<'_> {
         }
         match backup.image.parts().into_iter().find(|part| !index.pages.contains_key(part)) {
             Some(part) => Err(Error::damaged(part.to_string(), "is missing")),
+            // This reads the listings again, which is too much for every backup of a chain.
+            None if self.depth == Depth::Bytes && self.newest == Some(backup.name) => {
+                self.check_layers(backup, &index).await
+            }
             None => Ok(()),
         }
+    }
+
+    /// Merges each bucket's layers as a restore does. They must add up to the totals that the cluster had.
+    async fn check_layers(&self, backup: &Backup, index: &Index) -> Result<(), Error> {
+        let listings = Listings { repository: self.repository, index, meter: self.meter };
+        for bucket in &backup.image.buckets {
+            let part = Part::Bucket(bucket.name.clone());
+            if !index.layers.contains_key(&part) {
+                continue;
+            }
+            let mut entries = Entries::new(listings.pages(&part));
+            let mut files = 0;
+            let mut bytes = 0;
+            let mut has_data = true;
+            while let Some(entry) = entries.take().await? {
+                let BucketEntry::Version(version) = entry else { continue };
+                files += u64::from(version.info.is_some());
+                bytes += version.content.size();
+                let mut blobs = version.content.extents.into_iter().flat_map(Blob::all_of);
+                has_data &= blobs.all(|blob| cover(&index.blobs, blob).is_some());
+            }
+            if !has_data || files != bucket.files || bytes != bucket.bytes {
+                let problem = "is incomplete; make the next backup with --full";
+                return Err(Error::damaged(part.to_string(), problem));
+            }
+        }
+        Ok(())
     }
 
     /// Goes on beyond damage, so that one run notes all of it.
@@ -108,7 +148,9 @@ impl Verifier<'_> {
         let (repository, meter) = (*repository, *meter);
         let mut parts: BTreeMap<Number, &Part> = BTreeMap::new();
         for (part, pages) in &index.pages {
-            parts.extend(pages.iter().map(|page| (*page, part)));
+            let layered =
+                index.layers.get(part).into_iter().flatten().flat_map(|layer| &layer.pages);
+            parts.extend(pages.iter().chain(layered).map(|page| (*page, part)));
         }
         let mut new: Vec<_> = (0..).zip(index.pieces.all().iter().copied()).collect();
         new.retain(|(_, piece)| !read.contains(&(piece.pack, piece.offset)));

@@ -3,12 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::join_all;
+use onefold_image::pages::Pager;
 use onefold_image::{Blob, Part, Source};
 
 use crate::batch::{self, Backlog, Batch, Packers, bytes_of};
-use crate::index::{Entry, Index, Number, Place, cover};
+use crate::index::{Entry, Index, Layer, Number, Place, cover};
+use crate::layers::{Increment, Layering};
 use crate::lock::{GRACE, Lock};
 use crate::pack::Packer;
 use crate::piece::Digest;
@@ -71,15 +74,18 @@ impl<'a> Writer<'a> {
                 stored_bytes: 0,
                 duration_ms: 0,
                 index: Vec::new(),
+                chain: None,
                 has_split_blobs: false,
+                has_layers: false,
             },
             began,
             next_checkpoint: began + CHECKPOINT_INTERVAL,
         }
     }
 
-    pub(crate) async fn run(mut self) -> Result<Backup, Error> {
-        match self.copy().await {
+    pub(crate) async fn run(mut self, layering: Layering) -> Result<Backup, Error> {
+        let Layering { mut chain, buckets } = layering;
+        match self.copy(buckets).await {
             // The target is in order, so what it has can serve the next attempt.
             Err(error @ Error::Image(_)) => {
                 if let Err(error) = self.commit(UNFINISHED).await {
@@ -89,13 +95,24 @@ impl<'a> Writer<'a> {
             }
             copied => copied?,
         }
+        if self.backup.has_layers {
+            // The listings that were not read may refer to any of them.
+            self.earlier.extend(std::mem::take(&mut self.index.blobs));
+            self.index.blobs = std::mem::take(&mut self.earlier);
+            self.backup.bytes = self.index.bytes();
+            chain.held_bytes += self.backup.read_bytes;
+        }
+        self.backup.chain = (!chain.positions.is_empty()).then_some(chain);
         self.commit(BACKUPS).await?;
         Ok(self.backup)
     }
 
-    async fn copy(&mut self) -> Result<(), Error> {
+    async fn copy(&mut self, mut increments: BTreeMap<Part, Increment>) -> Result<(), Error> {
         for part in self.source.manifest().parts() {
-            self.copy_part(part).await?;
+            match increments.remove(&part) {
+                Some(increment) => self.copy_increment(part, increment).await?,
+                None => self.copy_part(part).await?,
+            }
         }
         let rest = self.backlog.take_all();
         self.store(rest).await
@@ -105,16 +122,40 @@ impl<'a> Writer<'a> {
         self.index.pages.insert(part.clone(), Vec::new());
         let mut pages = self.source.pages(&part);
         while let Some(page) = pages.next().await {
-            let page = page?;
-            self.meter.pass(page.len() as u64).await;
-            self.backup.bytes += page.len() as u64;
-            self.backup.read_bytes += page.len() as u64;
-            self.copy_blobs((self.repository.blobs_of)(&part, &page)?).await?;
-            let number = self.packer.add(&mut self.index.pieces, page).await?;
+            let number = self.copy_page(&part, page?).await?;
             self.index.pages.get_mut(&part).expect("it was entered above").push(number);
             self.checkpoint_if_due().await?;
         }
         Ok(())
+    }
+
+    async fn copy_increment(&mut self, part: Part, increment: Increment) -> Result<(), Error> {
+        let Increment { base, mut layers, scopes } = increment;
+        let Part::Bucket(bucket) = &part else { unreachable!("only buckets have journals") };
+        let journals = self.source.journals().expect("the scopes have come from them");
+        let mut layer = Layer::default();
+        for page in Pager::all(scopes.as_slice()) {
+            layer.scopes.push(self.packer.add(&mut self.index.pieces, page).await?);
+        }
+        let mut pages = journals.pages_within(bucket, &scopes);
+        while let Some(page) = pages.next().await {
+            layer.pages.push(self.copy_page(&part, page?).await?);
+        }
+        // As in a bucket that does not change, or whose same few files do.
+        layers.pop_if(|last| last.scopes == layer.scopes);
+        layers.push(layer);
+        self.index.pages.insert(part.clone(), base);
+        self.index.layers.insert(part.clone(), layers);
+        self.backup.has_layers = true;
+        Ok(())
+    }
+
+    async fn copy_page(&mut self, part: &Part, page: Bytes) -> Result<Number, Error> {
+        self.meter.pass(page.len() as u64).await;
+        self.backup.bytes += page.len() as u64;
+        self.backup.read_bytes += page.len() as u64;
+        self.copy_blobs((self.repository.blobs_of)(part, &page)?).await?;
+        self.packer.add(&mut self.index.pieces, page).await
     }
 
     async fn copy_blobs(&mut self, blobs: Vec<Blob>) -> Result<(), Error> {

@@ -3,6 +3,7 @@
 //! ```text
 //! Image::take ─▶ Source ─┬─ manifest   which keyspaces and buckets there are
 //!                        ├─ pages      of each part: records, a keyspace, a bucket
+//!                        ├─ journals   which keys of a bucket have changed since an earlier image
 //!                        └─ blobs      the bytes of files, under names that never mean other bytes
 //!
 //! Source, and the target's own Image ─▶ plan ─▶ steps ─▶ Loader ─▶ the target's logs
@@ -18,6 +19,7 @@
 //! Internal to Onefold: this crate has no stable API.
 
 pub mod admins;
+pub mod changes;
 mod cluster;
 mod copier;
 mod error;

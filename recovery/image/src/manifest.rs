@@ -13,6 +13,7 @@ use onefold_types::{ChunkId, ClusterId, Feature, Revision, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::ImageError;
+use crate::changes::Journals;
 
 /// The latest format of images: that of a cluster from level 4 on, whose records may be tagged.
 pub const FORMAT: u32 = 2;
@@ -46,6 +47,11 @@ pub trait Source: Send + Sync {
     ) -> BoxStream<'_, Result<Bytes, ImageError>> {
         let _ = revision;
         self.pages(part)
+    }
+
+    /// The journals of its buckets, if it is held by a running cluster.
+    fn journals(&self) -> Option<&dyn Journals> {
+        None
     }
 
     /// Whether the blobs of an earlier image of its cluster name the same bytes here. They do not if the cluster was

@@ -1,16 +1,18 @@
-//! The calls that carry images (520 to 535). Any node answers them; they are for administrators.
+//! The calls that carry images (520 to 539). Any node answers them; they are for administrators.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use onefold_files::Extent;
 use onefold_files::image::BucketPlace;
+use onefold_files::journal::ChangeCursor;
 use onefold_files::storage::Storage;
 use onefold_kv::StoreEntry;
 use onefold_transport::methods;
 use onefold_types::{ChunkId, GroupId, NodeId, Revision, SessionTag};
 use serde::{Deserialize, Serialize};
 
+use crate::changes::{Positions, Scope};
 use crate::records::Unfinished;
 use crate::{Blob, Manifest, Part, Step};
 
@@ -33,15 +35,35 @@ methods! {
     527 pub Apply "image.apply" (u64, SessionTag, Step) => bool, Administer on Cluster;
     /// The stamps of the buckets in the view that this node holds of a group; for the root, of all buckets.
     534 pub GetStamps "image.stamps" (u64, Holder) => Stamps, Administer on Cluster;
+    /// The same for the positions of their journals.
+    535 pub GetPositions "image.positions" (u64, Holder) => Positions, Administer on Cluster;
+    /// The scopes of a journal's next rows, and where more follow; nothing at a gap.
+    536 pub GetChanged "image.changed" (HeldBucket, ChangeCursor) => Option<(Vec<Scope>, Option<ChangeCursor>)>, Administer on Cluster;
+    /// The next pages of a bucket, with only the keys in these scopes.
+    537 pub ReadScopes "image.read_scopes" (HeldBucket, Vec<Scope>, Option<BucketPlace>) => Pages, Administer on Cluster;
     /// As `Store`, in chunks of buckets with this setting.
     539 pub StoreAs "image.store_as" Storage => Vec<Extent>, Administer on Cluster;
 }
+
+/// Most rows of a journal that one call reads.
+pub(crate) const CHANGED_ROWS_MAX: usize = 2048;
 
 /// By bucket, its group and a number. A bucket that has the same in two images of a cluster is the same in both.
 pub type Stamps = BTreeMap<String, (GroupId, u64)>;
 
 /// The node that holds a group's view.
 pub type Holder = (NodeId, GroupId);
+
+/// A bucket in an image that nodes hold.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct HeldBucket {
+    /// The image.
+    pub image: u64,
+    /// Who holds the bucket, or else the root.
+    pub holder: Holder,
+    /// The bucket.
+    pub name: String,
+}
 
 /// An image that nodes hold.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -32,6 +32,15 @@ pub struct Pager {
 }
 
 impl Pager {
+    /// The pages of all these entries, however many they are.
+    pub fn all(entries: &[impl Serialize]) -> Vec<Bytes> {
+        let mut pager = Self::default();
+        for entry in entries {
+            pager.push(entry);
+        }
+        pager.finish()
+    }
+
     /// Adds an entry; says whether there is room for another.
     pub fn push(&mut self, entry: &impl Serialize) -> bool {
         let bytes = postcard::to_allocvec(entry).expect("plain data always serializes");

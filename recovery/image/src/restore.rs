@@ -1,7 +1,6 @@
 //! Loading an image, or a part of it, where nothing is.
 
 use std::collections::BTreeMap;
-use std::collections::BTreeSet;
 
 use onefold_admin::{KeyspaceLimits, NewKeyspace};
 use onefold_files::image::{HIDDEN, LoadStep as FilesStep};
@@ -194,7 +193,7 @@ impl Restore<'_> {
             loader.apply(Step::txn(vec![Unfinished::note(Some(Unfinished::Restore))])).await?;
             let plan = self.plan(&closed);
             let own = kept_records(self.source, &closed, false, None).await?;
-            plan.all(&wanted, &Alike::Buckets(BTreeSet::new()), true, &mut loader).await?;
+            plan.all(&wanted, &Alike::NOTHING, true, &mut loader).await?;
             plan.records(&own, false, &mut loader).await?;
             loader.apply(Step::txn(vec![Unfinished::note(Some(Unfinished::Opening))])).await?;
         }
@@ -309,7 +308,7 @@ impl Restore<'_> {
             }
         }
         plan.numbers(&mut loader).await?;
-        plan.bucket(bucket, folder, &hidden, &mut loader).await?;
+        plan.bucket(bucket, folder, &hidden, None, &mut loader).await?;
         let after = Image::look(self.target).await?;
         let files = after.manifest().bucket(&hidden).map_or(0, |it| it.files);
         if files == 0 && !folder.is_empty() {

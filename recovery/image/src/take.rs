@@ -8,16 +8,23 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
-use onefold_files::image::HIDDEN;
+use onefold_files::image::{BucketImage, BucketPlace, HIDDEN};
+use onefold_files::journal::ChangeCursor;
 use onefold_kv::{DeleteRangeRequest, Operation, PutRequest, RangeRequest, TxnRequest};
-use onefold_transport::Class;
+use onefold_transport::{Class, Method};
 use onefold_types::{NodeId, Revision, Timestamp};
 use onefold_worker::spawn;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::methods::{Condition, Cursor, GetStamps, Hold, Read, ReadRequest, Stamps, Take, Taken};
+use crate::changes::{
+    JOURNALED_FILES_MIN, Journals, Positions, SCOPES_BYTES_MAX, Scopes, bytes_of,
+};
+use crate::methods::{
+    CHANGED_ROWS_MAX, Condition, Cursor, GetChanged, GetPositions, GetStamps, HeldBucket, Hold,
+    Pages, Read, ReadRequest, ReadScopes, Stamps, Take, Taken,
+};
 use crate::records::{TAKEN, Unfinished};
 use crate::{Blob, Cluster, ImageError, Manifest, Part, Source};
 
@@ -33,6 +40,9 @@ const ROUND_PAUSE: Duration = Duration::from_millis(300);
 
 /// How long the cluster remembers that an image was backed up: longer than between monthly backups.
 const MARK_KEPT_MS: u64 = 40 * 24 * 3_600_000;
+
+/// Most scopes in one request.
+const REQUEST_SCOPES_MAX: usize = 1024;
 
 /// An image that a cluster's nodes hold, with the bytes of its files, for as long as this lives.
 pub struct Image {
@@ -163,6 +173,46 @@ impl Image {
         let _ = self.holding.await;
     }
 
+    fn held(&self, bucket: &str) -> HeldBucket {
+        HeldBucket { image: self.taken.id, holder: self.taken.files, name: bucket.to_owned() }
+    }
+
+    async fn next_pages<M: Method<Response = Pages>>(
+        &self,
+        request: &M::Request,
+    ) -> Result<Pages, ImageError> {
+        match self.cluster.call::<M>(Class::Bulk, request, Bytes::new()).await {
+            Ok((answer, _)) => Ok(answer),
+            Err(ImageError::Cluster(reason)) => Err(ImageError::Lost(reason)),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The scopes of a journal's rows after a position, or why the whole listing is read instead.
+    async fn read_journal(
+        &self,
+        bucket: &BucketImage,
+        since: &ChangeCursor,
+    ) -> Result<Scopes, String> {
+        let mut request = (self.held(&bucket.name), since.clone());
+        let mut scopes = Vec::new();
+        let mut bytes = 0;
+        // Files that are appended to can make more rows than the listing has entries.
+        for _ in 0..=bucket.files / CHANGED_ROWS_MAX as u64 {
+            let called = self.cluster.call::<GetChanged>(Class::Bulk, &request, Bytes::new()).await;
+            let (changed, _) = called.map_err(|error| error.to_string())?;
+            let (more, next) = changed.ok_or("its journal has a gap")?;
+            bytes += bytes_of(&more);
+            scopes.extend(more);
+            if bytes > SCOPES_BYTES_MAX || scopes.len() as u64 > bucket.files / 2 {
+                break;
+            }
+            let Some(next) = next else { return Ok(Scopes::new(scopes)) };
+            request.1 = next;
+        }
+        Err("too much of it has changed".to_owned())
+    }
+
     fn read(
         &self,
         part: &Part,
@@ -180,13 +230,8 @@ impl Image {
         let first =
             ReadRequest { id: self.taken.id, holder, part: part.clone(), since, cursor: None };
         let answers = stream::try_unfold(Some(first), move |request| async move {
-            let Some(request) = request else { return Ok(None) };
-            let answer = match self.cluster.call::<Read>(Class::Bulk, &request, Bytes::new()).await
-            {
-                Ok((answer, _)) => answer,
-                Err(ImageError::Cluster(reason)) => return Err(ImageError::Lost(reason)),
-                Err(error) => return Err(error),
-            };
+            let Some(request) = request else { return Ok::<_, ImageError>(None) };
+            let answer = self.next_pages::<Read>(&request).await?;
             let next = |cursor: Cursor| ReadRequest { cursor: Some(cursor), ..request };
             Ok(Some((stream::iter(answer.pages).map(Ok), answer.next.map(next))))
         });
@@ -221,6 +266,10 @@ impl Source for Image {
         self.read(part, Some(revision))
     }
 
+    fn journals(&self) -> Option<&dyn Journals> {
+        Some(self)
+    }
+
     async fn shares_blobs_with(&self, earlier: &Manifest) -> bool {
         let found = self.cluster.system().range(RangeRequest::key(mark_key(earlier.taken))).await;
         found.is_ok_and(|found| !found.kvs.is_empty())
@@ -228,5 +277,49 @@ impl Source for Image {
 
     async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError> {
         self.cluster.blob(blob).await
+    }
+}
+
+#[async_trait]
+impl Journals for Image {
+    async fn positions(&self) -> Positions {
+        let buckets = &self.taken.manifest.buckets;
+        if buckets.iter().all(|bucket| bucket.files < JOURNALED_FILES_MIN) {
+            return Positions::new();
+        }
+        let asked = self.cluster.ask::<GetPositions>(&(self.taken.id, self.taken.files)).await;
+        asked
+            .inspect_err(|error| tracing::debug!("no journal is used: {error}"))
+            .unwrap_or_default()
+    }
+
+    async fn changed_since(&self, bucket: &BucketImage, since: &ChangeCursor) -> Option<Scopes> {
+        let read = self.read_journal(bucket, since).await;
+        read.inspect_err(|reason| tracing::debug!("{:?} is read whole: {reason}", bucket.name)).ok()
+    }
+
+    fn pages_within<'a>(
+        &'a self,
+        bucket: &'a str,
+        scopes: &'a Scopes,
+    ) -> BoxStream<'a, Result<Bytes, ImageError>> {
+        let answers = stream::try_unfold(
+            (0, None),
+            move |(done, from): (usize, Option<BucketPlace>)| async move {
+                let Some(batch) = scopes.as_slice()[done..].chunks(REQUEST_SCOPES_MAX).next()
+                else {
+                    return Ok::<_, ImageError>(None);
+                };
+                let answer = self
+                    .next_pages::<ReadScopes>(&(self.held(bucket), batch.to_vec(), from))
+                    .await?;
+                let next = match answer.next {
+                    Some(Cursor::Bucket(place)) => (done, Some(place)),
+                    _ => (done + batch.len(), Some(BucketPlace::Versions)),
+                };
+                Ok(Some((stream::iter(answer.pages).map(Ok), next)))
+            },
+        );
+        answers.try_flatten().boxed()
     }
 }

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use onefold_admin::GetMembers;
 use onefold_image::admins::kept_records;
-use onefold_image::methods::{Condition, Stamps};
+use onefold_image::changes::Journals;
+use onefold_image::methods::Condition;
 use onefold_image::records::{ORDER, Unfinished};
 use onefold_image::{Alike, Cluster, Copier, Image, ImageError, Loader, Plan, Sink, Source, Step};
 use onefold_kv::{DeleteRangeRequest, Operation, RangeRequest};
@@ -12,6 +13,7 @@ use onefold_types::Revision;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::api::{Following, GetStandby, GiveWay, Link, Promotion, Report, Standby};
+use crate::baseline::Baseline;
 use crate::loss::Loss;
 use crate::mark::Mark;
 use crate::orders::{check_whole, withdrawn};
@@ -42,8 +44,7 @@ struct Follower {
     copier: Copier,
     /// How the primary was in the round before, if that went well.
     before: Option<Condition>,
-    /// Of its buckets then.
-    stamps: Stamps,
+    baseline: Baseline,
 }
 
 /// Carries out the order that this revision wrote. Ends when there is another one, or another follower.
@@ -65,7 +66,7 @@ pub(crate) async fn execute_order(
         state: site.state,
         copier,
         before: None,
-        stamps: Stamps::new(),
+        baseline: Baseline::default(),
     };
     if !follower.close(services).await? {
         return Ok(());
@@ -205,13 +206,13 @@ impl Follower {
         if self.before.is_none_or(|before| before.records != condition.records) {
             self.choose_own_records(&source, &own).await?;
         }
-        let (alike, stamps) = self.alike(&source).await;
+        let (alike, baseline) = self.alike(&source, &own).await;
         let mut done =
             State { holds: Some(moment), problem: None, loss: None, ..self.state.clone() };
         done.seen.revision = revision;
         done.seen.marked = marked;
-        if let Some(stamps) = &stamps {
-            done.seen.groups = stamps.values().map(|(group, _)| *group).collect();
+        if let Some(baseline) = &baseline {
+            done.seen.groups = baseline.stamps.values().map(|(group, _)| *group).collect();
         }
         let is_whole = own.condition().unfinished.is_none()
             && (self.state.holds.is_some() || own.data().is_some());
@@ -235,10 +236,14 @@ impl Follower {
                 .await?;
             self.save(done, vec![Unfinished::note(None)]).await?;
         }
-        self.before = Some(condition);
-        if let Some(stamps) = stamps {
-            self.stamps = stamps;
+        if let Some(mut baseline) = baseline {
+            baseline.own_positions.clear();
+            if !baseline.positions.is_empty() {
+                baseline.own_positions = Image::look(self.cluster()).await?.positions().await;
+            }
+            self.baseline = baseline;
         }
+        self.before = Some(condition);
         let (cluster, lag_max_ms) = (own.manifest().cluster, self.order.following.lag_max_ms);
         Ok(Standby { cluster, holds: moment.there, lag_max_ms })
     }
@@ -307,16 +312,16 @@ impl Follower {
         self.save(State { own: Some(kept), ..self.state.clone() }, Vec::new()).await
     }
 
-    /// Which files are as in the round before, and the stamps of this round unless that is all of them.
-    async fn alike(&self, source: &Image) -> (Alike, Option<Stamps>) {
+    /// Which files are as in the round before, and how the buckets stand now unless that is all of them.
+    async fn alike(&self, source: &Image, own: &Image) -> (Alike, Option<Baseline>) {
         if self.before.is_some_and(|before| before.files.0 == source.condition().files.1) {
             return (Alike::Everything, None);
         }
-        let stamps = source.stamps().await;
-        let is_known = self.before.is_some();
-        let same =
-            stamps.iter().filter(|(name, it)| is_known && self.stamps.get(*name) == Some(it));
-        (Alike::Buckets(same.map(|(name, _)| name.clone()).collect()), Some(stamps))
+        let (stamps, positions, own_positions) =
+            tokio::join!(source.stamps(), source.positions(), own.positions());
+        let now = Baseline { stamps, positions, own_positions };
+        let alike = if self.before.is_some() { self.baseline.alike(&now) } else { Alike::NOTHING };
+        (alike, Some(now))
     }
 
     async fn plan(

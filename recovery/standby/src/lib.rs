@@ -16,6 +16,7 @@
 //! Internal to Onefold: this crate has no stable API.
 
 pub mod api;
+mod baseline;
 mod bound;
 mod follower;
 mod loss;

@@ -8,6 +8,7 @@ mod backup;
 mod delays;
 mod disks;
 mod files;
+mod images;
 mod journals;
 mod kv;
 mod log;
@@ -37,6 +38,7 @@ use onefold_admin::{
 use onefold_backup::scheduler::Scheduler;
 use onefold_files::storage::Redundancy;
 use onefold_files::{DiskInfo, FilesDurations, FilesMetrics, JournalMetrics, MountMetrics};
+use onefold_image::server::ImageServer;
 use onefold_kv::RelayStatus;
 use onefold_log::LogStatus;
 use onefold_membership::placement::{LocalNode, Placement};
@@ -71,6 +73,8 @@ pub struct Metrics {
     pub backups: Arc<Scheduler>,
     /// The replication from or to another site.
     pub standby: Arc<StandbyServer>,
+    /// What backups and standbys read.
+    pub images: Arc<ImageServer>,
     /// When its certificates expire.
     pub certificate_expiry: CertificateExpiry,
     /// Its S3 requests.
@@ -136,6 +140,7 @@ impl Metrics {
             compilations: services.as_ref().map_or(0, ServicesNode::compilations_total),
             backups: self.backups.schedule(),
             standby: self.standby.status(),
+            image_entries_read: self.images.entries_read(),
             is_forced: self.details.forced().is_some(),
             ownerless: self.details.ownerless(),
             placement: self.placement.last_round.lock().clone(),
@@ -190,6 +195,7 @@ struct Reading {
     backups: Option<BackupSchedule>,
     /// The cluster's role as a primary or a standby.
     standby: Option<onefold_standby::api::Status>,
+    image_entries_read: u64,
     /// Whether the cluster came from `--force-new-cluster`.
     is_forced: bool,
     ownerless: Ownerless,
@@ -251,6 +257,7 @@ fn collect(reading: &Reading) -> Scrape {
     if let Some(schedule) = &reading.backups {
         backup::collect(scope, schedule, reading.node);
     }
+    images::collect(scope, reading.image_entries_read);
     if let Some(status) = &reading.standby {
         standby::collect(scope, status);
     }

@@ -117,6 +117,7 @@ s3: Arc::default(),
         service_durations: vec![("bank".to_owned(), DurationCounts::default())],
         compilations: 1,
         backups: Some(BackupSchedule::default()),
+image_entries_read: 0,
         standby: serde_json::from_value(serde_json::json!({
             "cluster": 1, "now": 9, "is_halted": false, "standbys": [{ "cluster": 3, "holds": 8 }],
             "following": {

@@ -90,6 +90,15 @@ pub enum BucketEntry {
 }
 
 impl BucketEntry {
+    /// The key of its file; nothing for the settings.
+    pub fn key(&self) -> Option<&str> {
+        match self {
+            Self::Settings(_) => None,
+            Self::Version(StoredVersion { slot, .. })
+            | Self::Records(StoredRecords { slot, .. }) => Some(&slot.key),
+        }
+    }
+
     /// Where the entries after it begin.
     pub fn place(&self) -> BucketPlace {
         match self {

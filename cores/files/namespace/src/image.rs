@@ -10,10 +10,10 @@ use onefold_files_api::{FilesError, limits};
 use onefold_table_core::{KeyRange, Order, TableError};
 use onefold_types::{ChunkId, Timestamp};
 
-use super::groups::is_internal;
+use super::groups::{Scope, is_internal};
 use super::query::{Query, text};
 use super::records::{BucketId, BucketRecord, Entry, FileRecord, corrupt, decode};
-use super::tree::{get_any_bucket, no_such_bucket};
+use super::tree::{find_file, get_any_bucket, no_such_bucket};
 use super::versions::VersionRecord;
 use super::walk::Walk;
 use super::{append, keys};
@@ -65,6 +65,66 @@ impl Query<'_> {
             return Ok(());
         }
         self.visit_versions(&record, "", from, visitor)
+    }
+
+    /// The same for only the keys in some scopes, which are ascending and disjoint.
+    #[doc(hidden)]
+    pub fn visit_scopes(
+        &self,
+        bucket: &str,
+        scopes: &[Scope],
+        from: Option<&BucketPlace>,
+        visitor: Visitor<'_>,
+    ) -> Result<(), FilesError> {
+        let record = get_any_bucket(self.0, bucket)?.ok_or_else(|| no_such_bucket(bucket))?;
+        let mut wants_more = from.is_some() || visitor(self.settings_entry(record.id)?);
+        for scope in scopes {
+            if !wants_more {
+                break;
+            }
+            let within = match from {
+                Some(BucketPlace::Records(slot, _)) if scope.contains(&slot.key) => from,
+                Some(BucketPlace::Records(slot, _)) if scope.start() < slot.key.as_str() => {
+                    continue;
+                }
+                _ => None,
+            };
+            if let (Scope::Key(key), None) = (scope, within) {
+                wants_more = self.visit_key(&record, key, visitor)?;
+                continue;
+            }
+            self.visit_versions(&record, scope.start(), within, &mut |entry| {
+                if !entry.key().is_some_and(|key| scope.contains(key)) {
+                    return false;
+                }
+                wants_more = visitor(entry);
+                wants_more
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Says whether more is wanted. A walk would look for the next key too, past all deleted ones in between.
+    fn visit_key(
+        &self,
+        record: &BucketRecord,
+        key: &str,
+        visitor: Visitor<'_>,
+    ) -> Result<bool, FilesError> {
+        if let Some(file) = find_file(self.0, &record.tree, key)? {
+            let slot = Slot { key: key.into(), sequence: None };
+            if !self.show(slot, VersionRecord::of(file), None, visitor)? {
+                return Ok(false);
+            }
+        }
+        let range = KeyRange::prefix(&keys::versions_of(record.id, key));
+        let mut list = self.0.scan(range, Order::Ascending);
+        while let Some((slot, version)) = next_listed(list.next())? {
+            if !self.show(slot, version, None, visitor)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     pub(super) fn settings_entry(&self, bucket: BucketId) -> Result<BucketEntry, TableError> {

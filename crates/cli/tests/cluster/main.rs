@@ -31,6 +31,7 @@ mod growing_files;
 mod hostile;
 mod images;
 mod importing;
+mod increments;
 mod job_modules;
 mod jobs;
 mod keeping_whole;

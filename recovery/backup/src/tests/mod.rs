@@ -1,6 +1,7 @@
 //! Repositories under crashes, damage and each other.
 
 mod fakes;
+mod layers;
 
 use std::sync::Arc;
 
@@ -198,7 +199,7 @@ async fn nothing_is_pruned_beside_a_backup_that_cannot_be_read() {
     let name = create(&repository, &Files::new(0..1, 9)).await.expect("a backup").name;
     memory
         .objects()
-        .change(&format!("backups/{name}"), |head| head["onefold backup ".len()] = b'3');
+        .change(&format!("backups/{name}"), |head| head["onefold backup ".len()] = b'4');
     let error = create(&repository, &Files::new(0..1, 9)).await.expect_err("it is newer");
     assert!(matches!(error, Error::Newer(_)), "{error}");
     let error = repository.prune(Vec::new()).await.expect_err("its packs are unknown");

@@ -7,11 +7,13 @@ use futures::future::{BoxFuture, ready};
 use futures::stream::FuturesOrdered;
 use futures::{FutureExt, StreamExt};
 use onefold_files::image::{BucketEntry, BucketImage, HIDDEN, LoadStep, StoredVersion};
+use onefold_files::journal::ChangeCursor;
 use onefold_files::limits::FILE_BYTES_MAX;
 use onefold_files::storage::Storage;
 use onefold_files::{BucketSetting, FileInfo};
 
 use super::Plan;
+use crate::changes::{Journals, Scopes};
 use crate::loader::{STEP_BYTES, STEP_ITEMS};
 use crate::pages::Entries;
 use crate::{ImageError, Part, Sink, Source, Step};
@@ -51,11 +53,13 @@ impl Plan<'_> {
     }
 
     /// Makes the target's bucket `name` have what one of the source has [within](is_within) a file or folder.
+    /// If it has that as of a position in the source's journal, only the keys that changed `since` are compared.
     pub(crate) async fn bucket(
         &self,
         bucket: &BucketImage,
         folder: &str,
         name: &str,
+        since: Option<&ChangeCursor>,
         sink: &mut dyn Sink,
     ) -> Result<(), ImageError> {
         let (mut steps, there) = (Steps::new(sink), self.target.manifest().bucket(name));
@@ -65,9 +69,11 @@ impl Plan<'_> {
                 .push(LoadStep::Bucket(BucketImage { name: name.to_owned(), ..bucket.clone() }))
                 .await?;
         }
-        let mut wanted = Listing::new(Some(self.source.pages(&Part::Bucket(bucket.name.clone()))));
-        let mut has =
-            Listing::new(there.map(|_| self.target.pages(&Part::Bucket(name.to_owned()))));
+        let scopes = match (self.source.journals(), since, there) {
+            (Some(journals), Some(since), Some(_)) => journals.changed_since(bucket, since).await,
+            _ => None,
+        };
+        let (mut wanted, mut has) = self.listings(&bucket.name, name, scopes.as_ref());
         let Some(BucketEntry::Settings(settings)) = wanted.take().await? else {
             return Err(ImageError::Damaged(format!(
                 "the settings of {:?} are missing",
@@ -79,7 +85,8 @@ impl Plan<'_> {
         if !matches!(has.take().await?, Some(BucketEntry::Settings(it)) if it == settings) {
             steps.push(LoadStep::Settings(name.to_owned(), settings)).await?;
         }
-        let mut seen = 0;
+        // The files that the source has, if the keys that are not compared are alike.
+        let mut seen = there.filter(|_| scopes.is_some()).map_or(0, |there| there.files);
         // A file that was replaced is an older version now, with the same bytes.
         let mut latest: Option<StoredVersion> = None;
         loop {
@@ -92,6 +99,9 @@ impl Plan<'_> {
             let new = take_version(&mut wanted, order.is_le()).await?;
             let old = take_version(&mut has, order.is_ge()).await?;
             seen += u64::from(new.as_ref().is_some_and(|new| new.info.is_some()));
+            if scopes.is_some() && old.as_ref().is_some_and(|old| old.info.is_some()) {
+                seen = seen.saturating_sub(1);
+            }
             if let Some(old) = old.as_ref().filter(|old| old.slot.sequence.is_none()) {
                 latest = Some(old.clone());
             }
@@ -117,6 +127,24 @@ impl Plan<'_> {
             return Err(ImageError::Damaged(format!("{name:?} has {seen} of its {files} files")));
         }
         steps.finish().await
+    }
+
+    /// Of a bucket of the source and one of the target.
+    fn listings<'a>(
+        &'a self,
+        source: &'a str,
+        target: &'a str,
+        scopes: Option<&'a Scopes>,
+    ) -> (Listing<'a>, Listing<'a>) {
+        if let Some((journals, scopes)) = self.source.journals().zip(scopes) {
+            let wanted = journals.pages_within(source, scopes);
+            let has = self.target.pages_within(target, scopes);
+            return (Listing::new(Some(wanted)), Listing::new(Some(has)));
+        }
+        let wanted = self.source.pages(&Part::Bucket(source.to_owned()));
+        let there = self.target.manifest().bucket(target);
+        let has = there.map(|_| self.target.pages(&Part::Bucket(target.to_owned())));
+        (Listing::new(Some(wanted)), Listing::new(has))
     }
 
     fn put(

@@ -11,6 +11,7 @@ use onefold_kv::{DeleteRangeRequest, Operation, PutRequest};
 
 pub use self::buckets::{has_same_bytes, is_within};
 pub(crate) use self::keyspaces::Wanted;
+use crate::changes::Positions;
 use crate::records::{self, held, is_among};
 use crate::{Copier, Image, ImageError, Sink, Source, Step, revocations};
 
@@ -21,8 +22,18 @@ const LOGINS: [&str; 2] = ["s3/", "security/"];
 pub enum Alike {
     /// All of them.
     Everything,
-    /// These buckets.
-    Buckets(BTreeSet<String>),
+    /// Some buckets, or most of their keys.
+    Buckets {
+        /// Those that are the same as a whole.
+        same: BTreeSet<String>,
+        /// The target has these as they were at those positions of the source's journals.
+        since: Positions,
+    },
+}
+
+impl Alike {
+    /// Has every listing read whole.
+    pub const NOTHING: Self = Self::Buckets { same: BTreeSet::new(), since: Positions::new() };
 }
 
 /// The way from one image to another.
@@ -73,7 +84,7 @@ impl Plan<'_> {
             for keyspace in wanted {
                 self.fill_keyspace(keyspace, sink).await?;
             }
-            let Alike::Buckets(alike) = alike else { return Ok(()) };
+            let Alike::Buckets { same, since } = alike else { return Ok(()) };
             let place = |name: &String| match hides && target.bucket(name).is_none() {
                 true => format!("{HIDDEN}{name}"),
                 false => name.clone(),
@@ -87,8 +98,8 @@ impl Plan<'_> {
             }
             self.numbers(sink).await?;
             for (bucket, place) in &places {
-                if !alike.contains(place) || target.bucket(place).is_none() {
-                    self.bucket(bucket, "", place, sink).await?;
+                if !same.contains(place) || target.bucket(place).is_none() {
+                    self.bucket(bucket, "", place, since.get(place), sink).await?;
                 }
             }
             for (bucket, place) in places {

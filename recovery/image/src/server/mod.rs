@@ -1,18 +1,21 @@
 //! A node's side of images: it answers the [`methods`](crate::methods).
 //!
 //! ```text
-//! cut     takes one: pauses every group at its leader, then has each leader pin a view
-//! pins    the views that this node holds
-//! read    pages of a view
-//! apply   the steps of a load, each at a node that has its group
+//! cut       takes one: pauses every group at its leader, then has each leader pin a view
+//! pins      the views that this node holds
+//! read      pages of a view
+//! journals  what has changed in a bucket of a view
+//! apply     the steps of a load, each at a node that has its group
 //! ```
 
 mod apply;
 mod cut;
+mod journals;
 mod pins;
 mod read;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use onefold_files::limits::PIECE_BYTES_MAX;
 use onefold_files::storage::Storage;
@@ -38,12 +41,29 @@ pub struct ImageServer {
     stores: Keyspaces,
     files: LocalFiles,
     pins: Pins,
+    entries_read: AtomicU64,
 }
 
 impl ImageServer {
     /// The server of a node with these keyspaces and these files.
     pub fn new(placement: Arc<Placement>, stores: Keyspaces, files: LocalFiles) -> Self {
-        Self { member: placement.member.clone(), placement, stores, files, pins: Pins::default() }
+        Self {
+            member: placement.member.clone(),
+            placement,
+            stores,
+            files,
+            pins: Pins::default(),
+            entries_read: 0.into(),
+        }
+    }
+
+    /// Entries of buckets that this node has read from its views.
+    pub fn entries_read(&self) -> u64 {
+        self.entries_read.load(Ordering::Relaxed)
+    }
+
+    fn count_entry(&self) {
+        self.entries_read.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Enters the methods into the node's router.
@@ -76,6 +96,7 @@ fn register(server: &Arc<ImageServer>, router: &mut Router) {
     cut::register(server, router);
     pins::register(server, router);
     read::register(server, router);
+    journals::register(server, router);
     apply::register(server, router);
     router.answer(Claim, server, async |server, ()| {
         require_level(&server.member).await?;

@@ -17,8 +17,8 @@ use onefold_membership::records::LEVEL_KEY;
 use onefold_node_core::catalog::KeyspaceRecord;
 use onefold_node_core::records::Record;
 use onefold_table::SpaceView;
-use onefold_transport::{Class, RemoteCode, RemoteError, Router};
-use onefold_types::GroupId;
+use onefold_transport::{Class, Method, RemoteCode, RemoteError, Router};
+use onefold_types::{GroupId, NodeId};
 use onefold_worker::try_blocking;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
@@ -37,20 +37,28 @@ pub(super) fn register(server: &Arc<ImageServer>, router: &mut Router) {
         }
         let (holder, group) = request.holder;
         if holder != server.member.id {
-            let passed = server.member.peers.call::<Read>(
-                holder,
-                Class::Bulk,
-                &request,
-                Bytes::new(),
-                READ_TIMEOUT,
-            );
-            return Ok(passed.await.map_err(from_call)?.0);
+            return pass_on::<Read>(&server, holder, &request).await;
         }
         let view = server.pins.view(request.id, group)?;
-        try_blocking(unavailable, move || pages(&view, request, &|_| true)).await
+        let count = move |_: &BucketEntry| {
+            server.count_entry();
+            true
+        };
+        try_blocking(unavailable, move || pages(&view, request, &count)).await
     });
     router
         .answer(GetStamps, server, async |server, (id, holder)| stamps(&server, id, holder).await);
+}
+
+/// Asks the node that holds a view.
+pub(super) async fn pass_on<M: Method>(
+    server: &ImageServer,
+    node: NodeId,
+    request: &M::Request,
+) -> Result<M::Response, RemoteError> {
+    let call =
+        server.member.peers.call::<M>(node, Class::Bulk, request, Bytes::new(), READ_TIMEOUT);
+    Ok(call.await.map_err(from_call)?.0)
 }
 
 async fn stamps(server: &ImageServer, id: u64, holder: Holder) -> Result<Stamps, RemoteError> {

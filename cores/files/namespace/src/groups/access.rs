@@ -51,14 +51,15 @@ impl Scope {
     }
 
     /// The least key in it.
-    pub(crate) fn start(&self) -> &str {
+    pub fn start(&self) -> &str {
         match self {
             Self::Settings => "",
             Self::Key(key) | Self::Prefix(key) => key,
         }
     }
 
-    pub(crate) fn contains(&self, key: &str) -> bool {
+    /// Whether this key is in it.
+    pub fn contains(&self, key: &str) -> bool {
         self.borrowed().overlaps(Borrowed::Key(key))
     }
 }

@@ -3,6 +3,7 @@
 use onefold_files_api::image::{BucketEntry, Load, LoadStep};
 
 use super::*;
+use crate::Scope;
 
 impl Store {
     pub(super) fn load(&mut self, epoch: u64, step: LoadStep) -> Result<Reply, FilesError> {
@@ -115,4 +116,31 @@ fn a_closed_namespace_takes_steps_of_its_last_loader_and_nothing_else() {
     store.load(2, LoadStep::Open).unwrap();
     store.load(2, LoadStep::Close("late".to_owned())).unwrap_err();
     store.run(Command::CreateBucket { bucket: BUCKET.to_owned() }).unwrap();
+}
+
+#[test]
+fn scopes_show_their_part_of_the_whole_listing_from_any_place() {
+    let store = varied();
+    let key = |key: &str| Scope::Key(key.to_owned());
+    let prefix = |key: &str| Scope::Prefix(key.to_owned());
+    for scopes in [
+        vec![prefix("")],
+        vec![key(""), key("a"), key("a/"), key("a/log"), key("b")],
+        vec![prefix("0/"), prefix("a/"), key("a0")],
+        vec![key("a/b"), prefix("a/c/"), prefix("z/")],
+    ] {
+        let is_within = |key: &str| scopes.iter().any(|scope| scope.contains(key));
+        let mut wanted = store.entries();
+        wanted.retain(|entry| entry.key().is_none_or(is_within));
+        for skipped in 0..=wanted.len() {
+            let from = wanted[..skipped].last().map(BucketEntry::place);
+            let mut shown = Vec::new();
+            let mut take_three = |entry| {
+                shown.push(entry);
+                shown.len() < 3
+            };
+            store.query().visit_scopes(BUCKET, &scopes, from.as_ref(), &mut take_three).unwrap();
+            assert!(shown.iter().eq(wanted[skipped..].iter().take(3)), "{scopes:?} from {from:?}");
+        }
+    }
 }

@@ -1,0 +1,109 @@
+//! The pages of a stored part. Those of a bucket with layers are merged into the listing that the cluster had.
+
+use bytes::Bytes;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+use onefold_files_api::image::BucketEntry;
+use onefold_image::changes::Scopes;
+use onefold_image::pages::{Entries, Pager, decode};
+use onefold_image::{ImageError, Part};
+
+use crate::index::{Index, Layer, Number};
+use crate::{Error, Meter, Repository};
+
+/// Of a whole listing. Layers are short, and are read a page at a time.
+const PAGES_AHEAD: usize = 8;
+
+type Pages<'a> = BoxStream<'a, Result<Bytes, ImageError>>;
+
+/// Reads the parts of one backup.
+#[derive(Clone, Copy)]
+pub(crate) struct Listings<'a> {
+    pub(crate) repository: &'a Repository,
+    pub(crate) index: &'a Index,
+    pub(crate) meter: &'a Meter,
+}
+
+impl<'a> Listings<'a> {
+    /// Nothing if the backup lacks the part.
+    pub(crate) fn pages(self, part: &Part) -> Option<Pages<'a>> {
+        let base = self.read(self.index.pages.get(part)?, PAGES_AHEAD);
+        let Some(layers) = self.index.layers.get(part) else { return Some(base) };
+        let merged = async move {
+            let mut merge = Merge { listings: vec![Entries::new(Some(base))], scopes: Vec::new() };
+            for layer in layers {
+                merge.scopes.push(self.scopes(layer).await?);
+                merge.listings.push(Entries::new(Some(self.read(&layer.pages, 1))));
+            }
+            Ok::<_, ImageError>(merge.into_pages())
+        };
+        Some(stream::once(merged).try_flatten().boxed())
+    }
+
+    /// The keys for which a layer replaces all below it.
+    pub(crate) async fn scopes(self, layer: &Layer) -> Result<Scopes, ImageError> {
+        let mut scopes = Vec::new();
+        let mut pages = self.read(&layer.scopes, PAGES_AHEAD);
+        while let Some(page) = pages.try_next().await? {
+            scopes.append(&mut decode(&page)?.into());
+        }
+        Ok(Scopes::new(scopes))
+    }
+
+    fn read(self, numbers: &[Number], ahead: usize) -> Pages<'a> {
+        let read = move |number: Number| async move {
+            let piece = self.index.pieces.get(number);
+            self.meter.pass(piece.plain_bytes.into()).await;
+            self.repository.read(piece).await.map_err(|error| ImageError::Source(explain(&error)))
+        };
+        stream::iter(Vec::from(numbers)).map(read).buffered(ahead).boxed()
+    }
+}
+
+pub(crate) fn explain(error: &Error) -> String {
+    if error.is_damage() {
+        return format!("{error}; `onefold backup verify` shows which backups are whole");
+    }
+    error.to_string()
+}
+
+/// A whole listing and its layers, side by side.
+struct Merge<'a> {
+    /// The whole one, and then the layers from the oldest on.
+    listings: Vec<Entries<'a, BucketEntry>>,
+    /// Of each layer.
+    scopes: Vec<Scopes>,
+}
+
+impl<'a> Merge<'a> {
+    fn into_pages(self) -> Pages<'a> {
+        let batches = stream::try_unfold(self, |mut merge| async move {
+            let mut pager = Pager::default();
+            while merge.next().await?.is_some_and(|entry| pager.push(&entry)) {}
+            let pages = pager.finish();
+            Ok::<_, ImageError>((!pages.is_empty()).then(|| (stream::iter(pages).map(Ok), merge)))
+        });
+        batches.try_flatten().boxed()
+    }
+
+    /// All entries of a key come from the last listing that covers it, and the settings from the last of all.
+    async fn next(&mut self) -> Result<Option<BucketEntry>, ImageError> {
+        loop {
+            let mut least = None;
+            for (place, listing) in self.listings.iter_mut().enumerate() {
+                let Some(entry) = listing.peek().await? else { continue };
+                let candidate = (entry.key(), place);
+                if least.is_none_or(|least| candidate < least) {
+                    least = Some(candidate);
+                }
+            }
+            let Some((key, place)) = least else { return Ok(None) };
+            let above = &self.scopes[place..];
+            let is_replaced = above.iter().any(|scopes| key.is_none_or(|key| scopes.contains(key)));
+            let entry = self.listings[place].take().await?;
+            if !is_replaced {
+                return Ok(entry);
+            }
+        }
+    }
+}
