@@ -18,7 +18,7 @@ fn minio_equals_its_source_although_nodes_die_and_the_bucket_moves() {
         return;
     }
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let cluster = with_groups(folder.path(), 3, 2);
+    let cluster = with_groups(folder.path(), 3, 4);
     let commands = format!(
         "unset ${{!AWS_@}}; export HOME=$PWD AWS_EC2_METADATA_DISABLED=true
          export AWS_ACCESS_KEY_ID=onefold AWS_SECRET_ACCESS_KEY=onefold-secret ONEFOLD_ENDPOINT={}

@@ -61,7 +61,7 @@ fn random_changes(random: &mut SmallRng) -> String {
 async fn a_standby_and_backups_read_only_the_changes_and_miss_none() {
     let folders = [(); 3].map(|()| tempfile::tempdir().expect("a temporary folder"));
     let here = folders[0].path();
-    let primary = with_groups(here, 1, 2);
+    let primary = with_groups(here, 1, 3);
     let Some(s3) = s3(&primary) else { return };
     let run = |commands: &str| must(&primary, here, &format!("{s3} {DOUBLE} {commands}"));
     // The sparse file keeps the changes small beside the bucket, so that backups go on with layers.
@@ -74,7 +74,8 @@ async fn a_standby_and_backups_read_only_the_changes_and_miss_none() {
 
     let rounds = [
         "onefold fs mv /data/wide/ /data/renamed/",
-        "for group in 1 2; do onefold fs groups --move /data --to files/$group; done; onefold fs mv /data/renamed/ /other/wide/",
+        "onefold fs groups --buckets >used; for group in files/{1,2,3}; do grep $group used || break; done
+         onefold fs groups --move /data --to $group; onefold fs mv /data/renamed/ /other/wide/",
         // More keys than one request names, and more bytes than one answer has.
         "seq 800 | onefold fs put - /data/many/f; double /data/many 6
          for copy in $(seq 16); do onefold fs snapshot /data/many /data/many$copy; done",

@@ -168,6 +168,13 @@ def catch_up() -> None:
         there.get_waiter("object_exists").wait(Bucket="busy", Key=key, WaiterConfig=waiting)
 
 
+def other_groups() -> list[str]:
+    """Three that the bucket is not in. It cannot return to one that it has just left."""
+    listed = subprocess.check_output(["onefold", "fs", "groups", "--buckets", "--output=json"])
+    own = {place["group"] for place in json.loads(listed) if place["bucket"] == "busy"}
+    return sorted({f"files/{number}" for number in range(1, 5)} - own)[:3]
+
+
 def faults_under_writes() -> None:
     stop = threading.Event()
     with ThreadPoolExecutor() as pool:
@@ -176,9 +183,9 @@ def faults_under_writes() -> None:
             until("the outage", lambda: "waits and tries again" in LOG.read_text())
             with minio():
                 insist("fs mv /busy/wide/ /busy/renamed/")
-                for node in [1, 2, 3]:
+                for node, group in enumerate(other_groups(), 1):
                     insist(f"dev node kill {node} --data-dir={DATA_DIR}")
-                    insist(f"fs groups --move /busy --to files/{node % 2 + 1}")
+                    insist(f"fs groups --move /busy --to {group}")
                     insist(f"dev node start {node} --data-dir={DATA_DIR}")
                     insist("status")
                 insist("fs mv /busy/renamed/ /other/wide/")
