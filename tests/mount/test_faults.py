@@ -97,8 +97,10 @@ class Outage(Rig):
         for _ in range(20):
             living, queued = self.caller(at), self.caller(at)
             self.addCleanup(os.kill, pid, signal.SIGCONT)
+            # Once they have expired, all names on the path are cached anew for a whole second.
+            time.sleep(1)
             (at / "old").touch()
-            at.chmod(0o755)
+            os.utime(at)
             os.kill(pid, signal.SIGSTOP)
             until(lambda: "(stopped)" in Path(f"/proc/{pid}/status").read_text())
             tell(living, first, 0.1)
@@ -130,7 +132,8 @@ class Outage(Rig):
         (at / "inner").symlink_to("d")
         link = at.with_suffix(".link")
         link.symlink_to(f"{at.name}/inner")
-        _, queued = self.queue_up(link, "os.unlink('old')", f"os.chdir('/'); os.stat('{link}/none')")
+        stat = f"os.chdir('/'); os.stat('{link}/none')"
+        _, queued = self.queue_up(link, "os.unlink('old')", stat)
         queued.kill()
         self.assertEqual(queued.wait(PATIENCE_S), -signal.SIGKILL)
 

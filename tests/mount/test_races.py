@@ -132,7 +132,7 @@ class Races(Rig):
             near, reader = self.open(top / name, flags), self.open(top / name)
 
             def resize() -> None:
-                for _ in range(rounds):
+                for _ in range(repetitions(rounds)):
                     os.pwrite(far, b"x" * 9000, 0)
                     for size in (9000, 100):
                         os.ftruncate(far, size)
