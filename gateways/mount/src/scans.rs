@@ -1,6 +1,5 @@
 //! Tells the core's [`Scans`] what FUSE does not: how much a reader asks for at once, and how much memory it has.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use onefold_files::mount::Ino;
@@ -13,32 +12,9 @@ use crate::callers::{is_in_proc, read_length, read_of_thread};
 /// Readers that are looked at at once. Further ones are left out.
 const SAMPLES_MAX: usize = 8;
 
-/// For cgroups of version 2 and 1: the mark of their line in cgroups(7), their folder, and the file with the limit.
-const CGROUPS: [(&str, &str, &str); 2] = [
-    ("::/", "/sys/fs/cgroup", "memory.max"),
-    (":memory:/", "/sys/fs/cgroup/memory", "memory.limit_in_bytes"),
-];
-
 pub(crate) struct ScanSampler {
     scans: Mutex<Scans>,
     samples: Arc<Semaphore>,
-}
-
-/// The machine's, or the least that a cgroup above the thread allows.
-fn memory_bytes_of(thread: u32) -> u64 {
-    let machine = rustix::system::sysinfo();
-    let mut least = (machine.totalram as usize).saturating_mul(machine.mem_unit as usize) as u64;
-    let listed = read_of_thread(thread, "cgroup").unwrap_or_default();
-    for (mark, top, file) in CGROUPS {
-        let Some((_, own)) = listed.lines().find_map(|line| line.split_once(mark)) else {
-            continue;
-        };
-        for group in Path::new(own).ancestors() {
-            let limit = std::fs::read_to_string(Path::new(top).join(group).join(file));
-            least = least.min(limit.unwrap_or_default().trim().parse().unwrap_or(u64::MAX));
-        }
-    }
-    least
 }
 
 impl ScanSampler {
@@ -67,7 +43,8 @@ impl ScanSampler {
         tokio::task::spawn_blocking(move || {
             let _permit = permit;
             let Some(call_bytes) = read_length(thread) else { return };
-            let memory_bytes = memory_bytes_of(thread);
+            let Some(cgroups) = read_of_thread(thread, "cgroup") else { return };
+            let memory_bytes = onefold_sandbox::memory_bytes_within(&cgroups);
             let mut scans = self.scans.lock();
             scans.note_call(ino, call_bytes);
             scans.note_reader(ino, memory_bytes);

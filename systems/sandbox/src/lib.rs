@@ -31,7 +31,9 @@ use other as system;
 use plan::Plan;
 pub use plan::{Limits, Mode};
 pub use session::{Ended, Session};
-pub use system::{Cgroup, machine_memory_bytes, serve_as_helper, usable_memory_bytes};
+pub use system::{
+    Cgroup, machine_memory_bytes, memory_bytes_within, serve_as_helper, usable_memory_bytes,
+};
 
 /// The file of this program, which every sandbox shows; empty if that is not known.
 pub fn program() -> PathBuf {

@@ -28,6 +28,11 @@ pub fn usable_memory_bytes() -> u64 {
     8 << 30
 }
 
+/// There are no cgroups here.
+pub fn memory_bytes_within(_cgroups: &str) -> u64 {
+    usable_memory_bytes()
+}
+
 /// Does nothing here.
 pub fn serve_as_helper() {}
 

@@ -16,8 +16,12 @@ pub fn machine_memory_bytes() -> u64 {
 
 /// The memory of this machine, or the limit of this process's cgroup if that is less.
 pub fn usable_memory_bytes() -> u64 {
-    let listed = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    cgroup_limit(Path::new(MOUNT), &listed).min(machine_memory_bytes())
+    memory_bytes_within(&fs::read_to_string("/proc/self/cgroup").unwrap_or_default())
+}
+
+/// The same for a process whose `/proc/PID/cgroup` has this text.
+pub fn memory_bytes_within(cgroups: &str) -> u64 {
+    cgroup_limit(Path::new(MOUNT), cgroups).min(machine_memory_bytes())
 }
 
 /// The lowest limit from the own cgroup up to the root. A container may see its own cgroup only as the root.

@@ -13,7 +13,7 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 pub use cgroup::Cgroup;
-pub use memory::{machine_memory_bytes, usable_memory_bytes};
+pub use memory::{machine_memory_bytes, memory_bytes_within, usable_memory_bytes};
 pub(crate) use requests::send;
 
 use crate::Plan;
