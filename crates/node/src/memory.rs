@@ -13,6 +13,9 @@ const PORT_BYTES_MAX: u64 = 512 << 20;
 /// The index of this cache is resident even if few values are, and the cache of blocks serves the rest.
 const VALUE_CACHE_BYTES_MAX: u64 = 256 << 20;
 
+/// A node that restarts reads its whole log.
+const FURTHER_LOG_BYTES_MAX: u64 = 4 << 30;
+
 /// The bounds, in bytes, that follow from a node's memory. Each part takes memory only as it needs it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryBudget {
@@ -27,6 +30,8 @@ pub struct MemoryBudget {
     /// The peer port has so much for requests, and as much for responses.
     pub(crate) peer_messages: usize,
     pub(crate) service_clients: usize,
+    /// What the logs keep beyond their default bound, for the writes that come while a snapshot is sent.
+    pub(crate) further_log: usize,
 }
 
 impl MemoryBudget {
@@ -45,6 +50,8 @@ impl MemoryBudget {
             etcd_requests: for_port(divided / 16),
             peer_messages: for_port(divided / 16),
             service_clients: for_port(divided / 16),
+            further_log: (total.saturating_sub(MEMORY_BYTES_MIN) / 16).min(FURTHER_LOG_BYTES_MAX)
+                as usize,
         }
     }
 }
@@ -59,7 +66,7 @@ mod tests {
             let budget = MemoryBudget::new(Some(total));
             let clients = budget.s3_bodies + budget.etcd_requests + budget.service_clients;
             let ports = (clients + 2 * budget.peer_messages) as u64;
-            let caches = budget.block_cache + budget.value_cache;
+            let caches = budget.block_cache + budget.value_cache + budget.further_log as u64;
             assert!(FIXED_BYTES + caches + budget.tasks + ports <= total, "{budget:?}");
         }
     }

@@ -147,7 +147,9 @@ async fn start_groups(
         groups.push(GroupSpec::new(group, Formation::Joining, machine));
     }
     let (log, table, peers) = (log.clone(), Arc::clone(table), joined.peers.clone());
-    let config = HostConfig { lease_reads: config.lease_reads, ..HostConfig::new(joined.id) };
+    let further_log = config.memory.further_log;
+    let mut config = HostConfig { lease_reads: config.lease_reads, ..HostConfig::new(joined.id) };
+    config.limits.retained_bytes_max += further_log;
     let logged = recovered.iter().filter_map(|(id, it)| Some((*id, it.hard_state?.commit)));
     let logged: Vec<_> = logged.collect();
     let host = blocking(move || Host::start(config, log, recovered, table, peers, groups)).await?;

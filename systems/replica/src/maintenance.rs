@@ -11,7 +11,7 @@ use onefold_replica_core::consensus::Report;
 use crate::HostError;
 use crate::shared::Shared;
 use crate::shared::maintenance::Job;
-use crate::state::presence;
+use crate::state::{Wipe, presence};
 
 /// Keys that one batch removes.
 const WIPE_STEP_KEYS: usize = 1024;
@@ -23,25 +23,32 @@ const WIPE_STEP_KEYS: usize = 1024;
 pub(crate) fn run(shared: &Arc<Shared>) -> Result<(), HostError> {
     while let Some(job) = shared.maintenance.next() {
         match job {
-            Job::Sync => {
-                // Read first: what is applied after this moment may not be in the sync.
-                let cells = shared.groups.all().into_iter();
-                let applied: BTreeMap<_, _> =
-                    cells.map(|cell| (cell.id, *cell.applied.borrow())).collect();
-                shared.table.sync()?;
-                shared.inbox.report(Report::TableSynced(applied));
-            }
+            Job::Sync => sync(shared)?,
             Job::Wipe(group, generation) => {
                 let Some(cell) = shared.group(group) else { continue };
-                while !shared.maintenance.is_closed()
-                    && cell.generations.wipe(generation, WIPE_STEP_KEYS)?
-                {}
+                remove(shared, cell.generations.wipe(generation))?;
             }
-            Job::Reclaim(group) => {
-                while !shared.maintenance.is_closed()
-                    && presence::reclaim(&shared.table, group, WIPE_STEP_KEYS)?
-                {}
-            }
+            Job::Reclaim(group) => remove(shared, presence::reclaim(&shared.table, group))?,
+        }
+    }
+    Ok(())
+}
+
+fn sync(shared: &Shared) -> Result<(), HostError> {
+    // Read first: what is applied after this moment may not be in the sync.
+    let cells = shared.groups.all().into_iter();
+    let applied: BTreeMap<_, _> = cells.map(|cell| (cell.id, *cell.applied.borrow())).collect();
+    shared.table.sync()?;
+    shared.inbox.report(Report::TableSynced(applied));
+    Ok(())
+}
+
+/// Removing a large state takes minutes. Without syncs meanwhile no log could be compacted, and the node would soon
+/// refuse the writes of all its groups.
+fn remove(shared: &Shared, mut wipe: Wipe) -> Result<(), HostError> {
+    while !shared.maintenance.is_closed() && wipe.step(WIPE_STEP_KEYS)? {
+        if shared.maintenance.take_sync() {
+            sync(shared)?;
         }
     }
     Ok(())

@@ -171,7 +171,12 @@ impl Planner {
         while steps.len() < BALANCE_STEPS_MAX {
             let movable = |view: &&GroupView| {
                 let is_first = moved.is_empty() || view.group.is_in_catalog();
-                is_first && !moved.contains(&view.group) && !world.held.contains(&view.group)
+                // Another leader would begin the new replica's snapshot again.
+                let is_copying = !view.members.joining.is_disjoint(&world.up);
+                is_first
+                    && !is_copying
+                    && !moved.contains(&view.group)
+                    && !world.held.contains(&view.group)
             };
             let Some((group, from, to)) = self.best_move(world, &loads, movable) else { break };
             moved.insert(group);

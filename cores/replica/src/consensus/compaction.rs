@@ -35,9 +35,9 @@ impl<O: Outputs> Consensus<O> {
             return;
         }
         let limits = &self.config.limits;
-        if self.retained_bytes > limits.retained_bytes_max
-            || self.groups[&group].is_compaction_due(limits)
-        {
+        let driven = self.groups.get_mut(&group).expect("it has just applied entries");
+        driven.release_caught_up(limits);
+        if self.retained_bytes > limits.retained_bytes_max || driven.is_compaction_due(limits) {
             self.sync_table(out);
         }
     }

@@ -21,10 +21,6 @@ use crate::divergence::HashComparator;
 use crate::state::{Checkpoint, StateHash};
 use crate::{HostConfig, Limits, MemberProgress, ProposeError, Published, ReplicaError};
 
-/// While a snapshot is sent, entries after it are kept, up to this many times what starts a
-/// compaction: else the follower would need the next snapshot at once.
-const KEPT_WHILE_SENDING: usize = 8;
-
 /// One group: its core, and who waits for what.
 pub(super) struct ConsensusGroup<O: Outputs> {
     pub(super) id: GroupId,
@@ -39,8 +35,11 @@ pub(super) struct ConsensusGroup<O: Outputs> {
     unapplied: Unapplied,
     retained: Retained,
     pub(super) thrift: Thrift,
-    /// Followers that a snapshot is sent to, and what was applied when that began.
-    sending: BTreeMap<NodeId, LogIndex>,
+    /// Followers that a snapshot is sent to.
+    sending: BTreeSet<NodeId>,
+    /// Followers that get a snapshot, install it or catch up from it, and the entry after which each needs the log.
+    /// Only the node's bound on memory compacts it meanwhile: else they would need the next snapshot at once.
+    catching_up: BTreeMap<NodeId, LogIndex>,
     /// The members as the host knows them, and whether they may have changed since.
     pub(super) members: BTreeSet<NodeId>,
     may_have_new_members: bool,
@@ -90,7 +89,8 @@ impl<O: Outputs> ConsensusGroup<O> {
             unapplied,
             retained,
             thrift: Thrift::default(),
-            sending: BTreeMap::new(),
+            sending: BTreeSet::new(),
+            catching_up: BTreeMap::new(),
             members: BTreeSet::new(),
             may_have_new_members: true,
             is_leading: false,
@@ -241,7 +241,8 @@ impl<O: Outputs> ConsensusGroup<O> {
     /// leader was deposed meanwhile and leads again, and the end of that one answers for both: two
     /// would displace each other on the follower, piece by piece.
     pub(super) fn begin_sending(&mut self, to: NodeId) -> bool {
-        self.sending.insert(to, self.raft.applied_index()).is_none()
+        self.catching_up.insert(to, self.raft.applied_index());
+        self.sending.insert(to)
     }
 
     pub(super) fn snapshot_sent(
@@ -255,7 +256,10 @@ impl<O: Outputs> ConsensusGroup<O> {
             SnapshotOutcome::Delivered(_) => {
                 self.published.counters.snapshots_sent_total.increment()
             }
-            SnapshotOutcome::Failed => self.published.counters.snapshots_failed_total.increment(),
+            SnapshotOutcome::Failed => {
+                self.catching_up.remove(&to);
+                self.published.counters.snapshots_failed_total.increment();
+            }
         }
         self.step(out, Input::SnapshotSent { to, outcome })
     }
@@ -265,10 +269,26 @@ impl<O: Outputs> ConsensusGroup<O> {
         !self.raft.is_state_lost() && sync > self.syncs_ignored
     }
 
+    /// Stops keeping the log for followers to which a compaction leaves enough, or which this replica no longer leads.
+    pub(super) fn release_caught_up(&mut self, limits: &Limits) {
+        if self.catching_up.keys().all(|node| self.sending.contains(node)) {
+            return;
+        }
+        let followers = self.raft.status().followers;
+        let applied = self.raft.applied_index();
+        let surplus = self.retained.surplus(limits.keep_bytes, limits.keep_entries as u64, applied);
+        self.catching_up.retain(|node, needed_after| {
+            let Some(follower) = followers.get(node) else { return false };
+            *needed_after = follower.matched.max(*needed_after);
+            let is_behind = follower.matched < *needed_after || Some(follower.matched) < surplus;
+            is_behind || self.sending.contains(node)
+        });
+    }
+
     pub(super) fn is_compaction_due(&self, limits: &Limits) -> bool {
-        let times = if self.sending.is_empty() { 1 } else { KEPT_WHILE_SENDING };
-        self.retained.bytes() > limits.compact_after_bytes.saturating_mul(times)
-            || self.retained.entries() > limits.compact_after_entries.saturating_mul(times) as u64
+        let is_long = self.retained.bytes() > limits.compact_after_bytes
+            || self.retained.entries() > limits.compact_after_entries as u64;
+        is_long && self.catching_up.is_empty()
     }
 
     /// Everything up to `durable` is durable in the table: drops what need not be kept.
@@ -300,6 +320,13 @@ impl<O: Outputs> ConsensusGroup<O> {
         let Some(through) = through else { return Ok(()) };
         self.step(out, Input::Compact(through))?;
         self.retained.compacted(through);
+        self.catching_up.retain(|node, needed_after| {
+            let is_overtaken = *needed_after < through;
+            if is_overtaken {
+                out.log(Notice::SnapshotOvertaken(self.id, *node));
+            }
+            !is_overtaken
+        });
         self.published.counters.compactions_total.increment();
         out.log(Notice::Compacted(self.id, through));
         Ok(())

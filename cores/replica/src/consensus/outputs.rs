@@ -115,6 +115,8 @@ pub enum Notice<'a> {
     Role(GroupId, RoleChange),
     /// A group's log was compacted through an index.
     Compacted(GroupId, LogIndex),
+    /// The log that a follower needs after its snapshot no longer fits into memory.
+    SnapshotOvertaken(GroupId, NodeId),
     /// The replicas of a group differ.
     Found(GroupId, &'a Finding),
     /// A frame of a node does not decode, for this reason.

@@ -14,7 +14,7 @@ use super::records::{
     GENERATIONS, PROGRESS, Progress, RETIRED, ROOT, Root, encode, progress_key, read_progress,
     read_root, read_state,
 };
-use super::{Export, Staging};
+use super::{Export, Staging, Wipe};
 use crate::ReplicaError;
 
 /// The generations of one group's state in the table. Shared by whoever applies to the state, reads
@@ -160,28 +160,20 @@ impl Generations {
         }
     }
 
-    /// Removes up to `keys_max` keys of a generation that nobody writes to, and says whether any
-    /// are left.
-    ///
-    /// # Errors
-    /// When the table fails.
+    /// Begins to remove a generation that nobody writes to.
     ///
     /// # Panics
     /// When the generation is the state.
-    pub fn wipe(&self, generation: Generation, keys_max: usize) -> Result<bool, TableError> {
+    pub fn wipe(&self, generation: Generation) -> Wipe {
         let group = self.group;
         assert_ne!(generation, self.current(), "group {group}: the state itself is never removed");
-        let mut batch = Batch::new();
-        // With the first keys that go: what is left must never pass for a transfer to resume.
-        batch.delete(progress_key(generation));
-        let range = KeyRange::prefix(&generation.prefix());
-        let mut count = 0;
-        for pair in self.space.scan(range, Order::Ascending).take(keys_max) {
-            batch.delete(pair?.0);
-            count += 1;
+        Wipe {
+            space: self.space.clone(),
+            rest: KeyRange::prefix(&generation.prefix()),
+            // What is left must never pass for a transfer to resume.
+            first: Some(progress_key(generation)),
+            spared: None,
         }
-        self.space.write(batch)?;
-        Ok(count == keys_max)
     }
 
     /// Makes a staged generation the state, durably. Gives the one that it replaces.
@@ -282,10 +274,11 @@ mod tests {
         batch.put(progress_key(staging.generation()), staging.record());
         own.space.write(batch).expect("memory does not fail");
         assert!(own.interrupted().expect("memory does not fail").is_some());
-        assert!(own.wipe(staging.generation(), 4).expect("memory does not fail"));
+        let mut wipe = own.wipe(staging.generation());
+        assert!(wipe.step(4).expect("memory does not fail"));
         assert!(own.interrupted().expect("memory does not fail").is_none());
-        assert!(own.wipe(staging.generation(), 4).expect("memory does not fail"));
-        assert!(!own.wipe(staging.generation(), 4).expect("memory does not fail"));
+        assert!(wipe.step(4).expect("memory does not fail"));
+        assert!(!wipe.step(4).expect("memory does not fail"));
         assert_eq!(own.all().expect("memory does not fail"), []);
     }
 }

@@ -31,6 +31,7 @@ mod sessions;
 mod staging;
 #[cfg(test)]
 mod tests;
+mod wipe;
 
 pub use command::{seal as seal_command, time_of as time_of_command};
 pub use export::{Export, Piece, Position, SnapshotTotal};
@@ -43,3 +44,4 @@ pub use sessions::{
     SESSION_ANSWERS_MAX, SESSION_IDLE_MS_MIN, SESSIONS_MAX, SessionBounds, SessionTable,
 };
 pub use staging::{PieceError, Staged, Staging};
+pub use wipe::Wipe;

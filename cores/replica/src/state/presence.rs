@@ -6,10 +6,11 @@ use alloc::sync::Arc;
 use core::ops::Bound;
 
 use bytes::Bytes;
-use onefold_table_core::{Batch, KeyRange, Order, Space, Table, TableError, View};
+use onefold_table_core::{Batch, KeyRange, Order, Space, Table, View};
 use onefold_types::GroupId;
 use serde::{Deserialize, Serialize};
 
+use super::Wipe;
 use super::records::{ROOT, TOMBSTONE, decode, encode};
 use crate::ReplicaError;
 
@@ -76,32 +77,10 @@ pub fn write_tombstone(table: &Arc<dyn Table>, group: GroupId) -> Result<(), Rep
     Ok(table.sync()?)
 }
 
-/// Removes up to `keys_max` keys of a destroyed group to which nobody writes any more, and says
-/// whether any may be left.
-///
-/// # Errors
-/// When the table fails.
-pub fn reclaim(
-    table: &Arc<dyn Table>,
-    group: GroupId,
-    keys_max: usize,
-) -> Result<bool, TableError> {
+/// Begins to remove the keys of a destroyed group to which nobody writes any more.
+pub fn reclaim(table: &Arc<dyn Table>, group: GroupId) -> Wipe {
     let space = Space::new(table.clone(), group);
-    let mut batch = Batch::new();
-    let mut count = 0;
-    for pair in space.scan(KeyRange::all(), Order::Ascending).take(keys_max) {
-        let (key, _) = pair?;
-        count += 1;
-        if key != TOMBSTONE {
-            batch.delete(key);
-        }
-    }
-    if count <= 1 {
-        // Nothing but the tombstone.
-        return Ok(false);
-    }
-    space.write(batch)?;
-    Ok(count == keys_max)
+    Wipe { space, rest: KeyRange::all(), first: None, spared: Some(TOMBSTONE) }
 }
 
 #[cfg(test)]
@@ -152,7 +131,8 @@ mod tests {
         };
         write_tombstone(&table, GroupId(7)).expect("memory does not fail");
         let mut steps = 0;
-        while reclaim(&table, GroupId(7), 16).expect("memory does not fail") {
+        let mut wipe = reclaim(&table, GroupId(7));
+        while wipe.step(16).expect("memory does not fail") {
             steps += 1;
         }
         assert!(steps > 1, "a step is of a bounded size");

@@ -164,7 +164,7 @@ fn a_snapshot_gives_the_same_state_which_goes_on_alike() {
     assert_eq!(follower.applied(), LogIndex(20), "not before it is installed");
     let replaced = follower.install(&staging.staged().expect("all of it is there"));
     let replaced = replaced.expect("memory does not fail").expect("it is ahead");
-    while follower.generations().wipe(replaced, 10).expect("memory does not fail") {}
+    follower.generations().wipe(replaced).finish(10).expect("memory does not fail");
     assert_eq!(follower.mark(), *export.mark());
     apply(&mut follower, &all[500..], 1 << 20);
     assert_eq!(follower.hash(), leader.hash());
@@ -297,7 +297,7 @@ fn a_discarded_state_begins_with_nothing_also_after_a_restart_and_a_snapshot_mak
     let (_, leader) = applied(500);
     let (table, mut state) = applied(400);
     let wrong = state.discard().expect("memory does not fail");
-    while state.generations().wipe(wrong, 10).expect("memory does not fail") {}
+    state.generations().wipe(wrong).finish(10).expect("memory does not fail");
     for state in [state, open(&table)] {
         assert_eq!((state.applied(), state.hash()), (LogIndex::ZERO, StateHash::default()));
         assert_eq!(state.mark().membership, state.generations().formed());

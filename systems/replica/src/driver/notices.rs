@@ -27,6 +27,11 @@ impl Notices {
             Notice::Compacted(group, through) => {
                 tracing::debug!(%group, %through, "compacted the log");
             }
+            Notice::SnapshotOvertaken(group, node) => tracing::warn!(
+                %group, %node,
+                "more was written during a snapshot than the log keeps in memory, so the replica needs another one; \
+                 if this repeats, write less to the group until the replica has caught up"
+            ),
             Notice::Found(group, finding) => log_finding(group, finding),
             Notice::Undecodable(from, reason) => {
                 if self.is_news(from, "frame") {

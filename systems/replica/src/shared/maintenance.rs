@@ -59,6 +59,11 @@ impl Maintenance {
         lock(&self.waiting).is_closed
     }
 
+    /// Takes the wish for a sync, if there is one.
+    pub(crate) fn take_sync(&self) -> bool {
+        std::mem::take(&mut lock(&self.waiting).is_sync_wanted)
+    }
+
     pub(crate) fn next(&self) -> Option<Job> {
         let mut waiting = lock(&self.waiting);
         loop {

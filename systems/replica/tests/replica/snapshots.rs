@@ -305,3 +305,25 @@ async fn a_crash_between_table_and_log_of_an_installation_is_repaired() {
     cluster.restart(behind).await;
     assert_eq!(cluster.agreed().await.len(), 1001);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_is_kept_until_a_replica_has_caught_up_from_its_snapshot() {
+    let (mut cluster, _, behind, relay) = far_behind(Storage::Memory).await;
+    let leader = cluster.leader().await;
+    let leadership = cluster.group(leader).leadership();
+    let term = leadership.borrow().term;
+    relay.set_rule(Rule::HoldAfter(40 << 10));
+    relay.set_target(cluster.restart_elsewhere(behind).await);
+    eventually("pieces arrive", || async {
+        (transfers(&cluster, behind).pieces_received > 0).then_some(())
+    })
+    .await;
+    write(&cluster, leader, 1500..3500).await;
+    relay.set_rule(Rule::Pass);
+    write(&cluster, leader, 3500..5000).await;
+    assert_eq!(cluster.agreed().await.len(), 5000);
+    // On a busy machine another node may be elected, which begins again.
+    if leadership.borrow().term == term {
+        assert_eq!(transfers(&cluster, leader).delivered, 1);
+    }
+}

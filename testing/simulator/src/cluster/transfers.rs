@@ -369,7 +369,7 @@ impl World {
         for generation in generations.all()? {
             let is_kept = kept.as_ref().is_some_and(|kept| kept.generation() == generation);
             if generation != current && !is_kept {
-                while generations.wipe(generation, WIPE_STEP_KEYS)? {}
+                generations.wipe(generation).finish(WIPE_STEP_KEYS)?;
             }
         }
         Ok(kept)
@@ -428,6 +428,6 @@ fn wipe(generations: &Generations, staging: Option<Staging>) -> Checked {
 
 /// Removes a generation that nobody needs.
 pub(super) fn wipe_generation(generations: &Generations, generation: Generation) -> Checked {
-    while generations.wipe(generation, WIPE_STEP_KEYS).map_err(|e| host_failed(e.into()))? {}
+    generations.wipe(generation).finish(WIPE_STEP_KEYS).map_err(|e| host_failed(e.into()))?;
     Ok(())
 }

@@ -136,7 +136,10 @@ impl Outputs for World {
                 self.coverage.hit(Branch::DivergenceFound)
             }
             Notice::Undecodable(_, reason) => panic!("frames arrive whole: {reason}"),
-            Notice::Role(..) | Notice::Found(..) | Notice::Dropped(..) => {}
+            Notice::Role(..)
+            | Notice::SnapshotOvertaken(..)
+            | Notice::Found(..)
+            | Notice::Dropped(..) => {}
         }
     }
 
