@@ -74,6 +74,12 @@ async fn tidy(groups: &NamespaceGroups, graces: Graces, worker: &Worker) {
     }
 }
 
+/// The groups beside the root that are formed, and whether the operator wants buckets there.
+fn formed(groups: &NamespaceGroups) -> Vec<(GroupId, bool)> {
+    let (places, _) = &*groups.places.read();
+    places.iter().filter_map(|place| Some((place.group, place.is_wanted?))).collect()
+}
+
 async fn balance(groups: &NamespaceGroups, worker: &Worker) {
     let (mut balancer, mut pause) = (Balancer::default(), Balancer::INTERVAL);
     loop {
@@ -86,7 +92,9 @@ async fn balance(groups: &NamespaceGroups, worker: &Worker) {
         let _busy = worker.busy();
         // For the metrics, which cannot wait for an answer.
         groups.ask_voters().await;
-        let outcome = balancer.round(groups.router(), root.view(), &groups.load.rates()).await;
+        let outcome = balancer
+            .round(groups.router(), root.view(), &formed(groups), &groups.load.rates())
+            .await;
         if matches!(outcome, Ok((1.., _))) {
             pause = BUSY_INTERVAL;
         }
@@ -102,11 +110,11 @@ async fn audit(groups: &NamespaceGroups, worker: &Worker) {
             worker.recover();
             continue;
         };
-        let places = groups.places.read().0.clone();
-        let formed: Vec<_> =
-            places.iter().filter_map(|it| Some((it.group, it.is_wanted?))).collect();
+        let is_running = !groups.is_balancing_paused.load(Ordering::Relaxed);
         let is_lost = |group| groups.is_lost(group);
-        let mut outcome = Balancer::enroll(groups.router(), root.view(), &formed, &is_lost).await;
+        let mut outcome =
+            Balancer::enroll(groups.router(), root.view(), &formed(groups), &is_lost, is_running)
+                .await;
         if groups.now() >= next_round {
             next_round = groups.now() + Auditor::INTERVAL;
             outcome = outcome.and(auditor.round(groups.router(), root.view()).await);

@@ -34,5 +34,5 @@ mod tokens;
 mod world;
 
 pub use coverage::{Branch, Coverage, FaultKind, Faults};
-pub use run::{SIMULATION, Spread, Totals, spread};
+pub use run::{SIMULATION, Spread, Totals, neighbours_of_a_busy_bucket, spread};
 pub use sabotage::Sabotage;

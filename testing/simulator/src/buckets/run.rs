@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::{join_all, join3};
 use onefold_files_api::FilesError;
-use onefold_files_client::router::{Auditor, Balancer, Graces, Rates, Upkeep};
+use onefold_files_client::router::{Auditor, Balancer, Graces, Name, Rates, Upkeep};
 use onefold_files_namespace::{
     Command, Counters, FORMER_MS, GroupCommand, GroupState, Query, ROOT, Reply, check_invariants,
 };
@@ -89,7 +89,7 @@ async fn enroll(node: &Node) {
         node.shared.lock().groups.keys().filter(|it| **it != ROOT).map(|it| (*it, true)),
     );
     let root = node.shared.lock().view(ROOT);
-    Balancer::enroll(node.router(), root, &others, &|_| false)
+    Balancer::enroll(node.router(), root, &others, &|_| false, true)
         .await
         .expect("there are no faults yet");
 }
@@ -278,6 +278,37 @@ fn check_nothing_is_left(world: &World) -> Checked {
     Ok(())
 }
 
+/// Creates six buckets in three groups, lets one be busy, creates four more, and then lets it calm down and creates
+/// three more. Answers how many buckets its group has after each of these three stages.
+///
+/// # Errors
+/// The first invariant that did not hold.
+pub fn neighbours_of_a_busy_bucket() -> Result<Vec<usize>, Violation> {
+    let shared = Arc::new(Mutex::new(World::new(0, 3, Trace::hashed())));
+    let node = Node::new(&shared, OUTSIDE);
+    drive(&shared, TIME_MAX, async move {
+        let view = |group| node.shared.lock().view(group);
+        enroll(&node).await;
+        let enrolled = Query(&view(ROOT)).groups().expect(READABLE);
+        let formed = Vec::from_iter(enrolled.iter().map(|known| (known.group, true)));
+        let mut counts = Vec::new();
+        for (requests, numbers) in [(0, 0..6), (9_000, 6..10), (0, 10..13)] {
+            let rates = Rates::from([("bucket-0".to_owned(), requests)]);
+            let round = Balancer::default().round(node.router(), view(ROOT), &formed, &rates).await;
+            assert_eq!(round.expect(READABLE).1, None);
+            enroll(&node).await;
+            for number in numbers {
+                let create = Command::CreateBucket { bucket: format!("bucket-{number}") };
+                let name = Name { tag: node.shared.lock().fresh_tag(), is_shared: false };
+                assert_eq!(node.router().run(&create, name).await, Ok(Reply::Done));
+            }
+            let group = Query(&view(ROOT)).locate("bucket-0").expect(READABLE).route.group;
+            counts.push(Query(&view(group)).buckets().expect(READABLE).len());
+        }
+        counts
+    })
+}
+
 /// What it took to spread buckets that were all in the root.
 #[derive(Debug)]
 pub struct Spread {
@@ -313,7 +344,7 @@ pub fn spread(buckets: usize, groups: u8) -> Result<Spread, Violation> {
         loop {
             let before = sent();
             let (moved, failure) =
-                balancer.round(router, view(ROOT), &Rates::new()).await.expect(READABLE);
+                balancer.round(router, view(ROOT), &[], &Rates::new()).await.expect(READABLE);
             assert_eq!(failure, None);
             moves += moved;
             if moved == 0 {

@@ -43,3 +43,9 @@ fn the_buckets_of_the_root_spread_over_new_groups() {
 fn ten_thousand_buckets_spread_over_the_groups_of_500_nodes() {
     spreads(10_000, 166);
 }
+
+#[test]
+fn a_bucket_has_its_group_to_itself_for_as_long_as_it_is_busy() {
+    let counts = buckets::neighbours_of_a_busy_bucket();
+    assert_eq!(counts.unwrap_or_else(|violation| panic!("{violation}")), [2, 1, 4]);
+}

@@ -24,6 +24,11 @@ const UNEVEN_FILES: u64 = 100_000;
 /// A larger bucket stays, and the others leave its group.
 const MOVED_FILES_MAX: u64 = 20_000_000;
 
+/// A bucket with so many files, or requests a second, may get its group to itself. Two that grow in one group are so
+/// parted while they can still move.
+const DEDICATED_FILES_MIN: u64 = MOVED_FILES_MAX / 2;
+const DEDICATED_REQUESTS_MIN: u64 = 5_000;
+
 /// Moves that one round plans, and that run at once.
 const ROUND_MOVES_MAX: usize = 256;
 const MOVES_AT_ONCE: usize = 4;
@@ -46,6 +51,10 @@ struct Bucket {
 struct Group {
     id: GroupId,
     is_wanted: bool,
+    /// The root gives it no new buckets, since an earlier round has dedicated it to one.
+    was_dedicated: bool,
+    /// The bucket that has it to itself.
+    dedicated_to: Option<String>,
     buckets: Vec<Bucket>,
     requests: u64,
     files: u64,
@@ -76,28 +85,78 @@ impl Group {
     fn new(id: GroupId, is_wanted: bool, buckets: Vec<Bucket>) -> Self {
         let (requests, files) =
             (buckets.iter().map(|it| it.requests).sum(), buckets.iter().map(Bucket::files).sum());
-        Self { id, is_wanted, buckets, requests, files }
+        Self { id, is_wanted, was_dedicated: false, dedicated_to: None, buckets, requests, files }
     }
+
+    fn takes_buckets(&self) -> bool {
+        self.is_wanted && self.dedicated_to.is_none()
+    }
+}
+
+/// Gives the largest and the busiest buckets their groups to themselves, as long as a group is left for the others.
+fn dedicate(groups: &mut [Group]) {
+    for (measure, least) in
+        [(Measure::Files, DEDICATED_FILES_MIN), (Measure::Requests, DEDICATED_REQUESTS_MIN)]
+    {
+        while let Some((place, bucket)) = next_to_dedicate(groups, measure, least) {
+            groups[place].dedicated_to = Some(bucket);
+        }
+    }
+}
+
+/// The greatest bucket that has `least`, and a group's share of what the shared groups have to carry. Among many of
+/// its size it gets no group, which would crowd the rest.
+fn next_to_dedicate(groups: &[Group], measure: Measure, least: u64) -> Option<(usize, String)> {
+    let size = |bucket: &Bucket| measure.of(bucket.requests, bucket.files());
+    let shared = groups.iter().filter(|group| group.takes_buckets()).count() as u64;
+    if shared < 2 {
+        return None;
+    }
+    let mut total = 0;
+    for group in groups.iter().filter(|group| group.is_wanted) {
+        let is_guest = |bucket: &&Bucket| group.dedicated_to.as_ref() != Some(&bucket.summary.name);
+        total += group.buckets.iter().filter(is_guest).map(size).sum::<u64>();
+    }
+    let needed = least.max(total / shared);
+    let mut candidates = Vec::new();
+    for (place, group) in groups.iter().enumerate().filter(|(_, group)| group.takes_buckets()) {
+        // It takes less to keep a group than to get one, so that a wavering rate moves nothing back and forth.
+        let needed = if group.was_dedicated { needed * 2 / 3 } else { needed };
+        let greatest = group.buckets.iter().max_by_key(|bucket| size(bucket));
+        candidates
+            .extend(greatest.filter(|bucket| size(bucket) >= needed).map(|bucket| (place, bucket)));
+    }
+    let best = candidates
+        .into_iter()
+        .max_by_key(|(place, bucket)| (groups[*place].was_dedicated, size(bucket)));
+    best.map(|(place, bucket)| (place, bucket.summary.name.clone()))
 }
 
 /// The moves of one round, among the groups that have answered.
 fn plan(groups: Vec<Group>) -> Vec<Move> {
-    let (mut wanted, unwanted): (Vec<_>, Vec<_>) = groups.into_iter().partition(|it| it.is_wanted);
-    let mut leaving: Vec<_> =
-        unwanted.into_iter().flat_map(|it| it.buckets).filter(Bucket::may_move).collect();
-    leaving.sort_by_key(|it| core::cmp::Reverse((it.requests, it.files())));
+    let (mut wanted, unwanted): (Vec<_>, Vec<_>) =
+        groups.into_iter().partition(Group::takes_buckets);
+    let mut leaving = Vec::new();
+    for Group { buckets, dedicated_to, .. } in unwanted {
+        let reason = match dedicated_to {
+            Some(_) => "a large or busy bucket gets its group to itself",
+            None => "its group gives buckets away",
+        };
+        for bucket in buckets {
+            if bucket.may_move() && dedicated_to.as_ref() != Some(&bucket.summary.name) {
+                leaving.push((bucket, reason));
+            }
+        }
+    }
+    leaving.sort_by_key(|(bucket, _)| core::cmp::Reverse((bucket.requests, bucket.files())));
     let mut moves = Vec::new();
-    for bucket in leaving.into_iter().take(ROUND_MOVES_MAX) {
+    for (bucket, reason) in leaving.into_iter().take(ROUND_MOVES_MAX) {
         let fill = |it: &&mut Group| match bucket.requests {
             0 => (it.files / UNEVEN_FILES, it.buckets.len() as u64),
             _ => (it.requests, it.files),
         };
         let Some(to) = wanted.iter_mut().min_by_key(fill) else { break };
-        moves.push(Move {
-            bucket: bucket.summary.name.clone(),
-            to: to.id,
-            reason: "its group gives buckets away",
-        });
+        moves.push(Move { bucket: bucket.summary.name.clone(), to: to.id, reason });
         (to.requests, to.files) = (to.requests + bucket.requests, to.files + bucket.files());
         to.buckets.push(Bucket { is_rested: false, ..bucket });
     }
@@ -116,13 +175,19 @@ enum Measure {
     Files,
 }
 
+impl Measure {
+    fn of(self, requests: u64, files: u64) -> u64 {
+        if self == Self::Requests { requests } else { files }
+    }
+}
+
 /// Each group, from the fullest on, gives one bucket to the emptiest that has got none yet.
 fn even_out(groups: &[Group], measure: Measure) -> Vec<Move> {
     let (uneven, reason) = match measure {
         Measure::Requests => (UNEVEN_REQUESTS, "its group has more requests than another"),
         Measure::Files => (UNEVEN_FILES, "its group has more files than another"),
     };
-    let of = |requests, files| if measure == Measure::Requests { requests } else { files };
+    let of = |requests, files| measure.of(requests, files);
     let mut groups = Vec::from_iter(groups);
     groups.sort_by_key(|it| of(it.requests, it.files));
     let mut moves = Vec::new();
@@ -166,7 +231,8 @@ impl Balancer {
     pub const INTERVAL: Duration = Duration::from_secs(10);
 
     /// Tells the root what it does not know yet: which groups there are, which of them get buckets, and which are
-    /// lost. A root that is closed takes no new one.
+    /// lost. A root that is closed takes no new one. While the balancer `is_running`, it alone lets a known group get
+    /// buckets again, since it may have dedicated that group to one.
     ///
     /// # Errors
     /// When the root does not answer.
@@ -175,21 +241,27 @@ impl Balancer {
         root: SpaceView,
         groups: &[(GroupId, bool)],
         is_lost: &(dyn Fn(GroupId) -> bool + Sync),
+        is_running: bool,
     ) -> Result<(), FilesError> {
         let known = Query(&root).groups()?;
         let lost = Vec::from_iter(known.iter().map(|it| it.group).filter(|it| is_lost(*it)));
         if !lost.is_empty() {
             router.step(ROOT, GroupCommand::Dismiss(lost)).await?;
         }
-        let is_known =
-            |it: &(GroupId, bool)| known.iter().any(|known| (known.group, known.is_wanted) == *it);
-        if !groups.iter().all(is_known) && Query(&root).check_open().is_ok() {
-            router.step(ROOT, GroupCommand::Enroll(groups.to_vec())).await?;
+        let mut news = groups.to_vec();
+        news.retain(|&(group, is_wanted)| {
+            let is_left_to_balancer = is_wanted && is_running;
+            let known = known.iter().find(|known| known.group == group);
+            known.is_none_or(|known| known.is_wanted != is_wanted && !is_left_to_balancer)
+        });
+        if !news.is_empty() && Query(&root).check_open().is_ok() {
+            router.step(ROOT, GroupCommand::Enroll(news)).await?;
         }
         Ok(())
     }
 
-    /// Plans moves and makes them; answers how many succeeded, and the last failure.
+    /// Plans moves and makes them; answers how many succeeded, and the last failure. `formed` is what
+    /// [`enroll`](Self::enroll) gets.
     ///
     /// # Errors
     /// When the root cannot be read.
@@ -197,16 +269,24 @@ impl Balancer {
         &mut self,
         router: Router<'_>,
         root: SpaceView,
+        formed: &[(GroupId, bool)],
         rates: &Rates,
     ) -> Result<(u64, Option<FilesError>), FilesError> {
         let (query, now) = (Query(&root), router.0.now());
-        let enrolled = query.groups()?;
+        let mut enrolled = query.groups()?;
         if enrolled.is_empty() || query.check_open().is_err() || query.group_state()?.is_recovering
         {
             return Ok((0, None));
         }
         let routes = BTreeMap::from_iter(query.routes()?);
         drop(root);
+        let mut dedicated = Vec::new();
+        for known in &mut enrolled {
+            if !known.is_wanted && formed.contains(&(known.group, true)) {
+                known.is_wanted = true;
+                dedicated.push(known.group);
+            }
+        }
         self.failed.retain(|_, at| now < *at + BACKOFF);
         let mut held = router.held(&enrolled).await;
         drop_dead_routes(router, &routes, &held).await;
@@ -225,8 +305,13 @@ impl Balancer {
                     summary,
                 }
             };
-            Some(Group::new(id, is_wanted, held.remove(&id)?.into_iter().map(bucket).collect()))
+            let group =
+                Group::new(id, is_wanted, held.remove(&id)?.into_iter().map(bucket).collect());
+            Some(Group { was_dedicated: dedicated.contains(&id), ..group })
         });
+        let mut groups = Vec::from_iter(groups);
+        dedicate(&mut groups);
+        enter_dedications(router, &groups).await?;
         let make = |Move { bucket, to, reason }| async move {
             let moved = router.move_bucket(&bucket, to).await;
             match &moved {
@@ -239,7 +324,7 @@ impl Balancer {
             }
             (bucket, moved)
         };
-        let moves = futures_util::stream::iter(plan(groups.collect())).map(make);
+        let moves = futures_util::stream::iter(plan(groups)).map(make);
         let (mut moves, mut moved, mut failure) = (moves.buffer_unordered(MOVES_AT_ONCE), 0, None);
         while let Some((bucket, outcome)) = moves.next().await {
             match outcome {
@@ -253,6 +338,24 @@ impl Balancer {
         }
         Ok((moved, failure))
     }
+}
+
+/// Tells the root which groups get no new buckets from now on, and which do again.
+async fn enter_dedications(router: Router<'_>, groups: &[Group]) -> Result<(), FilesError> {
+    for group in groups {
+        if group.was_dedicated == group.dedicated_to.is_some() {
+            continue;
+        }
+        let id = group.id;
+        router.step(ROOT, GroupCommand::Enroll([(id, group.takes_buckets())].into())).await?;
+        match &group.dedicated_to {
+            Some(bucket) => {
+                router.0.info(format_args!("the bucket {bucket} gets the group {id} to itself"))
+            }
+            None => router.0.info(format_args!("the group {id} takes buckets again")),
+        }
+    }
+    Ok(())
 }
 
 /// A process may die between deleting a bucket and dropping its route, which counts towards the limit of buckets.
@@ -309,90 +412,4 @@ impl Router<'_> {
 }
 
 #[cfg(test)]
-mod tests {
-    use onefold_files_api::Totals;
-
-    use super::*;
-
-    fn bucket(number: u64, requests: u64, files: u64) -> Bucket {
-        let (name, used) = (number.to_string(), Totals { files, bytes: 0 });
-        Bucket {
-            summary: BucketSummary { name, used, is_layered: false },
-            requests,
-            is_rested: true,
-        }
-    }
-
-    fn group(index: u8, buckets: Vec<Bucket>) -> Group {
-        Group::new(GroupId::of_namespace(index, 16), true, buckets)
-    }
-
-    /// Makes the planned moves until there are none; answers how many they were.
-    fn settle(groups: &mut [Group]) -> usize {
-        let mut made = 0;
-        loop {
-            let moves = plan(groups.to_vec());
-            if moves.is_empty() {
-                return made;
-            }
-            assert!(moves.len() <= ROUND_MOVES_MAX && made < 20_000, "the moves come to an end");
-            made += moves.len();
-            let targets = BTreeMap::from_iter(moves.into_iter().map(|it| (it.bucket, it.to)));
-            let mut moving = Vec::new();
-            for group in &mut *groups {
-                moving.extend(
-                    group.buckets.extract_if(.., |it| targets.contains_key(&it.summary.name)),
-                );
-            }
-            for group in &mut *groups {
-                let coming =
-                    moving.iter().filter(|it| targets[&it.summary.name] == group.id).cloned();
-                let buckets = group.buckets.drain(..).chain(coming).collect();
-                *group = Group::new(group.id, group.is_wanted, buckets);
-            }
-        }
-    }
-
-    #[test]
-    fn ten_thousand_buckets_leave_the_root_and_end_even_on_166_groups() {
-        let busy = |number| if number % 10 == 0 { 100 + number % 700 } else { 0 };
-        let buckets =
-            (0..10_000).map(|number| bucket(number, busy(number), number * 7 % 5_000)).collect();
-        let mut groups = vec![Group::new(ROOT, false, buckets)];
-        groups.extend((1..=166).map(|index| group(index, Vec::new())));
-        let moves = settle(&mut groups);
-        assert!((10_000..10_500).contains(&moves), "{moves} moves");
-        assert!(groups[0].buckets.is_empty());
-        let requests = || groups[1..].iter().map(|it| it.requests);
-        assert!(4 * requests().max().unwrap() <= 5 * requests().min().unwrap());
-    }
-
-    #[test]
-    fn a_bucket_moves_only_if_that_helps() {
-        let mut alone = [group(1, vec![bucket(1, 5_000, 10)]), group(2, vec![])];
-        assert_eq!(settle(&mut alone), 0, "it would be as busy elsewhere");
-        let mut slight = [group(1, vec![bucket(1, 90, 10), bucket(2, 90, 10)]), group(2, vec![])];
-        assert_eq!(settle(&mut slight), 0);
-        let mut busy = [group(1, vec![bucket(1, 900, 10), bucket(2, 800, 10)]), group(2, vec![])];
-        assert_eq!(settle(&mut busy), 1);
-        let mut large =
-            [group(1, vec![bucket(1, 0, 900_000), bucket(2, 0, 400_000)]), group(2, vec![])];
-        assert_eq!(settle(&mut large), 1);
-    }
-
-    #[test]
-    fn the_bucket_of_services_stays_in_the_root() {
-        let mut services = bucket(1, 500, 10);
-        services.summary.name = SERVICES_BUCKET.into();
-        assert_eq!(settle(&mut [Group::new(ROOT, false, vec![services]), group(1, vec![])]), 0);
-    }
-
-    #[test]
-    fn a_snapshot_stays_with_its_bucket_while_it_is_quiet() {
-        let mut snapshot = bucket(1, 0, 10);
-        snapshot.summary.is_layered = true;
-        let root = |bucket| [Group::new(ROOT, false, vec![bucket]), group(1, vec![])];
-        assert_eq!(settle(&mut root(snapshot.clone())), 0);
-        assert_eq!(settle(&mut root(Bucket { requests: 500, ..snapshot })), 1);
-    }
-}
+mod tests;
