@@ -83,7 +83,8 @@ mod tests {
             writing: vec![ChunkId(8)],
             ..Heartbeat::default()
         };
-        let answer = HeartbeatAnswer { term: 5, slow_nodes: [(NODE, SLOW)].into() };
+        let answer =
+            HeartbeatAnswer { term: 5, slow_nodes: [(NODE, SLOW)].into(), compares_digests: true };
         let heard: Arc<Mutex<Vec<Heartbeat>>> = Arc::default();
         let take = {
             let heard = heard.clone();

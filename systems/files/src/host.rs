@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use onefold_files_chunkserver::{Answer, ChunkError, ReadRequest, Request};
+use onefold_files_chunkserver::{
+    Answer, ChunkError, Inventory, InventoryRequest, ReadRequest, Request,
+};
 use onefold_files_client::router::Groups;
 use onefold_files_host::Host;
 use onefold_files_layout::{FragmentChecksum, Layout};
@@ -14,7 +16,7 @@ use onefold_files_namespace::{Command, Lookup, Query, Reply};
 use onefold_replica::Consistency;
 use onefold_table::SpaceView;
 use onefold_transport::Turn;
-use onefold_types::{ChunkId, ClusterTime, Locations, NodeId, Timestamp};
+use onefold_types::{ChunkId, ClusterTime, Feature, Locations, NodeId, Timestamp};
 use onefold_worker::boxed;
 use parking_lot::RwLock;
 use tokio_util::sync::CancellationToken;
@@ -131,6 +133,10 @@ impl Host for NodeHost {
         self.0.slow.reads_slowly(node)
     }
 
+    fn allows(&self, feature: Feature) -> bool {
+        self.0.commands.groups().has(feature)
+    }
+
     fn term(&self) -> Option<u64> {
         let leadership = *self.0.commands.root().replica().leadership().borrow();
         leadership.is_self.then_some(leadership.term.get())
@@ -181,6 +187,15 @@ impl Host for NodeHost {
 
     async fn ask(&self, node: NodeId, request: Request) -> Result<Answer, ChunkError> {
         self.0.chunks.ask(node, request).await
+    }
+
+    async fn inventory(
+        &self,
+        node: NodeId,
+        request: InventoryRequest,
+    ) -> Result<Option<Inventory>, FilesError> {
+        let answer = self.0.chunks.inventory_of(node, &request).await;
+        answer.map_err(|error| FilesError::Unavailable { reason: error.to_string() })
     }
 
     async fn checksum(&self, node: NodeId, file: ChunkId, length: u64) -> Result<u32, ChunkError> {

@@ -280,11 +280,11 @@ impl Leader {
             let sent = Instant::now();
             match self.send_heartbeat(heartbeat).await {
                 Ok(answer) => {
-                    self.host.0.slow.hear(answer.slow_nodes, &self.peers);
                     chunks.renew_lease(sent, answer.term);
-                    if reporter.heard(answer.term) {
+                    if reporter.heard(&answer) {
                         ticks.reset_immediately();
                     }
+                    self.host.0.slow.hear(answer.slow_nodes, &self.peers);
                 }
                 Err(error) => tracing::debug!(%error, "a heartbeat was not heard"),
             }

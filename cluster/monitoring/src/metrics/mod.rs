@@ -36,6 +36,7 @@ use onefold_admin::{
     SlowPart,
 };
 use onefold_backup::scheduler::Scheduler;
+use onefold_files::repairs::PatrolMetrics;
 use onefold_files::storage::Redundancy;
 use onefold_files::{DiskInfo, FilesDurations, FilesMetrics, JournalMetrics, MountMetrics};
 use onefold_image::server::ImageServer;
@@ -124,6 +125,7 @@ impl Metrics {
             probes: self.slow.probe_latencies(),
             is_rebalancing_paused: files.is_rebalancing_paused(),
             redundancy: files.cached_redundancy(),
+            patrol: files.patrol_metrics(),
             degraded_reads: files.degraded_reads(),
             journals: files.journal_metrics(),
             mounts: files.mount_metrics(),
@@ -179,6 +181,7 @@ struct Reading {
     is_rebalancing_paused: bool,
     /// On the leader of the files.
     redundancy: Option<Redundancy>,
+    patrol: Option<PatrolMetrics>,
     degraded_reads: u64,
     journals: JournalMetrics,
     mounts: MountMetrics,
@@ -245,6 +248,7 @@ fn collect(reading: &Reading) -> Scrape {
     files::collect(scope, &reading.files, &reading.file_durations);
     redundancy::collect(scope, reading.redundancy.as_ref(), reading.degraded_reads);
     journals::collect(scope, reading.journals);
+    redundancy::collect_patrol(scope, reading.patrol);
     mounts::collect(scope, &reading.mounts);
     disks::collect(scope, &reading.chunk_disks);
     delays::collect(scope, &reading.slow, &reading.probes, reading.is_rebalancing_paused);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use onefold_files::repairs::PatrolMetrics;
 use onefold_files::storage::{Redundancy, Storage, Tolerance};
 use onefold_metrics::Scope;
 
@@ -23,4 +24,30 @@ pub(super) fn collect(scope: &mut Scope, redundancy: Option<&Redundancy>, degrad
         let help = "On the leader of the files: how many may still fail with all files readable and writable.";
         scope.labelled(&[("domain", &domain)]).table(&[("failures_tolerated", help, count.into())]);
     }
+}
+
+pub(super) fn collect_patrol(scope: &mut Scope, patrol: Option<PatrolMetrics>) {
+    let Some(patrol) = patrol else { return };
+    scope.prefixed("files").table(&[
+        (
+            "replicas_lost",
+            "On the leader of the files: replicas and fragments that nodes have lost, and that are not replaced yet.",
+            patrol.lost_files,
+        ),
+        (
+            "patrol_by_digests",
+            "On the leader of the files: 1 if it compares digests, 0 while nodes report all their chunks.",
+            patrol.compares_digests.into(),
+        ),
+        (
+            "patrol_pending_nodes",
+            "On the leader of the files: nodes that it has not compared since its election, or since their disks changed.",
+            patrol.pending_nodes,
+        ),
+        (
+            "patrol_reported_total",
+            "On the leader of the files: replicas and fragments that nodes have reported because digests differed.",
+            patrol.reported_files,
+        ),
+    ]);
 }

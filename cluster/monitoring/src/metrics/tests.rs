@@ -89,6 +89,7 @@ fn reading() -> Reading {
         space: DataDirSpace::default(),
         log: LogStatus { bytes: 4096, is_poisoned: true, ..LogStatus::default() },
         table_bytes: 2,
+        patrol: Some(PatrolMetrics::default()),
         redundancy: serde_json::from_value(serde_json::json!({
             "tolerance": { "disks": 2, "nodes": 2, "racks": 0, "zones": 0 },
             "classes": [{ "storage": "auto", "code": "2+2", "target": "4+2", "bytes": 1 }],

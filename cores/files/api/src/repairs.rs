@@ -23,3 +23,17 @@ impl WaitingChunks {
         Self { chunks, cause, reason }
     }
 }
+
+/// What the leader of the files has found by comparing the nodes' chunks with its records.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PatrolMetrics {
+    /// Whether it compares digests. Until then nodes report all their files.
+    pub compares_digests: bool,
+    /// Replicas and fragments that nodes have lost, and that are not replaced yet.
+    pub lost_files: u64,
+    /// Nodes that answer, and have not been compared since the election or since their disks changed.
+    pub pending_nodes: u64,
+    /// Files that nodes have reported to this leader because digests differed.
+    pub reported_files: u64,
+}

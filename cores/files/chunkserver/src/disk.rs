@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use core::ops::Bound::{Excluded, Unbounded};
 use core::ops::RangeInclusive;
 
+use onefold_files_layout::{Digest, FileRange, RangeLevel};
 use onefold_types::{ChunkId, ChunkVersion, NodeId};
 
 use super::drain::Drain;
@@ -61,6 +62,15 @@ impl Entry {
         let Self::Known { version, length, sealed, damaged, .. } = self else { return None };
         Some(Summary { version, length: length.into(), sealed, damaged })
     }
+
+    fn digest(self, file: ChunkId) -> Digest {
+        match self {
+            Self::Listed | Self::Loading => Digest::of_sealed(file, 0),
+            Self::Known { damaged: true, .. } => Digest::of_damaged(file),
+            Self::Known { sealed: true, length, .. } => Digest::of_sealed(file, length.into()),
+            Self::Known { .. } => Digest::of_open(file),
+        }
+    }
 }
 
 /// One disk that is in service.
@@ -68,6 +78,8 @@ pub(super) struct Disk<W> {
     pub(super) id: DiskId,
     node: NodeId,
     files: BTreeMap<ChunkId, Entry>,
+    /// The digests of `files`, without the empty ones.
+    pub(super) branches: BTreeMap<FileRange, Digest>,
     /// Those of `files` that take appends or are being changed.
     pub(super) active: BTreeMap<ChunkId, Replica<W>>,
     /// Those that the leader should replace.
@@ -86,11 +98,17 @@ impl<W> Disk<W> {
     /// A disk with files of these names.
     pub(super) fn listed(id: DiskId, node: NodeId, chunks: Vec<ChunkId>) -> Self {
         let files: BTreeMap<_, _> = chunks.into_iter().map(|it| (it, Entry::Listed)).collect();
+        let mut branches = BTreeMap::<FileRange, Digest>::new();
+        for (&file, entry) in &files {
+            *branches.entry(FileRange::of(RangeLevel::Branch, file)).or_default() +=
+                entry.digest(file);
+        }
         Self {
             id,
             node,
             unread: files.len() as u64,
             files,
+            branches,
             active: BTreeMap::new(),
             damaged: BTreeSet::new(),
             loading_through: None,
@@ -110,6 +128,32 @@ impl<W> Disk<W> {
         range: RangeInclusive<ChunkId>,
     ) -> impl Iterator<Item = ChunkId> {
         self.files.range(range).map(|(chunk, _)| *chunk)
+    }
+
+    /// The files in a range, each with its digest.
+    pub(super) fn digests_in(&self, range: FileRange) -> impl Iterator<Item = (ChunkId, Digest)> {
+        self.files.range(range.ids()).map(|(file, entry)| (*file, entry.digest(*file)))
+    }
+
+    /// Enters or removes a file; answers what was known of it.
+    fn replace(&mut self, file: ChunkId, entry: Option<Entry>) -> Option<Entry> {
+        let branch = FileRange::of(RangeLevel::Branch, file);
+        let digest = self.branches.entry(branch).or_default();
+        let before = match entry {
+            Some(entry) => {
+                *digest += entry.digest(file);
+                self.files.insert(file, entry)
+            }
+            None => self.files.remove(&file),
+        };
+        if let Some(before) = before {
+            *digest -= before.digest(file);
+        }
+        if digest.files == 0 {
+            assert_eq!(*digest, Digest::default(), "a branch is the sum of its files");
+            self.branches.remove(&branch);
+        }
+        before
     }
 
     pub(super) fn chunks_after(&self, after: Option<ChunkId>) -> impl Iterator<Item = ChunkId> {
@@ -182,7 +226,7 @@ impl<W> Disk<W> {
         let Summary { version, sealed, damaged, .. } = summary;
         let length = u32::try_from(summary.length).expect("a chunk is far smaller");
         let entry = Entry::Known { version, length, sealed, damaged, is_fresh };
-        match self.files.insert(chunk, entry).map(Entry::summary) {
+        match self.replace(chunk, Some(entry)).map(Entry::summary) {
             Some(Some(before)) => self.known_bytes -= before.length,
             Some(None) => self.unread -= 1,
             None => {}
@@ -259,7 +303,7 @@ impl<W> Disk<W> {
             return self.advance(chunk, outputs);
         }
         let gone = self.active.remove(&chunk).expect("it was there just now");
-        self.files.remove(&chunk);
+        self.replace(chunk, None);
         self.known_bytes -= before.length;
         self.damaged.remove(&chunk);
         reply(gone.abandon(&ChunkError::NotFound { chunk, node: self.node }), outputs);

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use onefold_files_api::Scrub;
+use onefold_files_layout::Digest;
 use onefold_types::tagged::Record;
 use onefold_types::{ChunkId, NodeId};
 use serde::{Deserialize, Serialize};
@@ -59,9 +60,15 @@ pub struct Heartbeat {
     pub writing: Vec<ChunkId>,
     /// Replicas that were found damaged and not replaced yet.
     pub damaged: Vec<ReplicaReport>,
-    /// The next page of everything that the node has, from time to time.
+    /// The next page of everything that the node has, from time to time, unless the leader compares digests.
     #[serde(with = "onefold_types::packed")]
     pub page: Option<ReportPage>,
+    /// The digest of everything that the node has, once all its disks are listed.
+    pub digest: Option<Digest>,
+    /// Whether that digest lacks the lengths of files whose headers are not read yet.
+    pub has_unread: bool,
+    /// Whether the node has started, or a disk has come or gone, since this leader last answered.
+    pub have_disks_changed: bool,
 }
 
 impl Record for Heartbeat {
@@ -76,6 +83,8 @@ pub struct HeartbeatAnswer {
     pub term: u64,
     /// The nodes that answer, and are slow at something.
     pub slow_nodes: BTreeMap<NodeId, Slowness>,
+    /// Whether it asks for the files in which digests differ, and needs no pages.
+    pub compares_digests: bool,
 }
 
 impl Record for HeartbeatAnswer {
@@ -122,6 +131,9 @@ pub struct Reporter {
     /// Whether the leader has heard a whole round since the disks last changed.
     is_routine: bool,
     disk_changes: u64,
+    /// The value of `disk_changes` in the last heartbeat that was answered.
+    heard_disk_changes: Option<u64>,
+    compares_digests: bool,
 }
 
 impl Reporter {
@@ -150,7 +162,7 @@ impl Reporter {
         let period = |reported: usize| (reported * nodes).div_ceil(pace.per_second).max(1);
         // All nodes greet a new leader at once, but take turns with their first pages.
         let turn = replicas.node.0 as usize % period(pace.page.min(chunks as usize));
-        let is_due = *self.quiet.get_or_insert(turn) == 0;
+        let is_due = *self.quiet.get_or_insert(turn) == 0 && !self.compares_digests;
         let page = is_due.then(|| replicas.page(self.after, pace.page));
         self.period = 0;
         let page = page.filter(|(replicas, is_last)| *is_last || !replicas.is_empty());
@@ -173,16 +185,22 @@ impl Reporter {
             writing,
             damaged: replicas.damaged_page(DAMAGED_MAX),
             page,
+            digest: replicas.digest(),
+            has_unread: replicas.has_unread(),
+            have_disks_changed: self.heard_disk_changes != Some(self.disk_changes),
         }
     }
 
-    /// The leader of this term has answered it. Says whether the next one is due at once: a new leader
+    /// A leader has answered it. Says whether the next one is due at once: a new leader
     /// takes no report before the node obeys it.
-    pub fn heard(&mut self, term: u64) -> bool {
+    pub fn heard(&mut self, answer: &HeartbeatAnswer) -> bool {
+        let term = answer.term;
+        self.compares_digests = answer.compares_digests;
         if term != self.obeyed {
             (self.after, self.quiet, self.is_routine) = (None, None, false);
             return term > self.obeyed;
         }
+        self.heard_disk_changes = Some(self.disk_changes);
         self.quiet = self.quiet.map(|quiet| {
             if quiet > 0 {
                 return quiet - 1;
@@ -228,14 +246,18 @@ mod tests {
             writing: vec![ChunkId(8)],
             damaged: vec![replica],
             page: Some(ReportPage { after: None, through: None, replicas: vec![replica] }),
+            digest: Some(Digest { files: 1, hash: 2, bytes: 3 }),
+            has_unread: true,
+            have_disks_changed: true,
         };
-        let stored = b"\xd9\xd9\xf7\x80\xad\x64node\x03\x64term\x04\x6afree_bytes\x05\x6aused_bytes\x06\
+        let stored = b"\xd9\xd9\xf7\x80\xb0\x64node\x03\x64term\x04\x6afree_bytes\x05\x6aused_bytes\x06\
             \x66chunks\x07\x6ewritable_disks\x0c\x65later\x01\
             \x68slowness\xa3\x66writes\xf5\x65reads\xf5\x69consensus\xf5\
             \x66served\xa2\x65bytes\x01\x66chunks\x81\x82\x09\x01\
             \x65scrub\xa5\x65began\x00\x64runs\xf5\x65bytes\x00\x6everified_bytes\x00\x67damaged\x00\
             \x67writing\x81\x08\
             \x67damaged\x81\xa5\x65chunk\x09\x67version\x02\x66length\x05\x66sealed\xf5\x67damaged\xf4\
+            \x66digest\xa3\x65files\x01\x64hash\x02\x65bytes\x03\x6ahas_unread\xf5\x72have_disks_changed\xf5\
             \x64page\x49\x01\x00\x00\x01\x09\x02\x05\x01\x00";
         assert_eq!(tagged::decode::<Heartbeat>(stored).as_ref(), Ok(&heartbeat));
         assert_eq!(tagged::decode(&tagged::encode(&heartbeat)), Ok(heartbeat));
@@ -244,8 +266,13 @@ mod tests {
     #[test]
     fn the_answer_keeps_its_format() {
         let slowness = Slowness { reads: true, ..Slowness::default() };
-        let answer = HeartbeatAnswer { term: 4, slow_nodes: [(NodeId(2), slowness)].into() };
-        let stored = b"\xd9\xd9\xf7\x80\xa2\x64term\x04\x6aslow_nodes\xa1\x02\xa1\x65reads\xf5";
+        let answer = HeartbeatAnswer {
+            term: 4,
+            slow_nodes: [(NodeId(2), slowness)].into(),
+            compares_digests: true,
+        };
+        let stored = b"\xd9\xd9\xf7\x80\xa3\x64term\x04\x6aslow_nodes\xa1\x02\xa1\x65reads\xf5\
+            \x70compares_digests\xf5";
         assert_eq!(tagged::decode::<HeartbeatAnswer>(stored).as_ref(), Ok(&answer));
         assert_eq!(tagged::decode(&tagged::encode(&answer)), Ok(answer));
     }
@@ -257,7 +284,8 @@ mod tests {
         let mut reporter = Reporter::default();
         let mut beat = |answer: Option<u64>| {
             let page = reporter.report(&replicas, 3, 0, Vec::new()).page;
-            let is_due = answer.is_some_and(|term| reporter.heard(term));
+            let answer = answer.map(|term| HeartbeatAnswer { term, ..HeartbeatAnswer::default() });
+            let is_due = answer.is_some_and(|answer| reporter.heard(&answer));
             (page.map(|page| (page.after, page.through)), is_due)
         };
         let border = Some(ChunkId(NEWS.page as u64));
@@ -284,7 +312,7 @@ mod tests {
                 for count in &mut pages {
                     let page = reporter.report(&replicas, nodes, 0, Vec::new()).page;
                     *count += usize::from(page.is_some());
-                    reporter.heard(0);
+                    reporter.heard(&HeartbeatAnswer::default());
                 }
             }
             assert_eq!(pages.iter().sum::<usize>(), nodes, "each has sent one page");

@@ -23,12 +23,14 @@ use core::time::Duration;
 use bytes::Bytes;
 use lock_api::{Mutex, RawMutex};
 use onefold_files_api::{FilesError, Totals};
-use onefold_files_chunkserver::{Answer, ChunkError, ReadRequest, Request};
+use onefold_files_chunkserver::{
+    Answer, ChunkError, Inventory, InventoryRequest, ReadRequest, Request,
+};
 use onefold_files_layout::{FragmentChecksum, Layout};
 use onefold_files_namespace::{Command, Query, Reply};
 use onefold_table_core::SpaceView;
 use onefold_types::limits::CHUNK_BYTES_MAX;
-use onefold_types::{ChunkId, ClusterTime, Locations, NodeId, Timestamp};
+use onefold_types::{ChunkId, ClusterTime, Feature, Locations, NodeId, Timestamp};
 
 pub use self::grant::Grant;
 
@@ -107,6 +109,11 @@ pub trait Host: Clone + Send + Sync + 'static {
         false
     }
 
+    /// Whether the cluster's level has a feature, as far as this node has heard.
+    fn allows(&self, _feature: Feature) -> bool {
+        false
+    }
+
     /// The term in which this node leads the namespace, as far as it knows.
     fn term(&self) -> Option<u64>;
 
@@ -175,6 +182,15 @@ pub trait Host: Clone + Send + Sync + 'static {
         node: NodeId,
         request: Request,
     ) -> impl Future<Output = Result<Answer, ChunkError>> + Send;
+
+    /// A part of what a node has; nothing if it cannot tell yet. Only a master that compares digests asks.
+    fn inventory(
+        &self,
+        _node: NodeId,
+        _request: InventoryRequest,
+    ) -> impl Future<Output = Result<Option<Inventory>, FilesError>> + Send {
+        async { Ok(None) }
+    }
 
     /// The checksum of the first `length` bytes of a node's fragment, which it has without reading them.
     fn checksum(

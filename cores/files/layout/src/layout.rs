@@ -8,7 +8,7 @@ use onefold_files_erasure::{FragmentId, Geometry};
 use onefold_types::{ChunkId, NodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::{ChunkRecord, ChunkState};
+use crate::{ChunkRecord, ChunkState, Digest};
 
 /// With `auto`, a shorter chunk keeps its copies: the headers of its fragments would eat much of the gain.
 const CODED_BYTES_MIN: u64 = 256 << 10;
@@ -144,6 +144,14 @@ impl Layout {
     /// Bytes of data in each of them once it is sealed, else zero.
     pub fn file_bytes(&self) -> u64 {
         self.record.length.div_ceil(self.files_needed() as u64)
+    }
+
+    /// The digest that one of them should have.
+    pub fn digest(&self, file: ChunkId) -> Digest {
+        match self.record.state {
+            ChunkState::Sealed => Digest::of_sealed(file, self.file_bytes()),
+            ChunkState::Open | ChunkState::Sealing => Digest::of_open(file),
+        }
     }
 
     /// Bytes of the chunk that can be read from enough files of this length.

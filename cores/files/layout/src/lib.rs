@@ -9,9 +9,11 @@
 
 extern crate alloc;
 
+mod digest;
 mod layout;
 mod record;
 pub mod testing;
 
+pub use digest::{Digest, FileRange, RangeLevel, scramble};
 pub use layout::{Class, Coded, Coding, Fragment, FragmentChecksum, Layout, Wanted};
 pub use record::{ChunkRecord, ChunkState};

@@ -32,7 +32,7 @@ use super::meter::Meter;
 use super::plan::{self, Nodes, Repair};
 use super::queue::Need;
 use super::repair::{PAGE, next_cursor};
-use super::schedule::{Chunks, Round};
+use super::schedule::Round;
 use super::servers::DEAD_AFTER_MS;
 
 /// No further node's chunks are looked at in a tick once so many of dead and leaving nodes were.
@@ -51,11 +51,12 @@ pub(super) struct State {
     /// When it is looked next for nodes that serve too much.
     relief_ms: u64,
     lost: LostScan,
+    lost_files: LostScan,
     /// Where the next look at chunks with so many replicas starts.
     under_replicated: BTreeMap<usize, Option<ChunkId>>,
 }
 
-/// The look through the chunks of dead and leaving nodes, which take turns.
+/// The look through the chunks of dead and leaving nodes, or through lost files. The nodes take turns.
 #[derive(Default)]
 pub(super) struct LostScan {
     last: Option<NodeId>,
@@ -67,8 +68,8 @@ impl LostScan {
     /// The next page of as many of the nodes as one tick has time for.
     pub(super) fn next(
         &mut self,
-        chunks: &dyn Chunks,
         lost: &BTreeSet<NodeId>,
+        files_after: impl Fn(NodeId, Option<ChunkId>, usize) -> Result<Vec<ChunkId>, FilesError>,
     ) -> Result<Vec<ChunkId>, FilesError> {
         let (had_turn, due): (Vec<_>, Vec<_>) = lost.iter().partition(|it| Some(**it) <= self.last);
         let mut found = Vec::new();
@@ -77,7 +78,7 @@ impl LostScan {
                 break;
             }
             let cursor = self.cursors.entry(node).or_default();
-            let page = chunks.on(node, *cursor, PAGE)?;
+            let page = files_after(node, *cursor, PAGE)?;
             (*cursor, self.last) = (next_cursor(&page), Some(node));
             found.extend(page);
         }
@@ -107,14 +108,30 @@ impl<H: Host> Master<H> {
             } else if layout.coding.is_none()
                 && let Some(node) = plan::surplus(chunk, record, &nodes)
             {
-                let version = record.version;
-                self.decide(term, Command::DropReplica { chunk, version, node }).await?;
+                self.drop_surplus(term, chunk, node).await?;
             }
         }
         self.start_copies(term)
     }
 
-    /// Chunks that may have too few replicas: a page of those whose records say so, and of those on
+    /// Gives up a replica that was found to be spare; says whether it still was, and the others can be counted on.
+    pub(super) async fn drop_surplus(
+        &self,
+        term: u64,
+        chunk: ChunkId,
+        node: NodeId,
+    ) -> Result<bool, FilesError> {
+        let Some(record) = Query(&self.host.view()).chunk(chunk)? else { return Ok(true) };
+        let is_spare = self.are_losses_known(term, &record.replicas)
+            && plan::surplus(chunk, &record, &self.nodes(term)) == Some(node);
+        if is_spare {
+            self.decide(term, Command::DropReplica { chunk, version: record.version, node })
+                .await?;
+        }
+        Ok(is_spare)
+    }
+
+    /// Chunks that may have too few replicas: a page of those whose records say so, of those with a lost file, and of those on
     /// nodes that are dead or leave; and those with a damaged replica, whose copy may have failed.
     fn suspects(
         &self,
@@ -133,7 +150,10 @@ impl<H: Host> Master<H> {
         let mut state = self.state(term);
         let known = state.servers.members(&nodes.members);
         let lost = known.difference(&nodes.alive).chain(&nodes.leaving).copied().collect();
-        suspects.extend(state.copies.lost.next(&query, &lost)?);
+        let files_on = |node, after, limit| query.chunks_on(node, after, limit);
+        suspects.extend(state.copies.lost.next(&lost, files_on)?);
+        let lost_on = |node, after, limit| query.lost_on(node, after, limit);
+        suspects.extend(state.copies.lost_files.next(&nodes.losses.nodes, lost_on)?);
         Ok(suspects.into_iter().map(chunk_of).collect())
     }
 
@@ -268,7 +288,7 @@ impl<H: Host> Master<H> {
         if record.replicas.contains(&node) {
             self.host
                 .info(format_args!("a damaged replica was made anew chunk={chunk} node={node}"));
-            return Ok(());
+            return self.clear_loss(term, node, chunk).await;
         }
         let nodes = self.nodes(term);
         let may_go = |old: &NodeId| plan::may_replace(chunk, &record, &nodes, (*old, node));

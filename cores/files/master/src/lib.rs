@@ -21,7 +21,9 @@ mod compaction;
 pub mod compat;
 mod copies;
 mod load;
+mod losses;
 mod meter;
+mod patrol;
 mod plan;
 mod purge;
 mod queue;
@@ -63,7 +65,7 @@ pub use self::usage::Stock;
 /// How often the leader looks after its chunks.
 const TICK: Duration = Duration::from_secs(1);
 
-/// Most damaged replicas that are remembered at once; further ones are found again.
+/// Most damaged replicas that are remembered at once. The patrol logs further ones as lost.
 const DAMAGED_MAX: usize = 4_096;
 
 /// The pause before a decision whose fate is unknown is sent again.
@@ -106,8 +108,8 @@ struct State {
     /// Whether this node has applied all that earlier leaders committed.
     has_caught_up: bool,
     servers: Servers,
-    /// The last picture of the nodes, and its time. Dropped when a node returns, or `damaged` or
-    /// `outages` change.
+    /// The last picture of the nodes, and its time. Dropped when a node returns, or `damaged`,
+    /// `outages` or the lost files change.
     nodes: Option<(u64, Arc<plan::Nodes>)>,
     outages: absence::Outages,
     /// When the writers of open chunks were last heard of.
@@ -116,6 +118,7 @@ struct State {
     /// Replicas that do not hold all that they should, as far as is known.
     damaged: Arc<BTreeSet<(ChunkId, NodeId)>>,
     repair: repair::State,
+    patrol: patrol::State,
     /// Orders given to chunkservers.
     orders: u64,
     ticks: u64,
@@ -135,9 +138,13 @@ impl State {
         self.scheduler.may_begin(now, chunk) && !self.repair.removing.contains(&chunk)
     }
 
+    fn has_room_for_damage(&self) -> bool {
+        self.damaged.len() < DAMAGED_MAX
+    }
+
     /// Notes that a replica does not hold all that it should; whether that is news.
     fn damaged(&mut self, chunk: ChunkId, node: NodeId) -> bool {
-        let is_news = self.damaged.len() < DAMAGED_MAX && !self.damaged.contains(&(chunk, node));
+        let is_news = self.has_room_for_damage() && !self.damaged.contains(&(chunk, node));
         if is_news {
             self.nodes = None;
             Arc::make_mut(&mut self.damaged).insert((chunk, node));
@@ -205,6 +212,8 @@ impl<H: Host> Master<H> {
         let absent = members.difference(&alive).chain(&diskless);
         let recent = absent.filter(is_recent).copied().collect();
         let disks = state.servers.disk_counts();
+        // Read with the state locked, so that no picture outlives the command that outdates it.
+        let losses = losses::Losses::read(self.host.view(), &members);
         let nodes = Arc::new(plan::Nodes {
             alive,
             recent,
@@ -215,6 +224,7 @@ impl<H: Host> Master<H> {
             awaited,
             locations,
             damaged,
+            losses,
         });
         state.nodes = Some((now, nodes.clone()));
         nodes
@@ -253,7 +263,10 @@ impl<H: Host> Master<H> {
             return Ok(self.host.view());
         }
         let view = self.host.fresh_view().await?;
-        self.state(term).has_caught_up = true;
+        let mut state = self.state(term);
+        state.has_caught_up = true;
+        // The picture may lack losses that the last leader logged.
+        state.nodes = None;
         Ok(view)
     }
 
@@ -309,11 +322,14 @@ impl<H: Host> Master<H> {
             self.host.sleep(next.saturating_sub(self.host.now())).await;
             next = self.host.now() + TICK;
             let Some(term) = self.host.term() else {
+                // The picture holds a view, which keeps old rows in the table.
+                self.state.lock().nodes = None;
                 observer(false, None);
                 continue;
             };
             let mut failure = None;
             for result in [
+                self.build_digests(term).await,
                 self.seal_abandoned(term).await,
                 self.find_repairs(term).await,
                 self.survey(term).await,
@@ -339,6 +355,7 @@ impl<H: Host> Master<H> {
     /// When this node does not lead.
     pub fn heartbeat(&self, heartbeat: Heartbeat) -> Result<HeartbeatAnswer, FilesError> {
         let term = self.term()?;
+        self.patrol(term, &heartbeat);
         let now = self.now();
         let mut state = self.state(term);
         let Heartbeat {
@@ -354,7 +371,10 @@ impl<H: Host> Master<H> {
             writing,
             damaged,
             page,
+            ..
         } = heartbeat;
+        let compares_digests = state.patrol.is_on;
+        let page = page.filter(|_| !compares_digests);
         if !state.servers.is_alive(node, now) {
             state.nodes = None;
             state.scheduler.retries.reset_backoff();
@@ -384,6 +404,6 @@ impl<H: Host> Master<H> {
                 master.state(term).repair.end_examination(node);
             });
         }
-        Ok(HeartbeatAnswer { term, slow_nodes })
+        Ok(HeartbeatAnswer { term, slow_nodes, compares_digests })
     }
 }

@@ -10,6 +10,7 @@ use onefold_files_layout::{ChunkRecord, ChunkState, Layout};
 use onefold_types::limits::CHUNK_REPLICAS;
 use onefold_types::{ChunkId, ChunkVersion, Locations, NodeId};
 
+use super::losses::Losses;
 use super::queue::Need;
 
 /// How long a seal waits for a second replica, if the first cannot be copied instead.
@@ -36,7 +37,7 @@ pub(super) enum Action {
 }
 
 /// The nodes that replicas can be on.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Nodes {
     /// Those that answered lately.
     pub(super) alive: BTreeSet<NodeId>,
@@ -60,6 +61,8 @@ pub(super) struct Nodes {
     /// whole one has taken their place: another replica may be damaged as well, in a part that this
     /// one has.
     pub(super) damaged: Arc<BTreeSet<(ChunkId, NodeId)>>,
+    /// Replicas that the root has logged as lost. They count as damaged.
+    pub(super) losses: Losses,
 }
 
 impl Nodes {
@@ -94,7 +97,7 @@ impl Nodes {
     }
 
     pub(super) fn is_damaged(&self, chunk: ChunkId, node: NodeId) -> bool {
-        self.damaged.contains(&(chunk, node))
+        self.damaged.contains(&(chunk, node)) || self.losses.contains(chunk, node)
     }
 
     /// Whether the node's replica of the chunk can be counted on, as far as is known.

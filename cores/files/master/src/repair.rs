@@ -96,7 +96,7 @@ impl<H: Host> Master<H> {
     }
 
     /// Compares a replica with the record of its chunk, and does what follows.
-    async fn examine(
+    pub(super) async fn examine(
         &self,
         term: u64,
         node: NodeId,
@@ -105,6 +105,8 @@ impl<H: Host> Master<H> {
     ) -> Result<(), FilesError> {
         let (chunk, record) = (report.chunk, layout.map(|layout| &layout.record));
         let at = At { chunk, version: record.map_or(report.version, |record| record.version) };
+        // Asked first, so that the picture of the nodes has all losses that are known by then.
+        let may_delete = record.is_none_or(|record| self.are_losses_known(term, &record.replicas));
         let action = match layout.filter(|it| it.coding.is_some() || it.chunk != chunk) {
             Some(layout) => coding::plan::examine(node, report, layout, &self.nodes(term)),
             None => plan::examine(node, report, record, &self.nodes(term)),
@@ -151,7 +153,11 @@ impl<H: Host> Master<H> {
                     ));
                 }
             }
-            Action::Delete => self.delete_unneeded(term, node, chunk, report.damaged).await,
+            Action::Delete if may_delete => {
+                self.delete_unneeded(term, node, chunk, report.damaged).await
+            }
+            // Its grace runs meanwhile.
+            Action::Delete => drop(self.state(term).repair.is_unneeded(node, chunk, self.now())),
         }
         Ok(())
     }
@@ -198,7 +204,7 @@ impl<H: Host> Master<H> {
 
     /// Asks the node about a replica that it should have and did not report, which may be younger than
     /// the report or on another page. Says whether to go on, which is in vain if it does not answer.
-    async fn examine_unreported(
+    pub(super) async fn examine_unreported(
         &self,
         term: u64,
         view: &SpaceView,
@@ -233,6 +239,17 @@ impl<H: Host> Master<H> {
         for &(chunk, node) in damaged.iter() {
             if !self.is_listed(chunk, node)? {
                 self.state(term).repaired(chunk, node);
+            }
+        }
+        Ok(())
+    }
+
+    /// Forgets that replicas were unneeded which a record lists by now. Their digests agree, so no report does that.
+    pub(super) fn forget_listed_spares(&self, term: u64) -> Result<(), FilesError> {
+        let spares = Vec::from_iter(self.state(term).repair.unneeded.keys().copied());
+        for (node, file) in spares {
+            if self.is_listed(file, node)? {
+                self.state(term).repair.unneeded.remove(&(node, file));
             }
         }
         Ok(())

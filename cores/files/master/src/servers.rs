@@ -7,6 +7,7 @@ use core::cmp::Reverse;
 
 use onefold_files_api::{Scrub, ServerUsage};
 use onefold_files_chunkserver::{COMPACTION_LEFT_BYTES, Served, Slowness};
+use onefold_files_layout::scramble;
 use onefold_types::limits::{CHUNK_BYTES_MAX, CHUNK_REPLICAS};
 use onefold_types::{ChunkId, Locations, NodeId};
 
@@ -445,13 +446,6 @@ impl Server {
         let all = self.free_bytes.saturating_add(self.used_bytes).max(1);
         self.used_bytes.saturating_mul(1000) / all
     }
-}
-
-/// The finalizer of SplitMix64: numbers that lie close together give unrelated ones.
-pub(super) fn scramble(number: u64) -> u64 {
-    let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let number = (number ^ (number >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    number ^ (number >> 31)
 }
 
 #[cfg(test)]

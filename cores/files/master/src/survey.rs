@@ -8,9 +8,10 @@ use onefold_files_api::FilesError;
 use onefold_files_api::storage::Tolerance;
 use onefold_files_host::Host;
 use onefold_files_layout::ChunkState;
-use onefold_files_namespace::{Command, Query};
+use onefold_files_namespace::Query;
 use onefold_types::ChunkId;
 
+use super::losses::Losses;
 use super::plan::{self, Nodes};
 use super::queue::Need;
 use super::repair::{PAGE, next_cursor};
@@ -38,7 +39,7 @@ impl State {
     /// follows at once. It does not begin before this one ends: nodes may change too often for that.
     fn is_due(&mut self, nodes: &Nodes) -> bool {
         // Damage is not its concern.
-        let nodes = Nodes { damaged: Arc::default(), ..nodes.clone() };
+        let nodes = Nodes { damaged: Arc::default(), losses: Losses::default(), ..nodes.clone() };
         if self.nodes != nodes {
             self.nodes = nodes;
             (self.again, self.pause_ticks) = (self.after.is_some(), 0);
@@ -87,8 +88,9 @@ impl<H: Host> Master<H> {
             if layout.coding.is_none()
                 && let Some(node) = plan::surplus(chunk, record, &nodes)
             {
-                let version = record.version;
-                self.decide(term, Command::DropReplica { chunk, version, node }).await?;
+                if !self.drop_surplus(term, chunk, node).await? {
+                    self.state(term).survey.again = true;
+                }
                 continue;
             }
             let is_near = match layout.coded() {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use onefold_files_api::FilesError;
 use onefold_files_layout::testing::sealed;
-use onefold_files_layout::{ChunkRecord, ChunkState, Layout};
+use onefold_files_layout::{ChunkRecord, ChunkState, Layout, scramble};
 use onefold_types::limits::CHUNK_BYTES_MAX;
 use onefold_types::{ChunkId, Locations, NodeId, Timestamp};
 
@@ -18,7 +18,7 @@ use super::copies::{LOST_PER_TICK, LostScan};
 use super::plan::{self, Nodes, Repair};
 use super::repair::PAGE;
 use super::schedule::{COPIES_FROM_ONE_MAX, COPIES_TO_ONE_MAX, Chunks, Round, Scheduler};
-use super::servers::{Servers, scramble};
+use super::servers::Servers;
 
 const SIZES: [u64; 3] = [12, 24, 500];
 const DISK_BYTES: u64 = 1 << 40;
@@ -145,7 +145,10 @@ impl Model {
         self.heartbeats();
         let (now, nodes) = (self.now, &self.nodes);
         let lost = nodes.members.difference(&nodes.alive).copied().collect();
-        let suspects = self.scan.next(&self.records, &lost).unwrap();
+        let suspects = self
+            .scan
+            .next(&lost, |node, after, limit| self.records.on(node, after, limit))
+            .unwrap();
         assert!(suspects.len() < LOST_PER_TICK + PAGE);
         for chunk in suspects {
             if let Some(need) = plan::need(chunk, &self.records.all[&chunk], nodes) {

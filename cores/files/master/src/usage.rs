@@ -121,6 +121,9 @@ impl<H: Host> Master<H> {
         let wanted = servers.iter().filter(|server| !nodes.leaving.contains(&server.node)).count();
         let wanted = wanted.min(CHUNK_REPLICAS);
         let mut weak: BTreeSet<_> = nodes.damaged.iter().map(|(chunk, _)| *chunk).collect();
+        for &node in &nodes.losses.nodes {
+            weak.extend(query.lost_on(node, None, COUNTED_MAX.saturating_sub(weak.len()))?);
+        }
         for replicas in 1..wanted {
             weak.extend(query.under_replicated_chunks(replicas, None, COUNTED_MAX)?);
         }
@@ -213,6 +216,7 @@ impl<H: Host> Master<H> {
         };
         if is_due {
             self.forget_unlisted_damage(term)?;
+            self.forget_listed_spares(term)?;
             let stock = self.stock_in(term, &self.leader_view(term).await?)?;
             self.state(term).stock = Some(stock);
         }

@@ -23,7 +23,7 @@ use super::records::{
     BucketRecord, Counters, Directory, Entry, FileRecord, PartRecord, RemovedEntry, RemovedRecord,
     SharedId, decode,
 };
-use super::storage::{indexed_class, layout_of};
+use super::storage::{check_digests, indexed_class, layout_of};
 use super::tree::find_file;
 use super::versions::{VersionRecord, sequence_of};
 
@@ -260,6 +260,7 @@ impl Checker<'_> {
         assert!(references.is_empty(), "files refer to chunks without records: {references:?}");
         assert!(pins.is_empty(), "chunks without records are pinned: {pins:?}");
         self.check_classes(classes);
+        check_digests(self.table).expect(READABLE);
         let counts = [b'G', b'R', b'O', b'W', b'H'].map(|tag| self.keys_of(tag).len());
         assert_eq!(
             counts,

@@ -45,13 +45,16 @@
 //! | `s` | group; group, 0 | in the root: the newest route that its [summary](super::groups::SessionSummary) holds for; that summary |
 //! | `t` | bucket name | in the root: by group, the newest of the bucket's routes that the group's summary was carried over to |
 //! | `v` | bucket, hash of a place | how many directories took their inode number from there and left |
+//! | `x` | nothing; `d`, node, level, first file; `l`, node, file | in the root: the [`DigestState`](super::DigestState); the digest of a range; a lost file |
 
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::ops::Bound::Included;
 
 use onefold_files_api::mount::{Ino, MountId};
 use onefold_files_api::settings::BucketSetting;
-use onefold_files_layout::Class;
+use onefold_files_layout::{Class, FileRange};
+use onefold_table_core::KeyRange;
 use onefold_types::{ChunkId, GroupId, NodeId, Timestamp};
 
 use super::records::{BucketId, SharedId, UploadId, encode};
@@ -305,6 +308,32 @@ pub(super) fn replica(node: NodeId, chunk: ChunkId) -> Vec<u8> {
 
 pub(super) fn replicas(node: NodeId) -> Vec<u8> {
     key(b'R', &[node.0], b"")
+}
+
+/// The file in the key of a replica or of an open chunk; nothing for any other key.
+pub(super) fn parse_replica_or_open_chunk(key: &[u8]) -> Option<ChunkId> {
+    if matches!(key.first(), Some(b'R' | b'O')) { trailing_chunk(key) } else { None }
+}
+
+/// The keys of all digests and lost files start with this one.
+pub(super) const DIGEST_STATE: &[u8] = b"x";
+
+pub(super) fn digest(node: NodeId, range: FileRange) -> Vec<u8> {
+    [DIGEST_STATE, &key(b'd', &[node.0, range.level() as u64, range.first().0], b"")].concat()
+}
+
+pub(super) fn lost(node: NodeId, file: ChunkId) -> Vec<u8> {
+    [DIGEST_STATE, &key(b'l', &[node.0, file.0], b"")].concat()
+}
+
+/// What the keys of all lost files of a node start with.
+pub(super) fn lost_on(node: NodeId) -> Vec<u8> {
+    [DIGEST_STATE, &key(b'l', &[node.0], b"")].concat()
+}
+
+/// From the key of a range's first file to that of its last.
+pub(super) fn of_range(range: FileRange, key: impl Fn(ChunkId) -> Vec<u8>) -> KeyRange {
+    KeyRange { start: Included(key(range.first()).into()), end: Included(key(range.last()).into()) }
 }
 
 pub(super) fn under_replicated(replicas: usize, chunk: ChunkId) -> Vec<u8> {

@@ -190,6 +190,7 @@ impl Change<'_> {
         let heeds_folder_quotas = command.heeds_folder_quotas();
         let reply = self.dispatch(command)?;
         self.settle_journals()?;
+        self.settle_digests(before)?;
         self.settle_buckets()?;
         if heeds_folder_quotas {
             self.check_folder_quotas(before)?;

@@ -1,8 +1,8 @@
 //! The calls that chunkservers answer. Numbers 128 to 143.
 
 use onefold_files_chunkserver::{
-    At, BuildRequest, CopyRequest, CreateRequest, DeleteRequest, FenceRequest, ReadRequest,
-    ReplicaReport, SealRequest, WriteRequest,
+    At, BuildRequest, CopyRequest, CreateRequest, DeleteRequest, FenceRequest, Inventory,
+    InventoryRequest, ReadRequest, ReplicaReport, SealRequest, WriteRequest,
 };
 use onefold_transport::methods;
 use onefold_types::{ChunkId, Timestamp};
@@ -32,4 +32,6 @@ methods! {
     138 pub(crate) Build "chunk.build" Box<BuildRequest> => (), Peer on Cluster;
     /// Leader to holder: the checksum of the first bytes of a file.
     139 pub(crate) Checksum "chunk.checksum" (ChunkId, u64) => u32, Peer on Cluster;
+    /// Leader to chunkserver: digests or files of some ranges. Nodes up to 0.3.0 do not know the call.
+    140 pub(crate) GetInventory "chunk.inventory" InventoryRequest => Option<Inventory>, Peer on Cluster;
 }

@@ -9,8 +9,8 @@ use futures::future::{BoxFuture, ready, try_join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use onefold_files_chunkserver::{
-    Answer, At, BuildRequest, ChunkError, CopyRequest, Demand, Input, Operation, Output,
-    ReadRequest, Request, Served, Throttle, WriteRequest, fetch,
+    Answer, At, BuildRequest, ChunkError, CopyRequest, Demand, Input, Inventory, InventoryRequest,
+    Operation, Output, ReadRequest, Request, Served, Throttle, WriteRequest, fetch,
 };
 use onefold_files_layout::FragmentChecksum;
 use onefold_transport::{CallError, Method, Peers, RemoteCode, RemoteError, Router};
@@ -20,7 +20,7 @@ use onefold_worker::{boxed, spawn};
 use parking_lot::Mutex;
 
 use super::methods::{
-    Append, Build, Checksum, Copy, Create, Delete, Fence, Read, Seal, Stat, Write,
+    Append, Build, Checksum, Copy, Create, Delete, Fence, GetInventory, Read, Seal, Stat, Write,
 };
 use super::store::{ChunkStore, PendingCopy, Waiter};
 use crate::api::limits::PIECE_BYTES_MAX;
@@ -269,6 +269,18 @@ impl ChunkServer {
         answer.map_err(|error| chunk_error(file, node, &error))
     }
 
+    /// A part of what a node has, this one or another.
+    pub(crate) async fn inventory_of(
+        &self,
+        node: NodeId,
+        request: &InventoryRequest,
+    ) -> Result<Option<Inventory>, CallError> {
+        if node == self.0.store.node() {
+            return Ok(self.0.store.replicas().inventory(request));
+        }
+        self.0.peers.ask::<GetInventory>(node, request, InventoryRequest::TIMEOUT).await
+    }
+
     /// Fetches the pieces of a chunk from the sources, every block of it verified where it is read.
     async fn make_copy(&self, request: &CopyRequest) -> Result<(), ChunkError> {
         let read = |source, piece| self.read_paced(request, source, piece, None);
@@ -345,6 +357,9 @@ impl ChunkServer {
         self.route::<Build>(router, |head, _| Request::Build(head), drop);
         self.route::<Delete>(router, |head, _| Request::Delete(head), drop);
         self.route::<Stat>(router, |head, _| Request::Stat(head), Answer::found);
+        router.answer_node(GetInventory, self, async |server, _, request| {
+            Ok(server.0.store.replicas().inventory(&request))
+        });
         router.answer_node(Checksum, self, async |server, _, (file, length)| {
             server.0.store.checksum(file, length).await.map_err(remote)
         });

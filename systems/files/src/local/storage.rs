@@ -9,6 +9,7 @@ use super::LocalFiles;
 use crate::api::{FilesError, validate_bucket_name};
 use crate::image::BucketPlace;
 use crate::remote::methods::{GetRedundancy, GetStorage, ListUnavailable, SetStorage};
+use crate::repairs::PatrolMetrics;
 use crate::storage::{FilesPage, Redundancy, Storage, StorageInfo};
 
 impl LocalFiles {
@@ -53,6 +54,11 @@ impl LocalFiles {
     /// The same as of some seconds ago, if this node leads.
     pub fn cached_redundancy(&self) -> Option<Redundancy> {
         self.leader.cached_redundancy()
+    }
+
+    /// What comparing the nodes' chunks with their records has found, if this node leads.
+    pub fn patrol_metrics(&self) -> Option<PatrolMetrics> {
+        self.leader.master.patrol_metrics()
     }
 
     /// Pieces that this node has decoded from other fragments than their own, since it started.

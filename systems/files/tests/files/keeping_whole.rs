@@ -41,6 +41,34 @@ async fn replicas_are_kept_in_different_zones() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_vanishes_from_a_stopped_node_is_lost_until_it_returns() {
+    let mut cluster = Cluster::start(1).await;
+    let data = content(100_000, 1);
+    put(&cluster.files(1), "x", &data).await.unwrap();
+    cluster.stop(1).await;
+    cluster.restart(1).await;
+    eventually("its chunk is sealed", || async {
+        (cluster.files(1).usage().await.ok()?.live_bytes > 0).then_some(())
+    })
+    .await;
+    let [path] = &chunk_files(&cluster.folder(1))[..] else { panic!("one chunk") };
+    let aside = cluster.folder(1).with_file_name("aside");
+    for (from, to, lost) in [(path, &aside, 1), (&aside, path, 0)] {
+        cluster.stop(1).await;
+        std::fs::rename(from, to).unwrap();
+        cluster.restart(1).await;
+        eventually("the leader has compared the node", || async {
+            let patrol = cluster.files(1).patrol_metrics()?;
+            let unavailable = cluster.files(1).usage().await.ok()?.chunks_unavailable;
+            let is_compared = patrol.compares_digests && patrol.pending_nodes == 0;
+            (is_compared && patrol.lost_files == lost && unavailable == lost).then_some(())
+        })
+        .await;
+    }
+    assert!(get(&cluster.files(1), "x").await.unwrap() == data);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_scrub_finds_a_flipped_bit_before_anybody_reads_it() {
     let cluster = Cluster::start(3).await;
     let files = cluster.files(1);

@@ -467,9 +467,10 @@ pub(super) async fn heartbeats(process: Process) {
         let hear = move |leader: Process| async move {
             let master = leader.master()?;
             leader.world().observe_heartbeat(&leader, beat.node);
-            master.heartbeat(beat).ok().map(|answer| answer.term)
+            master.heartbeat(beat).ok()
         };
-        let heard = process.call_leader(micros(Reporter::TIMEOUT), "beats", hear).await.flatten();
+        let answer = process.call_leader(micros(Reporter::TIMEOUT), "beats", hear).await.flatten();
+        let heard = answer.as_ref().map(|answer| answer.term);
         let is_renewed = heard.is_some_and(|term| term >= obeyed);
         process.world().disturbed(process.id, !is_renewed);
         if is_renewed {
@@ -478,7 +479,7 @@ pub(super) async fn heartbeats(process: Process) {
         if heard.is_some() || process.world().sabotage == Some(Sabotage::LeaseIgnored) {
             process.step(Input::LeaseRenewed { sent_ms, term: heard.unwrap_or(obeyed) });
         }
-        if !heard.is_some_and(|term| reporter.heard(term)) {
+        if !answer.is_some_and(|answer| reporter.heard(&answer)) {
             process.sleep(Reporter::INTERVAL).await;
         }
     }

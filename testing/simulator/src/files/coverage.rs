@@ -98,6 +98,10 @@ counted! {
     RecodedToEvacuate,
     /// A node was switched off because the leader counted nothing on it any more.
     NodeLeft,
+    /// Digests showed that a node had lost files.
+    LossLogged,
+    /// A lost file came back, or was made anew in its place.
+    LossCleared,
 }
 
 counted! {

@@ -4,15 +4,17 @@ use std::{collections::BTreeSet, fmt::Arguments, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use onefold_files_api::FilesError;
-use onefold_files_chunkserver::{Answer, ChunkError, ReadRequest, Request};
+use onefold_files_chunkserver::{
+    Answer, ChunkError, Inventory, InventoryRequest, ReadRequest, Request,
+};
 use onefold_files_client::write::Allocator;
 use onefold_files_erasure::FragmentId;
 use onefold_files_host::{Grant, Host};
 use onefold_files_layout::Layout;
 use onefold_files_master::Master;
-use onefold_files_namespace::{Command, Reply};
+use onefold_files_namespace::{Command, Reply, StorageCommand};
 use onefold_table_core::SpaceView;
-use onefold_types::{ChunkId, Locations, NodeId, Timestamp, limits::CHUNK_BYTES_MAX};
+use onefold_types::{ChunkId, Feature, Locations, NodeId, Timestamp, limits::CHUNK_BYTES_MAX};
 
 use super::{
     namespace::Turn,
@@ -93,6 +95,11 @@ impl Host for Process {
         world.locations.clone()
     }
 
+    fn allows(&self, feature: Feature) -> bool {
+        let world = self.world();
+        feature.is_in(3) || world.now >= world.plan.upgraded_at
+    }
+
     fn term(&self) -> Option<u64> {
         let (term, leader) = self.with(|running| running.leader);
         (leader == Some(self.id)).then_some(term)
@@ -115,6 +122,10 @@ impl Host for Process {
     async fn propose(&self, command: &Command, turn: &Turn) -> Result<Reply, FilesError> {
         let mut command = command.clone();
         self.world().spoil_seal(self, &mut command);
+        if let Command::Storage(StorageCommand::BuildDigests { limit }) = &mut command {
+            // These worlds have few chunks, and faults are to meet digests that are half built.
+            *limit = 2;
+        }
         self.world().spoil_move(&mut command);
         self.world().observe_command(self, &command);
         let answer = self.send(&command, Bytes::new(), turn).await;
@@ -142,6 +153,17 @@ impl Host for Process {
             (Request::Seal(_), Some(Sabotage::StaleReplicaTaken)) => Ok(Answer::Done),
             _ => answer,
         }
+    }
+
+    async fn inventory(
+        &self,
+        node: NodeId,
+        request: InventoryRequest,
+    ) -> Result<Option<Inventory>, FilesError> {
+        let serve = move |server: Process| async move {
+            Ok(server.with(|running| running.replicas.inventory(&request)))
+        };
+        Ok(self.at(node, ChunkId(0), InventoryRequest::TIMEOUT, serve).await?)
     }
 
     async fn checksum(&self, node: NodeId, file: ChunkId, length: u64) -> Result<u32, ChunkError> {

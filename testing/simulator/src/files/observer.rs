@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use onefold_files_chunkserver::{Answer, At, ChunkError, ReadRequest, Request};
 use onefold_files_erasure::chunk_of;
 use onefold_files_layout::ChunkState;
-use onefold_files_namespace::Command;
+use onefold_files_namespace::{Command, StorageCommand};
 use onefold_types::{ChunkId, ChunkVersion, NodeId};
 
 use super::{
@@ -117,6 +117,9 @@ impl World {
         match command {
             Command::Decision { command, .. } => self.observe_command(process, command),
             Command::Touch { .. } => self.coverage.hit(Branch::Touched),
+            Command::Storage(StorageCommand::SetLost { is_lost, .. }) => {
+                self.coverage.hit(if *is_lost { Branch::LossLogged } else { Branch::LossCleared });
+            }
             Command::AddReplica { chunk, node, .. } => {
                 let is_copy = self.seen(process).copied.remove(&(*chunk, *node));
                 self.hit_if(!is_copy, Branch::ReplicaAdopted);

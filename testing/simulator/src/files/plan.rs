@@ -43,6 +43,8 @@ pub(super) struct Plan {
     pub(super) settings: Vec<Storage>,
     /// Nothing if the nodes stay as they are, and nothing is scrubbed, compacted or balanced.
     pub(super) upkeep: Option<Upkeep>,
+    /// When the cluster leaves level 3, and whole reports give way to digests.
+    pub(super) upgraded_at: Micros,
 }
 
 /// The knobs of an operator's work, and of the work in the background.
@@ -86,6 +88,7 @@ impl Plan {
             disks: 1,
             settings: Vec::new(),
             upkeep: None,
+            upgraded_at: 0,
         }
     }
 

@@ -10,7 +10,7 @@ use onefold_files_api::{
 use onefold_files_chunkserver::read::request;
 use onefold_files_erasure::chunk_of;
 use onefold_files_host::Host;
-use onefold_files_layout::{ChunkRecord, ChunkState};
+use onefold_files_layout::{ChunkRecord, ChunkState, FileRange};
 use onefold_files_namespace::Query;
 use onefold_types::{ChunkId, NodeId, limits::CHUNK_REPLICAS};
 
@@ -143,7 +143,26 @@ impl World {
                 return Some(format!("n{} keeps {chunk}, which nothing needs", node.id));
             }
         }
-        None
+        self.digest_problem()
+    }
+
+    /// In a whole cluster nothing counts as lost, and the patrol has nothing to ask for.
+    fn digest_problem(&self) -> Option<String> {
+        let view = self.log.view();
+        let state = Query(&view).digest_state().expect("memory does not fail");
+        if !state.is_complete() {
+            return (self.now >= self.plan.upgraded_at).then(|| format!("{state:?}"));
+        }
+        for node in &self.nodes {
+            let Some(running) = &node.running else { continue };
+            let expected =
+                Query(&view).digest(node.id, FileRange::ALL).expect("memory does not fail");
+            let held = running.replicas.digest();
+            if held != Some(expected) {
+                return Some(format!("n{} has {held:?} instead of {expected:?}", node.id));
+            }
+        }
+        (!state.lost.is_empty()).then(|| format!("{state:?}"))
     }
 }
 

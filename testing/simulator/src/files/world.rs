@@ -107,6 +107,14 @@ impl World {
         let plan = Plan::draw(&mut random);
         let plan = if seed % 2 == 1 { plan.with_codes(&mut random) } else { plan };
         let plan = if seed % 4 >= 2 { plan.with_upkeep(&mut random) } else { plan };
+        let upgraded_at = match seed % 5 {
+            // The planted bugs tamper with whole reports, and none with digests.
+            _ if sabotage.is_some() => Micros::MAX,
+            0 => Micros::MAX,
+            1 => plan.duration / 3,
+            _ => 0,
+        };
+        let plan = Plan { upgraded_at, ..plan };
         trace.show(|| format!("{plan:#?}"));
         let mut world = Self {
             plan,

@@ -3,13 +3,14 @@ use alloc::collections::{BTreeMap, VecDeque};
 
 use onefold_files_erasure::CELL_BYTES;
 use onefold_files_layout::Layout;
+use onefold_files_layout::{Digest, FileRange, RangeLevel};
 use onefold_types::{ChunkVersion, NodeId};
 
 use super::*;
 use crate::drain::EVICTED_MAX;
 use crate::{
-    At, BuildRequest, CopyRequest, CreateRequest, DeleteRequest, Input, Order, Reporter, Request,
-    SealRequest, WriteRequest,
+    At, BuildRequest, CopyRequest, CreateRequest, DeleteRequest, HeartbeatAnswer, Input,
+    InventoryRequest, Order, Reporter, Request, SealRequest, WriteRequest,
 };
 
 const GIB: u64 = 1 << 30;
@@ -227,7 +228,7 @@ fn a_lost_disk_fails_its_work_is_reported_at_once_and_counts_again_when_it_is_ba
     let mut reporter = Reporter::default();
     let mut beat = |node: &Node| {
         let page = reporter.report(&node.replicas, 3, 0, Vec::new()).page;
-        reporter.heard(0);
+        reporter.heard(&HeartbeatAnswer::default());
         page.map(|page| page.replicas.len())
     };
     assert_eq!([beat(&node), beat(&node)], [Some(1), None]);
@@ -371,4 +372,37 @@ fn a_slow_disk_ends_its_open_replicas_and_gets_only_what_no_other_can_take() {
     assert!(node.replicas.reads_slowly() && !node.replicas.writes_slowly());
     node.event(1 - slow.0, DiskEvent::Lost);
     assert!(node.replicas.writes_slowly());
+}
+
+#[test]
+fn digests_show_a_missing_disk_before_any_header_is_read() {
+    let digest = |chunks: &[u64], bytes| -> Digest {
+        chunks.iter().map(|chunk| Digest::of_sealed(ChunkId(*chunk), bytes)).sum()
+    };
+    let files = InventoryRequest::Files(vec![FileRange::of(RangeLevel::Leaf, ChunkId(1))]);
+    let answer = HeartbeatAnswer { compares_digests: true, ..HeartbeatAnswer::default() };
+    let mut reporter = Reporter::default();
+    let mut beat = |node: &Node| {
+        let heartbeat = reporter.report(&node.replicas, 3, 0, Vec::new());
+        reporter.heard(&answer);
+        assert_eq!(heartbeat.page, None);
+        (heartbeat.digest, heartbeat.has_unread, heartbeat.have_disks_changed)
+    };
+    let mut node = Node::with_disks(0);
+    node.event(2, DiskEvent::Expected);
+    node.list(0, sealed([1, 3]));
+    node.list(1, sealed([2]));
+    assert_eq!(beat(&node), (None, true, true));
+    assert_eq!(node.replicas.inventory(&files), None);
+
+    node.event(2, DiskEvent::Lost);
+    assert_eq!(beat(&node), (Some(digest(&[1, 2, 3], 0)), true, false));
+    assert_eq!(node.replicas.inventory(&files).unwrap().unread, [1, 2, 3].map(ChunkId));
+    node.work();
+    assert_eq!(beat(&node), (Some(digest(&[1, 2, 3], 100)), false, false));
+
+    node.event(1, DiskEvent::Lost);
+    assert_eq!(beat(&node), (Some(digest(&[1, 3], 100)), false, true));
+    let inventory = node.replicas.inventory(&files).unwrap();
+    assert_eq!([1, 2, 3].map(|chunk| inventory.has(ChunkId(chunk))), [true, false, true]);
 }

@@ -70,6 +70,7 @@ impl<H: Host> Master<H> {
         let Some(layout) = Query(&self.host.view()).layout(chunk_of(file))? else { return Ok(()) };
         self.build(term, &layout, repair, is_urgent).await?;
         self.enter_fragment(term, (file, target), length).await?;
+        self.clear_loss(term, target, file).await?;
         self.delete_replaced(term, instead_of.map(|old| (file, old)).as_slice(), length).await;
         Ok(())
     }

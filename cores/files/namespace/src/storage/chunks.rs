@@ -46,7 +46,7 @@ pub(crate) fn layout_of(
     Ok(Layout { chunk, record, wanted, coding })
 }
 
-fn get_layout(view: &dyn View, chunk: ChunkId) -> Result<Option<Layout>, TableError> {
+pub(super) fn get_layout(view: &dyn View, chunk: ChunkId) -> Result<Option<Layout>, TableError> {
     get_chunk(view, chunk)?.map(|record| layout_of(view, chunk, record)).transpose()
 }
 

@@ -9,6 +9,7 @@
 
 mod census;
 mod chunks;
+mod digests;
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -23,6 +24,8 @@ use onefold_types::{ChunkId, ChunkVersion, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::chunks::{indexed_class, layout_of};
+pub use self::digests::DigestState;
+pub(super) use self::digests::check_digests;
 use super::command::{Command, Reply};
 use super::keys;
 use super::query::Query;
@@ -30,7 +33,7 @@ use super::records::{BucketId, BucketRecord, decode, encode};
 use super::state::{Applied, Change};
 use super::tree::get_bucket;
 
-/// A command of format level 3. The order of variants and fields is the format of the log.
+/// A command of format level 3 or later. The order of variants and fields is the format of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "fields are described with their variants")]
 pub enum StorageCommand {
@@ -48,6 +51,10 @@ pub enum StorageCommand {
     Switch { chunk: ChunkId, holders: Holders },
     /// Root: a fragment of a sealed chunk is durable on `node`, which becomes its holder if the checksum is right.
     Move { file: ChunkId, node: NodeId, checksum: u32 },
+    /// Root: enters up to `limit` further chunks into the digests. Of format level 4.
+    BuildDigests { limit: u32 },
+    /// Root: these replicas or fragments of `node` are lost, or whole again. Of format level 4.
+    SetLost { node: NodeId, files: Vec<ChunkId>, is_lost: bool },
 }
 
 /// Where the files of a chunk are.
@@ -174,6 +181,8 @@ impl Change<'_> {
             }
             C::Switch { chunk, holders } => return self.switch(chunk, holders),
             C::Move { file, node, checksum } => return self.move_fragment(file, node, checksum),
+            C::BuildDigests { limit } => return self.build_digests(limit),
+            C::SetLost { node, files, is_lost } => self.set_lost(node, &files, is_lost)?,
         }
         Ok(Reply::Done)
     }

@@ -3,6 +3,7 @@
 
 mod accounts;
 mod damaged_attributes;
+mod digests;
 mod doubt;
 mod flat;
 mod folder_quotas;
