@@ -22,7 +22,7 @@ mod load;
 mod voters;
 pub(crate) mod work;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Arguments;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -93,6 +93,8 @@ pub struct NamespaceGroups {
     pub(crate) load: Load,
     /// Gaps that this node has announced to readers of journals.
     pub(crate) journal_gaps: AtomicU64,
+    /// Groups in which this node has compacted chunks since their last census. No journal tells of that.
+    pub(crate) compacted: RwLock<BTreeSet<GroupId>>,
     voters: voters::KnownVoters,
     began: Instant,
 }
@@ -113,6 +115,7 @@ impl NamespaceGroups {
             level,
             load: Load::default(),
             journal_gaps: 0.into(),
+            compacted: RwLock::default(),
             voters: Default::default(),
             began: Instant::now(),
         }

@@ -303,10 +303,10 @@ impl LocalFiles {
                 moves.push((extent, elsewhere));
             }
             writer.confirm(moves.iter().flat_map(|(_, to)| to)).await?;
-            self.commands
-                .router()
-                .run_in(group, &Command::Relocate { row: row.clone(), moves }, None)
-                .await?;
+            let relocate = Command::Relocate { row: row.clone(), moves };
+            let relocated = self.commands.router().run_in(group, &relocate, None).await;
+            self.commands.groups().compacted.write().insert(group);
+            relocated?;
         }
         Ok(bytes)
     }

@@ -8,6 +8,7 @@
 //! A chunk that has copies and is to keep them has none of these rows: it is as earlier releases wrote it.
 
 mod census;
+mod changes;
 mod chunks;
 mod digests;
 
@@ -23,6 +24,7 @@ use onefold_table_core::{KeyRange, Order, TableError, View};
 use onefold_types::{ChunkId, ChunkVersion, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
+pub use self::changes::CensusMark;
 pub(super) use self::chunks::{indexed_class, layout_of};
 pub use self::digests::DigestState;
 pub(super) use self::digests::check_digests;

@@ -123,3 +123,29 @@ fn a_setting_with_a_command_of_its_own_takes_no_bytes() {
         assert!(store.run(set).is_err(), "{setting:?}");
     }
 }
+
+#[test]
+fn journals_tell_the_census_which_settings_changed_files_bring_to_their_chunks() {
+    let mut store = Store::default();
+    for (bucket, setting) in [(BUCKET, "2+1"), ("safer", "4+2")] {
+        store.bucket_with(bucket, setting);
+        store.run(Command::Journal { bucket: bucket.into(), reader: None }).unwrap();
+    }
+    let [deep, copied, untouched] =
+        ["deep/er/file", "copied", "untouched"].map(|key| store.sealed_file(key));
+    let mark = store.query().census_mark().unwrap();
+    let claims = |store: &Store, rows_max| store.query().claims_since(&mark, rows_max).unwrap();
+    assert_eq!(claims(&store, 0), Some(Vec::new()));
+
+    let safer = |key| FilePath::new("safer", key).unwrap();
+    store.run(Command::Snapshot { from: path("deep/"), to: safer("deep/") }).unwrap();
+    let options = CopyOptions::default();
+    store.run(Command::Copy { from: path("copied"), to: safer("x"), options }).unwrap();
+    let new = store.sealed_file("new");
+    assert_eq!(claims(&store, 100), store.query().census(&[deep, copied, new]).ok());
+    assert_eq!(claims(&store, 4), None);
+
+    let set = StorageCommand::Set { bucket: BUCKET.to_owned(), storage: Storage::Copies };
+    store.run(set.into()).unwrap();
+    assert_eq!(claims(&store, 100), store.query().census(&[deep, copied, untouched, new]).ok());
+}
