@@ -27,7 +27,7 @@ fn listed(cluster: &LocalCluster, flags: &[&str]) -> Vec<Value> {
 }
 
 /// The group of each bucket.
-fn places(cluster: &LocalCluster) -> BTreeMap<String, String> {
+pub fn places(cluster: &LocalCluster) -> BTreeMap<String, String> {
     let text = |value: &Value| value.as_str().expect("a name").to_owned();
     listed(cluster, &["--buckets"])
         .iter()

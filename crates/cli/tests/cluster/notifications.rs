@@ -11,7 +11,7 @@ use crate::encrypted::has;
 use crate::encrypted::site::Site;
 use crate::images::refuses;
 use crate::local_cluster::LocalCluster;
-use crate::namespace_groups::with_groups;
+use crate::namespace_groups::{places, with_groups};
 use crate::readme::must;
 use crate::standby::{caught_up, follow, record_level, until};
 
@@ -91,7 +91,9 @@ fn sending_node(cluster: &mut LocalCluster) -> u64 {
     node.expect("it was found")
 }
 
-fn move_bucket(cluster: &mut LocalCluster, group: &str) {
+/// Only once: a group does not take a bucket back that has just left it.
+fn move_bucket(cluster: &mut LocalCluster) {
+    let group = if places(cluster)["data"] == "files/1" { "files/2" } else { "files/1" };
     cluster.wait_for("the move", |cluster| {
         cluster.run(&["fs", "groups", "--move", "/data", "--to", group]).status.success()
     });
@@ -104,14 +106,13 @@ fn events_outlast_an_outage_a_move_of_their_bucket_and_the_death_of_its_leader()
     let Some(receiver) = Receiver::start(here, None) else { return };
     let mut cluster = with_groups(here, 3, 2);
     receiver.run(&cluster, "onefold rebalance pause; onefold fs mkdir /data; put before");
-    move_bucket(&mut cluster, "files/1");
     receiver.run(
         &cluster,
         "add up; add down --batch 2; add hangs; touch down.refuses; subscribe $data up down hangs; put c b",
     );
     receiver.expect(&mut cluster, "up", &["c", "b"]);
 
-    move_bucket(&mut cluster, "files/2");
+    move_bucket(&mut cluster);
     receiver.run(&cluster, "put a");
     receiver.expect(&mut cluster, "up", &["c", "b", "a"]);
     let leader = sending_node(&mut cluster);
