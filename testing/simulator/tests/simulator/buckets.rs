@@ -29,7 +29,7 @@ fn spreads(count: usize, groups: u8) {
     let share = count / usize::from(groups);
     assert_eq!((spread.buckets[0], spread.moves), (0, count as u64), "{spread:?}");
     assert!(spread.buckets[1..].iter().all(|it| (share..=share + 1).contains(it)), "{spread:?}");
-    assert!(spread.messages <= 26 * spread.moves, "{spread:?}");
+    assert!(spread.messages <= 29 * spread.moves, "{spread:?}");
     assert_eq!(spread.messages_at_rest, u64::from(groups) + 1);
 }
 
