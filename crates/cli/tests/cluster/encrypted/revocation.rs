@@ -94,6 +94,6 @@ fn a_watch_shows_only_what_its_user_may_list_and_ends_with_that_right() {
     site.must(
         "sed -i s/ann/cid/ policy; onefold user policy ann policy; onefold fs put a /data/ann/b",
     );
-    site.until("grep 'permission denied' said");
+    site.until("grep 'may not do s3:ListBucket' said");
     assert_eq!(site.must("cat told").lines().count(), 1);
 }
