@@ -19,7 +19,7 @@ const STILL_FILES: u64 = 4096;
 
 fn entries_read(cluster: &LocalCluster, folder: &Path) -> u64 {
     let scrape = format!(
-        "/usr/bin/curl -sSf http://{}/metrics | sed -n 's/^onefold_image_entries_read_total //p'",
+        "/usr/bin/curl -sSf http://{}/metrics | sed -n 's/^onefold_image_entries_read_total.* //p'",
         cluster.nodes[0].http
     );
     must(cluster, folder, &scrape).trim().parse().expect("a count")
