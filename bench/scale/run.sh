@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Measures how the work grows with the nodes: run.sh [cpu|separate|quota|idle]…, by default all.
+# `run.sh names` measures how costs grow with one bucket.
 # Settings: bench/common/record.sh; `python3 scale.py --help` lists what BENCH_EXTRA may hold.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -7,6 +8,10 @@ cd "$(dirname "$0")"
 program=$(onefold_program)
 [ $# -gt 0 ] || set -- cpu separate quota idle
 for method in "$@"; do
+  if [ "$method" = names ]; then
+    PYTHONPATH=../common record scale-names python3 -B names.py "$program" --data-dir "$data" $extra
+    continue
+  fi
   PYTHONPATH=../common record "scale-$method" python3 -B scale.py "$method" "$program" --data-dir "$data" \
     --plot "$results/scale-$method.svg" $extra
 done
