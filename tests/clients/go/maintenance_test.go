@@ -44,15 +44,18 @@ func TestMaintenance(t *testing.T) {
 		if member.ID == leader {
 			continue
 		}
+		var atLeader *clientv3.Client
 		for _, asked := range members {
 			single := connectWith(t, clientv3.Config{Endpoints: asked.ClientURLs})
-			_, err := single.MoveLeader(ctx, member.ID)
 			if asked.ID == leader {
-				check(t, err)
-			} else {
-				equal(t, "a refusal", err != nil, true)
+				atLeader = single
+				continue
 			}
+			_, err := single.MoveLeader(ctx, member.ID)
+			equal(t, "a refusal", err != nil, true)
 		}
+		// Last, since the other member leads afterwards, and no longer refuses.
+		must(atLeader.MoveLeader(ctx, member.ID))(t)
 		break
 	}
 }
