@@ -25,6 +25,7 @@ mod readers;
 mod requests;
 mod resize;
 mod scans;
+mod tasks;
 mod writes;
 
 use std::io;

@@ -30,6 +30,7 @@ use crate::convert::{errno, reason};
 use crate::mountpoint::Device;
 use crate::outage::Outage;
 use crate::queued::Subject;
+use crate::tasks::spawn_when_woken;
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
@@ -200,7 +201,7 @@ impl Requests {
         // Before this returns: fuser then repeats an interrupt that has come too early.
         self.waiting.lock().insert(id, false);
         let requests = self.clone();
-        onefold_worker::spawn(async move {
+        let watched = async move {
             let outcome = tokio::select! {
                 outcome = &mut work => outcome,
                 error = requests.until_let_go(origin) => {
@@ -210,7 +211,8 @@ impl Requests {
             };
             requests.waiting.lock().remove(&id);
             outcome.unwrap_or_else(fail);
-        });
+        };
+        spawn_when_woken(&self.runtime, Box::pin(watched));
     }
 
     /// The error with which a caller is let go before its request has ended.

@@ -100,6 +100,10 @@ pub(crate) struct Established {
 }
 
 impl Connection {
+    /// Most bytes of a frame that its sender writes itself. That spares waking a thread, which costs more than such a
+    /// write.
+    pub(crate) const WRITTEN_AT_ONCE_BYTES_MAX: usize = 8 << 10;
+
     /// Takes over a socket after its handshake and starts the task that drives it.
     pub(crate) fn start(socket: Established, context: &Context) -> Arc<Self> {
         let Context { limits, status, log_throttle, .. } = context;
@@ -140,10 +144,27 @@ impl Connection {
 
     /// The same, but the caller's thread writes it if the socket takes it now. It may overtake what is queued.
     pub(crate) fn write_one_way(&self, outgoing: Outgoing) -> bool {
-        let Some(outlet) = self.outlet.upgrade() else { return false };
         self.shared.used.fetch_add(1, Ordering::Relaxed);
-        let left = outlet.write_now(outgoing, |outgoing| self.shared.count(outgoing));
+        self.write_now(outgoing)
+    }
+
+    fn write_now(&self, outgoing: Outgoing) -> bool {
+        let Some(outlet) = self.outlet.upgrade() else { return false };
+        let left = outlet.write_now(outgoing, |outgoing| self.shared.wanted(outgoing));
         left.is_none_or(|outgoing| self.queue.push(outgoing))
+    }
+
+    /// A thread outside the runtime writes a lone request itself. A task leaves that to the connection's task, which
+    /// runs next on the same thread.
+    fn send_request(&self, outgoing: Outgoing) {
+        if tokio::task::try_id().is_none()
+            && outgoing.frame.len() <= Self::WRITTEN_AT_ONCE_BYTES_MAX
+            && lock(&self.shared.calls).waiting.len() == 1
+        {
+            self.write_now(outgoing);
+        } else {
+            self.queue.push(outgoing);
+        }
     }
 
     /// Makes a call and waits for its answer. Dropping the future cancels it.
@@ -178,7 +199,7 @@ impl Connection {
 
         let (mut call, answer) = InFlight::register(self, id);
         let outgoing = Outgoing { starts_call: Some(id), ..Outgoing::data(frame, permit) };
-        self.queue.push(outgoing);
+        self.send_request(outgoing);
         let Ok(reply) = timeout_at(deadline, answer).await else {
             return Err(timed_out(call.withdraw()));
         };
@@ -258,16 +279,10 @@ impl Shared {
     /// Whether a queued frame is still to be written. Counts it then.
     fn wanted(&self, outgoing: &Outgoing) -> bool {
         let is_wanted = outgoing.starts_call.is_none_or(|id| self.starts(id));
-        if is_wanted {
-            self.count(outgoing);
-        }
-        is_wanted
-    }
-
-    fn count(&self, outgoing: &Outgoing) {
-        if let Some(traffic) = &self.traffic {
+        if is_wanted && let Some(traffic) = &self.traffic {
             traffic.sent_bytes.add(outgoing.frame.len() as u64);
         }
+        is_wanted
     }
 
     /// Notes the start of a call, unless nobody waits for it any more.

@@ -23,10 +23,6 @@ use crate::sync::lock;
 use crate::wire::{Activity, End, FrameReader, Outgoing, Outlet};
 use crate::{CallError, Class, IdentityCell, Limits, MethodId, NodeTraffic, TransportStatus};
 
-/// Most bytes of a message of consensus that its sender writes itself. That spares waking a thread, which costs
-/// more than such a write.
-const WRITTEN_AT_ONCE_BYTES_MAX: usize = 8 << 10;
-
 /// What all links of a process share.
 pub(crate) struct Context {
     pub(crate) identity: Arc<IdentityCell>,
@@ -213,7 +209,7 @@ impl Link {
     fn may_write_at_once(&self, length: usize) -> bool {
         let permits = self.one_way_messages.available_permits();
         self.class == Class::Consensus
-            && length <= WRITTEN_AT_ONCE_BYTES_MAX
+            && length <= Connection::WRITTEN_AT_ONCE_BYTES_MAX
             && permits + 1 == self.context.limits.one_way_messages_max
     }
 

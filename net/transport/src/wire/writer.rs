@@ -207,11 +207,13 @@ impl Outlet {
     pub(crate) fn write_now(
         &self,
         outgoing: Outgoing,
-        count: impl FnOnce(&Outgoing),
+        wanted: impl FnOnce(&Outgoing) -> bool,
     ) -> Option<Outgoing> {
         let Ok(mut socket) = self.socket.try_lock() else { return Some(outgoing) };
         let (stream, batch) = &mut *socket;
-        count(&outgoing);
+        if !wanted(&outgoing) {
+            return None;
+        }
         batch.add(outgoing);
         match self.write(stream, batch).now_or_never() {
             Some(Ok(())) => None,
