@@ -73,11 +73,11 @@ impl<O: Outputs> Consensus<O> {
         let counters = &self.counters;
         counters.messages_sent_total.add(output.messages.len());
         let driven = self.groups.get_mut(&group).expect("its output was taken");
-        let is_thrifty =
-            driven.waiters.len() <= THRIFTY_COMMANDS_MAX && out.may_defer(&driven.handle);
+        let is_thrifty = driven.waiters.len() <= THRIFTY_COMMANDS_MAX;
         for (to, message) in &output.messages {
             let frame = self.frames.entry(*to).or_default();
-            let full = if is_thrifty && driven.thrift.can_spare(*to, &message.body) {
+            let is_spare = is_thrifty && driven.thrift.can_spare(*to, &message.body);
+            let full = if is_spare && out.may_defer(&driven.handle, &message.body) {
                 frame.defer(group, message)
             } else {
                 frame.push(group, message)

@@ -36,6 +36,9 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 const LOOKUP_CALLS_MAX: usize = 1;
 const PROPOSAL_CALLS_MAX: usize = 2;
 
+/// So few lookups go to the leader. A follower would call it too, for the read index, and that costs more than they do.
+const LEADER_LOOKUPS_MAX: usize = 8;
+
 type Outcome<T> = Result<T, FilesError>;
 
 /// What a lookup found, and how far the replica then was.
@@ -131,9 +134,9 @@ impl Holders {
         // Whatever else is ready to run may have requests for the same call.
         yield_now().await;
         while let Some(batch) = self.lookups.take() {
+            let first = self.first_for_lookups(batch.requests.len());
             let (request, wait, until) = ((self.id, batch.requests), Duration::ZERO, batch.until);
-            let call =
-                Call { request: &request, class: Class::Call, first: &self.reader, wait, until };
+            let call = Call { request: &request, class: Class::Call, first, wait, until };
             match self.ask::<LookUpMany>(call, &mut None).await {
                 Ok(Some((found, applied))) => {
                     batch.replies.send(found.into_iter().map(|found| Ok((found, applied))));
@@ -142,6 +145,11 @@ impl Holders {
                 Err(error) => batch.replies.send(std::iter::repeat(error).map(Err)),
             }
         }
+    }
+
+    fn first_for_lookups(&self, count: usize) -> &AtomicU64 {
+        let knows_leader = self.leader.load(Ordering::Relaxed) != 0;
+        if knows_leader && count <= LEADER_LOOKUPS_MAX { &self.leader } else { &self.reader }
     }
 
     pub(super) async fn propose(self: &Arc<Self>, proposal: Proposal, until: Instant) -> Forwarded {

@@ -2,14 +2,35 @@
 
 use std::time::{Duration, Instant};
 
+use onefold_raft::Body;
+
 /// The longest that they wait, and so what a request loses when another follower stops answering.
 const WAIT_MAX: Duration = Duration::from_millis(10);
 
 /// Requests that lie further apart would seldom share a frame.
 const GAP_MAX: Duration = Duration::from_millis(5);
 
-/// For how long none waits after a follower has passed on a request. Its clients read what it has applied.
+/// For how long no append waits after a follower has passed on a request. Its clients read what it has applied.
 const SUSPENDED: Duration = Duration::from_millis(50);
+
+/// The messages that may wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Deferrable {
+    Nothing,
+    /// Followers learn of entries and commits from appends, so their readers need no heartbeat.
+    Heartbeats,
+    All,
+}
+
+impl Deferrable {
+    pub(super) fn includes(self, body: &Body) -> bool {
+        match self {
+            Self::Nothing => false,
+            Self::Heartbeats => matches!(body, Body::Heartbeat { .. }),
+            Self::All => true,
+        }
+    }
+}
 
 pub(super) struct Deferral {
     requested_at: Option<Instant>,
@@ -30,18 +51,28 @@ impl Deferral {
         }
     }
 
+    /// Appends that wait leave with this round, and further ones do not wait.
     pub(super) fn suspend(&mut self, now: Instant) {
+        if now >= self.suspended_until {
+            self.due = Some(now);
+        }
         self.suspended_until = now + SUSPENDED;
     }
 
-    pub(super) fn is_allowed(&self, now: Instant) -> bool {
-        (self.suspended_until..self.allowed_until).contains(&now)
+    pub(super) fn deferrable(&self, now: Instant) -> Deferrable {
+        if now >= self.allowed_until {
+            Deferrable::Nothing
+        } else if now < self.suspended_until {
+            Deferrable::Heartbeats
+        } else {
+            Deferrable::All
+        }
     }
 
     /// Whether the messages that rounds have deferred are to be sent now.
     pub(super) fn is_due(&mut self, now: Instant, has_deferred: bool) -> bool {
         let due = self.due.take().unwrap_or(now + WAIT_MAX);
-        if has_deferred && now < due && self.is_allowed(now) {
+        if has_deferred && now < due && now < self.allowed_until {
             self.due = Some(due);
             return false;
         }
@@ -62,7 +93,7 @@ mod tests {
         let start = Instant::now();
         let mut deferral = Deferral::new(start);
         deferral.note_request(start);
-        assert!(!deferral.is_allowed(start));
+        assert_eq!(deferral.deferrable(start), Deferrable::Nothing);
         for quarters in 0..=4 {
             let now = start + WAIT_MAX / 4 * quarters;
             deferral.note_request(now);
@@ -72,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_that_asks_ends_the_wait() {
+    fn a_follower_that_asks_ends_the_wait_of_appends() {
         let now = Instant::now();
         let mut deferral = Deferral::new(now);
         deferral.note_request(now);
@@ -80,5 +111,9 @@ mod tests {
         assert!(!deferral.is_due(now, true));
         deferral.suspend(now);
         assert!(deferral.is_due(now, true));
+
+        deferral.suspend(now);
+        assert_eq!(deferral.deferrable(now), Deferrable::Heartbeats);
+        assert!(!deferral.is_due(now, true));
     }
 }
