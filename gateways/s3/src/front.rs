@@ -12,8 +12,10 @@ use futures::future::BoxFuture;
 use hyper::body::{Body as _, Frame, Incoming, SizeHint};
 use hyper::header::{
     ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, CONNECTION,
-    CONTENT_LENGTH, CONTENT_TYPE, EXPECT, HeaderMap, HeaderName, HeaderValue, ORIGIN, SERVER,
+    CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, HeaderMap, HeaderName, HeaderValue,
+    ORIGIN, SERVER,
 };
+use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode};
 use onefold_files::{Setting, VersionedFiles};
 use s3s::service::S3Service;
@@ -28,6 +30,7 @@ use crate::addressing::Addressing;
 use crate::admission::{Connection, TRANSFER_BYTES, Ticket};
 use crate::body::{
     BodyChecks, FaultCell, Framing, LINGER_BYTES_MAX, RequestBody, SIGNED_CHUNK_BYTES_MAX,
+    TrailerCell,
 };
 use crate::busiest::Counts;
 use crate::config::Config;
@@ -254,11 +257,18 @@ impl Front {
         fault: FaultCell,
         ticket: Ticket,
     ) -> S3Result<Request<Body>> {
-        let (head, body) = request.into_parts();
-        let framing = streaming(&head.headers).map(|_| Framing::new());
+        let (mut head, body) = request.into_parts();
         let (_, key) = self.shared.addressing.split(&head.headers, &head.uri);
         let is_setting =
             head.method == Method::PUT && (key.is_empty() || names_subresource(&head.uri));
+        let is_object = head.method == Method::PUT && !is_setting;
+        let framing = if is_object && is_anonymous(&head) && has_unsigned_chunks(&head.headers) {
+            let trailers = TrailerCell::default();
+            head.extensions.insert(trailers.clone());
+            Some(Framing::decoding(trailers))
+        } else {
+            streaming(&head.headers).map(|_| Framing::new())
+        };
         let checks = if (is_setting || head.method == Method::POST) && framing.is_none() {
             let query = head.uri.query().unwrap_or_default();
             let is_delete = query.split('&').any(|pair| pair.split('=').next() == Some("delete"));
@@ -327,6 +337,23 @@ fn streaming(headers: &HeaderMap) -> Option<Streaming> {
     } else {
         value.starts_with("STREAMING-").then_some(Streaming::Signed)
     }
+}
+
+fn is_anonymous(head: &Parts) -> bool {
+    !head.headers.contains_key(AUTHORIZATION)
+        && !query::has(&head.uri, "X-Amz-Signature")
+        && head.extensions.get::<Verified>().is_none()
+}
+
+/// botocore writes `x-amz-content-sha256` only when it signs.
+fn has_unsigned_chunks(headers: &HeaderMap) -> bool {
+    if let Some(streaming) = streaming(headers) {
+        return streaming == Streaming::Unsigned;
+    }
+    let codings = headers.get(CONTENT_ENCODING).and_then(|value| value.to_str().ok());
+    let mut codings = codings.unwrap_or_default().split(',');
+    headers.contains_key("x-amz-trailer")
+        && codings.any(|coding| coding.trim().eq_ignore_ascii_case("aws-chunked"))
 }
 
 /// `s3s` takes any region of lower-case letters, digits and hyphens, and has no answer

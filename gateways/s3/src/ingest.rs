@@ -12,6 +12,7 @@ use s3s::dto::StreamingBlob;
 use s3s::{S3Result, TrailingHeaders};
 
 use crate::admission::{Movement, Ticket};
+use crate::body::TrailerCell;
 use crate::checksums::{Algorithm, Announced, Hasher, bad_digest, encode};
 use crate::errors;
 
@@ -31,6 +32,7 @@ pub(crate) struct Ingest {
     pub(crate) may_be_shorter: bool,
     pub(crate) checksum: Announced,
     pub(crate) trailers: Option<TrailingHeaders>,
+    pub(crate) anonymous_trailers: Option<TrailerCell>,
     pub(crate) ticket: Ticket,
 }
 
@@ -69,6 +71,7 @@ impl Ingest {
             return Err(errors::incomplete_body());
         }
         let trailers = self.trailers.and_then(|trailers| trailers.take());
+        let trailers = trailers.or_else(|| self.anonymous_trailers?.get());
         let expected = self.checksum.resolve(trailers.as_ref())?;
         let actual = hasher.finish();
         if expected.is_some_and(|expected| actual != expected) {

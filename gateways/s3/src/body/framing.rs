@@ -3,6 +3,8 @@
 //! `s3s` decodes chunks and verifies their signatures, and holds each chunk as a whole
 //! meanwhile; clients may send a body of 5 GiB as one. So unsigned chunks are cut into smaller ones
 //! here, which changes nothing about the bytes, and oversized signed ones are refused.
+//!
+//! `s3s` leaves the body of an anonymous request as it is, so that one is decoded here.
 
 use std::collections::VecDeque;
 
@@ -10,12 +12,17 @@ use bytes::{Buf, Bytes};
 use s3s::S3ErrorCode;
 
 use super::Fault;
+use super::trailers::{self, TrailerCell};
+use crate::errors::incomplete_body;
 
 /// Most bytes in a signed chunk. Clients use 64 KiB to 1 MiB.
 pub(crate) const SIGNED_CHUNK_BYTES_MAX: u64 = 8 << 20;
 
 /// Longest chunk header line.
 const HEADER_BYTES_MAX: usize = 256;
+
+/// Most bytes behind the last chunk of a body that is decoded here.
+const TRAILERS_BYTES_MAX: usize = 4 << 10;
 
 /// Where in the framing the stream is.
 #[derive(Debug)]
@@ -37,11 +44,41 @@ pub(crate) struct Framing {
     header: Vec<u8>,
     /// Bytes of data that [`take_data_bytes`](Self::take_data_bytes) has not told yet.
     data_bytes: usize,
+    /// Where the trailers go, if only the data is passed on.
+    decoded_trailers: Option<TrailerCell>,
+    /// What has arrived of those.
+    trailers: Vec<u8>,
 }
 
 impl Framing {
     pub(crate) fn new() -> Self {
-        Self { state: State::Header, header: Vec::new(), data_bytes: 0 }
+        Self {
+            state: State::Header,
+            header: Vec::new(),
+            data_bytes: 0,
+            decoded_trailers: None,
+            trailers: Vec::new(),
+        }
+    }
+
+    /// One that passes on only the data, and takes no signed chunks.
+    pub(crate) fn decoding(trailers: TrailerCell) -> Self {
+        Self { decoded_trailers: Some(trailers), ..Self::new() }
+    }
+
+    fn decodes(&self) -> bool {
+        self.decoded_trailers.is_some()
+    }
+
+    /// Takes the end of the body.
+    pub(crate) fn finish(&self) -> Result<(), Fault> {
+        let Some(cell) = &self.decoded_trailers else { return Ok(()) };
+        if !matches!(self.state, State::Trailers) {
+            return Err(incomplete_body().into());
+        }
+        let parsed = trailers::parse(&self.trailers);
+        cell.set(parsed.ok_or_else(|| malformed("a trailer is not NAME:VALUE"))?);
+        Ok(())
     }
 
     /// How many bytes of the chunks' data were received since the last call.
@@ -62,7 +99,7 @@ impl Framing {
                     let taken = left.min(bytes.len() as u64);
                     let data = bytes.split_to(taken as usize);
                     self.data_bytes += data.len();
-                    if is_cut {
+                    if is_cut && !self.decodes() {
                         output.push_back(Bytes::from(format!("{taken:x}\r\n")));
                         output.push_back(data);
                         output.push_back(Bytes::from_static(b"\r\n"));
@@ -89,10 +126,14 @@ impl Framing {
                         _ => State::DataEnd { left: left - 1, is_cut },
                     };
                 }
-                State::Trailers => output.push_back(bytes.split_off(0)),
-            }
-            if matches!(self.state, State::Trailers) && !bytes.is_empty() {
-                output.push_back(std::mem::take(&mut bytes));
+                State::Trailers if self.decodes() => {
+                    if self.trailers.len() + bytes.len() > TRAILERS_BYTES_MAX {
+                        return Err(malformed("the trailers are too long"));
+                    }
+                    self.trailers.extend_from_slice(&bytes);
+                    bytes.clear();
+                }
+                State::Trailers => output.push_back(std::mem::take(&mut bytes)),
             }
         }
         Ok(())
@@ -110,7 +151,11 @@ impl Framing {
         }
         let header = Bytes::from(std::mem::take(&mut self.header));
         let size = chunk_size(&header).ok_or_else(|| malformed("a chunk header has no size"))?;
-        let is_cut = size > 0 && !header.contains(&b';');
+        let is_signed = header.contains(&b';');
+        if is_signed && self.decodes() {
+            return Err(malformed("a chunk is signed, and the request is not"));
+        }
+        let is_cut = size > 0 && !is_signed;
         if !is_cut && size > SIGNED_CHUNK_BYTES_MAX {
             return Err(Fault::new(
                 S3ErrorCode::InvalidRequest,
@@ -119,7 +164,7 @@ impl Framing {
                 ),
             ));
         }
-        if !is_cut {
+        if !is_cut && !self.decodes() {
             output.push_back(header);
         }
         self.state = if size == 0 { State::Trailers } else { State::Data { left: size, is_cut } };
@@ -142,11 +187,15 @@ mod tests {
     use super::*;
 
     fn run(input: &[u8], step: usize) -> Result<Vec<u8>, Fault> {
-        let mut framing = Framing::new();
+        run_through(Framing::new(), input, step)
+    }
+
+    fn run_through(mut framing: Framing, input: &[u8], step: usize) -> Result<Vec<u8>, Fault> {
         let mut output = VecDeque::new();
         for piece in input.chunks(step) {
             framing.push(Bytes::copy_from_slice(piece), &mut output)?;
         }
+        framing.finish()?;
         Ok(output.iter().flatten().copied().collect())
     }
 
@@ -173,6 +222,22 @@ mod tests {
             let (data, trailers) = decode(&run(input, step).unwrap());
             assert_eq!(data, b"0123456789abc");
             assert_eq!(trailers, b"x-amz-checksum-crc32:AAAA\r\n\r\n");
+        }
+    }
+
+    #[test]
+    fn an_anonymous_body_is_decoded_however_it_arrives() {
+        let input = b"a\r\n0123456789\r\n3\r\nabc\r\n0\r\nx-amz-checksum-crc32:AAAA\r\n\r\n";
+        for step in 1..input.len() {
+            let cell = TrailerCell::default();
+            let data = run_through(Framing::decoding(cell.clone()), input, step).unwrap();
+            assert_eq!(data, b"0123456789abc");
+            assert_eq!(cell.get().unwrap()["x-amz-checksum-crc32"], "AAAA");
+        }
+        let endless = format!("0\r\na:{}", "b".repeat(TRAILERS_BYTES_MAX));
+        for broken in ["3\r\nabc\r\n", "0;chunk-signature=ee\r\n\r\n", "0\r\nword\r\n", &endless] {
+            let framing = Framing::decoding(TrailerCell::default());
+            assert!(run_through(framing, broken.as_bytes(), 3).is_err(), "{broken}");
         }
     }
 
@@ -218,6 +283,9 @@ mod tests {
         onefold_fuzz::Target::new("chunked", seeds).run(|input| {
             let whole = run(input, usize::MAX).map_err(|fault| format!("{fault:?}"));
             assert_eq!(run(input, 3).is_ok(), whole.is_ok(), "it depends on how the bytes arrive");
+            let decoded =
+                |step| run_through(Framing::decoding(TrailerCell::default()), input, step);
+            assert_eq!(decoded(3).ok(), decoded(usize::MAX).ok());
             whole
         });
     }

@@ -102,6 +102,9 @@ impl RequestBody {
     }
 
     fn finish(&mut self) -> Result<(), Fault> {
+        if let Some(framing) = &self.framing {
+            framing.finish()?;
+        }
         self.checks.as_mut().map_or(Ok(()), BodyChecks::finish)
     }
 }

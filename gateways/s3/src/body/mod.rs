@@ -5,6 +5,7 @@
 mod checks;
 mod framing;
 mod incoming;
+mod trailers;
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -15,6 +16,7 @@ use s3s::{S3Error, S3ErrorCode};
 pub(crate) use checks::BodyChecks;
 pub(crate) use framing::{Framing, SIGNED_CHUNK_BYTES_MAX};
 pub(crate) use incoming::{LINGER, LINGER_BYTES_MAX, RequestBody};
+pub(crate) use trailers::TrailerCell;
 
 /// What was wrong with a body, for the answer. The layers between see only a stream that failed.
 #[derive(Clone, Debug)]

@@ -194,6 +194,7 @@ fn ingest(
         may_be_shorter: false,
         checksum: Announced::of_object(headers)?,
         trailers,
+        anonymous_trailers: extensions.get().cloned(),
         ticket: Ticket::of(extensions)?.clone(),
     })
 }

@@ -220,3 +220,37 @@ async fn an_empty_content_md5_is_refused() {
     assert_eq!(client.send(put).await.error(), (400, "InvalidDigest"));
     assert_eq!(client.head("/bucket/key").await.status, 404);
 }
+
+/// As boto3 sends them over TLS, and other SDKs with `x-amz-content-sha256`.
+#[tokio::test]
+async fn anonymous_uploads_may_have_their_checksum_in_a_trailer() {
+    let (server, client) = Server::start_with_bucket().await;
+    let open = r#"{"Effect":"Allow","Principal":"*","Action":"s3:PutObject",
+        "Resource":"arn:aws:s3:::bucket/*"}"#;
+    crate::policies::set(&client, &[open]).await;
+    let put = async |path: &str, more: &str, checksum: &str| {
+        let body = format!("5\r\nhello\r\n0\r\nx-amz-checksum-crc32:{checksum}\r\n\r\n");
+        let request = format!(
+            "PUT {path} HTTP/1.1\r\nhost: {}\r\nconnection: close\r\ntransfer-encoding: chunked\r\n\
+             content-encoding: aws-chunked\r\nx-amz-trailer: x-amz-checksum-crc32\r\n\
+             x-amz-decoded-content-length: 5\r\n{more}\r\n{:x}\r\n{body}\r\n0\r\n\r\n",
+            server.address,
+            body.len()
+        );
+        crate::client::exchange(server.address, request.as_bytes(), false).await.unwrap()
+    };
+    let upload =
+        Request::new("POST", "/bucket/b?uploads").header("x-amz-checksum-algorithm", "CRC32");
+    let part =
+        format!("/bucket/b?partNumber=1&uploadId={}", client.send(upload).await.one("UploadId"));
+    for more in ["", "x-amz-content-sha256: STREAMING-UNSIGNED-PAYLOAD-TRAILER\r\n"] {
+        for path in ["/bucket/a", &part] {
+            assert_eq!(put(path, more, "AAAAAA==").await.error(), (400, "BadDigest"));
+            let stored = put(path, more, "NhCmhg==").await;
+            assert_eq!(stored.status, 200, "{}", stored.text());
+        }
+        let got = client.get("/bucket/a").await;
+        assert_eq!(got.text(), "hello");
+        assert_eq!(got.header("content-encoding"), None);
+    }
+}
