@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use clap::{Args, ValueEnum};
+use onefold_client::Client;
 use onefold_export::{Deletions, Depth, Error, Exporter, Finding, Options, Report};
 use onefold_files::FilePath;
 use onefold_files::journal::{ChangeCursor, ChangesRequest, WAIT_MAX};
@@ -14,6 +15,7 @@ use super::other_store::{INTERRUPTED, Signals, StoreArgs, with_progress};
 use super::paths::as_folder;
 use crate::duration;
 use crate::output::{Format, bytes, counted, parse_bytes, plain, print_outcome};
+use crate::reach::while_logged_in;
 
 const BATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// After either side has failed as a whole.
@@ -100,11 +102,16 @@ impl ExportArgs {
 }
 
 /// Runs the verb.
-pub async fn run(arguments: ExportArgs, files: &Files, format: Format) -> anyhow::Result<()> {
+pub async fn run(
+    arguments: ExportArgs,
+    client: &Client,
+    files: &Files,
+    format: Format,
+) -> anyhow::Result<()> {
     let source = &arguments.source;
     let store = arguments.store.client(&arguments.target)?;
     let exporter = Exporter::new(files.clone(), source.clone(), store, arguments.options());
-    let outcome = export(&exporter, files, &arguments).await;
+    let outcome = while_logged_in(client, export(&exporter, files, &arguments)).await;
     exporter.abort_uploads().await;
     let report = exporter.report();
     match outcome {

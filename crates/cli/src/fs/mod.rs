@@ -31,6 +31,7 @@ use onefold_client::Client;
 use onefold_files::{FilePath, FileSystem, FilesError, NativeFiles, Quota, Removal};
 
 use crate::output::{Format, parse_bytes};
+use crate::reach::while_logged_in;
 use crate::transfer::Fidelity;
 
 /// `-f`, as people type it who know other programs: what is there is replaced without it too.
@@ -340,9 +341,11 @@ pub async fn run(mut command: FsCommand, client: &Client, format: Format) -> any
                 (.., Some(count)) => records::Start::LastBytes(count),
                 _ => records::Start::LastLines(lines),
             };
-            records::tail(&native, &path, start, follow).await
+            while_logged_in(client, records::tail(&native, &path, start, follow)).await
         }
-        FsCommand::Watch(arguments) => watch::run(&files, arguments, format).await,
+        FsCommand::Watch(arguments) => {
+            while_logged_in(client, watch::run(&files, arguments, format)).await
+        }
         FsCommand::Write { path, source, offset } => {
             records::write_at(&native, &path, &source, offset).await
         }
@@ -364,7 +367,7 @@ pub async fn run(mut command: FsCommand, client: &Client, format: Format) -> any
             interruptible(copies::get(&files, &paths, recursive)).await
         }
         FsCommand::Import(arguments) => import::run(arguments, client, format).await,
-        FsCommand::Export(arguments) => export::run(arguments, &files, format).await,
+        FsCommand::Export(arguments) => export::run(arguments, client, &files, format).await,
         FsCommand::Sync(arguments) => interruptible(sync::run(&files, arguments, format)).await,
         FsCommand::Cat { paths } => {
             copies::print(&files, &paths::expand_all(&files, &paths).await?).await

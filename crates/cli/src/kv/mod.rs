@@ -32,6 +32,7 @@ use text::Record;
 
 use crate::Global;
 use crate::output::{Format, print_json, print_outcome};
+use crate::reach::while_logged_in;
 
 /// Which keyspace, and what to do in it.
 #[derive(Args)]
@@ -273,7 +274,7 @@ pub async fn run(arguments: KvArgs, global: &Global) -> anyhow::Result<ExitCode>
                 None if command.is_empty() => watch::Action::None,
                 None => watch::Action::Program(command),
             };
-            watch::run(&kv, request, &action, format).await?;
+            while_logged_in(client, watch::run(&kv, request, &action, format)).await?;
         }
         KvCommand::Txn { file } => {
             let text = script::read(file.as_deref())?;

@@ -3,6 +3,7 @@
 
 mod cache;
 mod diagnosis;
+mod lockout;
 mod other_port;
 
 use std::time::{Duration, Instant};
@@ -13,6 +14,7 @@ use onefold_transport::Refusal;
 
 use cache::AddressCache;
 pub use diagnosis::explain;
+pub use lockout::while_logged_in;
 
 /// How long the nodes that the user named are asked alone.
 const HEAD_START: Duration = Duration::from_secs(1);

@@ -97,3 +97,23 @@ fn a_watch_shows_only_what_its_user_may_list_and_ends_with_that_right() {
     site.until("grep 'may not do s3:ListBucket' said");
     assert_eq!(site.must("cat told").lines().count(), 1);
 }
+
+#[test]
+fn commands_that_follow_changes_end_with_their_login() {
+    let mut site = Site::new();
+    site.found(1, "");
+    // Nothing listens at the second address, which must not hide the refusal at the first.
+    site.must(
+        r#"onefold user add ann --role reader | onefold --login ann login; onefold fs mkdir /data
+         follow() { timeout 300 onefold --login ann --endpoint $PEER1,$PEER2 "$@" || echo "exit $?"; }
+         follow kv watch colour >keys 2>&1 &
+         follow fs watch /data >files 2>&1 &"#,
+    );
+    site.until("onefold kv put colour blue; grep blue keys; grep watching files");
+    site.must("onefold user revoke-login ann --all");
+    for said in ["keys", "files"] {
+        site.until(&format!(
+            "cat {said}; grep -x 'exit 1' {said}; grep 'no longer accepted' {said}"
+        ));
+    }
+}

@@ -110,7 +110,7 @@ def all_access_ends_with_the_sign_in():
     assert read(temporary, "logs") == read(permanent, "logs") == b"content"
     with open("watched", "w") as output:
         watch = subprocess.Popen(
-            ["onefold", "--login", "ann", "kv", "watch", "colour"], stdout=output
+            ["onefold", "--login", "ann", "kv", "watch", "colour"], stdout=output, stderr=output
         )
     try:
         until(
@@ -122,6 +122,8 @@ def all_access_ends_with_the_sign_in():
         # The watch has lost its connection, and asks for a new one.
         audited("refusals", '"action":"login"', "sign-in at corp has expired")
         onefold("kv put colour green")
+        assert watch.wait(120) == 1
+        assert "run `onefold login` again" in Path("watched").read_text()
     finally:
         watch.kill()
     for key in temporary, permanent:
