@@ -4,6 +4,7 @@
 //! we would silently not give, and what the policies of the access key and of the bucket say, and the
 //! lists of the bucket and its objects.
 
+mod absence;
 mod dates;
 mod minio;
 mod opened;
@@ -29,6 +30,7 @@ use crate::credentials::ConnectionAuth;
 use crate::policy::{Needed, Resource, needed};
 use crate::verified::Verified;
 
+pub(crate) use absence::SoughtObject;
 pub(crate) use dates::{check_presigned, signed_at_s, supply_amz_date};
 pub(crate) use onefold_authz::s3::Requester;
 pub(crate) use opened::Opened;
@@ -66,22 +68,35 @@ impl S3Access for Access {
         let version = query::value(uri, "versionId").filter(|version| !version.is_empty());
         let request = rights::Request { requester, peer: self.auth.peer(), headers, uri };
         let needed = needed(operation, &resource, version.as_deref(), headers)?;
-        let (rights, opened) = self.admit((operation, bucket), &request, &needed).await?;
+        let Admitted { rights, opened, sought } =
+            self.admit(operation, &resource, &request, &needed).await?;
         context.extensions_mut().insert(rights);
         context.extensions_mut().insert(opened);
+        if let Some(sought) = sought {
+            context.extensions_mut().insert(sought);
+        }
         ticket.begin(work).await;
         Ok(())
     }
+}
+
+/// What the checks leave for the operation.
+struct Admitted {
+    rights: Rights,
+    opened: Opened,
+    sought: Option<SoughtObject>,
 }
 
 impl Access {
     /// Lets a request in that is allowed all that it needs.
     async fn admit(
         &self,
-        (operation, bucket): (&str, &str),
+        operation: &str,
+        resource: &Resource<'_>,
         request: &rights::Request<'_>,
         needed: &[Needed],
-    ) -> S3Result<(Rights, Opened)> {
+    ) -> S3Result<Admitted> {
+        let bucket = resource.bucket;
         // Nobody's rules hold for a bucket that is to be created.
         let ruled = if operation == "CreateBucket" { "" } else { bucket };
         let reads_latest = matches!(operation, "GetObject" | "HeadObject");
@@ -91,6 +106,7 @@ impl Access {
             Rights::load_with_object(&*self.files, (ruled, key), request).await?;
         rights.expect_owner(request.headers, "x-amz-expected-bucket-owner")?;
         let mut opened = Opened::default();
+        let mut sought = SoughtObject::of(operation, &rights, resource);
         for needed in needed {
             let elsewhere;
             let there = if !needed.is_source || needed.bucket == bucket {
@@ -101,6 +117,10 @@ impl Access {
             };
             if needed.is_source {
                 there.expect_owner(request.headers, "x-amz-source-expected-bucket-owner")?;
+                // Other operations ignore the header, which must not lend them the rights of another bucket.
+                if matches!(operation, "CopyObject" | "UploadPartCopy") {
+                    sought = SoughtObject::of(operation, there, &needed.resource());
+                }
             }
             let mut admitted = there.admit(&*self.files, needed).await;
             if admitted.is_err()
@@ -110,15 +130,12 @@ impl Access {
                 admitted = of_upload.admit(&*self.files, needed).await;
             }
             opened.add(needed, admitted?);
-            if needed.is_source || operation == "GetObjectAttributes" {
-                there.refuse_hidden_absence(&*self.files, needed).await?;
-            }
         }
         // Behind any that an ACL was read from, which is the one to serve.
         if let Some(needed) = read {
             opened.add(needed, object);
         }
-        Ok((rights, opened))
+        Ok(Admitted { rights, opened, sought })
     }
 }
 

@@ -1,9 +1,11 @@
-//! Conditions on encryption, for the requests that go on with a multipart upload.
+//! Conditions on encryption, tags and locks, for the requests that go on with a multipart upload.
 //!
-//! Clients name the encryption only when they create the upload. A policy that requires it would refuse every part.
+//! Clients name these only when they create the upload. A policy that requires one would refuse every part.
 
-use onefold_files::VersionedFiles;
+use onefold_authz::s3::RequestedLock;
 use onefold_files::encryption::{WrappedKey, needs_customer_key};
+use onefold_files::lock::{HOLD_HEADER, MODE_HEADER, UNTIL_HEADER};
+use onefold_files::{Attributes, VersionedFiles};
 use s3s::S3Result;
 
 use super::query;
@@ -11,11 +13,12 @@ use super::rights::{Request, Rights};
 use crate::convert::stored_upload_id;
 use crate::errors::from_files;
 use crate::policy::Needed;
+use crate::tags::Tags;
 
 const ALGORITHM: &str = "x-amz-server-side-encryption";
 const KEY_ID: &str = "x-amz-server-side-encryption-aws-kms-key-id";
 
-/// The rights of a request as if it had the headers with which its upload is encrypted. Nothing for other requests.
+/// The rights of a request as if it had the headers with which its upload was created. Nothing for other requests.
 pub(super) async fn rights_of_upload(
     files: &dyn VersionedFiles,
     rights: &Rights,
@@ -40,10 +43,21 @@ pub(super) async fn rights_of_upload(
         None if upload.is_encrypted() && !needs_customer_key(&upload) => {
             vec![(ALGORITHM, "AES256")]
         }
-        None => return Ok(None),
+        None => Vec::new(),
     };
-    Ok(Some(rights.knowing(|attributes| {
+    let rights = rights.knowing(|attributes| {
         attributes.headers.retain(|(name, _)| ![ALGORITHM, KEY_ID].contains(name));
         attributes.headers.extend(headers.iter().map(|(name, value)| (*name, value.to_string())));
-    })))
+    });
+    let Ok(Tags(requested)) = Tags::of_object(&upload) else { return Ok(None) };
+    let rights = rights.with_tags(|tags| tags.requested = requested);
+    Ok(Some(rights.with_lock(lock_of(&upload))))
+}
+
+fn lock_of(upload: &Attributes) -> RequestedLock {
+    RequestedLock {
+        mode: upload.headers.get(MODE_HEADER).cloned(),
+        until_s: upload.headers.get(UNTIL_HEADER).and_then(|seconds| seconds.parse().ok()),
+        hold: upload.headers.get(HOLD_HEADER).cloned(),
+    }
 }

@@ -214,6 +214,12 @@ impl Rights {
         rights
     }
 
+    /// The same rights, as if the headers asked for this lock.
+    pub(super) fn with_lock(mut self, lock: RequestedLock) -> Self {
+        Arc::make_mut(&mut self.0).lock_in_headers = lock;
+        self
+    }
+
     /// Whether the requester may list what begins with this key.
     fn may_list(&self, (bucket, key): (&str, &str), purpose: Option<Purpose>) -> bool {
         let rights = self.knowing(|attributes| {
@@ -297,29 +303,12 @@ impl Rights {
     }
 
     /// The error for a requester who may read this key. Only one who may also list it learns that it is missing.
-    pub(crate) fn hide_absence(&self, error: S3Error, path: (&str, &str)) -> S3Error {
+    pub(super) fn hide_absence(&self, error: S3Error, path: (&str, &str)) -> S3Error {
         let is_absence = *error.code() == S3ErrorCode::NoSuchKey;
         if !is_absence || self.may_list(path, Some(Purpose::MissingKey)) {
             return error;
         }
         s3_error!(AccessDenied, "there is no such object that you may read")
-    }
-
-    /// The same for an operation whose handler does not know these rights, such as those on the source of a copy.
-    pub(super) async fn refuse_hidden_absence(
-        &self,
-        files: &dyn VersionedFiles,
-        needed: &Needed,
-    ) -> S3Result<()> {
-        let Some(key) = &needed.key else { return Ok(()) };
-        let path = (needed.bucket.as_str(), key.as_str());
-        if needed.version.is_some() || self.may_list(path, Some(Purpose::MissingKey)) {
-            return Ok(());
-        }
-        match open(files, needed, key).await {
-            Ok(_) => Ok(()),
-            Err(error) => Err(self.hide_absence(from_read(&error, None), path)),
-        }
     }
 
     /// Requires an action that the bucket's owner rules over, whatever the ACLs of objects say.

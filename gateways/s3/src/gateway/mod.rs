@@ -39,7 +39,7 @@ pub(crate) use self::lock::bucket_lock;
 pub(crate) use self::policy::check_policy;
 pub(crate) use self::public_access::public_access;
 pub(crate) use self::tagging::bucket_tags;
-use crate::access::Rights;
+use crate::access::{Rights, SoughtObject};
 use crate::credentials::AccessKeys;
 use crate::destinations::Destinations;
 use crate::errors::from_files;
@@ -80,7 +80,10 @@ macro_rules! operations {
             $(async fn $name(&self, mut request: S3Request<$input>) -> Answer<$output> {
                 Verified::restore(&mut request);
                 let requester = Rights::of(&request.extensions).map(Rights::principal_id);
-                on_behalf_of(requester.unwrap_or_default(), $module::$name(self, request)).await
+                let requester = requester.unwrap_or_default();
+                let sought = request.extensions.remove();
+                let answer = on_behalf_of(requester, $module::$name(self, request)).await;
+                answer.map_err(|error| SoughtObject::hide_absence(sought, error))
             })*
 
             $(async fn $remove(&self, mut request: S3Request<$remove_in>) -> Answer<$remove_out> {

@@ -6,7 +6,7 @@ use hyper::StatusCode;
 use hyper::header::{
     CONTENT_RANGE, ETAG, EXPIRES, HeaderMap, HeaderName, HeaderValue, LAST_MODIFIED,
 };
-use onefold_files::{FileInfo, FilesError, content_types};
+use onefold_files::{FileInfo, content_types};
 use s3s::dto::*;
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
@@ -49,9 +49,8 @@ macro_rules! describe {
             $gateway.version(&input.bucket, &input.key, input.version_id.as_deref()).await?;
         let path = (input.bucket.as_str(), input.key.as_str());
         let reader = Opened::open(extensions, &*$gateway.files, path, version).await;
-        let hide_absence =
-            |error: FilesError| rights.hide_absence(from_read(&error, version), path);
-        let reader = unlock(reader.map_err(hide_absence)?, headers, OF_OBJECT)?;
+        let reader = reader.map_err(|error| from_read(&error, version))?;
+        let reader = unlock(reader, headers, OF_OBJECT)?;
         let info = reader.info();
         check(&ReadConditions::from_headers(headers, ""), info)?;
         let range = input.range.filter(|_| ReadConditions::allow_range(headers, info));

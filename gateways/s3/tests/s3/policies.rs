@@ -325,3 +325,64 @@ async fn a_copy_shows_a_missing_source_only_to_who_may_list_it() {
     let attributes = attributes.header("x-amz-object-attributes", "ETag");
     assert_eq!(client.send(attributes).await.error(), DENIED);
 }
+
+async fn start_with_locks() -> (Server, Client) {
+    let (server, client) = Server::start_with_bucket().await;
+    client.delete("/bucket").await;
+    let create = Request::new("PUT", "/bucket").header("x-amz-bucket-object-lock-enabled", "true");
+    assert_eq!(client.send(create).await.status, 200);
+    (server, client)
+}
+
+#[tokio::test]
+async fn no_call_shows_a_missing_key_to_who_may_not_list_it() {
+    let (_server, client) = start_with_locks().await;
+    let deny = r#"{"Effect":"Deny","Principal":"*","Action":"s3:ListBucket",
+        "Resource":"arn:aws:s3:::bucket","Condition":{"StringLike":{"s3:prefix":"hidden*"}}}"#;
+    set(&client, &[deny]).await;
+    client.put("/bucket/hidden-marker", b"x").await;
+    client.delete("/bucket/hidden-marker").await;
+    for (method, subresource, body) in [
+        ("GET", "tagging", ""),
+        ("GET", "acl", ""),
+        ("GET", "retention", ""),
+        ("GET", "legal-hold", ""),
+        ("DELETE", "tagging", ""),
+        ("PUT", "legal-hold", "<LegalHold><Status>ON</Status></LegalHold>"),
+    ] {
+        for (key, expected) in
+            [("none", (404, "NoSuchKey")), ("hidden", DENIED), ("hidden-marker", DENIED)]
+        {
+            let path = format!("/bucket/{key}?{subresource}");
+            let answer = client.send(Request::new(method, &path).body(body)).await;
+            assert_eq!(answer.error(), expected, "{method} {path}");
+            assert_eq!(answer.header("x-amz-delete-marker"), None);
+        }
+    }
+    client.put("/bucket/a", b"x").await;
+    let read = Request::new("GET", "/bucket/hidden").header("x-amz-copy-source", "/bucket/a");
+    assert_eq!(client.send(read).await.error(), DENIED);
+}
+
+#[tokio::test]
+async fn parts_meet_conditions_on_tags_and_locks_by_those_of_their_upload() {
+    for (key, value, header, asked) in [
+        ("s3:RequestObjectTag/team", "red", "x-amz-tagging", "team=red"),
+        ("s3:object-lock-legal-hold", "ON", "x-amz-object-lock-legal-hold", "ON"),
+    ] {
+        let (_server, client) = start_with_locks().await;
+        let create = || Request::new("POST", "/bucket/a?uploads");
+        let plain = client.send(create()).await.one("UploadId");
+        let deny = format!(
+            r#"{{"Effect":"Deny","Principal":"*","Action":"s3:PutObject","Resource":"arn:aws:s3:::bucket/*",
+            "Condition":{{"StringNotEquals":{{"{key}":"{value}"}}}}}}"#
+        );
+        set(&client, &[&deny]).await;
+        let part = async |upload: &str| {
+            client.put(&format!("/bucket/a?partNumber=1&uploadId={upload}"), b"part").await
+        };
+        assert_eq!(part(&plain).await.error(), DENIED, "{key}");
+        let upload = client.send(create().header(header, asked)).await.one("UploadId");
+        assert_eq!(part(&upload).await.status, 200, "{key}");
+    }
+}

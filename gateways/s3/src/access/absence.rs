@@ -1,0 +1,35 @@
+//! Only a requester who may list a key learns that it is missing.
+
+use s3s::S3Error;
+
+use super::rights::Rights;
+use crate::policy::Resource;
+
+/// Operations that do not need their key to exist. Their `NoSuchKey` is the answer to a condition.
+const WRITES: [&str; 3] = ["CompleteMultipartUpload", "DeleteObject", "PutObject"];
+
+/// Among a request's extensions: the object that it needs to exist, which for a copy is the source.
+#[derive(Clone, Debug)]
+pub(crate) struct SoughtObject {
+    /// With the object's bucket.
+    rights: Rights,
+    bucket: String,
+    key: String,
+}
+
+impl SoughtObject {
+    pub(super) fn of(operation: &str, rights: &Rights, resource: &Resource<'_>) -> Option<Self> {
+        let key = resource.key.filter(|_| !WRITES.contains(&operation))?;
+        Some(Self {
+            rights: rights.clone(),
+            bucket: resource.bucket.to_owned(),
+            key: key.to_owned(),
+        })
+    }
+
+    /// What the requester is told of the operation's error.
+    pub(crate) fn hide_absence(sought: Option<Self>, error: S3Error) -> S3Error {
+        let Some(Self { rights, bucket, key }) = sought else { return error };
+        rights.hide_absence(error, (&bucket, &key))
+    }
+}
