@@ -15,7 +15,7 @@ use file::FormFile;
 use hyper::header::{
     CONTENT_LENGTH, CONTENT_TYPE, EXPECT, HOST, HeaderMap, HeaderName, HeaderValue,
 };
-use hyper::{Method, Request, Response};
+use hyper::{Method, Request, Response, StatusCode};
 use onefold_files::validate_key;
 use policy::Policy;
 use reply::Reply;
@@ -107,6 +107,10 @@ impl Forms<'_> {
         validate_key(key).map_err(|_| s3_error!(InvalidArgument, "the field key is empty"))?;
         let requester = self.requester(&fields).await?;
         let policy = fields.get("policy").map(Policy::parse).transpose()?;
+        let is_signed = requester.access_key.is_some();
+        if is_signed && let Some(policy) = &policy {
+            policy.require_bucket()?;
+        }
         let sizes = match &policy {
             Some(policy) => policy.judge(&fields, &bucket)?,
             None => 0..=u64::MAX,
@@ -128,7 +132,14 @@ impl Forms<'_> {
         put.extensions_mut().insert(OfForm);
         put.extensions_mut().insert(Ticket::of(&head.extensions)?.clone());
         put.extensions_mut().insert(Verified::from(requester));
-        Ok(self.service.call(put).await.map(|response| reply.complete(response)))
+        let answer = self.service.call(put).await;
+        let is_denied =
+            answer.as_ref().is_ok_and(|response| response.status() == StatusCode::FORBIDDEN);
+        let names_key = fields.get("x-amz-credential").or(fields.get("awsaccesskeyid")).is_some();
+        if is_denied && names_key && !is_signed {
+            return Err(s3_error!(InvalidArgument, "the form names a key, and has no signature"));
+        }
+        Ok(answer.map(|response| reply.complete(response)))
     }
 
     async fn requester(&self, fields: &Fields) -> S3Result<Requester> {
@@ -142,12 +153,6 @@ impl Forms<'_> {
             return claim.verify(self.auth, &[fields.require("policy")?.to_owned()]).await;
         }
         if fields.get("x-amz-signature").is_none() {
-            if fields.get("x-amz-credential").or(fields.get("awsaccesskeyid")).is_some() {
-                return Err(s3_error!(
-                    InvalidArgument,
-                    "the form names a key, and has no signature"
-                ));
-            }
             return Ok(Requester::default());
         }
         policy::verify(fields, self.auth).await

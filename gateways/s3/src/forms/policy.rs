@@ -3,15 +3,11 @@
 use std::ops::RangeInclusive;
 use std::time::SystemTime;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use s3s::auth::S3Auth as _;
 use s3s::dto::Timestamp;
 use s3s::post_policy::{PostPolicy, PostPolicyCondition};
 use s3s::{S3Error, S3Result, s3_error};
-use serde::Deserialize;
-use serde::de::IgnoredAny;
 use sha2::Sha256;
 
 use super::fields::Fields;
@@ -68,38 +64,35 @@ fn keyed(key: &[u8]) -> Hmac<Sha256> {
 /// What a form may contain.
 pub(super) struct Policy(PostPolicy);
 
-/// `s3s` passes over other elements, among which a misspelled restriction would be.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Outline {
-    #[serde(rename = "expiration")]
-    _expiration: IgnoredAny,
-    conditions: Vec<IgnoredAny>,
-}
-
 fn invalid(why: impl std::fmt::Display) -> S3Error {
     s3_error!(InvalidPolicyDocument, "invalid policy: {why}")
 }
 
 impl Policy {
     /// # Errors
-    /// `InvalidPolicyDocument`; `AccessDenied` for one that does not name its bucket.
+    /// `InvalidPolicyDocument`.
     pub(super) fn parse(encoded: &str) -> S3Result<Self> {
         let policy = PostPolicy::from_base64(encoded).map_err(invalid)?;
-        let text = STANDARD.decode(encoded).map_err(invalid)?;
-        let outline: Outline = serde_json::from_slice(&text).map_err(invalid)?;
-        if outline.conditions.is_empty() {
+        if policy.conditions.is_empty() {
             return Err(invalid("it has no conditions"));
         }
+        Ok(Self(policy))
+    }
+
+    /// A signature covers only the policy. Without this, its holder could write to every bucket that the signer may.
+    ///
+    /// # Errors
+    /// `AccessDenied`.
+    pub(super) fn require_bucket(&self) -> S3Result<()> {
         let names_bucket = |condition: &PostPolicyCondition| match condition {
             PostPolicyCondition::Eq { field, .. }
             | PostPolicyCondition::StartsWith { field, .. } => field == "bucket",
             PostPolicyCondition::ContentLengthRange { .. } => false,
         };
-        if !policy.conditions.iter().any(names_bucket) {
+        if !self.0.conditions.iter().any(names_bucket) {
             return Err(denied("it has no condition on the bucket, and would be valid for any"));
         }
-        Ok(Self(policy))
+        Ok(())
     }
 
     /// Judges the fields, and answers which sizes the file may have.
@@ -111,7 +104,7 @@ impl Policy {
             return Err(denied("policy expired"));
         }
         let mut sizes = 0..=u64::MAX;
-        let mut named: Vec<&str> = Vec::new();
+        let mut named = vec!["bucket"];
         for condition in &self.0.conditions {
             let (field, holds) = match condition {
                 PostPolicyCondition::ContentLengthRange { min, max } => {
@@ -156,6 +149,9 @@ fn denied(why: &str) -> S3Error {
 
 #[cfg(test)]
 mod tests {
+    use base64::Engine as _;
+    use base64::engine::general_purpose::STANDARD;
+
     use super::*;
 
     fn judge(conditions: &str, fields: Fields) -> S3Result<RangeInclusive<u64>> {
@@ -197,16 +193,17 @@ mod tests {
         let code = |rest: &str| {
             let text = format!(r#"{{"expiration":"2100-01-01T00:00:00Z"{rest}}}"#);
             Policy::parse(&STANDARD.encode(text))
+                .and_then(|policy| policy.require_bucket())
                 .err()
                 .map(|error| error.code().as_str().to_owned())
         };
         assert_eq!(code(r#","conditions":[{"bucket":"shelf"}]"#), None);
         assert_eq!(code(r#","conditions":[{"key":"a"}]"#).as_deref(), Some("AccessDenied"));
+        assert_eq!(code(r#","conditions":[{"bucket":"shelf"}],"comment":"x""#), None);
         for rest in [
             "",
             r#","conditions":[]"#,
             r#","CONDITIONS":[{"bucket":"shelf"}]"#,
-            r#","conditions":[{"bucket":"shelf"}],"condition":[]"#,
             r#","conditions":[{"bucket":"shelf"},["content-length-range",-1,0]]"#,
         ] {
             assert_eq!(code(rest).as_deref(), Some("InvalidPolicyDocument"), "{rest}");

@@ -266,7 +266,7 @@ impl Client {
         let policy = format!(
             r#"{{"expiration":"{expiration}","conditions":[{{"x-amz-date":"{time}"}},
             {{"x-amz-algorithm":"AWS4-HMAC-SHA256"}},{{"x-amz-credential":"{credential}"}},
-            ["starts-with","$bucket",""],{conditions}]}}"#
+            {conditions}]}}"#
         );
         let policy = crate::objects::base64(policy.as_bytes());
         let signature = hex(&hmac(&self.signing_key(&time[..8]), policy.as_bytes()));

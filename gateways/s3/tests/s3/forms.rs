@@ -151,3 +151,18 @@ async fn forms_that_are_none_are_refused() {
         assert_eq!(refused.error().1, code, "{kind} {path}");
     }
 }
+
+#[tokio::test]
+async fn only_a_signed_policy_has_to_name_its_bucket() {
+    let (server, client) = Server::start_with_bucket().await;
+    let signed = form(&client, r#"{"key":"a"}"#, &[("key", "a"), ("bucket", "bucket")]);
+    assert_eq!(post(&server, &signed, b"x").await.error(), (403, "AccessDenied"));
+    let mut unsigned = signed;
+    unsigned.retain(|(name, _)| name != "X-Amz-Signature");
+    assert_eq!(post(&server, &unsigned, b"x").await.error(), (400, "InvalidArgument"));
+
+    let open = r#"{"Effect":"Allow","Principal":"*","Action":"s3:PutObject",
+        "Resource":"arn:aws:s3:::bucket/*"}"#;
+    crate::policies::set(&client, &[open]).await;
+    assert_eq!(post(&server, &unsigned, b"x").await.status, 204);
+}
