@@ -261,3 +261,15 @@ async fn each_version_has_its_list() {
     assert_eq!(set(&anna, &format!("{first}&acl"), "x-amz-acl", "private").await.status, 200);
     assert_eq!(anonymous(&server, "GET", &first, "").await.error(), DENIED);
 }
+
+/// S3's reference defines no order. The AWS CLI's example of `get-object-acl` has this one.
+#[tokio::test]
+async fn a_canned_acl_shows_the_grant_of_its_owner_first() {
+    let server = Server::start().await;
+    let anna = with_lists(&server, "ObjectWriter").await;
+    anna.put("/annas/k", b"hello").await;
+    for path in ["/annas?acl", "/annas/k?acl"] {
+        assert_eq!(set(&anna, path, "x-amz-acl", "public-read").await.status, 200);
+        assert_eq!(anna.get(path).await.all("Permission"), ["FULL_CONTROL", "READ"]);
+    }
+}
