@@ -45,6 +45,7 @@ fn judge_gap(status: &DeliveryStatus) -> Option<Finding> {
     let (severity, why) = match status.gap.as_deref()? {
         "skipped" => (Severity::Note, "an administrator skipped them"),
         "restored" => (Severity::Note, "the bucket was restored, or came from another site"),
+        "folder" => (Severity::Warning, "a large folder was removed with one event for all files"),
         _ => (Severity::Warning, "the journal overflowed"),
     };
     let problem = format!("the webhook {webhook} has missed events of the bucket {bucket}: {why}");

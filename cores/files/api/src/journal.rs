@@ -220,6 +220,8 @@ pub struct FileChange {
     pub version: Option<Version>,
     /// Who asked for it over S3 or through a mount: a user, an access key, or `Anonymous`. Otherwise empty.
     pub requester: String,
+    /// For `FolderDeleted`: the files could not be looked up, so some or all have no change of their own.
+    pub has_unnamed_files: bool,
 }
 
 impl FileChange {
@@ -235,6 +237,7 @@ impl FileChange {
             etag: String::new(),
             version: None,
             requester: String::new(),
+            has_unnamed_files: false,
         }
     }
 

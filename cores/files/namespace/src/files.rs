@@ -16,7 +16,6 @@ use onefold_table_core::{KeyRange, Order, TableError, View};
 
 use super::command::Reply;
 use super::groups::Declined;
-use super::journal_notes::NAMED_FILES_MAX;
 use super::keys;
 use super::layers::find_entry;
 use super::records::{
@@ -329,10 +328,7 @@ impl Change<'_> {
     ) -> Applied<Reply> {
         let record = self.bucket(bucket)?;
         let is_folder = prefix.is_empty() || prefix.ends_with('/');
-        if is_folder
-            && record.versioning == Versioning::Never
-            && !self.would_lose_names(&record, prefix, removal)?
-        {
+        if is_folder && record.versioning == Versioning::Never {
             let Some(directory) = self.take_directory(bucket, prefix)? else {
                 return Ok(Reply::RemovedSome { count: 0, more: false });
             };
@@ -360,21 +356,6 @@ impl Change<'_> {
             self.remove_latest(bucket, key, false, removal)?;
         }
         Ok(Reply::RemovedSome { count: found.len() as u64, more: found.len() == limit })
-    }
-
-    /// Whether a webhook could not be told the files of a folder that is removed in one step.
-    fn would_lose_names(
-        &self,
-        bucket: &BucketRecord,
-        folder: &str,
-        removal: Removal,
-    ) -> Applied<bool> {
-        if removal != Removal::Final || self.table.get(&keys::journal_readers(bucket.id))?.is_none()
-        {
-            return Ok(false);
-        }
-        let directory = find_directory(&self.table, &bucket.tree, &components(folder).0)?;
-        Ok(directory.is_some_and(|directory| directory.totals.files > NAMED_FILES_MAX))
     }
 
     pub(super) fn rename(

@@ -12,16 +12,21 @@ use onefold_files_api::image::HIDDEN;
 use onefold_files_api::journal::{ChangeCause, ChangeKind};
 use onefold_files_api::mount::Operation;
 use onefold_files_api::{FileInfo, HeaderChanges, Version, lock};
+use onefold_table_core::View;
 
 use super::command::Command;
 use super::groups::GroupCommand;
 use super::journal::{Row, Subject};
+use super::keys;
 use super::records::{Directory, SharedId};
 use super::state::{Applied, Change};
 use super::walk::Walk;
 
 /// A folder with more files gets one row, which its readers expand. Part of the format.
-pub(super) const NAMED_FILES_MAX: u64 = if cfg!(test) { 2 } else { 256 };
+const NAMED_FILES_MAX: u64 = if cfg!(test) { 2 } else { 256 };
+
+/// The same for a folder that leaves a bucket with a webhook. Its files may be gone by the time the row is read.
+const NAMED_FOR_WEBHOOKS_MAX: u64 = if cfg!(test) { 4 } else { 10_000 };
 
 /// What one command has changed so far.
 pub(super) struct Notes {
@@ -144,8 +149,9 @@ impl Change<'_> {
         directory: &Directory,
     ) -> Applied<()> {
         let row = self.journal_row(key, kind, Subject::Folder { renamed_to: None });
+        let named_max = self.named_files_max(bucket, kind)?;
         let Some(notes) = self.notes.of(bucket) else { return Ok(()) };
-        if directory.totals.files > NAMED_FILES_MAX {
+        if directory.totals.files > named_max {
             notes.push_folder(row, directory.own());
             return Ok(());
         }
@@ -156,6 +162,14 @@ impl Change<'_> {
             notes.push_file(Row { key: format!("{key}{name}"), subject, ..row.clone() });
         }
         Ok(())
+    }
+
+    fn named_files_max(&self, bucket: &str, kind: ChangeKind) -> Applied<u64> {
+        let readers = keys::journal_readers(self.bucket(bucket)?.id);
+        if kind == ChangeKind::Deleted && self.table.get(&readers)?.is_some() {
+            return Ok(NAMED_FOR_WEBHOOKS_MAX);
+        }
+        Ok(NAMED_FILES_MAX)
     }
 
     /// Writes the notes into the journals.

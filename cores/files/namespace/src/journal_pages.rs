@@ -132,10 +132,19 @@ impl Pager<'_> {
             if is_wanted && !is_folder {
                 self.push(row);
             } else if is_wanted && row.kind == ChangeKind::Deleted {
-                let key = if prefix.len() > row.key.len() { prefix.clone() } else { row.key };
-                self.push(Row { kind: ChangeKind::FolderDeleted, key, ..row });
+                self.push_folder_deleted(row)?;
             }
         }
+        Ok(())
+    }
+
+    fn push_folder_deleted(&mut self, row: Row) -> Result<(), TableError> {
+        let has_unnamed_files = self.files_of(&row)?.is_none();
+        let prefix = &self.request.prefix;
+        let key = if prefix.len() > row.key.len() { prefix.clone() } else { row.key };
+        self.push(Row { kind: ChangeKind::FolderDeleted, key, ..row });
+        let change = self.page.changes.last_mut().expect("it was pushed just now");
+        change.has_unnamed_files = has_unnamed_files;
         Ok(())
     }
 

@@ -24,6 +24,8 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(15);
 /// Why events are missing. Gaps that follow each other are announced as one, with the greatest cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum GapCause {
+    /// A large folder is gone, and its files could not be named. The event of the folder announces that.
+    Folder,
     /// An administrator gave them up.
     Skipped,
     /// The bucket came from a backup or another site, or its group was recovered by force.
@@ -36,6 +38,7 @@ impl GapCause {
     /// As records and the status have it.
     pub const fn name(self) -> &'static str {
         match self {
+            Self::Folder => "folder",
             Self::Skipped => "skipped",
             Self::Restored => "restored",
             Self::Overflow => "overflow",
@@ -164,6 +167,9 @@ impl Delivery {
                 let last = self.changes.iter().position(|change| change.cursor == *sent);
                 self.changes.drain(..=last.expect("the events are of the present page"));
                 self.progress.cursor = sent.clone();
+                if events.iter().any(|event| event.change.has_unnamed_files) {
+                    self.progress.gaps.last = Some((GapCause::Folder, now));
+                }
             }
         }
     }

@@ -162,3 +162,19 @@ fn a_refused_announcement_can_be_skipped_too_and_stays_on_record() {
     let stored = b"\xd9\xd9\xf7\x80\xa2dowed\xf6dlast\x82gSkipped\x01";
     assert_eq!(tagged::encode(&world.delivery.checkpoint().gaps), stored[..]);
 }
+
+#[test]
+fn a_folder_whose_files_have_no_events_counts_as_a_gap() {
+    let mut rule = Rule::for_arn("arn:aws:sqs:::w").unwrap();
+    rule.filter.events.push("s3:ObjectRemoved:*".into());
+    let rules = Rules::new(vec![rule]).unwrap();
+    for (has_unnamed_files, last) in [(false, None), (true, Some((GapCause::Folder, NOW)))] {
+        let mut world = World::new();
+        world.write(ChangeKind::FolderDeleted, ChangeCause::Delete);
+        world.journal[0].has_unnamed_files = has_unnamed_files;
+        world.delivery.receive(world.page(0));
+        let step = world.delivery.next(&rules, 1, true);
+        world.delivery.acknowledge(&step, NOW);
+        assert_eq!(world.delivery.checkpoint().gaps, Gaps { owed: None, last });
+    }
+}

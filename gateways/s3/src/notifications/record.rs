@@ -101,6 +101,9 @@ fn record(bucket: &str, event: &Event, key: &str) -> Value {
             "object": object,
         },
     });
+    if change.has_unnamed_files {
+        record["gapCause"] = GapCause::Folder.name().into();
+    }
     if event.dialect == Dialect::Minio {
         record["eventVersion"] = "2.0".into();
         record["eventSource"] = "minio:s3".into();

@@ -180,3 +180,20 @@ async fn a_listener_sees_what_it_may_list_for_as_long_as_it_may() {
     owner.put("/bucket/anna/unseen", b"x").await;
     assert_eq!(of_anna.next().await, None);
 }
+
+#[tokio::test]
+async fn a_listener_is_told_when_the_files_of_a_folder_get_no_events() {
+    let (server, client) = Server::start_with_bucket().await;
+    client.put("/other", b"").await;
+    for number in 0..300 {
+        client.put(&format!("/bucket/in/{number}"), b"x").await;
+    }
+    let mut listener = Listener::open(&server, &client, "").await;
+    let from = "/bucket/in/".parse().unwrap();
+    let to = "/other/in/".parse().unwrap();
+    server.files.rename(&from, &to, onefold_files::Condition::Always).await.unwrap();
+    let record = listener.next().await.unwrap();
+    assert_eq!(record["eventName"], "onefold:FolderRemoved");
+    assert_eq!(record["s3"]["object"]["key"], "in/");
+    assert_eq!(record["gapCause"], "folder");
+}

@@ -186,15 +186,35 @@ fn a_change_names_who_has_asked_for_it() {
 }
 
 #[test]
-fn a_folder_that_goes_for_good_has_its_files_named_where_a_webhook_listens() {
-    let removal = Removal::Final;
-    let remove =
-        Command::RemovePrefix { bucket: BUCKET.into(), prefix: "a/".into(), limit: 1, removal };
-    assert_eq!(with_large_folder().tells(remove.clone()), ["folder-deleted a/"]);
-    let mut store = with_large_folder();
-    store.step_reader(ReaderStep::Register);
-    assert_eq!(store.tells(remove.clone()), ["deleted a/1"]);
-    assert_eq!(store.tells(remove), ["deleted a/2", "deleted a/d/3"]);
+fn a_folder_leaves_in_one_step_that_names_its_files_for_a_webhook_or_says_it_cannot() {
+    let remove = |removal| Command::RemovePrefix {
+        bucket: BUCKET.into(),
+        prefix: "a/".into(),
+        limit: 1,
+        removal,
+    };
+    let to = onefold_files_api::FilePath::new("other", "a/").unwrap();
+    let move_away = Command::Rename { from: path("a/"), to, condition: Condition::Always };
+    for (command, loses_names) in
+        [(remove(Removal::Final), true), (move_away, true), (remove(Removal::Undoable), false)]
+    {
+        let with_webhook = || {
+            let mut store = with_large_folder();
+            store.run(Command::CreateBucket { bucket: "other".into() }).unwrap();
+            store.step_reader(ReaderStep::Register);
+            store
+        };
+        let told = with_webhook().tells(command.clone());
+        assert_eq!(told, ["deleted a/1", "deleted a/2", "deleted a/d/3"]);
+
+        let mut store = with_webhook();
+        for key in ["a/4", "a/5"] {
+            store.put(key, Content::default()).unwrap();
+        }
+        let start = store.position();
+        assert_eq!(store.tells(command).last().unwrap(), "folder-deleted a/");
+        assert_eq!(store.page("", &start).changes.last().unwrap().has_unnamed_files, loses_names);
+    }
 }
 
 #[test]
