@@ -1,7 +1,8 @@
 //! Packing: each group's leader moves the bytes of cold small files from the table into chunks.
 //!
 //! In the table, a file survives what its group does. So it leaves only for a chunk that survives as much at that
-//! moment, and only if its bucket's setting keeps it so.
+//! moment, and only if its bucket's setting keeps it so. A setting that asks for less gets that, but never less than
+//! three copies survive.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -61,6 +62,17 @@ fn covers(given: Tolerance, needed: Tolerance) -> bool {
         && given.nodes >= needed.nodes
         && given.racks >= needed.racks
         && given.zones >= needed.zones
+}
+
+/// The most that a packed file has to survive in a bucket with this setting, however large its group is.
+fn ceiling(storage: Storage) -> Tolerance {
+    let of_copies = CHUNK_REPLICAS as u32 - 1;
+    let losses = match storage {
+        Storage::Copies => of_copies,
+        Storage::Code(code) => of_copies.max(code.parity() as u32),
+        _ => u32::MAX,
+    };
+    Tolerance::new(losses, losses, losses, losses)
 }
 
 impl Destination {
@@ -191,7 +203,7 @@ impl LocalFiles {
         Ok(destination)
     }
 
-    /// Nothing if the chunks of this setting survive less than the group does.
+    /// Nothing if the chunks of this setting survive too little.
     async fn destination(
         &self,
         replica: &Group,
@@ -199,7 +211,8 @@ impl LocalFiles {
     ) -> Result<Option<Destination>, FilesError> {
         let voters = Vec::from_iter(replica.status().voters);
         let locations = self.host().0.locations.read().clone();
-        let mut needed = tolerance(&voters, voters.len() / 2 + 1, &locations);
+        let of_group = tolerance(&voters, voters.len() / 2 + 1, &locations);
+        let mut needed = of_group.and(ceiling(storage));
         let disks = self.host().0.chunks.store().replicas().writable_disks();
         let is_alone_with_disks = voters.len() == 1 && disks > 1;
         if is_alone_with_disks {

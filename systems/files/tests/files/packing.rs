@@ -50,10 +50,10 @@ async fn packed_files_are_read_and_written_as_before_while_a_node_is_down() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_of_seven_packs_only_into_a_code_that_survives_three_nodes() {
+async fn a_group_of_seven_packs_into_no_code_that_is_weaker_than_copies() {
     const FILES: u64 = 500;
-    // Three copies survive two nodes, so the files wait for the other setting.
-    let mut cluster = start(7, "copies", FILES).await;
+    // This code survives one node, so the files wait for the other setting.
+    let mut cluster = start(7, "2+1", FILES).await;
     tokio::time::sleep(4 * AGE).await;
     assert_eq!(packed(&cluster, 7), 0);
     assert!((1..=7).all(|node| chunk_files(&cluster.folder(node)).is_empty()));
@@ -66,4 +66,16 @@ async fn a_group_of_seven_packs_only_into_a_code_that_survives_three_nodes() {
         cluster.stop(*node).await;
     }
     read_all(&cluster, FILES).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_of_seven_packs_into_the_copies_that_its_bucket_asks_for() {
+    let mut cluster = start(7, "copies", 20).await;
+    eventually("all are packed", || async { (packed(&cluster, 7) == 20).then_some(()) }).await;
+    let holders =
+        Vec::from_iter((2..=7).filter(|node| !chunk_files(&cluster.folder(*node)).is_empty()));
+    for node in &holders[..2] {
+        cluster.stop(*node).await;
+    }
+    read_all(&cluster, 20).await;
 }
