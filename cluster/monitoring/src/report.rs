@@ -68,7 +68,7 @@ pub struct Reporter {
     /// What this node sends to webhooks.
     pub webhooks: Arc<Webhooks>,
     /// What imports have told this node.
-    pub imports: Imports,
+    pub imports: Arc<Imports>,
     /// Its named keys.
     pub keyring: Arc<NodeKeyring>,
     /// What callers may share.

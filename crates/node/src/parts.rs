@@ -269,6 +269,7 @@ fn monitoring(
         accounts: accounts.clone(),
         webhooks: webhooks.clone(),
         keyring: keyring.clone(),
+        imports: reporter.imports.clone(),
         providers: security.providers.clone(),
         inbound,
     });

@@ -10,6 +10,7 @@ mod disks;
 mod files;
 mod identity;
 mod images;
+mod imports;
 mod journals;
 mod kms;
 mod kv;
@@ -30,13 +31,13 @@ mod transport;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use onefold_accounts::{AccountMetrics, Accounts};
 use onefold_admin::doctor::Disk;
 use onefold_admin::{
-    AllServiceDetails, BackupSchedule, KeyspaceUsage, Ownerless, PlacementStatus, ServiceReport,
-    SlowPart,
+    AllServiceDetails, BackupSchedule, ImportProgress, KeyspaceUsage, Ownerless, PlacementStatus,
+    ServiceReport, SlowPart,
 };
 use onefold_backup::scheduler::Scheduler;
 use onefold_files::repairs::PatrolMetrics;
@@ -58,6 +59,7 @@ use onefold_types::{ClusterTime, DurationCounts, GroupId, NodeId};
 use onefold_webhooks::{WebhookMetrics, Webhooks};
 
 use crate::details::Details;
+use crate::imports::Imports;
 use crate::machine::{CertificateExpiry, clock_ms, disk_of};
 use crate::slow::SlowWatch;
 use crate::space::{DataDirSpace, Space};
@@ -89,6 +91,8 @@ pub struct Metrics {
     pub accounts: Arc<Accounts>,
     /// What it sends to webhooks.
     pub webhooks: Arc<Webhooks>,
+    /// What imports have told it.
+    pub imports: Arc<Imports>,
     /// Its named keys.
     pub keyring: Arc<NodeKeyring>,
     /// Its clients of identity providers.
@@ -143,6 +147,7 @@ impl Metrics {
             s3: Arc::clone(&self.s3),
             accounts: self.accounts.metrics(),
             webhooks: self.webhooks.metrics(),
+            imports: self.imports.list(Instant::now()),
             keyring: self.keyring.metrics(),
             identity: self.providers.metrics(),
             services: services.as_ref().map(ServicesNode::running).unwrap_or_default(),
@@ -202,6 +207,7 @@ struct Reading {
     s3: Arc<Traffic>,
     accounts: AccountMetrics,
     webhooks: WebhookMetrics,
+    imports: Vec<ImportProgress>,
     keyring: KeyringMetrics,
     identity: IdentityMetrics,
     /// The services that this node is the primary of.
@@ -271,6 +277,7 @@ fn collect(reading: &Reading) -> Scrape {
     s3::collect(scope, &reading.s3);
     accounts::collect(scope, &reading.accounts);
     notifications::collect(scope, &reading.webhooks);
+    imports::collect(scope, &reading.imports);
     kms::collect(scope, &reading.keyring);
     identity::collect(scope, &reading.identity);
     services::collect(scope, &reading.services, reading.compilations);

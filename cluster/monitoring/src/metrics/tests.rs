@@ -114,6 +114,7 @@ fn reading() -> Reading {
 file_durations: FilesDurations::default(),
 s3: Arc::default(),
         accounts: accounts_with_all_limits(),
+        imports: Vec::new(),
         webhooks: WebhookMetrics { deliveries: vec![Default::default()], ..Default::default() },
         keyring: KeyringMetrics::default(),
         identity: IdentityMetrics { providers: vec![("corp".to_owned(), true)], ..Default::default() },
@@ -211,4 +212,19 @@ fn the_document_lists_every_metric_as_the_page_shows_it() {
         |line: &&str| line.starts_with("| `onefold_") && !line.starts_with("| `onefold_etcd_");
     let found = document.lines().filter(is_listed).collect::<Vec<_>>().join("\n");
     assert!(found == expected, "docs/metrics.md should hold these rows:\n{expected}");
+}
+
+#[test]
+fn only_imports_that_run_are_counted() {
+    let mut reading = reading();
+    for (has_ended, age_ms) in [(false, 0), (false, 0), (true, 0), (false, 600_000)] {
+        let mut import = ImportProgress::default();
+        import.copied = 5;
+        import.has_ended = has_ended;
+        import.age_ms = age_ms;
+        reading.imports.push(import);
+    }
+    let text = render(&reading);
+    assert!(text.contains("onefold_imports_running{node=\"1\"} 2\n"), "{text}");
+    assert!(text.contains("onefold_imports_copied_versions{node=\"1\"} 10\n"), "{text}");
 }
