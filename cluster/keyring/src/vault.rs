@@ -1,7 +1,6 @@
 //! The HTTP client of Vault's transit engine ("Transit secrets engine (API)" and "Token auth method (API)" in
 //! Vault's reference).
 
-use std::error::Error;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -77,7 +76,7 @@ impl VaultClient {
             .no_proxy()
             .http1_only();
         Ok(Self {
-            client: builder.build().map_err(root_cause)?,
+            client: builder.build().map_err(describe)?,
             base: format!("{}/v1", url.as_str().trim_end_matches('/')),
             mount: mount.to_owned(),
             token_file: config.token_file,
@@ -244,16 +243,11 @@ fn not_vault() -> KeyError {
 }
 
 fn unanswered(error: reqwest::Error) -> KeyError {
-    KeyError::Unavailable(format!("Vault does not answer: {}", root_cause(error)))
+    KeyError::Unavailable(format!("Vault does not answer: {}", describe(error)))
 }
 
-fn root_cause(error: reqwest::Error) -> String {
-    let error = error.without_url();
-    let mut cause: &dyn Error = &error;
-    while let Some(deeper) = cause.source() {
-        cause = deeper;
-    }
-    cause.to_string()
+fn describe(error: reqwest::Error) -> String {
+    onefold_tls::root_cause(&error.without_url())
 }
 
 #[cfg(test)]

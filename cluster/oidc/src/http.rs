@@ -1,6 +1,5 @@
 //! Requests to one provider, bounded in number, time and size.
 
-use std::error::Error;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -74,12 +73,7 @@ fn describe(error: reqwest::Error) -> String {
     if error.is_timeout() {
         return format!("it does not answer within {} s", REQUEST_TIMEOUT.as_secs());
     }
-    let error = error.without_url();
-    let mut cause: &dyn Error = &error;
-    while let Some(deeper) = cause.source() {
-        cause = deeper;
-    }
-    cause.to_string()
+    onefold_tls::root_cause(&error.without_url())
 }
 
 #[cfg(test)]

@@ -1,6 +1,5 @@
 //! The HTTP client of one webhook.
 
-use std::error::Error;
 use std::time::Duration;
 
 use onefold_admin::{Secret, Webhook};
@@ -103,10 +102,5 @@ fn describe(error: reqwest::Error) -> String {
     if error.is_timeout() {
         return format!("the receiver does not answer within {} s", WEBHOOK_TIMEOUT.as_secs());
     }
-    let error = error.without_url();
-    let mut cause: &dyn Error = &error;
-    while let Some(deeper) = cause.source() {
-        cause = deeper;
-    }
-    cause.to_string()
+    onefold_tls::root_cause(&error.without_url())
 }

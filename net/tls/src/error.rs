@@ -124,6 +124,16 @@ pub fn explain(error: &io::Error) -> Option<String> {
     Some(text.to_owned())
 }
 
+/// The innermost error. Those of HTTP clients say only there why a connection or its handshake failed.
+#[doc(hidden)]
+pub fn root_cause(error: &dyn std::error::Error) -> String {
+    let mut cause = error;
+    while let Some(deeper) = cause.source() {
+        cause = deeper;
+    }
+    cause.to_string()
+}
+
 const HAS_ALL_ECDSA: bool = cfg!(feature = "all-ecdsa");
 
 fn unsupported_signature(has_all_ecdsa: bool) -> &'static str {

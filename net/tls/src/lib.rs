@@ -48,7 +48,7 @@ pub use acceptor::{Acceptor, Authenticator, Revocation};
 #[cfg(feature = "node")]
 pub use authority::{CertificateAuthority, NewKey};
 pub use connector::Connector;
-pub use error::{TlsError, explain};
+pub use error::{TlsError, explain, root_cause};
 pub use file::read_secret;
 pub use keys::{KeyFiles, Keys, Protocol};
 #[cfg(feature = "node")]
