@@ -10,7 +10,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use onefold_files::journal::{ChangeKind, FileChange};
 use onefold_files::{FilePath, FileSystem, ListRequest, Versioning};
 use onefold_files_chunkserver::Throttle;
-use onefold_s3_client::Client;
+use onefold_s3_client::{Client, Depth};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
@@ -26,17 +26,6 @@ const VERIFYING_PASSES_MAX: usize = 3;
 const FAILURES_IN_A_ROW_MAX: u32 = 20;
 /// Fewer surplus objects than this are no surprise, unless the source is empty.
 const SURPRISE_OBJECTS_MIN: u64 = 10;
-
-/// What is compared of a key that both sides have. Each includes those before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Depth {
-    /// Size and ETag.
-    Listing,
-    /// Headers, metadata and tags, with a request for each object.
-    Metadata,
-    /// Every byte, read again on both sides.
-    Content,
-}
 
 /// What becomes of objects that have no file here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

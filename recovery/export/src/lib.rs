@@ -25,5 +25,6 @@ mod report;
 mod target;
 mod upload;
 
-pub use exporter::{Deletions, Depth, Exporter, Options};
+pub use exporter::{Deletions, Exporter, Options};
+pub use onefold_s3_client::Depth;
 pub use report::{Error, Finding, Report};

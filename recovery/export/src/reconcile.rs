@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use hyper::HeaderMap;
 use onefold_files::{FileInfo, FileReader, FilesError};
 use onefold_s3::import::TAGS_HEADER;
+use onefold_s3_client::FINDINGS_MAX;
 
 use crate::listings::Pair;
 use crate::object::{self, Headers, differences, has_bytes_of, header, headers_of};
-use crate::report::FINDINGS_MAX;
 use crate::{Deletions, Depth, Error, Exporter};
 
 fn unless_missing<T>(found: Result<T, FilesError>) -> Result<Option<T>, Error> {

@@ -1,10 +1,8 @@
 //! What an export has done, what it could not copy, and what stops it.
 
 use onefold_files::{ChangeFollower, FilesError};
+use onefold_s3_client::{FINDINGS_MAX, Warnings};
 use serde::Serialize;
-
-/// Further failures are only counted.
-pub(crate) const FINDINGS_MAX: usize = 1000;
 
 /// Why one file is not copied, or an export stops. What it has copied stays.
 #[derive(Debug, thiserror::Error)]
@@ -72,7 +70,7 @@ pub struct Report {
     /// The first of those, by key.
     pub failures: Vec<Finding>,
     /// What was copied in another form, or has no counterpart there.
-    pub warnings: Vec<String>,
+    pub warnings: Warnings,
     /// Whether a failure that may pass is only counted, so that only a comparison finds its key again.
     #[serde(skip)]
     pub has_forgotten_keys: bool,
@@ -110,10 +108,7 @@ impl Report {
     }
 
     pub(crate) fn warn(&mut self, warning: &str) {
-        if self.warnings.len() < FINDINGS_MAX && self.warnings.iter().all(|known| known != warning)
-        {
-            self.warnings.push(warning.to_owned());
-        }
+        self.warnings.add(warning);
     }
 }
 

@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use onefold_files::Setting;
 use onefold_files_chunkserver::Throttle;
 use onefold_image::Cluster;
-use onefold_s3_client::{Client, Listed};
+use onefold_s3_client::{Client, Depth, Listed};
 use onefold_transport::Sessions;
 use onefold_worker::boxed;
 use parking_lot::Mutex;
@@ -30,17 +30,6 @@ use crate::{Error, Report};
 const BUFFER_BYTES_MAX: usize = 64 << 20;
 /// A verifying pass mends what it finds, and then another one has to find nothing.
 const VERIFYING_PASSES_MAX: usize = 3;
-
-/// What is compared of a version that both sides have. Each includes those before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Depth {
-    /// Time, ETag and order.
-    Listing,
-    /// Metadata, tags and locks, with a request for each version.
-    Metadata,
-    /// Every byte, read again on both sides.
-    Content,
-}
 
 /// How a bucket is imported.
 #[derive(Clone, Copy, Debug)]

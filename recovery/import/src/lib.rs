@@ -34,6 +34,7 @@ mod source;
 mod transfer;
 pub mod users;
 
-pub use importer::{Depth, Importer, Options};
+pub use importer::{Importer, Options};
+pub use onefold_s3_client::Depth;
 pub use removals::Deletions;
 pub use report::{Error, Finding, Report};

@@ -1,10 +1,8 @@
 //! What an import has done, what it could not bring, and what stops it.
 
 use onefold_image::ImageError;
+use onefold_s3_client::{FINDINGS_MAX, Warnings};
 use serde::Serialize;
-
-/// Further ones are only counted.
-const FINDINGS_MAX: usize = 1000;
 
 /// Why an import stops. What it has committed stays.
 #[derive(Debug, thiserror::Error)]
@@ -66,7 +64,7 @@ pub struct Report {
     /// The first of those.
     pub failures: Vec<Finding>,
     /// What was brought in another form, or has no counterpart here. Of all passes.
-    pub warnings: Vec<String>,
+    pub warnings: Warnings,
 }
 
 impl Report {
@@ -87,8 +85,6 @@ impl Report {
     }
 
     pub(crate) fn warn(&mut self, warning: String) {
-        if self.warnings.len() < FINDINGS_MAX && !self.warnings.contains(&warning) {
-            self.warnings.push(warning);
-        }
+        self.warnings.add(&warning);
     }
 }

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, bail, ensure};
-use clap::{Args, ValueEnum};
+use anyhow::{Context, ensure};
+use clap::Args;
 use onefold_client::Client;
 use onefold_export::{Deletions, Depth, Error, Exporter, Finding, Options, Report};
 use onefold_files::FilePath;
@@ -11,11 +11,15 @@ use onefold_files::journal::{ChangeCursor, ChangesRequest, WAIT_MAX};
 use tokio::time::sleep;
 
 use super::Files;
-use super::other_store::{INTERRUPTED, Signals, StoreArgs, with_progress};
+use super::other_store::{
+    CopyArgs, Direction, INTERRUPTED, Signals, StoreArgs, require_settled, with_progress,
+};
 use super::paths::as_folder;
 use crate::duration;
-use crate::output::{Format, bytes, counted, parse_bytes, plain, print_outcome};
+use crate::output::{Format, bytes, counted, plain, print_outcome};
 use crate::reach::while_logged_in;
+
+const DIRECTION: Direction = Direction { verb: "export", items: "files" };
 
 const BATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// After either side has failed as a whole.
@@ -47,27 +51,10 @@ pub struct ExportArgs {
     /// Do not ask the target to encrypt the files that are under SSE-S3 here.
     #[arg(long)]
     decrypt: bool,
-    /// What is compared at the end.
-    #[arg(long, value_name = "DEPTH", value_enum, default_value = "metadata")]
-    verify: Verify,
-    /// Files that are copied at once.
-    #[arg(long, value_name = "N", default_value = "32", value_parser = clap::value_parser!(u16).range(1..=512))]
-    parallel: u16,
-    /// Send at most so much a second, like 50M; 0 for no limit.
-    #[arg(long, value_name = "BYTES", value_parser = parse_bytes, default_value = "0")]
-    bytes_per_second: u64,
+    #[command(flatten)]
+    copy: CopyArgs,
     #[command(flatten)]
     store: StoreArgs,
-}
-
-#[derive(Clone, Copy, ValueEnum)]
-enum Verify {
-    /// Sizes and ETags.
-    Listing,
-    /// Also headers, metadata and tags: one request for each object.
-    Metadata,
-    /// Also every byte, read again on both sides.
-    Content,
 }
 
 fn folder(text: &str) -> anyhow::Result<FilePath> {
@@ -85,18 +72,10 @@ impl ExportArgs {
             Deletions::Keep
         };
         Options {
-            parallel: self.parallel.into(),
-            bytes_per_second: self.bytes_per_second,
+            parallel: self.copy.parallel.into(),
+            bytes_per_second: self.copy.bytes_per_second,
             deletions,
             decrypts: self.decrypt,
-        }
-    }
-
-    fn depth(&self) -> Depth {
-        match self.verify {
-            Verify::Listing => Depth::Listing,
-            Verify::Metadata => Depth::Metadata,
-            Verify::Content => Depth::Content,
         }
     }
 }
@@ -114,18 +93,9 @@ pub async fn run(
     let outcome = while_logged_in(client, export(&exporter, files, &arguments)).await;
     exporter.abort_uploads().await;
     let report = exporter.report();
-    match outcome {
-        Err(error) if report.copied > 0 => bail!(
-            "the export of {source} stopped after {} files, and goes on when it is run again: {error}",
-            report.copied
-        ),
-        Err(error) => bail!("cannot export {source}: {error}"),
-        Ok(()) => print_outcome(format, &report, &describe(&report))?,
-    }
-    ensure!(
-        report.differences == 0,
-        "the source is still changing; stop its writers and run this again, or use --follow"
-    );
+    DIRECTION.explain(outcome, &source.to_string(), report.copied)?;
+    print_outcome(format, &report, &describe(&report))?;
+    require_settled(report.differences)?;
     ensure!(
         report.failed == 0,
         "{} of the keys could not be exported; all others were",
@@ -153,7 +123,7 @@ async fn export(exporter: &Exporter, files: &Files, arguments: &ExportArgs) -> a
     }
     let copying = show(exporter, "copying", exporter.pass(Depth::Listing));
     signals.unless_received(copying).await.context(INTERRUPTED)??;
-    let verifying = show(exporter, "verifying", exporter.finish(arguments.depth()));
+    let verifying = show(exporter, "verifying", exporter.finish(arguments.copy.depth()));
     Ok(signals.unless_received(verifying).await.context(INTERRUPTED)??)
 }
 
@@ -197,7 +167,7 @@ impl Follower<'_> {
         // Before the listings, so that the journal has whatever they miss.
         let start = self.files.changes(self.request()).await?.next;
         // Changes of tags and headers that a gap has swallowed show in no listing.
-        let is_quick = self.arguments.depth() == Depth::Listing && !self.has_copied;
+        let is_quick = self.arguments.copy.depth() == Depth::Listing && !self.has_copied;
         let depth = if is_quick { Depth::Listing } else { Depth::Metadata };
         show(self.exporter, "copying", self.exporter.pass(depth)).await?;
         self.cursor = Some(start);
@@ -238,7 +208,7 @@ impl Follower<'_> {
 }
 
 fn print_news(before: &Report, now: &Report, rows_behind: u64) {
-    for warning in &now.warnings[before.warnings.len()..] {
+    for warning in &now.warnings.as_slice()[before.warnings.as_slice().len()..] {
         eprintln!("warning: {warning}");
     }
     for failure in now.failures.iter().filter(|failure| !before.failures.contains(failure)) {
@@ -278,12 +248,8 @@ fn describe_failure(failure: &Finding) -> String {
 
 fn describe(report: &Report) -> String {
     let Report { files, copied, updated, removed, surplus, .. } = report;
-    let mut lines =
-        Vec::from_iter(report.warnings.iter().map(|warning| format!("warning: {warning}")));
-    lines.extend(report.failures.iter().map(describe_failure));
-    if let more @ 1.. = report.failed - report.failures.len() as u64 {
-        lines.push(format!("not exported: {more} more"));
-    }
+    let failures = report.failures.iter().map(describe_failure).collect();
+    let mut lines = DIRECTION.findings(&report.warnings, failures, report.failed);
     if *surplus > 0 && !report.is_removal_stopped {
         lines.push(format!(
             "{surplus} of the target's objects have no file here; --delete removes them"

@@ -3,19 +3,23 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use anyhow::{Context, bail, ensure};
-use clap::{Args, ValueEnum};
+use anyhow::{Context, ensure};
+use clap::Args;
 use onefold_admin::{IMPORT_NOTE_INTERVAL, ImportProgress, NoteImport, words};
 use onefold_client::Client;
 use onefold_image::Cluster;
-use onefold_import::{Deletions, Depth, Error, Importer, Options, Report};
+use onefold_import::{Deletions, Depth, Error, Finding, Importer, Options, Report};
 use onefold_types::tagged::Tagged;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
-use super::other_store::{self, INTERRUPTED, Signals, StoreArgs};
+use super::other_store::{
+    self, CopyArgs, Direction, INTERRUPTED, Signals, StoreArgs, require_settled,
+};
 use crate::duration;
-use crate::output::{Format, bytes, parse_bytes, plain, print_outcome};
+use crate::output::{Format, bytes, plain, print_outcome};
+
+const DIRECTION: Direction = Direction { verb: "import", items: "versions" };
 
 const PASS_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -41,27 +45,10 @@ pub struct ImportArgs {
     /// Remove what is gone from the source even if that is most of the bucket, or all.
     #[arg(long)]
     force_delete: bool,
-    /// What is compared at the end.
-    #[arg(long, value_name = "DEPTH", value_enum, default_value = "metadata")]
-    verify: Verify,
-    /// Objects that are read at once.
-    #[arg(long, value_name = "N", default_value = "32", value_parser = clap::value_parser!(u16).range(1..=512))]
-    parallel: u16,
-    /// Read at most so much a second, like 50M; 0 for no limit.
-    #[arg(long, value_name = "BYTES", value_parser = parse_bytes, default_value = "0")]
-    bytes_per_second: u64,
+    #[command(flatten)]
+    copy: CopyArgs,
     #[command(flatten)]
     store: StoreArgs,
-}
-
-#[derive(Clone, Copy, ValueEnum)]
-enum Verify {
-    /// Versions, their times and ETags.
-    Listing,
-    /// Also metadata, tags and locks: one request for each version.
-    Metadata,
-    /// Also every byte, read again on both sides.
-    Content,
 }
 
 fn bucket(text: &str) -> Result<String, String> {
@@ -87,15 +74,11 @@ pub async fn run(arguments: ImportArgs, client: &Client, format: Format) -> anyh
         Deletions::Keep
     };
     let options = Options {
-        parallel: arguments.parallel.into(),
-        bytes_per_second: arguments.bytes_per_second,
+        parallel: arguments.copy.parallel.into(),
+        bytes_per_second: arguments.copy.bytes_per_second,
         deletions,
     };
-    let depth = match arguments.verify {
-        Verify::Listing => Depth::Listing,
-        Verify::Metadata => Depth::Metadata,
-        Verify::Content => Depth::Content,
-    };
+    let depth = arguments.copy.depth();
     let mut progress = ImportProgress::default();
     progress.bucket.clone_from(&target);
     progress.source.clone_from(&source);
@@ -124,19 +107,10 @@ fn conclude(
     source: &str,
     format: Format,
 ) -> anyhow::Result<()> {
-    match outcome {
-        Err(error) if report.copied > 0 => bail!(
-            "the import of {source} stopped after {} versions, and goes on when it is run again: {error}",
-            report.copied
-        ),
-        Err(error) => bail!("cannot import {source}: {error}"),
-        Ok(()) => print_outcome(format, report, &describe(report))?,
-    }
+    DIRECTION.explain(outcome, source, report.copied)?;
+    print_outcome(format, report, &describe(report))?;
     ensure!(!report.is_removal_stopped, "{}", describe_stop(report.surplus));
-    ensure!(
-        report.differences == 0,
-        "the source is still changing; stop its writers and run this again, or use --follow"
-    );
+    require_settled(report.differences)?;
     ensure!(
         report.failed == 0,
         "{} objects, versions or settings could not be imported; all else was",
@@ -302,18 +276,16 @@ fn describe_stop(missing: u64) -> String {
     )
 }
 
+fn describe_failure(failure: &Finding) -> String {
+    let version = failure.version.as_ref().map(|id| format!(" (version {id})")).unwrap_or_default();
+    let key = failure.key.as_ref().map(|key| format!("{key:?}{version}: ")).unwrap_or_default();
+    plain(format!("not imported: {key}{}", failure.reason))
+}
+
 fn describe(report: &Report) -> String {
     let Report { versions, copied, updated, removed, surplus, .. } = report;
-    let mut lines = Vec::from_iter(report.warnings.iter().map(|it| format!("warning: {it}")));
-    for failure in &report.failures {
-        let version =
-            failure.version.as_ref().map(|it| format!(" (version {it})")).unwrap_or_default();
-        let key = failure.key.as_ref().map(|it| format!("{it:?}{version}: ")).unwrap_or_default();
-        lines.push(plain(format!("not imported: {key}{}", failure.reason)));
-    }
-    if let more @ 1.. = report.failed - report.failures.len() as u64 {
-        lines.push(format!("not imported: {more} more"));
-    }
+    let failures = report.failures.iter().map(describe_failure).collect();
+    let mut lines = DIRECTION.findings(&report.warnings, failures, report.failed);
     if report.is_removal_stopped {
         lines
             .push(format!("{surplus} versions are gone from the source and were not removed here"));

@@ -1,15 +1,49 @@
-//! What `fs import` and `fs export` share: the way to another S3 store, signals, and progress.
+//! What `fs import` and `fs export` share: the way to another S3 store, flags, signals, progress and the report.
 
 use std::time::Duration;
 
-use clap::Args;
-use onefold_s3_client::{Client, S3Flags, Settings, environment};
+use anyhow::{bail, ensure};
+use clap::{Args, ValueEnum};
+use onefold_s3_client::{Client, Depth, S3Flags, Settings, Warnings, environment};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::output::{Progress, Unit};
+use crate::output::{Progress, Unit, parse_bytes};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 pub(super) const INTERRUPTED: &str = "interrupted";
+
+#[derive(Args)]
+pub(super) struct CopyArgs {
+    /// What is compared at the end.
+    #[arg(long, value_name = "DEPTH", value_enum, default_value = "metadata")]
+    verify: Verify,
+    /// Objects that are copied at once.
+    #[arg(long, value_name = "N", default_value = "32", value_parser = clap::value_parser!(u16).range(1..=512))]
+    pub(super) parallel: u16,
+    /// Copy at most so much a second, like 50M; 0 for no limit.
+    #[arg(long, value_name = "BYTES", value_parser = parse_bytes, default_value = "0")]
+    pub(super) bytes_per_second: u64,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Verify {
+    /// What listings show, such as ETags.
+    Listing,
+    /// Also metadata and tags, and an import's locks: one request for each version.
+    Metadata,
+    /// Also every byte, read again on both sides.
+    Content,
+}
+
+impl CopyArgs {
+    pub(super) fn depth(&self) -> Depth {
+        match self.verify {
+            Verify::Listing => Depth::Listing,
+            Verify::Metadata => Depth::Metadata,
+            Verify::Content => Depth::Content,
+        }
+    }
+}
 
 #[derive(Args, Clone)]
 pub(super) struct StoreArgs {
@@ -76,4 +110,57 @@ pub(super) async fn with_progress<T>(
     };
     progress.finish();
     outcome
+}
+
+/// The words in which the reports of the two commands differ.
+pub(super) struct Direction {
+    /// `import` or `export`.
+    pub(super) verb: &'static str,
+    /// What it copies, in the plural.
+    pub(super) items: &'static str,
+}
+
+impl Direction {
+    /// Adds to the error of a run how far it got.
+    pub(super) fn explain(
+        &self,
+        outcome: anyhow::Result<()>,
+        source: &str,
+        copied: u64,
+    ) -> anyhow::Result<()> {
+        let Self { verb, items } = self;
+        match outcome {
+            Err(error) if copied > 0 => bail!(
+                "the {verb} of {source} stopped after {copied} {items}, and goes on when it is run again: {error}"
+            ),
+            Err(error) => bail!("cannot {verb} {source}: {error}"),
+            Ok(()) => Ok(()),
+        }
+    }
+
+    /// The first lines of a report. `failed` includes the failures that are only counted.
+    pub(super) fn findings(
+        &self,
+        warnings: &Warnings,
+        failures: Vec<String>,
+        failed: u64,
+    ) -> Vec<String> {
+        let warnings = warnings.as_slice().iter();
+        let mut lines = Vec::from_iter(warnings.map(|warning| format!("warning: {warning}")));
+        let unlisted = failed - failures.len() as u64;
+        lines.extend(failures);
+        if unlisted > 0 {
+            lines.push(format!("not {}ed: {unlisted} more", self.verb));
+        }
+        lines
+    }
+}
+
+/// Fails if the last comparison still found differences.
+pub(super) fn require_settled(differences: u64) -> anyhow::Result<()> {
+    ensure!(
+        differences == 0,
+        "the source is still changing; stop its writers and run this again, or use --follow"
+    );
+    Ok(())
 }
