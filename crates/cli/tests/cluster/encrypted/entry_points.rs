@@ -1,7 +1,14 @@
 //! Every kind of principal against every entry point of a real node. The rules alone are tested in `onefold-authz`,
 //! and what running services and jobs may do in `owners`.
 
+use bytes::Bytes;
+use onefold_client::{Client, Login};
+use onefold_files::methods::{Call, LocateChunk, ReadAtHolder};
+use onefold_files::{Content, FileInfo, Request};
+use onefold_transport::{Class, Method, Sessions};
+
 use super::{Site, has};
+use crate::local_cluster::TIMEOUT;
 
 /// Each is a login, an access key and a session of the console, as far as it can have them. `grantee` is a member
 /// who owns the keyspace `default`, the bucket `data` and the service `shop`. `revoked` was an administrator.
@@ -135,6 +142,48 @@ const TABLE: &[(&str, &str)] = &[
     ("onefold user can $who delete bucket/data/a", "A----G-X-"),
 ];
 
+/// Who may locate a chunk and read at its holder: with the capability token that `grantee` got by opening the file, and without.
+/// No command shows that, since a client falls back to an ordinary read.
+const DIRECT_READS: [(bool, &str); 2] = [(true, "A----G---"), (false, "A--------")];
+
+async fn call<M: Method>(
+    client: &Client,
+    request: &M::Request,
+    body: Bytes,
+) -> Option<(M::Response, Bytes)> {
+    let address = &client.addresses()[0];
+    let peers = client.any_node().peers();
+    peers.call_address::<M>(address, Class::Bulk, request, body, TIMEOUT).await.ok()
+}
+
+async fn check_direct_reads(site: &Site) {
+    site.must("seq 9999 | onefold fs put - /data/large");
+    let plain = Client::new(vec![site.must("printf $PEER1")]).unwrap();
+    let client_of = |name: &str| match Login::read(site.path(name)) {
+        Ok(login) => plain.with_login(&login).unwrap(),
+        Err(_) => plain.clone(),
+    };
+    let owner = client_of("grantee");
+    let cluster = owner.members().await.unwrap().cluster;
+    let open = Request::Open { bucket: "data".into(), key: "large".into() };
+    let open = (open, (&Sessions::new(1).turn()).into());
+    let (opened, token) = call::<Call>(&owner, &open, Bytes::new()).await.unwrap();
+    let (_, content): (FileInfo, Content) = opened.answer.unwrap().try_into().unwrap();
+    let extent = content.extents[0];
+    let token: [u8; 16] = token[..].try_into().unwrap();
+    let token = Bytes::from(postcard::to_allocvec(&vec![(extent, token)]).unwrap());
+    for (has_token, expected) in DIRECT_READS {
+        let token = if has_token { token.clone() } else { Bytes::new() };
+        for (mark, name) in PRINCIPALS {
+            let client = client_of(name);
+            let located = call::<LocateChunk>(&client, &extent, token.clone()).await;
+            let read = call::<ReadAtHolder>(&client, &(cluster, vec![extent]), token.clone()).await;
+            let found = [matches!(located, Some((Ok(_), _))), matches!(read, Some((Ok(()), _)))];
+            assert_eq!(found, [expected.contains(mark); 2], "{name}, with a token: {has_token}");
+        }
+    }
+}
+
 #[test]
 fn every_kind_of_principal_gets_at_each_entry_point_what_the_table_says() {
     if !has(&["curl"]) {
@@ -144,6 +193,7 @@ fn every_kind_of_principal_gets_at_each_entry_point_what_the_table_says() {
     site.start(1, "--tls");
     site.until("grep 'is ready' n1.log");
     site.must(&format!("{CLIENTS} {SET_UP}"));
+    tokio::runtime::Runtime::new().unwrap().block_on(check_direct_reads(&site));
     let mut wrong = Vec::new();
     for (request, expected) in TABLE {
         let attempt = |(mark, name): &(char, &str)| {
