@@ -319,7 +319,8 @@ async fn report_ready(config: &NodeConfig, parts: &Parts, notify: Notify<'_>) {
         tokio::time::sleep(Duration::from_secs(1)).await;
         declared = create_declared(config, parts).await;
     }
-    if !config.create_initial_s3_key {
+    // A node that joins must not undo the choice of those that formed the cluster.
+    if !config.create_initial_s3_key || !member.formed.founders().contains(&member.id) {
         return;
     }
     loop {

@@ -13,26 +13,31 @@ const ANSWER_BYTES_MAX: u64 = 4 << 10;
 /// Somebody who takes the wrong port takes it for all nodes.
 const PROBED_MAX: usize = 3;
 
-/// What to tell the user if one of the addresses speaks HTTP.
+/// What to tell the user if one of the addresses is a URL, or speaks HTTP.
 pub(super) async fn hint(addresses: &[String], login: Option<&Login>) -> Option<String> {
     for address in addresses.iter().take(PROBED_MAX) {
-        let Ok(Some(answer)) = timeout(PROBE_TIMEOUT, probe(address, login)).await else {
-            continue;
-        };
-        let answer = answer.to_ascii_lowercase();
-        let what = if answer.contains("etcdserver") {
-            "is an etcd port"
-        } else if answer.contains("x-amz-request-id") {
-            "is an S3 port"
-        } else {
-            "speaks HTTP, like a node's ports for etcd, S3 and the console"
-        };
+        let Some(what) = describe(address, login).await else { continue };
         return Some(format!(
             "{address} {what}; --endpoint and ONEFOLD_ENDPOINT take a node's peer address, which is its --listen \
              (usually port 7000)"
         ));
     }
     None
+}
+
+async fn describe(address: &str, login: Option<&Login>) -> Option<&'static str> {
+    if address.contains("://") {
+        return Some("is a URL, as clients of etcd and S3 take it");
+    }
+    let answer = timeout(PROBE_TIMEOUT, probe(address, login)).await.ok()??;
+    let answer = answer.to_ascii_lowercase();
+    if answer.contains("etcdserver") {
+        Some("is an etcd port")
+    } else if answer.contains("x-amz-request-id") {
+        Some("is an S3 port")
+    } else {
+        Some("speaks HTTP, like a node's ports for etcd, S3 and the console")
+    }
 }
 
 /// The answer over TLS if the login is trusted there, or else the one without.

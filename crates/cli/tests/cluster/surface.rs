@@ -199,5 +199,16 @@ fn another_port_of_a_node_as_the_endpoint_is_named() {
         site.refuses(&format!("onefold --login {login} --endpoint $S31 status"), "is an S3 port");
         site.refuses(&format!("onefold --login {login} --endpoint $ETCD1 status"), "an etcd port");
         site.refuses("onefold --login none --endpoint $S31 status", "take a node's peer address");
+        site.refuses("onefold --login none --endpoint http://$S31 status", "is a URL");
     }
+}
+
+#[test]
+fn a_node_that_joins_creates_no_first_s3_key() {
+    let mut site = Site::new();
+    site.found(1, "--no-initial-s3-key");
+    site.add(&[2], "");
+    site.until("grep 'is ready' n2.log");
+    site.add(&[3], "");
+    site.must("[ $(onefold s3 key list --output json) = '[]' ]");
 }
