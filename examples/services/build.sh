@@ -63,7 +63,7 @@ step_javascript() {
 step_check() {
   cargo fmt --check --all --manifest-path rust/Cargo.toml
   cargo clippy "${for_wasip2[@]}" -- -D warnings
-  clang --target=wasm32-wasi -fsyntax-only -Wall -Wextra -Werror -I "$(sqlite)" c/sql.c
+  clang --target=wasm32-wasi -fsyntax-only -Wall -Wextra -Werror -I "$(sqlite)" c/*.c
   gofmt -d go | diff /dev/null -
   GOOS=wasip1 GOARCH=wasm go vet -C go
   rm -rf "$out/bindings"

@@ -1,11 +1,11 @@
 """Runs the manual's examples as they stand, and compares what they print with what the pages show.
 
-    python3 tests/manual/examples.py PROGRAM [--update] [PAGE...]
+    python3 tests/manual/examples.py PROGRAM [--long] [--update] [PAGE...]
 
 An example is a `console` block below the line `<!-- tested -->`. The examples of a page run in one
 shell, in an empty directory, beside a new `onefold dev --data-dir /tmp/onefold`. Each page has a
 network, a /tmp and process ids of its own, so it uses the default ports and leaves nothing behind.
-docs/testing.md says which differences are allowed.
+docs/testing.md has the other forms, the options of the mark, and the differences that are allowed.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ import difflib
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -22,10 +23,17 @@ from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+TOOLS = ROOT / "target/tools"
 PAGES_AT_ONCE = 3
 PAGE_SECONDS_MAX = 300
-BLOCK = re.compile(r"^<!-- tested([^>]*)-->\n```console\n(.*?)^```$", re.DOTALL | re.MULTILINE)
-OPTIONS = {"own cluster", "numbers vary"}
+LONG_PAGE_SECONDS_MAX = 1200
+BLOCK = re.compile(
+    r"^<!-- tested(?P<options>[^>]*)-->\n"
+    r"(```console\n|```sh\n(?P<script>[^`]*)```\n\n```text\n)(?P<shown>.*?)^```$",
+    re.DOTALL | re.MULTILINE,
+)
+FILE = re.compile(r"^<!-- file: (\S+) -->\n```\w+\n(.*?)^```$", re.DOTALL | re.MULTILINE)
+OPTIONS = {"own cluster", "numbers vary", "long", "in a clone", "keycloak"}
 END = "\x1e"
 # Times, durations, rates, and what is random or hashed: ids, keys and tokens.
 VARYING = re.compile(
@@ -33,24 +41,37 @@ VARYING = re.compile(
     r"|\b(?=[a-z]*[A-Z\d])[A-Za-z\d]{16,}\b|onefold1_\S+|\d{8}T[\d.]+Z"
 )
 # Whether a command is slow enough to report its progress depends on the machine.
-PROGRESS = re.compile(r"[^:]+: [\d.]+( \w*B)? of [\d.]+( \w*B)?")
+PROGRESS = re.compile(r"[^:]+: [\d.]+( \w*B)? of [\d.]+( \w*B)?|compiling .* on node \d+: \d+ s")
 NUMBER = re.compile(r"\d+(\.\d+)?( ([KMGT]i)?B\b)?")
 
 # The program and the repository may be below /tmp, so they are opened before it is covered.
 PRELUDE = """set -e
 ip link set lo up
-exec 3<{program}
+exec 3<{program} 4<"$ROOT"
 mount -t tmpfs none /tmp
 mkdir /tmp/bin /tmp/home
 touch /tmp/bin/onefold
 mount --no-canonicalize --bind /proc/self/fd/3 /tmp/bin/onefold
-exec 3<&-
+[ -d "$ROOT" ] || mount --no-canonicalize --rbind -o X-mount.mkdir /proc/self/fd/4 "$ROOT"
+exec 3<&- 4<&-
 cd /tmp/home
 """
 CLUSTER = """onefold dev --data-dir /tmp/onefold >/tmp/dev.log 2>&1 &
 until [ -e /tmp/onefold/dev.json ]; do kill -0 $! || { cat /tmp/dev.log; exit 1; }; sleep 0.1; done
 export AWS_ACCESS_KEY_ID=onefold AWS_SECRET_ACCESS_KEY=onefold-secret AWS_DEFAULT_REGION=us-east-1
 """
+# What a page with this option tells its reader to have in the working directory.
+SUPPLIES = {
+    "in a clone": 'ln -s "$ROOT"/{crates,examples,packaging} .\n',
+    "keycloak": """ln -s "$ROOT"/examples/sign-on/corp-realm.json .
+ln -s "$ROOT"/target/tools/keycloak/*.tar.gz keycloak-26.tar.gz
+""",
+}
+# The reader opens the link that `onefold login --provider` prints, and signs in as Ann.
+SIGN_IN = """ 2>&1 | while read -r verb link rest; do
+  echo "$verb $link $rest"
+  [ "$verb" != open ] || "$NODE" "$ROOT"/tests/console/keycloak.js device "$link" ann </dev/null
+done"""
 
 
 @dataclass
@@ -67,20 +88,27 @@ class Step:
         pattern = ".*".join(map(re.escape, plain(self.shown).split("…")))
         return re.fullmatch(pattern, plain(printed), re.DOTALL) is not None
 
+    def script(self) -> str:
+        reader = SIGN_IN if self.command.startswith("onefold login --provider") else ""
+        return f"{self.command}{reader}\nprintf '{END}%s{END}' $?\n"
+
     def may_fail(self) -> bool:
         return any(line.startswith(("error:", "denied:")) for line in self.shown)
 
 
 def options_of(block: re.Match[str]) -> set[str]:
-    options = {word.strip() for word in block[1].strip(": ").split(",")} - {""}
+    options = {word.strip() for word in block["options"].strip(": ").split(",")} - {""}
     if not options <= OPTIONS:
         raise ValueError(f"an example has the options {options}; there are only {OPTIONS}")
     return options
 
 
 def steps_of(block: re.Match[str]) -> list[Step]:
+    numbers_vary = "numbers vary" in options_of(block)
+    lines = iter(block["shown"].splitlines())
+    if block["script"]:
+        return [Step(f"(set -e\n{block['script']})", list(lines), numbers_vary)]
     steps: list[Step] = []
-    lines = iter(block[2].splitlines())
     for line in lines:
         if not line.startswith("$ "):
             steps[-1].shown.append(line)
@@ -89,8 +117,36 @@ def steps_of(block: re.Match[str]) -> list[Step]:
         has_document = "<<'EOF'" in line
         while command[-1].endswith("\\") or has_document and command[-1] != "EOF":
             command.append(next(lines))
-        steps.append(Step("\n".join(command), [], "numbers vary" in options_of(block)))
+        steps.append(Step("\n".join(command), [], numbers_vary))
     return steps
+
+
+def text_of(block: re.Match[str], steps: list[Step]) -> str:
+    """What the page shows of an example with these steps."""
+    lines = []
+    for step in steps:
+        lines += step.shown if block["script"] else [f"$ {step.command}", *step.shown]
+    return "\n".join(lines) + "\n"
+
+
+def setup_of(text: str, options: set[str]) -> str:
+    """The commands that come before a page's examples."""
+    script = "" if "own cluster" in options else CLUSTER
+    script += "".join(SUPPLIES.get(option, "") for option in sorted(options))
+    for name, content in FILE.findall(text):
+        script += f"printf %s {shlex.quote(content)} >{shlex.quote(name)}\n"
+    return script
+
+
+def examples_of(text: str, long: bool) -> list[re.Match[str]]:
+    """A long run takes all examples of the pages that have a long one. Others leave those out."""
+    blocks = list(BLOCK.finditer(text))
+    if len(blocks) != text.count("\n<!-- tested"):
+        raise ValueError("a mark <!-- tested --> does not stand directly above an example")
+    short = [block for block in blocks if "long" not in options_of(block)]
+    if not long:
+        return short
+    return blocks if short != blocks else []
 
 
 def lines_of(text: str) -> list[str]:
@@ -99,16 +155,19 @@ def lines_of(text: str) -> list[str]:
     return [line for line in lines if not PROGRESS.fullmatch(line)] if text else []
 
 
-def run(program: Path, steps: list[Step], needs_cluster: bool) -> list[tuple[list[str], int]]:
+def run(program: Path, setup: str, steps: list[Step], long: bool) -> list[tuple[list[str], int]]:
     """The lines and the exit code of each step."""
     script = "exec 2>&1\n" + PRELUDE.format(program=shlex.quote(str(program)))
-    script += CLUSTER if needs_cluster else ""
-    script += "set +e\n"
-    script += "".join(f"{step.command}\nprintf '{END}%s{END}' $?\n" for step in steps)
+    script += setup + "set +e\n"
+    script += "".join(step.script() for step in steps)
     isolated = "unshare --net --mount --pid --mount-proc --kill-child".split()
     isolated += ["--map-root-user"] if os.getuid() else []
-    limited = ["timeout", "--signal=KILL", str(PAGE_SECONDS_MAX)]
-    environment = {"PATH": "/tmp/bin:/usr/bin:/usr/sbin", "HOME": "/tmp/home", "LANG": "C.UTF-8"}
+    limited = ["timeout", "--signal=KILL", str(LONG_PAGE_SECONDS_MAX if long else PAGE_SECONDS_MAX)]
+    path = f"/tmp/bin:/usr/bin:/usr/sbin:{TOOLS}/nginx/bin:{TOOLS}/bin"
+    environment = {"PATH": path, "HOME": "/tmp/home", "LANG": "C.UTF-8", "ROOT": str(ROOT)}
+    environment |= {"NODE": shutil.which("node") or "node", "AWS_EC2_METADATA_DISABLED": "true"}
+    # The first tier of Java's compiler is enough for Keycloak's short life.
+    environment |= {"JAVA_OPTS_APPEND": "-XX:TieredStopAtLevel=1", "MINIO_UPDATE": "off"}
     # Hashing a password is slow in a debug build on a busy machine.
     environment |= {"ETCDCTL_DIAL_TIMEOUT": "60s", "ETCDCTL_COMMAND_TIMEOUT": "60s"}
     command = [*limited, *isolated, "bash", "-c", script]
@@ -120,16 +179,20 @@ def run(program: Path, steps: list[Step], needs_cluster: bool) -> list[tuple[lis
     return list(zip(outputs, map(int, parts[1::2])))
 
 
-def check(program: Path, page: Path, update: bool) -> list[str]:
-    """What is wrong with the page. With `update`, it gets the output that differs."""
+def check(program: Path, page: Path, update: bool, long: bool = False) -> list[str] | None:
+    """What is wrong with the page, or None if it has nothing to run.
+
+    With `update`, the page gets the output that differs.
+    """
     text = page.read_text()
-    blocks = list(BLOCK.finditer(text))
-    if len(blocks) != text.count("\n<!-- tested"):
-        return ["a mark <!-- tested --> does not stand directly above a console block"]
     try:
+        blocks = examples_of(text, long)
+        if not blocks:
+            return None
+        options = {option for block in blocks for option in options_of(block)}
         examples = [steps_of(block) for block in blocks]
         steps = [step for example in examples for step in example]
-        results = run(program, steps, "own cluster" not in options_of(blocks[0]))
+        results = run(program, setup_of(text, options), steps, long)
     except ValueError as error:
         return [str(error)]
 
@@ -143,8 +206,8 @@ def check(program: Path, page: Path, update: bool) -> list[str]:
             faults.append("\n".join([f"$ {step.command}", *difflib.ndiff(step.shown, printed)]))
     if update:
         for block, example in reversed(list(zip(blocks, examples))):
-            lines = [line for step in example for line in [f"$ {step.command}", *step.shown]]
-            text = text[: block.start(2)] + "\n".join(lines) + "\n" + text[block.end(2) :]
+            start, end = block.span("shown")
+            text = text[:start] + text_of(block, example) + text[end:]
         page.write_text(text)
     return faults
 
@@ -156,22 +219,25 @@ def main() -> None:
     parser.add_argument(
         "--update", action="store_true", help="write output that differs into pages"
     )
+    parser.add_argument("--long", action="store_true", help="run the pages with long examples")
     arguments = parser.parse_intermixed_args()
-    candidates = arguments.pages or sorted((ROOT / "docs").rglob("*.md"))
-    pages = [page for page in candidates if "\n<!-- tested" in page.read_text()]
-    if not pages:
-        sys.exit("no page has an example")
+    pages = arguments.pages or sorted((ROOT / "docs").rglob("*.md"))
     # Pages with their own cluster take longest.
     pages.sort(key=lambda page: "own cluster" not in page.read_text())
     program = arguments.program.resolve(strict=True)
     with ThreadPoolExecutor(PAGES_AT_ONCE) as pool:
-        found = list(pool.map(lambda page: check(program, page, arguments.update), pages))
-    for page, faults in zip(pages, found):
+        results = pool.map(
+            lambda page: check(program, page, arguments.update, arguments.long), pages
+        )
+    found = {page: faults for page, faults in zip(pages, results) if faults is not None}
+    if not found:
+        sys.exit("no page has an example for this run; long examples need --long")
+    for page, faults in found.items():
         for fault in faults:
             print(f"{page}: {fault}\n")
-    if any(found):
+    if any(found.values()):
         sys.exit("examples differ; if the program is right, run this again with --update")
-    print(f"the examples of {len(pages)} pages print what they show")
+    print(f"the examples of {len(found)} pages print what they show")
 
 
 if __name__ == "__main__":
