@@ -27,6 +27,9 @@ PUTS_IN_FLIGHT = 768
 OBJECTS_IN_FLIGHT = {KIB: 128, 64 * KIB: 128, LARGE_BYTES: 2}
 # In the whole cluster, under a moderate load.
 MODERATE_IN_FLIGHT = {KIB: 384, 64 * KIB: 96}
+LARGE_PER_NODE = 8
+# Each of three replicas serves a piece from the page cache from its fourth read on.
+READS_UNTIL_CACHED = 12
 # `onefold fs cat` reads a file of this size, so many times through each node.
 FILE_BYTES = 256 * MIB
 CATS = 2
@@ -44,6 +47,8 @@ CHUNKS_PER_NODE, CHUNK_BYTES = 32, 2 * MIB
 COPY_BYTES_PER_SECOND = 3 * MIB // 2
 
 IDLE_SECONDS = 3
+# What all nodes together take beyond their idling while they still have work.
+BUSY_CORES_MIN = 0.15
 # Followers apply a little later than their leader answers.
 AFTERMATH_SECONDS = 0.2
 
@@ -160,13 +165,30 @@ class Bench:
         }
         return sample
 
+    def await_rest(self) -> None:
+        """Puts leave chunks to code and tables to merge, which would be charged to the reads."""
+        nodes = self.nodes()
+        most = sum(self.idle.values()) + BUSY_CORES_MIN
+        wait_until("the nodes rest", lambda: sum(idle_cores(nodes, 2).values()) < most)
+
+    def cached_sample(self, cluster: Cluster, paths: list[str]) -> list[str]:
+        """Large objects that were read so often that every size of cluster serves them from memory."""
+        sample = random.sample(paths, min(len(paths), LARGE_PER_NODE * len(cluster.nodes)))
+        clients = self.object_clients(cluster, "GET", LARGE_BYTES, itertools.cycle(sample).__next__)
+        with closed_after(clients):
+            drive(clients, count=READS_UNTIL_CACHED * len(sample))
+        return sample
+
     def get_objects(self, size: int, prefix: str = "/") -> Sample:
         if size not in self.stored:
             self.put_objects(size)
+        self.await_rest()
         page_cache.fill(self.clusters)
-        clients = []
+        clients: list[ObjectClient] = []
         for cluster, paths in self.stored[size].items():
             chosen = [path for path in paths if path.startswith(prefix)]
+            if size == LARGE_BYTES:
+                chosen = self.cached_sample(cluster, chosen)
             clients += self.object_clients(cluster, "GET", size, partial(random.choice, chosen))
         return self.measure_clients(clients)
 
@@ -186,6 +208,7 @@ class Bench:
                 for node in cluster.nodes[first : first + 3]:
                     endpoint = f"--endpoint={node.peer}"
                     reads.append([cluster.program, "--login=none", endpoint, "fs", "cat", path])
+        self.await_rest()
         page_cache.fill(self.clusters)
 
         def read_all() -> Tally:
