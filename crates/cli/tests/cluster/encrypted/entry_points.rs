@@ -158,20 +158,21 @@ async fn call<M: Method>(
 
 async fn check_direct_reads(site: &Site) {
     site.must("seq 9999 | onefold fs put - /data/large");
-    let plain = Client::new(vec![site.must("printf $PEER1")]).unwrap();
+    let plain = Client::new(vec![site.must("printf $PEER1")]).expect("there is an address");
     let client_of = |name: &str| match Login::read(site.path(name)) {
-        Ok(login) => plain.with_login(&login).unwrap(),
+        Ok(login) => plain.with_login(&login).expect("the node has issued it"),
         Err(_) => plain.clone(),
     };
     let owner = client_of("grantee");
-    let cluster = owner.members().await.unwrap().cluster;
+    let cluster = owner.members().await.expect("the node answers").cluster;
     let open = Request::Open { bucket: "data".into(), key: "large".into() };
     let open = (open, (&Sessions::new(1).turn()).into());
-    let (opened, token) = call::<Call>(&owner, &open, Bytes::new()).await.unwrap();
-    let (_, content): (FileInfo, Content) = opened.answer.unwrap().try_into().unwrap();
+    let (opened, token) = call::<Call>(&owner, &open, Bytes::new()).await.expect("it may read");
+    let answer = opened.answer.expect("the file is there");
+    let (_, content): (FileInfo, Content) = answer.try_into().expect("it is an open file");
     let extent = content.extents[0];
-    let token: [u8; 16] = token[..].try_into().unwrap();
-    let token = Bytes::from(postcard::to_allocvec(&vec![(extent, token)]).unwrap());
+    let token: [u8; 16] = token[..].try_into().expect("one extent has one token");
+    let token = Bytes::from(postcard::to_allocvec(&vec![(extent, token)]).expect("it serializes"));
     for (has_token, expected) in DIRECT_READS {
         let token = if has_token { token.clone() } else { Bytes::new() };
         for (mark, name) in PRINCIPALS {
