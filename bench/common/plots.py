@@ -74,18 +74,22 @@ def draw(panel: Panel) -> list[str]:
     return axes.parts
 
 
-def write(path: Path, caption: str, panels: list[list[str]], columns: int = 4) -> None:
-    width = PANEL_WIDTH * columns
-    height = CAPTION_HEIGHT + PANEL_HEIGHT * math.ceil(len(panels) / columns)
+def document(caption: str, width: int, height: int, parts: list[str]) -> str:
     size = f'width="{width}" height="{height}"'
-    parts = [
+    opening = [
         f'<svg xmlns="http://www.w3.org/2000/svg" {size} viewBox="0 0 {width} {height}"'
         ' font-family="sans-serif" font-size="12">',
         f'<title>{escape(caption)}</title><rect {size} fill="white"/>',
         text(LEFT, 20, caption, "start"),
     ]
+    return "\n".join([*opening, *parts, "</svg>", ""])
+
+
+def write(path: Path, caption: str, panels: list[list[str]], columns: int = 4) -> None:
+    parts = []
     for place, panel in enumerate(panels):
         row, column = divmod(place, columns)
         shift = f"{column * PANEL_WIDTH} {CAPTION_HEIGHT + row * PANEL_HEIGHT}"
         parts += [f'<g transform="translate({shift})">', *panel, "</g>"]
-    path.write_text("\n".join([*parts, "</svg>", ""]))
+    height = CAPTION_HEIGHT + PANEL_HEIGHT * math.ceil(len(panels) / columns)
+    path.write_text(document(caption, PANEL_WIDTH * columns, height, parts))

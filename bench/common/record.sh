@@ -1,11 +1,12 @@
 # What the scripts that measure share; to be sourced by one of them, in its own folder.
 #
 # BENCH_DATA_DIR   folder on the disk to measure (default: the system's folder for temporary files)
-# BENCH_RESULTS    where results go (default: bench/results)
+# BENCH_RESULTS    where results go (default: target/measurements)
+# BENCH_NAME       the name of the result (default: the date and the measurement)
 # BENCH_ONEFOLD    the product's program, if it is not to be built here
 # BENCH_EXTRA      further arguments for the one program that is named
 root=$(cd ../.. && pwd)
-results=${BENCH_RESULTS:-$root/bench/results}
+results=${BENCH_RESULTS:-$root/target/measurements}
 data=${BENCH_DATA_DIR:-${TMPDIR:-/tmp}}
 extra=${BENCH_EXTRA:-}
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/onefold-bench
@@ -16,20 +17,22 @@ header() {
   echo "program: $1"
   echo "date: $(date -u +%Y-%m-%dT%H:%MZ)"
   echo "commit: $(git -C "$root" rev-parse --short=12 HEAD)$(git -C "$root" diff --quiet HEAD -- cores storage net systems gateways recovery cluster testing crates bench ':!bench/results' ':!bench/*.md' || echo ' with changes')"
+  [ -z "${BENCH_ONEFOLD:-}" ] || echo "measured: $("$BENCH_ONEFOLD" --version)"
   echo "kernel: $(uname -srm); cores: $(nproc); $(awk -F: '/model name/ {print $2; exit}' /proc/cpuinfo | xargs)"
   echo "memory: $(awk '/MemTotal/ {printf "%.0f GiB", $2 / 1048576}' /proc/meminfo); data on: $(stat -f -c %T "$data")"
   echo "rustc: $(rustc --version); release profile"
   echo "load average at the start: $(cut -d' ' -f1-3 /proc/loadavg)"
 }
 
-# Runs one program with its header into a dated file, and shows it.
+# Runs one program with its header into a file, and shows it. A run that fails replaces no earlier result.
 record() {
   local name=$1
   shift
   local file
-  file="$results/$(date -u +%Y-%m-%d-%H%M)-$name.txt"
+  file="$results/${BENCH_NAME:-$(date -u +%Y-%m-%d-%H%M)-$name}.txt"
   { header "$name"; [ -z "${note:-}" ] || echo "$note"; echo "command: $*"; echo; "$@"; } |
-    sed -u "s#$root/##g; s#$(target)#target#g; s#$cache/##g" | tee "$file"
+    sed -u "s#$root/##g; s#$(target)#target#g; s#$cache/##g; /^command:/s# /[^ ]*/bin/# #g" | tee "$file.partial"
+  mv "$file.partial" "$file"
   echo "kept in $file"
 }
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures the consensus layer: builds what is needed, runs the named programs (all by default) one
-# after the other, and keeps what they print in bench/results/.
+# after the other, and keeps what they print in target/measurements/.
 #
 #   bench/consensus/run.sh [core|proposals|idle|leader-kill|memory|all]...
 #

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Measures files as section 6 of the GFS paper does: so many clients that read, write and append at once,
 # and the time until a killed chunkserver's data has all its copies again. `small` does small operations
-# beside MooseFS, in turns; that takes root, for it is mounted. Keeps what it prints in bench/results/.
+# beside MooseFS, in turns; that takes root, for it is mounted. Keeps what it prints in target/measurements/.
 #
 #   bench/files/run.sh [clients|recovery|small|all]...
 #

@@ -250,13 +250,13 @@ def main() -> None:
         (turn(options.onefold, False, options), turn(options.etcd, True, options))
         for _ in range(options.rounds)
     ]
+    print("\n| figure | onefold | etcd |\n| --- | ---: | ---: |")
     for figure in rounds[0][0]:
-        print(figure)
-        for name, turns in zip(("onefold", "etcd"), zip(*rounds)):
+        cells = []
+        for turns in zip(*rounds):
             values = [it[figure] for it in turns]
-            print(
-                f"  {name:8}{statistics.median(values):8.2f} ({min(values):.2f}–{max(values):.2f})"
-            )
+            cells.append(f"{statistics.median(values):.2f} ({min(values):.2f}–{max(values):.2f})")
+        print(f"| {figure} | {' | '.join(cells)} |")
 
 
 if __name__ == "__main__":

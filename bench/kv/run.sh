@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Measures the key-value service beside etcd and ZooKeeper: builds and installs what is needed, runs
 # the named programs (all by default) one after the other, and keeps what they print in
-# bench/results/.
+# target/measurements/.
 #
 #   bench/kv/run.sh [puts|updates|costs|applying|ranges|mixed|offered|keyspaces|watch|relayed|lease|lists|memory|kubernetes|all]...
 #
-# BENCH_ETCD_VERSION   the etcd to build from Go's module proxy (default: v3.7.3), "none" for none
+# BENCH_ETCD_VERSION   the etcd to build from Go's module proxy (default: v3.7.3), "none" for the system's
 # BENCH_APISERVER      a kube-apiserver, for `kubernetes` (default: the one on the path)
 #
 # The other settings are those of bench/common/record.sh.
@@ -16,23 +16,11 @@ cd "$(dirname "$0")"
 ulimit -n "$(ulimit -Hn)"
 etcd_version=${BENCH_ETCD_VERSION:-v3.7.3}
 
-# A current etcd, built once into the cache. A module of its own is made around it, since `go
-# install` refuses modules with replacements.
+# A current etcd, or else the system's.
 current_etcd() {
-  local program=$cache/etcd-$etcd_version
-  if [ "$etcd_version" != none ] && [ ! -x "$program" ] && command -v go >/dev/null; then
-    local module
-    module=$(mktemp -d)
-    (
-      cd "$module"
-      go mod init onefold/bench
-      go get "go.etcd.io/etcd/server/v3@$etcd_version"
-      mkdir -p "$cache"
-      go build -trimpath -ldflags '-s -w' -o "$program" go.etcd.io/etcd/server/v3
-    ) >&2 || echo "etcd $etcd_version cannot be built; it is left out" >&2
-    rm -r "$module"
-  fi
-  [ ! -x "$program" ] || echo "$program"
+  local program
+  program=$(go_program etcd go.etcd.io/etcd/server/v3 "$etcd_version")
+  echo "${program:-$(etcd_program)}"
 }
 
 # ZooKeeper from the system's packages; nothing where there is none.
@@ -53,9 +41,8 @@ measure() {
   fi
   build
   servers=(--onefold "$(onefold_program)")
-  for program in $(current_etcd) $(etcd_program); do
-    servers+=(--etcd "$program")
-  done
+  program=$(current_etcd)
+  [ -z "$program" ] || servers+=(--etcd "$program")
   jar=$(zookeeper_jar)
   [ -z "$jar" ] || servers+=(--zookeeper "$jar")
   record "kv-$name" "$(target)/release/onefold-bench-kv" "$name" --data-dir "$data" \

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures the S3 API beside Ceph, MinIO and SeaweedFS: builds and installs what is needed, runs the named
-# programs (all by default) one after the other, and keeps what they print in bench/results/.
+# programs (all by default) one after the other, and keeps what they print in target/measurements/.
 #
 #   bench/s3/run.sh [small|listing|large|downloads|all]...
 #
@@ -40,7 +40,7 @@ measure() {
     note="$(ceph --version)"
     servers+=(--ceph)
   else
-    note="Ceph cannot be had here; it is left out"
+    note="without Ceph"
   fi
   minio=${BENCH_MINIO:-$(go_program minio github.com/minio/minio "$minio_version")}
   [ -z "$minio" ] || servers+=(--minio "$minio")

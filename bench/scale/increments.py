@@ -106,7 +106,7 @@ def main() -> None:
     parser.add_argument("--snapshots", action="store_true", help="fill by copying one folder")
     arguments = parser.parse_args()
     setup = Setup(arguments.program, arguments.data_dir, arguments.base_port, False)
-    print("| names | backup: entries | CPU ms | standby: entries | CPU ms |")
+    print("| names | backup, entries | backup, CPU ms | standby, entries | standby, CPU ms |")
     print("| ---: " * 5 + "|")
     for names in map(int, arguments.names.split(",")):
         figures = [names, *measure(setup, names, arguments)]

@@ -18,6 +18,7 @@ CLIENTS = 32
 LISTED_PAGES = 100
 # A node that takes less has finished merging its table.
 IDLE_CORES_MAX = 0.03
+HEAD = "| million names | put, CPU µs | get | page | table, MiB | peak memory, MiB | start, s |"
 
 
 class Bucket:
@@ -116,10 +117,11 @@ def main() -> None:
     settings = {"ONEFOLD_NAMESPACE_GROUPS": "2", "ONEFOLD_START_MEMORY": arguments.memory}
     with running(setup, 1, **settings) as cluster:
         bucket = Bucket(cluster, arguments.requests)
-        print("million names | put, CPU µs | get | page | table, MiB | peak memory, MiB | start, s")
+        print(HEAD)
+        print("| ---: " * 7 + "|")
         for millions in arguments.millions:
             bucket.grow(round(millions * 1e6))
-            print(f"{millions:g} | {measure(bucket, arguments.rounds)}", flush=True)
+            print(f"| {millions:g} | {measure(bucket, arguments.rounds)} |", flush=True)
 
 
 if __name__ == "__main__":

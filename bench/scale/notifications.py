@@ -42,7 +42,7 @@ def await_events(keys: list[str]) -> None:
 
 def percentiles(seconds: list[float]) -> str:
     cuts = statistics.quantiles(seconds, n=100, method="inclusive")
-    return f"p50 {cuts[49] * 1000:.1f} ms, p99 {cuts[98] * 1000:.1f} ms"
+    return f"{cuts[49] * 1000:.1f}; {cuts[98] * 1000:.1f}"
 
 
 def measure_delay(clients: list[BlockingS3], keys: list[str], rate: float) -> str:
@@ -57,7 +57,7 @@ def measure_delay(clients: list[BlockingS3], keys: list[str], rate: float) -> st
     reached = len(keys) / (time.monotonic() - began)
     await_events(keys)
     delays = [arrivals[key] - starts[key] for key in keys]
-    return f"{reached:.0f} puts/s; put {percentiles(puts)}; event {percentiles(delays)}"
+    return f"{reached:.0f} | {percentiles(puts)} | {percentiles(delays)}"
 
 
 def measure_backlog(clients: list[BlockingS3], keys: list[str]) -> str:
@@ -67,7 +67,7 @@ def measure_backlog(clients: list[BlockingS3], keys: list[str]) -> str:
     began = time.monotonic()
     is_accepting.set()
     await_events(keys)
-    return f"backlog {len(keys) / (arrivals[keys[-1]] - began):.0f} events/s"
+    return f"{len(keys) / (arrivals[keys[-1]] - began):.0f}"
 
 
 def main() -> None:
@@ -95,11 +95,13 @@ def main() -> None:
         clients[0].request("PUT", "/events?notification=", RULES)
         clients[0].request("PUT", "/events/first")
         await_events(["first"])
+        print("| round | puts/s | put, p50; p99, ms | event, p50; p99, ms | backlog, events/s |")
+        print("| ---: " * 5 + "|")
         for round_number in range(1, flags.rounds + 1):
             keys = [f"{round_number}-{number}" for number in range(2 * flags.puts)]
             delay = measure_delay(clients, keys[: flags.puts], flags.rate)
             backlog = measure_backlog(clients, keys[flags.puts :])
-            print(f"round {round_number}: {delay}; {backlog}", flush=True)
+            print(f"| {round_number} | {delay} | {backlog} |", flush=True)
 
 
 if __name__ == "__main__":

@@ -13,5 +13,5 @@ for method in "$@"; do
     continue
   fi
   PYTHONPATH=../common record "scale-$method" python3 -B scale.py "$method" "$program" --data-dir "$data" \
-    --plot "$results/scale-$method.svg" $extra
+    --plot "$results/${BENCH_NAME:-scale-$method}.svg" $extra
 done

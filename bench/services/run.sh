@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Measures what it costs that a service survives its machine: beside the same service without a backup, and
 # beside Redis with a replica. Builds and installs what is needed, runs the named programs (all by default)
-# one after the other, and keeps what they print in bench/results/.
+# one after the other, and keeps what they print in target/measurements/.
 #
 #   bench/services/run.sh [ledger|pinned|failover|python|transfer|log|idle|redis|all]...
 #
@@ -21,7 +21,7 @@ modules() {
   (
     cd "$root"
     rustup target add wasm32-unknown-unknown >/dev/null 2>&1 || true
-    cargo build --release --quiet --target wasm32-unknown-unknown -p onefold-service --examples
+    cargo build --release --quiet --target wasm32-unknown-unknown -p onefold-service --example bank --example redis
     echo "$(target)/wasm32-unknown-unknown/release/examples"
   )
 }

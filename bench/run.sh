@@ -1,0 +1,74 @@
+#!/usr/bin/env bash
+# Measures every figure of README.md with one build, and rewrites that page's tables and chart.
+#
+#   bench/run.sh [NAME]...   by default all; NAME is that of a file in results/, without its ending
+#
+# It needs root, Go, and on the path: minio, weed, kube-apiserver and rclone. It installs the other peers.
+# Settings: common/record.sh.
+set -euo pipefail
+cd "$(dirname "$0")/common"
+export BENCH_RESULTS=${PWD%/*}/results
+. record.sh
+cd ..
+
+turns="--rounds 3 --seconds 2"
+curve="--nodes 3,12 --rounds 3 --seconds 1"
+moderate="$curve --moderate --loads put-1k,get-1k,get-1k-one,get-4m,cat"
+
+# Calls a function for each measurement, with: its name, the folder and argument of its script, further flags.
+for_each() {
+  $1 kv-puts kv puts "$turns --keys 20000 --clients 1,256"
+  $1 kv-ranges kv ranges "$turns --keys 20000 --clients 256"
+  $1 kv-watch kv watch "$turns --watchers 10000 --puts-under-way 1"
+  $1 kv-lists kv lists "--rounds 3 --seconds 3"
+  $1 kv-kubernetes kv kubernetes "--rounds 3 --nodes 1000 --pods 100 --maps 1000"
+  $1 s3-small s3 small "$turns --clients 16 --objects 2000 --actions put,get,delete"
+  $1 s3-listing s3 listing "--rounds 3 --keys 5000"
+  $1 s3-large s3 large "--rounds 3 --mib 128"
+  $1 import import "" "--small 2000 --large-mib 64"
+  $1 mount mount "" "--systems onefold,moosefs --scale 0.3"
+  $1 mount-cache mount cache "--scale 0.375"
+  $1 mount-copy mount copy ""
+  $1 mapreduce-jobs mapreduce jobs "--works words sort --megabytes 300 --without spark"
+  $1 mapreduce-tables mapreduce tables "--megabytes 200"
+  $1 mapreduce-python mapreduce python "--works words --megabytes 30 --without mrjob cluster"
+  $1 services-ledger services ledger "$turns --only pair,durable,redis,redis-memory"
+  $1 security security encryption "--seconds 2"
+  $1 security-small security small "$turns"
+  $1 tenants tenants "" "--seconds 3 --loads listers=64 writers=256 large=16"
+  $1 scale-moderate scale cpu "$moderate"
+  $1 scale-separate scale separate "$moderate"
+  $1 scale-saturated scale cpu "$curve --loads put-1k,get-1k,keyspaces"
+  $1 scale-notifications scale notifications "--puts 1000"
+  $1 scale-increments scale increments "--snapshots"
+  $1 scale-names scale names "--millions 1 10 --requests 10000"
+}
+
+fail() { echo "bench/run.sh: $1" >&2; exit 2; }
+print_name() { echo "$1"; }
+
+measure() {
+  [[ " ${wanted[*]} " == *" $1 "* ]] || return 0
+  printf '\n== %s (after %s s)\n' "$1" "$SECONDS"
+  sync
+  BENCH_NAME=$1 BENCH_EXTRA=$4 bash "$2/run.sh" ${3:+"$3"} || failed+=("$1")
+}
+
+mapfile -t all < <(for_each print_name)
+wanted=("${@:-${all[@]}}")
+for name in "${wanted[@]}"; do
+  [[ " ${all[*]} " == *" $name "* ]] || fail "there is no measurement $name; choose from: ${all[*]}"
+done
+[ "$(id -u)" = 0 ] || fail "some measurements mount file systems; run this as root"
+for program in go minio weed kube-apiserver rclone; do
+  command -v $program >/dev/null || fail "$program is not on the path; conda-forge has it"
+done
+
+BENCH_ONEFOLD=$(onefold_program)
+BENCH_MINIO=$(command -v minio)
+BENCH_SEAWEEDFS=$(command -v weed)
+export BENCH_ONEFOLD BENCH_MINIO BENCH_SEAWEEDFS BENCH_CEPH=none
+failed=()
+for_each measure
+[ ${#failed[@]} = 0 ] || fail "some measurements failed; repeat them with: bench/run.sh ${failed[*]}"
+PYTHONPATH=common python3 -B report/page.py
