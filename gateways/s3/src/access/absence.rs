@@ -1,12 +1,30 @@
 //! Only a requester who may list a key learns that it is missing.
 
-use s3s::S3Error;
+use onefold_files::FilePath;
+use s3s::{S3Error, S3ErrorCode};
 
 use super::rights::Rights;
 use crate::policy::Resource;
 
 /// Operations that do not need their key to exist. Their `NoSuchKey` is the answer to a condition.
 const WRITES: [&str; 3] = ["CompleteMultipartUpload", "DeleteObject", "PutObject"];
+
+/// The cause of a `NoSuchKey` that is not about the [`SoughtObject`].
+#[derive(Debug, thiserror::Error)]
+#[error("the target of a conditional copy is missing")]
+struct MissingTarget;
+
+/// What the requester is told of an error about the target of a copy. The rights on the source have no say.
+pub(crate) fn hide_missing_target(
+    mut error: S3Error,
+    rights: &Rights,
+    target: &FilePath,
+) -> S3Error {
+    if *error.code() == S3ErrorCode::NoSuchKey {
+        error.set_source(Box::new(MissingTarget));
+    }
+    rights.hide_absence(error, (target.bucket(), target.key()))
+}
 
 /// Among a request's extensions: the object that it needs to exist, which for a copy is the source.
 #[derive(Clone, Debug)]
@@ -29,6 +47,9 @@ impl SoughtObject {
 
     /// What the requester is told of the operation's error.
     pub(crate) fn hide_absence(sought: Option<Self>, error: S3Error) -> S3Error {
+        if error.source().is_some_and(|cause| cause.is::<MissingTarget>()) {
+            return error;
+        }
         let Some(Self { rights, bucket, key }) = sought else { return error };
         rights.hide_absence(error, (&bucket, &key))
     }

@@ -30,7 +30,7 @@ use crate::credentials::ConnectionAuth;
 use crate::policy::{Needed, Resource, needed};
 use crate::verified::Verified;
 
-pub(crate) use absence::SoughtObject;
+pub(crate) use absence::{SoughtObject, hide_missing_target};
 pub(crate) use dates::{check_presigned, signed_at_s, supply_amz_date};
 pub(crate) use onefold_authz::s3::Requester;
 pub(crate) use opened::Opened;

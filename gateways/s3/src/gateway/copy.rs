@@ -18,7 +18,7 @@ use super::encryption::{
 };
 use super::listing::checksum_type;
 use super::lock::RequestedLock;
-use crate::access::Opened;
+use crate::access::{Opened, Rights, hide_missing_target};
 use crate::admission::Ticket;
 use crate::attributes::{self, CLASS_HEADER, headers_of_bytes};
 use crate::checksums::{Algorithm, Announced, COMPOSITE, FULL_OBJECT, Hasher, TYPE_HEADER, encode};
@@ -77,6 +77,8 @@ pub(super) async fn copy_object(
     let lock_headers = gateway.lock_headers(to.bucket(), asked_lock).await?;
     let conditions = ReadConditions::from_headers(&headers, OF_SOURCE);
     let ownership = gateway.ownership_headers(&extensions, to.bucket(), &headers).await?;
+    let rights = Rights::of(&extensions)?;
+    let of_target = |error| hide_missing_target(error, rights, &to);
     let mut attempts = 1;
     let (info, source) = loop {
         let mut options =
@@ -118,7 +120,7 @@ pub(super) async fn copy_object(
                 let reader = reader.with_key(key);
                 let copy =
                     rewrite(gateway, ticket, &reader, &to, options, &encryption_mode, algorithm);
-                break (copy.await?, source);
+                break (copy.await.map_err(of_target)?, source);
             }
             let is_composite =
                 attributes.headers.get(TYPE_HEADER).is_some_and(|it| it == COMPOSITE);
@@ -149,6 +151,7 @@ pub(super) async fn copy_object(
             {
                 attempts += 1;
             }
+            Err(error) if is_missing(&error, &to) => return Err(of_target(from_files(&error))),
             Err(error) => return Err(from_source(&error, version)),
         }
     };
@@ -223,6 +226,10 @@ fn is_replace(directive: Option<&str>) -> S3Result<bool> {
             Err(s3_error!(InvalidArgument, "a directive is COPY or REPLACE, not {other:?}"))
         }
     }
+}
+
+fn is_missing(error: &FilesError, path: &FilePath) -> bool {
+    matches!(error, FilesError::NoSuchKey { bucket, key } if bucket == path.bucket() && key == path.key())
 }
 
 /// Whether it was the source, pinned by its tag, that no longer is what it was.

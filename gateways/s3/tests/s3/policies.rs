@@ -326,6 +326,31 @@ async fn a_copy_shows_a_missing_source_only_to_who_may_list_it() {
     assert_eq!(client.send(attributes).await.error(), DENIED);
 }
 
+#[tokio::test]
+async fn a_conditional_copy_shows_a_missing_target_only_to_who_may_list_it() {
+    let (_server, client) = Server::start_with_bucket().await;
+    assert_eq!(client.send(Request::new("PUT", "/other")).await.status, 200);
+    client.put("/bucket/a", b"x").await;
+    client.put("/other/a", b"x").await;
+    let deny = r#"{"Effect":"Deny","Principal":"*","Action":"s3:ListBucket",
+        "Resource":"arn:aws:s3:::bucket"}"#;
+    set(&client, &[deny]).await;
+    for (source, target, expected) in [
+        ("/bucket/a", "/other/none", (404, "NoSuchKey")),
+        ("/bucket/none", "/other/none", DENIED),
+        ("/other/a", "/bucket/none", DENIED),
+    ] {
+        let copy = || {
+            Request::new("PUT", target)
+                .header("x-amz-copy-source", source)
+                .header("if-match", "\"e\"")
+        };
+        assert_eq!(client.send(copy()).await.error(), expected, "{source}");
+        let rewriting = copy().header("x-amz-server-side-encryption", "AES256");
+        assert_eq!(client.send(rewriting).await.error(), expected, "{source}");
+    }
+}
+
 async fn start_with_locks() -> (Server, Client) {
     let (server, client) = Server::start_with_bucket().await;
     client.delete("/bucket").await;
