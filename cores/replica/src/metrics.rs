@@ -86,7 +86,7 @@ numbers! {
         groups_quiet,
         /// Groups that this node leads.
         groups_led,
-        /// Nodes that share a group with this one and do not beat.
+        /// Nodes that share a group with this one and send no heartbeats.
         nodes_down,
         /// Rounds of the consensus thread.
         rounds_total,

@@ -112,8 +112,8 @@ pub enum FilesError {
         /// The bound.
         maximum: u64,
     },
-    /// Any other request that can never succeed as it is, or not [at this site](Self::is_closed).
-    #[error("{}{reason}", if reason.starts_with(CLOSED) { "" } else { "invalid request: " })]
+    /// Any other request that can never succeed as it is, or not with these rights, or not [at this site](Self::is_closed).
+    #[error("{reason}")]
     Invalid {
         /// What is wrong with it.
         reason: String,

@@ -188,7 +188,8 @@ impl<H: Host> Master<H> {
                 }
                 Err(NoPlace::NoSpace { full }) => {
                     let nodes: Vec<_> = full.iter().map(ToString::to_string).collect();
-                    let reason = format!("the disks of nodes {} are full", nodes.join(", "));
+                    let noun = if nodes.len() == 1 { "node" } else { "nodes" };
+                    let reason = format!("the disks of {noun} {} are full", nodes.join(", "));
                     return Err(FilesError::NoSpace { reason });
                 }
             }

@@ -19,7 +19,7 @@ use crate::duration;
 use crate::output::{Format, bytes, counted, plain, print_outcome};
 use crate::reach::while_logged_in;
 
-const DIRECTION: Direction = Direction { verb: "export", items: "files" };
+const DIRECTION: Direction = Direction { verb: "export", item: "file" };
 
 const BATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// After either side has failed as a whole.

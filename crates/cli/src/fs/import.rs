@@ -19,7 +19,7 @@ use super::other_store::{
 use crate::duration;
 use crate::output::{Format, bytes, plain, print_outcome};
 
-const DIRECTION: Direction = Direction { verb: "import", items: "versions" };
+const DIRECTION: Direction = Direction { verb: "import", item: "version" };
 
 const PASS_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -113,7 +113,7 @@ fn conclude(
     require_settled(report.differences)?;
     ensure!(
         report.failed == 0,
-        "{} objects, versions or settings could not be imported; all else was",
+        "{} of the objects, versions and settings could not be imported; all else was",
         report.failed
     );
     Ok(())
@@ -202,7 +202,9 @@ impl Run<'_> {
             }
             was_stopped = is_removal_stopped;
             if last.replace((differences, failed)) != Some((0, failed)) || differences > 0 {
-                eprintln!("{differences} changes among {versions} versions; {failed} not imported");
+                let changes = words::counted(differences, "change");
+                let versions = words::counted(versions, "version");
+                eprintln!("{changes} among {versions}; {failed} not imported");
             }
         }
     }
@@ -250,6 +252,7 @@ impl Run<'_> {
 /// The line of `onefold status`.
 pub fn summary(import: &ImportProgress) -> String {
     let ImportProgress { bucket, source, phase, versions, versions_done, copied, .. } = import;
+    let versions = words::counted(*versions, "version");
     let age = words::duration(import.age_ms / 1000);
     let state = if import.has_ended {
         format!("{phase} {age} ago")
@@ -259,7 +262,7 @@ pub fn summary(import: &ImportProgress) -> String {
         phase.clone()
     };
     let mut line = format!(
-        "import of {source} into /{bucket}: {state}; {versions_done} of {versions} versions compared, {copied} copied, {} read",
+        "import of {source} into /{bucket}: {state}; {versions_done} of {versions} compared, {copied} copied, {} read",
         bytes(import.read_bytes)
     );
     if import.failed > 0 {
@@ -286,14 +289,32 @@ fn describe(report: &Report) -> String {
     let Report { versions, copied, updated, removed, surplus, .. } = report;
     let failures = report.failures.iter().map(describe_failure).collect();
     let mut lines = DIRECTION.findings(&report.warnings, failures, report.failed);
+    let versions = words::counted(*versions, "version");
+    let gone = words::counted(*surplus, "version");
     if report.is_removal_stopped {
-        lines
-            .push(format!("{surplus} versions are gone from the source and were not removed here"));
+        lines.push(format!("kept {gone} that the source no longer has"));
     } else if *surplus > 0 {
         lines.push(format!(
-            "{surplus} versions are gone from the source and still here; --delete removes them"
+            "kept {gone} that the source no longer has; --delete removes such versions"
         ));
     }
-    lines.push(format!("the source has {versions} versions, {}: {copied} copied, {updated} updated, {removed} removed", bytes(report.bytes)));
+    lines.push(format!(
+        "the source has {versions}, {}: {copied} copied, {updated} updated, {removed} removed",
+        bytes(report.bytes)
+    ));
     lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_version_is_reported_in_the_singular() {
+        let mut report = Report::default();
+        report.versions = 1;
+        report.surplus = 1;
+        let text = describe(&report);
+        assert!(text.contains("kept 1 version that") && text.contains("has 1 version,"), "{text}");
+    }
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use clap::{Args, ValueEnum};
+use onefold_admin::words::counted;
 use onefold_s3_client::{Client, Depth, S3Flags, Settings, Warnings, environment};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -116,8 +117,8 @@ pub(super) async fn with_progress<T>(
 pub(super) struct Direction {
     /// `import` or `export`.
     pub(super) verb: &'static str,
-    /// What it copies, in the plural.
-    pub(super) items: &'static str,
+    /// What it copies, in the singular.
+    pub(super) item: &'static str,
 }
 
 impl Direction {
@@ -128,10 +129,11 @@ impl Direction {
         source: &str,
         copied: u64,
     ) -> anyhow::Result<()> {
-        let Self { verb, items } = self;
+        let Self { verb, item } = self;
+        let items = counted(copied, item);
         match outcome {
             Err(error) if copied > 0 => bail!(
-                "the {verb} of {source} stopped after {copied} {items}, and goes on when it is run again: {error}"
+                "the {verb} of {source} stopped after {items}, and goes on when it is run again: {error}"
             ),
             Err(error) => bail!("cannot {verb} {source}: {error}"),
             Ok(()) => Ok(()),

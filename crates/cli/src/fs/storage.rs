@@ -12,10 +12,7 @@ use crate::output::{Format, bytes, plain, print_json, print_outcome, print_rows}
 const SEARCHES_MAX: usize = 16;
 
 pub(super) fn parse(text: &str) -> Result<Storage, String> {
-    text.parse().map_err(|error| match error {
-        FilesError::Invalid { reason } => reason,
-        other => other.to_string(),
-    })
+    text.parse().map_err(|error: FilesError| error.to_string())
 }
 
 pub(super) async fn of_bucket(

@@ -110,7 +110,7 @@ def follow_under_writes(bucket: str) -> None:
         writer = pool.submit(write, bucket, stop)
         process = start(bucket, "--follow", "--interval=1s", "--verify=content")
         assert process.stderr
-        passes = (line for line in process.stderr if "changes among" in line)
+        passes = (line for line in process.stderr if " among " in line)
         for _ in range(2):
             next(passes, None)
         stop.set()
