@@ -141,8 +141,10 @@ async fn torture(
     if !settings.resize.is_empty() && !sets_patience {
         node_flags.push(format!("--replace-dead-after={}", resize::REPLACE_DEAD_AFTER));
     }
-    // After the cluster's machines come that of a standby, and that on which backups are restored.
-    let sites = if systems.contains(&System::Backups) {
+    // After the cluster's machines come that of a standby, that on which backups are restored, and the source of imports.
+    let sites = if systems.contains(&System::Imports) {
+        3
+    } else if systems.contains(&System::Backups) {
         2
     } else {
         usize::from(systems.contains(&System::Standby))

@@ -1,4 +1,4 @@
-//! Runs commands of the nodes' program, for what only its command line does: backups, standbys and mounts.
+//! Runs commands of the nodes' program, for what only its command line does: backups, imports, standbys and mounts.
 
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -37,9 +37,18 @@ impl Program {
 
     /// Returns what the command prints as JSON. Fails with its message unless its exit code is 0.
     pub async fn run(&self, words: &[&str]) -> anyhow::Result<Value> {
+        self.run_with(&[], words).await
+    }
+
+    /// The same with these environment variables.
+    pub async fn run_with(
+        &self,
+        variables: &[(&str, &str)],
+        words: &[&str],
+    ) -> anyhow::Result<Value> {
         let mut command = Command::new(&self.path);
         self.configure(&mut command);
-        command.args(words);
+        command.envs(variables.iter().copied()).args(words);
         let name = format!("`onefold {}`", words.join(" "));
         let output = timeout(CHANGE_TIMEOUT, command.output()).await;
         let output = output.with_context(|| format!("{name} does not end"))??;

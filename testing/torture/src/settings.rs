@@ -28,8 +28,9 @@ const HARDENED_FAULTS: [Fault; 8] = [
     Fault::KillTolerated,
     Fault::GreedyNeighbour,
 ];
-const HARDENED_SYSTEMS: [System; 6] = [
+const HARDENED_SYSTEMS: [System; 7] = [
     System::Changes,
+    System::Imports,
     System::Orders,
     System::Quotas,
     System::Wasi,

@@ -50,6 +50,8 @@ pub enum System {
     WasiPair,
     /// Listeners that replay the journals of buckets.
     Changes,
+    /// Imports of a changing bucket from another store.
+    Imports,
 }
 
 impl System {
@@ -78,9 +80,12 @@ impl System {
         match self {
             Self::Kv => &[Victim::Leader],
             Self::Keyspace => &[Victim::KeyspaceLeader],
-            Self::S3 | Self::Appends | Self::Versions | Self::Mounts | Self::Changes => {
-                &[Victim::FilesLeader]
-            }
+            Self::S3
+            | Self::Appends
+            | Self::Versions
+            | Self::Mounts
+            | Self::Changes
+            | Self::Imports => &[Victim::FilesLeader],
             Self::Jobs | Self::Rights => &[Victim::SystemLeader],
             Self::Backups | Self::Standby | Self::Quotas => {
                 &[Victim::FilesLeader, Victim::SystemLeader]

@@ -267,7 +267,7 @@ pub enum FsCommand {
     },
     /// List the files that cannot be read now, because too many nodes or disks are missing. Fails if there are any.
     Unavailable,
-    /// Show which Raft group has the names of which buckets, or move a bucket.
+    /// Show which Raft group has the metadata of which buckets, or move a bucket.
     Groups(groups::GroupsArgs),
     /// Show a bucket or a folder as a directory of this machine, until it is unmounted.
     Mount(mount::MountArgs),

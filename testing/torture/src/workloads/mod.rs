@@ -2,6 +2,7 @@
 
 mod backups;
 mod changes;
+mod imports;
 mod jobs;
 mod kv;
 mod loads;
@@ -98,6 +99,7 @@ pub async fn prepare(system: System, run: &Run) -> anyhow::Result<Box<dyn Worklo
         System::Backups => Box::new(backups::Backups::prepare(run).await?),
         System::Mounts => Box::new(mounts::Mounts::prepare(run).await?),
         System::Standby => Box::new(standby::Standby::prepare(run).await?),
+        System::Imports => Box::new(imports::Imports::prepare(run).await?),
         System::Changes => Box::new(changes::Changes::prepare(run).await?),
         System::Quotas => Box::new(quotas::Quotas::prepare(run).await?),
         System::Wasi | System::WasiHttp => {

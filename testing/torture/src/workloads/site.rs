@@ -1,4 +1,4 @@
-//! A cluster of one node that takes a copy of the tortured one, and has none of its faults.
+//! A cluster of one node beside the tortured one, with none of its faults.
 
 use onefold_client::Client;
 use onefold_local::{NodeEntry, NodeProcess, retry_for};
@@ -14,6 +14,7 @@ use crate::run::Run;
 pub enum Purpose {
     Standby = 1,
     Restore = 2,
+    ImportSource = 3,
 }
 
 pub struct Site {
