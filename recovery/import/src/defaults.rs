@@ -55,7 +55,7 @@ impl Job {
             return;
         }
         for warning in [
-            "MinIO's users, access keys and quotas are no part of a bucket; bring the first two with \
+            "MinIO's users, access keys and quotas are not part of a bucket; bring the first two with \
              `onefold user import`, and set a quota with `onefold fs quota`",
             "MinIO ignores the ACL of an upload, and this bucket refuses one such as public-read; if a client \
              sends one, make it stop, or set the bucket's object ownership to ObjectWriter",
