@@ -16,9 +16,9 @@ use onefold_table_core::View;
 
 use super::command::Command;
 use super::groups::GroupCommand;
-use super::journal::{Row, Subject};
+use super::journal::{Head, Row, Subject};
 use super::keys;
-use super::records::{Directory, SharedId};
+use super::records::{BucketId, Directory, SharedId};
 use super::state::{Applied, Change};
 use super::walk::Walk;
 
@@ -148,8 +148,9 @@ impl Change<'_> {
         kind: ChangeKind,
         directory: &Directory,
     ) -> Applied<()> {
+        let Some(id) = self.journaled_bucket(bucket)? else { return Ok(()) };
         let row = self.journal_row(key, kind, Subject::Folder { renamed_to: None });
-        let named_max = self.named_files_max(bucket, kind)?;
+        let named_max = self.named_files_max(id, kind)?;
         let Some(notes) = self.notes.of(bucket) else { return Ok(()) };
         if directory.totals.files > named_max {
             notes.push_folder(row, directory.own());
@@ -164,8 +165,18 @@ impl Change<'_> {
         Ok(())
     }
 
-    fn named_files_max(&self, bucket: &str, kind: ChangeKind) -> Applied<u64> {
-        let readers = keys::journal_readers(self.bucket(bucket)?.id);
+    /// Nothing if the bucket's changes go into no journal.
+    fn journaled_bucket(&self, bucket: &str) -> Applied<Option<BucketId>> {
+        if bucket.starts_with(HIDDEN) {
+            return Ok(None);
+        }
+        let id = self.bucket(bucket)?.id;
+        let has_journal = self.is_at_level_4() || Head::read(&self.table, id)?.is_some();
+        Ok(has_journal.then_some(id))
+    }
+
+    fn named_files_max(&self, bucket: BucketId, kind: ChangeKind) -> Applied<u64> {
+        let readers = keys::journal_readers(bucket);
         if kind == ChangeKind::Deleted && self.table.get(&readers)?.is_some() {
             return Ok(NAMED_FOR_WEBHOOKS_MAX);
         }

@@ -390,3 +390,16 @@ fn a_journal_moves_in_parts_while_it_is_trimmed() {
     assert_eq!(target.query().journal_bytes(), source.query().journal_bytes());
     assert_eq!(target.query().all_journal_readers(), source.query().all_journal_readers());
 }
+
+#[test]
+fn a_renamed_folder_is_not_read_while_there_is_no_journal() {
+    let mut store = Store::default();
+    store.run(Command::CreateBucket { bucket: BUCKET.into() }).unwrap();
+    store.put("a/unread", Content::default()).unwrap();
+    let entries = store.keys_of(crate::keys::ENTRY_TAG);
+    let file = entries.iter().find(|key| key.ends_with(b"unread")).unwrap();
+    let mut damaged = Overlay::new(&store.table);
+    damaged.put(file.to_vec(), vec![0xff_u8]);
+    let applied = state::apply((TERM, Timestamp(9)), &mut damaged, &rename("a/", "b/").encode());
+    applied.expect("the file's row is not decoded").unwrap();
+}
