@@ -20,3 +20,8 @@ pub(super) fn collect(scope: &mut Scope, metrics: &FilesMetrics, durations: &Fil
         scope.histogram("operation_duration_seconds", help, durations);
     }
 }
+
+pub(super) fn collect_direct_reads(scope: &mut Scope, bytes: u64) {
+    let help = "Bytes that clients have read directly from this chunkserver, bypassing the node that they are connected to.";
+    scope.prefixed("files").table(&[("direct_read_bytes_total", help, bytes)]);
+}

@@ -141,6 +141,7 @@ impl Metrics {
             patrol: files.patrol_metrics(),
             degraded_reads: files.degraded_reads(),
             journals: files.journal_metrics(),
+            direct_read_bytes: files.direct_read_bytes(),
             packed: files.packed(),
             mounts: files.mount_metrics(),
             file_durations: files.durations(),
@@ -201,6 +202,7 @@ struct Reading {
     patrol: Option<PatrolMetrics>,
     degraded_reads: u64,
     journals: JournalMetrics,
+    direct_read_bytes: u64,
     packed: onefold_files::Totals,
     mounts: MountMetrics,
     file_durations: FilesDurations,
@@ -269,6 +271,7 @@ fn collect(reading: &Reading) -> Scrape {
     files::collect(scope, &reading.files, &reading.file_durations);
     redundancy::collect(scope, reading.redundancy.as_ref(), reading.degraded_reads);
     journals::collect(scope, reading.journals);
+    files::collect_direct_reads(scope, reading.direct_read_bytes);
     packing::collect(scope, reading.packed);
     redundancy::collect_patrol(scope, reading.patrol);
     mounts::collect(scope, &reading.mounts);

@@ -98,6 +98,7 @@ fn reading() -> Reading {
         })).unwrap(),
         degraded_reads: 0,
         journals: Default::default(),
+        direct_read_bytes: 0,
         packed: Default::default(),
         mounts: Default::default(),
         chunk_disks: vec![DiskInfo::default()],

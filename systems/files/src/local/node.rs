@@ -188,6 +188,7 @@ impl FilesNode {
             appenders: Default::default(),
             mount_counts: Default::default(),
             keyring: Default::default(),
+            direct_read_bytes: Arc::default(),
             packing_counts: Default::default(),
             peers,
             caller_reads_settings: false,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
@@ -95,6 +96,14 @@ fn no_such_writer() -> FilesError {
     let reason = "the node does not know this writer: it was finished, idle for too long, or the \
                   node was restarted; write the file again";
     FilesError::Unavailable { reason: reason.to_owned() }
+}
+
+impl LocalFiles {
+    /// The bytes that clients have read directly from this node's chunkserver since it started.
+    #[doc(hidden)]
+    pub fn direct_read_bytes(&self) -> u64 {
+        self.direct_read_bytes.load(Ordering::Relaxed)
+    }
 }
 
 impl RemoteService {
@@ -225,6 +234,7 @@ impl RemoteService {
         }
         let first = extents.first().copied();
         let bytes = self.read(extents).await?;
+        self.0.files.direct_read_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
         // The client is here because of the chunk, so moving a hot one takes the load along.
         if let Some(piece) = first
             && let Some(file) = self.0.files.reader().own_file(piece).await

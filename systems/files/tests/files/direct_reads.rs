@@ -35,6 +35,10 @@ async fn pieces_come_from_their_holders_and_from_any_node_once_those_are_gone() 
     })
     .await;
     assert_eq!(reads.iter().sum::<u64>(), 12);
+    assert_eq!(cluster.files(1).direct_read_bytes(), 0, "the client is connected to it");
+    for node in 2..=5 {
+        assert!(cluster.files(node).direct_read_bytes() >= reads[node as usize - 1] << 20);
+    }
 
     for node in (2..=5).filter(|node| reads[*node as usize - 1] > 0).take(2) {
         cluster.stop(node).await;
