@@ -294,3 +294,75 @@ fn is_overload(error: &CallError) -> bool {
     matches!(error, CallError::Overloaded { .. })
         || error.remote_code() == Some(RemoteCode::Overloaded)
 }
+
+#[cfg(test)]
+mod tests {
+    use futures::future::join_all;
+    use onefold_transport::{Identity, IdentityCell, Limits, Router, Server};
+    use onefold_types::ClusterId;
+    use tokio_util::sync::CancellationToken;
+
+    use super::*;
+
+    const LONG: Duration = Duration::from_secs(90);
+
+    fn identity(node: NodeId) -> Arc<IdentityCell> {
+        Arc::new(IdentityCell::new(Identity::node(ClusterId(1), node)))
+    }
+
+    /// Names the `leader`, and answers lookups with its own number in place of an index.
+    fn replica(node: NodeId, leader: &Arc<AtomicU64>) -> Router {
+        let mut router = Router::default();
+        router.answer(Propose, leader, async |leader, _| {
+            Ok((Vec::new(), Some(NodeId(leader.load(Ordering::Relaxed)))))
+        });
+        router.answer(LookUpMany, &node, async |node, (_, lookups)| {
+            let found = lookups.iter().map(|_| Ok(Found::Settings(Vec::new())));
+            Ok((found.collect(), LogIndex(node.get())))
+        });
+        router
+    }
+
+    /// The node that answers each of so many concurrent lookups.
+    async fn answering(holders: &Arc<Holders>, count: usize) -> Vec<u64> {
+        let lookup = Arc::new(Lookup::Encrypts("bucket".to_owned()));
+        let until = Instant::now() + LONG;
+        let ask = |_| holders.look_up(&lookup, Consistency::Linearizable, LogIndex::ZERO, until);
+        let answers = join_all((0..count).map(ask)).await;
+        answers.into_iter().map(|answer| answer.unwrap().unwrap().1.get()).collect()
+    }
+
+    #[tokio::test]
+    async fn few_lookups_go_to_the_leader_and_outlive_it() {
+        let nodes = [1, 2, 3].map(NodeId);
+        let leader = Arc::new(AtomicU64::new(3));
+        let peers = Peers::new(identity(NodeId(4)), Limits::default());
+        let mut servers = Vec::new();
+        for node in nodes {
+            let server = Server::bind("127.0.0.1:0").await.unwrap();
+            peers.set_address(node, server.local_address().to_string());
+            let stop = CancellationToken::new();
+            let serving = server.serve(identity(node), replica(node, &leader), stop.clone());
+            servers.push((stop, tokio::spawn(serving)));
+        }
+        let (_router, route) = watch::channel(Route::Remote(nodes.into()));
+        let holders = Arc::new(Holders::new(GroupId(100), peers, route));
+        let propose = || holders.propose_all(Vec::new(), Class::Call, Instant::now() + LONG);
+        assert_eq!(answering(&holders, 1).await, [1], "no command has named the leader");
+
+        propose().await;
+        assert_eq!(answering(&holders, 8).await, [3; 8]);
+        assert_eq!(answering(&holders, 9).await, [1; 9]);
+        assert_eq!(answering(&holders, 1).await, [3]);
+
+        let (stop, serving) = servers.pop().unwrap();
+        stop.cancel();
+        serving.await.unwrap();
+        assert_eq!(answering(&holders, 1).await, [1]);
+        assert_eq!(holders.leader.load(Ordering::Relaxed), 1, "the dead node is not tried again");
+
+        leader.store(2, Ordering::Relaxed);
+        propose().await;
+        assert_eq!(answering(&holders, 1).await, [2]);
+    }
+}
