@@ -152,8 +152,7 @@ impl Repository {
         if head["image"]["format"].as_u64() > Some(onefold_image::FORMAT.into()) {
             return Err(Error::Newer(object));
         }
-        let mut backup: Backup = serde_json::from_value(head).map_err(|_| damaged())?;
-        backup.has_layers = format == LAYERS_FORMAT;
+        let backup: Backup = serde_json::from_value(head).map_err(|_| damaged())?;
         match backup.name == name {
             true => Ok(backup),
             false => Err(Error::damaged(object, "is another backup under this name")),

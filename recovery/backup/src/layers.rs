@@ -1,8 +1,7 @@
 //! Deciding which buckets a backup stores as a layer over the listing that the backup before it has.
 //!
 //! A backup with layers cannot know which file data is no longer needed, so it refers to all that its predecessor
-//! does, until pruning [trims](crate::trim) it. The bounds here end such a chain with a backup of whole listings, which
-//! also lets go of replaced entries and of packs that are mostly unused.
+//! does. The bounds here end such a chain with a backup of whole listings, which lets go of the rest.
 
 use std::collections::BTreeMap;
 

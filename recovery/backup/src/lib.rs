@@ -35,8 +35,6 @@ mod schedule;
 pub mod scheduler;
 mod store;
 mod take_over;
-mod trim;
-mod unused;
 mod verify;
 mod writer;
 

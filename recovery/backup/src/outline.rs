@@ -59,34 +59,14 @@ impl Outline {
         let Some(piece) = backup.chain.as_ref().and_then(|chain| chain.outline) else {
             return Ok(None);
         };
-        let outline = Self::read(repository, piece).await?;
+        let outline: Self = postcard::from_bytes(&repository.read(piece).await?)
+            .map_err(|_| Error::damaged(piece.pack.object(), "has a malformed outline"))?;
         let listed = outline.listings.values().flat_map(|listing| &listing.pieces);
         let outlined = BTreeSet::from_iter(listed.chain(outline.runs.iter().map(|run| &run.piece)));
         let mut rest = backup.clone();
         rest.index.retain(|piece| !outlined.contains(piece));
         let index = Index::of(repository, &rest).await?;
         Ok(Some((outline, index)))
-    }
-
-    pub(crate) async fn read(repository: &Repository, piece: Piece) -> Result<Self, Error> {
-        postcard::from_bytes(&repository.read(piece).await?)
-            .map_err(|_| Error::damaged(piece.pack.object(), "has a malformed outline"))
-    }
-
-    /// Follows an index whose pieces were replaced or dropped, and which now needs only these `packs`.
-    pub(crate) fn replace_runs(
-        &mut self,
-        replacements: &BTreeMap<Piece, Option<Piece>>,
-        packs: &BTreeSet<PackId>,
-    ) {
-        self.packs.retain(|pack, _| packs.contains(pack));
-        for run in std::mem::take(&mut self.runs) {
-            let kept = replacements.get(&run.piece).copied().unwrap_or(Some(run.piece));
-            let Some(piece) = kept else { continue };
-            let end = self.packs.entry(piece.pack).or_default();
-            *end = piece.end().max(*end);
-            self.runs.push(BlobRun { piece, ..run });
-        }
     }
 
     /// The bytes of its pages and blobs.
@@ -213,7 +193,7 @@ impl Outline {
     }
 }
 
-pub(crate) async fn entries_of(repository: &Repository, piece: Piece) -> Result<Vec<Entry>, Error> {
+async fn entries_of(repository: &Repository, piece: Piece) -> Result<Vec<Entry>, Error> {
     let entries = onefold_image::pages::decode(&repository.read(piece).await?);
     Ok(entries.map_err(|_| Error::damaged(piece.pack.object(), "has a malformed index"))?.into())
 }

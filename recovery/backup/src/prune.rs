@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use onefold_admin::Retention;
 use onefold_image::Manifest;
 use serde::Serialize;
@@ -12,7 +12,6 @@ use crate::lock::{GRACE, Lock, Purpose};
 use crate::piece::PackId;
 use crate::repository::{BACKUPS, DAMAGED, PACKS, UNFINISHED};
 use crate::store::UNNAMED_PREFIX;
-use crate::trim::trim;
 use crate::{Backup, BackupName, Error, Found, Repository, retention};
 
 const REMOVALS_AT_ONCE: usize = 8;
@@ -101,28 +100,9 @@ impl Repository {
             self.delete(&format!("{BACKUPS}/{name}")).await?;
         }
         let lock = Lock::write(self, Purpose::Sweep).await?;
-        let freed_bytes = self.sweep_and_trim(&lock, known).await;
+        let freed_bytes = self.sweep(&lock, known).await;
         lock.release().await;
         Ok(Pruned { removed, freed_bytes: freed_bytes? })
-    }
-
-    /// Sweeps first, since trimming needs room in the target.
-    async fn sweep_and_trim(
-        &self,
-        lock: &Lock,
-        known: Option<BackupName>,
-    ) -> Result<Option<u64>, Error> {
-        let Some(mut freed_bytes) = self.sweep(lock, known).await? else { return Ok(None) };
-        let backups = self.backups().await?.into_iter().map(readable).collect::<Result<_, _>>()?;
-        match trim(self, lock, backups).boxed().await {
-            // This sweep gives way to readers who have come meanwhile, and may have a former head.
-            Ok(true) => freed_bytes += self.sweep(lock, known).await?.unwrap_or_default(),
-            Ok(false) => {}
-            Err(error) => {
-                tracing::warn!("the data of deleted files is left to the next prune: {error}")
-            }
-        }
-        Ok(Some(freed_bytes))
     }
 
     async fn sweep(&self, lock: &Lock, known: Option<BackupName>) -> Result<Option<u64>, Error> {

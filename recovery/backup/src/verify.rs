@@ -164,10 +164,9 @@ impl Verifier<'_> {
         let (repository, meter) = (*repository, *meter);
         let mut parts: BTreeMap<Number, &Part> = BTreeMap::new();
         for (part, pages) in &index.pages {
-            // Pages below a layer may name deleted files, whose data is pruned. `check_layers` judges those pages.
-            let last_layer = index.layers.get(part).and_then(|layers| layers.last());
-            let pages = last_layer.map_or(pages, |layer| &layer.pages);
-            parts.extend(pages.iter().map(|page| (*page, part)));
+            let layered =
+                index.layers.get(part).into_iter().flatten().flat_map(|layer| &layer.pages);
+            parts.extend(pages.iter().chain(layered).map(|page| (*page, part)));
         }
         let mut new: Vec<_> = (0..).zip(index.pieces.all().iter().copied()).collect();
         new.retain(|(_, piece)| !read.contains(&(piece.pack, piece.offset)));

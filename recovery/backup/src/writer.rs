@@ -30,8 +30,6 @@ pub(crate) struct Writer<'a> {
     source: &'a dyn Source,
     meter: &'a Meter,
     packer: Packer,
-    /// Keeps file data apart from the pages and the index if layers may follow, since those outlast deleted files.
-    data_packer: Option<Packer>,
     /// Of this backup, with the pieces of earlier ones.
     index: Index,
     /// Blobs of earlier ones, less those that this one has taken as they are.
@@ -65,7 +63,6 @@ impl<'a> Writer<'a> {
             source,
             meter,
             packer: Packer::new(repository),
-            data_packer: None,
             index: Index { pieces: known.pieces, ..Index::default() },
             earlier: known.blobs,
             outline: Outline::default(),
@@ -93,7 +90,6 @@ impl<'a> Writer<'a> {
     pub(crate) async fn run(mut self, layering: Layering) -> Result<Backup, Error> {
         let Layering { mut chain, buckets, outline } = layering;
         self.outline = outline;
-        self.data_packer = (!chain.positions.is_empty()).then(|| Packer::new(self.repository));
         match self.copy(buckets).await {
             // The target is in order, so what it has can serve the next attempt.
             Err(error @ Error::Image(_)) => {
@@ -223,8 +219,7 @@ impl<'a> Writer<'a> {
         });
         for blobs in &batch {
             let plain = batch::join(blobs, &mut reads).await?;
-            let packer = self.data_packer.as_mut().unwrap_or(&mut self.packer);
-            let piece = packer.add(&mut self.index.pieces, plain).await?;
+            let piece = self.packer.add(&mut self.index.pieces, plain).await?;
             self.enter(blobs, piece);
             self.checkpoint_if_due().await?;
         }
@@ -312,10 +307,6 @@ impl<'a> Writer<'a> {
         self.backup.index = index;
         if let Some(chain) = &mut self.backup.chain {
             chain.outline = outline_piece;
-        }
-        if let Some(data_packer) = &mut self.data_packer {
-            data_packer.flush().await?;
-            self.packer.stored_bytes += std::mem::take(&mut data_packer.stored_bytes);
         }
         self.packer.flush().await?;
         // Against whatever removes packs without heeding locks: a lifecycle rule, a person.

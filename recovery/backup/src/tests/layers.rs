@@ -22,8 +22,6 @@ use super::fakes::{Files, Memory};
 use super::whole;
 use crate::index::Index;
 use crate::layers::{CHAIN_MS_MAX, LAYERS_MAX};
-use crate::outline::Outline;
-use crate::repository::PACKS;
 use crate::{Backup, Choice, CreateOptions, Meter, Repository};
 
 const FILE_BYTES: u32 = 1000;
@@ -302,70 +300,4 @@ async fn verification_finds_a_file_that_the_journal_has_left_out() {
     bucket.rows.pop();
     bucket.back_up().await;
     assert_eq!(whole(&bucket.repository).await, [true, false]);
-}
-
-/// Backs up new files, and answers that backup and the pack of their data.
-async fn add_folder(bucket: &mut Journaled, files: usize) -> (Backup, String) {
-    for number in 0..files {
-        bucket.put(format!("new/{number}"));
-    }
-    let made = bucket.back_up().await;
-    let index = Index::of(&bucket.repository, &made).await.unwrap();
-    let (_, newest) = index.blobs.last_key_value().unwrap();
-    (made, index.pieces.get(newest.piece).pack.object())
-}
-
-#[tokio::test]
-async fn data_goes_with_the_last_backup_that_has_its_file_and_the_chain_goes_on() {
-    // The blobs of the larger folder are outlined.
-    for files in [1, 20] {
-        let mut bucket = Journaled::new(400).await;
-        let (with_folder, pack) = add_folder(&mut bucket, files).await;
-        bucket.keys.insert("copy".to_owned(), bucket.keys["new/0"].clone());
-        bucket.rows.push(Scope::Key("copy".to_owned()));
-        bucket.remove(Scope::Prefix("new/".to_owned()));
-        let with_copy = bucket.back_up().await;
-        bucket.remove(Scope::Key("copy".to_owned()));
-        bucket.back_up().await;
-        bucket.put(key(1));
-        bucket.back_up().await;
-
-        bucket.repository.prune(vec![with_folder.name]).await.unwrap();
-        assert!(bucket.memory.objects().all.contains_key(&pack), "the copy needs it");
-        bucket.repository.prune(vec![with_copy.name]).await.unwrap();
-        assert!(!bucket.memory.objects().all.contains_key(&pack));
-        assert_eq!(whole(&bucket.repository).await, [true; 3]);
-        bucket.compare().await;
-
-        let newest = bucket.repository.choose(Choice::Newest).await.unwrap();
-        let (outline, _) = Outline::of(&bucket.repository, &newest).await.unwrap().unwrap();
-        outline.check(&bucket.repository.packs(PACKS).await.unwrap()).unwrap();
-        bucket.put(key(2));
-        assert!(bucket.back_up().await.has_layers);
-        bucket.compare().await;
-    }
-}
-
-#[tokio::test]
-async fn a_prune_that_dies_while_it_trims_leaves_every_backup_whole() {
-    let mut bucket = Journaled::new(200).await;
-    let (with_folder, pack) = add_folder(&mut bucket, 20).await;
-    bucket.remove(Scope::Prefix("new/".to_owned()));
-    bucket.back_up().await;
-    bucket.back_up().await;
-    let before = bucket.memory.objects().clone();
-    for changes in 1..12 {
-        *bucket.memory.objects() = before.clone();
-        bucket.memory.objects().changes_left = Some(changes);
-        drop(bucket.repository.prune(vec![with_folder.name]).await);
-        bucket.memory.objects().changes_left = None;
-        assert_eq!(whole(&bucket.repository).await, [true; 3], "after {changes} changes");
-        bucket.compare().await;
-
-        // The lock of the dead prune becomes stale.
-        bucket.memory.objects().now_ms += 3_600_000;
-        bucket.repository.prune(Vec::new()).await.unwrap();
-        assert!(!bucket.memory.objects().all.contains_key(&pack), "after {changes} changes");
-        bucket.compare().await;
-    }
 }
