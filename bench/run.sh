@@ -13,7 +13,7 @@ cd ..
 
 turns="--rounds 3 --seconds 2"
 curve="--nodes 3,12 --rounds 3 --seconds 1"
-moderate="$curve --moderate --loads put-1k,get-1k,get-1k-one,get-4m,cat"
+moderate="$curve --moderate --loads put-1k,get-1k,get-1k-one"
 
 # Calls a function for each measurement, with: its name, the folder and argument of its script, further flags.
 for_each() {
@@ -38,9 +38,9 @@ for_each() {
   $1 tenants tenants "" "--seconds 3 --loads listers=64 writers=256 large=16"
   $1 scale-moderate scale cpu "$moderate"
   $1 scale-separate scale separate "$moderate"
-  $1 scale-saturated scale cpu "$curve --loads put-1k,get-1k,keyspaces"
+  $1 scale-saturated scale cpu "$curve --loads put-1k,get-1k,get-4m"
   $1 scale-notifications scale notifications "--puts 1000"
-  $1 scale-increments scale increments "--snapshots"
+  $1 scale-increments scale increments "--snapshots --names 100000,1000000 --base-port 25000"
   $1 scale-names scale names "--millions 1 10 --requests 10000"
 }
 

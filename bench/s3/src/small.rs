@@ -66,6 +66,8 @@ impl Action {
 
 /// Clients that write what is read later.
 const FILLING_CLIENTS: usize = 64;
+/// SeaweedFS can fail some of its first puts.
+const FILLING_ATTEMPTS: usize = 3;
 /// Longest wait for the next answer of any client.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Failures after which there is nothing to measure.
@@ -128,14 +130,19 @@ impl Bodies {
 ///
 /// # Errors
 ///
-/// A connection broke, or puts failed.
+/// A connection broke, or puts failed in every attempt.
 pub(crate) fn fill(contender: &Contender, bodies: &Bodies, name: &str, count: u32) -> Result<()> {
-    let mut clients = Clients::new(contender, bodies, FILLING_CLIENTS)?;
-    let mut numbers = 0..count;
-    let next = || Some((Action::Put, name, numbers.next()?));
-    clients.run(None, next, |_| {})?;
-    ensure!(clients.failed == 0, "{} puts failed", clients.failed);
-    Ok(())
+    for _ in 0..FILLING_ATTEMPTS {
+        let mut clients = Clients::new(contender, bodies, FILLING_CLIENTS)?;
+        let mut numbers = 0..count;
+        let next = || Some((Action::Put, name, numbers.next()?));
+        clients.run(None, next, |_| {})?;
+        if clients.failed == 0 {
+            return Ok(());
+        }
+        println!("{}: {} puts failed while the bucket was filled", contender.name, clients.failed);
+    }
+    bail!("the bucket of {} cannot be filled", contender.name)
 }
 
 /// What is there, by number.
