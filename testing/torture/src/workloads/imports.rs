@@ -12,7 +12,9 @@ use tokio::time::{Instant, timeout};
 
 use super::s3_client::S3Client;
 use super::site::{Purpose, Site};
-use super::{Caller, Callers, System, Workload, change_bucket_soon, payload, s3_key};
+use super::{
+    Caller, Callers, System, Workload, change_bucket_soon, create_s3_key, payload, s3_key,
+};
 use crate::cluster::{Node, TIMEOUT};
 use crate::findings::Findings;
 use crate::program::Program;
@@ -48,6 +50,7 @@ pub struct Imports {
 
 impl Imports {
     pub async fn prepare(run: &Run) -> anyhow::Result<Self> {
+        create_s3_key(&run.cluster).await?;
         let (site, source) = Site::start(run, Purpose::ImportSource).await?;
         let create_key = || async {
             if source.client.s3_keys().await?.is_empty() {
