@@ -179,15 +179,21 @@ impl Change<'_> {
         self.put_bucket(bucket, &record);
     }
 
-    pub(super) fn delete_bucket(&mut self, bucket: &str) -> Applied<Reply> {
+    pub(super) fn check_bucket_is_empty(&self, bucket: &str) -> Applied<()> {
         let record = self.bucket(bucket)?;
         let is_empty = record.tree.totals.files == 0 && !has_versions(&self.table, record.id)?;
         if !is_empty || self.has_uploads(record.id)? {
             return Err(FilesError::BucketNotEmpty { bucket: bucket.to_owned() }.into());
         }
+        Ok(())
+    }
+
+    pub(super) fn delete_bucket(&mut self, bucket: &str) -> Applied<Reply> {
+        self.check_bucket_is_empty(bucket)?;
         if self.is_moving(bucket) {
             return Err(Declined::Busy(format!("the bucket {bucket:?} is moving")).into());
         }
+        let record = self.bucket(bucket)?;
         self.forget_settings(record.id)?;
         self.forget_mounts(record.id)?;
         self.forget_journal(record.id)?;

@@ -205,7 +205,7 @@ impl Change<'_> {
             Command::CreateBucketWith { bucket, settings } => {
                 self.create_bucket_with(&bucket, settings)
             }
-            Command::DeleteBucket { bucket } => self.delete_bucket(&bucket),
+            Command::DeleteBucket { bucket } => self.delete_bucket_after_its_events(&bucket),
             Command::PutFile { bucket, key, content, etag, options } => {
                 self.put_file(&bucket, &key, content, etag, options)
             }

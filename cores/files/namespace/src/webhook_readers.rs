@@ -13,8 +13,11 @@ use onefold_table_core::View;
 use onefold_types::tagged::{self, Record};
 use serde::{Deserialize, Serialize};
 
+use super::command::Reply;
+use super::groups::Declined;
 use super::journal_readers::Readers;
 use super::keys;
+use super::query::Query;
 use super::state::{Applied, Change};
 
 /// What the namespace needs of the setting that `docs/formats/notifications.md` describes.
@@ -72,5 +75,22 @@ impl Change<'_> {
         readers.leave_epoch();
         readers.write(&mut self.table, id);
         Ok(())
+    }
+
+    /// The journal goes with its bucket, and nothing would be left to announce a gap. So a user's deletion waits.
+    pub(super) fn delete_bucket_after_its_events(&mut self, bucket: &str) -> Applied<Reply> {
+        self.check_bucket_is_empty(bucket)?;
+        for reader in Query(&self.table).journal_readers(bucket)? {
+            if let Some(webhook) = reader.name.strip_prefix(WEBHOOK_READER)
+                && reader.rows_behind > 0
+            {
+                let reason = format!(
+                    "the webhook {webhook} has not yet received all events of the bucket {bucket:?}; try again \
+                     later, or give them up by removing the bucket's notification rules"
+                );
+                return Err(Declined::Busy(reason).into());
+            }
+        }
+        self.delete_bucket(bucket)
     }
 }

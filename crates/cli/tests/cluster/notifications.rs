@@ -100,6 +100,22 @@ fn move_bucket(cluster: &mut LocalCluster) {
 }
 
 #[test]
+fn a_bucket_is_deleted_only_after_its_last_event() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let here = folder.path();
+    let Some(receiver) = Receiver::start(here, None) else { return };
+    let mut cluster = with_groups(here, 1, 2);
+    receiver.run(
+        &cluster,
+        "onefold fs mkdir /data; add down; touch down.refuses; subscribe $data down; put a",
+    );
+    refuses(&cluster, here, "onefold fs rm -r /data", "has not yet received all events");
+    receiver.run(&cluster, "rm down.refuses");
+    until(&mut cluster, here, "onefold fs rm -r /data");
+    assert_eq!(receiver.got("down")[..2], ["a", "ObjectRemoved:Delete a"]);
+}
+
+#[test]
 fn events_outlast_an_outage_a_move_of_their_bucket_and_the_death_of_its_leader() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let here = folder.path();
