@@ -4,6 +4,7 @@
 //! exporter    which keys to look at: those of both listings, or those that the journal names
 //!   listings    both listings side by side
 //!   reconcile   makes one key in the target what it is here now
+//!     aliases     keys that the target takes for others
 //!     object      what a file looks like as an object
 //!     upload      its bytes, whole or in parts, checked
 //! target      the other calls to the store
@@ -17,6 +18,7 @@
 //!
 //! Internal to Onefold: this crate has no stable API.
 
+mod aliases;
 mod exporter;
 mod listings;
 mod object;

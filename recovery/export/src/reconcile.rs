@@ -11,6 +11,9 @@ use crate::listings::Pair;
 use crate::object::{self, Headers, differences, has_bytes_of, header, headers_of};
 use crate::{Deletions, Depth, Error, Exporter};
 
+const UNLISTED: &str = "the target serves objects that it does not list, as MinIO does with a/b beside an object a; \
+                        comparing listings cannot delete those";
+
 fn unless_missing<T>(found: Result<T, FilesError>) -> Result<Option<T>, Error> {
     match found {
         Err(FilesError::NoSuchKey { .. }) => Ok(None),
@@ -31,10 +34,15 @@ impl Exporter {
     pub(crate) async fn reconcile(&self, name: &str) -> Result<(), Error> {
         if let Some(file) = self.stat(name).await? {
             self.warn_of_losses(&file);
-            return self.update(name, &file, Depth::Metadata).await;
+            self.refuse_alias(name).await?;
+            let shown = self.target.head(name).await?;
+            return self.update(name, &file, shown, Depth::Metadata).await;
         }
         // In a bucket with versions, each further removal would leave a delete marker.
-        if self.options.deletions != Deletions::Keep && self.target.head(name).await?.is_some() {
+        if self.options.deletions != Deletions::Keep
+            && self.target.head(name).await?.is_some()
+            && !self.is_alias(name).await?
+        {
             self.remove(name).await?;
         }
         Ok(())
@@ -49,6 +57,9 @@ impl Exporter {
         };
         self.count(file);
         self.warn_of_losses(file);
+        if pair.object.is_none() {
+            self.refuse_alias(&pair.name).await?;
+        }
         if pair.is_target_empty {
             return self.copy(&pair.name).await.map(drop);
         }
@@ -58,12 +69,22 @@ impl Exporter {
         if is_listed_alike && depth == Depth::Listing {
             return Ok(());
         }
-        self.update(&pair.name, file, depth).await
+        let shown = self.target.head(&pair.name).await?;
+        if shown.is_some() && pair.object.is_none() {
+            self.report.lock().warn(UNLISTED);
+        }
+        self.update(&pair.name, file, shown, depth).await
     }
 
-    async fn update(&self, name: &str, file: &FileInfo, depth: Depth) -> Result<(), Error> {
+    /// `shown` are the headers of the object in the target, if there is one.
+    async fn update(
+        &self,
+        name: &str,
+        file: &FileInfo,
+        shown: Option<HeaderMap>,
+        depth: Depth,
+    ) -> Result<(), Error> {
         let wanted = headers_of(&file.attributes, self.options.decrypts)?;
-        let shown = self.target.head(name).await?;
         let Some(shown) = shown.filter(|shown| has_bytes_of(file, shown)) else {
             return self.copy(name).await.map(drop);
         };

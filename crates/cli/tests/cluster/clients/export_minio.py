@@ -143,8 +143,13 @@ def every_kind_of_object() -> None:
     here.put_object(**bucket, Key="hers", SSECustomerAlgorithm="AES256", SSECustomerKey="k" * 32)
     here.put_object(**bucket, Key="x//y")
     here.put_object(**bucket, Key="x/../y")
+    here.put_object(**bucket, Key="/sealed")
+    here.put_object(**bucket, Key="log/below")
     report = end(start("kinds"), 1)
-    assert [found["key"] for found in report["failures"]] == ["hers", "x/../y", "x//y"], report
+    failed = [found["key"] for found in report["failures"]]
+    assert failed == ["/sealed", "hers", "x/../y", "x//y"], report
+    assert there.head_object(**bucket, Key="sealed")["ContentLength"] == 9999
+    assert "does not list" in str(report["warnings"])
     assert "Uploads" not in there.list_multipart_uploads(**bucket)
 
 
