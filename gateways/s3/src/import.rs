@@ -12,6 +12,7 @@ use s3s::{S3Error, S3Result, s3_error};
 use crate::checksums::{Algorithm, FULL_OBJECT, TYPE_HEADER};
 use crate::convert::epoch_seconds;
 use crate::gateway::{bucket_lock, bucket_tags, check_policy, public_access};
+pub use crate::marker_ids::{MARKER_IDS_HEADER, marker_ids_header};
 use crate::parts::PartSizes;
 use crate::tags::{OBJECT_TAGS_MAX, Tags};
 pub use crate::version_ids::KEEPS_ID_HEADER;

@@ -6,11 +6,12 @@
 use onefold_files::import::origin;
 use onefold_files::limits::PAGE_ENTRIES_MAX;
 use onefold_files::{
-    FileInfo, FilesError, VERSION_HEADER, Version, VersionedFiles, VersionsRequest,
+    FileInfo, FilesError, VERSION_HEADER, Version, VersionEntry, VersionedFiles, VersionsRequest,
 };
 use s3s::{S3Result, s3_error};
 
 use crate::errors::from_files;
+use crate::marker_ids::marker_time;
 
 /// The header that makes answers show the source's id of an imported version. Those that release 0.3.0 has
 /// imported lack it, and go on showing the ids that clients have seen since.
@@ -35,7 +36,7 @@ pub(crate) fn version_id(key: &str, info: &FileInfo) -> Option<String> {
     kept.map(str::to_owned).or_else(|| headers.get(VERSION_HEADER).cloned())
 }
 
-/// The version of a key that has this id.
+/// The version or delete marker of a key that has this id.
 ///
 /// # Errors
 /// `NoSuchVersion` if the id is none of this cluster's, and no imported version has it.
@@ -47,6 +48,29 @@ pub(crate) async fn find_version(
     if let Some(version) = Version::parse(id) {
         return Ok(version);
     }
+    let has_id = |entry: &VersionEntry| {
+        let Some(info) = &entry.file else { return false };
+        source_id(key, info) == Some(id) || marker_time(key, info, id).is_some()
+    };
+    let mut found = find_entry(files, (bucket, key), has_id).await?;
+    let info = found.as_ref().and_then(|entry| entry.file.as_ref());
+    if let Some(time) = info.and_then(|info| marker_time(key, info, id)) {
+        let is_marker = |entry: &VersionEntry| entry.file.is_none() && entry.modified == time;
+        found = find_entry(files, (bucket, key), is_marker).await?;
+    }
+    found.map(|entry| entry.version).ok_or_else(|| FilesError::NoSuchVersion {
+        bucket: bucket.to_owned(),
+        key: key.to_owned(),
+        version: id.to_owned(),
+    })
+}
+
+/// The newest among a key's versions and delete markers that is sought.
+async fn find_entry(
+    files: &dyn VersionedFiles,
+    (bucket, key): (&str, &str),
+    is_sought: impl Fn(&VersionEntry) -> bool,
+) -> Result<Option<VersionEntry>, FilesError> {
     let mut request = VersionsRequest {
         bucket: bucket.to_owned(),
         prefix: key.to_owned(),
@@ -55,19 +79,15 @@ pub(crate) async fn find_version(
     };
     loop {
         let page = files.list_versions(request.clone()).await?;
-        for entry in page.entries.iter().take_while(|entry| entry.key == key) {
-            if entry.file.as_ref().and_then(|info| source_id(key, info)) == Some(id) {
-                return Ok(entry.version);
+        for entry in page.entries.into_iter().take_while(|entry| entry.key == key) {
+            if is_sought(&entry) {
+                return Ok(Some(entry));
             }
         }
         request.after = page.next.filter(|(last_key, _)| last_key == key);
         request.limit = (request.limit * 4).min(PAGE_ENTRIES_MAX);
         if request.after.is_none() {
-            return Err(FilesError::NoSuchVersion {
-                bucket: bucket.to_owned(),
-                key: key.to_owned(),
-                version: id.to_owned(),
-            });
+            return Ok(None);
         }
     }
 }

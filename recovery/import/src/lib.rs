@@ -4,6 +4,7 @@
 //! histories   both listings side by side, key by key
 //!   reconcile   the steps that give one key the source's versions; many keys at once
 //!     transfer    the bytes of a version, checked against its ETag
+//!     markers     the ids of delete markers
 //!   commit      steps of many keys in one command, and their small files in one write
 //! origin      which files here came from this source
 //! settings    versioning, object lock, policy, lifecycle and the like
@@ -23,6 +24,7 @@ mod commit;
 mod defaults;
 mod histories;
 mod importer;
+mod markers;
 pub mod methods;
 mod origin;
 mod reconcile;

@@ -8,12 +8,13 @@ use futures::FutureExt;
 use onefold_files::import::{Identity, ImportStep, origin_header};
 use onefold_files::lock::{HOLD_HEADER, MODE_HEADER, UNTIL_HEADER};
 use onefold_files::{Version, VersionEntry};
-use onefold_s3::import::{KEEPS_ID_HEADER, TAGS_HEADER};
+use onefold_s3::import::{KEEPS_ID_HEADER, MARKER_IDS_HEADER, TAGS_HEADER};
 use onefold_s3_client::{Error as SourceError, Listed};
 use onefold_types::Timestamp;
 
 use crate::histories::History;
 use crate::importer::Pass;
+use crate::markers::MarkerIds;
 use crate::source::VersionError;
 use crate::{Deletions, Depth, Error};
 
@@ -21,11 +22,11 @@ use crate::{Deletions, Depth, Error};
 const EXHAUSTED_MAX: u32 = 20;
 const NULL: &str = "null";
 
-fn version_id(listed: &Listed) -> &str {
+pub(crate) fn version_id(listed: &Listed) -> &str {
     listed.version.as_deref().unwrap_or(NULL)
 }
 
-fn source_identity(listed: &Listed) -> Identity {
+pub(crate) fn source_identity(listed: &Listed) -> Identity {
     let modified = Timestamp(listed.modified_ms.try_into().unwrap_or_default());
     Identity::new(modified, listed.etag.clone(), version_id(listed) == NULL)
 }
@@ -64,7 +65,8 @@ impl Pass {
         let mut latest = target.last().map(target_identity);
         // A version at a lower place than this lies below one that should be older.
         let mut floor = 0;
-        for listed in &source {
+        let marker_ids = self.marker_ids(&source);
+        for (place, listed) in source.iter().enumerate() {
             let wanted =
                 (source_identity(listed), listed.etag.as_ref().map(|_| version_id(listed)));
             let step = match unmatched.get_mut(&wanted).and_then(VecDeque::pop_front) {
@@ -73,6 +75,7 @@ impl Pass {
                         let compared = self.compare(listed, &target[at]).boxed().await;
                         self.judge(&key, listed.version.as_deref(), compared).await?;
                     }
+                    self.update_marker_ids(&target[at], marker_ids.header(place)).await;
                     floor = floor.max(at);
                     (at < floor).then(|| ImportStep::Promote {
                         after: latest.clone(),
@@ -80,7 +83,7 @@ impl Pass {
                     })
                 }
                 None => {
-                    let put = self.put(listed, latest.clone()).await;
+                    let put = self.put(listed, latest.clone(), marker_ids.header(place)).await;
                     self.judge(&key, listed.version.as_deref(), put).await?
                 }
             };
@@ -125,10 +128,34 @@ impl Pass {
         self.job.origin_of(entry).map(|(_, id)| id)
     }
 
+    fn marker_ids(&self, source: &[Listed]) -> MarkerIds {
+        if !self.mode.keeps_ids {
+            return MarkerIds::default();
+        }
+        let ids = MarkerIds::of(source);
+        if ids.is_incomplete {
+            let warning = "some delete markers lose their version ids, such as those that hide no version; list a key's versions for the new ids";
+            self.job.report.lock().warn(warning.into());
+        }
+        ids
+    }
+
+    /// Delete markers come and go after the version below them was imported.
+    async fn update_marker_ids(&self, entry: &VersionEntry, wanted: Option<&String>) {
+        let Some(file) = &entry.file else { return };
+        // Without any in the source, those that stay here keep their ids.
+        if wanted.is_some() && wanted != file.attributes.headers.get(MARKER_IDS_HEADER) {
+            let changes = vec![(MARKER_IDS_HEADER.to_owned(), wanted.cloned())];
+            let step = ImportStep::Amend(entry.version, target_identity(entry), changes);
+            self.submit(&entry.key, step).await;
+        }
+    }
+
     async fn put(
         &self,
         listed: &Listed,
         after: Option<Identity>,
+        marker_ids: Option<&String>,
     ) -> Result<ImportStep, VersionError> {
         let (identity, (mut attributes, mut content)) =
             (source_identity(listed), Default::default());
@@ -136,11 +163,12 @@ impl Pass {
             (attributes, content) = self.job.transfer(listed, self.mode.encrypts).await?;
             let origin = self.job.origin(version_id(listed));
             attributes.headers.extend([origin_header(&listed.key, &identity, &origin)]);
+            if let Some(ids) = marker_ids {
+                attributes.headers.insert(MARKER_IDS_HEADER.to_owned(), ids.clone());
+            }
         }
-        if self.mode.keeps_ids && !identity.is_null {
-            if listed.etag.is_none() {
-                self.job.report.lock().warn("delete markers get new version ids".into());
-            } else if Version::parse(version_id(listed)).is_some() {
+        if self.mode.keeps_ids && !identity.is_null && listed.etag.is_some() {
+            if Version::parse(version_id(listed)).is_some() {
                 let warning = "the source's version ids have the form of this cluster's own and are not kept, so a stored one may name another version here; between clusters of Onefold, use a backup or a standby";
                 self.job.report.lock().warn(warning.into());
             } else {

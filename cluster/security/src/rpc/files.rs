@@ -9,7 +9,7 @@ use onefold_files::methods::*;
 use onefold_files::vouchers::Issuer;
 use onefold_files::{FilePath, Request, Response, WriteTarget};
 use onefold_kv::PutRequest;
-use onefold_transport::{Method, PendingCall, RemoteCode, RemoteError};
+use onefold_transport::{EncodedAnswer, Method, PendingCall, RemoteCode, RemoteError};
 
 use super::{Answer, UserCall};
 use crate::authorizer::BucketRules;
@@ -178,8 +178,19 @@ impl UserCall<'_> {
                 "the login was revoked; log in again",
             ));
         };
-        UserCall { user: &user, ..*self }.require_files(listing).await?;
-        Ok(answer)
+        let later = UserCall { user: &user, ..*self };
+        later.require_files(listing).await?;
+        let action = s3::Action::named("ListBucketVersions").expect("S3 has that action");
+        match later.require_files(Needed::OnBucket(action, &request.bucket, &request.prefix)).await
+        {
+            Err(error) if error.code == RemoteCode::Denied => {}
+            decision => return decision.map(|()| answer),
+        }
+        let mut response = answer.response::<ReadChanges>()?;
+        if let Ok(page) = &mut response {
+            onefold_s3::hide_versions(&mut page.changes);
+        }
+        EncodedAnswer::new::<ReadChanges>(&response)
     }
 
     async fn require_target(&self, target: &WriteTarget) -> Result<(), RemoteError> {

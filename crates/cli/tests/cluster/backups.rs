@@ -268,3 +268,22 @@ fn a_cluster_that_was_set_back_stores_the_new_bytes_of_chunk_numbers_that_it_giv
     start(&mut site, 2);
     site.must("export ONEFOLD_ENDPOINT=$PEER2; onefold backup restore $PWD/target; onefold fs cat /data/new | cmp - new");
 }
+
+#[test]
+fn a_bucket_that_is_restored_under_another_name_keeps_the_meaning_of_its_policy() {
+    if !has(&["curl"]) {
+        return;
+    }
+    let mut site = Site::new();
+    site.start(1, "--s3-key tester:tester-secret");
+    site.until("onefold --endpoint $PEER1 --login none fs mkdir /data");
+    site.must(
+        r#"export ONEFOLD_ENDPOINT=$PEER1 ONEFOLD_LOGIN=none
+         for name in open closed; do echo $name | onefold fs put - /data/$name; done
+         curl --fail --aws-sigv4 aws:amz:us-east-1:s3 --user tester:tester-secret \
+           --header x-amz-content-sha256:UNSIGNED-PAYLOAD --request PUT "http://$S31/data?policy=" --data \
+           '{"Statement":{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::data/o*"}}'
+         onefold backup create backups; onefold backup restore backups --path /data --to copy
+         curl http://$S31/copy/open | grep -x open; curl http://$S31/copy/closed | grep AccessDenied"#,
+    );
+}

@@ -9,7 +9,7 @@ use onefold_authz::s3::{
 };
 use onefold_authz::{self as authz, Actor, Context, Decision, Denial, decide};
 use onefold_files::lock::{HOLD_HEADER, MODE_HEADER, UNTIL_HEADER};
-use onefold_files::{FileInfo, FileReader, FilesError, Setting, Version, VersionedFiles};
+use onefold_files::{FileInfo, FileReader, FilesError, Setting, VersionedFiles};
 use s3s::dto::{Timestamp, TimestampFormat};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
@@ -59,7 +59,7 @@ struct Known {
 /// [`Denial::Unavailable`] when they cannot be read now; a denial when they are damaged.
 pub async fn bucket_rules(files: &dyn VersionedFiles, bucket: &str) -> Result<Bucket, Denial> {
     let stored = stored_settings(files, (bucket, None), true).await;
-    let rules = stored.and_then(|(stored, _)| read_rules(bucket, stored, None));
+    let rules = stored.and_then(|(stored, _)| read_rules(bucket, stored, None, None));
     rules.map(|(_, rules)| rules).map_err(|error| {
         let reason = error.message().unwrap_or_default().to_owned();
         match error.code() {
@@ -95,11 +95,15 @@ async fn stored_settings(
     }
 }
 
+const DENY_ALL: &str =
+    r#"{"Statement":{"Effect":"Deny","Principal":"*","Action":"s3:*","Resource":"*"}}"#;
+
 /// An absent bucket counts as that of `requester`, who could create it.
 fn read_rules(
     bucket: &str,
     stored: Stored,
     requester: Option<&Account>,
+    uri: Option<&Uri>,
 ) -> S3Result<(Ownership, Bucket)> {
     let (ownership, policy) = match stored {
         None => (Ownership::of_absent_bucket(requester.cloned().unwrap_or_default()), None),
@@ -111,7 +115,12 @@ fn read_rules(
     };
     let policy = policy.map(|stored| {
         let text = std::str::from_utf8(&stored).unwrap_or_default();
-        Policy::of_bucket(text, bucket).map_err(|error| damaged(bucket, &error))
+        let mut policy = Policy::of_bucket(text, bucket);
+        // No policy can keep the bucket's owner from replacing it, so neither does a damaged one.
+        if policy.is_err() && uri.into_iter().flat_map(pairs).any(|(name, _)| name == "policy") {
+            policy = Policy::of_bucket(DENY_ALL, bucket);
+        }
+        policy.map_err(|error| damaged(bucket, &error))
     });
     let rules = Bucket {
         owner: ownership.owner.clone(),
@@ -151,7 +160,8 @@ impl Rights {
         let mut from_last = stored.iter().flatten().rev();
         let encryption = from_last.next().cloned().flatten();
         let has_lifecycle = from_last.next().is_some_and(Option::is_some);
-        let (ownership, bucket) = read_rules(bucket, stored, requester.account.as_ref())?;
+        let (ownership, bucket) =
+            read_rules(bucket, stored, requester.account.as_ref(), Some(uri))?;
         let mut attributes = Attributes::new(peer.address, peer.is_encrypted, now().0 / 1000);
         // Only conditions of policies look at these.
         let has_policies = requester.has_policies() || bucket.policy.is_some();
@@ -377,6 +387,7 @@ impl Rights {
         }
         match open(files, needed, key).await {
             Ok(found) => Ok(version_id(key, found.info()).or_else(|| Some(id.clone()))),
+            Err(FilesError::DeleteMarker { version, .. }) => Ok(Some(version.to_string())),
             Err(error) if is_absence(&error) => Ok(Some(id.clone())),
             Err(error) => Err(from_files(&error)),
         }
@@ -438,8 +449,10 @@ impl Rights {
                 if is_absence(&error) && !self.may_list(path, None) {
                     self.require(action, &resource)?;
                 }
-                // Only an id of this cluster's can name a delete marker.
-                let asked = needed.version.as_deref().and_then(Version::parse);
+                let asked = match (&error, &needed.version) {
+                    (FilesError::DeleteMarker { version, .. }, Some(_)) => Some(*version),
+                    _ => None,
+                };
                 Err(self.hide_absence(from_read(&error, asked), path))
             }
         }

@@ -138,9 +138,10 @@ async fn target(
 
 fn success(key: String, version_id: Option<String>, removed: Removed) -> DeletedObject {
     let marker = removed.version.filter(|_| removed.is_marker);
+    let marker_id = marker.map(|own| version_id.clone().unwrap_or_else(|| own.to_string()));
     DeletedObject {
         delete_marker: marker.map(|_| true),
-        delete_marker_version_id: marker.map(|version| version.to_string()),
+        delete_marker_version_id: marker_id,
         key: Some(key),
         version_id,
     }

@@ -17,7 +17,7 @@ use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderMap, HeaderValue};
 use hyper::http::Extensions;
 use hyper::{Method, Uri};
 use onefold_files::VersionedFiles;
-use onefold_files::journal::{ChangeCursor, ChangeKind, ChangesRequest};
+use onefold_files::journal::{ChangeCursor, ChangesRequest};
 use onefold_notifications::{Filter, InvalidRules, Support};
 use parking_lot::Mutex;
 use s3s::route::S3Route;
@@ -267,23 +267,17 @@ impl Listener {
             ChangesRequest::new(bucket, &self.filter.prefix, Some(self.cursor.clone()));
         request.limit = PAGE_CHANGES_MAX;
         request.wait = wait;
-        let page = files.changes(request).await.map_err(|error| from_files(&error))?;
+        let mut page = files.changes(request).await.map_err(|error| from_files(&error))?;
         let sees_versions = self.client.authorize().await?;
+        if !sees_versions {
+            super::hide_versions(&mut page.changes);
+        }
 
         let mut lines = String::new();
         if let Some(gap) = page.gap {
             lines += &gap_line(bucket, gap.into(), &page.next);
         }
-        for mut change in page.changes {
-            // These two can be about a version that no plain listing shows.
-            let may_be_older =
-                matches!(change.kind, ChangeKind::VersionDeleted | ChangeKind::Metadata);
-            if !sees_versions {
-                if may_be_older && change.version.is_some() {
-                    continue;
-                }
-                change.version = None;
-            }
+        for change in page.changes {
             if let Some(event) = self.filter.select(&change) {
                 lines += &event_line(bucket, &event);
             }

@@ -2,6 +2,8 @@
 
 mod listen;
 mod record;
+mod visible;
 
 pub(crate) use listen::{ListenRoute, Listeners};
 pub use record::{events_body, gap_body};
+pub use visible::hide_versions;

@@ -1,3 +1,5 @@
+use onefold_files::Setting;
+
 use crate::client::{Client, Reply, Request, exchange};
 use crate::server::{SECRET_KEY, Server};
 
@@ -410,4 +412,15 @@ async fn parts_meet_conditions_on_tags_and_locks_by_those_of_their_upload() {
         let upload = client.send(create().header(header, asked)).await.one("UploadId");
         assert_eq!(part(&upload).await.status, 200, "{key}");
     }
+}
+
+#[tokio::test]
+async fn only_the_owner_replaces_a_damaged_policy() {
+    let (server, client) = Server::start_with_bucket().await;
+    let foreign = document(&[OPEN]).replace(":bucket", ":other");
+    server.files.set_setting("bucket", Setting::Policy, Some(foreign.into())).await.unwrap();
+    assert_eq!(client.put("/bucket/open/a", b"hello").await.status, 500);
+    assert_eq!(anonymous(&server, "DELETE", "/bucket?policy", "").await.error(), DENIED);
+    set(&client, &[OPEN]).await;
+    assert_eq!(client.put("/bucket/open/a", b"hello").await.status, 200);
 }

@@ -165,16 +165,33 @@ impl Plan<'_> {
     }
 }
 
-/// A copy under another name must not call the webhooks of its original. `place` may be the hidden form of a name.
+/// A copy under another name must not call the webhooks of its original, and its policy has to be about itself.
+/// `place` may be the hidden form of a name.
 fn settings_under(
     place: &str,
     original: &BucketImage,
     mut settings: Vec<(u8, Bytes)>,
 ) -> Vec<(u8, Bytes)> {
-    if place.trim_start_matches(HIDDEN).split(HIDDEN).next() != Some(original.name.as_str()) {
-        settings.retain(|(number, _)| *number != BucketSetting::Notifications.number());
+    let name = place.trim_start_matches(HIDDEN).split(HIDDEN).next().unwrap_or(place);
+    if name == original.name {
+        return settings;
+    }
+    settings.retain(|(number, _)| *number != BucketSetting::Notifications.number());
+    for (number, value) in &mut settings {
+        if *number == BucketSetting::Policy.number()
+            && let Some(policy) = renamed_policy(value, &original.name, name)
+        {
+            *value = policy.into();
+        }
     }
     settings
+}
+
+/// Nothing for a damaged policy. The resources of a bucket's policy can name no other bucket.
+fn renamed_policy(policy: &[u8], from: &str, to: &str) -> Option<String> {
+    // Written anew, no name has escapes.
+    let text = serde_json::from_slice::<serde_json::Value>(policy).ok()?.to_string();
+    Some(text.replace(&format!("\"arn:aws:s3:::{from}"), &format!("\"arn:aws:s3:::{to}")))
 }
 
 /// Whether a key is `path` itself, or lies in the folder of that name. All lie within the empty path.

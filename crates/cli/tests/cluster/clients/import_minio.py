@@ -16,6 +16,7 @@ from typing import Any
 import boto3
 import import_minio_users
 from botocore.config import Config
+from botocore.exceptions import ClientError
 
 ADDRESS, TARGET = sys.argv[1:]
 CONFIG = Config(retries={"max_attempts": 12}, region_name="us-east-1")
@@ -139,6 +140,38 @@ def a_bucket_that_gets_versions() -> None:
     compare("plain")
 
 
+def stored_ids_of_delete_markers() -> None:
+    there.create_bucket(Bucket="trash")
+    there.put_bucket_versioning(Bucket="trash", VersioningConfiguration={"Status": "Enabled"})
+    which = {"Bucket": "trash", "Key": "k"}
+    markers = []
+    there.put_object(**which, Body=b"old")
+    markers.append(there.delete_object(**which)["VersionId"])
+    there.put_object(**which, Body=b"new")
+    end(start("trash"))
+    # This one arrives after the version that it hides.
+    markers.append(there.delete_object(**which)["VersionId"])
+    assert "delete markers" not in str(end(start("trash"))["warnings"])
+    assert end(start("trash"))["updated"] == 0
+
+    def read(s3: Any, version: str) -> str:
+        try:
+            return str(s3.get_object(**which, VersionId=version))
+        except ClientError as error:
+            return str(error.response["Error"]["Code"])
+
+    for s3 in there, here:
+        assert [read(s3, marker) for marker in markers] == ["MethodNotAllowed"] * 2
+        removed = s3.delete_object(**which, VersionId=markers[1])
+        assert (removed["DeleteMarker"], removed["VersionId"]) == (True, markers[1])
+        assert s3.get_object(**which)["Body"].read() == b"new"
+        assert [read(s3, marker) for marker in markers] == ["MethodNotAllowed", "NoSuchVersion"]
+
+    oldest = there.list_object_versions(Bucket="trash")["Versions"][-1]
+    there.delete_object(**which, VersionId=oldest["VersionId"])
+    assert "delete markers lose" in str(end(start("trash"))["warnings"])
+
+
 def a_bucket_with_locks_and_settings() -> None:
     bucket = {"Bucket": "locked"}
     there.create_bucket(**bucket, ObjectLockEnabledForBucket=True)
@@ -200,6 +233,7 @@ def main() -> None:
     ) as minio:
         try:
             a_bucket_that_gets_versions()
+            stored_ids_of_delete_markers()
             a_bucket_with_locks_and_settings()
             import_minio_users.check(ADDRESS, TARGET)
         finally:

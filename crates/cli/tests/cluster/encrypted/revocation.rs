@@ -99,6 +99,30 @@ fn a_watch_shows_only_what_its_user_may_list_and_ends_with_that_right() {
 }
 
 #[test]
+fn a_watch_shows_versions_only_to_who_may_list_them() {
+    if !has(&["curl"]) {
+        return;
+    }
+    let mut site = Site::new();
+    site.start(1, "--tls --s3-key tester:tester-secret");
+    site.until("grep 'is ready' n1.log");
+    site.must(
+        r#"onefold user add ann --role member | onefold --login ann login; onefold fs mkdir /data
+         curl --fail --cacert n1/tls/ca.pem --aws-sigv4 aws:amz:us-east-1:s3 --user tester:tester-secret \
+           --header x-amz-content-sha256:UNSIGNED-PAYLOAD --request PUT "https://$S31/data?versioning=" \
+           --data '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
+         echo '{"Statement":{"Effect":"Allow","Action":"s3:ListBucket","Resource":"*"}}' >policy
+         onefold user policy ann policy
+         timeout 300 onefold --login ann fs watch /data --output json >told 2>said &"#,
+    );
+    site.until("echo a | onefold fs put - /data/a; grep created told");
+    site.must(r#"fails grep '"version":"' told; onefold user grant ann read:bucket/data"#);
+    site.until(r#"echo a | onefold fs put - /data/a; grep '"version":"' told"#);
+    site.must("onefold user policy ann --none; onefold user revoke ann read:bucket/data");
+    site.until("echo a | onefold fs put - /data/a; grep 'may not' said");
+}
+
+#[test]
 fn commands_that_follow_changes_end_with_their_login() {
     let mut site = Site::new();
     site.found(1, "");
