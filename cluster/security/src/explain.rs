@@ -117,6 +117,13 @@ async fn explain(
         }
         _ => {}
     }
+    let federation = directory.users.get(name).and_then(|entry| entry.record.federation.as_ref());
+    if let Some(federation) = federation.filter(|_| explanation.is_allowed) {
+        let provider = &federation.provider;
+        explanation
+            .notes
+            .push(format!("{name} loses all rights when the sign-in at {provider} expires"));
+    }
     if control.security.ports.peer.is_none() {
         explanation
             .notes

@@ -305,6 +305,20 @@ fn print_login_hint(login: &Path) {
     }
 }
 
+fn open_access_log(arguments: &StartArgs) -> anyhow::Result<Option<AccessLog>> {
+    let Some(path) = &arguments.access_log else { return Ok(None) };
+    // A new node would take a directory with that file for somebody else's.
+    let is_inside =
+        std::path::absolute(path)?.starts_with(std::path::absolute(&arguments.data_dir)?);
+    ensure!(
+        !is_inside || path.as_os_str() == "-",
+        "--access-log {} is in the data directory, which is only for the node's data; choose a place such as \
+         /var/log/onefold/access.jsonl",
+        path.display()
+    );
+    Ok(Some(AccessLog::open(path)?))
+}
+
 fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
     let listen = &arguments.listen;
     let (host, _) = split(listen).context("--listen")?;
@@ -335,7 +349,7 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
     // Not by clap, whose errors would show the secret.
     let s3_keys =
         arguments.s3_key.iter().flat_map(|it| it.split_whitespace()).map(DeclaredKey::parse);
-    let access_log = arguments.access_log.as_deref().map(AccessLog::open).transpose()?;
+    let access_log = open_access_log(arguments)?;
     let config = NodeConfig {
         data_dir: arguments.data_dir.clone(),
         chunk_dirs: arguments.chunk_dir.clone(),

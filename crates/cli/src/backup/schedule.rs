@@ -51,6 +51,7 @@ pub async fn run(command: ScheduleCommand, global: &Global) -> anyhow::Result<()
                 bytes_per_second: rate.bytes_per_second,
             };
             answered(client.set_backup_schedule(plan).await)?;
+            crate::security::users::warn_of_expiring_rights(&client, "this schedule").await;
             show(&client, format).await
         }
         ScheduleCommand::Show => show(&client, format).await,

@@ -15,6 +15,7 @@ use onefold_transport::Refusal;
 use cache::AddressCache;
 pub use diagnosis::explain;
 pub use lockout::while_logged_in;
+pub use other_port::refuse_other_port;
 
 /// How long the nodes that the user named are asked alone.
 const HEAD_START: Duration = Duration::from_secs(1);
@@ -91,10 +92,7 @@ impl Endpoints<'_> {
     }
 
     async fn refuse_other_port(&self) -> anyhow::Result<()> {
-        match other_port::hint(self.addresses, self.login).await {
-            Some(hint) => bail!("no cluster answers: {hint}"),
-            None => Ok(()),
-        }
+        refuse_other_port(self.addresses, self.login.map(|login| &login.keys)).await
     }
 
     /// What to do when no node answers.

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use onefold_client::Login;
-use onefold_tls::{Connector, Protocol};
+use anyhow::bail;
+use onefold_tls::{Connector, Keys, Protocol};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -13,23 +13,23 @@ const ANSWER_BYTES_MAX: u64 = 4 << 10;
 /// Somebody who takes the wrong port takes it for all nodes.
 const PROBED_MAX: usize = 3;
 
-/// What to tell the user if one of the addresses is a URL, or speaks HTTP.
-pub(super) async fn hint(addresses: &[String], login: Option<&Login>) -> Option<String> {
+/// Fails with a hint if one of the addresses is a URL, or speaks HTTP.
+pub async fn refuse_other_port(addresses: &[String], keys: Option<&Keys>) -> anyhow::Result<()> {
     for address in addresses.iter().take(PROBED_MAX) {
-        let Some(what) = describe(address, login).await else { continue };
-        return Some(format!(
-            "{address} {what}; --endpoint and ONEFOLD_ENDPOINT take a node's peer address, which is its --listen \
-             (usually port 7000)"
-        ));
+        let Some(what) = describe(address, keys).await else { continue };
+        bail!(
+            "no cluster answers: {address} {what}; --endpoint and ONEFOLD_ENDPOINT take a node's peer address, \
+             which is its --listen (usually port 7000)"
+        );
     }
-    None
+    Ok(())
 }
 
-async fn describe(address: &str, login: Option<&Login>) -> Option<&'static str> {
+async fn describe(address: &str, keys: Option<&Keys>) -> Option<&'static str> {
     if address.contains("://") {
         return Some("is a URL, as clients of etcd and S3 take it");
     }
-    let answer = timeout(PROBE_TIMEOUT, probe(address, login)).await.ok()??;
+    let answer = timeout(PROBE_TIMEOUT, probe(address, keys)).await.ok()??;
     let answer = answer.to_ascii_lowercase();
     if answer.contains("etcdserver") {
         Some("is an etcd port")
@@ -40,10 +40,10 @@ async fn describe(address: &str, login: Option<&Login>) -> Option<&'static str> 
     }
 }
 
-/// The answer over TLS if the login is trusted there, or else the one without.
-async fn probe(address: &str, login: Option<&Login>) -> Option<String> {
+/// The answer over TLS if the keys allow a handshake there, or else the one without.
+async fn probe(address: &str, keys: Option<&Keys>) -> Option<String> {
     let encrypted = async {
-        let connector = Connector::new(Protocol::Web, &login?.keys).ok()?;
+        let connector = Connector::new(Protocol::Web, keys?).ok()?;
         let socket = TcpStream::connect(address).await.ok()?;
         ask_version(connector.connect(address, socket).await.ok()?, address).await
     };

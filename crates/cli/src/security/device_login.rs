@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use onefold_admin::DeviceLogin;
-use onefold_tls::{Connector, KeyFiles, Login, Protocol};
+use onefold_tls::{Connector, KeyFiles, Keys, Login, Protocol};
+
+use crate::reach::refuse_other_port;
 
 /// RFC 8628, section 3.5.
 const SLOW_DOWN: Duration = Duration::from_secs(5);
@@ -14,7 +16,7 @@ const INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// How a cluster is found and recognised before there is a login.
 pub(super) struct Cluster {
     pub(super) addresses: Vec<String>,
-    connector: Connector,
+    keys: Keys,
 }
 
 impl Cluster {
@@ -31,7 +33,7 @@ impl Cluster {
             "name the cluster's certificate authority with --ca-file; an administrator has it in tls/ca.pem",
         )?;
         let keys = KeyFiles { own: None, trusted: Some(trusted) }.read()?;
-        Ok(Self { addresses, connector: Connector::new(Protocol::Peer, &keys)? })
+        Ok(Self { addresses, keys })
     }
 
     /// The certificates for a public key, once the person has signed in.
@@ -40,8 +42,13 @@ impl Cluster {
         provider: &str,
         public_key: &[u8],
     ) -> anyhow::Result<String> {
-        let nodes = DeviceLogin::new(self.connector.clone(), self.addresses.clone());
-        let prompt = nodes.begin(provider).await?.decode()?;
+        let connector = Connector::new(Protocol::Peer, &self.keys)?;
+        let nodes = DeviceLogin::new(connector, self.addresses.clone());
+        let begun = nodes.begin(provider).await;
+        if begun.is_err() {
+            refuse_other_port(&self.addresses, Some(&self.keys)).await?;
+        }
+        let prompt = begun?.decode()?;
         let url = prompt.url.escape_debug();
         eprintln!("open {url} and confirm the code {}", prompt.user_code.escape_debug());
         let give_up = Instant::now() + Duration::from_secs(prompt.valid_seconds);

@@ -1,12 +1,12 @@
 //! `onefold login`, and which login a command uses.
 
-use std::io::{IsTerminal, Read};
+use std::io::{ErrorKind, IsTerminal, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
+use anyhow::{Context, anyhow};
 use onefold_admin::{Claimant, redeem};
-use onefold_tls::{Login, NewKey, Token, write_public};
+use onefold_tls::{Login, NewKey, TlsError, Token, write_public};
 use onefold_types::address;
 
 use super::device_login::Cluster;
@@ -97,7 +97,7 @@ pub(super) fn usual_path() -> Option<PathBuf> {
 /// this machine at ports that it does not name, which are those of some `onefold dev`.
 pub fn find(named: Option<&Path>, endpoints: Option<&[String]>) -> anyhow::Result<Option<Login>> {
     if let Some(path) = named {
-        return Ok((path != Path::new(NONE)).then(|| Login::read(path)).transpose()?);
+        return (path != Path::new(NONE)).then(|| Login::read(path).map_err(explain)).transpose();
     }
     let Some(path) = usual_path().filter(|path| path.exists()) else { return Ok(None) };
     let login = Login::read(path);
@@ -110,7 +110,24 @@ pub fn find(named: Option<&Path>, endpoints: Option<&[String]>) -> anyhow::Resul
     if endpoints.is_some_and(|all| all.iter().all(is_other)) {
         return Ok(None);
     }
-    Ok(Some(login?))
+    login.map(Some).map_err(explain)
+}
+
+/// Says how to get a login in place of one that is missing or has expired.
+fn explain(error: TlsError) -> anyhow::Error {
+    let TlsError::File { path, source } = &error else { return error.into() };
+    let path = path.display();
+    match &**source {
+        TlsError::NotNow { from, until } => anyhow!(
+            "{path}: the certificate is valid from {from} to {until}, not now; run `onefold login` again, with \
+             --provider or a new token, or set this machine's clock"
+        ),
+        TlsError::Io(cause) if cause.kind() == ErrorKind::NotFound => anyhow!(
+            "{path}: {cause}; check the path, or run `onefold login`; a node that is encrypted at rest has its \
+             tls/admin.pem only while it runs"
+        ),
+        _ => error.into(),
+    }
 }
 
 /// Makes a node's own login the usual one, unless there is one. A link, since the node renews it.

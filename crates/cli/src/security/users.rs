@@ -225,6 +225,18 @@ async fn can(
     Ok(())
 }
 
+/// Warns if `what`, which goes on with the rights of this login's user, will lose them.
+pub async fn warn_of_expiring_rights(client: &Client, what: &str) {
+    let Some(subject) = client.keys().and_then(|keys| keys.subject()) else { return };
+    // The command has succeeded, also if a node cannot answer this.
+    let Ok(explanation) = client.can(&subject.name, "discover", "cluster").await else { return };
+    for note in explanation.notes {
+        eprintln!(
+            "warning: {note}, and so does {what}; for lasting rights, its owner has to be a user from `onefold user add`"
+        );
+    }
+}
+
 /// Runs `onefold group`.
 pub async fn run_group(
     command: GroupCommand,

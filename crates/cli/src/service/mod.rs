@@ -157,6 +157,7 @@ pub async fn run(
             let deploying = client.deploy_service_with(new, read(&module)?, options);
             let info = with_progress(client, &name, deploying).await?;
             show::outcome(info.clone(), client, format).await?;
+            crate::security::users::warn_of_expiring_rights(client, "this service").await;
             let is_open = info.endpoints.iter().any(|endpoint| endpoint.problem.is_none());
             ensure!(
                 is_open || info.endpoints.is_empty(),

@@ -17,6 +17,7 @@ fn each_request_has_a_line_with_its_user_and_without_its_secrets() {
     }
     let mut site = Site::new();
     site.refuses(&Site::start_command(2, "--access-log absent/log"), "cannot write the access log");
+    site.refuses(&Site::start_command(2, "--access-log n2/access"), "in the data directory");
     site.found(2, "--access-log access --log-format json");
     site.must(&format!(
         r#"{S3} ln -s n2 n1; onefold fs mkdir /data; onefold user add ann; onefold user grant ann write:bucket/data

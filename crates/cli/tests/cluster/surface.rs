@@ -200,6 +200,10 @@ fn another_port_of_a_node_as_the_endpoint_is_named() {
         site.refuses(&format!("onefold --login {login} --endpoint $ETCD1 status"), "an etcd port");
         site.refuses("onefold --login none --endpoint $S31 status", "take a node's peer address");
         site.refuses("onefold --login none --endpoint http://$S31 status", "is a URL");
+        if flags == "--tls" {
+            let sign_in = "onefold login --login new --provider corp --ca-file n1/tls/ca.pem";
+            site.refuses(&format!("{sign_in} --endpoint $S31"), "is an S3 port");
+        }
     }
 }
 

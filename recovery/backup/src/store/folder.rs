@@ -29,8 +29,17 @@ impl Folder {
         work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
         let path = self.0.join(name);
-        tokio::task::spawn_blocking(move || work(&path)).await?
+        tokio::task::spawn_blocking(move || work(&path)).await?.map_err(explain_denial)
     }
+}
+
+fn explain_denial(error: io::Error) -> io::Error {
+    if error.kind() != ErrorKind::PermissionDenied {
+        return error;
+    }
+    let remedy = "a backup's files are private to whoever made it, so give the folder to one user with `chown -R`, \
+                  and make all backups as that user";
+    io::Error::new(error.kind(), format!("{error}; {remedy}"))
 }
 
 fn folder_of(path: &Path) -> &Path {

@@ -134,9 +134,7 @@ def versions(a, b, c):
         "Filter": {"Prefix": "logs/"},
         "NoncurrentVersionExpiration": {"NoncurrentDays": 3},
     }
-    a.put_bucket_lifecycle_configuration(
-        Bucket=bucket, LifecycleConfiguration={"Rules": [rule]}
-    )
+    a.put_bucket_lifecycle_configuration(Bucket=bucket, LifecycleConfiguration={"Rules": [rule]})
     assert b.get_bucket_lifecycle_configuration(Bucket=bucket)["Rules"] == [rule]
     refused("BucketNotEmpty", a.delete_bucket, Bucket=bucket)
     boto3_resource(b).Bucket(bucket).object_versions.all().delete()

@@ -6,13 +6,20 @@ import sys
 
 import boto3
 
-one, other = (boto3.client("s3", endpoint_url=f"https://{at}", verify=sys.argv[1]) for at in sys.argv[2:])
+one, other = (
+    boto3.client("s3", endpoint_url=f"https://{at}", verify=sys.argv[1]) for at in sys.argv[2:]
+)
 body, key = os.urandom((17 << 20) + 5), os.urandom(32)
 own = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": key}
 managed = {"ServerSideEncryption": "AES256"}
 
 one.upload_fileobj(io.BytesIO(body), "data", "own", own)
-one.copy({"Bucket": "data", "Key": "own"}, "data", "managed", managed | {f"CopySource{n}": v for n, v in own.items()})
+one.copy(
+    {"Bucket": "data", "Key": "own"},
+    "data",
+    "managed",
+    managed | {f"CopySource{n}": v for n, v in own.items()},
+)
 for name, arguments in [("own", own), ("managed", {})]:
     read = io.BytesIO()
     other.download_fileobj("data", name, read, arguments)

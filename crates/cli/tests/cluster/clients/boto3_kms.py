@@ -11,7 +11,9 @@ from botocore.config import Config
 from botocore.exceptions import ClientError
 
 config = Config(signature_version="s3v4", region_name="us-east-1")
-one, other = (boto3.client("s3", endpoint_url=f"https://{at}", config=config) for at in sys.argv[1:])
+one, other = (
+    boto3.client("s3", endpoint_url=f"https://{at}", config=config) for at in sys.argv[1:]
+)
 body = os.urandom((17 << 20) + 5)
 arn = "arn:aws:kms:us-east-1:111122223333:key/ledger"
 context = base64.b64encode(b'{"team": "a"}').decode()
@@ -22,7 +24,9 @@ put = one.put_object(Bucket="boto", Key="whole", Body=body, **named)
 assert {name: put[name] for name in named} == named, put
 one.upload_fileobj(io.BytesIO(body), "boto", "parts", named)
 one.copy({"Bucket": "boto", "Key": "parts"}, "boto", "copied", named)
-one.copy_object(CopySource="boto/parts", Bucket="boto", Key="managed", ServerSideEncryption="AES256")
+one.copy_object(
+    CopySource="boto/parts", Bucket="boto", Key="managed", ServerSideEncryption="AES256"
+)
 
 by_default = {"SSEAlgorithm": "aws:kms", "KMSMasterKeyID": "ledger"}
 rules = {"Rules": [{"ApplyServerSideEncryptionByDefault": by_default, "BucketKeyEnabled": True}]}
@@ -30,7 +34,13 @@ one.put_bucket_encryption(Bucket="boto", ServerSideEncryptionConfiguration=rules
 assert other.get_bucket_encryption(Bucket="boto")["ServerSideEncryptionConfiguration"] == rules
 other.upload_fileobj(io.BytesIO(body), "boto", "default")
 
-for name, key in [("whole", arn), ("parts", arn), ("copied", arn), ("managed", None), ("default", "ledger")]:
+for name, key in [
+    ("whole", arn),
+    ("parts", arn),
+    ("copied", arn),
+    ("managed", None),
+    ("default", "ledger"),
+]:
     read = io.BytesIO()
     other.download_fileobj("boto", name, read)
     assert read.getvalue() == body, name

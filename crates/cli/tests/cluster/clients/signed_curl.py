@@ -27,4 +27,6 @@ added["authorization"] = (
     f"AWS4-HMAC-SHA256 Credential={access_key}/{scope}, SignedHeaders={names}, Signature={signature.hex()}"
 )
 headers = [f"-H{name}:{value}" for name, value in added.items()]
-os.execv("/usr/bin/curl", ["curl", "-sS", "--fail-with-body", "-X", method, url, *headers, *arguments])
+os.execv(
+    "/usr/bin/curl", ["curl", "-sS", "--fail-with-body", "-X", method, url, *headers, *arguments]
+)

@@ -108,6 +108,9 @@ def all_access_ends_with_the_sign_in():
     made = json.loads(onefold("--login ann s3 key create --output json"))
     permanent = {"AccessKeyId": made["access_key"], "SecretAccessKey": made["secret_key"]}
     assert read(temporary, "logs") == read(permanent, "logs") == b"content"
+    assert "when the sign-in at corp expires" in onefold(
+        "--login ann user can ann discover cluster"
+    )
     with open("watched", "w") as output:
         watch = subprocess.Popen(
             ["onefold", "--login", "ann", "kv", "watch", "colour"], stdout=output, stderr=output
