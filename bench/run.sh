@@ -13,7 +13,7 @@ cd ..
 
 turns="--rounds 3 --seconds 2"
 curve="--nodes 3,12 --rounds 3 --seconds 1"
-moderate="$curve --moderate --loads put-1k,get-1k,get-1k-one"
+moderate="$curve --moderate --loads put-1k,get-1k,get-1k-one,get-4m,cat"
 
 # Calls a function for each measurement, with: its name, the folder and argument of its script, further flags.
 for_each() {
@@ -41,7 +41,7 @@ for_each() {
   $1 scale-saturated scale cpu "$curve --loads put-1k,get-1k,get-4m"
   $1 scale-notifications scale notifications "--puts 1000"
   $1 scale-increments scale increments "--snapshots --names 100000,1000000 --base-port 25000"
-  $1 scale-names scale names "--millions 1 10 --requests 10000"
+  $1 scale-names scale names "--millions 1 10 100 --requests 10000"
 }
 
 fail() { echo "bench/run.sh: $1" >&2; exit 2; }

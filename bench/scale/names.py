@@ -7,12 +7,16 @@ import time
 import uuid
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from urllib.parse import quote
 
 from clients import BlockingS3, ObjectClient, closed_after, drive
 from nodes import Cluster, Setup, idle_cores, running, wait_until
 
-# A snapshot of a folder of this size into another group writes each name anew, in batches.
 FOLDER_NAMES = 10_000
+# A snapshot of such a tree into another group writes each name anew, in batches.
+TREE_FOLDERS = 10
+# These are copied folder by folder. For a large snapshot, a small bucket would move to its source and share the rows.
+FIRST_TREES = 10
 CONTENT = b"sixteen bytes.\r\n"
 CLIENTS = 32
 LISTED_PAGES = 100
@@ -27,28 +31,35 @@ class Bucket:
     def __init__(self, cluster: Cluster, requests: int) -> None:
         self.cluster = cluster
         self.requests = requests
-        self.folders = 0
+        self.trees = 0
         self.names = sorted(str(uuid.uuid4()) for _ in range(FOLDER_NAMES))
         wait_until("there are two groups", lambda: len(cluster.ask("fs", "groups")) > 2)
         cluster.settle()
         cluster.run("fs", "mkdir", "/source", "/large")
         client = BlockingS3(cluster.nodes[0].s3)
         for name in self.names:
-            client.request("PUT", f"/source/folder/{name}", CONTENT)
+            client.request("PUT", f"/source/tree/0/{name}", CONTENT)
+        for folder in range(1, TREE_FOLDERS):
+            cluster.run("fs", "snapshot", "/source/tree/0", f"/source/tree/{folder}")
+
+    def random_folder(self) -> str:
+        return f"{random.randrange(self.trees)}/{random.randrange(TREE_FOLDERS)}/"
 
     def grow(self, names: int) -> None:
-        def add(folder: int) -> str:
-            return self.cluster.run("fs", "snapshot", "/source/folder", f"/large/{folder}")
+        def add(tree: int) -> None:
+            parts = [f"/{folder}" for folder in range(TREE_FOLDERS)] if tree < FIRST_TREES else [""]
+            for part in parts:
+                self.cluster.run("fs", "snapshot", f"/source/tree{part}", f"/large/{tree}{part}")
 
         with ThreadPoolExecutor(2) as pool:
-            added = list(pool.map(add, range(self.folders, names // FOLDER_NAMES)))
-        self.folders += len(added)
+            added = list(pool.map(add, range(self.trees, names // (TREE_FOLDERS * FOLDER_NAMES))))
+        self.trees += len(added)
         node = self.cluster.nodes[0]
         wait_until("the node rests", lambda: idle_cores([node], 2)[node] < IDLE_CORES_MAX)
 
     def transfer(self, method: str, name: Callable[[], object]) -> int:
         def path() -> str:
-            return f"/large/{random.randrange(self.folders)}/{name()}"
+            return f"/large/{self.random_folder()}{name()}"
 
         address = self.cluster.nodes[0].s3
         clients = [ObjectClient(address, method, path, CONTENT) for _ in range(CLIENTS)]
@@ -67,7 +78,7 @@ class Bucket:
     def list_pages(self) -> int:
         client = BlockingS3(self.cluster.nodes[0].s3)
         for _ in range(LISTED_PAGES):
-            after = f"{random.randrange(self.folders)}%2F{random.choice(self.names[:-1000])}"
+            after = quote(self.random_folder() + random.choice(self.names[:-1000]), safe="")
             page = client.request("GET", f"/large?list-type=2&start-after={after}")
             if page.count(b"<Key>") != 1000:
                 raise SystemExit(f"a page after {after} is not full")
@@ -86,7 +97,7 @@ class Bucket:
         began = time.monotonic()
         old.run("dev", "node", "start", "1", f"--data-dir={old.folder}")
         self.cluster = Cluster(old.program, old.folder, old.variables)
-        self.cluster.run("fs", "cat", f"/large/0/{self.names[0]}")
+        self.cluster.run("fs", "cat", f"/large/0/0/{self.names[0]}")
         return time.monotonic() - began
 
 
