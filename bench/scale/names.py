@@ -7,6 +7,7 @@ import time
 import uuid
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from urllib.parse import quote
 
 from clients import BlockingS3, ObjectClient, closed_after, drive
@@ -45,15 +46,22 @@ class Bucket:
     def random_folder(self) -> str:
         return f"{random.randrange(self.trees)}/{random.randrange(TREE_FOLDERS)}/"
 
+    def copy(self, part: str, target: str) -> bool:
+        """On a busy machine, a snapshot may time out and be made all the same. It appears whole."""
+        made = self.cluster.attempt("fs", "snapshot", f"/source/tree{part}", target)
+        return made.returncode == 0 or self.cluster.attempt("fs", "ls", target).returncode == 0
+
     def grow(self, names: int) -> None:
         def add(tree: int) -> None:
             parts = [f"/{folder}" for folder in range(TREE_FOLDERS)] if tree < FIRST_TREES else [""]
             for part in parts:
-                self.cluster.run("fs", "snapshot", f"/source/tree{part}", f"/large/{tree}{part}")
+                wait_until("a folder is copied", partial(self.copy, part, f"/large/{tree}{part}"))
 
         with ThreadPoolExecutor(2) as pool:
             added = list(pool.map(add, range(self.trees, names // (TREE_FOLDERS * FOLDER_NAMES))))
         self.trees += len(added)
+        if max(group["files"] for group in self.cluster.ask("fs", "groups")) < names:
+            raise SystemExit(f"the bucket has fewer than {names} names")
         node = self.cluster.nodes[0]
         wait_until("the node rests", lambda: idle_cores([node], 2)[node] < IDLE_CORES_MAX)
 
