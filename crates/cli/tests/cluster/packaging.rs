@@ -24,7 +24,7 @@ fn nodes_run_on_the_sample_configuration_and_have_every_metric_that_is_watched()
     site.until("onefold node invite >token");
     site.start(
         2,
-        "--config all.toml --advertise $PEER2 --encryption-key-file key --token $(<token)",
+        "--config all.toml --advertise $PEER2 --encryption-key-file key --access-log access --token $(<token)",
     );
     site.until("[ $(onefold node list | grep -c active) = 2 ] && onefold node list | grep north");
     site.must("absent secret n1.log");
