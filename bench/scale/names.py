@@ -60,7 +60,7 @@ class Bucket:
         with ThreadPoolExecutor(2) as pool:
             added = list(pool.map(add, range(self.trees, names // (TREE_FOLDERS * FOLDER_NAMES))))
         self.trees += len(added)
-        if max(group["files"] for group in self.cluster.ask("fs", "groups")) < names:
+        if self.cluster.ask("fs", "du", "/large")[0]["files"] < names:
             raise SystemExit(f"the bucket has fewer than {names} names")
         node = self.cluster.nodes[0]
         wait_until("the node rests", lambda: idle_cores([node], 2)[node] < IDLE_CORES_MAX)
