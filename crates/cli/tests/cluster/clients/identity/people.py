@@ -66,6 +66,11 @@ def groups_and_roles_come_from_the_claim():
     assert status == 200, answer
     me = browser.ask(2, "session")[1]
     assert (me["name"], me["role"]) == ("ada", "admin") and me["ends_s"] <= time.time() + 8 * 3600
+    assert log_in(ADA, "ada")[0] == 0
+    schedule = "backup schedule set $PWD/backups --every 24h 2>&1"
+    assert "expires, and so does this schedule" in onefold(f"--login ada {schedule}")
+    assert "so does this schedule" not in onefold(schedule)
+    onefold("backup schedule remove")
     # A later sign-in changes the rights of earlier ones, and an earlier token does not change them back.
     earlier = provider.token(**ADA, iat=int(time.time()) - 5)
     sign_in({**ADA, "preferred_username": "renamed", "groups": ["staff"]})
