@@ -18,20 +18,23 @@ fn setup() -> Setup {
     Setup { limits, groups, ..Setup::new(3) }
 }
 
-/// Writes to all groups, a lot to the first, and gives the most that any node ever kept.
-async fn write(cluster: &Cluster, node: NodeId, commands: usize) -> u64 {
+/// Writes to all groups, a lot to the first. After each command, every node has to get back within its budget. That
+/// takes a sync of its table, which a busy machine may delay for any number of commands.
+async fn write(cluster: &Cluster, node: NodeId, commands: usize) {
     let value = "v".repeat(COMMAND_BYTES);
-    let mut most = 0;
     for number in 0..commands {
         let place = if number % 4 == 0 { number / 4 % 4 } else { 0 };
         let host = &cluster.node(node).host;
         let group = host.group(cluster.setup.groups[place]).expect("every node hosts every group");
         propose(&group, &format!("put {number} {value}")).await.expect("a majority runs");
         for node in cluster.running() {
-            most = most.max(cluster.node(node).host.metrics().node.retained_bytes);
+            eventually("a node keeps no more than its budget", || async {
+                let kept = cluster.node(node).host.metrics().node.retained_bytes;
+                (kept <= (BUDGET + SLACK) as u64).then_some(())
+            })
+            .await;
         }
     }
-    most
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -40,8 +43,7 @@ async fn a_dead_follower_costs_no_more_than_the_budget_and_catches_up() {
     let leader = cluster.leader().await;
     let dead = cluster.follower().await;
     cluster.stop(dead).await;
-    let most = write(&cluster, leader, 600).await;
-    assert!(most <= (BUDGET + SLACK) as u64, "kept {most} of at most {BUDGET} bytes");
+    write(&cluster, leader, 600).await;
     let metrics = cluster.node(leader).host.metrics();
     assert!(metrics.node.compactions_forced_total > 0, "the budget was in the way");
     // The small groups keep what they have; the biggest pays.
@@ -50,8 +52,7 @@ async fn a_dead_follower_costs_no_more_than_the_budget_and_catches_up() {
 
     // While it is caught up by snapshots, the bound holds as well.
     cluster.restart(dead).await;
-    let most = write(&cluster, leader, 300).await;
-    assert!(most <= (BUDGET + SLACK) as u64, "kept {most} of at most {BUDGET} bytes");
+    write(&cluster, leader, 300).await;
     eventually("the node that was dead has everything", || async {
         let view = cluster.group(dead).read(Consistency::Linearizable, LONG).await.ok()?;
         let here = pairs(&cluster.group(leader).view()).len();

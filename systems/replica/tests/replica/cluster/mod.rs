@@ -195,6 +195,19 @@ impl Table for CrashTable {
     }
 }
 
+/// A stopped node shares this process, so a piece of a snapshot that it was storing may still hold its table.
+fn open_when_free(path: &Path) -> Result<FjallTable, TableError> {
+    let began = Instant::now();
+    loop {
+        match FjallTable::open(path, TableOptions::default()) {
+            Err(TableError::InUse(_)) if began.elapsed() < LONG => {
+                std::thread::sleep(Duration::from_millis(10));
+            }
+            opened => return opened,
+        }
+    }
+}
+
 /// What all nodes are started with.
 #[derive(Clone)]
 pub(crate) struct Setup {
@@ -327,8 +340,7 @@ impl Cluster {
             }
             Storage::Disk => {
                 let path = self.folder(place).join("table");
-                let table = FjallTable::open(&path, TableOptions::default());
-                Arc::new(table.expect("a good table"))
+                Arc::new(open_when_free(&path).expect("a good table"))
             }
         }
     }
