@@ -26,7 +26,7 @@ for_each() {
   $1 s3-listing s3 listing "--rounds 3 --keys 5000"
   $1 s3-large s3 large "--rounds 3 --mib 128"
   $1 import import "" "--small 2000 --large-mib 64"
-  $1 mount mount "" "--systems onefold,moosefs --scale 0.3"
+  $1 mount mount "" "--systems onefold,exclusive,moosefs --scale 0.3"
   $1 mount-cache mount cache "--scale 0.375"
   $1 mount-copy mount copy ""
   $1 mapreduce-jobs mapreduce jobs "--works words sort --megabytes 300 --without spark"

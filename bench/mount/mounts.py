@@ -113,7 +113,8 @@ def turn(name: str, steps: list[str], options: argparse.Namespace) -> dict[str, 
             if step in COLD:
                 mount.renew()
             found[step] = attempt(mount, work, step, options.patience)
-            if step == ("read" if "read" in steps else "write") and isinstance(mount, Onefold):
+            is_compared = step == ("read" if "read" in steps else "write") and name != "exclusive"
+            if is_compared and isinstance(mount, Onefold):
                 found.update(put_and_cat(mount, work))
     if set(EVERYDAY) <= set(steps):
         costs = [it for it in map(found.get, EVERYDAY) if isinstance(it, Cost)]
@@ -177,7 +178,7 @@ def main() -> int:
         return 1
     medians = {name: {step: median(it) for step, it in of.items()} for name, of in found.items()}
     report(medians)
-    own = medians.get("onefold", {}).values()
+    own = [cost for name in ("onefold", "exclusive") for cost in medians.get(name, {}).values()]
     return int(any(isinstance(it, str) or it.failed_its_check for it in own))
 
 

@@ -20,7 +20,7 @@ short)
   bash run.sh cache --scale 0.375 "${@:2}"
   exec bash run.sh copy --scale 0.25 "${@:2}"
   ;;
-everyday) set -- --systems onefold,moosefs --only everyday "${@:2}" ;;
+everyday) set -- --systems onefold,exclusive,moosefs --only everyday "${@:2}" ;;
 esac
 
 flags="$* $extra"

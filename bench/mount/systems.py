@@ -87,13 +87,16 @@ def three_nodes(stack: ExitStack, setup: Setup) -> Cluster:
 
 
 class Onefold(Mount):
-    def __init__(self, stack: ExitStack, setup: Setup) -> None:
+    def __init__(self, stack: ExitStack, setup: Setup, *flags: str) -> None:
         self.cluster = three_nodes(stack, setup)
         self.nodes = self.cluster.nodes
         self.fs = [setup.program, "--login=none", f"--endpoint={self.nodes[0].peer}", "fs"]
-        super().__init__(
-            stack, setup, [*self.fs, "mount", f"/{BUCKET}"], [it.pid for it in self.nodes]
-        )
+        command = [*self.fs, "mount", *flags, f"/{BUCKET}"]
+        super().__init__(stack, setup, command, [node.pid for node in self.nodes])
+
+
+def exclusive(stack: ExitStack, setup: Setup) -> Mount:
+    return Onefold(stack, setup, "--exclusive")
 
 
 def s3fs(stack: ExitStack, setup: Setup) -> Mount:
@@ -198,6 +201,7 @@ def seaweedfs(stack: ExitStack, setup: Setup) -> Mount:
 
 SYSTEMS: dict[str, Callable[[ExitStack, Setup], Mount]] = {
     "onefold": Onefold,
+    "exclusive": exclusive,
     "moosefs": moosefs,
     "seaweedfs": seaweedfs,
     "s3fs": s3fs,

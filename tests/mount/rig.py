@@ -53,6 +53,7 @@ class Rig(unittest.TestCase):
     """One cluster for all tests of a class; each has a bucket, mounted at `a` and `b`."""
 
     NODES = 1 if IS_EMULATED else 3
+    FLAGS = ([], [])
 
     @classmethod
     def setUpClass(cls):
@@ -90,7 +91,7 @@ class Rig(unittest.TestCase):
         self.processes = {}
         self.bucket = f"/bucket{next(NUMBERS)}"
         self.fs("mkdir", self.bucket)
-        self.a, self.b = self.mount(), self.mount()
+        self.a, self.b = (self.mount(*flags) for flags in self.FLAGS)
 
     def fs(self, *verb, **options):
         return run(PROGRAM, "fs", *verb, **options)

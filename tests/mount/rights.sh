@@ -11,7 +11,16 @@ head -c 9000000 /dev/urandom >noise
 trap 'umount -l at other' EXIT
 fails onefold --login ann fs mount --background /data at
 
-onefold user grant ann read:bucket/data write:bucket/data
+onefold user grant ann read:bucket/data
+fails onefold --login ann fs mount --exclusive --background /data at
+onefold user grant ann write:bucket/data
+onefold --login ann fs mount --exclusive --background /data at
+mkdir at/many
+touch at/many/{1..9}
+rm -r at/many
+umount at
+timeout 120 sh -c 'while onefold fs mounts | grep -qw ann; do sleep 0.1; done'
+
 onefold --login ann fs mount --lease-seconds 4 --background /data at
 onefold fs mounts | grep -w ann
 cp noise at/f

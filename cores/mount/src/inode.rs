@@ -6,7 +6,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use onefold_files_api::mount::{Ino, Stat};
+use onefold_files_api::mount::{Ino, Nanos, Stat};
 
 use crate::file::{Dirty, File};
 use crate::locks::Locks;
@@ -59,6 +59,10 @@ pub(crate) struct State<H: Host> {
     /// When this mount last changed the entries of this directory.
     pub(crate) entered_at: Moment,
     pub(crate) removed_by: Option<Remover>,
+    /// Why the cluster has not taken a file whose creation was [deferred](crate::exclusive).
+    pub(crate) failed_creation: Option<Error>,
+    /// Why it has not taken a deferred change of this directory, until an `fsync` has reported that.
+    pub(crate) lost_entries: Option<Error>,
     /// Meanwhile nobody can tell whether an answer includes the dirty bytes.
     pub(crate) is_committing: bool,
     /// [Pages](crate::writeback) that were accepted and wait for the gate.
@@ -81,6 +85,8 @@ impl<H: Host> Inode<H> {
             as_of,
             entered_at: Moment::default(),
             removed_by: None,
+            failed_creation: None,
+            lost_entries: None,
             is_committing: false,
             queued_writes: 0,
             pages: Pages::default(),
@@ -203,6 +209,14 @@ impl<H: Host> State<H> {
     pub(crate) fn note_naming(&mut self, stat: Stat, now: Moment) {
         (self.stat.links, self.stat.salt, self.stat.posix.ctime) =
             (stat.links, stat.salt, stat.posix.ctime);
+        self.as_of.number = now.number;
+    }
+
+    /// Takes in that this mount has changed the entries of this directory, and not told the cluster yet.
+    pub(crate) fn note_deferred_change(&mut self, time: Nanos, now: Moment) {
+        self.stat.posix.mtime = time;
+        self.stat.posix.ctime = time;
+        self.entered_at = now;
         self.as_of.number = now.number;
     }
 

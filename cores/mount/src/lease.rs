@@ -79,14 +79,15 @@ impl<H: Host> Mount<H> {
             ),
         };
         (lease.phase, lease.epoch) = (phase, epoch + 1);
+        self.stop_deferring();
         self.host.warn(format_args!("{what}"));
     }
 
-    fn has_locks(&self) -> bool {
+    pub(crate) fn has_locks(&self) -> bool {
         self.open_inodes().iter().any(|inode| inode.with(|it| !it.locks.is_empty()))
     }
 
-    fn held_token(&self, epoch: u64) -> Result<Option<Token>> {
+    pub(crate) fn held_token(&self, epoch: u64) -> Result<Option<Token>> {
         let lease = self.lease.lock();
         lease.check_not_evicted()?;
         match lease.phase {
@@ -115,13 +116,20 @@ impl<H: Host> Mount<H> {
             return Err(Refusal::LeaseEnded.into());
         }
         let (token, before) = (self.host.new_token(), self.lease.lock().token);
-        let begin = Operation::Begin { mounted: self.mounted.clone(), before };
+        let mounted = self.mounted.clone();
+        let begin = if self.exclusive.is_some() {
+            Operation::BeginExclusive { mounted, before }
+        } else {
+            Operation::Begin { mounted, before }
+        };
         if let Err(error) = unless_refused(self.host.change(token, begin, Vec::new()).await) {
             if error == Refusal::Evicted.into() {
                 self.end_epoch(epoch, &error);
             }
             return Err(error);
         }
+        // Others may have written between the two leases.
+        self.stop_deferring();
         let mut lease = self.lease.lock();
         if lease.phase == Phase::Wanted {
             (lease.token, lease.phase) = (Some(token), Phase::Held);
@@ -146,7 +154,8 @@ impl<H: Host> Mount<H> {
                 Error::Unanswered | Error::Refused(Refusal::LeaseEnded | Refusal::Evicted) => {
                     self.end_epoch(epoch, error)
                 }
-                _ => {}
+                Error::Refused(_) => {}
+                _ => self.stop_deferring(),
             }
         })
     }
@@ -228,12 +237,13 @@ impl<H: Host> Mount<H> {
     pub async fn stop(&self) -> Result<()> {
         let open = self.open_inodes();
         let committed = join_all(open.iter().map(|inode| self.commit_now(inode))).await;
+        let sent = self.send_all_deferred().await;
         let token = self.held_token(self.epoch());
         self.lease.lock().phase = Phase::Stopped;
         if let Ok(Some(token)) = token {
             // Otherwise it runs out.
             let _ = self.host.change(token, Operation::End, Vec::new()).await;
         }
-        committed.into_iter().collect()
+        committed.into_iter().chain([sent]).collect()
     }
 }

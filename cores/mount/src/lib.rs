@@ -10,7 +10,7 @@
 //! retries   calls on a name that others replace meanwhile           owners   the owners and modes that are shown
 //! access    what a squashed root may do                             cache    which blocks the local disk keeps
 //! copy      ranges that files share                                 truncation  files that the kernel takes for longer
-//! scans     files that are read past the kernel's pages
+//! scans     files that are read past the kernel's pages             exclusive   what a bucket's only writer defers
 //! ```
 //!
 //! It must never acknowledge a `close` or an `fsync` whose bytes are not durable, nor write for a program whose lock
@@ -26,6 +26,7 @@ extern crate alloc;
 mod access;
 mod cache;
 mod copy;
+mod exclusive;
 mod file;
 mod host;
 mod inode;

@@ -130,6 +130,10 @@ impl<H: Host> Mount<H> {
         let Outcome::Entries { entries: found, more } = outcome else {
             return Err(Error::unexpected());
         };
+        let are_all = after.is_none() && !more;
+        self.if_exclusive(|state| {
+            state.entries.note_listed(listing.directory.ino, &found, are_all, as_of, self.moment())
+        });
         let next = found.last().filter(|_| more).map(|named| named.name.clone());
         let mut positions = listing.positions.lock();
         let mut entries = Vec::with_capacity(found.len());

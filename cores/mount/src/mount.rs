@@ -11,6 +11,7 @@ use onefold_files_api::mount::{
 };
 use onefold_files_api::{Quota, Totals};
 
+use crate::exclusive::Exclusive;
 use crate::host::Answer;
 use crate::inode::{Inode, Moment, Remover};
 use crate::lease::Lease;
@@ -30,6 +31,8 @@ pub struct Config {
     pub mounted: Mounted,
     /// Half of it is for gathered writes, and half for reading ahead.
     pub buffer_bytes: usize,
+    /// The cluster refuses all other writers of the bucket, and the mount defers some changes of names.
+    pub is_exclusive: bool,
 }
 
 /// An open file or directory.
@@ -53,6 +56,9 @@ pub struct Mount<H: Host> {
     pub(crate) lease: Mutex<H, Lease>,
     /// Held while a lease is begun.
     pub(crate) leasing: Gate<H>,
+    pub(crate) exclusive: Option<Mutex<H, Exclusive<H>>>,
+    /// Held while deferred removals are sent.
+    pub(crate) removing: Gate<H>,
     pub(crate) write_budget: Budget,
     pub(crate) read_budget: Budget,
     counter: AtomicU64,
@@ -67,7 +73,8 @@ pub(crate) fn unless_refused<S>(answer: Answer<S>) -> Answer<S> {
 
 impl<H: Host> Mount<H> {
     /// Finds the folder, begins a lease, and starts the work that goes on until [`stop`](Self::stop).
-    pub async fn start(host: H, Config { mounted, buffer_bytes }: Config) -> Result<Arc<Self>> {
+    pub async fn start(host: H, config: Config) -> Result<Arc<Self>> {
+        let Config { mounted, buffer_bytes, is_exclusive } = config;
         let mount = Arc::new(Self {
             host,
             mounted,
@@ -77,6 +84,8 @@ impl<H: Host> Mount<H> {
             retries: Default::default(),
             lease: Default::default(),
             leasing: Gate::new(),
+            exclusive: is_exclusive.then(Default::default),
+            removing: Gate::new(),
             write_budget: Budget::new(buffer_bytes / 2),
             read_budget: Budget::new(buffer_bytes / 2),
             counter: AtomicU64::new(1),
@@ -94,6 +103,7 @@ impl<H: Host> Mount<H> {
 
     /// What the nearest folder with a quota holds and may hold, from an inode upwards; or else the bucket.
     pub async fn space(&self, ino: Ino) -> Result<(Totals, Quota)> {
+        self.send_all_deferred().await?;
         let mut folder = self.target(&*self.inode(ino)?).key;
         folder.truncate(folder.rfind('/').map_or(0, |slash| slash + 1));
         match self.ask(Question::Space(folder)).await?.0 {
@@ -262,6 +272,18 @@ impl<H: Host> Mount<H> {
 
     /// Makes a request on some inodes, and again while one of them turns out to be elsewhere.
     pub(crate) async fn following<const N: usize, T, F: Future<Output = Result<T>>>(
+        &self,
+        inodes: [&Inode<H>; N],
+        request: impl Fn([Target; N]) -> F,
+    ) -> Result<T> {
+        for inode in inodes {
+            self.send_deferred(inode).await?;
+        }
+        self.following_at_once(inodes, request).await
+    }
+
+    /// The same for a request that may overtake what is deferred.
+    pub(crate) async fn following_at_once<const N: usize, T, F: Future<Output = Result<T>>>(
         &self,
         inodes: [&Inode<H>; N],
         request: impl Fn([Target; N]) -> F,

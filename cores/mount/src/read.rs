@@ -10,7 +10,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use onefold_files_api::mount::{Ino, Operation, Outcome, Posix, Question, Refusal};
+use onefold_files_api::mount::{Ino, Outcome, Posix, Question, Refusal};
 
 use crate::file::{Data, File, Stored};
 use crate::inode::{Inode, Remover, State};
@@ -202,6 +202,7 @@ impl<H: Host> Mount<H> {
         let turn = inode.gate.enter().await;
         // Such a file is reached through `/proc/self/fd`.
         if !inode.with(|it| it.file.is_some() && it.removed_by == Some(Remover::ThisMount)) {
+            self.send_deferred(&inode).await?;
             let answer =
                 self.ask(Question::Open { file: self.target(&inode), is_for_writing }).await?;
             self.take_content(&inode, &turn, answer)?;
@@ -228,8 +229,7 @@ impl<H: Host> Mount<H> {
 
     /// open(2) with `O_CREAT | O_EXCL`.
     pub async fn create(&self, parent: Ino, name: &[u8], posix: Posix) -> Result<(Attr, HandleId)> {
-        let create = |place| Operation::CreateOpen { place, posix };
-        let (inode, stat, rules) = self.make_inode(parent, name, posix, create).await?;
+        let (inode, stat, rules) = self.make_file(parent, name, posix).await?;
         let _turn = inode.gate.enter().await;
         inode.with(|state| {
             let file = state

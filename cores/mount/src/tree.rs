@@ -1,4 +1,5 @@
-//! Calls on names and attributes. Each change is one command, and durable when it returns.
+//! Calls on names and attributes. Each change is one command, and durable when it returns, unless the mount is
+//! [exclusive](crate::exclusive).
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -18,19 +19,28 @@ use crate::{Attr, Error, Host, Mount, Result, Source};
 
 impl<H: Host> Mount<H> {
     pub(crate) async fn find(&self, parent: &Inode<H>, name: &[u8]) -> Result<Named> {
-        let question = |directory| Question::Find(Place { directory, name: names::stored(name) });
-        let Outcome::Entries { entries, .. } = self.ask_about(parent, question).await?.0 else {
-            return Err(Error::unexpected());
-        };
         let missing =
             if name.len() > NAME_BYTES_MAX { Refusal::NameTooLong } else { Refusal::NotFound };
+        if self.is_absent(parent.ino, name) {
+            return Err(missing.into());
+        }
+        if !self.is_stored_file(parent.ino, name) {
+            self.send_deferred(parent).await?;
+        }
+        let ask = |[directory]: [Target; 1]| {
+            self.ask(Question::Find(Place { directory, name: names::stored(name) }))
+        };
+        let Outcome::Entries { entries, .. } = self.following_at_once([parent], ask).await?.0
+        else {
+            return Err(Error::unexpected());
+        };
         Ok(entries
             .into_iter()
             .find(|it| names::shown(&it.name, it.is_shadowed) == name)
             .ok_or(missing)?)
     }
 
-    /// The entry of a name. That there is none is never cached: a file is found as soon as anybody has made it.
+    /// The entry of a name. A file is found as soon as anybody has made it.
     pub async fn look_up(&self, parent: Ino, name: &[u8]) -> Result<Attr> {
         let (parent, as_of) = (self.inode(parent)?, self.moment());
         let Named { name, stat, .. } = self.find(&parent, name).await?;
@@ -41,11 +51,14 @@ impl<H: Host> Mount<H> {
     /// Asks for the attributes of some inodes, wherever they are now.
     pub(crate) async fn revalidate(&self, inodes: &[Arc<Inode<H>>]) -> Result<()> {
         let (as_of, folder) = (self.moment(), self.mounted.folder.clone());
+        let mut outcome = Ok(());
+        for inode in inodes {
+            outcome = outcome.and(self.send_deferred(inode).await);
+        }
         let files = inodes.iter().map(|inode| self.target(inode)).collect();
         let Outcome::Stats(stats) = self.ask(Question::Check { folder, files }).await?.0 else {
             return Err(Error::unexpected());
         };
-        let mut outcome = Ok(());
         for (inode, stat) in inodes.iter().zip(stats) {
             match stat {
                 Some(stat) => inode.with(|it| it.learn(stat, as_of)),
@@ -175,7 +188,15 @@ impl<H: Host> Mount<H> {
         });
     }
 
-    pub(crate) async fn make_inode(
+    fn note_added(&self, parent: Ino, entry: &str, ino: Ino) {
+        self.if_exclusive(|state| state.entries.note_added(parent, entry, ino, self.moment()));
+    }
+
+    fn note_removed(&self, parent: Ino, entry: &str, ino: Ino) {
+        self.if_exclusive(|state| state.entries.note_removed(parent, entry, ino, self.moment()));
+    }
+
+    async fn make_inode(
         &self,
         parent: Ino,
         name: &[u8],
@@ -187,7 +208,30 @@ impl<H: Host> Mount<H> {
         let create = |[directory]: [Target; 1]| operation(Place { directory, name: name.clone() });
         let (as_of, outcome) = (self.moment(), self.change_at([&parent], create).await?);
         let (stat, rules) = self.entered(&[&parent], outcome)?;
+        self.note_added(parent.ino, &name, stat.ino);
+        if posix.is(mode::DIRECTORY) {
+            self.if_exclusive(|state| {
+                state.entries.note_listed(stat.ino, &[], true, as_of, self.moment())
+            });
+        }
         Ok((self.remember(&parent, name, stat, as_of), stat, rules))
+    }
+
+    /// The same for a regular file that stays open.
+    pub(crate) async fn make_file(
+        &self,
+        parent: Ino,
+        name: &[u8],
+        posix: Posix,
+    ) -> Result<(Arc<Inode<H>>, Stat, Rules)> {
+        if let Some(deferred) = self.defer_creation(parent, name, posix) {
+            return Ok(deferred);
+        }
+        let asked = self.host.now();
+        let create = |place| Operation::CreateOpen { place, posix };
+        let (inode, stat, rules) = self.make_inode(parent, name, posix, create).await?;
+        self.if_exclusive(|state| state.note_created(stat.stamp, rules, asked));
+        Ok((inode, stat, rules))
     }
 
     /// mkdir(2), mknod(2), and symlink(2) with the link's target as `content`.
@@ -232,6 +276,7 @@ impl<H: Host> Mount<H> {
         };
         let outcome = self.change_at([&inode, &parent], link).await?;
         let (stat, _) = self.entered(&[&parent], outcome)?;
+        self.note_added(parent.ino, &name, ino);
         // It stays with its old name, which the kernel may use without a lookup for another second.
         self.retain(&inode);
         inode.with(|state| state.learn_in_turn(stat, self.moment()));
@@ -240,13 +285,29 @@ impl<H: Host> Mount<H> {
     }
 
     /// unlink(2) and rmdir(2).
-    pub async fn remove(&self, parent: Ino, name: &[u8], is_directory: bool) -> Result<()> {
+    pub async fn remove(
+        self: &Arc<Self>,
+        parent: Ino,
+        name: &[u8],
+        is_directory: bool,
+    ) -> Result<()> {
         let parent = self.inode(parent)?;
-        let remove = |[directory]: [Target; 1]| {
-            Operation::Remove(Place { directory, name: names::entry(name, is_directory) })
-        };
+        let entry = names::entry(name, is_directory);
+        if is_directory {
+            // Only then can the cluster tell whether it is empty.
+            self.send_all_deferred().await?;
+        } else if self.defer_removal(&parent, &entry) {
+            return Ok(());
+        }
+        let remove =
+            |[directory]: [Target; 1]| Operation::Remove(Place { directory, name: entry.clone() });
+        let asked = self.host.now();
         let outcome = self.change_at([&parent], remove).await?;
-        self.entered(&[&parent], outcome).map(|(stat, _)| self.unlinked(stat))
+        let (stat, _) = self.entered(&[&parent], outcome)?;
+        self.unlinked(stat);
+        self.note_removed(parent.ino, &entry, stat.ino);
+        self.if_exclusive(|state| state.note_removed(asked));
+        Ok(())
     }
 
     /// rename(2). What was written to a file before is there under its new name.
@@ -262,6 +323,10 @@ impl<H: Host> Mount<H> {
         if let Ok(inode) = self.inode(found.stat.ino) {
             self.commit_now(&inode).await?;
         }
+        if name.ends_with('/') {
+            // It may replace a directory, which has to be empty.
+            self.send_all_deferred().await?;
+        }
         let rename = |[source, target]: [Target; 2]| Operation::Rename {
             from: Place { directory: source, name: found.name.clone() },
             to: Place { directory: target, name: name.clone() },
@@ -271,7 +336,12 @@ impl<H: Host> Mount<H> {
         if let Outcome::Entered { replaced: Some(stat), .. } = outcome {
             self.unlinked(stat);
         }
+        // Between two names of one file, nothing moves.
+        if matches!(&outcome, Outcome::Entered { directories, .. } if !directories.is_empty()) {
+            self.note_removed(source.ino, &found.name, found.stat.ino);
+        }
         let (stat, _) = self.entered(&[&source, &target], outcome)?;
+        self.note_added(target.ino, &name, stat.ino);
         self.remember(&target, name, stat, as_of).with(|it| it.note_naming(stat, self.moment()));
         self.forget(stat.ino, 1);
         Ok(())

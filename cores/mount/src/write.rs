@@ -11,7 +11,7 @@ use md5::{Digest, Md5};
 use onefold_files_api::content::Extent;
 use onefold_files_api::limits::{FILE_BYTES_MAX, INLINE_BYTES_MAX, PIECE_BYTES_MAX};
 use onefold_files_api::mount::{
-    Edit, Operation, Outcome, PIECES_MAX, Piece, Refusal, Stamp, Stat, Update,
+    Edit, Operation, Outcome, PIECES_MAX, Piece, Refusal, Stamp, Stat, Target, Update,
 };
 
 use crate::file::{Data, Dirty, File, Stored};
@@ -368,7 +368,7 @@ impl<H: Host> Mount<H> {
         turn: &Turn<'_, H>,
         stays_open: bool,
     ) -> Result<()> {
-        match self.try_commit(inode, turn, stays_open).await {
+        let committed = match self.try_commit(inode, turn, stays_open).await {
             Err(Error::Removed) => inode.with_file(|file| {
                 if let Some(dirty) = file.dirty.as_mut().filter(|dirty| dirty.appended_bytes() > 0)
                 {
@@ -376,7 +376,9 @@ impl<H: Host> Mount<H> {
                 }
             }),
             outcome => outcome.inspect_err(|error| inode.with(|it| it.lose_dirty(error))),
-        }
+        };
+        // A new file without bytes has no commit.
+        committed.and(self.send_deferred(inode).await)
     }
 
     async fn try_commit(
@@ -451,9 +453,12 @@ impl<H: Host> Mount<H> {
                 Operation::Write { file, update, edit }
             }
         };
-        let answer = self
-            .following([inode], |[file]| self.change(epoch, write(file), sources.clone()))
-            .await;
+        let send = |[file]: [Target; 1]| self.change(epoch, write(file), sources.clone());
+        let answer = match self.create_written(inode.ino, update, &edit, stays_open, &sources).await
+        {
+            Some(answer) => answer,
+            None => self.following([inode], send).await,
+        };
 
         let state = &mut *inode.state.lock();
         state.is_committing = false;

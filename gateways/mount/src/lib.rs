@@ -61,6 +61,8 @@ pub struct Options {
     pub directory: PathBuf,
     /// The kernel refuses all changes.
     pub is_read_only: bool,
+    /// Nobody else writes to the bucket meanwhile.
+    pub is_exclusive: bool,
     /// Other users of the machine may use it, as far as modes and owners allow.
     pub allows_others: bool,
     /// Programs may be run from it.
@@ -107,7 +109,13 @@ pub struct Attached {
 /// # Errors
 /// When the machine has no FUSE, the directory or the cache cannot be used, or the cluster refuses.
 pub async fn attach(files: RemoteFiles, options: Options) -> Result<Attached, MountFailure> {
-    let Options { ref source, is_read_only, lease_ms, buffer_bytes, .. } = options;
+    let Options { ref source, is_read_only, is_exclusive, lease_ms, buffer_bytes, .. } = options;
+    if is_exclusive && !source.is_bucket() {
+        let bucket = source.bucket();
+        return Err(MountFailure(format!(
+            "only a whole bucket is mounted exclusively; mount /{bucket}, or leave --exclusive out"
+        )));
+    }
     let directory = mountpoint::prepare(&options.directory)?;
     let folder = [source.key(), if source.is_directory() { "" } else { "/" }].concat();
     let mounted = Mounted {
@@ -123,7 +131,8 @@ pub async fn attach(files: RemoteFiles, options: Options) -> Result<Attached, Mo
     };
     let client = MountClient::new(files, source.bucket().to_owned(), options.timeout);
     let host = ClusterHost::new(client, cache);
-    let mount = Mount::start(host, Config { mounted, buffer_bytes }).await.map_err(|error| {
+    let config = Config { mounted, buffer_bytes, is_exclusive };
+    let mount = Mount::start(host, config).await.map_err(|error| {
         MountFailure(match error {
             Error::Refused(Refusal::NotFound) => {
                 format!("there is no folder {source}; make it with `onefold fs mkdir`")
@@ -202,7 +211,7 @@ impl Attached {
             let _ = self.unmount();
         }
         let lost = |error| {
-            format!("bytes of files that were still open are lost: {}", convert::reason(&error))
+            format!("changes that were not closed or synced are lost: {}", convert::reason(&error))
         };
         self.mount.stop().await.map_err(|error| MountFailure(lost(error)))?;
         ended.map_err(|error| {

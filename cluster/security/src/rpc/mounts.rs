@@ -28,6 +28,7 @@ fn of_question(question: Question) -> Vec<Right> {
         | Question::Space(folder)
         | Question::Check { folder, .. }
         | Question::Locate { folder, .. } => vec![Right::List(folder)],
+        Question::ExclusiveMount => vec![Right::List(String::new())],
         Question::Find(place) => vec![Right::List(place.directory.key)],
         Question::List { directory, .. } => vec![Right::List(directory.key)],
         Question::Open { file, is_for_writing: true } => {
@@ -41,6 +42,13 @@ fn of_operation(operation: Operation) -> Vec<Right> {
     use Right::{List, On, Throughout};
     match operation {
         Operation::Begin { mounted, .. } => vec![List(mounted.folder)],
+        // It locks all other writers out, and tells its programs of changes before those are decided.
+        Operation::BeginExclusive { .. } => vec![
+            List(String::new()),
+            Throughout(Read, String::new()),
+            Throughout(Write, String::new()),
+            Throughout(Delete, String::new()),
+        ],
         Operation::Renew(folder) => vec![List(folder)],
         // The token stands for the decision with which the lease began. An eviction is refused in this call.
         Operation::End | Operation::Evict(_) => Vec::new(),
@@ -49,11 +57,13 @@ fn of_operation(operation: Operation) -> Vec<Right> {
         Operation::Create { place, .. } | Operation::CreateOpen { place, .. } => {
             vec![On(Write, place.key())]
         }
+        Operation::CreateWritten { file, .. } => vec![On(Write, file.place.key())],
         // A write under the new name may change the old one too.
         Operation::Link { file, to } => {
             vec![On(Read, file.key.clone()), On(Write, file.key), On(Write, to.key())]
         }
         Operation::Remove(place) => vec![On(Delete, place.key())],
+        Operation::RemoveFiles { directory, .. } => vec![Throughout(Delete, directory.key)],
         Operation::Rename { from, to, .. } => vec![
             Throughout(Read, from.key()),
             Throughout(Delete, from.key()),
@@ -80,7 +90,9 @@ impl UserCall<'_> {
                 .map(|(bucket, key)| (bucket, vec![Right::On(Write, key)]))?,
             _ => {
                 let mut request = call.request::<ChangeMount>()?;
-                if let Operation::Begin { mounted, .. } = &mut request.0.operation {
+                if let Operation::Begin { mounted, .. }
+                | Operation::BeginExclusive { mounted, .. } = &mut request.0.operation
+                {
                     mounted.user.clone_from(&self.user.name);
                     call.replace::<ChangeMount>(&request);
                 }
@@ -96,7 +108,7 @@ impl UserCall<'_> {
         for right in &rights {
             let needed = match right {
                 Right::List(folder) => Needed::OnBucket(s3::Action::LIST_BUCKET, bucket, folder),
-                Right::Throughout(action, prefix) if prefix.ends_with('/') => {
+                Right::Throughout(action, prefix) if prefix.is_empty() || prefix.ends_with('/') => {
                     Needed::One(*action, Resource::Files { bucket, prefix })
                 }
                 Right::On(action, key) | Right::Throughout(action, key) => {

@@ -23,6 +23,8 @@ pub const EXTENTS_MAX: usize = 200_000;
 pub const FILE_LOCKS_MAX: usize = 1024;
 /// Most files in one [`Question::Check`].
 pub const CHECKS_MAX: usize = 256;
+/// Most names in one [`Operation::RemoveFiles`].
+pub const REMOVALS_MAX: usize = 256;
 /// The longest lease.
 pub const LEASE_MS_MAX: u32 = 3_600_000;
 
@@ -72,6 +74,12 @@ impl Token {
     /// A hash of it, so that a list of mounts gives no token away.
     pub fn id(self) -> MountId {
         MountId(u128::from_be_bytes(fast_md5::digest(&self.0.to_be_bytes())) as u64)
+    }
+
+    /// The number of a [`NewFile`]. It is a hash, so that no mount can choose that of another one's file.
+    pub fn ino(self, serial: u64) -> Ino {
+        let bytes = [&self.0.to_be_bytes()[..], &serial.to_be_bytes()].concat();
+        Ino(u128::from_be_bytes(fast_md5::digest(&bytes)) as u64)
     }
 }
 
@@ -129,6 +137,15 @@ impl Posix {
     /// Whether it is of this [kind](mode::KIND).
     pub fn is(&self, kind: u32) -> bool {
         self.mode & mode::KIND == kind
+    }
+
+    /// With the times of a new entry, and the group that its directory may hand down.
+    pub fn created_in(mut self, directory: &Self, now: Nanos) -> Self {
+        if directory.mode & mode::SET_GROUP != 0 {
+            self.gid = directory.gid;
+            self.mode |= if self.is(mode::DIRECTORY) { mode::SET_GROUP } else { 0 };
+        }
+        Self { atime: now, mtime: now, ctime: now, ..self }
     }
 }
 
@@ -244,6 +261,19 @@ pub struct Edit {
     pub is_first: bool,
 }
 
+/// A regular file that an exclusive mount has shown to its programs before the cluster knew of it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewFile {
+    /// Its name.
+    pub place: Place,
+    /// As it was created.
+    pub posix: Posix,
+    /// Gives it its [number](Token::ino). A mount uses each one once.
+    pub serial: u64,
+    /// When the entries of its directory last changed.
+    pub directory_time: Nanos,
+}
+
 /// A lock of flock(2), or of fcntl(2) on a range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lock {
@@ -337,23 +367,48 @@ pub enum Operation {
     Write { file: Target, update: Update, edit: Option<Edit> },
     /// Sets or removes an extended attribute, if it `exists` as said.
     SetXattr { file: Target, name: Bytes, value: Option<Bytes>, exists: Option<bool> },
-    /// As `Create`, for a regular file that stays open. This and the next two are of format level 4.
+    /// As `Create`, for a regular file that stays open. This and all that follow are of format level 4.
     CreateOpen { place: Place, posix: Posix },
     /// As `Write`, for a file that stays open.
     WriteOpen { file: Target, update: Update, edit: Option<Edit> },
     /// Tells the bucket's journal that a file is complete, if one of those two was its last change.
     Close(Target),
+    /// As `Begin`, and nobody else writes to the bucket while the lease lasts. The next two need such a lease.
+    BeginExclusive { mounted: Mounted, before: Option<Token> },
+    /// `CreateOpen` and the file's first write in one.
+    CreateWritten { file: NewFile, update: Update, edit: Option<Edit>, stays_open: bool },
+    /// unlink(2) of some files, the last of them at this `time`. Names that are gone already are skipped.
+    RemoveFiles { directory: Target, names: Vec<String>, time: Nanos },
 }
 
 impl Operation {
     /// The ranges that it writes.
     pub fn pieces(&self) -> &[Piece] {
         match self {
-            Self::Write { edit: Some(edit), .. } | Self::WriteOpen { edit: Some(edit), .. } => {
-                &edit.pieces
-            }
+            Self::Write { edit: Some(edit), .. }
+            | Self::WriteOpen { edit: Some(edit), .. }
+            | Self::CreateWritten { edit: Some(edit), .. } => &edit.pieces,
             _ => &[],
         }
+    }
+
+    /// The key of the file whose bytes it changes, and how.
+    pub fn edit_mut(&mut self) -> Option<(String, &mut Edit)> {
+        match self {
+            Self::Write { file, edit, .. } | Self::WriteOpen { file, edit, .. } => {
+                Some((file.key.clone(), edit.as_mut()?))
+            }
+            Self::CreateWritten { file, edit, .. } => Some((file.place.key(), edit.as_mut()?)),
+            _ => None,
+        }
+    }
+
+    /// Whether only exclusive mounts send it.
+    pub fn is_of_exclusive_mount(&self) -> bool {
+        matches!(
+            self,
+            Self::BeginExclusive { .. } | Self::CreateWritten { .. } | Self::RemoveFiles { .. }
+        )
     }
 }
 
@@ -390,6 +445,8 @@ pub enum Question {
     Locate { folder: String, path: Vec<(String, Ino)>, salt: u64 },
     /// The quota that bounds this folder, for whoever may list it.
     Space(String),
+    /// The bucket's exclusive mount. This is of format level 4.
+    ExclusiveMount,
 }
 
 /// An entry of a directory.
@@ -482,4 +539,6 @@ pub enum Outcome {
     Xattrs(Vec<(Bytes, Bytes)>),
     /// What the bucket, or the nearest folder with a quota, holds and may hold.
     Space(Totals, Quota),
+    /// The mount that alone writes to the bucket.
+    ExclusiveMount(Option<MountId>),
 }

@@ -175,7 +175,9 @@ impl Command {
             Self::Requested { command, .. } => command.heeds_folder_quotas(),
             Self::Load(_) | Self::RemoveVersions { .. } | Self::Expire { .. } => false,
             Self::Group(command) => matches!(command, GroupCommand::Commit { .. }),
-            Self::Mount(command) => !matches!(command.operation, Operation::Remove(_)),
+            Self::Mount(command) => {
+                !matches!(command.operation, Operation::Remove(_) | Operation::RemoveFiles { .. })
+            }
             _ => true,
         }
     }

@@ -38,6 +38,7 @@ impl Command {
             Self::Mount(command) => match &command.operation {
                 Operation::Create { .. }
                 | Operation::CreateOpen { .. }
+                | Operation::CreateWritten { .. }
                 | Operation::Link { .. } => true,
                 Operation::SetXattr { value, .. } => value.is_some(),
                 operation => !operation.pieces().is_empty(),

@@ -33,7 +33,7 @@ pub(super) struct Notes {
     cause: ChangeCause,
     pub(super) requester: String,
     /// It writes a file that a mount keeps open.
-    stays_open: bool,
+    pub(super) stays_open: bool,
     buckets: BTreeMap<String, BucketNotes>,
 }
 

@@ -443,6 +443,10 @@ pub(super) fn open_files(bucket: BucketId, mount: MountId) -> Vec<u8> {
     [&key(b'l', &[bucket.0], &[1])[..], &mount.0.to_be_bytes()].concat()
 }
 
+pub(super) fn exclusive_mount(bucket: BucketId) -> Vec<u8> {
+    key(b'l', &[bucket.0], &[2])
+}
+
 pub(super) fn hint(bucket: BucketId, ino: Ino, parent: Ino, name: &str) -> Vec<u8> {
     key(b'h', &[bucket.0, ino.0, parent.0], name.as_bytes())
 }

@@ -65,6 +65,9 @@ impl Change<'_> {
         self.ignores_quota = true;
         for step in steps {
             self.check_loader(epoch, &step)?;
+            if let Some(bucket) = bucket_of(&step) {
+                self.end_exclusive_lease(bucket)?;
+            }
             let exists =
                 bucket_of(&step).map(|bucket| self.enter_any_bucket(bucket)).transpose()?;
             match step {

@@ -150,7 +150,8 @@ fn done<T>(work: impl Future<Output = T>) -> T {
 }
 
 fn start(node: Node) -> Arc<Mount<Node>> {
-    let config = Config { mounted: Mounted::default(), buffer_bytes: 64 << 20 };
+    let config =
+        Config { mounted: Mounted::default(), buffer_bytes: 64 << 20, is_exclusive: false };
     done(Mount::start(node, config)).unwrap()
 }
 

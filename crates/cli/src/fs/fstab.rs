@@ -28,7 +28,6 @@ const IMPLIED: &[&str] = &[
     "nolazytime",
     "noiversion",
     "nomand",
-    "dirsync",
     "default_permissions",
     "nonempty",
 ];
@@ -52,6 +51,8 @@ pub(super) struct Line {
     pub(super) warnings: Vec<String>,
     /// `-f`: nothing is to be mounted.
     pub(super) is_fake: bool,
+    /// `dirsync`, which every mount has but an exclusive one.
+    wants_durable_names: bool,
 }
 
 impl Line {
@@ -80,6 +81,8 @@ impl Line {
         if ABOUT_ACCESS_TIMES.contains(&name) {
             self.warnings
                 .push(format!("{name} has no effect, since reading changes no access time"));
+        } else if name == "dirsync" {
+            self.wants_durable_names = true;
         } else if let Some((_, flag)) = OPPOSITES.iter().find(|(opposite, _)| *opposite == name) {
             self.remove_flag(flag);
         } else {
@@ -115,6 +118,9 @@ pub(super) fn translate(given: &[OsString]) -> anyhow::Result<Line> {
             _ => line.arguments.push(word.clone()),
         }
     }
+    if line.wants_durable_names && line.arguments.contains(&"--exclusive".into()) {
+        bail!("an exclusive mount defers changes of names; leave out exclusive or dirsync");
+    }
     Ok(line)
 }
 
@@ -138,6 +144,8 @@ mod tests {
         let wanted = "/b /mnt --read-only --allow-other --login=/a_b --endpoint=a:1 --endpoint=b:2";
         assert_eq!(flags(given), wanted);
         assert!(line("-o suid").is_err());
+        assert_eq!(flags("-o dirsync"), "");
+        assert!(line("-o dirsync,exclusive").is_err());
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! `onefold fs mount` and `onefold fs mounts`, and the program as the `mount.onefold` of `/etc/fstab`.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
@@ -11,8 +12,8 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use clap::{Args, value_parser};
 use onefold_client::Client;
-use onefold_files::mount::{MountInfo, Mounts};
-use onefold_files::{FilePath, RemoteFiles};
+use onefold_files::mount::{MountId, MountInfo, Mounts};
+use onefold_files::{FilePath, MountClient, RemoteFiles};
 use onefold_mount::{CacheOptions, Options, User};
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
@@ -35,6 +36,9 @@ const ID_MAX: i64 = u32::MAX as i64 - 1;
 /// Mounts that `onefold status` names without `--all`.
 const SHOWN_MAX: usize = 10;
 
+/// How long `onefold fs mounts` waits for the answer about one bucket.
+const LIST_TIMEOUT: Duration = Duration::from_secs(10);
+
 #[derive(Args)]
 pub struct MountArgs {
     /// /BUCKET or /BUCKET/FOLDER
@@ -44,6 +48,9 @@ pub struct MountArgs {
     /// Refuse all changes.
     #[arg(long)]
     read_only: bool,
+    /// Be the only writer of the bucket; others can still read. This is faster for many small files.
+    #[arg(long, conflicts_with_all = ["read_only", "sync"])]
+    exclusive: bool,
     /// Let the machine's other users in, as far as modes and owners allow. All act with this login.
     #[arg(long)]
     allow_other: bool,
@@ -164,6 +171,7 @@ pub(super) async fn run(
         source: arguments.source,
         directory: arguments.directory,
         is_read_only: arguments.read_only,
+        is_exclusive: arguments.exclusive,
         allows_others: arguments.allow_other,
         allows_exec: !arguments.noexec,
         is_synchronous: arguments.sync,
@@ -247,6 +255,20 @@ pub fn as_json(mount: &MountInfo) -> Value {
     })
 }
 
+async fn exclusive_among(
+    mounts: &[MountInfo],
+    client: &Client,
+) -> anyhow::Result<BTreeSet<MountId>> {
+    let files = files(client);
+    let writers = mounts.iter().filter(|mount| !mount.mounted.is_read_only);
+    let mut exclusive = BTreeSet::new();
+    for bucket in BTreeSet::from_iter(writers.map(|mount| &mount.bucket)) {
+        let bucket = MountClient::new(files.clone(), bucket.clone(), LIST_TIMEOUT);
+        exclusive.extend(bucket.exclusive_mount().await?);
+    }
+    Ok(exclusive)
+}
+
 pub(super) async fn list(
     arguments: MountsArgs,
     client: &Client,
@@ -267,11 +289,18 @@ pub(super) async fn list(
             &format!("the mount on {} is evicted", plain(mount.mounted.at.clone())),
         );
     }
+    let exclusive = exclusive_among(&mounts, client).await?;
     if format == Format::Json {
-        return print_json(&Vec::from_iter(mounts.iter().map(as_json)));
+        let describe = |mount: &MountInfo| {
+            let mut described = as_json(mount);
+            described["exclusive"] = exclusive.contains(&mount.id).into();
+            described
+        };
+        return print_json(&Vec::from_iter(mounts.iter().map(describe)));
     }
     print_rows(format, &["mount", "source", "at", "user", "mode", "since"], &mounts, |it| {
         let mode = if it.mounted.is_read_only { "ro" } else { "rw" };
+        let mode = if exclusive.contains(&it.id) { "exclusive" } else { mode };
         let [source, at, user] =
             [source_of(it), it.mounted.at.clone(), it.mounted.user.clone()].map(plain);
         vec![it.id.to_string(), source, at, user, mode.to_owned(), time(it.since.0)]

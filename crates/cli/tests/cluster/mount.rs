@@ -56,6 +56,12 @@ fn a_mount_reads_again_from_its_local_disk() {
 
 #[test]
 #[ignore = "needs root"]
+fn an_exclusive_mount_is_the_only_writer_and_loses_nothing_closed() {
+    run_module("test_exclusive");
+}
+
+#[test]
+#[ignore = "needs root"]
 fn copies_share_bytes_and_puts_keep_modes() {
     run_module("test_copies");
 }

@@ -355,9 +355,10 @@ impl Filesystem for Calls {
         reply.ok();
     }
 
-    /// Names are durable as soon as they change.
-    fn fsyncdir(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        reply.ok();
+    fn fsyncdir(&self, request: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        self.serve_empty(request, ino, reply, |mount| async move {
+            mount.sync_directory(Ino(ino.0)).await
+        });
     }
 
     fn statfs(&self, request: &Request, ino: INodeNo, reply: ReplyStatfs) {

@@ -28,6 +28,9 @@ const PREFETCHED_BYTES_MAX: u32 = 32 << 10;
 const PREFETCH_TIME_MAX: Duration = Duration::from_millis(20);
 const MOUNTING: &str = "mounting";
 
+/// They came with the journal, to which their operations report open files.
+const EXCLUSIVE_MOUNTS: Feature = Feature::ChangeJournal;
+
 type Answer = Result<MountAnswer, FilesError>;
 
 /// What a node does for mounts.
@@ -91,6 +94,9 @@ impl MountService {
     async fn ask(&self, bucket: String, question: Question) -> Answer {
         self.files.mount_counts.lock().reads += 1;
         self.files.groups().require(Feature::Mounts, MOUNTING).await?;
+        if question == Question::ExclusiveMount && !self.files.groups().has(EXCLUSIVE_MOUNTS) {
+            return self.answer(Outcome::ExclusiveMount(None), Content::default());
+        }
         let is_for_reading = matches!(question, Question::Open { is_for_writing: false, .. });
         let mut outcome: Box<Outcome> = self
             .files
@@ -156,21 +162,25 @@ impl MountService {
     async fn change(&self, mut command: MountCommand, once: Once) -> Answer {
         self.files.mount_counts.lock().changes += 1;
         self.files.groups().require(Feature::Mounts, MOUNTING).await?;
+        if command.operation.is_of_exclusive_mount() {
+            self.files.groups().require(EXCLUSIVE_MOUNTS, "an exclusive mount").await?;
+        }
         if !self.files.groups().has(Feature::ChangeJournal) {
             let Some(former) = command.operation.into_former() else {
                 return self.answer(Outcome::Done, Content::default());
             };
             command.operation = former;
         }
-        let stored = match &mut command.operation {
-            Operation::Evict(_) => return Err(invalid("an eviction has a call of its own")),
-            Operation::Write { file, edit: Some(edit), .. }
-            | Operation::WriteOpen { file, edit: Some(edit), .. } => {
-                self.files.wrap_for_mount((&command.bucket, &file.key), edit).await?;
-                self.store_pieces(&command.bucket, &mut edit.pieces).await?
-            }
-            _ => Content::default(),
-        };
+        if let Operation::Evict(_) = command.operation {
+            return Err(invalid("an eviction has a call of its own"));
+        }
+        let mut stored = Content::default();
+        let mut edited = None;
+        if let Some((key, edit)) = command.operation.edit_mut() {
+            self.files.wrap_for_mount((&command.bucket, &key), edit).await?;
+            stored = self.store_pieces(&command.bucket, &mut edit.pieces).await?;
+            edited = Some(key);
+        }
         let command = Command::Mount(command.into());
         let (reply, Command::Mount(command)) =
             (self.files.commands.run_once(&command, once).await?, command)
@@ -178,13 +188,11 @@ impl MountService {
             unreachable!("it was made just now")
         };
         let Reply::Mount(outcome) = reply else { return Err(reply.unexpected()) };
-        match (&command.operation, &*outcome) {
-            (
-                Operation::Write { file, edit: Some(edit), .. }
-                | Operation::WriteOpen { file, edit: Some(edit), .. },
-                Outcome::Written { extents, .. },
-            ) => self.joins.written(&command.bucket, &file.key, edit.pieces.len(), *extents).await,
-            (Operation::Rename { from, to, .. }, Outcome::Entered { .. }) => {
+        match (&command.operation, edited, &*outcome) {
+            (operation, Some(key), Outcome::Written { extents, .. }) => {
+                self.joins.written(&command.bucket, &key, operation.pieces().len(), *extents).await
+            }
+            (Operation::Rename { from, to, .. }, _, Outcome::Entered { .. }) => {
                 self.joins.renamed(&command.bucket, from.key(), to.key())
             }
             _ => {}

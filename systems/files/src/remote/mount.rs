@@ -267,7 +267,28 @@ impl MountClient {
             return Ok((done, Bytes::new()));
         };
         command.operation = former;
-        self.call::<ChangeMount>(&(command, once), vouchers, class).await
+        let is_exclusive = command.operation.is_of_exclusive_mount();
+        match self.call::<ChangeMount>(&(command, once), vouchers, class).await {
+            Err(MountError::Unreadable(_)) if is_exclusive => {
+                let reason = "a node runs a release without exclusive mounts; upgrade it".into();
+                Err(MountError::Files(FilesError::Invalid { reason }))
+            }
+            answer => answer,
+        }
+    }
+
+    /// The mount that alone writes to the bucket.
+    ///
+    /// # Errors
+    /// Those of any call.
+    pub async fn exclusive_mount(&self) -> Result<Option<MountId>, MountError> {
+        match self.ask(Question::ExclusiveMount).await {
+            Ok((Outcome::ExclusiveMount(mount), _)) => Ok(mount),
+            // Beside a node of release 0.3.0 there is none.
+            Ok(_) | Err(MountError::Unreadable(_)) => Ok(None),
+            Err(MountError::Files(FilesError::NoSuchBucket { .. })) => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 
     /// Stores bytes for the file of a key. If they are secret, then under a key that only the result has.

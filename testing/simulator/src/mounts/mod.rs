@@ -11,9 +11,11 @@
 //! | --- | --- |
 //! | who opens a file sees all that was closed; an open file outlives renames and its name; inode numbers stay, and differ | [`sessions`] |
 //! | no update is lost under a lock while mounts freeze, die and lose answers; a lock ends with its mount | [`counter`] |
+//! | an exclusive mount shows what its programs did; what is closed or synced is in the bucket; nothing deferred outlasts its lease | [`exclusive`] |
 //! | ranges, budgets, handles and locks agree with a recount after each step | [`onefold_mount_core::Mount::check_invariants`] |
 
 mod counter;
+mod exclusive;
 mod sessions;
 mod world;
 
@@ -47,6 +49,8 @@ listed! {
         WriteAfterLease,
         /// The kernel gives back all references to an inode that is open.
         OpenInodeForgotten,
+        /// Deferred removals are carried out although their lease has ended.
+        RemovalAfterLease,
     }
 }
 
@@ -68,6 +72,14 @@ counted! {
     Recalled,
     /// A write was refused since its lease had ended.
     Fenced,
+    /// A deferred creation came with the file's first bytes.
+    CreatedWritten,
+    /// One came without them.
+    CreatedEmpty,
+    /// One command removed several files.
+    RemovedTogether,
+    /// Deferred removals were refused since their lease had ended.
+    RemovalFenced,
 }
 
 counted! {
@@ -92,6 +104,7 @@ fn run_unguarded(
     let shared = Shared::new(seed, sabotage, trace);
     shared.drive(sessions::play(shared.clone()))?;
     shared.drive(counter::play(shared.clone()))?;
+    shared.drive(exclusive::play(shared.clone()))?;
     let world = shared.lock();
     check_invariants(&world.table);
     let totals =

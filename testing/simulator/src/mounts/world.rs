@@ -117,9 +117,17 @@ impl World {
         mut operation: Operation,
     ) -> Result<(Outcome, Content), Error> {
         let mut stored = Content::default();
-        if let Operation::Write { edit: Some(edit), .. }
-        | Operation::WriteOpen { edit: Some(edit), .. } = &mut operation
-        {
+        match &operation {
+            Operation::CreateWritten { edit: Some(_), .. } => {
+                self.totals.coverage.hit(Branch::CreatedWritten)
+            }
+            Operation::CreateWritten { .. } => self.totals.coverage.hit(Branch::CreatedEmpty),
+            Operation::RemoveFiles { names, .. } if names.len() > 1 => {
+                self.totals.coverage.hit(Branch::RemovedTogether)
+            }
+            _ => {}
+        }
+        if let Some((_, edit)) = operation.edit_mut() {
             for piece in edit.pieces.iter_mut().filter(|it| it.needs_chunk()) {
                 piece.extents = vec![self.store(piece.bytes.clone())];
                 stored.extents.extend(&piece.extents);
@@ -131,6 +139,18 @@ impl World {
                 self.totals.coverage.hit(Branch::Fenced);
                 if self.sabotage == Some(Sabotage::WriteAfterLease) {
                     self.operate(token, Operation::Begin { mounted: mounted(), before: None })?;
+                    outcome = self.operate(token, operation)?;
+                }
+            }
+            Outcome::Refused(Refusal::LeaseEnded)
+                if matches!(operation, Operation::RemoveFiles { .. }) =>
+            {
+                self.totals.coverage.hit(Branch::RemovalFenced);
+                if self.sabotage == Some(Sabotage::RemovalAfterLease) {
+                    self.operate(
+                        token,
+                        Operation::BeginExclusive { mounted: mounted(), before: None },
+                    )?;
                     outcome = self.operate(token, operation)?;
                 }
             }
@@ -230,6 +250,14 @@ impl Shared {
     }
 
     pub(super) async fn mount(&self) -> Result<Mount, Error> {
+        self.mount_as(false).await
+    }
+
+    pub(super) async fn mount_exclusively(&self) -> Result<Mount, Error> {
+        self.mount_as(true).await
+    }
+
+    async fn mount_as(&self, is_exclusive: bool) -> Result<Mount, Error> {
         let owner = (NodeId(self.within(1..=u32::MAX.into())), 0);
         // With little memory, nearly every write is uploaded.
         let buffer_bytes = self.lock().random.pick(&[40_000, 1 << 30]);
@@ -241,7 +269,7 @@ impl Shared {
             frozen_until,
             token: Mutex::new(Token(0)),
         };
-        let config = Config { mounted: mounted(), buffer_bytes };
+        let config = Config { mounted: mounted(), buffer_bytes, is_exclusive };
         let mount = onefold_mount_core::Mount::start(machine, config).await?;
         self.lock().mounts.insert(owner, Arc::downgrade(&mount));
         Ok(mount)

@@ -145,6 +145,10 @@ impl<'a> Access<'a> {
         Self { mode: Mode::Write, ..self }
     }
 
+    fn writes_keys(&self) -> bool {
+        self.mode == Mode::Write && !matches!(self.scope, Borrowed::Settings)
+    }
+
     /// Declines it if the bucket may be in another group, or a transfer is in the way.
     pub(crate) fn check(
         &self,
@@ -307,10 +311,18 @@ impl Command {
 impl Change<'_> {
     /// Declines a command that this group cannot carry out now, and notes what it changes in a bucket that moves.
     pub(crate) fn admit(&mut self, command: &Command) -> Applied<()> {
-        for access in command.accesses() {
+        let mut accesses = command.accesses();
+        for access in &accesses {
             access.check((self.group, &self.state), &self.table)?;
             if access.mode == Mode::Write {
-                self.journal(access);
+                self.journal(*access);
+            }
+        }
+        if command.heeds_exclusive_mounts() {
+            accesses.retain(Access::writes_keys);
+            accesses.dedup_by_key(|access| access.bucket);
+            for access in accesses {
+                self.check_not_exclusive(access.bucket)?;
             }
         }
         self.check_pins(command)

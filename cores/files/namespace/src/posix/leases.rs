@@ -20,6 +20,7 @@ use onefold_types::{ClusterTime, Timestamp};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::exclusive::exclusive_mount;
 use super::require;
 use crate::files::invalid;
 use crate::groups::Access;
@@ -42,8 +43,8 @@ const FORGOTTEN_AFTER_MS: u64 = 24 * 3_600_000;
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Lease {
-    info: MountInfo,
-    is_evicted: bool,
+    pub(super) info: MountInfo,
+    pub(super) is_evicted: bool,
 }
 
 impl Lease {
@@ -172,6 +173,10 @@ impl Change<'_> {
         self.row_or_none(&keys::lease(self.bucket(bucket)?.id, mount))
     }
 
+    pub(super) fn leases(&self, bucket: BucketId) -> Applied<Vec<Lease>> {
+        rows(&self.table, &keys::leases(bucket)).map(|pair| Ok(pair?.1)).collect()
+    }
+
     /// A lease that has not been ended.
     pub(super) fn lease(&self, bucket: &str, mount: MountId) -> Applied<Lease> {
         let lease = self.find_lease(bucket, mount)?.ok_or(Refusal::LeaseEnded)?;
@@ -213,10 +218,9 @@ impl Change<'_> {
             }
         }
         let of_bucket = self.bucket(bucket)?.id;
-        let all: Vec<(_, Lease)> =
-            rows(&self.table, &keys::leases(of_bucket)).collect::<Result<_, _>>()?;
+        let all = self.leases(of_bucket)?;
         let is_full = all.len() >= MOUNTS_MAX;
-        match all.iter().map(|(_, lease)| lease).min_by_key(|it| it.info.until) {
+        match all.iter().min_by_key(|it| it.info.until) {
             Some(oldest)
                 if self.is_forgotten(oldest) || is_full && oldest.info.until < self.time =>
             {
@@ -257,6 +261,9 @@ impl Change<'_> {
         self.close_open_files(bucket, mount)?;
         let id = self.claim_leases(bucket)?;
         self.table.delete(keys::lease(id, mount));
+        if exclusive_mount(&self.table, id)? == Some(mount) {
+            self.table.delete(keys::exclusive_mount(id));
+        }
         let files: Vec<(_, Vec<Holder>)> =
             rows(&self.table, &keys::locks(id)).collect::<Result<_, _>>()?;
         for (row, before) in files {
@@ -303,12 +310,16 @@ impl Change<'_> {
         let Some(lease) = lease.filter(|lease| lease.info.until >= self.time) else {
             return self.end_lease(bucket, mount);
         };
-        let left_ms = lease.info.until.0 - self.time.0;
-        let left_ms_max = u64::from(lease.info.mounted.lease_ms) + ClusterTime::TOLERANCE_MS;
-        if self.cluster_time.is_reversible && left_ms > left_ms_max {
+        if self.is_postdated(&lease) {
             return self.put_lease(bucket, lease);
         }
         Ok(Outcome::Done)
+    }
+
+    pub(super) fn is_postdated(&self, lease: &Lease) -> bool {
+        let left_ms = lease.info.until.0.saturating_sub(self.time.0);
+        let left_ms_max = u64::from(lease.info.mounted.lease_ms) + ClusterTime::TOLERANCE_MS;
+        self.cluster_time.is_reversible && left_ms > left_ms_max
     }
 
     /// Gives a mount the locks `held` in place of those it has, if no other mount's are in the way of `wanted`.

@@ -8,6 +8,7 @@
 //! separate  names of one file become files of their own
 //! write     bytes and attributes; `splice` computes the extents
 //! leases    mounts and their locks; `open_files` has what they are writing
+//! exclusive a mount that is the only writer of its bucket
 //! reads     the answers to questions
 //! others    what the commands of S3 and `onefold fs` do to inode numbers
 //! puts      the mode and the owner of a file that they write as a whole
@@ -18,6 +19,7 @@
 //! without knowing of it.
 
 mod compat;
+mod exclusive;
 mod header;
 mod hints;
 mod leases;
@@ -64,6 +66,7 @@ pub(super) fn question_access<'a>(bucket: &'a str, question: &'a Question) -> Ac
         | Question::Space(folder)
         | Question::Check { folder, .. }
         | Question::Locate { folder, .. } => Access::prefix(bucket, folder),
+        Question::ExclusiveMount => Access::settings(bucket),
     }
 }
 
@@ -72,13 +75,20 @@ impl Change<'_> {
     pub(super) fn dispatch_mount(&mut self, command: MountCommand) -> Applied<Reply> {
         let MountCommand { bucket, token, now, operation } = command;
         let (bucket, mount) = (&bucket[..], token.id());
-        if !matches!(operation, Operation::Begin { .. } | Operation::Evict(_)) {
+        if !matches!(
+            operation,
+            Operation::Begin { .. } | Operation::BeginExclusive { .. } | Operation::Evict(_)
+        ) {
             self.notes.requester = self.lease(bucket, mount)?.user().into();
         }
+        self.check_exclusion(bucket, mount, &operation)?;
         let opening = Opening::of(&operation);
         let outcome = match operation {
             Operation::Begin { mounted, before } => {
                 self.begin_lease(bucket, mount, mounted, before)
+            }
+            Operation::BeginExclusive { mounted, before } => {
+                self.begin_exclusive_lease(bucket, mount, mounted, before)
             }
             Operation::Renew(folder) => self.renew_lease(bucket, mount, &folder),
             Operation::End => self.end_lease(bucket, mount),
@@ -97,6 +107,14 @@ impl Change<'_> {
             }
             Operation::CreateOpen { place, posix } => {
                 self.create_node(bucket, &place, posix, Bytes::new(), now)
+            }
+            Operation::CreateWritten { file, update, edit, stays_open } => {
+                let file = self.create_numbered(bucket, token, file)?;
+                self.notes.stays_open = stays_open;
+                self.write_node(bucket, &file, update, edit)
+            }
+            Operation::RemoveFiles { directory, names, time } => {
+                self.remove_files(bucket, &directory, &names, time)
             }
             Operation::Close(file) => self.close_node(bucket, &file),
             Operation::Write { file, update, edit }

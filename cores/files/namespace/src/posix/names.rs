@@ -1,5 +1,6 @@
 //! Names come, go and move.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec;
@@ -7,7 +8,9 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use onefold_files_api::limits::INLINE_BYTES_MAX;
-use onefold_files_api::mount::{Nanos, Outcome, Place, Posix, Refusal, Rules, Stat, Target, mode};
+use onefold_files_api::mount::{
+    Nanos, NewFile, Outcome, Place, Posix, REMOVALS_MAX, Refusal, Rules, Stat, Target, Token, mode,
+};
 use onefold_files_api::{Attributes, FilePath, Removal, Versioning, lock};
 
 use super::header::{Header, History, set_metadata_time};
@@ -110,7 +113,7 @@ impl Change<'_> {
         &mut self,
         bucket: &str,
         place: &Place,
-        mut posix: Posix,
+        posix: Posix,
         content: Bytes,
         now: Nanos,
     ) -> Applied<Outcome> {
@@ -119,22 +122,52 @@ impl Change<'_> {
         require(content.is_empty() || posix.is(mode::SYMLINK), Refusal::Invalid)?;
         require(content.len() <= INLINE_BYTES_MAX, Refusal::NameTooLong)?;
         let mut directory = self.vacant(bucket, place)?;
-        if directory.header.posix.mode & mode::SET_GROUP != 0 {
-            posix.gid = directory.header.posix.gid;
-            posix.mode |= if is_directory { mode::SET_GROUP } else { 0 };
-        }
-        (posix.atime, posix.mtime, posix.ctime) = (now, now, now);
-        let (key, mut file) = (place.key(), self.small_file(content));
-        let attributes = &mut file.info.attributes;
+        let posix = posix.created_in(&directory.header.posix, now);
         let header = Header { salt: self.new_salt(), posix, ..Header::default() };
-        self.store_header(header, attributes);
-        if !is_directory {
-            set_metadata_time(attributes, now);
-            self.lock_by_default(bucket, attributes)?;
-        }
-        self.place_same(bucket, &key, file)?;
+        let key = place.key();
+        self.place_new(bucket, &key, header, content)?;
         let directory = self.touch_directory(bucket, &mut directory, now)?;
         self.entered(bucket, &key, vec![directory], None)
+    }
+
+    /// Makes an empty, open file with the number and the attributes that its mount has shown already.
+    pub(super) fn create_numbered(
+        &mut self,
+        bucket: &str,
+        token: Token,
+        file: NewFile,
+    ) -> Applied<Target> {
+        let NewFile { place, posix, serial, directory_time } = file;
+        require(posix.is(mode::FILE) && !place.name.ends_with('/'), Refusal::Invalid)?;
+        let mut directory = self.vacant(bucket, &place)?;
+        let file = Target { key: place.key(), ino: token.ino(serial) };
+        let salt = file.ino.0 ^ hash(directory.ino.0, &place.name);
+        self.notes.stays_open = true;
+        self.place_new(
+            bucket,
+            &file.key,
+            Header { salt, posix, ..Header::default() },
+            Bytes::new(),
+        )?;
+        self.touch_directory(bucket, &mut directory, directory_time)?;
+        Ok(file)
+    }
+
+    fn place_new(
+        &mut self,
+        bucket: &str,
+        key: &str,
+        header: Header,
+        content: Bytes,
+    ) -> Applied<()> {
+        let mut file = self.small_file(content);
+        let attributes = &mut file.info.attributes;
+        self.store_header(header, attributes);
+        if !header.posix.is(mode::DIRECTORY) {
+            set_metadata_time(attributes, header.posix.mtime);
+            self.lock_by_default(bucket, attributes)?;
+        }
+        self.place_same(bucket, key, file).map(drop)
     }
 
     pub(super) fn link(
@@ -210,6 +243,30 @@ impl Change<'_> {
         directory.info.take_if(|_| node.is_marker());
         let directories = vec![self.touch_directory(bucket, &mut directory, now)?];
         Ok(Outcome::Entered { entry, directories, replaced: None, rules: Rules::default() })
+    }
+
+    pub(super) fn remove_files(
+        &mut self,
+        bucket: &str,
+        directory: &Target,
+        names: &[String],
+        time: Nanos,
+    ) -> Applied<Outcome> {
+        require(names.len() <= REMOVALS_MAX, Refusal::Invalid)?;
+        let tree = self.tree(bucket)?;
+        let mut directory = tree.directory(directory)?;
+        let mut files = BTreeMap::new();
+        for name in names {
+            require(!name.is_empty() && !name.contains('/'), Refusal::Invalid)?;
+            files.insert(name, tree.child(&directory, name)?);
+        }
+        // As for a single name.
+        self.ignores_quota = true;
+        for file in files.values().flatten() {
+            self.unlink(bucket, file, false, time)?;
+        }
+        self.touch_directory(bucket, &mut directory, time)?;
+        Ok(Outcome::Done)
     }
 
     pub(super) fn rename_node(

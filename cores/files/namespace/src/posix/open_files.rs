@@ -28,6 +28,9 @@ impl Opening {
     pub(super) fn of(operation: &Operation) -> Option<Self> {
         match operation {
             Operation::CreateOpen { place, .. } => Some(Self::Creates(place.key())),
+            Operation::CreateWritten { file, stays_open: true, .. } => {
+                Some(Self::Creates(file.place.key()))
+            }
             Operation::WriteOpen { file, edit: Some(_), .. } => Some(Self::Writes(file.clone())),
             Operation::Close(file) | Operation::Write { file, edit: Some(_), .. } => {
                 Some(Self::Closes(file.ino))
@@ -62,6 +65,7 @@ impl Change<'_> {
     ) -> Applied<()> {
         let (ino, key) = match (opening, outcome) {
             (Opening::Creates(key), Outcome::Entered { entry, .. }) => (entry.ino, Some(key)),
+            (Opening::Creates(key), Outcome::Written { stat, .. }) => (stat.ino, Some(key)),
             (Opening::Creates(_), _) => return Ok(()),
             (Opening::Writes(file), _) => (file.ino, Some(file.key)),
             (Opening::Closes(ino), _) => (ino, None),

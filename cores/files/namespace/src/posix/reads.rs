@@ -10,6 +10,7 @@ use onefold_files_api::FilesError;
 use onefold_files_api::limits::PAGE_ENTRIES_MAX;
 use onefold_files_api::mount::{CHECKS_MAX, Ino, Named, Outcome, Question, Refusal, Target};
 
+use super::exclusive::exclusive_mount;
 use super::header::{damaged_header, former_number, xattrs};
 use super::names::KEY_BYTES_MAX;
 use super::nodes::{Node, Tree};
@@ -74,6 +75,9 @@ impl Tree<'_> {
             Question::Space(folder) => {
                 let (used, quota) = space(self.view, &self.bucket, folder)?;
                 Outcome::Space(used, quota)
+            }
+            Question::ExclusiveMount => {
+                Outcome::ExclusiveMount(exclusive_mount(self.view, self.bucket.id)?)
             }
         })
     }

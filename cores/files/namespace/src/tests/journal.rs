@@ -8,7 +8,7 @@ use super::*;
 use crate::{Chore, GroupCommand, Scope};
 
 impl Store {
-    fn position(&self) -> ChangeCursor {
+    pub(super) fn position(&self) -> ChangeCursor {
         self.query().journal_position(BUCKET).unwrap().unwrap()
     }
 
@@ -17,7 +17,7 @@ impl Store {
         self.query().changes(&request).unwrap().unwrap()
     }
 
-    fn told(&self, prefix: &str, from: &ChangeCursor) -> Vec<String> {
+    pub(super) fn told(&self, prefix: &str, from: &ChangeCursor) -> Vec<String> {
         let changes = self.page(prefix, from).changes.into_iter();
         changes.map(|change| format!("{} {}", change.kind.name(), change.key)).collect()
     }

@@ -41,6 +41,7 @@ static long make(const char *call, long first, long second, long length) {
     if (!strcmp(call, "page-size")) return sysconf(_SC_PAGESIZE);
     if (!strcmp(call, "chdir")) return chdir(bytes);
     if (!strcmp(call, "rename")) return rename(bytes, bytes + strlen(bytes) + 1);
+    if (!strcmp(call, "mkdir")) return mkdir(bytes, 0755);
     if (!strcmp(call, "unlink")) return unlink(bytes);
     if (!strcmp(call, "open")) return file = open(bytes, first, 0644);
     if (!strcmp(call, "close")) return close(file);

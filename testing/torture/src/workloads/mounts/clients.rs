@@ -16,7 +16,7 @@ use crate::excuses::Cause;
 use crate::workloads::s3_client::S3Client;
 use crate::workloads::{Caller, payload};
 
-const REST_MAX: Duration = Duration::from_millis(300);
+pub const REST_MAX: Duration = Duration::from_millis(300);
 const CALLER_LIFE_MAX: Duration = Duration::from_secs(6);
 const MOUNT_LIFE_MAX: Duration = Duration::from_secs(24);
 
@@ -110,7 +110,7 @@ async fn use_s3(folder: &str, recorder: &Recorder, caller: &mut Caller) -> anyho
     if caller.random.random_ratio(2, 3) {
         let content = client.get(&key).await?.unwrap_or_default();
         match kind {
-            SAVED => recorder.saw_saved(&content, called),
+            SAVED => recorder.saw_whole(SAVED, &content, called),
             "table" => recorder.saw_table(&file, content.to_vec(), called),
             _ => recorder.saw_tail(&file, 0, &content, content.len(), called),
         }

@@ -25,13 +25,26 @@ pub struct Daemon {
     /// Its log lies beside it.
     pub directory: PathBuf,
     program: Program,
+    bucket: &'static str,
+    is_exclusive: bool,
     child: Mutex<Option<Child>>,
 }
 
 impl Daemon {
     pub fn new(program: Program, directory: PathBuf) -> anyhow::Result<Self> {
         std::fs::create_dir(&directory)?;
-        Ok(Self { directory, program, child: Mutex::default() })
+        Ok(Self {
+            directory,
+            program,
+            bucket: BUCKET,
+            is_exclusive: false,
+            child: Mutex::default(),
+        })
+    }
+
+    /// The only writer of another bucket.
+    pub fn exclusive(self, bucket: &'static str) -> Self {
+        Self { bucket, is_exclusive: true, ..self }
     }
 
     /// Mounts as soon as the cluster answers, over what a killed process has left.
@@ -48,7 +61,8 @@ impl Daemon {
         let mut command = Command::new("setpriv");
         command.args(["--pdeathsig", "KILL", "--"]).arg(&self.program.path);
         self.program.configure(&mut command);
-        command.args(["fs", "mount", &format!("/{BUCKET}")]).arg(&self.directory);
+        command.args(["fs", "mount", &format!("/{}", self.bucket)]).arg(&self.directory);
+        command.args(self.is_exclusive.then_some("--exclusive"));
         command.arg(format!("--lease-seconds={}", LEASE.as_secs()));
         command.stdout(Stdio::piped()).stderr(log);
         let mut child =

@@ -77,6 +77,8 @@ pub struct Counter {
 #[derive(Default, Serialize)]
 pub struct History {
     pub tables: BTreeSet<String>,
+    /// The files of the exclusive mount, the oldest first. Each is a register.
+    pub built: Vec<String>,
     pub registers: BTreeMap<String, Register>,
     pub logs: BTreeMap<String, Log>,
     pub counters: BTreeMap<String, Counter>,

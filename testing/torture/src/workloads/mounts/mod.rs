@@ -3,11 +3,13 @@
 //! ```text
 //! clients    who works and who is killed; `programs` has what callers do
 //! process    one caller, which runs `caller.c`; `daemon` is one mount
+//! exclusive  a third mount, which has a bucket to itself
 //! recorder   enters calls and their answers into the `history`, for the `judge`
 //! ```
 
 mod clients;
 mod daemon;
+mod exclusive;
 mod history;
 mod judge;
 mod process;
@@ -32,6 +34,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use self::clients::{Workplace, keep_killing, keep_using_s3};
 use self::daemon::{BUCKET, Daemon, LEASE};
+use self::exclusive::ExclusiveMount;
 use self::history::History;
 use self::process::Process;
 use self::programs::{CREATE, Program, Role};
@@ -61,6 +64,7 @@ const STANDSTILL_DELAY: Duration = Duration::from_secs(2);
 /// The mounts of a run.
 pub struct Mounts {
     daemons: Vec<Arc<Daemon>>,
+    exclusive: Option<ExclusiveMount>,
     caller: PathBuf,
     /// That of the client of S3.
     recorder: Recorder,
@@ -93,6 +97,7 @@ impl Mounts {
         ];
         let mut mounts = Self {
             daemons,
+            exclusive: None,
             caller,
             recorder,
             folder: String::new(),
@@ -101,6 +106,8 @@ impl Mounts {
         };
         mounts.begin_folder(run, 0).await?;
         try_join_all(mounts.daemons.iter().map(|daemon| daemon.start())).await?;
+        let place = mounts.workplaces().swap_remove(0);
+        mounts.exclusive = ExclusiveMount::prepare(run, place, mounts.recorder.clone()).await?;
         Ok(mounts)
     }
 
@@ -171,6 +178,9 @@ impl Mounts {
             daemon.check_running().await?;
         }
         self.read_back(run).await?;
+        if let Some(exclusive) = &self.exclusive {
+            exclusive.read_back(run).await?;
+        }
         let history = std::mem::take(&mut *self.recorder.history.lock());
         let violations = judge::judge(&history);
         if !violations.is_empty() {
@@ -224,6 +234,9 @@ impl Workload for Mounts {
         self.clients.spawn(run, round, |caller| {
             keep_using_s3(self.folder.clone(), self.recorder.clone(), caller).map(|()| Vec::new())
         });
+        if let Some(exclusive) = &self.exclusive {
+            exclusive.start(&mut self.clients, run, round);
+        }
         // The other mount lives through the round, since its death would free a lock that it has leaked.
         let victim = round.number as usize % self.daemons.len();
         let place = self.workplaces().swap_remove(victim);
@@ -275,6 +288,9 @@ impl Drop for Mounts {
     fn drop(&mut self) {
         for daemon in &self.daemons {
             daemon.abort();
+        }
+        if let Some(exclusive) = &self.exclusive {
+            exclusive.daemon.abort();
         }
     }
 }

@@ -80,6 +80,10 @@ impl Process {
         self.exchange("rename", [0, 0], format!("{from}\0{to}").as_bytes()).await.map(drop)
     }
 
+    pub async fn make_directory(&mut self, directory: &str) -> anyhow::Result<()> {
+        self.exchange("mkdir", [0, 0], directory.as_bytes()).await.map(drop)
+    }
+
     pub async fn unlink(&mut self, file: &str) -> anyhow::Result<()> {
         self.exchange("unlink", [0, 0], file.as_bytes()).await.map(drop)
     }

@@ -26,6 +26,9 @@ const PAUSE_MAX: Duration = Duration::from_millis(120);
 /// A follower reads so often before it opens its file anew.
 const FOLLOWS: usize = 20;
 
+/// The files of one directory of a builder.
+const BUILT_FILES: usize = 4;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     Appender,
@@ -33,6 +36,8 @@ pub enum Role {
     Editor,
     Saver,
     Locker,
+    /// On the exclusive mount.
+    Builder,
 }
 
 /// One process at work.
@@ -59,6 +64,7 @@ impl Program<'_> {
                 (Role::Saver, _) => self.create_and_remove().await?,
                 (Role::Locker, 0..4) => self.raise("flock").await?,
                 (Role::Locker, _) => self.raise("lockf").await?,
+                (Role::Builder, _) => self.build().await?,
             }
             self.pause().await;
         }
@@ -210,7 +216,37 @@ impl Program<'_> {
         self.process.open(SAVED, OFlags::RDONLY).await?;
         self.pause().await;
         let content = self.process.read_to_end(0).await?;
-        self.recorder.saw_saved(&content, opened);
+        self.recorder.saw_whole(SAVED, &content, opened);
+        self.process.close().await
+    }
+
+    /// Fills a new directory, and removes all files but the first.
+    async fn build(&mut self) -> anyhow::Result<()> {
+        let recorder = self.recorder;
+        let directory = format!("build-{}", self.random.random::<u64>());
+        self.process.make_directory(&directory).await?;
+        let files = Vec::from_iter((0..BUILT_FILES).map(|number| format!("{directory}/{number}")));
+        for file in &files {
+            let value = payload::fresh(self.random.random_range(8..PAYLOAD_BYTES_MAX));
+            let begun = recorder.begin_write(file, value, "close", recorder.now());
+            recorder.history.lock().built.push(file.clone());
+            self.process.open(file, CREATE | OFlags::EXCL).await?;
+            self.process.write("write", 0, &payload::bytes(value)).await?;
+            self.process.close().await?;
+            recorder.end_write(&begun);
+            self.pause().await;
+        }
+        self.process.open(&directory, OFlags::DIRECTORY).await?;
+        let mut removals = Vec::new();
+        for file in &files[1..] {
+            removals.push(recorder.begin_write(file, EMPTY, "unlink", recorder.now()));
+            self.process.unlink(file).await?;
+        }
+        self.process.call("fsync").await?;
+        for removal in &removals {
+            recorder.end_write(removal);
+        }
+        recorder.count("directories built exclusively");
         self.process.close().await
     }
 

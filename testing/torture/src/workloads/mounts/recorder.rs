@@ -87,9 +87,10 @@ impl Recorder {
         self.history.lock().register(register).reads.push(read);
     }
 
-    pub fn saw_saved(&self, content: &[u8], opened: Nanos) {
+    /// For a file that is written as a whole.
+    pub fn saw_whole(&self, file: &str, content: &[u8], opened: Nanos) {
         let value = if content.is_empty() { Some(EMPTY) } else { payload::of(content) };
-        self.saw(SAVED, value.unwrap_or(GARBLED), opened);
+        self.saw(file, value.unwrap_or(GARBLED), opened);
         self.count("reads");
     }
 
