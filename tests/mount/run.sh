@@ -19,7 +19,7 @@ modules=(
   9pnet 9pnet_virtio netfs fscache 9p crc16 crc32c_generic mbcache jbd2 ext4 fuse
 )
 root=$work/root
-mkdir -p "$root"/{bin,host,shared} "$work/disk"
+mkdir -p "$root"/{bin,host} "$work/disk"
 for module in "${modules[@]}"; do
   cp "$(find "$kernel" -name "$module.ko")" "$root"
 done
@@ -43,19 +43,7 @@ cat >"$root/init" <<END
 /bin/busybox --install -s /bin
 for module in ${modules[*]}; do insmod /\$module.ko; done
 ip link set lo up
-mount -t 9p -o ro,trans=virtio,cache=loose,msize=512000 host /shared
-# As on a local disk, paths to the tests' files resolve from the kernel's cache. Those through 9p never do.
-mount -t tmpfs -o mode=755 root /host
-cd /shared
-for name in *; do
-  if [ -L "\$name" ]; then
-    cp -P "\$name" /host
-  elif [ -d "\$name" ]; then
-    mkdir "/host/\$name"
-    mount --bind "\$name" "/host/\$name"
-  fi
-done
-cd /
+mount -t 9p -o ro,trans=virtio,cache=loose,msize=512000 host /host
 mount -t proc proc /host/proc
 mount -t sysfs sys /host/sys
 mount -t devtmpfs dev /host/dev

@@ -20,6 +20,7 @@ mod host;
 mod kernel;
 mod mountpoint;
 mod outage;
+mod outer_links;
 mod queued;
 mod readers;
 mod requests;

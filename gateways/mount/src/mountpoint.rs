@@ -26,6 +26,12 @@ pub(crate) const DEVICE: &str = "/dev/fuse";
 /// The major and the minor device number of a mount.
 pub(crate) type Device = (u32, u32);
 
+/// A path as proc_pid_mountinfo(5) has it.
+pub(crate) fn unescaped(path: &str) -> PathBuf {
+    let spaced = path.replace("\\040", " ").replace("\\011", "\t").replace("\\012", "\n");
+    spaced.replace("\\134", "\\").into()
+}
+
 /// The real path of a directory, freed of a mount whose process has died.
 pub(crate) fn prepare(given: &Path) -> Result<PathBuf, MountFailure> {
     let unusable = |error| {

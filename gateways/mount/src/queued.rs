@@ -3,16 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs::{self, File};
-use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
 use std::path::{Component, Path, PathBuf};
 
 use onefold_files::mount::Ino;
-use rustix::fs::{Mode, OFlags, ResolveFlags, open, openat2, readlinkat};
 
 use crate::callers::{numbers_in, read_of_thread, waits_for_answer};
-use crate::mountpoint::Device;
+use crate::mountpoint::{Device, unescaped};
+use crate::outer_links::outer_link;
 
 const MKDIR_CALLS: &[libc::c_long] = &[
     libc::SYS_mkdirat,
@@ -53,7 +52,7 @@ struct Binding {
 }
 
 impl Uses {
-    /// Asks only `/proc` and the kernel's caches, since any other file system may hang.
+    /// Waits for no other file system, since any may hang.
     pub(crate) fn of(thread: u32, device: Device, links: &Links) -> Self {
         let read = |name: &str| read_of_thread(thread, name).unwrap_or_default();
         let bindings = bindings(&read("mountinfo"), device);
@@ -63,7 +62,7 @@ impl Uses {
         }
         let target_of = |path: &Path| match within(path, &bindings) {
             Some(inner) => Some(OsStr::from_bytes(links.get(inner.as_os_str().as_bytes())?).into()),
-            None => cached_link(thread, path),
+            None => outer_link(thread, path),
         };
         let passed = walk(named_path(thread).unwrap_or_default(), target_of);
         let paths = passed.iter().filter_map(|path| within(path, &bindings)).collect();
@@ -90,7 +89,7 @@ pub(crate) fn directory_made_by(thread: u32, device: Device) -> Option<PathBuf> 
     if path.components().any(|component| component == Component::ParentDir) {
         return None;
     }
-    let path = walk(path, |path| cached_link(thread, path)).pop()?;
+    let path = walk(path, |path| outer_link(thread, path)).pop()?;
     within(&path, &bindings(&read_of_thread(thread, "mountinfo")?, device))
 }
 
@@ -106,11 +105,6 @@ fn bindings(table: &str, (major, minor): Device) -> BTreeMap<String, Binding> {
         }
     }
     found
-}
-
-fn unescaped(path: &str) -> PathBuf {
-    let spaced = path.replace("\\040", " ").replace("\\011", "\t").replace("\\012", "\n");
-    spaced.replace("\\134", "\\").into()
 }
 
 /// From proc_pid_maps(5).
@@ -199,24 +193,6 @@ fn walk(mut rest: PathBuf, target_of: impl Fn(&Path) -> Option<PathBuf>) -> Vec<
     }
     passed.push(reached);
     passed
-}
-
-/// The target of a symbolic link as a thread sees it, if the kernel has its path cached.
-fn cached_link(thread: u32, path: &Path) -> Option<PathBuf> {
-    let flags = OFlags::PATH | OFlags::CLOEXEC;
-    let root = open(format!("/proc/{thread}/root"), flags, Mode::empty()).ok()?;
-    let below = path.strip_prefix("/").ok()?;
-    let link =
-        openat2(root, below, flags | OFlags::NOFOLLOW, Mode::empty(), ResolveFlags::CACHED).ok()?;
-    // FUSE may ask its process for a target although the name is cached.
-    let info = fs::read_to_string(format!("/proc/self/fdinfo/{}", link.as_raw_fd())).ok()?;
-    let id = info.lines().find_map(|line| line.strip_prefix("mnt_id:\t"))?;
-    let table = read_of_thread(thread, "mountinfo")?;
-    if table.lines().any(|line| line.split(' ').next() == Some(id) && line.contains(" - fuse")) {
-        return None;
-    }
-    let target = readlinkat(link, "", Vec::new()).ok()?;
-    Some(OsStr::from_bytes(target.as_bytes()).into())
 }
 
 /// Where an absolute path without `..` and symbolic links leads in the mount.
