@@ -35,6 +35,14 @@ static long copy_mapped(long offset, long length, int stores) {
     return result;
 }
 
+// Reads up to the end of the file, and keeps nothing.
+static long scan(void) {
+    long length;
+    do length = read(file, bytes, BYTES_MAX);
+    while (length > 0);
+    return length;
+}
+
 static long make(const char *call, long first, long second, long length) {
     struct iovec vector = {bytes, length};
     struct stat status;
@@ -49,6 +57,7 @@ static long make(const char *call, long first, long second, long length) {
     if (!strcmp(call, "fstat")) return fstat(file, &status) == 0 ? status.st_size : -1;
     if (!strcmp(call, "ftruncate")) return ftruncate(file, first);
     if (!strcmp(call, "pread")) return pread(file, bytes, second, first);
+    if (!strcmp(call, "scan")) return scan();
     if (!strcmp(call, "pwrite")) return pwrite(file, bytes, length, first);
     if (!strcmp(call, "write")) return write(file, bytes, length);
     if (!strcmp(call, "pwritev2")) return pwritev2(file, &vector, 1, 0, RWF_APPEND);

@@ -63,9 +63,13 @@ impl Workplace {
             if process.pending.is_some() {
                 recorder.count("callers killed in a call");
             }
-            let killed = process.kill(self.kill_timeout).await;
-            recorder.history.lock().note_kill(killed);
+            self.kill(process).await;
         }
+    }
+
+    pub async fn kill(&self, process: Process) {
+        let killed = process.kill(self.kill_timeout).await;
+        self.recorder.history.lock().note_kill(killed);
     }
 }
 
@@ -76,17 +80,20 @@ fn is_excused(error: &anyhow::Error, was_full: bool) -> bool {
 
 /// Kills a mount now and then, and mounts it again at once.
 pub async fn keep_killing(daemon: Arc<Daemon>, place: Workplace, mut caller: Caller) {
-    let history = &place.recorder.history;
     while caller.rest(MOUNT_LIFE_MAX).await {
-        let was_running = daemon.check_running().await;
-        let killed = daemon.kill(place.kill_timeout).await;
-        let started = daemon.start().await;
-        let mut history = history.lock();
-        history.count("mounts killed");
-        history.note_kill(killed);
-        if let Err(error) = was_running.and(started) {
-            history.outages.push(format!("{error:#}"));
-        }
+        kill_and_mount_again(&daemon, &place).await;
+    }
+}
+
+pub async fn kill_and_mount_again(daemon: &Daemon, place: &Workplace) {
+    let was_running = daemon.check_running().await;
+    let killed = daemon.kill(place.kill_timeout).await;
+    let started = daemon.start().await;
+    let mut history = place.recorder.history.lock();
+    history.count("mounts killed");
+    history.note_kill(killed);
+    if let Err(error) = was_running.and(started) {
+        history.outages.push(format!("{error:#}"));
     }
 }
 

@@ -27,6 +27,7 @@ pub struct Daemon {
     program: Program,
     bucket: &'static str,
     is_exclusive: bool,
+    is_contained: bool,
     child: Mutex<Option<Child>>,
 }
 
@@ -38,6 +39,7 @@ impl Daemon {
             program,
             bucket: BUCKET,
             is_exclusive: false,
+            is_contained: false,
             child: Mutex::default(),
         })
     }
@@ -45,6 +47,11 @@ impl Daemon {
     /// The only writer of another bucket.
     pub fn exclusive(self, bucket: &'static str) -> Self {
         Self { bucket, is_exclusive: true, ..self }
+    }
+
+    /// In a PID namespace of its own, from which it cannot see its callers.
+    pub fn contained(self) -> Self {
+        Self { is_contained: true, ..self }
     }
 
     /// Mounts as soon as the cluster answers, over what a killed process has left.
@@ -59,7 +66,11 @@ impl Daemon {
         let log = File::options().create(true).append(true).open(&log_path)?;
         // It ends with torture, however that ends.
         let mut command = Command::new("setpriv");
-        command.args(["--pdeathsig", "KILL", "--"]).arg(&self.program.path);
+        command.args(["--pdeathsig", "KILL", "--"]);
+        if self.is_contained {
+            command.args(["unshare", "--pid", "--kill-child"]);
+        }
+        command.arg(&self.program.path);
         self.program.configure(&mut command);
         command.args(["fs", "mount", &format!("/{}", self.bucket)]).arg(&self.directory);
         command.args(self.is_exclusive.then_some("--exclusive"));

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! clients    who works and who is killed; `programs` has what callers do
+//! kills      waiters that die together, and a mount that dies while it drops pages
 //! process    one caller, which runs `caller.c`; `daemon` is one mount
 //! exclusive  a third mount, which has a bucket to itself
 //! recorder   enters calls and their answers into the `history`, for the `judge`
@@ -12,6 +13,7 @@ mod daemon;
 mod exclusive;
 mod history;
 mod judge;
+mod kills;
 mod process;
 mod programs;
 mod recorder;
@@ -36,6 +38,7 @@ use self::clients::{Workplace, keep_killing, keep_using_s3};
 use self::daemon::{BUCKET, Daemon, LEASE};
 use self::exclusive::ExclusiveMount;
 use self::history::History;
+use self::kills::{keep_killing_waiters, kill_scanning_mount};
 use self::process::Process;
 use self::programs::{CREATE, Program, Role};
 use self::recorder::{Recorder, SAVED};
@@ -64,6 +67,8 @@ const STANDSTILL_DELAY: Duration = Duration::from_secs(2);
 /// The mounts of a run.
 pub struct Mounts {
     daemons: Vec<Arc<Daemon>>,
+    /// Runs as in a container, and only while the cluster stands still.
+    contained: Daemon,
     exclusive: Option<ExclusiveMount>,
     caller: PathBuf,
     /// That of the client of S3.
@@ -97,6 +102,7 @@ impl Mounts {
         ];
         let mut mounts = Self {
             daemons,
+            contained: Daemon::new(cluster.program.clone(), run.folder.join("mount4"))?.contained(),
             exclusive: None,
             caller,
             recorder,
@@ -239,7 +245,11 @@ impl Workload for Mounts {
         }
         // The other mount lives through the round, since its death would free a lock that it has leaked.
         let victim = round.number as usize % self.daemons.len();
-        let place = self.workplaces().swap_remove(victim);
+        let mut places = self.workplaces();
+        let place = places.swap_remove(victim);
+        self.clients.spawn(run, round, |caller| {
+            keep_killing_waiters(places.swap_remove(0), caller).map(|()| Vec::new())
+        });
         self.clients.spawn(run, round, |caller| {
             keep_killing(self.daemons[victim].clone(), place, caller).map(|()| Vec::new())
         });
@@ -265,15 +275,22 @@ impl Workload for Mounts {
     /// Kills callers and a mount while no node answers. The faults of a round end too soon to show who waits for one.
     async fn conclude(&mut self, run: &Run) -> anyhow::Result<()> {
         let machines = &run.cluster.machines;
+        let places = self.workplaces();
+        kill_scanning_mount(&self.daemons[0], &places[0], &places[1]).await?;
+        self.contained.start().await?;
+        let mut outsider = Process::spawn(&self.caller)?;
         self.start_callers(run, Round { number: 0, seed: run.seed });
         sleep(STANDSTILL_DELAY).await;
         for id in machines.in_use() {
             machines.signal(id, NodeProcess::pause);
         }
-        sleep(STANDSTILL_DELAY).await;
+        let folder = self.contained.directory.join(&self.folder);
+        // It waits for the paused nodes.
+        let _ = timeout(STANDSTILL_DELAY, outsider.enter(&folder)).await;
         let killed = self.daemons[0].kill(self.bound).await;
         self.recorder.history.lock().note_kill(killed);
-        self.clients.finish().await;
+        tokio::join!(self.clients.finish(), places[0].kill(outsider));
+        self.contained.abort();
         for id in machines.in_use() {
             machines.signal(id, NodeProcess::resume);
         }
@@ -289,6 +306,7 @@ impl Drop for Mounts {
         for daemon in &self.daemons {
             daemon.abort();
         }
+        self.contained.abort();
         if let Some(exclusive) = &self.exclusive {
             exclusive.daemon.abort();
         }
