@@ -14,12 +14,14 @@ fails onefold --login ann fs mount --background /data at
 onefold user grant ann read:bucket/data
 fails onefold --login ann fs mount --exclusive --background /data at
 onefold user grant ann write:bucket/data
-onefold --login ann fs mount --exclusive --background /data at
+onefold --login ann fs mount --exclusive --lease-seconds 4 --background /data at
 mkdir at/many
 touch at/many/{1..9}
 rm -r at/many
+onefold user revoke ann write:bucket/data
+timeout 120 sh -c 'until onefold fs mkdir /data/free; do sleep 1; done'
 umount at
-timeout 120 sh -c 'while onefold fs mounts | grep -qw ann; do sleep 0.1; done'
+onefold user grant ann write:bucket/data
 
 onefold --login ann fs mount --lease-seconds 4 --background /data at
 onefold fs mounts | grep -w ann

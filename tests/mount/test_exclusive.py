@@ -74,6 +74,8 @@ class Exclusive(Rig):
 
     @tests_the_nodes
     def test_every_other_writer_is_refused_until_it_ends(self):
+        with self.assertRaisesRegex(AssertionError, "only the exclusive mount"):
+            self.s3("DELETE", "")
         self.fill("d", 1)
         file, other = self.bucket + "/d/0", self.bucket + "-other"
         self.fs("mkdir", other)
@@ -121,6 +123,9 @@ class Exclusive(Rig):
         stored = ["0", *(name for name in names if found[name] == 1)]
         self.assertEqual(sorted(os.listdir(self.b / "d")), stored)
         self.assertEqual(sorted(os.listdir(self.a / "d")), stored)
+        self.fs("quota", self.bucket + "/d", "--none")
+        for name in names:
+            (self.a / "d" / name).write_text("x")
 
     @tests_the_nodes
     def test_versions_and_encryption_hold_from_when_they_are_set(self):

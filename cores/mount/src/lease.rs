@@ -19,6 +19,9 @@ use crate::{Error, Host, Mount, Result};
 
 const RENEWALS_PER_LEASE: u32 = 4;
 
+/// Between two attempts to begin the first lease.
+const BEGIN_PAUSE: Duration = Duration::from_millis(500);
+
 /// Bytes that are dirty for so long are committed, unless that makes a version or writes the whole file.
 const DIRTY_TIME: Duration = Duration::from_secs(1);
 
@@ -144,13 +147,17 @@ impl<H: Host> Mount<H> {
         operation: Operation,
         sources: Vec<Arc<H::Source>>,
     ) -> Answer<H::Source> {
-        let (token, is_renewal) =
-            (self.token(epoch).await?, matches!(operation, Operation::Renew(_)));
+        let token = self.token(epoch).await?;
+        let is_renewal = matches!(operation, Operation::Renew(_) | Operation::RenewExclusive);
         unless_refused(self.host.change(token, operation, sources).await).inspect_err(|error| {
             match error {
                 Error::Unanswered if is_renewal => {}
-                // This mount would not be told when another one takes its locks.
-                Error::Denied(_) if is_renewal && self.has_locks() => self.end_epoch(epoch, error),
+                // This mount would not be told when another one takes its locks, or its bucket.
+                Error::Denied(_)
+                    if is_renewal && (self.has_locks() || self.exclusive.is_some()) =>
+                {
+                    self.end_epoch(epoch, error)
+                }
                 Error::Unanswered | Error::Refused(Refusal::LeaseEnded | Refusal::Evicted) => {
                     self.end_epoch(epoch, error)
                 }
@@ -171,8 +178,23 @@ impl<H: Host> Mount<H> {
         }
     }
 
+    /// An exclusive mount waits for the lease of one that was killed on its directory.
+    async fn first_token(&self) -> Result<Token> {
+        let lease = Duration::from_millis(self.mounted.lease_ms.into());
+        let until = self.host.now() + lease + 2 * BEGIN_PAUSE;
+        loop {
+            let is_last = self.host.now() >= until;
+            match self.token(0).await {
+                Err(Error::Refused(Refusal::Exists)) if !is_last => {
+                    self.host.sleep(BEGIN_PAUSE).await
+                }
+                token => return token,
+            }
+        }
+    }
+
     pub(crate) async fn start_lease(self: &Arc<Self>) -> Result<()> {
-        match self.token(0).await {
+        match self.first_token().await {
             Ok(_) => self.host.spawn(Box::pin(self.clone().renew())),
             Err(Error::Files(error)) if error.is_closed() && self.mounted.is_read_only => {
                 self.lease.lock().phase = Phase::Without
@@ -192,9 +214,14 @@ impl<H: Host> Mount<H> {
 
     async fn renew(self: Arc<Self>) {
         let pause = Duration::from_millis((self.mounted.lease_ms / RENEWALS_PER_LEASE).into());
+        let renewal = if self.exclusive.is_some() {
+            Operation::RenewExclusive
+        } else {
+            Operation::Renew(self.mounted.folder.clone())
+        };
         while self.pause(pause).await {
             // The next call of a program meets the same error.
-            let _ = self.change_anew(Operation::Renew(self.mounted.folder.clone())).await;
+            let _ = self.change_anew(renewal.clone()).await;
         }
     }
 

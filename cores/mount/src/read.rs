@@ -202,6 +202,9 @@ impl<H: Host> Mount<H> {
         let turn = inode.gate.enter().await;
         // Such a file is reached through `/proc/self/fd`.
         if !inode.with(|it| it.file.is_some() && it.removed_by == Some(Remover::ThisMount)) {
+            if inode.with(|state| state.failed_creation.is_some()) {
+                return Err(Refusal::Stale.into());
+            }
             self.send_deferred(&inode).await?;
             let answer =
                 self.ask(Question::Open { file: self.target(&inode), is_for_writing }).await?;

@@ -138,6 +138,9 @@ pub async fn attach(files: RemoteFiles, options: Options) -> Result<Attached, Mo
             Error::Refused(Refusal::NotFound) => {
                 format!("there is no folder {source}; make it with `onefold fs mkdir`")
             }
+            Error::Refused(Refusal::Exists) => format!(
+                "another mount writes to {source} too; find it with `onefold fs mounts`, and unmount or evict it"
+            ),
             error => format!("cannot mount {source}: {}", convert::reason(&error)),
         })
     })?;

@@ -5,7 +5,7 @@ use onefold_authz::Action::{Delete, Read, Write};
 use onefold_authz::{Action, Resource, s3};
 use onefold_files::FilesError;
 use onefold_files::methods::{AskMount, ChangeMount, MountAnswer, StoreForMount};
-use onefold_files::mount::{Operation, Question};
+use onefold_files::mount::{Operation, Question, REMOVALS_MAX};
 use onefold_transport::{Method, MethodId, PendingCall};
 
 use super::files::Needed;
@@ -20,6 +20,7 @@ enum Right {
     On(Action, String),
     /// On a file, or on all in a folder.
     Throughout(Action, String),
+    DeleteEach(Vec<String>),
 }
 
 fn of_question(question: Question) -> Vec<Right> {
@@ -43,7 +44,7 @@ fn of_operation(operation: Operation) -> Vec<Right> {
     match operation {
         Operation::Begin { mounted, .. } => vec![List(mounted.folder)],
         // It locks all other writers out, and tells its programs of changes before those are decided.
-        Operation::BeginExclusive { .. } => vec![
+        Operation::BeginExclusive { .. } | Operation::RenewExclusive => vec![
             List(String::new()),
             Throughout(Read, String::new()),
             Throughout(Write, String::new()),
@@ -63,7 +64,11 @@ fn of_operation(operation: Operation) -> Vec<Right> {
             vec![On(Read, file.key.clone()), On(Write, file.key), On(Write, to.key())]
         }
         Operation::Remove(place) => vec![On(Delete, place.key())],
-        Operation::RemoveFiles { directory, .. } => vec![Throughout(Delete, directory.key)],
+        Operation::RemoveFiles { directory, names, .. } => {
+            // The namespace refuses more.
+            let names = names.iter().take(REMOVALS_MAX);
+            vec![Right::DeleteEach(names.map(|name| format!("{}{name}", directory.key)).collect())]
+        }
         Operation::Rename { from, to, .. } => vec![
             Throughout(Read, from.key()),
             Throughout(Delete, from.key()),
@@ -111,6 +116,7 @@ impl UserCall<'_> {
                 Right::Throughout(action, prefix) if prefix.is_empty() || prefix.ends_with('/') => {
                     Needed::One(*action, Resource::Files { bucket, prefix })
                 }
+                Right::DeleteEach(keys) => Needed::DeleteEach(bucket, keys),
                 Right::On(action, key) | Right::Throughout(action, key) => {
                     Needed::One(*action, Resource::File { bucket, key })
                 }

@@ -373,8 +373,11 @@ pub enum Operation {
     WriteOpen { file: Target, update: Update, edit: Option<Edit> },
     /// Tells the bucket's journal that a file is complete, if one of those two was its last change.
     Close(Target),
-    /// As `Begin`, and nobody else writes to the bucket while the lease lasts. The next two need such a lease.
+    /// As `Begin`, and nobody else writes to the bucket while the lease lasts. The next three need such a lease.
+    /// [`Refusal::Exists`] tells a new mount that the lease of its predecessor on the same directory has not run out.
     BeginExclusive { mounted: Mounted, before: Option<Token> },
+    /// As `Renew`, for whoever may still change the whole bucket.
+    RenewExclusive,
     /// `CreateOpen` and the file's first write in one.
     CreateWritten { file: NewFile, update: Update, edit: Option<Edit>, stays_open: bool },
     /// unlink(2) of some files, the last of them at this `time`. Names that are gone already are skipped.
@@ -407,7 +410,10 @@ impl Operation {
     pub fn is_of_exclusive_mount(&self) -> bool {
         matches!(
             self,
-            Self::BeginExclusive { .. } | Self::CreateWritten { .. } | Self::RemoveFiles { .. }
+            Self::BeginExclusive { .. }
+                | Self::RenewExclusive
+                | Self::CreateWritten { .. }
+                | Self::RemoveFiles { .. }
         )
     }
 }

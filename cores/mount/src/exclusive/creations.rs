@@ -14,7 +14,7 @@ use onefold_files_api::mount::{
 
 use super::{DEFERRING_TIME, Exclusive};
 use crate::host::Answer;
-use crate::inode::Inode;
+use crate::inode::{Inode, Remover};
 use crate::sync::Gate;
 use crate::{Error, Host, Mount, Result, names};
 
@@ -183,8 +183,11 @@ impl<H: Host> Mount<H> {
             creation.directory.with(|state| state.lost_entries = Some(error.clone()));
             creation.inode.with(|state| {
                 state.note_loss(&error);
+                state.note_removal(Remover::Other, self.moment());
                 state.failed_creation = Some(error);
             });
+            // The kernel then asks, and drops the name.
+            self.host.expire_attributes(creation.inode.ino);
             self.if_exclusive(|state| state.creations.remove(&creation.inode.ino));
             self.stop_deferring();
         }

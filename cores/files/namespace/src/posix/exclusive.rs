@@ -39,13 +39,6 @@ impl Command {
     }
 }
 
-impl Lease {
-    /// Whether its user has mounted its directory again, as one does after a crash.
-    fn is_superseded_by(&self, mounted: &Mounted, before: Option<Token>) -> bool {
-        before.is_none() && self.info.mounted.at == mounted.at && self.user() == mounted.user
-    }
-}
-
 impl Change<'_> {
     /// A refusal changes nothing, so it could not correct the date of a postdated lease.
     fn is_live(&self, lease: &Lease) -> bool {
@@ -86,22 +79,19 @@ impl Change<'_> {
         operation: &Operation,
     ) -> Applied<()> {
         let holder = exclusive_mount(&self.table, self.bucket(bucket)?.id)?;
-        if let Operation::CreateWritten { .. } | Operation::RemoveFiles { .. } = operation {
-            return require(holder == Some(mount), Refusal::NotPermitted);
-        }
-        let Some(holder) = holder.filter(|holder| *holder != mount) else { return Ok(()) };
+        let is_holder = holder == Some(mount);
         match operation {
-            Operation::Begin { mounted, before }
-                if self.lease(bucket, holder)?.is_superseded_by(mounted, *before) =>
-            {
-                self.end_lease(bucket, holder).map(drop)
-            }
+            Operation::RenewExclusive
+            | Operation::CreateWritten { .. }
+            | Operation::RemoveFiles { .. } => require(is_holder, Refusal::NotPermitted),
+            // It takes fewer rights.
+            Operation::Renew(_) => require(!is_holder, Refusal::NotPermitted),
             Operation::Begin { mounted, .. } if mounted.is_read_only => Ok(()),
             Operation::BeginExclusive { .. }
-            | Operation::Renew(_)
             | Operation::End
             | Operation::Evict(_)
             | Operation::Lock { .. } => Ok(()),
+            _ if is_holder || holder.is_none() => Ok(()),
             _ => self.check_not_exclusive(bucket),
         }
     }
@@ -122,7 +112,10 @@ impl Change<'_> {
             if other == mount || lease.is_evicted || lease.info.mounted.is_read_only {
                 continue;
             }
-            if self.is_live(&lease) && !lease.is_superseded_by(&mounted, before) {
+            if self.is_live(&lease) {
+                // It is not ended: containers may have one host name, and both be alive.
+                let is_predecessor = before.is_none() && lease.info.mounted.at == mounted.at;
+                require(!is_predecessor, Refusal::Exists)?;
                 let reason = format!(
                     "the mount {other} writes to the bucket too; find it with `onefold fs mounts`, and unmount it"
                 );

@@ -91,6 +91,7 @@ impl Change<'_> {
                 self.begin_exclusive_lease(bucket, mount, mounted, before)
             }
             Operation::Renew(folder) => self.renew_lease(bucket, mount, &folder),
+            Operation::RenewExclusive => self.renew_lease(bucket, mount, ""),
             Operation::End => self.end_lease(bucket, mount),
             Operation::Evict(other) => self.evict(bucket, other),
             Operation::Lock { file, held, probe, wants_delegation } => {

@@ -53,8 +53,13 @@ fn others_write_only_after_the_lease_and_nothing_deferred_follows_them() {
 }
 
 #[test]
-fn the_next_mount_on_the_same_directory_takes_over_at_once_and_for_good() {
+fn the_next_mount_on_the_same_directory_waits_for_the_lease() {
     let mut store = mounted_exclusively();
+    let early = operate_as(&mut store, 2, exclusive("here"));
+    assert_eq!(early, Ok(Reply::Mount(Outcome::Refused(Refusal::Exists).into())));
+    let renewed = store.operate(Operation::Renew(String::new()));
+    assert_eq!(renewed, Outcome::Refused(Refusal::NotPermitted));
+    store.time += u64::from(LEASE_MS);
     operate_as(&mut store, 2, exclusive("here")).unwrap();
     assert_eq!(store.operate(removal(&store, &["f"])), ENDED);
     let again = Operation::BeginExclusive { mounted: mounted("here"), before: Some(Token(1)) };
