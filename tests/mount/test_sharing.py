@@ -50,6 +50,21 @@ class Sharing(Rig):
         os.utime(self.a / "f", ns=(0, 1_500_000_000))
         self.assertIn(b"x-amz-meta-mtime: 1.500000000", self.s3("GET", "f", flags=["-i"]))
 
+    @tests_the_nodes
+    def test_a_copy_onto_itself_that_encrypts_a_file_loses_no_write(self):
+        older = self.open(self.a / "older")
+        os.write(older, b"one")
+        os.fsync(older)
+        self.s3("PUT", "?encryption=", ENCRYPTION)
+        new = self.open(self.a / "new")
+        os.write(new, b"one")
+        for name, file in {"older": older, "new": new}.items():
+            flags = ["-H", f"x-amz-copy-source: {self.bucket}/{name}"]
+            self.s3("PUT", name, flags=[*flags, "-H", "x-amz-metadata-directive: REPLACE"])
+            os.write(file, b"two")
+            os.fsync(file)
+            self.assertEqual(self.s3("GET", name), b"onetwo")
+
     def test_a_file_that_stays_open_shows_what_others_write(self):
         (self.a / "f").write_bytes(b"old")
         writer, reader = self.open(self.a / "f"), self.open(self.b / "f")

@@ -234,7 +234,12 @@ impl Change<'_> {
         self.lock_by_default(bucket, &mut attributes)?;
         self.reference(&content)?;
         let info = FileInfo { size: content.size(), etag, modified: self.time, attributes };
-        Ok(Reply::File(self.place_put(bucket, key, FileRecord::new(info, content))?))
+        let mut file = FileRecord::new(info, content);
+        let is_pinned = matches!(options.condition, Condition::IfMatch(_));
+        if is_pinned && self.continues_inode(bucket, key, &mut file.info.attributes)? {
+            return Ok(Reply::File(self.place_same(bucket, key, file)?));
+        }
+        Ok(Reply::File(self.place_put(bucket, key, file)?))
     }
 
     pub(super) fn check_target(

@@ -6,11 +6,11 @@ use futures::StreamExt as _;
 use onefold_files::encryption::WHOLE;
 use onefold_files::limits::PART_BYTES_MAX;
 use onefold_files::{
-    CopyOptions, CreateOptions, FileInfo, FilePath, FileReader, FileWriter, FilesError,
+    Condition, CopyOptions, CreateOptions, FileInfo, FilePath, FileReader, FileWriter, FilesError,
     FinishOptions, VERSION_HEADER, Version, lock, posix,
 };
 use s3s::dto::*;
-use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
+use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
 use super::encryption::{
@@ -116,11 +116,28 @@ pub(super) async fn copy_object(
             let algorithm = asked.or(former).unwrap_or(Announced::DEFAULT.algorithm);
             let algorithm = encryption_mode.customer().is_none().then_some(algorithm);
             if !encryption_mode.can_share(&source.attributes) {
-                let options = CreateOptions { attributes, condition: options.condition };
+                // A mount may have it open. The condition keeps its inode, and whatever is synced meanwhile.
+                let is_in_place =
+                    from == to && version.is_none() && posix::mode_of(&attributes).is_some();
+                if is_in_place && options.condition == Condition::Always {
+                    options.condition = Condition::IfMatch(source.etag.clone());
+                    options.source_etag = Some(source.etag.clone());
+                }
+                let put = CreateOptions { attributes, condition: options.condition.clone() };
                 let reader = reader.with_key(key);
-                let copy =
-                    rewrite(gateway, ticket, &reader, &to, options, &encryption_mode, algorithm);
-                break (copy.await.map_err(of_target)?, source);
+                let copy = rewrite(gateway, ticket, &reader, &to, put, &encryption_mode, algorithm);
+                let copied = copy.await;
+                let is_overtaken = copied
+                    .as_ref()
+                    .is_err_and(|error| *error.code() == S3ErrorCode::PreconditionFailed);
+                if is_overtaken
+                    && attempts < ATTEMPTS_MAX
+                    && was_replaced(gateway, &from, &options).await
+                {
+                    attempts += 1;
+                    continue;
+                }
+                break (copied.map_err(of_target)?, source);
             }
             let is_composite =
                 attributes.headers.get(TYPE_HEADER).is_some_and(|it| it == COMPOSITE);

@@ -148,6 +148,25 @@ impl Change<'_> {
         Ok(Reply::File(self.place_same(bucket, key, file)?))
     }
 
+    /// A copy onto itself that changes the encryption is a put with the header of the file that it replaces. Says
+    /// whether these are the attributes of such a put, and then brings that header up to date.
+    pub(crate) fn continues_inode(
+        &self,
+        bucket: &str,
+        key: &str,
+        attributes: &mut Attributes,
+    ) -> Applied<bool> {
+        let Ok(Some(copied)) = Header::of(attributes) else { return Ok(false) };
+        let Some(header) = self.header_at(bucket, key)? else { return Ok(false) };
+        // All names of a file have the same ETag, and this may change that of one.
+        let is_same = header.salt == copied.salt && header.history != History::Linked;
+        if !is_same || !self.is_at_level_4() {
+            return Ok(false);
+        }
+        self.store_header(header, attributes);
+        Ok(true)
+    }
+
     /// Is called before a file's bytes change in place. The file keeps its number, unless other names have that.
     pub(crate) fn note_edit(
         &mut self,
