@@ -65,6 +65,17 @@ class Sharing(Rig):
             os.fsync(file)
             self.assertEqual(self.s3("GET", name), b"onetwo")
 
+    def test_a_directory_that_another_mount_has_replaced_is_not_stale(self):
+        for call, name in [(os.listdir, "d"), (os.mkdir, "d/new")]:
+            (self.a / "d").mkdir(exist_ok=True)
+            os.listdir(self.b / "d")
+            (self.a / "d").rmdir()
+            (self.a / "d").mkdir()
+            call(self.b / name)
+        os.listdir(self.b / "d/new")
+        (self.a / "d/new").rmdir()
+        self.assertEqual(outcome(os.listdir, self.b / "d/new"), "ENOENT")
+
     def test_a_file_that_stays_open_shows_what_others_write(self):
         (self.a / "f").write_bytes(b"old")
         writer, reader = self.open(self.a / "f"), self.open(self.b / "f")

@@ -10,7 +10,7 @@ use core::time::Duration;
 
 use onefold_files_api::mount::{Ino, Named, Outcome, Question, Refusal};
 
-use crate::inode::{CACHE_TIME, Inode, Moment};
+use crate::inode::{CACHE_TIME, Inode, Moment, Remover};
 use crate::{Attr, Error, HandleId, Host, Mount, Mutex, Result, names};
 
 /// The positions of `.` and `..` come first.
@@ -100,6 +100,17 @@ impl Positions {
 }
 
 impl<H: Host> Mount<H> {
+    /// Fails if others have removed a directory. The kernel looks its name up again when opening it fails, but not
+    /// when reading it does.
+    pub async fn check_not_removed(&self, ino: Ino) -> Result<()> {
+        let directory = self.inode(ino)?;
+        let is_removed_here = directory.with(|state| state.removed_by == Some(Remover::ThisMount));
+        if self.exclusive.is_some() || is_removed_here {
+            return Ok(());
+        }
+        self.revalidate(&[directory]).await
+    }
+
     /// opendir(3).
     pub fn open_directory(&self, ino: Ino) -> Result<HandleId> {
         let listing = Listing {
@@ -179,7 +190,11 @@ impl<H: Host> Mount<H> {
     ) -> Result<()> {
         let listing = self.listings.lock().get(&handle).cloned().ok_or(Error::BadHandle)?;
         let directory = &listing.directory;
-        let (page, before) = self.page_at(&listing, position).await?;
+        let (page, before) = match self.page_at(&listing, position).await {
+            // As on a disk, where readdir(3) takes this for the end.
+            Err(Error::Removed) => return Err(Refusal::NotFound.into()),
+            page => page?,
+        };
         *listing.page.lock() = Some(page.clone());
 
         let now = self.host.now();

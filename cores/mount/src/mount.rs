@@ -238,7 +238,11 @@ impl<H: Host> Mount<H> {
     }
 
     async fn find_top(&self) -> Result<Stat> {
-        match self.ask(Question::Folder(self.mounted.folder.clone())).await?.0 {
+        self.find_folder(self.mounted.folder.clone()).await
+    }
+
+    pub(crate) async fn find_folder(&self, key: String) -> Result<Stat> {
+        match self.ask(Question::Folder(key)).await?.0 {
             Outcome::Stats(stats) => {
                 stats.into_iter().flatten().next().ok_or_else(Error::unexpected)
             }

@@ -9,7 +9,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use onefold_files_api::mount::{Ino, Posix, Refusal, Update, mode};
+use onefold_files_api::mount::{
+    Ino, Outcome, Place, Posix, Question, Refusal, Target, Update, mode,
+};
 
 use crate::{Attr, Error, HandleId, Host, Mount, Result, names};
 
@@ -68,7 +70,13 @@ impl<H: Host> Mount<H> {
         let now = self.host.now();
         let is_retry = self.retries.lock().get(&key).is_some_and(|retry| now < retry.until);
         if !is_retry {
-            return self.look_up(parent, name).await;
+            return match self.look_up(parent, name).await {
+                // The kernel does not repeat the lookup of mkdir(2), but it repeats the change that follows.
+                Err(Error::Removed) if self.successor_lacks(parent, name).await == Ok(true) => {
+                    Err(Refusal::NotFound.into())
+                }
+                found => found,
+            };
         }
         for _ in 0..ATTEMPTS_MAX {
             let attr = self.look_up(parent, name).await?;
@@ -84,6 +92,43 @@ impl<H: Host> Mount<H> {
             }
         }
         Err(Refusal::Stale.into())
+    }
+
+    /// Whether another directory has taken the place of a removed one, and lacks a name too.
+    async fn successor_lacks(&self, removed: Ino, name: &[u8]) -> Result<bool> {
+        let key = self.target(&*self.inode(removed)?).key;
+        let ino = self.find_folder(key.clone()).await?.ino;
+        let place = Place { directory: Target { key, ino }, name: names::stored(name) };
+        let (outcome, _) = self.ask(Question::Find(place)).await?;
+        Ok(matches!(outcome, Outcome::Entries { entries, .. } if entries.is_empty()))
+    }
+
+    /// The outcome of a change by name. Nothing if this is the retry, and the file has been replaced once more.
+    pub fn unless_replaced<T>(
+        &self,
+        caller: Caller,
+        ino: Ino,
+        outcome: Result<T>,
+    ) -> Result<Option<T>> {
+        if let Err(Error::Removed) = outcome {
+            if self.has_pinned(caller, ino) {
+                return Ok(None);
+            }
+            self.expect_retry(caller, ino);
+        }
+        outcome.map(Some)
+    }
+
+    /// As [`link`](Self::link). A file that is replaced meanwhile is not found, as on a disk.
+    pub async fn link_for(
+        &self,
+        caller: Caller,
+        ino: Ino,
+        parent: Ino,
+        name: &[u8],
+    ) -> Result<Attr> {
+        let linked = self.link(ino, parent, name).await;
+        Ok(self.unless_replaced(caller, ino, linked)?.ok_or(Refusal::NotFound)?)
     }
 
     /// Keeps a handle for a retry, and answers the entry of its file.

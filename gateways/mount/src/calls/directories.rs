@@ -4,7 +4,9 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::sync::Arc;
 
-use fuser::{FileHandle, FopenFlags, INodeNo, ReplyDirectoryPlus, ReplyEntry, ReplyOpen, Request};
+use fuser::{
+    FileHandle, FopenFlags, INodeNo, OpenFlags, ReplyDirectoryPlus, ReplyEntry, ReplyOpen, Request,
+};
 use onefold_files::mount::Ino;
 use onefold_mount_core::{Attr, HandleId, right};
 
@@ -35,12 +37,23 @@ impl Calls {
         });
     }
 
-    pub(super) fn open_directory(&self, request: &Request, ino: INodeNo, reply: ReplyOpen) {
+    pub(super) fn open_directory(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        flags: OpenFlags,
+        reply: ReplyOpen,
+    ) {
         let access = self.access(request);
-        self.serve(request, ino, reply, |mount, reply| async move {
+        self.serve_repeatable(request, ino, reply, |mount, reply| async move {
             access.check(&mount, Ino(ino.0), right::READ)?;
+            // SQLite opens a directory without this flag for each transaction, only to sync it.
+            if flags.0 & libc::O_DIRECTORY != 0 {
+                mount.check_not_removed(Ino(ino.0)).await?;
+            }
             let handle = mount.open_directory(Ino(ino.0))?;
-            reply.send(|reply| reply.opened(FileHandle(handle.0), FopenFlags::empty()))
+            let sent = reply.send(|reply| reply.opened(FileHandle(handle.0), FopenFlags::empty()));
+            sent.inspect_err(|_| mount.close_directory(handle))
         });
     }
 

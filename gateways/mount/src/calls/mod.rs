@@ -28,7 +28,7 @@ use self::attributes::Change;
 pub(crate) use self::dispatch::Calls;
 use self::handles::Creation;
 use self::reads::Read;
-use crate::convert::{owned, owned_lock, posix};
+use crate::convert::{caller, owned, owned_lock, posix};
 use crate::requests::CallKind;
 use crate::writes::Write;
 
@@ -177,9 +177,10 @@ impl Filesystem for Calls {
     ) {
         let name = owned(name);
         let access = self.access(request);
+        let caller = caller(request);
         self.serve_entry(request, parent, CallKind::Change, reply, |mount| async move {
             access.check(&mount, Ino(parent.0), right::CHANGE_NAMES)?;
-            mount.link(Ino(ino.0), Ino(parent.0), &name).await
+            mount.link_for(caller, Ino(ino.0), Ino(parent.0), &name).await
         });
     }
 
@@ -328,8 +329,8 @@ impl Filesystem for Calls {
         });
     }
 
-    fn opendir(&self, request: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        self.open_directory(request, ino, reply);
+    fn opendir(&self, request: &Request, ino: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
+        self.open_directory(request, ino, flags, reply);
     }
 
     fn readdirplus(

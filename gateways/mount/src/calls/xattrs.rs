@@ -10,7 +10,7 @@ use onefold_mount_core::{Access, Error, right};
 
 use super::dispatch::Calls;
 use crate::Mount;
-use crate::convert::owned;
+use crate::convert::{caller, owned};
 
 fn send_sized(reply: ReplyXattr, room: u32, bytes: &[u8]) {
     match room as usize {
@@ -62,9 +62,11 @@ impl Calls {
         let (name, value) = (owned(name), Some(Bytes::copy_from_slice(value)));
         let exists = (flags != 0).then_some(flags == libc::XATTR_REPLACE);
         let access = self.access(request);
+        let caller = caller(request);
         self.serve_empty(request, ino, reply, |mount| async move {
             check_xattr(&access, &mount, Ino(ino.0), &name, right::WRITE)?;
-            mount.set_xattr(Ino(ino.0), name, value, exists).await
+            let set = mount.set_xattr(Ino(ino.0), name, value, exists).await;
+            mount.unless_replaced(caller, Ino(ino.0), set).map(drop)
         });
     }
 
@@ -80,9 +82,11 @@ impl Calls {
         }
         let name = owned(name);
         let access = self.access(request);
+        let caller = caller(request);
         self.serve_empty(request, ino, reply, |mount| async move {
             check_xattr(&access, &mount, Ino(ino.0), &name, right::WRITE)?;
-            mount.set_xattr(Ino(ino.0), name, None, Some(true)).await
+            let removed = mount.set_xattr(Ino(ino.0), name, None, Some(true)).await;
+            mount.unless_replaced(caller, Ino(ino.0), removed).map(drop)
         });
     }
 
