@@ -65,3 +65,17 @@ class Users(Rig):
         self.assertFalse(may("mv shared/g shared/other", at))
         self.assertFalse(may("chown 0 shared/g", at))
         self.assertEqual(shown(self.b / "shared/g"), "1005:65534 640")
+
+    def test_a_squashed_root_links_moves_and_writes_as_any_user(self):
+        self.a.chmod(0o777)
+        for name, mode in {"private": 0o600, "program": 0o4777}.items():
+            (self.a / name).write_text("theirs")
+            (self.a / name).chmod(mode)
+        (self.a / "theirs").mkdir(0o755)
+        at = self.mount("--root-squash")
+        (at / "own").mkdir()
+        self.assertEqual(outcome(os.link, at / "private", at / "own/f"), "EPERM")
+        self.assertEqual(outcome(os.rename, at / "theirs", at / "own/d"), "EACCES")
+        with open(at / "program", "a") as program:
+            program.write("more")
+        self.assertEqual((self.b / "program").stat().st_mode & 0o7777, 0o777)

@@ -116,6 +116,29 @@ impl Access {
         }
     }
 
+    /// Checks that an entry may move to another parent. A directory has to be writable, since its `..` changes.
+    pub async fn check_move<H: Host>(
+        &self,
+        mount: &Mount<H>,
+        parent: Ino,
+        name: &[u8],
+    ) -> Result<()> {
+        if self.squashed.is_none() {
+            return Ok(());
+        }
+        let parent = mount.inode(parent)?;
+        let posix = mount.find(&parent, name).await?.stat.posix;
+        if posix.is(mode::DIRECTORY) { self.check_mode(&posix, right::WRITE) } else { Ok(()) }
+    }
+
+    /// Checks that a file may get another name, as under `fs.protected_hardlinks`.
+    pub fn check_link<H: Host>(&self, mount: &Mount<H>, ino: Ino) -> Result<()> {
+        let posix = mount.known_posix(ino)?;
+        let is_plain = posix.is(mode::FILE) && posix.mode & (mode::SET_USER | mode::SET_GROUP) == 0;
+        let is_usable = self.check_mode(&posix, right::READ | right::WRITE).is_ok();
+        require(self.owns(&posix) || is_plain && is_usable)
+    }
+
     /// Checks truncate(2), or ftruncate(2) on a handle.
     pub fn check_truncation<H: Host>(
         &self,

@@ -7,6 +7,7 @@ use crate::Result;
 /// Reading, writing and executing, for the owner, the group and the others.
 const ALL: u32 = 0o777;
 const OWNER_EXECUTE: u32 = 0o100;
+const GROUP_AND_OTHERS: u32 = 0o077;
 
 /// A user and a group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -58,7 +59,8 @@ impl Owners {
                 return Err(Refusal::NotPermitted.into());
             }
         }
-        let only_shown = self.permissions(stored) & !stored.mode;
+        // The owner's are stored, or no `chmod` could give them back.
+        let only_shown = self.permissions(stored) & !stored.mode & GROUP_AND_OTHERS;
         update.permissions = update.permissions.map(|asked| asked & !only_shown);
         Ok(update)
     }
@@ -98,6 +100,7 @@ mod tests {
         let wanted = Update { permissions: Some(0o700), uid: None, ..asked };
         assert_eq!(owners.stored_update(&file, asked), Ok(wanted));
         assert_eq!(Owners::default().stored_update(&file, asked), Ok(asked));
+        assert_eq!(owners.stored_update(&stored(mode::FILE | 0o400), asked), Ok(wanted));
         let other_owner = Update { uid: Some(8), ..asked };
         assert_eq!(owners.stored_update(&file, other_owner), Err(Refusal::NotPermitted.into()));
     }

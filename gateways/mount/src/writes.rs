@@ -47,6 +47,8 @@ pub(crate) struct Write {
     pub(crate) flags: i32,
     /// The kernel names an owner only for bytes that come straight from the caller's memory.
     pub(crate) has_owner: bool,
+    /// The kernel takes the caller for root, and so leaves the set-ID bits.
+    pub(crate) is_squashed: bool,
 }
 
 impl Write {
@@ -93,7 +95,7 @@ impl Write {
         let is_direct = self.is_direct();
         let placement = Placement { offset: self.offset, appends, is_direct };
         mount.write(self.handle, placement, self.bytes.clone()).await?;
-        if self.origin.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
+        if self.is_squashed || self.origin.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
             mount.drop_privileges(self.ino).await?;
         }
         // The kernel sends no `fsync` behind a write that has passed its pages by.

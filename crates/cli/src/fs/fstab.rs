@@ -30,14 +30,25 @@ const IMPLIED: &[&str] = &[
     "nomand",
     "default_permissions",
     "nonempty",
+    "silent",
+    "loud",
 ];
 
 /// Options that only save writes of access times. Many lines have them by habit, and must not fail a boot.
 const ABOUT_ACCESS_TIMES: [&str; 2] = ["relatime", "lazytime"];
 
 /// Options of mount(8) that no mount has.
-const REFUSED: [&str; 8] =
-    ["atime", "diratime", "strictatime", "suid", "dev", "mand", "iversion", "remount"];
+const REFUSED: [&str; 9] = [
+    "atime",
+    "diratime",
+    "strictatime",
+    "suid",
+    "dev",
+    "mand",
+    "iversion",
+    "nosymfollow",
+    "remount",
+];
 
 /// Options that take back an earlier one, each with the flag of that.
 const OPPOSITES: [(&str, &str); 4] =

@@ -68,6 +68,9 @@ impl Calls {
                 access.check_truncation(&mount, ino, handle.map(|handle| HandleId(handle.0)))?;
             }
             let update = access.checked_update(&mount, ino, update, times)?;
+            if size.is_some() && access.squashed.is_some() {
+                mount.drop_privileges(ino).await?;
+            }
             let attr = mount.set_attributes(ino, update, size).await?;
             reply.send(|reply| reply.attr(&attr.valid_for, &file_attr(&attr, &access.owners)))
         });

@@ -163,6 +163,9 @@ impl Filesystem for Calls {
         self.serve_empty(request, source, reply, |mount| async move {
             access.check_removal(&mount, Ino(source.0), &from).await?;
             access.check_removal(&mount, Ino(target.0), &to).await?;
+            if source != target {
+                access.check_move(&mount, Ino(source.0), &from).await?;
+            }
             mount.rename((Ino(source.0), &from), (Ino(target.0), &to), flags.is_empty()).await
         });
     }
@@ -180,6 +183,7 @@ impl Filesystem for Calls {
         let caller = caller(request);
         self.serve_entry(request, parent, CallKind::Change, reply, |mount| async move {
             access.check(&mount, Ino(parent.0), right::CHANGE_NAMES)?;
+            access.check_link(&mount, Ino(ino.0))?;
             mount.link_for(caller, Ino(ino.0), Ino(parent.0), &name).await
         });
     }
@@ -242,6 +246,7 @@ impl Filesystem for Calls {
             origin,
             flags: flags.0,
             has_owner: owner.is_some(),
+            is_squashed: self.access(request).squashed.is_some(),
         };
         self.serve(request, ino, reply, |mount, reply| {
             write.serve(mount, self.habits.clone(), reply)
