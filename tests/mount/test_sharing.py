@@ -76,6 +76,26 @@ class Sharing(Rig):
         (self.a / "d/new").rmdir()
         self.assertEqual(outcome(os.listdir, self.b / "d/new"), "ENOENT")
 
+    @tests_the_nodes
+    def test_a_private_folder_stays_private_when_it_is_put_or_synced(self):
+        local = self.folder / "local"
+        local.mkdir(0o755)
+        for name in ["private", "private/empty"]:
+            (local / name).mkdir(0o700)
+        (local / "private/f").write_text("secret")
+        self.fs("put", "-r", local, self.bucket + "/put")
+        self.fs("sync", local, self.bucket + "/synced")
+        self.fs("sync", self.bucket + "/put", self.bucket + "/copied")
+        for top in ["put", "synced", "copied"]:
+            folders = [self.a / top / name for name in ["", "private", "private/empty"]]
+            modes = [folder.stat().st_mode & 0o777 for folder in folders]
+            self.assertEqual(modes, [0o755, 0o700, 0o700], top)
+
+        (self.a / "link").symlink_to("put/private")
+        self.fs("append", self.bucket + "/link/f", input=b"s")
+        for verb in ["cat", "tail"]:
+            self.assertEqual(self.fs(verb, self.bucket + "/link/f"), b"secrets")
+
     def test_a_file_that_stays_open_shows_what_others_write(self):
         (self.a / "f").write_bytes(b"old")
         writer, reader = self.open(self.a / "f"), self.open(self.b / "f")

@@ -101,6 +101,7 @@ fn find_local(
     all.files.extend(found.files);
     all.empty.extend(found.empty);
     all.archived.extend(found.archived);
+    all.folder_modes.extend(found.folder_modes);
     all.failures.join(found.failures);
     Ok(())
 }
@@ -156,6 +157,7 @@ pub(super) async fn get(files: &Files, paths: &[OsString], recursive: bool) -> a
 
 /// What a path that is to be fetched means.
 async fn find_source(files: &Files, path: &FilePath, recursive: bool) -> anyhow::Result<Followed> {
+    let path = &links::resolve_folders(files, path).await?;
     if path.is_directory() {
         return Ok(Followed::Folder(path.clone()));
     }

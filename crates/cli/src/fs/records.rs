@@ -204,9 +204,10 @@ pub(super) async fn tail(
 ) -> anyhow::Result<()> {
     let mut path: FilePath = path.parse()?;
     ensure!(!path.is_directory(), "{path} is a folder; name a file in it");
+    let plain: Files = files.clone();
+    path = links::resolve_folders(&plain, &path).await?;
     let info = files.stat(path.bucket(), path.key()).await?;
     if is_symlink(&info.attributes) {
-        let plain: Files = files.clone();
         path = links::follow_to_file(&plain, &path).await?;
     }
     let from = if let Start::Record(from) = start { from } else { u64::MAX };

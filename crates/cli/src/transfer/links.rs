@@ -10,7 +10,7 @@ use futures::TryStreamExt;
 use onefold_files::mount::mode;
 use onefold_files::posix::{is_symlink, kind_of};
 use onefold_files::symlinks::{self, Followed, LinkError};
-use onefold_files::{FileInfo, FilePath, FileReader, FileSystem};
+use onefold_files::{FileInfo, FilePath, FileReader, FileSystem, FilesError};
 
 use super::{Failures, keys_below};
 
@@ -24,6 +24,36 @@ pub async fn follow(files: &Arc<dyn FileSystem>, link: &FilePath) -> anyhow::Res
         // As text: a right that is missing at one link's end does not end a whole transfer.
         error => anyhow!("{link} is a link that cannot be followed: {error}"),
     })
+}
+
+/// A path with each link among its folders replaced by what that leads to. A file with just this key comes first.
+pub async fn resolve_folders(
+    files: &Arc<dyn FileSystem>,
+    path: &FilePath,
+) -> anyhow::Result<FilePath> {
+    let bucket = path.bucket();
+    if !path.key().contains('/') {
+        return Ok(path.clone());
+    }
+    match files.stat(bucket, path.key()).await {
+        Err(FilesError::NoSuchKey { .. }) => {}
+        Err(error) if error.is_retryable() => return Err(error.into()),
+        Ok(_) | Err(_) => return Ok(path.clone()),
+    }
+    let mut key = String::new();
+    for name in path.key().split_inclusive('/') {
+        key.push_str(name);
+        let Some(link) = key.strip_suffix('/') else { break };
+        // Who may read what is in a folder need not have the right to a file of its name.
+        let is_link = files.stat(bucket, link).await.is_ok_and(|info| is_symlink(&info.attributes));
+        if is_link
+            && let Followed::Folder(folder) =
+                follow(files, &FilePath::existing(bucket, link)).await?
+        {
+            key = folder.key().to_owned();
+        }
+    }
+    Ok(FilePath::existing(bucket, &key))
 }
 
 /// The file that a link leads to.
@@ -42,6 +72,7 @@ pub async fn file_to_change(
     files: &Arc<dyn FileSystem>,
     path: &FilePath,
 ) -> anyhow::Result<FilePath> {
+    let path = &resolve_folders(files, path).await?;
     match files.stat(path.bucket(), path.key()).await {
         Ok(info) if is_symlink(&info.attributes) => follow_to_file(files, path).await,
         Err(error) if error.is_retryable() => Err(error.into()),
@@ -52,11 +83,17 @@ pub async fn file_to_change(
 
 /// Opens a file, or the one that a link leads to.
 pub async fn open(files: &Arc<dyn FileSystem>, path: &FilePath) -> anyhow::Result<FileReader> {
-    let reader = files.open(path.bucket(), path.key()).await?;
+    let mut path = path.clone();
+    let mut opened = files.open(path.bucket(), path.key()).await;
+    if let Err(FilesError::NoSuchKey { .. }) = opened {
+        path = resolve_folders(files, &path).await?;
+        opened = files.open(path.bucket(), path.key()).await;
+    }
+    let reader = opened?;
     if !is_symlink(&reader.info().attributes) {
         return Ok(reader);
     }
-    let file = follow_to_file(files, path).await?;
+    let file = follow_to_file(files, &path).await?;
     Ok(files.open(file.bucket(), file.key()).await?)
 }
 
@@ -178,6 +215,7 @@ pub(crate) mod tests {
         .await;
         assert_eq!(read(&files, "in/log").await.unwrap(), "monday");
         assert_eq!(read(&files, "in/index").await.unwrap(), "all");
+        assert_eq!(read(&files, "in/today/log").await.unwrap(), "monday");
         for (key, reason) in [
             ("in/today", "the folder /bucket/days/1/"),
             ("in/absolute", "of some machine"),

@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, bail};
 use onefold_files::FilePath;
+use onefold_files::mount::mode;
 
+use super::upload::INITIAL_PERMISSIONS;
 use super::{Failures, Pair};
 
 /// How much of local files is stored beside their bytes and times.
@@ -51,6 +53,8 @@ pub struct Found {
     pub fidelity: Fidelity,
     /// Only of an archive: its folders and links.
     pub archived: Vec<Archived>,
+    /// Otherwise: the mode that each folder gets if it is new.
+    pub folder_modes: Vec<(FilePath, u32)>,
 }
 
 impl Found {
@@ -68,7 +72,9 @@ impl Found {
             self.archived.push(Archived { remote, metadata, target });
         } else if !metadata.is_dir() {
             self.files.push(Pair { local: local.to_owned(), remote, bytes: metadata.len() });
-        } else if self.fidelity == Fidelity::Archive && !remote.is_bucket() {
+        } else if self.fidelity == Fidelity::Plain {
+            self.folder_modes.push((remote, metadata.mode() & (mode::KIND | INITIAL_PERMISSIONS)));
+        } else if !remote.is_bucket() {
             self.archived.push(Archived { remote, metadata, target: Vec::new() });
         }
         Ok(())

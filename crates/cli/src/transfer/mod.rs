@@ -20,7 +20,7 @@ pub use fetch::{
     Times, download, fetch_pairs, has_modified, local_name, make_folder, modified, pairs_in,
 };
 pub use local::{Fidelity, Found, find_below, pairs_below};
-pub use upload::{upload, upload_all, upload_found, upload_until};
+pub use upload::{make_private_folders, upload, upload_all, upload_found, upload_until};
 
 use crate::output::{Progress, Unit};
 

@@ -12,7 +12,7 @@ use onefold_files::mount::mode;
 use onefold_files::posix::{DEFAULT_MODE, WantedMode, mode_of};
 use onefold_files::{
     Attributes, Condition, CreateOptions, ErrorKind, FileInfo, FilePath, FileSystem, FilesError,
-    FinishOptions, content_types,
+    FinishOptions, ListRequest, content_types,
 };
 use tokio::io::{AsyncRead, AsyncReadExt};
 
@@ -28,7 +28,10 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 pub const MODIFIED: &str = "mtime";
 
 /// What a new file keeps of its local permissions, as under the usual umask.
-const INITIAL_PERMISSIONS: u32 = 0o755;
+pub(super) const INITIAL_PERMISSIONS: u32 = 0o755;
+
+/// What group and others may do in a folder that has no mode.
+const SHARED_PERMISSIONS: u32 = 0o055;
 
 /// Stores many local files, and goes on with the others where one cannot be stored.
 pub async fn upload_all(files: &Arc<dyn FileSystem>, pairs: Vec<Pair>) -> anyhow::Result<()> {
@@ -58,9 +61,10 @@ pub async fn upload_until(
 
 /// Stores what was found in local folders, and fails in the end if something could not be.
 pub async fn upload_found(files: &Arc<dyn FileSystem>, found: Found) -> anyhow::Result<()> {
-    let Found { files: pairs, empty, mut failures, fidelity, archived } = found;
+    let Found { files: pairs, empty, mut failures, fidelity, archived, folder_modes } = found;
     check_distinct(pairs.iter().map(|pair| (pair.local.display(), &pair.remote)))?;
     // Folders first, so that no file lies open in one that is to be private.
+    make_private_folders(files, folder_modes).await?;
     let uploads = stream::iter(&archived).map(|archived| upload_archived(files, archived).boxed());
     uploads.boxed().buffered(PARALLEL).try_collect::<()>().await?;
     for folder in empty {
@@ -73,6 +77,39 @@ pub async fn upload_found(files: &Arc<dyn FileSystem>, found: Found) -> anyhow::
         all(pairs.iter().map(|pair| upload_file(files, pair, fidelity, &meter)), failures).await;
     meter.finish();
     outcome
+}
+
+/// Makes those of some folders that are not there, and whose mode keeps somebody out. The others need no marker.
+pub async fn make_private_folders(
+    files: &Arc<dyn FileSystem>,
+    mut folders: Vec<(FilePath, u32)>,
+) -> anyhow::Result<()> {
+    folders.retain(|(folder, mode)| {
+        !folder.is_bucket() && mode & SHARED_PERMISSIONS != SHARED_PERMISSIONS
+    });
+    // A marker would make the folders above it exist.
+    folders.sort();
+    for (folder, mode) in folders {
+        let bucket = folder.bucket();
+        let request = ListRequest {
+            bucket: bucket.into(),
+            prefix: folder.key().into(),
+            limit: 1,
+            ..ListRequest::default()
+        };
+        match files.list(request).await {
+            Ok(listing) if listing.entries.is_empty() => {}
+            Err(error) if error.is_retryable() => return Err(error.into()),
+            // Storing files takes no right to list.
+            Ok(_) | Err(_) => continue,
+        }
+        let mut options =
+            CreateOptions { condition: Condition::InTree, ..CreateOptions::default() };
+        WantedMode::Exact(mode).store(&mut options.attributes);
+        let marker = files.create(bucket, folder.key(), options).await?;
+        marker.finish(FinishOptions::default()).await?;
+    }
+    Ok(())
 }
 
 async fn upload_archived(files: &Arc<dyn FileSystem>, archived: &Archived) -> anyhow::Result<()> {

@@ -69,7 +69,7 @@ impl Item {
 struct Tree {
     files: BTreeMap<String, Item>,
     folders: BTreeSet<String>,
-    /// Of the folders in the cluster that have one, also of those that the filters leave out.
+    /// Of the folders that have one, also of those that the filters leave out.
     folder_modes: BTreeMap<String, u32>,
     /// Where those files are stored that a link in the cluster leads to.
     linked: BTreeMap<String, FilePath>,
@@ -83,6 +83,25 @@ impl Tree {
             Some(path) => Ok(path.clone()),
             None => Ok(folder.join(name)?),
         }
+    }
+
+    /// The modes of the folders that some names are or lie in, each with its place below a target.
+    fn modes_above<'a>(
+        &self,
+        names: impl Iterator<Item = &'a String>,
+        target: &FilePath,
+    ) -> Vec<(FilePath, u32)> {
+        let mut above = BTreeSet::new();
+        for name in names {
+            above.insert("");
+            above.extend(name.match_indices('/').map(|(slash, _)| &name[..=slash]));
+        }
+        let place =
+            |name: &str| FilePath::existing(target.bucket(), &format!("{}{name}", target.key()));
+        above
+            .into_iter()
+            .filter_map(|name| Some((place(name), *self.folder_modes.get(name)?)))
+            .collect()
     }
 
     fn has_files_in(&self, folder: &str) -> bool {
@@ -277,6 +296,10 @@ async fn copy(
     folders: Vec<String>,
     mut from: Tree,
 ) -> anyhow::Result<()> {
+    if let Side::Remote(to) = target {
+        let filled = changed.iter().chain(&folders);
+        transfer::make_private_folders(files, from.modes_above(filled, to)).await?;
+    }
     match (source, target) {
         (Side::Local(folder), Side::Remote(to)) => {
             let pair = |name: &String| {

@@ -147,10 +147,12 @@ impl Side {
                 }
             }
             (Self::Local(folder), Self::Remote(place)) if folder.exists() => {
-                let Found { files, empty, failures, .. } =
+                let Found { files, empty, failures, folder_modes, .. } =
                     transfer::find_below(folder, place, Fidelity::Plain)?;
                 let name = |path: &FilePath| path.key()[place.key().len()..].to_owned();
                 tree.folders = empty.iter().map(name).collect();
+                tree.folder_modes =
+                    folder_modes.iter().map(|(path, mode)| (name(path), *mode)).collect();
                 let item = |Pair { local: path, remote, bytes }| {
                     (name(&remote), Item::Local { path, bytes })
                 };
