@@ -2,8 +2,9 @@
 
 import os
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
-from rig import BASE_PORT, PROGRAM, Rig, outcome, run, tests_the_nodes, until
+from rig import BASE_PORT, PROGRAM, Rig, outcome, repetitions, run, tests_the_nodes, until
 
 MIB = 1 << 20
 
@@ -45,6 +46,25 @@ class Quotas(Rig):
         for _ in range(2):
             run(PROGRAM, "mr", "run", "sort", "--overwrite", self.bucket + "/words", self.ann)
         self.assertEqual(self.bounded(self.bucket), ["home/ann/"])
+
+    def test_a_reader_gets_no_zeros_for_appends_that_are_refused(self) -> None:
+        log = self.a / "home/ann/log"
+        log.write_bytes(b"kept")
+        reader = self.open(log)
+        writer = self.open(log, os.O_APPEND)
+
+        def append() -> None:
+            for _ in range(repetitions(300)):
+                for _ in range(2):
+                    outcome(os.write, writer, b"x" * 5000)
+                self.assertEqual(outcome(os.fsync, writer), "EDQUOT")
+
+        with ThreadPoolExecutor() as pool:
+            appends = pool.submit(append)
+            while not appends.done():
+                self.assertIn(outcome(os.pread, reader, 20, 0), [b"kept", "EIO"])
+            appends.result()
+        self.assertEqual(log.read_bytes(), b"kept")
 
     def test_df_and_the_command_show_it(self) -> None:
         self.fs("quota", self.ann, "--files=10")

@@ -230,10 +230,14 @@ impl<H: Host> State<H> {
 
     /// Gives up the dirty bytes, as Linux does when a disk fails. Each handle hears of it.
     pub(crate) fn lose_dirty(&mut self, error: &Error) {
+        let shown_size = self.size();
         if let Some(file) = &mut self.file
             && file.dirty.take().is_some()
         {
             self.note_loss(error);
+        }
+        if self.size() < shown_size {
+            self.truncations.note_loss();
         }
     }
 

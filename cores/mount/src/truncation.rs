@@ -11,7 +11,7 @@ use core::ops::Range;
 use core::time::Duration;
 
 use bytes::Bytes;
-use onefold_files_api::mount::Ino;
+use onefold_files_api::mount::{Ino, Refusal};
 
 use crate::file::{Data, File, SPAN_BYTES};
 use crate::inode::Inode;
@@ -27,7 +27,7 @@ const APPENDED_BYTES_MAX: usize = 16 << 20;
 const SHOW_TIME_MAX: Duration = Duration::from_millis(100);
 const SHOW_PAUSE: Duration = Duration::from_millis(1);
 
-/// How often others have made a file shorter.
+/// How often others, or failed commits, have made a file shorter.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Truncations {
     pub(crate) seen: u64,
@@ -35,6 +35,19 @@ pub(crate) struct Truncations {
     shown: u64,
     /// A task has been started to show them.
     has_task: bool,
+    /// The number of the last one that was a failed commit.
+    last_loss: u64,
+}
+
+impl Truncations {
+    pub(crate) fn note_loss(&mut self) {
+        self.seen += 1;
+        self.last_loss = self.seen;
+    }
+
+    fn has_unshown_loss(&self) -> bool {
+        self.shown < self.last_loss
+    }
 }
 
 /// A file as it is to a kernel that has missed its truncation.
@@ -103,6 +116,11 @@ impl<H: Host> Mount<H> {
         let inode = self.handle(handle)?.inode.clone();
         let bytes = self.read(handle, offset, length).await?;
         let rest = offset + bytes.len() as u64..offset.saturating_add(length.into());
+        if !rest.is_empty() && inode.with(|state| state.truncations.has_unshown_loss()) {
+            // The lost bytes were never in the file. A follower that got them would miss those that take their place.
+            self.show_truncations_soon(&inode);
+            return Err(Refusal::BytesLost.into());
+        }
         let plan = inode.with_file(|file| file.plan_former(rest))?;
         if plan.is_empty() {
             return Ok(bytes);
