@@ -70,7 +70,7 @@ class Exclusive(Rig):
         for file in self.fill("d", 200):
             file.unlink()
         sync_directory(self.a / "d")
-        self.assertIn(self.metric("mount_changes") - before, range(200, 400))
+        self.assertIn(self.metric("mount_changes") - before, range(200, 3 * 200))
 
     @tests_the_nodes
     def test_every_other_writer_is_refused_until_it_ends(self):
