@@ -10,7 +10,8 @@
 //! retries   calls on a name that others replace meanwhile           owners   the owners and modes that are shown
 //! access    what a squashed root may do                             cache    which blocks the local disk keeps
 //! copy      ranges that files share                                 truncation  files that the kernel takes for longer
-//! scans     files that are read past the kernel's pages             exclusive   what a bucket's only writer defers
+//! scans     files that are read past the kernel's pages             exclusive   what a bucket's only writer defers:
+//!                                                                               `entries`, `creations`, `removals`
 //! ```
 //!
 //! It must never acknowledge a `close` or an `fsync` whose bytes are not durable, nor write for a program whose lock
@@ -26,6 +27,8 @@ extern crate alloc;
 mod access;
 mod cache;
 mod copy;
+mod creations;
+mod entries;
 mod exclusive;
 mod file;
 mod host;
@@ -40,6 +43,7 @@ mod owners;
 mod pages;
 mod ranges;
 mod read;
+mod removals;
 mod retries;
 mod scans;
 mod sync;

@@ -1,4 +1,5 @@
-//! Files of one directory that are removed in a row go to the cluster in batches, one at a time.
+//! On an [exclusive](crate::exclusive) mount, files of one directory that are removed in a row go to the cluster in
+//! batches, one at a time.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -8,14 +9,14 @@ use core::time::Duration;
 
 use onefold_files_api::mount::{Nanos, Operation, REMOVALS_MAX, Target};
 
-use super::{DEFERRING_TIME, Exclusive};
+use crate::exclusive::{DEFERRING_TIME, Exclusive};
 use crate::inode::{Inode, Remover};
 use crate::{Error, Host, Mount, Result};
 
 /// How long a batch waits for more names.
 const BATCH_TIME: Duration = Duration::from_millis(10);
 
-pub(super) struct Batch<H: Host> {
+pub(crate) struct Batch<H: Host> {
     directory: Arc<Inode<H>>,
     names: Vec<String>,
     /// Of the last removal.
@@ -83,7 +84,7 @@ impl<H: Host> Mount<H> {
 
     /// Waits until all that are deferred now are durable. A failure ends the epoch, so that no open file is written
     /// as if they were.
-    pub(super) async fn send_removals(&self) -> Result<()> {
+    pub(crate) async fn send_removals(&self) -> Result<()> {
         let epoch = self.epoch();
         let _turn = self.removing.enter().await;
         if let Some(batch) = self.if_exclusive(|state| state.removals.take()).flatten()

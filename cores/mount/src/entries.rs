@@ -31,16 +31,16 @@ struct Directory {
 }
 
 impl EntryCache {
-    pub(super) fn clear(&mut self, now: Moment) {
+    pub(crate) fn clear(&mut self, now: Moment) {
         *self = Self { cleared_at: now, ..Self::default() };
     }
 
-    pub(super) fn get(&self, directory: Ino, entry: &str) -> Option<Ino> {
+    pub(crate) fn get(&self, directory: Ino, entry: &str) -> Option<Ino> {
         self.directories.get(&directory)?.entries.get(entry).copied()
     }
 
     /// Whether neither a file nor a directory has a name.
-    pub(super) fn lacks(&self, directory: Ino, name: &str) -> bool {
+    pub(crate) fn lacks(&self, directory: Ino, name: &str) -> bool {
         self.directories.get(&directory).is_some_and(
             |Directory { entries, is_complete, .. }| {
                 *is_complete

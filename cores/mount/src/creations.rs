@@ -1,4 +1,5 @@
-//! A new file goes to the cluster with its first commit, or empty as soon as another request depends on it.
+//! On an [exclusive](crate::exclusive) mount, a new file goes to the cluster with its first commit, or empty as soon as
+//! another request depends on it.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -12,7 +13,7 @@ use onefold_files_api::mount::{
     Update,
 };
 
-use super::{DEFERRING_TIME, Exclusive};
+use crate::exclusive::{DEFERRING_TIME, Exclusive};
 use crate::host::Answer;
 use crate::inode::{Inode, Remover};
 use crate::sync::Gate;
@@ -23,13 +24,13 @@ const CREATIONS_MAX: usize = 64;
 
 /// What the cluster has said of a file that it has just created.
 #[derive(Clone, Copy)]
-pub(super) struct EmptyFile {
+pub(crate) struct EmptyFile {
     stamp: Stamp,
     rules: Rules,
     valid_until: Duration,
 }
 
-pub(super) struct Creation<H: Host> {
+pub(crate) struct Creation<H: Host> {
     inode: Arc<Inode<H>>,
     directory: Arc<Inode<H>>,
     name: String,
@@ -41,7 +42,7 @@ pub(super) struct Creation<H: Host> {
 }
 
 impl<H: Host> Creation<H> {
-    pub(super) fn concerns(&self, ino: Ino) -> bool {
+    pub(crate) fn concerns(&self, ino: Ino) -> bool {
         self.inode.ino == ino || self.directory.ino == ino
     }
 
@@ -58,7 +59,7 @@ impl<H: Host> Creation<H> {
 }
 
 impl<H: Host> Exclusive<H> {
-    pub(super) fn recently_created(&self, now: Duration) -> Option<EmptyFile> {
+    pub(crate) fn recently_created(&self, now: Duration) -> Option<EmptyFile> {
         self.last_created.filter(|file| now < file.valid_until)
     }
 
@@ -194,7 +195,7 @@ impl<H: Host> Mount<H> {
     }
 
     /// A refusal concerns only its own file. An outage fails this too, or its caller would wait for a second timeout.
-    pub(super) async fn send_creations(&self, is_due: impl Fn(&Creation<H>) -> bool) -> Result<()> {
+    pub(crate) async fn send_creations(&self, is_due: impl Fn(&Creation<H>) -> bool) -> Result<()> {
         let epoch = self.epoch();
         let mut due = Vec::new();
         self.if_exclusive(|state| {

@@ -9,10 +9,6 @@
 //! A request first [sends](Mount::send_deferred) what it could depend on. A change is deferred only within a second
 //! after one of its kind has succeeded in the ordinary way, so programs soon hear of an outage or a refusal.
 
-mod creations;
-mod entries;
-mod removals;
-
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -20,23 +16,23 @@ use core::time::Duration;
 
 use onefold_files_api::mount::Ino;
 
-use self::creations::{Creation, EmptyFile};
-use self::entries::EntryCache;
-use self::removals::Batch;
+use crate::creations::{Creation, EmptyFile};
+use crate::entries::EntryCache;
 use crate::inode::Inode;
+use crate::removals::Batch;
 use crate::{Host, Mount, Result, names};
 
 /// How long a change that has succeeded lets others of its kind be deferred.
-const DEFERRING_TIME: Duration = Duration::from_secs(1);
+pub(crate) const DEFERRING_TIME: Duration = Duration::from_secs(1);
 
 pub(crate) struct Exclusive<H: Host> {
     pub(crate) entries: EntryCache,
     /// Files that the cluster does not know yet.
-    creations: BTreeMap<Ino, Arc<Creation<H>>>,
-    last_created: Option<EmptyFile>,
+    pub(crate) creations: BTreeMap<Ino, Arc<Creation<H>>>,
+    pub(crate) last_created: Option<EmptyFile>,
     /// Those that are not sent yet.
-    removals: Option<Batch<H>>,
-    defers_removals_until: Duration,
+    pub(crate) removals: Option<Batch<H>>,
+    pub(crate) defers_removals_until: Duration,
 }
 
 impl<H: Host> Default for Exclusive<H> {
