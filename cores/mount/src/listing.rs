@@ -190,11 +190,7 @@ impl<H: Host> Mount<H> {
     ) -> Result<()> {
         let listing = self.listings.lock().get(&handle).cloned().ok_or(Error::BadHandle)?;
         let directory = &listing.directory;
-        let (page, before) = match self.page_at(&listing, position).await {
-            // As on a disk, where readdir(3) takes this for the end.
-            Err(Error::Removed) => return Err(Refusal::NotFound.into()),
-            page => page?,
-        };
+        let (page, before) = self.page_at(&listing, position).await?;
         *listing.page.lock() = Some(page.clone());
 
         let now = self.host.now();

@@ -255,18 +255,18 @@ pub fn as_json(mount: &MountInfo) -> Value {
     })
 }
 
-async fn exclusive_among(
-    mounts: &[MountInfo],
-    client: &Client,
-) -> anyhow::Result<BTreeSet<MountId>> {
+async fn exclusive_among(mounts: &[MountInfo], client: &Client) -> BTreeSet<MountId> {
     let files = files(client);
     let writers = mounts.iter().filter(|mount| !mount.mounted.is_read_only);
     let mut exclusive = BTreeSet::new();
     for bucket in BTreeSet::from_iter(writers.map(|mount| &mount.bucket)) {
-        let bucket = MountClient::new(files.clone(), bucket.clone(), LIST_TIMEOUT);
-        exclusive.extend(bucket.exclusive_mount().await?);
+        let client = MountClient::new(files.clone(), bucket.clone(), LIST_TIMEOUT);
+        match client.exclusive_mount().await {
+            Ok(mount) => exclusive.extend(mount),
+            Err(error) => eprintln!("warning: a mount of /{bucket} may be exclusive: {error}"),
+        }
     }
-    Ok(exclusive)
+    exclusive
 }
 
 pub(super) async fn list(
@@ -289,7 +289,7 @@ pub(super) async fn list(
             &format!("the mount on {} is evicted", plain(mount.mounted.at.clone())),
         );
     }
-    let exclusive = exclusive_among(&mounts, client).await?;
+    let exclusive = exclusive_among(&mounts, client).await;
     if format == Format::Json {
         let describe = |mount: &MountInfo| {
             let mut described = as_json(mount);

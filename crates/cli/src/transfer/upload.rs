@@ -79,7 +79,7 @@ pub async fn upload_found(files: &Arc<dyn FileSystem>, found: Found) -> anyhow::
     outcome
 }
 
-/// Makes those of some folders that are not there, and whose mode keeps somebody out. The others need no marker.
+/// Creates each missing folder whose mode keeps somebody out. Other folders need no marker.
 pub async fn make_private_folders(
     files: &Arc<dyn FileSystem>,
     mut folders: Vec<(FilePath, u32)>,
@@ -101,7 +101,11 @@ pub async fn make_private_folders(
             Ok(listing) if listing.entries.is_empty() => {}
             Err(error) if error.is_retryable() => return Err(error.into()),
             // Storing files takes no right to list.
-            Ok(_) | Err(_) => continue,
+            Err(error) => {
+                eprintln!("warning: {:?} is not made private: {error}", folder.to_string());
+                continue;
+            }
+            Ok(_) => continue,
         }
         let mut options =
             CreateOptions { condition: Condition::InTree, ..CreateOptions::default() };
