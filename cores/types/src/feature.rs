@@ -6,8 +6,8 @@
 use serde::de::value::{Error, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
-/// The format level of this build. Release 0.1.0 has level 1, 0.2.0 has level 2, and 0.3.0 has level 3.
-pub const LEVEL: u32 = 4;
+/// The format level of this build. Release 0.1.0 has level 1, and each release up to 0.4.0 has the next.
+pub const LEVEL: u32 = 5;
 
 /// Something that nodes of an earlier release could not read, or would get wrong.
 ///
@@ -115,6 +115,18 @@ pub enum Feature {
     Federation,
     /// Objects are encrypted under named keys, which the cluster or Vault holds.
     NamedKeys,
+    /// Replicas compare their histories, and so notice one that has forked.
+    ForkDetection,
+    /// The id of a chunk is not given out again after the namespace has been set back.
+    UniqueChunkIds,
+    /// The root takes in chunks that it has no record of, if files refer to them.
+    ChunkAdoption,
+    /// Files are checked from their names down to their bytes.
+    FileChecks,
+    /// Backups and standbys name the files that they could not copy, and hold what was lost.
+    PartialImages,
+    /// A bucket that was removed with its files can be undeleted.
+    RemovedBuckets,
 }
 
 impl Feature {
@@ -168,6 +180,12 @@ impl Feature {
             | Self::TableLoads
             | Self::PythonJobs
             | Self::TaggedRecords => 4,
+            Self::ForkDetection
+            | Self::UniqueChunkIds
+            | Self::ChunkAdoption
+            | Self::FileChecks
+            | Self::PartialImages
+            | Self::RemovedBuckets => 5,
         }
     }
 
