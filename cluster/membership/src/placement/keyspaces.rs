@@ -15,7 +15,7 @@ use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::{GroupId, NodeId};
 use tokio::time::timeout;
 
-use super::{Placement, counts};
+use super::{Placement, counts, losses};
 use crate::records::RecordsError;
 
 /// How long the answer waits for a new keyspace to serve.
@@ -32,6 +32,7 @@ pub(super) fn register(placement: &Arc<Placement>, router: &mut Router) {
     });
     router.answer(DeleteKeyspace, placement, async |placement, name| {
         placement.local.check_writable().await?;
+        note_if_lost(&placement, &name).await?;
         placement.member.catalog.change(|catalog| change::delete(catalog, &name)).await?;
         counts::forget(&placement.member, &name).await
     });
@@ -43,6 +44,21 @@ pub(super) fn register(placement: &Arc<Placement>, router: &mut Router) {
     router.answer(FindKeyspace, placement, async |placement, name| {
         Ok(find(&placement, &name).await?)
     });
+}
+
+/// A keyspace without a leader is deleted in order to be restored, so its copies have to stay.
+async fn note_if_lost(placement: &Placement, name: &str) -> Result<(), RemoteError> {
+    let catalog = placement.member.catalog.read().await?;
+    let Ok(group) = change::serving(&catalog, name) else { return Ok(()) };
+    let (world, _) = placement.observe().await;
+    if world.group(group).is_some() {
+        return Ok(());
+    }
+    losses::note(
+        &placement.member,
+        format!("the keyspace {name:?} was deleted while it had no leader"),
+    )
+    .await
 }
 
 /// Creates a keyspace, and waits a few seconds for it to serve.

@@ -9,6 +9,7 @@ pub mod controller;
 mod counts;
 pub mod events;
 pub mod keyspaces;
+pub mod losses;
 pub mod maintenance;
 mod namespace;
 pub mod nodes;

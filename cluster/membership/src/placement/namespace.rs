@@ -64,5 +64,7 @@ async fn give_up(placement: &Placement, group: GroupId) -> Result<(), RemoteErro
         );
         return Err(RemoteError::new(RemoteCode::Conflict, reason));
     }
+    super::losses::note(&placement.member, format!("the group {} was given up", record.name))
+        .await?;
     Ok(placement.member.catalog.change(|catalog| change::give_up(catalog, group)).await?)
 }
