@@ -151,6 +151,23 @@ pub struct BackupFailure {
     pub reason: String,
 }
 
+/// What the last backup of a cluster protects, whether a schedule or a command has made it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct BackupCoverage {
+    /// The moment that the backup holds; nothing if the cluster knows of no backup.
+    pub last_taken: Option<Timestamp>,
+    /// How many files and versions it lacks, because they could not be read.
+    pub missing_files: u64,
+    /// Whether it lies in a bucket of the cluster itself.
+    pub is_in_cluster: bool,
+    /// Whether the schedule reaches its target with an access key that expires.
+    pub has_temporary_key: bool,
+    /// Whether the schedule ends with its owner's sign-in at an identity provider.
+    pub has_temporary_owner: bool,
+}
+
 /// The backups in a target.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

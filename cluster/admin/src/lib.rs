@@ -43,9 +43,9 @@ pub use accounts::{
     SetAccountLimits, UsageByAccount,
 };
 pub use backups::{
-    BackupFailure, BackupList, BackupPlan, BackupSchedule, BackupSuccess, BackupTarget,
-    GetBackupSchedule, ListBackups, ListedBackup, RemoveBackupSchedule, Retention, S3Target,
-    Secret, SetBackupSchedule,
+    BackupCoverage, BackupFailure, BackupList, BackupPlan, BackupSchedule, BackupSuccess,
+    BackupTarget, GetBackupSchedule, ListBackups, ListedBackup, RemoveBackupSchedule, Retention,
+    S3Target, Secret, SetBackupSchedule,
 };
 pub use buckets::{BucketLoad, GetBusiestBuckets};
 pub use cluster::{

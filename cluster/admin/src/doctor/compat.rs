@@ -112,7 +112,11 @@ impl From<Facts> for ClusterReport {
             backups: facts.backups,
             refusal: facts.refusal,
             buckets_being_restored: facts.buckets_being_restored,
-            standby: facts.standby.map(|(lag, problem)| StandbyProgress { lag, problem }),
+            standby: facts.standby.map(|(lag, problem)| StandbyProgress {
+                lag,
+                problem,
+                ..StandbyProgress::default()
+            }),
             level: facts.level,
             visitor: facts.visitor,
             ..report

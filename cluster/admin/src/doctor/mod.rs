@@ -62,6 +62,9 @@ pub fn judge_report(report: &ClusterReport) -> Vec<Finding> {
     findings.extend(cluster::judge(report));
     findings.extend(machines::judge(report));
     findings.extend(backups::judge(report));
+    findings.extend(backups::judge_coverage(report));
+    findings.extend(standbys::judge_logins(report));
+    findings.extend(report.standby.as_ref().and_then(standbys::judge_uncopied));
     findings.extend(writes::judge(report));
     if let Some(delays) = &report.delays {
         delays::explain_repairs(&mut findings, delays);
@@ -145,7 +148,7 @@ pub enum Check {
     Certificates,
     /// Whether they run, and have a backup.
     Services,
-    /// Whether those of the schedule are made.
+    /// Whether they are made, and protect the data.
     Backups,
     /// Whether they are taken, or followed from a primary.
     Writes,

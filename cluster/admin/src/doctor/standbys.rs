@@ -1,7 +1,11 @@
-//! What `onefold doctor` and the console say at a primary about its standbys.
+//! What `onefold doctor` and the console say about standbys, at their primary and at their own site.
 
 use super::{Check, Finding, Severity};
-use crate::StandbyLag;
+use crate::words::{counted, duration};
+use crate::{ClusterReport, StandbyLag, StandbyProgress};
+
+/// A new login takes an administrator of each site, so it is asked for earlier than other certificates.
+const LOGIN_NOTICE_S: u64 = 30 * 24 * 3600;
 
 /// A primary does not know a standby's interval, so a lag of this length may be meant so.
 const NOTE_LAG_MS: u64 = 30_000;
@@ -31,6 +35,41 @@ pub(super) fn judge(lag: &StandbyLag) -> Option<Finding> {
     Some(Finding::new(severity, Check::Writes, problem, &remedy))
 }
 
+/// A finding for each login of a standby that expires soon: for this cluster's own, and for those of its standbys.
+pub(super) fn judge_logins(report: &ClusterReport) -> Vec<Finding> {
+    let own_left_s = report.standby.as_ref().and_then(|progress| progress.login_left_s);
+    let mut findings = Vec::from_iter(login("this standby", own_left_s));
+    for lag in &report.standby_lags {
+        findings.extend(login(&format!("standby {}", lag.cluster), lag.login_left_s));
+    }
+    findings
+}
+
+fn login(who: &str, left_s: Option<u64>) -> Option<Finding> {
+    let (severity, how) = match left_s? {
+        0 => (Severity::Failure, "has expired".to_owned()),
+        left_s @ 1..LOGIN_NOTICE_S => {
+            (Severity::Warning, format!("expires in {}", duration(left_s)))
+        }
+        _ => return None,
+    };
+    let problem = format!("the login with which {who} follows its primary {how}");
+    let remedy = "make a new one at the primary, and repeat `onefold standby follow --from-login FILE` at the \
+                  standby with its --interval and --lag-max";
+    Some(Finding::new(severity, Check::Certificates, problem, remedy))
+}
+
+/// A finding if this standby has had to leave files out.
+pub(super) fn judge_uncopied(progress: &StandbyProgress) -> Option<Finding> {
+    if progress.uncopied_files == 0 {
+        return None;
+    }
+    let files = counted(progress.uncopied_files, "file");
+    let problem = format!("this standby lacks {files} that its primary cannot read");
+    let remedy = "`onefold standby status` names them; see `onefold doctor` at the primary";
+    Some(Finding::new(Severity::Warning, Check::Writes, problem, remedy))
+}
+
 #[cfg(test)]
 mod tests {
     use onefold_types::ClusterId;
@@ -38,8 +77,24 @@ mod tests {
     use super::*;
 
     fn severity(lag_ms: u64, has_stopped: bool) -> Option<Severity> {
-        let lag = StandbyLag { cluster: ClusterId(7), lag_ms, has_stopped };
+        let lag = StandbyLag { cluster: ClusterId(7), lag_ms, has_stopped, login_left_s: None };
         judge(&lag).map(|finding| finding.severity)
+    }
+
+    #[test]
+    fn both_sites_warn_before_a_login_expires() {
+        let severities = |login_left_s| {
+            let report = ClusterReport {
+                standby: Some(StandbyProgress { login_left_s, ..StandbyProgress::default() }),
+                standby_lags: vec![StandbyLag { login_left_s, ..StandbyLag::default() }],
+                ..ClusterReport::default()
+            };
+            Vec::from_iter(judge_logins(&report).iter().map(|finding| finding.severity))
+        };
+        assert!(severities(None).is_empty());
+        assert!(severities(Some(LOGIN_NOTICE_S)).is_empty());
+        assert_eq!(severities(Some(3600)), [Severity::Warning; 2]);
+        assert_eq!(severities(Some(0)), [Severity::Failure; 2]);
     }
 
     #[test]

@@ -159,6 +159,8 @@ pub struct ClusterReport {
     pub time: Option<ClusterTime>,
     /// The schedule of backups, if there is one. Part `health`.
     pub backups: Option<BackupSchedule>,
+    /// What the last backup protects. Part `health`.
+    pub backup_coverage: Option<crate::BackupCoverage>,
     /// Why the cluster takes no writes. Part `health`.
     pub refusal: Option<String>,
     /// Buckets whose restore has begun and not ended. Part `health`.
@@ -291,6 +293,10 @@ pub struct StandbyProgress {
     pub lag: Duration,
     /// What keeps it from following.
     pub problem: Option<String>,
+    /// How many files and versions it lacks, because the primary cannot read them.
+    pub uncopied_files: u64,
+    /// The seconds until its login at the primary expires, if it has one.
+    pub login_left_s: Option<u64>,
 }
 
 /// How far a standby is behind, as its primary knows it.
@@ -304,4 +310,6 @@ pub struct StandbyLag {
     pub lag_ms: u64,
     /// Whether it has said since then that it keeps data which the primary has lost, and waits for an operator.
     pub has_stopped: bool,
+    /// The seconds until its login at the primary expires, if it has one.
+    pub login_left_s: Option<u64>,
 }

@@ -127,7 +127,8 @@ fn the_names_in_the_report_of_a_cluster_stay() {
     let standby = report.standby.unwrap();
     assert_eq!(standby.lag, Duration::from_secs(3));
     assert_eq!(standby.problem.unwrap(), "cut off");
-    let lag = StandbyLag { cluster: ClusterId(8), lag_ms: 9, has_stopped: true };
+    let lag =
+        StandbyLag { cluster: ClusterId(8), lag_ms: 9, has_stopped: true, login_left_s: None };
     assert_eq!(report.standby_lags, [lag]);
     assert_eq!(report.services[0].name, "shop");
     let delays = report.delays.unwrap();
