@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use onefold_admin::LEVEL;
 use onefold_admin::doctor::{Certificate, Health};
-use onefold_admin::{LEVEL, StandbyProgress};
 use onefold_backup::scheduler::Scheduler;
 use onefold_membership::STATUS_TIMEOUT;
 use onefold_membership::placement::LocalNode;
@@ -47,16 +47,6 @@ impl Doctor {
     pub(crate) async fn refusal(&self) -> Option<String> {
         let checked = timeout(STATUS_TIMEOUT, self.local.files.check_open()).await.ok()?;
         Some(checked.err()?.to_string())
-    }
-
-    /// How the cluster follows its primary, if it is a standby.
-    pub(crate) fn standby_progress(&self) -> Option<StandbyProgress> {
-        let status = self.standby.status()?;
-        let lag = Duration::from_millis(status.following?.lag_ms);
-        let mut progress = StandbyProgress::default();
-        progress.lag = lag;
-        progress.problem = status.problem;
-        Some(progress)
     }
 
     /// How this node's machine is. None if the system does not say soon how the disk is.

@@ -163,6 +163,7 @@ impl Reporter {
             fill(parts.health, &mut report.refusal, doctor.refusal()),
             fill(parts.health, &mut being_restored, in_time(local.files.buckets_being_restored())),
             fill(parts.health, &mut standby_lags, in_time(doctor.standby.lags())),
+            fill(parts.health, &mut report.backup_coverage, in_time(doctor.backups.coverage())),
             fill(parts.services, &mut services, self.services()),
             fill(parts.delays, &mut is_paused, in_time(rebalancing::is_paused(member))),
             fill(parts.placement, &mut report.placement, some(self.placement.last_status())),
@@ -183,7 +184,7 @@ impl Reporter {
             report.registry = self.describe_registry(&registry, &report);
             report.backups = doctor.backups.schedule();
             report.buckets_being_restored = being_restored.unwrap_or_default();
-            report.standby = doctor.standby_progress();
+            report.standby = doctor.standby.progress();
             report.standby_lags = standby_lags.unwrap_or_default();
         }
         if parts.delays {

@@ -6,14 +6,17 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail, ensure};
 use clap::{Args, Subcommand};
 use onefold_client::{Client, Login};
-use onefold_image::{Cluster, Image, ImageError, Source};
+use onefold_image::{Cluster, Image, ImageError, Missing, Source};
 use onefold_standby::api::{
-    Follow, Following, Forget, GetStandby, Link, Phase, Promote, Promotion, Status, Switch,
+    Follow, Following, Forget, GetStandby, GetUncopied, Link, Phase, Promote, Promotion, Status,
+    Switch,
 };
 use onefold_standby::current_status;
 use onefold_standby::missing::{Difference, Kind, compare};
+use onefold_tls::Role;
 use onefold_types::ClusterId;
 
+use crate::backup::list_missing;
 use crate::duration;
 use crate::output::{self, Format, print_outcome};
 
@@ -153,7 +156,24 @@ pub async fn run(command: StandbyCommand, client: &Client, format: Format) -> an
             opened(&cluster).await?
         }
     };
-    print_outcome(format, &as_json(&status)?, &describe(&status).join("\n"))
+    let uncopied = uncopied(client).await.unwrap_or_default();
+    let mut json = as_json(&status)?;
+    if !uncopied.is_empty() {
+        json["missing"] = serde_json::to_value(&uncopied)?;
+    }
+    print_outcome(format, &json, &(describe(&status).join("\n") + &list_missing(&uncopied)))
+}
+
+/// The files that the primary could not give to this cluster. Only administrators are told, and not by older nodes.
+async fn uncopied(client: &Client) -> Option<Missing> {
+    let subject = client.keys().and_then(|keys| keys.subject());
+    if subject.is_some_and(|subject| subject.role != Some(Role::Admin)) {
+        return None;
+    }
+    let cluster = Cluster::new(client.any_node().clone());
+    let answer =
+        tokio::time::timeout(GLANCE_TIMEOUT, cluster.ask::<GetUncopied>(&())).await.ok()?;
+    answer.ok()?.decode().ok()
 }
 
 /// Waits until the cluster refuses writes.
@@ -228,8 +248,14 @@ pub async fn summary(client: &Client) -> Option<String> {
     let asking = Cluster::new(client.any_node().clone());
     let status =
         tokio::time::timeout(GLANCE_TIMEOUT, asking.ask::<GetStandby>(&())).await.ok()?.ok()?;
-    (status.following.is_some() || !status.standbys.is_empty())
-        .then(|| describe(&status).join("\n"))
+    if status.following.is_none() && status.standbys.is_empty() {
+        return None;
+    }
+    let mut lines = describe(&status);
+    if let Some(uncopied) = uncopied(client).await.filter(|uncopied| !uncopied.is_empty()) {
+        lines.push(format!("! lacks {uncopied}, which the primary could not read"));
+    }
+    Some(lines.join("\n"))
 }
 
 fn describe(status: &Status) -> Vec<String> {

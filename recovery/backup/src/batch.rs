@@ -94,21 +94,39 @@ pub(crate) fn read<F: Future<Output = Result<Bytes, ImageError>>>(
     stream::iter(batch.concat()).map(read).buffered(BLOBS_AT_ONCE)
 }
 
+/// The blobs of a piece after they were read.
+#[derive(Default)]
+pub(crate) struct Joined {
+    /// The blobs that could be read, whose bytes are in `plain`.
+    pub(crate) blobs: Vec<Blob>,
+    pub(crate) plain: Bytes,
+    /// The other blobs, each with the reason.
+    pub(crate) unreadable: Vec<(Blob, String)>,
+}
+
 /// The next piece out of what [`read`] gives.
 pub(crate) async fn join(
     blobs: &[Blob],
     reads: &mut (impl Stream<Item = Result<Bytes, ImageError>> + Unpin),
-) -> Result<Bytes, ImageError> {
+) -> Result<Joined, ImageError> {
+    let mut joined = Joined::default();
     let mut piece = BytesMut::new();
     for blob in blobs {
-        let bytes = reads.next().await.expect("every blob is read")?;
+        let bytes = match reads.next().await.expect("every blob is read") {
+            Err(ImageError::Unreadable(reason)) => {
+                joined.unreadable.push((*blob, reason));
+                continue;
+            }
+            read => read?,
+        };
         assert_eq!(bytes.len(), blob.length as usize, "a source gives what it is asked for");
+        joined.blobs.push(*blob);
         if blobs.len() == 1 {
-            return Ok(bytes);
+            return Ok(Joined { plain: bytes, ..joined });
         }
         piece.extend_from_slice(&bytes);
     }
-    Ok(piece.freeze())
+    Ok(Joined { plain: piece.freeze(), ..joined })
 }
 
 /// Other processes that reach the cluster and the target, by their numbers.
@@ -145,7 +163,12 @@ impl ReadBatch {
     ) -> Result<Self, Error> {
         let (mut reads, mut pieces) = (read(batch, read_blob), Vec::new());
         for blobs in batch {
-            let (codec, plain) = (repository.codec.clone(), join(blobs, &mut reads).await?);
+            let Joined { plain, mut unreadable, .. } = join(blobs, &mut reads).await?;
+            // The process that makes the backup then reads the batch itself, and notes what is lost.
+            if let Some((_, reason)) = unreadable.pop() {
+                return Err(ImageError::Unreadable(reason).into());
+            }
+            let codec = repository.codec.clone();
             pieces.push(blocking(move || (codec.digest(&plain), plain)).await);
         }
         Ok(Self { repository, pieces })

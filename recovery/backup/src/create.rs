@@ -8,6 +8,7 @@ use onefold_image::{Cluster, Image, ImageError, Manifest, Source};
 use onefold_types::{ClusterId, Timestamp};
 
 use crate::batch::Packers;
+use crate::holds::Predecessor;
 use crate::index::Index;
 use crate::layers::Layering;
 use crate::listing::Listings;
@@ -36,6 +37,7 @@ pub struct CreateOptions {
 
 impl Repository {
     /// Backs a cluster up. When this returns, the backup is durable.
+    /// It [names](Backup::missing) the files that the cluster could not read.
     ///
     /// # Errors
     /// When the cluster or the target fails, or the target is another cluster's. No backup is left then.
@@ -58,7 +60,7 @@ impl Repository {
     ) -> Result<Backup, Error> {
         let mut images = 0;
         loop {
-            let image = Image::take(cluster).await?;
+            let mut image = Image::take(cluster).await?;
             if let Err(error) = image.mark().await {
                 tracing::debug!("the next backup has to find its files by their names: {error}");
             }
@@ -69,7 +71,11 @@ impl Repository {
                 Err(Error::Image(ImageError::Lost(why))) if images < IMAGES_MAX => {
                     tracing::warn!("the backup begins again with a new image: {why}");
                 }
-                created => return created,
+                Err(error) => return Err(error),
+                Ok(backup) => {
+                    self.announce(cluster, &backup).await;
+                    return Ok(backup);
+                }
             }
         }
     }
@@ -86,7 +92,7 @@ impl Repository {
     }
 
     /// The newest whose head is whole.
-    async fn newest(&self) -> Result<Option<Backup>, Error> {
+    pub(crate) async fn newest(&self) -> Result<Option<Backup>, Error> {
         for name in self.names(BACKUPS).await?.into_iter().rev() {
             match self.head(BACKUPS, name).await {
                 Err(Error::Damaged { .. } | Error::NoBackup(_)) => {}
@@ -125,7 +131,10 @@ impl Repository {
             let created = async {
                 lock.wait_for_sweeps().await?;
                 let mut checkpoints = self.names(UNFINISHED).await?;
-                let name = BackupName::after(self.names(BACKUPS).await?.pop(), options.time);
+                let names = self.names(BACKUPS).await?;
+                let name = BackupName::after(names.last().copied(), options.time);
+                let newest = self.newest().await?;
+                let predecessor = Predecessor::judge(newest.as_ref(), &names, source).await?;
                 let positions = match source.journals() {
                     Some(journals) => journals.positions().await,
                     None => Positions::new(),
@@ -134,11 +143,11 @@ impl Repository {
                 let known = if options.is_full {
                     Index::default()
                 } else {
-                    self.known(source, &checkpoints, &mut layering).await?
+                    self.known(newest, source, &checkpoints, &mut layering).await?
                 };
                 meter.begin(size(image));
                 let writer = Writer::new(self, &lock, name, source, known, meter, packers);
-                let backup = writer.run(layering).await?;
+                let backup = writer.run(layering, predecessor).await?;
                 checkpoints.push(name);
                 for name in checkpoints {
                     if let Err(error) = self.delete(&format!("{UNFINISHED}/{name}")).await {
@@ -199,11 +208,11 @@ impl Repository {
     /// What need not be stored again. Tells `layering` which listings need not be read again either.
     async fn known(
         &self,
+        mut newest: Option<Backup>,
         source: &dyn Source,
         checkpoints: &[BackupName],
         layering: &mut Layering,
     ) -> Result<Index, Error> {
-        let mut newest = self.newest().await?;
         if let Some(newest) = &mut newest {
             let oldest = self.names(BACKUPS).await?.first().copied().unwrap_or(newest.name);
             newest.chain.take_if(|chain| chain.outlives(oldest));

@@ -7,6 +7,9 @@ use onefold_types::ClusterId;
 
 use crate::BackupName;
 
+/// How the read of a bad sector fails.
+const EIO: i32 = 5;
+
 /// Why a repository cannot do what it was asked.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -25,7 +28,7 @@ pub enum Error {
     },
     /// The disk or a quota is used up.
     #[error(
-        "the target is full ({0}); earlier backups are whole; make room, for instance with `onefold backup prune`"
+        "the target is full ({0}); earlier backups are whole; give it more room, or run `onefold backup prune TARGET`, which removes no backup unless a flag says so"
     )]
     Full(io::Error),
     /// Nothing was ever backed up there.
@@ -64,7 +67,7 @@ pub enum Error {
     LockLost,
     /// Nobody knows which packs a damaged backup needs.
     #[error(
-        "nothing is pruned while backup {0} cannot be read ({1}); remove it with `onefold backup prune --remove {0}`"
+        "nothing is pruned while backup {0} cannot be read ({1}); restore what you need of it, make a new backup, and then run `onefold backup prune TARGET --remove {0}`"
     )]
     Unprunable(BackupName, Box<Error>),
     /// What the backups need cannot be learnt from a listing that lacks some.
@@ -83,6 +86,9 @@ impl Error {
     pub(crate) fn of_store(action: &'static str, object: &str, source: io::Error) -> Self {
         match source.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::Full(source),
+            _ if action == "read" && source.raw_os_error() == Some(EIO) => {
+                Self::damaged(object, "cannot be read from its disk")
+            }
             _ => Self::Store { action, object: object.to_owned(), source },
         }
     }

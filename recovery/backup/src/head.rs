@@ -2,11 +2,12 @@
 
 use bytes::{Buf, Bytes};
 use futures::{StreamExt, stream};
-use onefold_image::Manifest;
-use onefold_types::Timestamp;
+use onefold_image::{Manifest, Missing};
+use onefold_types::{Revision, Timestamp};
 use onefold_worker::blocking;
 use serde::{Deserialize, Serialize};
 
+use crate::holds::Holds;
 use crate::layers::Chain;
 use crate::piece::{Digest, PIECE_BYTES_MAX, Piece};
 use crate::repository::{BACKUPS, FORMAT, LAYERS_FORMAT, SPLIT_BLOBS_FORMAT};
@@ -30,6 +31,14 @@ pub struct Backup {
     pub stored_bytes: u64,
     /// How long that took.
     pub duration_ms: u64,
+    /// The files that it lists and has not all bytes of, since the cluster could not read them.
+    #[serde(default, skip_serializing_if = "Missing::is_empty")]
+    pub missing: Missing,
+    #[serde(default)]
+    pub(crate) holds: Holds,
+    /// The revision at which the cluster has noted its image.
+    #[serde(default)]
+    pub(crate) marked: Option<Revision>,
     pub(crate) index: Vec<Piece>,
     /// Nothing unless some bucket had a journal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -97,7 +106,7 @@ impl Repository {
     /// The head of one backup.
     ///
     /// # Errors
-    /// When there is no such backup, or its head is damaged.
+    /// When there is no such backup, or both copies of its head are damaged.
     pub async fn choose(&self, choice: Choice) -> Result<Backup, Error> {
         let none = |which: &str| Error::NoBackup(which.to_owned());
         let name = match choice {
@@ -109,9 +118,9 @@ impl Repository {
                     Err(_) => found.name.began() <= moment,
                 };
                 let before = self.backups().await?.into_iter().rfind(is_before);
-                return before
-                    .ok_or_else(|| none("backup of that moment or an earlier one"))?
-                    .backup;
+                let before =
+                    before.ok_or_else(|| none("backup of that moment or an earlier one"))?;
+                Some(before.name)
             }
             Choice::Including(moment) => {
                 // The history in a later backup has that of a damaged one, or the restore says that it has not.
@@ -122,9 +131,9 @@ impl Repository {
         };
         let name = match name {
             Some(name) => name,
-            None => self.names(BACKUPS).await?.pop().ok_or_else(|| none("whole backup yet"))?,
+            None => self.newest_name().await?.ok_or_else(|| none("whole backup yet"))?,
         };
-        self.head(BACKUPS, name).await
+        self.head_or_spare(name).await
     }
 
     /// The heads in a folder, oldest first.

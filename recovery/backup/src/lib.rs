@@ -15,9 +15,11 @@
 //! Internal to Onefold: this crate has no stable API.
 
 mod batch;
+mod coverage;
 mod create;
 mod error;
 mod head;
+mod holds;
 mod index;
 mod layers;
 mod listing;
@@ -33,6 +35,7 @@ mod restore;
 mod retention;
 mod schedule;
 pub mod scheduler;
+mod spares;
 mod store;
 mod take_over;
 mod verify;
@@ -41,9 +44,10 @@ mod writer;
 pub use create::CreateOptions;
 pub use error::Error;
 pub use head::{Backup, Choice, Found};
+pub use holds::Held;
 pub use meter::Meter;
 pub use name::BackupName;
-pub use prune::Pruned;
+pub use prune::{Expired, Pruned};
 pub use repository::Repository;
 pub use restore::Stored;
 pub use schedule::next_run;

@@ -76,6 +76,11 @@ impl Lock {
         lock.inspect_err(|error| tracing::debug!("reading without a lock: {error}")).ok()
     }
 
+    /// Its name within the repository.
+    pub(crate) fn object(&self) -> String {
+        format!("{LOCKS}/{}", self.name)
+    }
+
     /// The purposes of the others that live. Removes the locks of the dead.
     pub(crate) async fn others(&self) -> Result<Vec<Purpose>, Error> {
         let listed = self.repository.list(LOCKS).await?;

@@ -2,19 +2,59 @@
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use onefold_admin::Retention;
 use onefold_image::Manifest;
 use serde::Serialize;
 
-use crate::index::read_entries;
+use crate::index::{Entry, read_entries};
 use crate::lock::{GRACE, Lock, Purpose};
 use crate::piece::PackId;
-use crate::repository::{BACKUPS, DAMAGED, PACKS, UNFINISHED};
+use crate::repository::{BACKUPS, DAMAGED, HELD, PACKS, SPARES, UNFINISHED};
 use crate::store::UNNAMED_PREFIX;
-use crate::{Backup, BackupName, Error, Found, Repository, retention};
+use crate::{Backup, BackupName, Error, Found, Held, Repository, holds, retention, spares};
 
 const REMOVALS_AT_ONCE: usize = 8;
+
+/// The most backups that stay noted as the last before the cluster shrank. A cluster whose size swings would
+/// otherwise fill its target.
+const SHRINKINGS_MAX: usize = 4;
+
+/// The backups that a retention does not keep, or that a person has named.
+#[derive(Debug, Default)]
+pub struct Expired {
+    /// The backups that can go.
+    pub removable: Vec<BackupName>,
+    /// The backups that stay, since they may have the last copy of something.
+    pub held: Vec<Held>,
+}
+
+impl Expired {
+    fn sort_out(kept: &[Backup], expired: &[Backup], before_shrinking: &[BackupName]) -> Self {
+        let mut sorted = Self::default();
+        for &Backup { name, .. } in expired {
+            let hold = holds::on(name, kept, expired);
+            if let Some(held) = hold {
+                sorted.held.push(held);
+            } else if before_shrinking.contains(&name) {
+                let reason = "the cluster has lost more than half of its files or keys".to_owned();
+                sorted.held.push(Held { name, reason, is_permanent: true });
+            } else {
+                sorted.removable.push(name);
+            }
+        }
+        sorted
+    }
+}
+
+/// What the backups that stay refer to.
+#[derive(Default)]
+struct Needed {
+    packs: BTreeSet<PackId>,
+    /// The names of the backups, and those that the spares of their pieces would have.
+    names: BTreeSet<String>,
+}
 
 /// What came of pruning.
 #[derive(Debug, Serialize)]
@@ -49,19 +89,21 @@ impl Repository {
         &self,
         retention: Option<Retention>,
         named: &[BackupName],
-    ) -> Result<Vec<BackupName>, Error> {
+    ) -> Result<Expired, Error> {
         let (gone, others): (Vec<_>, Vec<_>) =
             self.backups().await?.into_iter().partition(|found| named.contains(&found.name));
-        let mut expired: Vec<_> = gone.iter().map(|found| found.name).collect();
-        if let Some(name) = named.iter().find(|name| !expired.contains(name)) {
+        let gone: Vec<_> = gone.iter().map(|found| found.name).collect();
+        if let Some(name) = named.iter().find(|name| !gone.contains(name)) {
             return Err(Error::NoBackup(format!("backup {name}")));
         }
+        let mut expired = Expired::default();
         if let Some(retention) = retention {
             let others = others.into_iter().map(readable).collect::<Result<Vec<_>, _>>()?;
-            let (_, not_kept) = split(retention, others);
-            expired.extend(not_kept.iter().map(|backup| backup.name));
+            let (kept, not_kept) = split(retention, others);
+            expired = Expired::sort_out(&kept, &not_kept, &self.names(HELD).await?);
         }
-        expired.sort_unstable();
+        expired.removable.extend(gone);
+        expired.removable.sort_unstable();
         Ok(expired)
     }
 
@@ -74,19 +116,29 @@ impl Repository {
         self.prune_beside(removed, None).await
     }
 
-    /// Prunes by a retention while nobody watches, after the backup `made`. Answers the expired backups that stay
-    /// because they have more than twice the files or keys of any that the retention keeps.
+    /// Prunes by a retention while nobody watches, after the backup `made`. Answers the expired backups that stay.
+    /// Among them is one that has more than twice the files or keys of any that the retention keeps.
     pub(crate) async fn prune_unattended(
         &self,
         retention: Retention,
         made: BackupName,
-    ) -> Result<Vec<BackupName>, Error> {
+    ) -> Result<Vec<Held>, Error> {
         let backups = self.backups().await?.into_iter().map(readable);
-        let (kept, mut expired) = split(retention, backups.collect::<Result<_, _>>()?);
-        let held = retention::last_before_loss(&images(&expired), &images(&kept));
-        let held = held.into_iter().rev().map(|at| expired.remove(at).name).collect();
-        let removed = expired.iter().map(|backup| backup.name).collect();
-        self.prune_beside(removed, Some(made)).await?;
+        let (kept, expired) = split(retention, backups.collect::<Result<_, _>>()?);
+        let mut before_shrinking = self.names(HELD).await?;
+        for at in retention::last_before_loss(&images(&expired), &images(&kept)) {
+            let name = expired[at].name;
+            if before_shrinking.contains(&name) {
+                continue;
+            }
+            // The note keeps the backup when the cluster has grown again.
+            if before_shrinking.len() < SHRINKINGS_MAX {
+                self.put(&format!("{HELD}/{name}"), Bytes::new()).await?;
+            }
+            before_shrinking.push(name);
+        }
+        let Expired { removable, held } = Expired::sort_out(&kept, &expired, &before_shrinking);
+        self.prune_beside(removable, Some(made)).await?;
         Ok(held)
     }
 
@@ -97,6 +149,7 @@ impl Repository {
         known: Option<BackupName>,
     ) -> Result<Pruned, Error> {
         for name in &removed {
+            self.delete(&format!("{SPARES}/{name}")).await?;
             self.delete(&format!("{BACKUPS}/{name}")).await?;
         }
         let lock = Lock::write(self, Purpose::Sweep).await?;
@@ -109,14 +162,16 @@ impl Repository {
         if !lock.others().await?.is_empty() {
             return Ok(None);
         }
-        let (needed, mut freed_bytes) = (self.needed_packs(known).await?, 0);
-        for folder in [UNFINISHED, BACKUPS, PACKS, DAMAGED] {
+        let needed = self.needed(known).await?;
+        let mut freed_bytes = 0;
+        for folder in [UNFINISHED, BACKUPS, PACKS, DAMAGED, SPARES, HELD] {
             // What others put here stays.
             let is_garbage = |name: &str| match folder {
                 _ if name.starts_with(UNNAMED_PREFIX) => true,
                 UNFINISHED => name.parse::<BackupName>().is_ok(),
                 BACKUPS => false,
-                _ => PackId::parse(name).is_some_and(|pack| !needed.contains(&pack)),
+                SPARES | HELD => spares::is_spare(name) && !needed.names.contains(name),
+                _ => PackId::parse(name).is_some_and(|pack| !needed.packs.contains(&pack)),
             };
             let mut garbage = self.list(folder).await?;
             garbage.retain(|object| is_garbage(&object.name));
@@ -134,8 +189,9 @@ impl Repository {
         Ok(Some(freed_bytes))
     }
 
-    async fn needed_packs(&self, known: Option<BackupName>) -> Result<BTreeSet<PackId>, Error> {
-        let (mut needed, mut seen) = (BTreeSet::new(), BTreeSet::new());
+    async fn needed(&self, known: Option<BackupName>) -> Result<Needed, Error> {
+        let mut needed = Needed::default();
+        let mut seen = BTreeSet::new();
         let listed = self.backups().await?;
         if let Some(name) = known.filter(|name| listed.iter().all(|found| found.name != *name)) {
             match self.head(BACKUPS, name).await {
@@ -149,9 +205,14 @@ impl Repository {
             let mut backup = readable(found)?;
             // Backups share most pieces of their indexes, too.
             backup.index.retain(|piece| seen.insert(*piece));
-            needed.extend(backup.index.iter().map(|piece| piece.pack));
+            needed.names.insert(backup.name.to_string());
+            needed.names.extend(backup.index.iter().map(|piece| spares::name_of(&piece.digest)));
+            needed.packs.extend(backup.index.iter().map(|piece| piece.pack));
             let read = read_entries(self, &backup, |entry| {
-                needed.extend(entry.piece().map(|piece| piece.pack));
+                if let Entry::Page(page) | Entry::Scopes(page) = &entry {
+                    needed.names.insert(spares::name_of(&page.digest));
+                }
+                needed.packs.extend(entry.piece().map(|piece| piece.pack));
                 Some(())
             });
             match read.await {

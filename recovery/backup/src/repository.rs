@@ -25,7 +25,7 @@ pub(crate) const SPLIT_BLOBS_FORMAT: u32 = 2;
 /// That of a head whose index has layers.
 pub(crate) const LAYERS_FORMAT: u32 = 3;
 
-const IS_ARCHIVED: &str = "is archived, and must be restored in S3 to be read";
+pub(crate) const IS_ARCHIVED: &str = "is archived, and must be restored in S3 to be read";
 const PROBES_AT_ONCE: usize = 16;
 
 pub(crate) const MARKER: &str = "onefold-backups.json";
@@ -34,6 +34,8 @@ pub(crate) const UNFINISHED: &str = "unfinished";
 pub(crate) const PACKS: &str = "packs";
 pub(crate) const DAMAGED: &str = "damaged";
 pub(crate) const LOCKS: &str = "locks";
+pub(crate) const SPARES: &str = "spares";
+pub(crate) const HELD: &str = "held";
 
 /// What tells a repository from any other place, and a wrong key from damage. Backups can be read
 /// without it.
@@ -53,6 +55,10 @@ pub struct Repository {
     /// What a page refers to. Tests have pages of their own.
     pub(crate) blobs_of: fn(&Part, &[u8]) -> Result<Vec<Blob>, ImageError>,
     id: Option<String>,
+    /// Where it lies, if that is in an S3 store.
+    pub(crate) bucket_and_prefix: Option<(String, String)>,
+    /// Whether a damaged piece is read from its [spare](crate::spares).
+    uses_spares: bool,
     /// Has a receiver for each lock that is not removed yet.
     pub(crate) locks: watch::Sender<()>,
 }
@@ -68,7 +74,7 @@ impl Repository {
         role: Option<Role>,
         key: Option<&Key>,
     ) -> Result<Self, Error> {
-        Self::open_in(store::open(target, role)?, key, false).await
+        Ok(Self::open_in(store::open(target, role)?, key, false).await?.at(target))
     }
 
     /// The same, and makes a repository where there is none: an encrypted one if a key is given.
@@ -80,7 +86,19 @@ impl Repository {
         role: Option<Role>,
         key: Option<&Key>,
     ) -> Result<Self, Error> {
-        Self::open_in(store::open(target, role)?, key, true).await
+        Ok(Self::open_in(store::open(target, role)?, key, true).await?.at(target))
+    }
+
+    fn at(mut self, target: &BackupTarget) -> Self {
+        if let BackupTarget::S3(s3) = target {
+            self.bucket_and_prefix = Some((s3.bucket.clone(), s3.prefix.clone()));
+        }
+        self
+    }
+
+    /// The same repository for a reader who wants all that can be had.
+    pub(crate) fn with_spares(&self) -> Self {
+        Self { uses_spares: true, ..self.clone() }
     }
 
     pub(crate) async fn open_in(
@@ -93,6 +111,8 @@ impl Repository {
             codec: Codec::new(key),
             blobs_of: onefold_image::blobs,
             id: None,
+            bucket_and_prefix: None,
+            uses_spares: false,
             locks: Default::default(),
         };
         let marker = match this.get(MARKER).await? {
@@ -109,9 +129,25 @@ impl Repository {
                 this.mark(key).await?
             }
         };
+        match Self::check_marker(&marker, key) {
+            Ok(id) => this.id = Some(id),
+            Err(error @ Error::Newer(_)) => return Err(error),
+            // A head that opens proves the key, so it is the marker that is wrong.
+            Err(_) if matches!(this.newest().await, Ok(Some(_))) => {
+                tracing::error!(
+                    "{MARKER} is damaged; remove it: the next `onefold backup create` writes it anew"
+                );
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(this)
+    }
+
+    /// The id in a marker, if that is intact and fits the key.
+    fn check_marker(marker: &[u8], key: Option<&Key>) -> Result<String, Error> {
         let unreadable =
             |_| Error::damaged(MARKER, "is damaged; remove it: backups open without it");
-        let marker: serde_json::Value = serde_json::from_slice(&marker).map_err(unreadable)?;
+        let marker: serde_json::Value = serde_json::from_slice(marker).map_err(unreadable)?;
         if marker["format"].as_u64() > Some(FORMAT.into()) {
             return Err(Error::Newer(MARKER.into()));
         }
@@ -124,8 +160,7 @@ impl Repository {
             }
             _ => {}
         }
-        this.id = Some(marker.id);
-        Ok(this)
+        Ok(marker.id)
     }
 
     /// Writes the marker; answers that which stands, since somebody else may be faster.
@@ -202,6 +237,17 @@ impl Repository {
 
     /// The bytes of a piece, checked.
     pub(crate) async fn read(&self, piece: Piece) -> Result<Bytes, Error> {
+        match self.read_packed(piece).await {
+            Err(error) if error.is_damage() && self.uses_spares => {
+                let Some(plain) = self.read_spare(piece).await? else { return Err(error) };
+                tracing::warn!("{error}; a second copy is used");
+                Ok(plain)
+            }
+            read => read,
+        }
+    }
+
+    async fn read_packed(&self, piece: Piece) -> Result<Bytes, Error> {
         let object = piece.pack.object();
         let stored = match self.store.get(&object, Some(piece.offset.into()..piece.end())).await {
             Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -239,10 +285,14 @@ impl Packs {
         match self.sizes.get(&pack) {
             None => Err(Error::damaged(pack.object(), "is missing")),
             Some(bytes) if *bytes < end => Err(Error::damaged(pack.object(), "is cut off")),
-            Some(_) if self.archived.contains(&pack) => {
-                Err(Error::damaged(pack.object(), IS_ARCHIVED))
-            }
-            Some(_) => Ok(()),
+            Some(_) => self.check_archived(pack),
         }
+    }
+
+    pub(crate) fn check_archived(&self, pack: PackId) -> Result<(), Error> {
+        if self.archived.contains(&pack) {
+            return Err(Error::damaged(pack.object(), IS_ARCHIVED));
+        }
+        Ok(())
     }
 }

@@ -12,7 +12,7 @@ use onefold_image::{Blob, ImageError, Manifest, Part, Source};
 use parking_lot::Mutex;
 
 use crate::index::{Index, Number, cover};
-use crate::listing::{Listings, explain};
+use crate::listing::{Listings, for_loader};
 use crate::lock::Lock;
 use crate::{Backup, Choice, Error, Meter, Repository};
 
@@ -20,7 +20,10 @@ use crate::{Backup, Choice, Error, Meter, Repository};
 /// backups added to them.
 const CACHED_PIECES: usize = 128;
 
-type Reading = Shared<BoxFuture<'static, Result<Bytes, String>>>;
+/// Why a backup lists a file and lacks its data.
+pub(crate) const NEVER_STORED: &str = "it could not be read when the backup was made";
+
+type Reading = Shared<BoxFuture<'static, Result<Bytes, ImageError>>>;
 
 /// An opened backup. No prune takes its packs while it is open, if the target can be written.
 pub struct Stored {
@@ -37,20 +40,14 @@ impl Repository {
     /// Opens a backup, to be passed to [`onefold_image::load`].
     ///
     /// # Errors
-    /// When there is no such backup, or its head or index is damaged.
+    /// When there is no such backup, or both copies of its head or index are damaged.
     pub async fn stored(&self, choice: Choice, meter: Arc<Meter>) -> Result<Stored, Error> {
         let _lock = Lock::for_reading(self).await;
         let backup = self.choose(choice).await?;
-        let index = Index::of(self, &backup).await?;
+        let repository = self.with_spares();
+        let index = Index::of(&repository, &backup).await?;
         meter.begin(backup.bytes);
-        Ok(Stored {
-            repository: self.clone(),
-            backup,
-            index,
-            meter,
-            cache: Mutex::default(),
-            _lock,
-        })
+        Ok(Stored { repository, backup, index, meter, cache: Mutex::default(), _lock })
     }
 }
 
@@ -60,18 +57,18 @@ impl Stored {
         &self.backup
     }
 
-    /// Looks whether all its packs are there, so that a restore does not fail half way for that.
+    /// Looks whether any of its packs is archived, so that a restore does not stop half way for that.
     ///
     /// # Errors
-    /// When one is missing, cut off or archived.
-    pub async fn check_packs(&self) -> Result<(), Error> {
+    /// When one is, or the target fails.
+    pub async fn check_archived(&self) -> Result<(), Error> {
         let packs = self.repository.readable_packs().await?;
-        self.index.pieces.all().iter().try_for_each(|piece| packs.check(piece))
+        self.index.pieces.all().iter().try_for_each(|piece| packs.check_archived(piece.pack))
     }
 
-    fn read(&self, number: Number) -> BoxFuture<'static, Result<Bytes, String>> {
+    fn read(&self, number: Number) -> BoxFuture<'static, Result<Bytes, ImageError>> {
         let (repository, piece) = (self.repository.clone(), self.index.pieces.get(number));
-        async move { repository.read(piece).await.map_err(|error| explain(&error)) }.boxed()
+        async move { repository.read(piece).await.map_err(for_loader) }.boxed()
     }
 
     fn read_cached(&self, number: Number) -> Reading {
@@ -104,8 +101,8 @@ impl Source for Stored {
     }
 
     async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError> {
-        let spans =
-            cover(&self.index.blobs, blob).ok_or_else(|| self.lacks("the data of a file"))?;
+        let spans = cover(&self.index.blobs, blob)
+            .ok_or_else(|| ImageError::Unreadable(NEVER_STORED.to_owned()))?;
         self.meter.pass(blob.length.into()).await;
         let mut parts = Vec::new();
         for (span, place) in spans {
@@ -114,9 +111,7 @@ impl Source for Stored {
                 false => self.read_cached(place.piece).await,
             };
             let start = place.offset as usize;
-            parts.push(
-                piece.map_err(ImageError::Source)?.slice(start..start + span.length as usize),
-            );
+            parts.push(piece?.slice(start..start + span.length as usize));
         }
         Ok(if parts.len() == 1 { parts.remove(0) } else { parts.concat().into() })
     }

@@ -6,13 +6,14 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use onefold_files_api::image::BucketEntry;
 use onefold_image::pages::Entries;
-use onefold_image::{Blob, ImageError, Part};
+use onefold_image::{Blob, ImageError, Missing, Part};
 
 use crate::index::{Index, Number, cover};
 use crate::listing::Listings;
 use crate::lock::Lock;
-use crate::piece::PackId;
-use crate::repository::{BACKUPS, DAMAGED, Packs};
+use crate::piece::{PackId, Piece};
+use crate::repository::{BACKUPS, DAMAGED, Packs, SPARES};
+use crate::restore::NEVER_STORED;
 use crate::{Backup, BackupName, Error, Meter, Repository};
 
 const PIECES_AT_ONCE: usize = 8;
@@ -33,6 +34,8 @@ pub struct Verdict {
     pub name: BackupName,
     /// The first thing that is wrong with it; none if it is whole.
     pub problem: Option<Error>,
+    /// What a restore would leave out, as far as that can be told.
+    pub missing: Missing,
 }
 
 struct Verifier<'a> {
@@ -62,6 +65,10 @@ impl Repository {
     ) -> Result<Vec<Verdict>, Error> {
         let _lock = Lock::for_reading(self).await;
         let mut names = self.names(BACKUPS).await?;
+        // Of the newest backup, only the spare of its head may be left.
+        let newest_spare = self.names(SPARES).await?.pop();
+        let headless = newest_spare.filter(|spare| Some(spare) > names.last());
+        names.extend(headless);
         names.retain(|name| only.is_none_or(|only| only == *name));
         // After the heads, so that the packs of each are among them.
         let packs = self.readable_packs().await?;
@@ -71,13 +78,33 @@ impl Repository {
             Verifier { repository: self, meter, depth, packs, newest, read, damaged };
         let mut verdicts = Vec::new();
         for name in names {
-            let judged = async { verifier.judge(&self.head(BACKUPS, name).await?).await };
+            let judged = async {
+                match self.head(BACKUPS, name).await {
+                    Err(Error::NoBackup(_)) if headless == Some(name) => {
+                        Err(Error::damaged(format!("{BACKUPS}/{name}"), "is missing"))
+                    }
+                    head => verifier.judge(&head?).await,
+                }
+            };
             match judged.await {
                 Err(Error::NoBackup(_)) => {}
                 Err(error @ (Error::Store { .. } | Error::Image(ImageError::Source(_)))) => {
                     return Err(error);
                 }
-                judged => verdicts.push(Verdict { name, problem: judged.err() }),
+                Ok(()) => {
+                    verdicts.push(Verdict { name, problem: None, missing: Missing::default() })
+                }
+                Err(problem) => {
+                    let mut missing = Missing::default();
+                    if let Err(error) = verifier.name_missing(name, &mut missing).await {
+                        tracing::debug!("not all that backup {name} has lost is named: {error}");
+                    }
+                    // Many backups may share the damage, so only the newest names all of it.
+                    if Some(name) != newest {
+                        missing = missing.abridged();
+                    }
+                    verdicts.push(Verdict { name, problem: Some(problem), missing });
+                }
             }
         }
         for pack in verifier.damaged.keys().map(|(pack, _)| pack).collect::<BTreeSet<_>>() {
@@ -101,13 +128,16 @@ impl Verifier<'_> {
         }
         let index = index?;
         if self.depth == Depth::Bytes {
-            self.read_new(&index).await?;
+            self.read_new(&index, backup.missing.is_empty()).await?;
         }
         for piece in index.pieces.all() {
-            self.packs.check(piece)?;
-            if let Some(problem) = self.damaged.get(&(piece.pack, piece.offset)) {
-                return Err(Error::damaged(piece.pack.object(), problem));
-            }
+            self.check(piece)?;
+        }
+        if !backup.missing.is_empty() {
+            return Err(Error::damaged(
+                format!("backup {}", backup.name),
+                "lacks files that the cluster could not read",
+            ));
         }
         match backup.image.parts().into_iter().find(|part| !index.pages.contains_key(part)) {
             Some(part) => Err(Error::damaged(part.to_string(), "is missing")),
@@ -117,6 +147,47 @@ impl Verifier<'_> {
             }
             None => Ok(()),
         }
+    }
+
+    fn check(&self, piece: &Piece) -> Result<(), Error> {
+        self.packs.check(piece)?;
+        let problem = self.damaged.get(&(piece.pack, piece.offset));
+        problem.map_or(Ok(()), |problem| Err(Error::damaged(piece.pack.object(), problem)))
+    }
+
+    /// Goes from the damaged pieces to the names of what lies in them.
+    async fn name_missing(&mut self, name: BackupName, missing: &mut Missing) -> Result<(), Error> {
+        let repository = &self.repository.with_spares();
+        let backup = repository.head_or_spare(name).await?;
+        let index = &Index::of(repository, &backup).await?;
+        if self.depth == Depth::Bytes {
+            // Damage to the head or the index may have ended the first look early.
+            self.read_new(index, false).await?;
+        }
+        let why_lost = |blob: Blob| {
+            let Some(spans) = cover(&index.blobs, blob) else {
+                return Some(NEVER_STORED.to_owned());
+            };
+            let mut pieces = spans.iter().map(|(_, place)| index.pieces.get(place.piece));
+            pieces.find_map(|piece| self.check(&piece).err()).map(|error| error.to_string())
+        };
+        let listings = Listings { repository, index, meter: self.meter };
+        for (part, pages) in &index.pages {
+            if let Part::Bucket(bucket) = part {
+                listings.add_lost_files(bucket, &why_lost, missing).await?;
+                continue;
+            }
+            for page in pages {
+                let piece = index.pieces.get(*page);
+                if self.check(&piece).is_err()
+                    && let Err(error) = repository.read(piece).await
+                {
+                    missing.add(part.to_string(), error.to_string());
+                    break;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Backups with layers pass pieces of an index on without reading them, unless their pack is noted.
@@ -159,7 +230,7 @@ impl Verifier<'_> {
     }
 
     /// Goes on beyond damage, so that one run notes all of it.
-    async fn read_new(&mut self, index: &Index) -> Result<(), Error> {
+    async fn read_new(&mut self, index: &Index, has_all_files: bool) -> Result<(), Error> {
         let Self { repository, meter, read, damaged, .. } = self;
         let (repository, meter) = (*repository, *meter);
         let mut parts: BTreeMap<Number, &Part> = BTreeMap::new();
@@ -183,13 +254,13 @@ impl Verifier<'_> {
                     damaged.insert((piece.pack, piece.offset), problem);
                 }
                 (Err(error), _) => return Err(error),
-                (Ok(page), Some(part)) => {
+                (Ok(page), Some(part)) if has_all_files => {
                     let blobs = (repository.blobs_of)(part, &page)?;
                     if !blobs.iter().all(|blob| cover(&index.blobs, *blob).is_some()) {
                         return Err(Error::damaged(part.to_string(), "lacks the data of a file"));
                     }
                 }
-                (Ok(_), None) => {}
+                (Ok(_), _) => {}
             }
             read.insert((piece.pack, piece.offset));
         }

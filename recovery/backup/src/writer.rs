@@ -7,17 +7,19 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::join_all;
 use onefold_image::pages::Pager;
-use onefold_image::{Blob, Part, Source};
+use onefold_image::{Blob, Missing, Part, Source};
 
 use crate::batch::{self, Backlog, Batch, Packers, bytes_of};
+use crate::holds::{Holds, Predecessor};
 use crate::index::{Index, Layer, Number, Place, cover};
-use crate::layers::{Increment, Layering};
+use crate::layers::{Chain, Increment, Layering};
+use crate::listing::Listings;
 use crate::lock::{GRACE, Lock};
 use crate::outline::{Outline, RunSearch};
 use crate::pack::Packer;
 use crate::piece::Digest;
 use crate::repository::{BACKUPS, PACKS, UNFINISHED};
-use crate::{Backup, BackupName, Error, Meter, Repository};
+use crate::{Backup, BackupName, Error, Meter, Repository, spares};
 
 /// How often what is stored so far is noted, so that the next attempt need not read it again.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
@@ -38,6 +40,8 @@ pub(crate) struct Writer<'a> {
     outline: Outline,
     search: RunSearch,
     backlog: Backlog,
+    /// Why each chunk could not be read of which blobs are left in the backlog.
+    unreadable: BTreeMap<u64, String>,
     packers: Option<&'a dyn Packers>,
     /// Those of them that have not failed.
     working: Vec<usize>,
@@ -68,6 +72,7 @@ impl<'a> Writer<'a> {
             outline: Outline::default(),
             search: RunSearch::default(),
             backlog: Backlog::default(),
+            unreadable: BTreeMap::new(),
             packers,
             working: (0..packers.map_or(0, Packers::count)).collect(),
             backup: Backup {
@@ -77,6 +82,9 @@ impl<'a> Writer<'a> {
                 read_bytes: 0,
                 stored_bytes: 0,
                 duration_ms: 0,
+                missing: Missing::default(),
+                holds: Holds::default(),
+                marked: source.marked(),
                 index: Vec::new(),
                 chain: None,
                 has_split_blobs: false,
@@ -87,7 +95,11 @@ impl<'a> Writer<'a> {
         }
     }
 
-    pub(crate) async fn run(mut self, layering: Layering) -> Result<Backup, Error> {
+    pub(crate) async fn run(
+        mut self,
+        layering: Layering,
+        predecessor: Predecessor,
+    ) -> Result<Backup, Error> {
         let Layering { mut chain, buckets, outline } = layering;
         self.outline = outline;
         match self.copy(buckets).await {
@@ -100,6 +112,9 @@ impl<'a> Writer<'a> {
             }
             copied => copied?,
         }
+        self.backup.missing = self.name_missing(&mut chain).await?;
+        self.backup.holds = predecessor.into_holds(&self.backup.missing);
+        let vital_pages = spares::vital_pages(&self.index);
         if self.backup.has_layers {
             // The listings that were not read may refer to any of them.
             self.earlier.extend(std::mem::take(&mut self.index.blobs));
@@ -114,7 +129,32 @@ impl<'a> Writer<'a> {
         }
         let outline = std::mem::take(&mut self.outline);
         self.commit(BACKUPS, &outline).await?;
+        if let Err(error) = self.repository.write_spares(&self.backup, vital_pages).await {
+            tracing::error!("the backup is made, but has its index only once: {error}");
+        }
         Ok(self.backup)
+    }
+
+    /// Finds the files of the unreadable blobs. The next backup reads their buckets whole, and so tries them again.
+    async fn name_missing(&mut self, chain: &mut Chain) -> Result<Missing, Error> {
+        let mut missing = Missing::default();
+        if self.unreadable.is_empty() {
+            return Ok(missing);
+        }
+        self.packer.flush().await?;
+        let listings =
+            Listings { repository: self.repository, index: &self.index, meter: &Meter::new(0) };
+        let why_lost = |blob: Blob| {
+            self.unreadable.get(&blob.chunk).filter(|_| self.backlog.contains(&blob)).cloned()
+        };
+        for bucket in &self.backup.image.buckets {
+            let before = missing.count;
+            listings.add_lost_files(&bucket.name, &why_lost, &mut missing).await?;
+            if missing.count > before {
+                chain.positions.remove(&bucket.name);
+            }
+        }
+        Ok(missing.abridged())
     }
 
     async fn copy(&mut self, mut increments: BTreeMap<Part, Increment>) -> Result<(), Error> {
@@ -218,9 +258,14 @@ impl<'a> Writer<'a> {
             source.blob(blob).await
         });
         for blobs in &batch {
-            let plain = batch::join(blobs, &mut reads).await?;
-            let piece = self.packer.add(&mut self.index.pieces, plain).await?;
-            self.enter(blobs, piece);
+            let joined = batch::join(blobs, &mut reads).await?;
+            for (blob, reason) in joined.unreadable {
+                self.unreadable.insert(blob.chunk, reason);
+            }
+            if !joined.blobs.is_empty() {
+                let piece = self.packer.add(&mut self.index.pieces, joined.plain).await?;
+                self.enter(&joined.blobs, piece);
+            }
             self.checkpoint_if_due().await?;
         }
         Ok(())

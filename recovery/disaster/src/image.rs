@@ -155,13 +155,9 @@ impl Source for StoppedImage {
         let read = move || -> Result<Bytes, String> {
             let layout = Query(&root).layout(piece.chunk).map_err(|error| error.to_string())?;
             let layout = layout.ok_or_else(|| format!("there is no chunk {}", piece.chunk))?;
-            StoredChunks::read_among(&data_dirs, &layout, piece).map_err(|error| {
-                format!(
-                    "{error}; add another node's directory, or move the damaged file away, so that \
-                     its chunk counts as missing"
-                )
-            })
+            StoredChunks::read_among(&data_dirs, &layout, piece)
+                .map_err(|error| format!("{error}; another node's directory may have these bytes"))
         };
-        try_blocking(unfinished, move || read().map_err(ImageError::Source)).await
+        try_blocking(unfinished, move || read().map_err(ImageError::Unreadable)).await
     }
 }

@@ -4,9 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use onefold_kv::{Kv, RemoteKv};
-use onefold_transport::{AnyNode, Attempts, Class, Method, Persistence, RemoteCode};
-use onefold_types::GroupId;
+use onefold_files::{FileSystem, RemoteFiles};
+use onefold_kv::{Kv, RangeRequest, RemoteKv};
+use onefold_membership::records::LEVEL_KEY;
+use onefold_transport::{AnyNode, Attempts, CallError, Class, Method, Persistence, RemoteCode};
+use onefold_types::{Feature, GroupId};
 
 use crate::methods::ReadBlob;
 use crate::{Blob, ImageError};
@@ -55,7 +57,37 @@ impl Cluster {
     /// # Errors
     /// When no replica gives them.
     pub async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError> {
-        Ok(self.call::<ReadBlob>(Class::Bulk, &blob, Bytes::new()).await?.1)
+        Ok(self.read_blob(blob, true).await?)
+    }
+
+    /// Whether a blob can be read now, without waiting for nodes to come back.
+    pub async fn can_read(&self, blob: Blob) -> bool {
+        self.read_blob(blob, false).await.is_ok()
+    }
+
+    pub(crate) async fn read_blob(&self, blob: Blob, is_patient: bool) -> Result<Bytes, CallError> {
+        let mut attempts = attempts(Class::Bulk);
+        if !is_patient {
+            attempts.is_final = |error| error.code != RemoteCode::Overloaded;
+        }
+        Ok(self.nodes.call::<ReadBlob>(&blob, Bytes::new(), attempts).await?.body)
+    }
+
+    /// Whether the cluster's level has a feature.
+    ///
+    /// # Errors
+    /// When the system keyspace does not answer.
+    pub async fn has(&self, feature: Feature) -> Result<bool, ImageError> {
+        let found = self.system.range(RangeRequest::key(LEVEL_KEY)).await?;
+        let level =
+            found.kvs.first().and_then(|record| str::from_utf8(&record.value).ok()?.parse().ok());
+        Ok(level.is_some_and(|level| feature.is_in(level)))
+    }
+
+    /// Whether the cluster answers that it has this file.
+    pub async fn has_file(&self, bucket: &str, key: &str) -> bool {
+        let files = RemoteFiles::new(self.nodes.peers().clone(), self.nodes.addresses().to_vec());
+        files.stat(bucket, key).await.is_ok()
     }
 
     /// As [`ask`](Self::ask), with a body each way.
@@ -68,15 +100,16 @@ impl Cluster {
         request: &M::Request,
         body: Bytes,
     ) -> Result<(M::Response, Bytes), ImageError> {
-        let attempts = Attempts {
-            class,
-            timeout: CALL_TIMEOUT,
-            persistence: Persistence::AtLeast { rounds: 2, time: RETRY_TIME },
-            is_final: |error| {
-                !matches!(error.code, RemoteCode::Unavailable | RemoteCode::Overloaded)
-            },
-        };
-        let reply = self.nodes.call::<M>(request, body, attempts).await?;
+        let reply = self.nodes.call::<M>(request, body, attempts(class)).await?;
         Ok((reply.response, reply.body))
+    }
+}
+
+fn attempts(class: Class) -> Attempts {
+    Attempts {
+        class,
+        timeout: CALL_TIMEOUT,
+        persistence: Persistence::AtLeast { rounds: 2, time: RETRY_TIME },
+        is_final: |error| !matches!(error.code, RemoteCode::Unavailable | RemoteCode::Overloaded),
     }
 }

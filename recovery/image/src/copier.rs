@@ -47,6 +47,8 @@ struct Known {
     chunks: BTreeSet<ChunkId>,
     /// Of all blobs that are being copied.
     claimed: BTreeSet<Start>,
+    /// The blobs that the source could not read, and why. Asking again would cost seconds for each.
+    unreadable: BTreeMap<Blob, String>,
 }
 
 /// The chunk and the offset of a blob. The versions of a file that grew differ only in the length of their last one.
@@ -64,6 +66,16 @@ impl Known {
         let copy = Content::in_chunks(extents.clone());
         let (_, inside) = pieces(copy.into(), start..start + u64::from(blob.length));
         Some(inside.collect())
+    }
+
+    /// Fails before any byte of a file is copied in vain.
+    fn check_readable(&self, content: &Content) -> Result<(), ImageError> {
+        if self.unreadable.is_empty() {
+            return Ok(());
+        }
+        let mut blobs = content.extents.iter().flat_map(|extent| Blob::all_of(*extent));
+        let reason = blobs.find_map(|blob| self.unreadable.get(&blob));
+        reason.map_or(Ok(()), |reason| Err(ImageError::Unreadable(reason.clone())))
     }
 
     /// Claims the blobs of a file that have no copy yet; nothing while another file has one of them.
@@ -116,6 +128,21 @@ impl Copier {
         self.bytes.load(Ordering::Relaxed)
     }
 
+    /// The blobs that the source could not read, and is not asked for again.
+    pub fn unreadable(&self) -> Vec<Blob> {
+        self.known.lock().unreadable.keys().copied().collect()
+    }
+
+    /// Has the source asked again for the blobs that it could not read.
+    pub fn forget_unreadable(&self) {
+        self.known.lock().unreadable.clear();
+    }
+
+    /// Has every blob stored anew, since the target has lost some copies.
+    pub fn forget_copies(&self) {
+        self.known.lock().copies.clear();
+    }
+
     /// Keeps what some work stores for as long as that takes.
     pub async fn keeping<T>(&self, work: impl Future<Output = T>) -> T {
         let keeping = async {
@@ -161,6 +188,7 @@ impl Copier {
         content: Content,
         storage: Storage,
     ) -> Result<Content, ImageError> {
+        self.known.lock().check_readable(&content)?;
         let _claim = self.claim(&content).await;
         let (mut copy, mut batch) =
             (Content::inline(content.inline), Batch { storage, ..Batch::default() });
@@ -210,7 +238,14 @@ impl Copier {
             self.known.lock().chunks.extend(extents.iter().map(|extent| extent.chunk));
             return Ok(Fetched::Known(extents));
         }
-        let bytes = source.blob(blob).await?;
+        let read = source.blob(blob).await;
+        if let Err(ImageError::Unreadable(reason)) = &read {
+            let mut known = self.known.lock();
+            if known.unreadable.len() < COPIES_MAX {
+                known.unreadable.insert(blob, reason.clone());
+            }
+        }
+        let bytes = read?;
         if bytes.len() != blob.length as usize {
             return Err(ImageError::Damaged(format!("{blob:?} has {} bytes", bytes.len())));
         }

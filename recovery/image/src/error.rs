@@ -21,6 +21,16 @@ pub enum ImageError {
     /// A cluster does not answer. A load goes on when it is run again.
     #[error("{0}")]
     Cluster(String),
+    /// One blob or page is damaged or gone. The rest of the image may be intact.
+    #[error("{0}")]
+    Unreadable(String),
+}
+
+impl ImageError {
+    /// Whether a cluster has refused data because its disks are full. Nodes tell that only in words.
+    pub fn is_no_space(&self) -> bool {
+        matches!(self, Self::Refused(reason) if reason.contains("no space is left for new data"))
+    }
 }
 
 impl From<CallError> for ImageError {

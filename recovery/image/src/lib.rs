@@ -19,13 +19,16 @@
 //! Internal to Onefold: this crate has no stable API.
 
 pub mod admins;
+mod blob_reader;
 pub mod changes;
 mod cluster;
 mod copier;
+mod damage;
 mod error;
 mod loader;
 mod manifest;
 pub mod methods;
+mod missing;
 mod named_keys;
 pub mod pages;
 mod plan;
@@ -37,9 +40,11 @@ mod take;
 
 pub use cluster::Cluster;
 pub use copier::Copier;
+pub use damage::{Damage, Gaps, Keys};
 pub use error::ImageError;
 pub use loader::{Loader, Sink, Step};
 pub use manifest::{Blob, FORMAT, KeyspaceImage, Manifest, Part, Source};
+pub use missing::{Missing, MissingItem};
 pub use onefold_files::image::BucketImage;
 pub use pages::{PAGE_BYTES_MAX, blobs};
 pub use plan::{Alike, Plan, has_same_bytes, is_within};

@@ -37,6 +37,7 @@ pub trait Source: Send + Sync {
     fn manifest(&self) -> &Manifest;
 
     /// The pages of a part in their order, byte for byte as the cluster gave them.
+    /// After an [`ImageError::Unreadable`] the stream goes on with the next page.
     fn pages(&self, part: &Part) -> BoxStream<'_, Result<Bytes, ImageError>>;
 
     /// The same of a keyspace, for who has its revisions up to this one: those may be left out.
@@ -61,7 +62,22 @@ pub trait Source: Send + Sync {
         true
     }
 
-    /// Exactly the bytes of a blob.
+    /// The revision at which its cluster has [noted](crate::Image::mark) it, if that has.
+    fn marked(&self) -> Option<Revision> {
+        None
+    }
+
+    /// How its cluster has lost data since an earlier image, which was `marked` so, if it knows of a loss.
+    async fn loss_since(
+        &self,
+        earlier: &Manifest,
+        marked: Option<Revision>,
+    ) -> Result<Option<String>, ImageError> {
+        let _ = (earlier, marked);
+        Ok(None)
+    }
+
+    /// Exactly the bytes of a blob. [`ImageError::Unreadable`] says that only this one is lost.
     async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError>;
 }
 

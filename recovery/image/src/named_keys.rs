@@ -1,6 +1,7 @@
 //! The named keys without which a restored bucket could not be read or written.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 
 use bytes::Bytes;
 use onefold_files::BucketSetting;
@@ -9,7 +10,7 @@ use onefold_files::image::{BucketEntry, StoredVersion};
 use onefold_keyring::{RECORDS_PREFIX, current_version, key_record, version_record};
 use onefold_kv::{Compare, Operation, PutRequest, TxnRequest};
 
-use crate::pages::Entries;
+use crate::pages::{Entries, intact};
 use crate::{Cluster, ImageError, Manifest, Part, Source, is_within, records};
 
 /// Gives the cluster the keys and versions that it lacks for what a bucket has [within](is_within) a folder.
@@ -62,7 +63,10 @@ async fn used_by(
             used.entry(name.to_owned()).or_default().extend(version.map(str::to_owned));
         }
     };
-    let mut entries = Entries::new(Some(source.pages(&Part::Bucket(bucket.to_owned()))));
+    // The load reports a gap in the listing, and needs no key for the files in it.
+    let gap = OnceLock::new();
+    let pages = intact(source.pages(&Part::Bucket(bucket.to_owned())), &gap);
+    let mut entries = Entries::new(Some(pages));
     while let Some(entry) = entries.take().await? {
         match entry {
             BucketEntry::Settings(settings) => {

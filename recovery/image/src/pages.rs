@@ -4,6 +4,8 @@
 //! were, and a backup knows them again.
 
 use std::collections::VecDeque;
+use std::future::ready;
+use std::sync::OnceLock;
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -89,6 +91,19 @@ pub fn blobs(part: &Part, page: &[u8]) -> Result<Vec<Blob>, ImageError> {
         }
     }
     Ok(blobs)
+}
+
+/// Passes over the pages that are unreadable, and leaves the first reason in `gap`.
+pub fn intact<'a>(
+    pages: BoxStream<'a, Result<Bytes, ImageError>>,
+    gap: &'a OnceLock<String>,
+) -> BoxStream<'a, Result<Bytes, ImageError>> {
+    let is_passed_on = move |page: &Result<Bytes, ImageError>| {
+        let Err(ImageError::Unreadable(reason)) = page else { return ready(true) };
+        gap.get_or_init(|| reason.clone());
+        ready(false)
+    };
+    pages.filter(is_passed_on).boxed()
 }
 
 /// The entries of a part, one after the other.

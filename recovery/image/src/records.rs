@@ -5,6 +5,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use onefold_kv::{Kv, RangeRequest};
+use onefold_membership::placement::losses::LOSS_KEY;
+use onefold_types::Revision;
 use serde::{Deserialize, Serialize};
 
 use crate::pages::Entries;
@@ -86,6 +89,19 @@ pub fn is_among(key: &[u8], prefixes: &[&str]) -> bool {
 pub(crate) fn held(key: &[u8]) -> Bytes {
     let prefix = if is_among(key, &LIVE) { HELD } else { "" };
     [prefix.as_bytes(), key].concat().into()
+}
+
+/// Names the last lost group that a cluster has given up or deleted after a revision of its system keyspace.
+///
+/// # Errors
+/// When the system keyspace does not answer.
+pub async fn given_up_since(
+    system: &dyn Kv,
+    revision: Revision,
+) -> Result<Option<String>, ImageError> {
+    let found = system.range(RangeRequest::key(LOSS_KEY)).await?;
+    let notice = found.kvs.first().filter(|notice| notice.mod_revision > revision);
+    Ok(notice.map(|notice| String::from_utf8_lossy(&notice.value).into_owned()))
 }
 
 /// All records of an image.

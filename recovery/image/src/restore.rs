@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures::StreamExt;
 use onefold_admin::{KeyspaceLimits, NewKeyspace};
 use onefold_files::image::{HIDDEN, LoadStep as FilesStep};
 use onefold_kv::{Compare, LoadStep, Operation, PutRequest, TxnRequest};
@@ -13,8 +14,8 @@ use crate::plan::Wanted;
 use crate::records::{self, REPLICAS, Unfinished};
 use crate::take::is_blank;
 use crate::{
-    Alike, Cluster, Copier, DEFAULT_KEYSPACE, Image, ImageError, Loader, Manifest, Part, Plan,
-    Source, Step, named_keys,
+    Alike, Cluster, Copier, DEFAULT_KEYSPACE, Damage, Image, ImageError, Loader, Manifest, Missing,
+    MissingItem, Part, Plan, Source, Step, named_keys,
 };
 
 /// What clients are told meanwhile.
@@ -80,9 +81,13 @@ pub struct Loaded {
     pub files: u64,
     /// Bytes of blobs that this run has copied.
     pub bytes: u64,
+    /// What the image has lost, and the cluster therefore lacks.
+    #[serde(skip_serializing_if = "Missing::is_empty")]
+    pub missing: Missing,
 }
 
 /// Loads an image. What an earlier load has left unfinished is gone on from.
+/// What is unreadable is left out, and [listed](Loaded::missing).
 ///
 /// # Errors
 /// When the target has data in its place, the image cannot be read, or the cluster does not answer.
@@ -103,8 +108,13 @@ pub async fn load(
     {
         return refused(REASON);
     }
-    let restore =
-        Restore { target, source, copier: Copier::new(target), bump: options.bump_revision };
+    let restore = Restore {
+        target,
+        source,
+        copier: Copier::new(target),
+        damage: Damage::default(),
+        bump: options.bump_revision,
+    };
     let work = async {
         match &options.selection {
             Selection::Everything => restore.everything(before).await,
@@ -117,7 +127,8 @@ pub async fn load(
         }
     };
     let loaded = restore.copier.keeping(work).await?;
-    Ok(Loaded { bytes: restore.copier.bytes(), ..loaded })
+    let missing = restore.damage.take_gaps().missing;
+    Ok(Loaded { bytes: restore.copier.bytes(), missing, ..loaded })
 }
 
 /// Gives back the room of the buckets that loads of [files](Selection::Files) have left unfinished. Says how many
@@ -128,7 +139,8 @@ pub async fn load(
 pub async fn discard_unfinished(target: &Cluster) -> Result<u64, ImageError> {
     let (image, copier) = (Image::look(target).await?, Copier::new(target));
     let mut loader = Loader::claim(target).await?.of_hidden_buckets();
-    let plan = Plan { source: &image, target: &image, copier: &copier, reason: REASON };
+    let damage = &Damage::default();
+    let plan = Plan { damage, source: &image, target: &image, copier: &copier, reason: REASON };
     let mut count = 0;
     for bucket in &image.manifest().buckets {
         if bucket.name.starts_with(HIDDEN) {
@@ -152,12 +164,33 @@ struct Restore<'a> {
     target: &'a Cluster,
     source: &'a dyn Source,
     copier: Copier,
+    damage: Damage,
     bump: Option<u64>,
 }
 
 impl Restore<'_> {
     fn plan<'a>(&'a self, target: &'a Image) -> Plan<'a> {
-        Plan { source: self.source, target, copier: &self.copier, reason: REASON }
+        Plan {
+            source: self.source,
+            target,
+            copier: &self.copier,
+            damage: &self.damage,
+            reason: REASON,
+        }
+    }
+
+    /// Reads a part that is loaded whole or not at all: a history with a gap would give wrong values, and records
+    /// with a gap wrong rights.
+    async fn is_intact(&self, part: Part) -> Result<bool, ImageError> {
+        let mut pages = self.source.pages(&part);
+        while let Some(page) = pages.next().await {
+            if let Err(ImageError::Unreadable(reason)) = page {
+                self.damage.note_part(part.to_string(), reason);
+                return Ok(false);
+            }
+            page?;
+        }
+        Ok(true)
     }
 
     async fn everything(&self, before: Image) -> Result<Loaded, ImageError> {
@@ -168,8 +201,13 @@ impl Restore<'_> {
             _ => Ok(()),
         };
         check(&before)?;
-        let mut wanted: Vec<_> =
-            self.source.manifest().keyspaces.iter().map(Wanted::same).collect();
+        let has_records = self.is_intact(Part::Records).await?;
+        let mut wanted = Vec::new();
+        for keyspace in &self.source.manifest().keyspaces {
+            if self.is_intact(Part::Keyspace(keyspace.name.clone())).await? {
+                wanted.push(Wanted::same(keyspace));
+            }
+        }
         if let Some(by) = self.bump {
             wanted.iter_mut().try_for_each(|it| it.bump(by))?;
         }
@@ -181,7 +219,9 @@ impl Restore<'_> {
         let decided = kept_records(self.source, &claimed, false, None).await;
         claimed.release().await;
         fits?;
-        decided?;
+        if has_records {
+            decided?;
+        }
         loader.close(REASON).await?;
         let closed = Image::look(self.target).await?;
         if let Err(error) = check(&closed) {
@@ -192,16 +232,20 @@ impl Restore<'_> {
         if closed.condition().unfinished != Some(Unfinished::Opening) {
             loader.apply(Step::txn(vec![Unfinished::note(Some(Unfinished::Restore))])).await?;
             let plan = self.plan(&closed);
-            let own = kept_records(self.source, &closed, false, None).await?;
             plan.all(&wanted, &Alike::NOTHING, true, &mut loader).await?;
-            plan.records(&own, false, &mut loader).await?;
+            if has_records {
+                let own = kept_records(self.source, &closed, false, None).await?;
+                plan.records(&own, false, &mut loader).await?;
+            }
             loader.apply(Step::txn(vec![Unfinished::note(Some(Unfinished::Opening))])).await?;
         }
+        let filled = Image::look(self.target).await?;
+        let buckets = filled.manifest().buckets.clone();
+        filled.release().await;
         loader.open().await?;
         let done = TxnRequest { success: vec![Unfinished::note(None)], ..TxnRequest::default() };
         self.target.system().txn(done).await?;
         closed.release().await;
-        let buckets = &self.source.manifest().buckets;
         Ok(Loaded {
             keyspaces: wanted
                 .into_iter()
@@ -315,6 +359,13 @@ impl Restore<'_> {
         let files = after.manifest().bucket(&hidden).map_or(0, |it| it.files);
         if files == 0 && !folder.is_empty() {
             self.plan(&after).drop_bucket(&hidden, &mut loader).await?;
+            if let Some(MissingItem { name, reason }) =
+                self.damage.take_gaps().missing.items.first()
+            {
+                return refused(format!(
+                    "the backup has lost {name}: {reason}; try an earlier one with --backup"
+                ));
+            }
             return refused(format!("the backup has no file in {folder:?} of the bucket {from:?}"));
         }
         loader.apply(Step::Files(vec![FilesStep::Reveal(hidden, name.to_owned())])).await?;

@@ -18,6 +18,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use crate::blob_reader::BlobReader;
 use crate::changes::{
     JOURNALED_FILES_MIN, Journals, Positions, SCOPES_BYTES_MAX, Scopes, bytes_of,
 };
@@ -25,7 +26,7 @@ use crate::methods::{
     CHANGED_ROWS_MAX, Condition, Cursor, GetChanged, GetPositions, GetStamps, HeldBucket, Hold,
     Pages, Read, ReadRequest, ReadScopes, Stamps, Take, Taken,
 };
-use crate::records::{TAKEN, Unfinished};
+use crate::records::{REVIVAL, TAKEN, Unfinished, given_up_since};
 use crate::{Blob, Cluster, ImageError, Manifest, Part, Source};
 
 /// How often the nodes hear that the image is still needed.
@@ -50,6 +51,8 @@ pub struct Image {
     taken: Taken,
     holding: JoinHandle<()>,
     needed: DropGuard,
+    blobs: BlobReader,
+    marked: Option<Revision>,
 }
 
 impl Image {
@@ -102,7 +105,14 @@ impl Image {
             over.run_until_cancelled(renewing).await;
             let _ = timeout(RELEASE_TIMEOUT, asked.ask::<Hold>(&(id, nodes, false))).await;
         });
-        Self { cluster: cluster.clone(), taken, holding, needed }
+        Self {
+            cluster: cluster.clone(),
+            taken,
+            holding,
+            needed,
+            blobs: BlobReader::default(),
+            marked: None,
+        }
     }
 
     /// The same without the buckets that loads have not finished.
@@ -124,7 +134,7 @@ impl Image {
     ///
     /// # Errors
     /// When the cluster does not answer, or refuses.
-    pub async fn mark(&self) -> Result<(), ImageError> {
+    pub async fn mark(&mut self) -> Result<(), ImageError> {
         let taken = self.taken.manifest.taken;
         let oldest = Timestamp(taken.get().saturating_sub(MARK_KEPT_MS));
         let outdated = DeleteRangeRequest {
@@ -136,7 +146,7 @@ impl Image {
             Operation::Put(PutRequest::new(mark_key(taken), "")),
         ];
         let request = TxnRequest { compare: Vec::new(), success, failure: Vec::new() };
-        self.cluster.system().txn(request).await?;
+        self.marked = Some(self.cluster.system().txn(request).await?.header.revision);
         Ok(())
     }
 
@@ -275,8 +285,32 @@ impl Source for Image {
         found.is_ok_and(|found| !found.kvs.is_empty())
     }
 
+    fn marked(&self) -> Option<Revision> {
+        self.marked
+    }
+
+    async fn loss_since(
+        &self,
+        earlier: &Manifest,
+        marked: Option<Revision>,
+    ) -> Result<Option<String>, ImageError> {
+        let system = self.cluster.system();
+        let mark = system.range(RangeRequest::key(mark_key(earlier.taken))).await?;
+        let found = mark.kvs.first().map(|record| record.mod_revision);
+        let Some(marked) = found.or(marked) else { return Ok(None) };
+        let revival = system.range(RangeRequest::key(REVIVAL)).await?;
+        if revival.kvs.iter().any(|notice| notice.mod_revision > marked) {
+            return Ok(Some("groups were revived without their majority".to_owned()));
+        }
+        let age_ms = self.taken.manifest.taken.get().abs_diff(earlier.taken.get());
+        if found.is_none() && age_ms < MARK_KEPT_MS {
+            return Ok(Some("the cluster was set back to an earlier state".to_owned()));
+        }
+        given_up_since(system, marked).await
+    }
+
     async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError> {
-        self.cluster.blob(blob).await
+        self.blobs.read(&self.cluster, &self.taken, blob).await
     }
 }
 

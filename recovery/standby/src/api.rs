@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use onefold_image::{Cluster, ImageError};
+use onefold_image::{Cluster, ImageError, Missing};
 use onefold_tls::{Connector, Keys, Protocol};
 use onefold_transport::{AnyNode, Identity, methods};
+use onefold_types::tagged::Tagged;
 use onefold_types::{ClusterId, Revision, Timestamp, address};
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +24,8 @@ methods! {
     545 pub Report "standby.report" Standby => (), Administer on Cluster;
     /// From a standby to its primary: refuse writes, and follow.
     546 pub GiveWay "standby.give_way" Following => (), Administer on Cluster;
+    /// The files that a standby lacks, or lacked when it was promoted, because its primary could not read them.
+    547 pub GetUncopied "standby.uncopied" () => Tagged<Missing>, Administer on Cluster;
 }
 
 /// The shortest time from one round to the next, in milliseconds.
@@ -43,6 +46,12 @@ pub struct Link {
 }
 
 impl Link {
+    /// When its login expires, if it has one.
+    pub(crate) fn expiry(&self) -> Option<Timestamp> {
+        let seconds = Keys::from_pem(self.login.as_deref()?).ok()?.expiry()?;
+        Some(Timestamp(u64::try_from(seconds).ok()?.saturating_mul(1000)))
+    }
+
     /// The cluster at its end. Connects when it is first used.
     ///
     /// # Errors

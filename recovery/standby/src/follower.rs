@@ -7,7 +7,10 @@ use onefold_image::admins::kept_records;
 use onefold_image::changes::Journals;
 use onefold_image::methods::Condition;
 use onefold_image::records::{ORDER, Unfinished};
-use onefold_image::{Alike, Cluster, Copier, Image, ImageError, Loader, Plan, Sink, Source, Step};
+use onefold_image::{
+    Alike, BucketImage, Cluster, Copier, Damage, Gaps, Image, ImageError, Keys, Loader, Plan, Sink,
+    Source, Step,
+};
 use onefold_kv::{DeleteRangeRequest, Operation, RangeRequest};
 use onefold_types::Revision;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -18,10 +21,11 @@ use crate::loss::Loss;
 use crate::mark::Mark;
 use crate::orders::{check_whole, withdrawn};
 use crate::site::{
-    HALTED, Moment, Order, STANDBYS, STATE, Site, State, Wish, change, delete, now, put,
+    HALTED, Moment, Order, STANDBYS, STATE, Site, State, Wish, change, delete, login_key, now, put,
     stopped_key,
 };
 use crate::stage::{self, Stage};
+use crate::survey::{self, Surveyor};
 use crate::{POLL_INTERVAL, RETRY_PAUSE, Services};
 
 /// The error that clients get.
@@ -45,6 +49,11 @@ struct Follower {
     /// How the primary was in the round before, if that went well.
     before: Option<Condition>,
     baseline: Baseline,
+    /// What the last round has left out.
+    gaps: Gaps,
+    /// The files that the standby cannot read, and that the next round copies again.
+    holes: Keys,
+    surveyor: Surveyor,
 }
 
 /// Carries out the order that this revision wrote. Ends when there is another one, or another follower.
@@ -67,6 +76,9 @@ pub(crate) async fn execute_order(
         copier,
         before: None,
         baseline: Baseline::default(),
+        gaps: Gaps::default(),
+        holes: Keys::default(),
+        surveyor: Surveyor::default(),
     };
     if !follower.close(services).await? {
         return Ok(());
@@ -128,6 +140,12 @@ impl Follower {
         let mut waste_pause = Duration::ZERO;
         loop {
             let (began, copied) = (Instant::now(), self.copier.bytes());
+            if let Some(findings) = self.surveyor.take_findings() {
+                self.note_holes(findings.holes);
+                if findings.has_recovered {
+                    self.copier.forget_unreadable();
+                }
+            }
             match self.ordinary_round().await {
                 Ok(()) => {
                     waste_pause = Duration::ZERO;
@@ -176,8 +194,20 @@ impl Follower {
         Ok(())
     }
 
+    fn note_holes(&mut self, holes: Keys) {
+        if !holes.is_empty() {
+            self.copier.forget_copies();
+        }
+        self.holes = holes;
+    }
+
     async fn ordinary_round(&mut self) -> Outcome {
+        let is_first = self.before.is_none();
         let standby = self.round(false).await?;
+        if is_first && let Some(expiry) = self.order.following.primary.expiry() {
+            let note = put(login_key(standby.cluster), &expiry);
+            change(self.primary.system(), Revision::ZERO, vec![note]).await?;
+        }
         self.primary.ask::<Report>(&standby).await
     }
 
@@ -211,31 +241,21 @@ impl Follower {
             State { holds: Some(moment), problem: None, loss: None, ..self.state.clone() };
         done.seen.revision = revision;
         done.seen.marked = marked;
+        done.seen.files_index = condition.files.0;
         if let Some(baseline) = &baseline {
             done.seen.groups = baseline.stamps.values().map(|(group, _)| *group).collect();
         }
-        let is_whole = own.condition().unfinished.is_none()
-            && (self.state.holds.is_some() || own.data().is_some());
-        if is_whole {
-            let mut stage = Stage::new(&self.loader, &self.copier);
-            self.copier.keeping(self.plan(&source, &own, &alike, false, &mut stage)).await?;
-            let has_steps = stage.finish().await?;
-            self.save(done, vec![Unfinished::note(has_steps.then_some(Unfinished::Round))]).await?;
-            if has_steps {
-                self.play().await?;
-            }
-        } else {
-            // There is no moment to keep, so the steps need not wait.
-            self.save(
-                State { holds: None, ..done.clone() },
-                vec![Unfinished::note(Some(Unfinished::Copy))],
-            )
-            .await?;
-            self.copier
-                .keeping(self.plan(&source, &own, &alike, true, &mut self.loader.clone()))
-                .await?;
-            self.save(done, vec![Unfinished::note(None)]).await?;
+        let mut damage = Damage::new(self.gaps.clone(), self.holes.clone());
+        let loaded = self.load(&source, &own, &alike, &mut damage, done).await;
+        if loaded.as_ref().is_err_and(ImageError::is_no_space) {
+            self.make_room(&source, &mut damage).await?;
         }
+        loaded?;
+        self.holes = Keys::default();
+        if self.gaps.missing.is_empty() {
+            self.copier.forget_unreadable();
+        }
+        self.surveyor.start(self.loader.cluster(), &self.primary, source.manifest(), &self.copier);
         if let Some(mut baseline) = baseline {
             baseline.own_positions.clear();
             if !baseline.positions.is_empty() {
@@ -243,9 +263,66 @@ impl Follower {
             }
             self.baseline = baseline;
         }
-        self.before = Some(condition);
+        // With more gaps than are remembered, only whole listings show them all.
+        self.before = (!self.gaps.keys.is_full()).then_some(condition);
         let (cluster, lag_max_ms) = (own.manifest().cluster, self.order.following.lag_max_ms);
         Ok(Standby { cluster, holds: moment.there, lag_max_ms })
+    }
+
+    /// Makes the cluster like the source, and saves the state `done`.
+    async fn load(
+        &mut self,
+        source: &Image,
+        own: &Image,
+        alike: &Alike,
+        damage: &mut Damage,
+        mut done: State,
+    ) -> Outcome {
+        let is_whole = own.condition().unfinished.is_none()
+            && (self.state.holds.is_some() || own.data().is_some());
+        let mut has_steps = false;
+        if is_whole {
+            loop {
+                let mut stage = Stage::new(&self.loader, &self.copier);
+                self.copier
+                    .keeping(self.plan(source, own, alike, damage, false, &mut stage))
+                    .await?;
+                has_steps = stage.finish().await?;
+                self.gaps = damage.take_gaps();
+                if !damage.spare(&self.gaps) {
+                    break;
+                }
+                self.loader.apply(stage::clear()).await?;
+            }
+        } else {
+            // There is no moment to keep, so the steps need not wait.
+            let copying = State { holds: None, ..done.clone() };
+            self.save(copying, vec![Unfinished::note(Some(Unfinished::Copy))]).await?;
+            let mut loader = self.loader.clone();
+            self.copier.keeping(self.plan(source, own, alike, damage, true, &mut loader)).await?;
+            self.gaps = damage.take_gaps();
+        }
+        done.uncopied = self.gaps.missing.abridged();
+        if done.uncopied.count > self.state.uncopied.count {
+            tracing::warn!(
+                "the standby goes on without {}, which the primary cannot read",
+                done.uncopied
+            );
+        }
+        self.save(done, vec![Unfinished::note(has_steps.then_some(Unfinished::Round))]).await?;
+        if has_steps {
+            self.play().await?;
+        }
+        Ok(())
+    }
+
+    /// Follows the primary's deletions ahead of a round that does not fit, since nobody else can delete here.
+    async fn make_room(&self, source: &Image, damage: &mut Damage) -> Outcome {
+        let found = damage.take_gaps();
+        damage.spare(&found);
+        let target = &self.settled().await?;
+        let plan = Plan { source, target, copier: &self.copier, damage, reason: REASON };
+        plan.deletions(&mut self.loader.clone()).await
     }
 
     /// Fails while the primary has lost data that the standby has, until an operator gives that up.
@@ -255,15 +332,21 @@ impl Follower {
         source: &Image,
         own: &Image,
     ) -> Outcome<Option<Loss>> {
+        let seen = &self.state.seen;
         // What the cluster had before its first round is not the primary's.
-        let Some(holds) = self.state.holds else { return Ok(None) };
-        if self.state.loss.is_none() {
-            let seen = &self.state.seen;
-            let loss =
-                Loss::find(&self.primary, mark, source.manifest(), own.manifest(), seen).await?;
+        if self.state.holds.is_none() && seen.revision == Revision::ZERO {
+            return Ok(None);
+        }
+        let found =
+            Loss::find(&self.primary, mark, source, own, seen, self.before.is_none()).await?;
+        // Half of a first copy is not kept, but it must not be completed from another history either.
+        let Some(holds) = self.state.holds else { return Ok(found) };
+        if let Some(mut loss) = found {
+            let known = self.state.loss.as_ref().map(|known| &known.keyspaces);
             // It is stored, since the primary's next writes may hide it.
-            if loss.is_some() {
-                self.save(State { loss, ..self.state.clone() }, Vec::new()).await?;
+            if known.is_none_or(|known| !loss.keyspaces.is_subset(known)) {
+                loss.keyspaces.extend(known.cloned().unwrap_or_default());
+                self.save(State { loss: Some(loss), ..self.state.clone() }, Vec::new()).await?;
             }
         }
         match &self.state.loss {
@@ -314,7 +397,16 @@ impl Follower {
 
     /// Which files are as in the round before, and how the buckets stand now unless that is all of them.
     async fn alike(&self, source: &Image, own: &Image) -> (Alike, Option<Baseline>) {
-        if self.before.is_some_and(|before| before.files.0 == source.condition().files.1) {
+        // The standby may itself have lost a bucket or its last changes, with a group of its own.
+        let is_here = |bucket: &BucketImage| {
+            own.manifest().bucket(&bucket.name).is_some_and(|here| here.files == bucket.files)
+        };
+        let is_settled = self.gaps.keys.is_empty()
+            && self.holes.is_empty()
+            && source.manifest().buckets.iter().all(is_here);
+        if is_settled
+            && self.before.is_some_and(|before| before.files.0 == source.condition().files.1)
+        {
             return (Alike::Everything, None);
         }
         let (stamps, positions, own_positions) =
@@ -329,11 +421,12 @@ impl Follower {
         source: &Image,
         target: &Image,
         alike: &Alike,
+        damage: &Damage,
         hides: bool,
         sink: &mut dyn Sink,
     ) -> Outcome {
-        let (plan, now) =
-            (Plan { source, target, copier: &self.copier, reason: REASON }, source.condition());
+        let plan = Plan { source, target, copier: &self.copier, damage, reason: REASON };
+        let now = source.condition();
         plan.data(alike, hides, sink).await?;
         if self.before.is_none_or(|before| before.records != now.records) {
             plan.records(&self.state.own.clone().unwrap_or_default(), true, sink).await?;
@@ -358,7 +451,11 @@ impl Follower {
         let left = match stage::play(&self.loader).await {
             Ok(()) => None,
             // It would be refused for ever. The next round repairs what it has left.
-            Err(error @ (ImageError::Refused(_) | ImageError::Damaged(_))) => Some(error),
+            Err(
+                error @ (ImageError::Refused(_)
+                | ImageError::Damaged(_)
+                | ImageError::Unreadable(_)),
+            ) => Some(error),
             Err(error) => return Err(error),
         };
         self.loader
@@ -376,7 +473,7 @@ impl Follower {
             return Ok(());
         }
         // Nobody takes writes now: this is tried until it is done.
-        while let Err(error) = self.round(true).await {
+        while let Err(error) = self.round(true).await.and_then(|_| self.check_all_copied()) {
             self.note(&error).await?;
         }
         self.change(vec![put(
@@ -386,11 +483,46 @@ impl Follower {
         .await
     }
 
+    /// Leaves little for the time without writes, and fails unless the standby can then read every file.
+    async fn catch_up(&mut self) -> Outcome {
+        self.ordinary_round().await?;
+        let holes = self.find_holes().await?;
+        if holes.is_empty() {
+            return self.check_all_copied();
+        }
+        self.note_holes(holes);
+        self.ordinary_round().await?;
+        self.check_all_copied()?;
+        if self.find_holes().await?.is_empty() {
+            return Ok(());
+        }
+        let reason = "the standby cannot read some files; see `onefold fs unavailable` and `onefold doctor` here";
+        Err(ImageError::Refused(reason.to_owned()))
+    }
+
+    async fn find_holes(&self) -> Outcome<Keys> {
+        let own = Image::look(self.cluster()).await?.without_hidden();
+        let buckets = survey::bucket_names(own.manifest());
+        own.release().await;
+        survey::holes(self.cluster(), buckets).await
+    }
+
+    /// After a switch the old primary would delete the files that the standby lacks.
+    fn check_all_copied(&self) -> Outcome {
+        if self.gaps.missing.is_empty() {
+            return Ok(());
+        }
+        Err(ImageError::Refused(format!(
+            "the standby lacks {}, which the primary cannot read; bring back the primary's nodes and disks, or else \
+             replace or remove these files there. `onefold standby promote` goes on without them",
+            self.gaps.missing
+        )))
+    }
+
     /// Returns when the primary takes no writes any more.
     async fn have_way(&mut self, back: Link) -> Outcome {
         if self.primary.ask::<GetStandby>(&()).await?.following.is_none() {
-            // So that little is left for the time without writes.
-            self.ordinary_round().await?;
+            self.catch_up().await?;
         }
         let following =
             Following { primary: back, overwrites: true, ..self.order.following.clone() };

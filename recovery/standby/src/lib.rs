@@ -26,6 +26,7 @@ pub mod orders;
 mod server;
 mod site;
 mod stage;
+mod survey;
 
 use std::time::Duration;
 

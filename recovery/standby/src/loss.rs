@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 
 use onefold_files::image::HIDDEN;
 use onefold_files::methods::ListGroups;
-use onefold_image::records::REVIVAL;
-use onefold_image::{Cluster, ImageError, KeyspaceImage, Manifest};
-use onefold_kv::{RangeRequest, StoreHead};
+use onefold_image::pages::Entries;
+use onefold_image::records::{REVIVAL, given_up_since};
+use onefold_image::{Cluster, Image, ImageError, KeyspaceImage, Part, Source};
+use onefold_kv::{KeyValue, RangeRequest, StoreEntry, StoreHead};
 use onefold_types::{GroupId, Revision};
 use serde::{Deserialize, Serialize};
 
@@ -27,6 +28,9 @@ pub(crate) struct Seen {
     pub(crate) marked: Revision,
     /// The groups of its namespace that had buckets.
     pub(crate) groups: BTreeSet<GroupId>,
+    /// The sum of the log indexes that the groups of its namespace had applied.
+    #[serde(default)]
+    pub(crate) files_index: u64,
 }
 
 /// What the standby has and its primary has lost.
@@ -39,15 +43,17 @@ pub(crate) struct Loss {
 }
 
 impl Loss {
-    /// Compares the `primary`'s image and `mark` with the standby's `own` image, and
-    /// with what it has `seen` in the round before.
+    /// Compares the `primary`'s image and `mark` with the standby's own image, and with what it has `seen` in
+    /// the round before. `is_resumed` says that rounds have failed or paused since.
     pub(crate) async fn find(
         primary: &Cluster,
         mark: &Mark,
-        source: &Manifest,
-        own: &Manifest,
+        image: &Image,
+        own_image: &Image,
         seen: &Seen,
+        is_resumed: bool,
     ) -> Result<Option<Self>, ImageError> {
+        let own = own_image.manifest();
         let notice = primary.system().range(RangeRequest::key(REVIVAL)).await?;
         let noticed = notice.kvs.first().map(|record| record.mod_revision);
         let is_revived = was_revived(seen.revision, mark.read, noticed);
@@ -59,12 +65,20 @@ impl Loss {
             return Ok(Some(Self { what, keyspaces }));
         }
         let mut what = None;
+        if image.condition().files.1 < seen.files_index {
+            what = Some("its files are in an earlier state than before".to_owned());
+        }
+        // A round of release 0.3.0 has left no revision to compare with.
+        if seen.revision > Revision::ZERO {
+            what = given_up_since(primary.system(), seen.revision).await?.or(what);
+        }
         if is_revived {
             what = Some(
                 "groups of it were revived without their majority, and may lack their last changes"
                     .to_owned(),
             );
         }
+        let source = image.manifest();
         let mut keyspaces = BTreeSet::new();
         for here in &own.keyspaces {
             let there = source.keyspace(&here.name);
@@ -74,6 +88,16 @@ impl Loss {
                     "its keyspace {name:?} went back from revision {revision} to {shared}"
                 ));
                 keyspaces.insert(name.clone());
+            } else if let Some(there) = there
+                && (is_resumed || there.head.revision > here.head.revision)
+                && can_compare(&here.head, &there.head)
+                && last_change(image, here).await? != last_change(own_image, here).await?
+            {
+                what = Some(format!(
+                    "its keyspace {:?} has used revision {} again",
+                    here.name, here.head.revision
+                ));
+                keyspaces.insert(here.name.clone());
             }
         }
         let mut filled = own
@@ -92,8 +116,9 @@ impl Loss {
     /// Why the standby does not follow.
     pub(crate) fn refusal(&self) -> ImageError {
         ImageError::Refused(format!(
-            "the primary has lost data that this standby has: {}; copy it from here, or promote the standby; \
-             `onefold standby follow --overwrite` gives it up",
+            "the primary has lost data that this standby has: {}; first save it with `onefold backup create` \
+             here. Then restore it at the primary, or promote the standby; `onefold standby follow --overwrite` \
+             gives it up",
             self.what
         ))
     }
@@ -121,6 +146,28 @@ fn went_back_to(here: &StoreHead, there: &StoreHead) -> Option<Revision> {
         _ => return None,
     };
     (shared < here.revision).then_some(shared)
+}
+
+/// Whether both sites should have the same change under the standby's last revision.
+fn can_compare(here: &StoreHead, there: &StoreHead) -> bool {
+    let oldest = here.compacted.max(there.compacted).max(Revision(1));
+    here.line == there.line && here.revision > oldest
+}
+
+/// The first change that an image has under the last revision of a keyspace of the standby. Nothing else shows that
+/// the machines of just this keyspace were set back, once it has been written to as often again.
+async fn last_change(image: &Image, here: &KeyspaceImage) -> Result<Option<KeyValue>, ImageError> {
+    let revision = here.head.revision;
+    let pages = image.pages_since(&Part::Keyspace(here.name.clone()), Revision(revision.get() - 1));
+    let mut entries = Entries::new(Some(pages));
+    while let Some(entry) = entries.take().await? {
+        if let StoreEntry::Record(record) = entry
+            && record.kv.mod_revision >= revision
+        {
+            return Ok(Some(record.kv).filter(|change| change.mod_revision == revision));
+        }
+    }
+    Ok(None)
 }
 
 async fn lost_group(
@@ -158,6 +205,14 @@ mod tests {
             "it was restored, and written since"
         );
         assert_eq!(judged(head(3, 1, None)), None, "it was deleted and created again");
+    }
+
+    #[test]
+    fn a_change_is_compared_only_if_both_sites_still_have_it() {
+        let here = head(1, 50, None);
+        assert!(can_compare(&here, &head(1, 60, None)));
+        assert!(!can_compare(&here, &head(2, 60, None)));
+        assert!(!can_compare(&here, &StoreHead { compacted: Revision(50), ..head(1, 60, None) }));
     }
 
     #[test]

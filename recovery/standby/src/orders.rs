@@ -126,7 +126,9 @@ pub async fn switch(cluster: &Cluster, back: Link) -> Outcome {
         );
     }
     if let Err(error) = ask(&order.following.primary).await {
-        return refused(format!("{error}; without it there is `onefold standby promote`"));
+        return refused(format!(
+            "{error}; bring it back, or, if it is lost, run `onefold standby promote`"
+        ));
     }
     change(
         cluster.system(),

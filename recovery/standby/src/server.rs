@@ -5,18 +5,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use onefold_admin::StandbyLag;
+use onefold_admin::{StandbyLag, StandbyProgress};
 use onefold_image::server::{own_cluster, require_level};
 use onefold_image::{Cluster, ImageError};
 use onefold_membership::Membership;
 use onefold_membership::level::UpgradeGuard;
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::GroupId;
+use onefold_types::tagged::Tagged;
 use onefold_worker::Worker;
 use parking_lot::Mutex;
 
-use crate::api::{Follow, Forget, GetStandby, GiveWay, Promote, Report, Status, Switch};
-use crate::site::{Site, status};
+use crate::api::{
+    Follow, Forget, GetStandby, GetUncopied, GiveWay, Promote, Report, Status, Switch,
+};
+use crate::site::{Site, describe, status};
 use crate::{POLL_INTERVAL, RETRY_PAUSE, Services, bound, follower, mark, orders};
 
 /// How often the status is read for the metrics.
@@ -26,12 +29,13 @@ const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 pub struct StandbyServer {
     member: Arc<Membership>,
     latest: Mutex<Option<Status>>,
+    progress: Mutex<Option<StandbyProgress>>,
 }
 
 impl StandbyServer {
     /// A server that does nothing until it is [run](Self::run).
     pub fn new(member: Arc<Membership>) -> Self {
-        Self { member, latest: Mutex::default() }
+        Self { member, latest: Mutex::default(), progress: Mutex::default() }
     }
 
     /// Enters the methods into the node's router.
@@ -39,6 +43,10 @@ impl StandbyServer {
         let member = &self.member;
         router.answer(GetStandby, member, async |member, ()| {
             status(member.cluster, &member.system).await.map_err(to_remote)
+        });
+        router.answer(GetUncopied, member, async |member, ()| {
+            let site = Site::read_here(&member.system).await.map_err(to_remote)?;
+            Ok(Tagged::new(&site.state.uncopied))
         });
         router.answer(Follow, member, async |member, following| {
             require_level(&member).await?;
@@ -70,6 +78,11 @@ impl StandbyServer {
         self.latest.lock().clone()
     }
 
+    /// How the cluster followed its primary when the status was last read, if it is a standby.
+    pub fn progress(&self) -> Option<StandbyProgress> {
+        self.progress.lock().clone()
+    }
+
     /// How far each standby of this cluster is behind, by the nearest replica.
     ///
     /// # Errors
@@ -87,8 +100,9 @@ impl StandbyServer {
 
     async fn poll_status(&self) {
         loop {
-            if let Ok(status) = status(self.member.cluster, &self.member.system).await {
-                *self.latest.lock() = Some(status);
+            if let Ok(site) = Site::read_here(&self.member.system).await {
+                *self.progress.lock() = site.progress();
+                *self.latest.lock() = Some(describe(self.member.cluster, site));
             }
             tokio::time::sleep(STATUS_INTERVAL).await;
         }

@@ -6,15 +6,16 @@
 //! standby/by/CLUSTER       in a primary: how far a standby is
 //! standby/mark/CLUSTER     in a primary: written by a standby in each round
 //! standby/stopped/CLUSTER  in a primary: exists from when a standby stops over lost data until its next report
+//! standby/login/CLUSTER    in a primary: when the login of a standby expires
 //! standby/halted           in a primary: exists while it may be closed for a standby's sake
 //! ```
 
-use std::collections::BTreeSet;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use onefold_admin::{GetMembers, StandbyLag};
+use onefold_admin::{GetMembers, StandbyLag, StandbyProgress};
 use onefold_image::records::ORDER;
-use onefold_image::{Cluster, ImageError};
+use onefold_image::{Cluster, ImageError, Missing};
 use onefold_kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, Kv, Operation, PutRequest,
     RangeRequest, TxnRequest,
@@ -30,6 +31,7 @@ const PREFIX: &str = "standby/";
 pub(crate) const STATE: &str = "standby/state";
 pub(crate) const STANDBYS: &str = "standby/by/";
 const STOPPED: &str = "standby/stopped/";
+const LOGINS: &str = "standby/login/";
 pub(crate) const HALTED: &str = "standby/halted";
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -74,6 +76,15 @@ pub(crate) struct State {
     /// While there is one, no round is made unless the order [gives up](Order::gives_up) what the standby holds.
     #[serde(default)]
     pub(crate) loss: Option<Loss>,
+    /// What the last round has left out, since the primary could not read it.
+    #[serde(default)]
+    pub(crate) uncopied: Missing,
+}
+
+impl State {
+    fn lag_ms(&self) -> u64 {
+        now().get().saturating_sub(self.holds.map_or(self.since, |moment| moment.here).get())
+    }
 }
 
 /// When an image of the primary was taken, by either clock.
@@ -94,6 +105,8 @@ pub(crate) struct Site {
     pub(crate) is_halted: bool,
     /// The [keys](stopped_key) of the standbys that have stopped.
     stopped: BTreeSet<String>,
+    /// When the logins of standbys expire, by their [keys](login_key).
+    logins: BTreeMap<String, Timestamp>,
 }
 
 impl Site {
@@ -119,6 +132,9 @@ impl Site {
                 STATE => site.state = decode(STATE, &record.value)?,
                 HALTED => site.is_halted = true,
                 key if key.starts_with(STANDBYS) => site.standbys.push(decode(key, &record.value)?),
+                key if key.starts_with(LOGINS) => {
+                    site.logins.insert(key.to_owned(), decode(key, &record.value)?);
+                }
                 key if key.starts_with(STOPPED) => {
                     site.stopped.insert(key.to_owned());
                 }
@@ -131,6 +147,17 @@ impl Site {
         Ok(site)
     }
 
+    /// How the cluster follows its primary, if it is a standby.
+    pub(crate) fn progress(&self) -> Option<StandbyProgress> {
+        let order = self.order.as_ref()?;
+        let mut progress = StandbyProgress::default();
+        progress.lag = Duration::from_millis(self.state.lag_ms());
+        progress.problem.clone_from(&self.state.problem);
+        progress.uncopied_files = self.state.uncopied.count;
+        progress.login_left_s = order.following.primary.expiry().map(seconds_until);
+        Some(progress)
+    }
+
     /// Of each standby that has reported here.
     pub(crate) fn lags(&self) -> Vec<StandbyLag> {
         let now = now();
@@ -140,6 +167,8 @@ impl Site {
             lag.cluster = standby.cluster;
             lag.lag_ms = now.get().saturating_sub(standby.holds.get());
             lag.has_stopped = self.stopped.contains(&stopped_key(standby.cluster));
+            lag.login_left_s =
+                self.logins.get(&login_key(standby.cluster)).copied().map(seconds_until);
             lags.push(lag);
         }
         lags
@@ -149,6 +178,15 @@ impl Site {
 /// The key by which a standby tells its primary that it has stopped.
 pub(crate) fn stopped_key(standby: ClusterId) -> String {
     format!("{STOPPED}{standby}")
+}
+
+/// The key by which a standby tells its primary when its login expires.
+pub(crate) fn login_key(standby: ClusterId) -> String {
+    format!("{LOGINS}{standby}")
+}
+
+fn seconds_until(moment: Timestamp) -> u64 {
+    moment.get().saturating_sub(now().get()) / 1000
 }
 
 fn decode<T: DeserializeOwned>(key: &str, value: &[u8]) -> Result<T, ImageError> {
@@ -211,9 +249,12 @@ pub async fn current_status(cluster: &Cluster) -> Result<Status, ImageError> {
     Ok(describe(cluster.ask::<GetMembers>(&()).await?.cluster, Site::read(cluster.system()).await?))
 }
 
-fn describe(cluster: ClusterId, Site { order, state, standbys, is_halted, .. }: Site) -> Status {
+pub(crate) fn describe(
+    cluster: ClusterId,
+    Site { order, state, standbys, is_halted, .. }: Site,
+) -> Status {
     let now = now();
-    let following = order.map(|Order { since, following, wish, .. }| Progress {
+    let following = order.map(|Order { following, wish, .. }| Progress {
         primary: following.primary.cluster,
         addresses: following.primary.addresses,
         phase: match wish {
@@ -224,7 +265,7 @@ fn describe(cluster: ClusterId, Site { order, state, standbys, is_halted, .. }: 
             Wish::Follow => Phase::Following,
         },
         holds: state.holds.map(|moment| moment.there),
-        lag_ms: now.get().saturating_sub(state.holds.map_or(since, |moment| moment.here).get()),
+        lag_ms: state.lag_ms(),
         interval_ms: following.interval_ms,
         lag_max_ms: following.lag_max_ms,
     });

@@ -10,13 +10,14 @@ use std::collections::BTreeSet;
 use async_trait::async_trait;
 use bytes::BytesMut;
 use onefold_files::image::{BucketEntry, LoadStep, Slot, StoredVersion};
+use onefold_files::limits::INLINE_BYTES_MAX;
 use onefold_files::storage::Storage;
 use onefold_files::{Content, FileInfo, Version};
 use onefold_image::pages::{Entries, decode};
 use onefold_image::{
     Blob, BucketImage, Copier, Image, ImageError, Loader, Part, Sink, Source, Step,
 };
-use onefold_types::Timestamp;
+use onefold_types::{Feature, Timestamp};
 
 pub(crate) const BUCKET: &str = "~~round";
 const STEPS: &str = "steps/";
@@ -47,8 +48,15 @@ impl<'a> Stage<'a> {
         if self.steps.is_empty() {
             return Ok(());
         }
-        let content =
-            self.copier.store(Storage::Copies, std::mem::take(&mut self.steps).into()).await?;
+        let steps = std::mem::take(&mut self.steps);
+        // A small round then needs no room for chunks. Earlier releases look for steps only there.
+        let is_inline = steps.len() <= INLINE_BYTES_MAX
+            && self.loader.cluster().has(Feature::PartialImages).await?;
+        let content = if is_inline {
+            Content::inline(steps.into())
+        } else {
+            self.copier.store(Storage::Copies, steps.into()).await?
+        };
         self.put(STEPS, content).await
     }
 
@@ -109,7 +117,7 @@ pub(crate) async fn play(loader: &Loader) -> Result<(), ImageError> {
         if !file.slot.key.starts_with(STEPS) {
             continue;
         }
-        let mut steps = BytesMut::new();
+        let mut steps = BytesMut::from(&file.content.inline[..]);
         let blobs: Vec<_> = file.content.extents.into_iter().flat_map(Blob::all_of).collect();
         for blob in blobs {
             steps.extend_from_slice(&own.blob(blob).await?);

@@ -10,15 +10,19 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use clap::Subcommand;
-use onefold_backup::{Backup, BackupName, CreateOptions, Depth, Meter, Repository};
+use onefold_backup::{
+    Backup, BackupName, CreateOptions, Depth, Expired, Held, Meter, Pruned, Repository,
+};
 use onefold_disaster::StoppedImage;
-use onefold_image::Cluster;
+use onefold_image::{Cluster, Missing};
 use onefold_types::Timestamp;
 use serde::Serialize;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::Global;
-use crate::output::{Format, Progress, Unit, bytes, counted, print_outcome, print_rows, time};
+use crate::output::{
+    Format, Progress, Unit, bytes, counted, plain, print_outcome, print_rows, time,
+};
 use flags::{KeepArgs, Location, RateArgs, TargetArgs};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
@@ -93,11 +97,18 @@ pub async fn run(command: BackupCommand, global: &Global) -> anyhow::Result<()> 
         BackupCommand::Create { target, rate, full, take_over, stopped } => {
             let options = CreateOptions { is_full: full, takes_over: take_over, time: None };
             let (place, meter) = (target.place()?, Meter::new(rate.bytes_per_second));
+            let allows_missing = stopped.allow_missing;
             let origin = match stopped.image().await? {
                 Some(image) => Origin::Folders(image),
                 None => Origin::Cluster(cluster(global).await?),
             };
-            create(&origin, &place, options, &meter, format).await
+            let missing = create(&origin, &place, options, &meter, format).await?;
+            ensure!(
+                missing.is_empty() || allows_missing,
+                "the backup is made, but lacks {missing}, which could not be read; earlier backups that may have \
+                 good copies are kept, and the next one tries again"
+            );
+            Ok(())
         }
         BackupCommand::List { target } => list(&target.place()?, format).await,
         BackupCommand::Ls(arguments) => ls::run(arguments, format).await,
@@ -121,6 +132,27 @@ pub async fn run(command: BackupCommand, global: &Global) -> anyhow::Result<()> 
 
 async fn cluster(global: &Global) -> anyhow::Result<Cluster> {
     Ok(Cluster::new(global.client().await?.any_node().clone()))
+}
+
+/// A line for each thing that a copy lacks, each after a line break.
+pub(crate) fn list_missing(missing: &Missing) -> String {
+    let mut text = String::new();
+    for item in &missing.items {
+        text += &format!("\nmissing: {}: {}", plain(item.name.clone()), plain(item.reason.clone()));
+    }
+    if missing.unnamed() > 0 {
+        text += &format!("\nmissing: {} more", missing.unnamed());
+    }
+    text
+}
+
+async fn warn_if_inside(repository: &Repository, cluster: &Cluster) {
+    if repository.lies_in(cluster).await {
+        eprintln!(
+            "warning: the target is a bucket of this cluster, so its backups would be lost with it, and each one \
+             stores the earlier ones again; use a folder or a store elsewhere"
+        );
+    }
 }
 
 /// Does work on a repository with its progress shown, and leaves no lock there, even at Ctrl-C.
@@ -176,6 +208,8 @@ struct Row {
     #[serde(flatten)]
     summary: Option<Summary>,
     problem: Option<String>,
+    #[serde(skip_serializing_if = "Missing::is_empty")]
+    missing: Missing,
 }
 
 impl From<&Backup> for Summary {
@@ -205,16 +239,20 @@ enum Origin {
     Folders(Box<StoppedImage>),
 }
 
+/// Answers what the backup lacks.
 async fn create(
     origin: &Origin,
     Location { target, role, key }: &Location,
     options: CreateOptions,
     meter: &Meter,
     format: Format,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Missing> {
     let failed = || format!("no backup was made in {target}");
     let repository =
         Repository::open_or_make(target, role.clone(), key.as_ref()).await.with_context(failed)?;
+    if let Origin::Cluster(cluster) = origin {
+        warn_if_inside(&repository, cluster).await;
+    }
     let work = async {
         match origin {
             Origin::Cluster(cluster) => repository.back_up(cluster, options, meter).await,
@@ -237,7 +275,11 @@ async fn create(
     if key.is_none() {
         text += "\nit is not encrypted, and holds the cluster's access keys";
     }
-    print_outcome(format, &Row { name: backup.name, summary: Some(summary), problem: None }, &text)
+    text += &list_missing(&backup.missing);
+    let row =
+        Row { name: backup.name, summary: Some(summary), problem: None, missing: backup.missing };
+    print_outcome(format, &row, &text)?;
+    Ok(row.missing)
 }
 
 async fn list(place: &Location, format: Format) -> anyhow::Result<()> {
@@ -248,6 +290,7 @@ async fn list(place: &Location, format: Format) -> anyhow::Result<()> {
             name: found.name,
             summary: found.backup.as_ref().ok().map(Summary::from),
             problem: found.backup.as_ref().err().map(ToString::to_string),
+            missing: found.backup.as_ref().map(|backup| backup.missing.clone()).unwrap_or_default(),
         })
         .collect();
     let head = ["backup", "taken (UTC)", "cluster", "keys", "files", "size", "added", ""];
@@ -257,7 +300,12 @@ async fn list(place: &Location, format: Format) -> anyhow::Result<()> {
             let (size, added) = (bytes(it.bytes), bytes(it.stored_bytes));
             [time(it.taken.get()), it.cluster.clone(), keys, files, size, added]
         });
-        [row.name.to_string()].into_iter().chain(cells).chain(row.problem.clone()).collect()
+        let lacks = (!row.missing.is_empty()).then(|| format!("lacks {}", row.missing));
+        [row.name.to_string()]
+            .into_iter()
+            .chain(cells)
+            .chain(row.problem.clone().or(lacks))
+            .collect()
     })
 }
 
@@ -274,23 +322,35 @@ async fn verify(
     let rows: Vec<_> = verdicts
         .with_context(|| place.target.to_string())?
         .into_iter()
-        .map(|it| Row {
-            name: it.name,
+        .map(|verdict| Row {
+            name: verdict.name,
             summary: None,
-            problem: it.problem.map(|it| it.to_string()),
+            problem: verdict.problem.map(|problem| problem.to_string()),
+            missing: verdict.missing,
         })
         .collect();
     let good = if depth == Depth::Bytes { "whole" } else { "all there" };
     print_rows(format, &["backup", "state"], &rows, |row| {
         vec![row.name.to_string(), row.problem.clone().unwrap_or_else(|| good.into())]
     })?;
+    for row in rows.iter().filter(|row| format == Format::Table && !row.missing.is_empty()) {
+        println!("\nbackup {}{}", row.name, list_missing(&row.missing));
+    }
     let bad = rows.iter().filter(|row| row.problem.is_some()).count();
     ensure!(
         bad == 0,
-        "{bad} of {} backups cannot be restored whole; make a new one, which does not rely on what is damaged",
+        "{bad} of {} backups are damaged or incomplete; a restore brings all that is intact in them. Make a new \
+         one, which does not rely on what is damaged",
         rows.len()
     );
     Ok(())
+}
+
+#[derive(Serialize)]
+struct PruneReport {
+    #[serde(flatten)]
+    pruned: Pruned,
+    held: Vec<Held>,
 }
 
 async fn prune(
@@ -301,11 +361,15 @@ async fn prune(
     format: Format,
 ) -> anyhow::Result<()> {
     let (repository, target) = (place.open().await?, || place.target.to_string());
-    let removed = repository.expired(keep.retention(), named).await.with_context(target)?;
+    let Expired { removable: removed, held } =
+        repository.expired(keep.retention(), named).await.with_context(target)?;
     let verb = if is_dry_run { "would remove" } else { "removed" };
     let mut text: String = removed.iter().map(|name| format!("{verb} {name}\n")).collect();
+    for held in &held {
+        text += &format!("{held}\n");
+    }
     let pruned = match is_dry_run {
-        true => onefold_backup::Pruned { removed, freed_bytes: None },
+        true => Pruned { removed, freed_bytes: None },
         false => run_with_progress(&repository, None, repository.prune(removed))
             .await
             .with_context(target)?,
@@ -317,5 +381,5 @@ async fn prune(
                  the next prune gives the room back"
             .into(),
     };
-    print_outcome(format, &pruned, &text)
+    print_outcome(format, &PruneReport { pruned, held }, &text)
 }

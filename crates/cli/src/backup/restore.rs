@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use clap::{ArgGroup, Args};
 use onefold_backup::{BackupName, Choice, Meter};
 use onefold_image::{At, LoadOptions, Loaded, Selection};
@@ -10,7 +10,7 @@ use onefold_types::{Revision, Timestamp};
 use serde::Serialize;
 
 use super::flags::{RateArgs, TargetArgs, moment, path};
-use super::{cluster, run_with_progress};
+use super::{cluster, list_missing, run_with_progress};
 use crate::Global;
 use crate::kv::etcd::import::Revisions;
 use crate::output::{bytes, counted, print_outcome, time};
@@ -82,9 +82,9 @@ pub async fn run(arguments: RestoreArgs, global: &Global) -> anyhow::Result<()> 
             }
             (None, Some((bucket, folder))) => Selection::Files { bucket, folder, to },
             (None, None) => {
-                // A part may be whole in a backup that is not.
-                stored.check_packs().await.with_context(|| {
-                    format!("backup {backup} is damaged, and the cluster was not touched")
+                // A part may need none of the archived packs.
+                stored.check_archived().await.with_context(|| {
+                    format!("backup {backup} cannot be read yet, and the cluster was not touched")
                 })?;
                 Selection::Everything
             }
@@ -95,7 +95,14 @@ pub async fn run(arguments: RestoreArgs, global: &Global) -> anyhow::Result<()> 
     };
     let report = run_with_progress(&repository, Some(("restoring", &meter)), work).await;
     let report = report.with_context(|| format!("cannot restore from {}", place.target))?;
-    print_outcome(global.format(), &report, &describe(&report))
+    print_outcome(global.format(), &report, &describe(&report))?;
+    let missing = &report.loaded.missing;
+    ensure!(
+        missing.is_empty(),
+        "all is restored but {missing}; another backup may have that: see `onefold backup verify`, and restore it \
+         with --backup and --path or --keyspace"
+    );
+    Ok(())
 }
 
 fn describe(Report { backup, taken, loaded }: &Report) -> String {
@@ -113,5 +120,5 @@ fn describe(Report { backup, taken, loaded }: &Report) -> String {
         let buckets = counted(loaded.buckets, "bucket");
         text += &format!("\n{files} in {buckets}, {} copied", bytes(loaded.bytes));
     }
-    text
+    text + &list_missing(&loaded.missing)
 }

@@ -3,13 +3,18 @@
 use std::time::Duration;
 
 use clap::Subcommand;
-use onefold_admin::{BackupPlan, BackupSchedule, Retention, Secret};
+use onefold_admin::{BackupPlan, BackupSchedule, BackupTarget, Retention, Secret};
 use onefold_client::{Client, ClientError, RemoteCode};
+use onefold_image::Cluster;
 use onefold_types::Timestamp;
 
-use super::flags::{KeepArgs, Location, RateArgs, TargetArgs, moment};
+use super::flags::{KeepArgs, RateArgs, TargetArgs, moment};
+use super::warn_if_inside;
 use crate::output::{Format, bytes, print_outcome, time};
 use crate::{Global, duration};
+
+/// How long this machine tries to reach the target of a new schedule.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What can be done.
 #[derive(Subcommand)]
@@ -41,16 +46,22 @@ pub async fn run(command: ScheduleCommand, global: &Global) -> anyhow::Result<()
     let (client, format) = (global.client().await?, global.format());
     match command {
         ScheduleCommand::Set { target, every, first, keep, rate } => {
-            let Location { target, key, .. } = target.place()?;
+            let place = target.place()?;
             let plan = BackupPlan {
-                target,
-                key: key.map(|key| Secret(key.reveal())),
+                target: place.target.clone(),
+                key: place.key.as_ref().map(|key| Secret(key.reveal())),
                 first,
                 interval: every,
                 retention: keep.retention(),
                 bytes_per_second: rate.bytes_per_second,
             };
             answered(client.set_backup_schedule(plan).await)?;
+            // If only the nodes reach the target, `onefold doctor` warns after the first backup.
+            if matches!(place.target, BackupTarget::S3(_))
+                && let Ok(Ok(repository)) = tokio::time::timeout(OPEN_TIMEOUT, place.open()).await
+            {
+                warn_if_inside(&repository, &Cluster::new(client.any_node().clone())).await;
+            }
             crate::security::users::warn_of_expiring_rights(&client, "this schedule").await;
             show(&client, format).await
         }

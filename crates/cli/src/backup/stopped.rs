@@ -25,7 +25,7 @@ pub struct StoppedArgs {
     data_dir: Vec<PathBuf>,
     /// Leave out the keyspaces and files that these folders lack, instead of failing.
     #[arg(long, requires = "data_dir")]
-    allow_missing: bool,
+    pub(super) allow_missing: bool,
     /// The key that these nodes were started with. The backup's own is --key-file.
     #[arg(long, value_name = "FILE", requires = "data_dir")]
     encryption_key_file: Option<PathBuf>,

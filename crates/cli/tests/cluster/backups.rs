@@ -142,10 +142,10 @@ fn parts_come_back_beside_what_is_there_and_bad_backups_are_refused() {
         ("backup restore plain --at 2001-01-01", "no backup of that moment"),
         ("backup restore plain --backup ../../key", "a backup's name"),
         ("backup restore flipped --path /texts --to half", "does not match its checksum"),
-        ("fs ls /half", "half"),
+        ("fs cat /half/in/a", "no file"),
         ("backup verify flipped", "does not match its checksum"),
         ("backup verify cut --quick", "cut off"),
-        ("backup restore cut", "cut off"),
+        ("backup restore cut --path /texts/in/a --to short", "cut off"),
         ("backup ls plain /texts/i", "has no"),
         ("backup restore plain --path /texts/i --to none", "has no file"),
         ("backup list newer", "newer release"),
@@ -217,6 +217,7 @@ fn a_backup_names_the_keyspace_that_has_lost_its_majority_and_status_shows_the_f
     let mut cluster = LocalCluster::start(folder.path(), 5);
     let target = |name: &str| folder.path().join(name).display().to_string();
     cluster.must(&["kv", "keyspace", "create", "team"]);
+    cluster.must(&["backup", "create", &target("once")]);
     let keyspaces = json(&cluster.must(&["kv", "keyspace", "list", "--output", "json"]));
     let team = keyspaces.as_array().expect("a list").iter().find(|it| it["name"] == "team");
     let holders = team.and_then(|it| it["members"].as_array()).expect("its nodes");
@@ -243,6 +244,8 @@ fn a_backup_names_the_keyspace_that_has_lost_its_majority_and_status_shows_the_f
 
     cluster.must(&["kv", "keyspace", "delete", "team", "--force"]);
     cluster.must(&["backup", "create", &target("once")]);
+    let pruned = cluster.must(&["backup", "prune", &target("once"), "--keep-last", "1"]);
+    assert!(pruned.contains("was deleted while it had no leader"), "{pruned}");
 }
 
 #[test]
@@ -264,6 +267,9 @@ fn a_cluster_that_was_set_back_stores_the_new_bytes_of_chunk_numbers_that_it_giv
     site.must("rm -r n1; mv old n1");
     start(&mut site, 1);
     site.must("export ONEFOLD_ENDPOINT=$PEER1; onefold fs put new /data/new; onefold backup create $PWD/target");
+    for _ in 0..2 {
+        site.must("onefold backup prune target --keep-last 1 | grep 'stays.*set back'");
+    }
 
     start(&mut site, 2);
     site.must("export ONEFOLD_ENDPOINT=$PEER2; onefold backup restore $PWD/target; onefold fs cat /data/new | cmp - new");

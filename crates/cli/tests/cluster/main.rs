@@ -9,6 +9,7 @@ mod backups;
 mod bad_input;
 mod bucket_settings;
 mod console;
+mod damaged_copies;
 mod demo;
 mod dev;
 mod disk;

@@ -8,14 +8,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::repository::BACKUPS;
-use crate::{Error, Repository, next_run};
+use crate::{Error, Repository, coverage, next_run};
 use futures::future::join_all;
 use onefold_admin::{
-    BackupFailure, BackupList, BackupPlan, BackupSchedule, BackupSuccess, GetBackupSchedule,
-    ListBackups, ListedBackup, RemoveBackupSchedule, SetBackupSchedule,
+    BackupCoverage, BackupFailure, BackupList, BackupPlan, BackupSchedule, BackupSuccess,
+    BackupTarget, GetBackupSchedule, ListBackups, ListedBackup, RemoveBackupSchedule,
+    SetBackupSchedule,
 };
 use onefold_authz::{Authorizer, Principal, Request};
 use onefold_cipher::Key;
+use onefold_image::admins::is_federated;
 use onefold_kv::{
     DeleteRangeRequest, Kv, KvError, Operation, PutRequest, RangeRequest, TxnRequest,
 };
@@ -135,6 +137,23 @@ impl Scheduler {
         self.latest.lock().as_ref().map(|found| found.schedule(now(&self.member)))
     }
 
+    /// What the last backup protects, and what will end the schedule.
+    ///
+    /// # Errors
+    /// When no replica of the system group answers.
+    pub async fn coverage(&self) -> Result<BackupCoverage, KvError> {
+        let mut coverage = coverage::read(&self.member.system).await?;
+        let mut owner = None;
+        if let Some(found) = &*self.latest.lock() {
+            coverage.has_temporary_key = matches!(&found.record.plan.target, BackupTarget::S3(s3) if s3.session_token.is_some());
+            owner.clone_from(&found.owner);
+        }
+        if let Some(owner) = owner {
+            coverage.has_temporary_owner = is_federated(&self.member.system, &owner.name).await?;
+        }
+        Ok(coverage)
+    }
+
     /// Whether a cluster with logins has a schedule that runs without any user's rights being checked.
     pub fn is_ownerless(&self) -> bool {
         self.authorizer.is_some()
@@ -168,7 +187,10 @@ impl Record {
         let repository = repository.map_err(|error| error.to_string())?;
         match repository.id() == self.repository.as_deref() {
             true => Ok(repository),
-            false => Err("it holds other backups than when the schedule was set".into()),
+            false => {
+                Err("it holds other backups than when the schedule was set, or has lost its marker"
+                    .into())
+            }
         }
     }
 
@@ -264,7 +286,7 @@ pub async fn set(
     owner: Option<Principal>,
 ) -> Result<(), RemoteError> {
     member.level.require(Feature::BackupSchedule, "a schedule of backups").await?;
-    if let onefold_admin::BackupTarget::S3(s3) = &plan.target
+    if let BackupTarget::S3(s3) = &plan.target
         && (s3.access_key.is_empty() || s3.endpoint.as_ref().is_some_and(|it| it.contains('{')))
         && !member.level.confirm(Feature::BackupRoles).await
     {

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use crate::{CreateOptions, Error, Meter};
-use onefold_admin::{BackupFailure, BackupSchedule, BackupSuccess};
+use crate::{BackupName, CreateOptions, Error, Meter, Repository};
+use onefold_admin::{BackupFailure, BackupSchedule, BackupSuccess, Retention};
 use onefold_authz::{Action, Agent, Denial, Principal, Request, Resource};
 use onefold_image::server::own_cluster;
 use onefold_kv::{
@@ -180,18 +180,33 @@ async fn back_up_and_prune(member: &Membership, record: &mut Record) -> Result<(
         duration_ms: backup.duration_ms,
         stored_bytes: backup.stored_bytes,
     });
-    let Some(retention) = plan.retention else { return Ok(()) };
+    let mut problems = Vec::new();
+    if !backup.missing.is_empty() {
+        problems.push(format!("it lacks {}, which the cluster cannot read", backup.missing));
+    }
+    if let Some(retention) = plan.retention {
+        problems.extend(prune(member, &repository, retention, backup.name).await.err());
+    }
+    if problems.is_empty() {
+        return Ok(());
+    }
+    Err(format!("the backup is made, but {}", problems.join("; and ")))
+}
+
+/// Fails also while a backup waits for a person to give it up.
+async fn prune(
+    member: &Membership,
+    repository: &Repository,
+    retention: Retention,
+    made: BackupName,
+) -> Result<(), String> {
     // A backup under a wrong date would count as a day, week and month of its own, and push out a right one.
     let time = member.time();
     if time.steady != time.clocks {
         tracing::info!("no backups are pruned while the nodes' clocks are in doubt");
         return Ok(());
     }
-    let held = repository.prune_unattended(retention, backup.name).await;
-    let held = held.map_err(|error| format!("the backup is whole, but pruning failed: {error}"))?;
-    let Some(name) = held.first() else { return Ok(()) };
-    Err(format!(
-        "the backup is whole, but the cluster has lost more than half of its files or keys since backup {name}, \
-         which therefore stays; if that is intended, run `onefold backup prune --remove {name}`"
-    ))
+    let held = repository.prune_unattended(retention, made).await;
+    let held = held.map_err(|error| format!("pruning failed: {error}"))?;
+    held.iter().find(|held| held.is_permanent).map_or(Ok(()), |held| Err(held.to_string()))
 }

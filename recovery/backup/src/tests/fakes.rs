@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use onefold_cipher::Key;
 use onefold_image::{Blob, BucketImage, FORMAT, ImageError, Manifest, Part, Source};
-use onefold_types::{ClusterId, Timestamp};
+use onefold_types::{ClusterId, Revision, Timestamp};
 use rand::{RngExt, SeedableRng};
 
 use crate::batch::{Batch, Packers, ReadBatch};
@@ -136,6 +136,10 @@ pub(super) struct Files {
     pub(super) blobs: Vec<Blob>,
     /// The chunk that cannot be read.
     pub(super) lost: Option<u64>,
+    /// The chunk that is damaged in the cluster.
+    pub(super) rotten: Option<u64>,
+    /// What the cluster says that it has lost since the last backup.
+    pub(super) loss: Option<String>,
     /// Taken by whoever reads a blob.
     pub(super) gate: tokio::sync::RwLock<()>,
 }
@@ -152,7 +156,7 @@ impl Files {
             last_number: 0,
         };
         let blobs = chunks.map(|chunk| Blob { chunk, offset: 0, length }).collect();
-        Self { manifest, blobs, lost: None, gate: Default::default() }
+        Self { manifest, blobs, lost: None, rotten: None, loss: None, gate: Default::default() }
     }
 }
 
@@ -168,8 +172,19 @@ impl Source for Files {
         stream::iter(blobs.chunks(100).map(page).collect::<Vec<_>>()).boxed()
     }
 
+    async fn loss_since(
+        &self,
+        _: &Manifest,
+        _: Option<Revision>,
+    ) -> Result<Option<String>, ImageError> {
+        Ok(self.loss.clone())
+    }
+
     async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError> {
         drop(self.gate.read().await);
+        if self.rotten == Some(blob.chunk) {
+            return Err(ImageError::Unreadable("it is corrupt".into()));
+        }
         if self.lost == Some(blob.chunk) {
             return Err(ImageError::Lost("the node went away".into()));
         }

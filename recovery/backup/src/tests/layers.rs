@@ -19,10 +19,10 @@ use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
 use super::fakes::{Files, Memory};
-use super::whole;
+use super::{KEEP_TWO, whole};
 use crate::index::Index;
 use crate::layers::{CHAIN_MS_MAX, LAYERS_MAX};
-use crate::{Backup, Choice, CreateOptions, Meter, Repository};
+use crate::{Backup, Choice, CreateOptions, Depth, Meter, Repository};
 
 const FILE_BYTES: u32 = 1000;
 
@@ -300,4 +300,46 @@ async fn verification_finds_a_file_that_the_journal_has_left_out() {
     bucket.rows.pop();
     bucket.back_up().await;
     assert_eq!(whole(&bucket.repository).await, [true, false]);
+}
+
+#[tokio::test]
+async fn an_unreadable_file_is_named_holds_the_backup_before_and_is_taken_again() {
+    let mut bucket = Journaled::new(60).await;
+    let good = bucket.repository.choose(Choice::Newest).await.unwrap().name;
+    bucket.put(key(1));
+    bucket.files.rotten = Some(bucket.rows.len() as u64);
+    bucket.put(key(2));
+    for _ in 0..4 {
+        let made = bucket.back_up().await;
+        assert_eq!(made.missing.to_string(), "/secret-name/0/1");
+        bucket.repository.prune_unattended(KEEP_TWO, made.name).await.unwrap();
+    }
+    assert_eq!(whole(&bucket.repository).await, [true, false, false]);
+
+    bucket.files.rotten = None;
+    for removable in [false, true] {
+        assert!(bucket.back_up().await.missing.is_empty());
+        bucket.compare().await;
+        let expired = bucket.repository.expired(Some(KEEP_TWO), &[]).await.unwrap();
+        assert_eq!(expired.removable.contains(&good), removable);
+    }
+}
+
+#[tokio::test]
+async fn a_damaged_page_below_a_layer_costs_only_its_own_entries() {
+    let mut bucket = Journaled::new(10_000).await;
+    bucket.put(key(10_000));
+    let made = bucket.back_up().await;
+    let part = Part::Bucket(made.image.buckets[0].name.clone());
+    let index = Index::of(&bucket.repository, &made).await.unwrap();
+    let page = index.pieces.get(index.pages[&part][1]);
+    bucket.memory.objects().change(&page.pack.object(), |pack| pack[page.offset as usize] ^= 1);
+
+    let stored = bucket.repository.stored(Choice::Newest, Meter::new(0).into()).await.unwrap();
+    let pages: Vec<_> = stored.pages(&part).collect().await;
+    let intact_bytes: usize = pages.iter().flatten().map(Bytes::len).sum();
+    assert_eq!(intact_bytes + page.plain_bytes as usize, bucket.listing(None).concat().len());
+    let verdicts =
+        bucket.repository.verify(Some(made.name), Depth::Bytes, &Meter::new(0)).await.unwrap();
+    assert!(verdicts[0].missing.to_string().starts_with("a part of the listing"));
 }

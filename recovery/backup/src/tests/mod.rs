@@ -142,7 +142,13 @@ async fn damage_anywhere_is_found_and_the_next_backup_does_without_it() {
                     false => bytes[at] ^= 0xff,
                 });
                 let case = format!("{name} at {at}, cut: {is_cut}");
-                assert!(compare(&repository, Choice::Newest, &files).await.is_err(), "{case}");
+                let opened = repository.stored(Choice::Newest, Meter::new(0).into()).await;
+                drop(opened.expect("the head and the index have spares"));
+                let read = compare(&repository, Choice::Newest, &files).await;
+                assert!(
+                    matches!(read, Ok(()) | Err(Error::Image(ImageError::Unreadable(_)))),
+                    "{case}"
+                );
                 assert_eq!(whole(&repository).await, [false], "{case}");
                 create(&repository, &files).await.expect("a backup");
                 compare(&repository, Choice::Newest, &files).await.expect(&case);
@@ -164,10 +170,52 @@ async fn a_schedule_keeps_the_last_backup_before_the_cluster_lost_most_files() {
         files.manifest.buckets[0].files = count;
         let made = create(&repository, &files).await.expect("a backup").name;
         names.push(made);
-        held.push(repository.prune_unattended(KEEP_TWO, made).await.expect("it is pruned"));
+        let staying = repository.prune_unattended(KEEP_TWO, made).await.expect("it is pruned");
+        held.push(Vec::from_iter(staying.iter().map(|held| held.name)));
         assert_eq!(whole(&repository).await.len(), names.len().min(2) + held[held.len() - 1].len());
     }
-    assert_eq!(held, [vec![], vec![], vec![], vec![names[1]], vec![names[1]], vec![]]);
+    assert_eq!(held, [vec![], vec![], vec![], vec![names[1]], vec![names[1]], vec![names[1]]]);
+}
+
+#[tokio::test]
+async fn the_last_backup_before_a_loss_stays_until_it_is_named() {
+    let (_, repository) = repository().await;
+    let mut files = Files::new(0..3, 9);
+    let before = create(&repository, &files).await.unwrap().name;
+    files.loss = Some("a group was given up".to_owned());
+    for _ in 0..5 {
+        let made = create(&repository, &files).await.unwrap().name;
+        repository.prune_unattended(KEEP_TWO, made).await.unwrap();
+        files.loss = None;
+    }
+    let expired = repository.expired(Some(KEEP_TWO), &[]).await.unwrap();
+    assert!(expired.removable.is_empty());
+    let reason = "a group was given up".to_owned();
+    assert_eq!(expired.held, [Held { name: before, reason, is_permanent: true }]);
+    let named = repository.expired(Some(KEEP_TWO), &[before]).await.unwrap();
+    assert_eq!(named.removable, [before]);
+}
+
+#[tokio::test]
+async fn the_loss_of_any_object_but_a_pack_costs_nothing() {
+    let key = Key::random();
+    let intact = Arc::<Memory>::default();
+    let files = Files::new(0..3, 9);
+    create(&intact.open(Some(&key)).await.unwrap(), &files).await.unwrap();
+    let names = intact.objects().names("");
+    for name in names.iter().filter(|name| !name.starts_with("packs/")) {
+        let flipped = intact.copy();
+        flipped.objects().change(name, |bytes| {
+            let at = bytes.len() - 10;
+            bytes[at] ^= 1;
+        });
+        let removed = intact.copy();
+        removed.objects().all.remove(name);
+        for memory in [flipped, removed] {
+            let repository = memory.open(Some(&key)).await.expect(name);
+            compare(&repository, Choice::Newest, &files).await.expect(name);
+        }
+    }
 }
 
 #[tokio::test]
@@ -187,6 +235,8 @@ async fn no_older_backup_stands_in_for_a_damaged_one_of_the_wanted_time() {
     let older = create(&repository, &Files::new(0..1, 9)).await.expect("a backup").name;
     let newer = create(&repository, &Files::new(0..1, 9)).await.expect("a backup").name;
     memory.objects().change(&format!("backups/{newer}"), |head| head.truncate(3));
+    assert_eq!(repository.choose(Choice::Before(newer.began())).await.unwrap().name, newer);
+    memory.objects().all.remove(&format!("spares/{newer}"));
     let error = repository.choose(Choice::Before(newer.began())).await.expect_err("it is cut off");
     assert!(matches!(error, Error::Damaged { .. }), "{error}");
     let chosen = repository.choose(Choice::Before(older.began())).await.expect("it is whole");

@@ -1,27 +1,26 @@
 //! The steps for a bucket: both listings side by side, and the bytes of what differs.
 
 use std::cmp::Ordering;
+use std::sync::OnceLock;
 
 use bytes::Bytes;
-use futures::future::{BoxFuture, ready};
-use futures::stream::FuturesOrdered;
-use futures::{FutureExt, StreamExt};
 use onefold_files::image::{BucketEntry, BucketImage, HIDDEN, LoadStep, StoredVersion};
 use onefold_files::journal::ChangeCursor;
-use onefold_files::limits::FILE_BYTES_MAX;
 use onefold_files::storage::Storage;
-use onefold_files::{BucketSetting, FileInfo};
+use onefold_files::{BucketSetting, FileInfo, Versioning};
 
 use super::Plan;
-use crate::changes::{Journals, Scopes};
-use crate::loader::{STEP_BYTES, STEP_ITEMS};
-use crate::pages::Entries;
+use super::omissions::Planned;
+use super::steps::{Later, Steps};
+use crate::changes::{Journals, Scope, Scopes};
+use crate::damage::fingerprint;
+use crate::pages::{Entries, intact};
 use crate::{ImageError, Part, Sink, Source, Step};
 
-/// Files that are copied at once.
-const FILES_AT_ONCE: usize = 16;
-
 type Listing<'a> = Entries<'a, BucketEntry>;
+
+/// What the source and the target have in one slot.
+type Pair = (Option<StoredVersion>, Option<StoredVersion>);
 
 impl Plan<'_> {
     /// Comes before any version is put.
@@ -34,12 +33,29 @@ impl Plan<'_> {
         sink.push(Step::Files(vec![LoadStep::Numbers(last)])).await
     }
 
+    /// Whether a bucket of the target has to stay for a file that the source cannot read under its new name.
+    pub(super) async fn has_last_copy(&self, name: &str) -> Result<bool, ImageError> {
+        if !self.damage.spares_any() {
+            return Ok(false);
+        }
+        let mut has = Listing::new(Some(self.target.pages(&Part::Bucket(name.to_owned()))));
+        while let Some(entry) = has.take().await? {
+            if let BucketEntry::Version(file) = entry
+                && self.damage.is_last_copy(&file)
+            {
+                self.damage.note_spared(name, &file.slot.key, None);
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     pub(crate) async fn drop_bucket(
         &self,
         name: &str,
         sink: &mut dyn Sink,
     ) -> Result<(), ImageError> {
-        let mut steps = Steps::new(sink);
+        let mut steps = Steps::new(sink, self.source);
         let mut has = Listing::new(Some(self.target.pages(&Part::Bucket(name.to_owned()))));
         while let Some(entry) = has.take().await? {
             if let BucketEntry::Version(StoredVersion { slot, .. }) = entry
@@ -62,7 +78,8 @@ impl Plan<'_> {
         since: Option<&ChangeCursor>,
         sink: &mut dyn Sink,
     ) -> Result<(), ImageError> {
-        let (mut steps, there) = (Steps::new(sink), self.target.manifest().bucket(name));
+        let mut steps = Steps::new(sink, self.source);
+        let there = self.target.manifest().bucket(name);
         let kind = |bucket: &BucketImage| (bucket.created, bucket.versioning, bucket.quota);
         if there.map(kind) != Some(kind(bucket)) {
             steps
@@ -73,31 +90,24 @@ impl Plan<'_> {
             (Some(journals), Some(since), Some(_)) => journals.changed_since(bucket, since).await,
             _ => None,
         };
-        let (mut wanted, mut has) = self.listings(&bucket.name, name, scopes.as_ref());
-        let Some(BucketEntry::Settings(settings)) = wanted.take().await? else {
-            return Err(ImageError::Damaged(format!(
-                "the settings of {:?} are missing",
-                bucket.name
-            )));
-        };
+        let unsettled: Vec<_> =
+            self.damage.unsettled(&bucket.name).cloned().map(Scope::Key).collect();
+        let scopes = scopes.map(|scopes| scopes.union(Scopes::new(unsettled)));
+        let gap = OnceLock::new();
+        let (mut wanted, mut has) = self.listings(&bucket.name, name, scopes.as_ref(), &gap);
+        let settings = self.settings(&bucket.name, &mut wanted, &gap).await?;
         let settings = settings_under(name, bucket, settings);
         let storage = Storage::among(&settings);
-        if !matches!(has.take().await?, Some(BucketEntry::Settings(it)) if it == settings) {
+        if !matches!(has.take().await?, Some(BucketEntry::Settings(present)) if present == settings)
+        {
             steps.push(LoadStep::Settings(name.to_owned(), settings)).await?;
         }
         // The files that the source has, if the keys that are not compared are alike.
         let mut seen = there.filter(|_| scopes.is_some()).map_or(0, |there| there.files);
         // A file that was replaced is an older version now, with the same bytes.
         let mut latest: Option<StoredVersion> = None;
-        loop {
-            let order = match (next_version(&mut wanted).await?, next_version(&mut has).await?) {
-                (None, None) => break,
-                (Some(wanted), Some(has)) => wanted.slot.rank().cmp(&has.slot.rank()),
-                (Some(_), None) => Ordering::Less,
-                (None, Some(_)) => Ordering::Greater,
-            };
-            let new = take_version(&mut wanted, order.is_le()).await?;
-            let old = take_version(&mut has, order.is_ge()).await?;
+        let mut last_key = String::new();
+        while let Some((new, old)) = next_pair(&mut wanted, &mut has).await? {
             seen += u64::from(new.as_ref().is_some_and(|new| new.info.is_some()));
             if scopes.is_some() && old.as_ref().is_some_and(|old| old.info.is_some()) {
                 seen = seen.saturating_sub(1);
@@ -106,27 +116,90 @@ impl Plan<'_> {
                 latest = Some(old.clone());
             }
             // The marker of a folder whose snapshot became a bucket has no key, and no load takes it.
-            let is_wanted = |key: &str| !key.is_empty() && is_within(key, folder);
-            match (new.filter(|new| is_wanted(&new.slot.key)), old) {
+            let new =
+                new.filter(|new| !new.slot.key.is_empty() && is_within(&new.slot.key, folder));
+            if let Some(new) = new.as_ref().filter(|new| new.slot.key != last_key) {
+                last_key.clone_from(&new.slot.key);
+                if gap.get().is_some() && new.slot.sequence.is_some() && new.info.is_some() {
+                    steps.omit_latest(&last_key).await?;
+                }
+            }
+            let is_hole = new.is_some() && self.damage.holes.contains(&bucket.name, &last_key);
+            match (new, old) {
                 (None, None) => {}
+                (Some(new), Some(old)) if is_same(&new, &old) && !is_hole => {}
+                (new, Some(old)) if self.would_lose(bucket, new.as_ref(), &old) => {
+                    self.damage.note_spared(&bucket.name, &old.slot.key, new.as_ref());
+                }
                 (None, Some(old)) => steps.push(LoadStep::Drop(name.to_owned(), old.slot)).await?,
-                (Some(new), Some(old)) if is_same(&new, &old) => {}
                 (Some(new), old) => {
-                    let twin = old.iter().chain(&latest).find(|old| has_same_bytes(&new, old));
-                    steps.push_later(self.put(name, storage, new, twin)).await?;
-                    while let Some(BucketEntry::Records(records)) =
-                        wanted.take_if(is_records).await?
-                    {
-                        steps.push(LoadStep::Records(name.to_owned(), records)).await?;
+                    let slot = new.slot.clone();
+                    let twin =
+                        old.iter().chain(&latest).find(|old| !is_hole && has_same_bytes(&new, old));
+                    if let Some(twin) = twin {
+                        let version = StoredVersion { content: twin.content.clone(), ..new };
+                        steps.push(LoadStep::Put(name.to_owned(), version)).await?;
+                    } else {
+                        steps
+                            .push_later(self.copy(&bucket.name, name, storage, new, old.is_some()))
+                            .await?;
                     }
+                    steps.push_records(name, &slot, &mut wanted).await?;
                 }
             }
         }
-        if seen != bucket.files {
-            let (name, files) = (&bucket.name, bucket.files);
+        self.check_count(bucket, seen, gap.get())?;
+        steps.finish().await
+    }
+
+    /// Takes the settings with which a listing begins. If their page is lost, the bucket gets none.
+    async fn settings(
+        &self,
+        bucket: &str,
+        wanted: &mut Listing<'_>,
+        gap: &OnceLock<String>,
+    ) -> Result<Vec<(u8, Bytes)>, ImageError> {
+        if let Some(BucketEntry::Settings(settings)) =
+            wanted.take_if(|entry| entry.key().is_none()).await?
+        {
+            return Ok(settings);
+        }
+        let what = format!("the settings of the bucket {bucket:?}");
+        let reason = gap.get().ok_or_else(|| ImageError::Damaged(format!("{what} are missing")))?;
+        self.damage.note_part(what, reason.clone());
+        Ok(Vec::new())
+    }
+
+    /// Only a gap in its listing excuses a bucket that has shown another number of files than it should have.
+    fn check_count(
+        &self,
+        bucket: &BucketImage,
+        seen: u64,
+        gap: Option<&String>,
+    ) -> Result<(), ImageError> {
+        let BucketImage { name, files, .. } = bucket;
+        if let Some(reason) = gap {
+            let lost = files.saturating_sub(seen);
+            let what = format!(
+                "a part of the listing of the bucket {name:?}, with {lost} of its {files} files"
+            );
+            self.damage.note_part(what, reason.clone());
+        } else if seen != *files {
             return Err(ImageError::Damaged(format!("{name:?} has {seen} of its {files} files")));
         }
-        steps.finish().await
+        Ok(())
+    }
+
+    /// Whether replacing `old` by `new` would cost the last copy of some bytes. With versions, they only change slots.
+    fn would_lose(
+        &self,
+        bucket: &BucketImage,
+        new: Option<&StoredVersion>,
+        old: &StoredVersion,
+    ) -> bool {
+        bucket.versioning == Versioning::Never
+            && self.damage.is_last_copy(old)
+            && new.is_none_or(|new| fingerprint(new) != fingerprint(old))
     }
 
     /// Of a bucket of the source and one of the target.
@@ -135,32 +208,40 @@ impl Plan<'_> {
         source: &'a str,
         target: &'a str,
         scopes: Option<&'a Scopes>,
+        gap: &'a OnceLock<String>,
     ) -> (Listing<'a>, Listing<'a>) {
         if let Some((journals, scopes)) = self.source.journals().zip(scopes) {
             let wanted = journals.pages_within(source, scopes);
             let has = self.target.pages_within(target, scopes);
             return (Listing::new(Some(wanted)), Listing::new(Some(has)));
         }
-        let wanted = self.source.pages(&Part::Bucket(source.to_owned()));
+        let wanted = intact(self.source.pages(&Part::Bucket(source.to_owned())), gap);
         let there = self.target.manifest().bucket(target);
         let has = there.map(|_| self.target.pages(&Part::Bucket(target.to_owned())));
         (Listing::new(Some(wanted)), Listing::new(has))
     }
 
-    fn put(
-        &self,
-        bucket: &str,
+    /// Copies a version from a bucket of the source for one of the target, whose slot may be occupied.
+    fn copy<'a>(
+        &'a self,
+        from: &'a str,
+        to: &'a str,
         storage: Storage,
-        mut version: StoredVersion,
-        twin: Option<&StoredVersion>,
-    ) -> Later<'_> {
-        let (bucket, known) = (bucket.to_owned(), twin.map(|twin| twin.content.clone()));
+        version: StoredVersion,
+        is_occupied: bool,
+    ) -> Later<'a> {
         Box::pin(async move {
-            version.content = match known {
-                Some(content) => content,
-                None => self.copier.copy(self.source, version.content, storage).await?,
-            };
-            Ok(LoadStep::Put(bucket, version))
+            match self.copier.copy(self.source, version.content.clone(), storage).await {
+                Ok(content) => {
+                    let step = LoadStep::Put(to.to_owned(), StoredVersion { content, ..version });
+                    Ok(Planned::Step(step.into()))
+                }
+                Err(ImageError::Unreadable(reason)) => {
+                    self.damage.note_unreadable(from, &version, reason);
+                    Ok(Planned::Omitted { slot: version.slot, is_occupied })
+                }
+                Err(error) => Err(error),
+            }
         })
     }
 }
@@ -204,6 +285,22 @@ fn is_records(entry: &BucketEntry) -> bool {
     matches!(entry, BucketEntry::Records(_))
 }
 
+/// Takes the versions in the next slot that either listing has.
+pub(super) async fn next_pair(
+    wanted: &mut Listing<'_>,
+    has: &mut Listing<'_>,
+) -> Result<Option<Pair>, ImageError> {
+    let order = match (next_version(wanted).await?, next_version(has).await?) {
+        (None, None) => return Ok(None),
+        (Some(wanted), Some(has)) => wanted.slot.rank().cmp(&has.slot.rank()),
+        (Some(_), None) => Ordering::Less,
+        (None, Some(_)) => Ordering::Greater,
+    };
+    let new = take_version(wanted, order.is_le()).await?;
+    let old = take_version(has, order.is_ge()).await?;
+    Ok(Some((new, old)))
+}
+
 /// Passes over the records of the one before.
 async fn next_version<'a>(
     listing: &'a mut Listing<'_>,
@@ -238,63 +335,4 @@ pub fn has_same_bytes(a: &StoredVersion, b: &StoredVersion) -> bool {
             && a.attributes.encryption().eq(b.attributes.encryption())
     };
     a.slot.key == b.slot.key && a.info.as_ref().zip(b.info.as_ref()).is_some_and(are_alike)
-}
-
-type Later<'a> = BoxFuture<'a, Result<LoadStep, ImageError>>;
-
-/// Steps in their order: those whose bytes are on their way, and a command's worth of those that are ready.
-struct Steps<'a> {
-    sink: &'a mut dyn Sink,
-    coming: FuturesOrdered<Later<'a>>,
-    ready: Vec<LoadStep>,
-    bytes: usize,
-    file_bytes: u64,
-}
-
-impl<'a> Steps<'a> {
-    fn new(sink: &'a mut dyn Sink) -> Self {
-        Self { sink, coming: FuturesOrdered::new(), ready: Vec::new(), bytes: 0, file_bytes: 0 }
-    }
-
-    async fn push(&mut self, step: LoadStep) -> Result<(), ImageError> {
-        self.push_later(ready(Ok(step)).boxed()).await
-    }
-
-    async fn push_later(&mut self, step: Later<'a>) -> Result<(), ImageError> {
-        self.coming.push_back(step);
-        self.settle(FILES_AT_ONCE - 1).await
-    }
-
-    async fn settle(&mut self, left: usize) -> Result<(), ImageError> {
-        while self.coming.len() > left
-            && let Some(step) = self.coming.next().await
-        {
-            let step = step?;
-            let bytes = postcard::to_allocvec(&step).map_or(0, |bytes| bytes.len());
-            let file_bytes = if let LoadStep::Put(_, it) = &step { it.content.size() } else { 0 };
-            // A standby has one file refer to all bytes of a command.
-            if self.bytes + bytes > STEP_BYTES
-                || self.ready.len() >= STEP_ITEMS
-                || self.file_bytes + file_bytes > FILE_BYTES_MAX
-            {
-                self.flush().await?;
-            }
-            (self.bytes, self.file_bytes) = (self.bytes + bytes, self.file_bytes + file_bytes);
-            self.ready.push(step);
-        }
-        Ok(())
-    }
-
-    async fn flush(&mut self) -> Result<(), ImageError> {
-        (self.bytes, self.file_bytes) = (0, 0);
-        match std::mem::take(&mut self.ready) {
-            none if none.is_empty() => Ok(()),
-            steps => self.sink.push(Step::Files(steps)).await,
-        }
-    }
-
-    async fn finish(mut self) -> Result<(), ImageError> {
-        self.settle(0).await?;
-        self.flush().await
-    }
 }

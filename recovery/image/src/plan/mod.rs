@@ -1,7 +1,10 @@
 //! From two images to the steps that make the second like the first.
 
 mod buckets;
+mod deletions;
 mod keyspaces;
+mod omissions;
+mod steps;
 
 use std::collections::BTreeSet;
 
@@ -13,7 +16,7 @@ pub use self::buckets::{has_same_bytes, is_within};
 pub(crate) use self::keyspaces::Wanted;
 use crate::changes::Positions;
 use crate::records::{self, held, is_among};
-use crate::{Copier, Image, ImageError, Sink, Source, Step, revocations};
+use crate::{Copier, Damage, Image, ImageError, Sink, Source, Step, revocations};
 
 /// What a restore leaves of a target's records that its image lacks: the keys to the cluster.
 const LOGINS: [&str; 2] = ["s3/", "security/"];
@@ -44,6 +47,8 @@ pub struct Plan<'a> {
     pub target: &'a Image,
     /// Brings bytes of files there before a step refers to them.
     pub copier: &'a Copier,
+    /// Knows which files cannot be read, and takes note of further ones.
+    pub damage: &'a Damage,
     /// Why new keyspaces refuse writes.
     pub reason: &'a str,
 }
@@ -94,11 +99,15 @@ impl Plan<'_> {
             let gone: Vec<&BucketImage> =
                 target.buckets.iter().filter(|it| !taken.contains(&it.name)).collect();
             for bucket in gone {
-                self.drop_bucket(&bucket.name, sink).await?;
+                if !self.has_last_copy(&bucket.name).await? {
+                    self.drop_bucket(&bucket.name, sink).await?;
+                }
             }
             self.numbers(sink).await?;
             for (bucket, place) in &places {
-                if !same.contains(place) || target.bucket(place).is_none() {
+                let is_settled = self.damage.unsettled(&bucket.name).next().is_none()
+                    && target.bucket(place).is_some_and(|there| there.files == bucket.files);
+                if !same.contains(place) || !is_settled {
                     self.bucket(bucket, "", place, since.get(place), sink).await?;
                 }
             }

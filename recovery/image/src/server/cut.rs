@@ -348,9 +348,9 @@ fn leaderless(server: &ImageServer, group: GroupId) -> RemoteError {
         false => (format!("fs groups --give-up {name}"), "its buckets"),
     };
     let reason = format!(
-        "{} has no leader, since a majority of its nodes ({}) does not answer; start them, or, if they \
-         are gone for good, run `onefold {command}` and restore {lost} from an earlier backup. A standby \
-         follows that deletion: back it up first",
+        "{} has no leader, since a majority of its nodes ({}) does not answer; start them. If they \
+         are gone for good, `onefold node revive` goes on from a replica that is left. Only if none is left, \
+         run `onefold {command}` and restore {lost} from a standby or an earlier backup",
         describe(server, group),
         nodes.join(", ")
     );

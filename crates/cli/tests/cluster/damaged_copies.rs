@@ -1,0 +1,141 @@
+//! One damaged file, in a cluster, a backup or a standby, costs no other file and no last copy.
+
+use std::fs;
+use std::os::unix::fs::FileExt;
+
+use async_trait::async_trait;
+use onefold_client::files::image::{LoadStep, Slot};
+use onefold_image::{Copier, Damage, Image, ImageError, Plan, Sink, Step};
+
+use crate::encrypted::site::Site;
+use crate::images::reach;
+use crate::local_cluster::LocalCluster;
+use crate::readme::must;
+
+/// Two clusters of one node, and three files of random bytes.
+fn two_clusters() -> Site {
+    let mut site = Site::new();
+    start(&mut site, 1);
+    start(&mut site, 2);
+    site.must("for name in a b c; do head -c 700000 /dev/urandom >$name; done");
+    site.until(&at(1, "onefold upgrade status | grep -E 'uses level ([5-9]|[0-9]{2})'"));
+    site.must(&at(1, "onefold fs mkdir /docs"));
+    site
+}
+
+fn start(site: &mut Site, node: u16) {
+    site.start(node, "--s3-key tester:tester-secret");
+    site.until(&at(node, "onefold fs ls"));
+}
+
+fn at(node: u16, commands: &str) -> String {
+    format!("export ONEFOLD_ENDPOINT=$PEER{node}; {commands}")
+}
+
+/// Flips a bit wherever a folder has the middle of a file.
+fn flip(site: &Site, folder: &str, file: &str) {
+    let content = fs::read(site.path(file)).expect("the test has made it");
+    let middle = &content[350_000..350_016];
+    let mut flipped = 0;
+    for path in site.must(&format!("find {folder} -type f")).lines() {
+        let stored = fs::read(site.path(path)).expect("it was listed");
+        if let Some(offset) = stored.windows(middle.len()).position(|window| window == middle) {
+            let open = fs::File::options().write(true).open(site.path(path)).expect("it was read");
+            open.write_all_at(&[middle[0] ^ 1], offset as u64).expect("it needs no room");
+            flipped += 1;
+        }
+    }
+    assert!(flipped > 0, "{folder} lacks {file}");
+}
+
+fn rot(site: &mut Site, node: u16, file: &str) {
+    site.kill(node);
+    flip(site, &format!("n{node}/chunks"), file);
+    start(site, node);
+}
+
+#[test]
+fn a_backup_and_a_restore_name_what_is_damaged_and_bring_the_rest() {
+    let mut site = two_clusters();
+    site.must(&at(1, "for name in a b c; do onefold fs put $name /docs/$name; done"));
+    site.until(&at(1, "(onefold doctor || :) | grep 'note.*knows of no backup'"));
+    rot(&mut site, 1, "a");
+    site.refuses(&at(1, "onefold backup create saved"), "lacks /docs/a, which");
+    site.until(&at(1, "(onefold doctor || :) | grep 'warning.*backup lacks 1 file'"));
+
+    flip(&site, "saved/packs", "b");
+    site.must("truncate -s 20 saved/backups/*");
+    site.refuses("onefold backup verify saved", "missing: /docs/b");
+    site.refuses(&at(2, "onefold backup restore saved"), "all is restored but /docs/");
+    site.must(&at(2, "onefold fs cat /docs/c | cmp - c; fails onefold fs stat /docs/b"));
+    site.must(&at(2, "onefold kv put open yes; onefold fs mkdir /vault"));
+
+    let inside = "AWS_ACCESS_KEY_ID=tester AWS_SECRET_ACCESS_KEY=tester-secret AWS_SESSION_TOKEN= AWS_PROFILE= \
+        AWS_CA_BUNDLE= onefold backup create s3://vault/own --s3-endpoint http://$S32 2>&1 | grep warning:";
+    site.must(&at(2, inside));
+    site.until(&at(2, "(onefold doctor || :) | grep 'warning.*bucket of this cluster'"));
+}
+
+#[test]
+fn a_standby_heals_itself_and_keeps_its_copy_of_what_the_primary_cannot_read() {
+    let mut site = two_clusters();
+    site.must(&at(1, "onefold fs put a /docs/a; onefold fs put c /docs/kept"));
+    site.must(&at(2, "onefold standby follow --from $PEER1 --interval 200ms"));
+    site.until(&at(2, "onefold fs cat /docs/kept | cmp - c"));
+    site.must(&at(1, "onefold fs put c /docs/last"));
+    site.until(&at(2, "onefold fs stat /docs/last"));
+    rot(&mut site, 2, "a");
+    site.until(&at(2, "onefold fs cat /docs/a | cmp - a"));
+
+    site.kill(2);
+    site.must(&at(1, "onefold fs mv /docs/a /docs/moved; onefold fs put b /docs/kept; onefold fs put c /docs/new"));
+    flip(&site, "n1/chunks", "a");
+    rot(&mut site, 1, "b");
+    start(&mut site, 2);
+    site.until(&at(2, "onefold fs cat /docs/new | cmp - c"));
+    site.must(&at(2, "onefold fs cat /docs/a | cmp - a; onefold fs cat /docs/kept | cmp - c"));
+    site.must(&at(2, "onefold standby status | grep 'missing: /docs/moved'"));
+    site.refuses(&at(2, "onefold standby switch"), "the standby lacks /docs/");
+
+    site.must(&at(1, "onefold fs put a /docs/moved; onefold fs put b /docs/kept"));
+    site.until(&at(2, "onefold fs cat /docs/kept | cmp - b; fails onefold fs stat /docs/a"));
+    site.must(&at(2, "onefold standby switch; onefold fs cat /docs/moved | cmp - a"));
+}
+
+struct Recorder(Vec<Step>);
+
+#[async_trait]
+impl Sink for Recorder {
+    async fn push(&mut self, step: Step) -> Result<(), ImageError> {
+        self.0.push(step);
+        Ok(())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_standby_deletes_what_was_deleted_and_not_what_was_renamed() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let nodes = LocalCluster::start(folder.path(), 1);
+    let run = |commands| must(&nodes, folder.path(), commands);
+    let cluster = reach(&nodes);
+    run(
+        "onefold fs mkdir /docs; for name in a b c; do echo $name | onefold fs put - /docs/$name; done",
+    );
+    let target = &Image::take(&cluster).await.expect("an image");
+    run(
+        "onefold fs mv /docs/a /docs/z; onefold fs rm /docs/b; echo b | onefold fs put - /docs/new",
+    );
+    let source = &Image::take(&cluster).await.expect("an image");
+
+    let plan = Plan {
+        source,
+        target,
+        copier: &Copier::new(&cluster),
+        damage: &Damage::default(),
+        reason: "",
+    };
+    let mut steps = Recorder(Vec::new());
+    plan.deletions(&mut steps).await.expect("both images are held");
+    let deleted = LoadStep::Drop("docs".to_owned(), Slot { key: "b".to_owned(), sequence: None });
+    assert_eq!(steps.0, [Step::Files(vec![deleted])]);
+}

@@ -1,0 +1,99 @@
+//! Second copies of the few bytes without which much more of a backup would be lost.
+//!
+//! They are the head, the index, the cluster's records, the scopes of layers, and the first page of each part, which
+//! has a bucket's settings. Each is an object of its own, so no pack takes both copies with it. Only those who read a
+//! backup use them: verifying still reports the damage, and new backups do not build on it.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use onefold_image::Part;
+use onefold_worker::blocking;
+
+use crate::index::Index;
+use crate::piece::{Digest, Piece};
+use crate::repository::{BACKUPS, SPARES};
+use crate::{Backup, BackupName, Error, Repository};
+
+const COPIES_AT_ONCE: usize = 8;
+
+/// The name of a piece's spare within its folder.
+pub(crate) fn name_of(digest: &Digest) -> String {
+    digest.map(|byte| format!("{byte:02x}")).concat()
+}
+
+/// Whether a name is that of the spare of some piece or head.
+pub(crate) fn is_spare(name: &str) -> bool {
+    let is_digest =
+        name.len() == 2 * size_of::<Digest>() && name.bytes().all(|byte| byte.is_ascii_hexdigit());
+    is_digest || name.parse::<BackupName>().is_ok()
+}
+
+/// The pages of an index that get spares.
+pub(crate) fn vital_pages(index: &Index) -> Vec<Piece> {
+    let mut numbers = index.pages.get(&Part::Records).cloned().unwrap_or_default();
+    numbers.extend(index.pages.values().filter_map(|pages| pages.first()));
+    for layer in index.layers.values().flatten() {
+        numbers.extend(&layer.scopes);
+        numbers.extend(layer.pages.first());
+    }
+    numbers.into_iter().map(|number| index.pieces.get(number)).collect()
+}
+
+impl Repository {
+    /// Writes the spares of a backup's head, its index and these pages, as far as the target lacks them.
+    pub(crate) async fn write_spares(
+        &self,
+        backup: &Backup,
+        mut pieces: Vec<Piece>,
+    ) -> Result<(), Error> {
+        self.write_head(SPARES, backup).await?;
+        let listed = self.list(SPARES).await?;
+        let mut present: BTreeSet<_> = listed.into_iter().map(|object| object.name).collect();
+        pieces.extend(&backup.index);
+        pieces.retain(|piece| present.insert(name_of(&piece.digest)));
+        let copies = stream::iter(pieces).map(|piece| self.write_spare(piece));
+        copies.buffer_unordered(COPIES_AT_ONCE).try_collect().await
+    }
+
+    async fn write_spare(&self, piece: Piece) -> Result<(), Error> {
+        let plain = self.read(piece).await?;
+        let codec = self.codec.clone();
+        let stored = blocking(move || codec.encode(&piece.digest, &plain)).await;
+        self.put(&format!("{SPARES}/{}", name_of(&piece.digest)), stored).await
+    }
+
+    /// The bytes of a piece from its spare, if it has one that is intact.
+    pub(crate) async fn read_spare(&self, piece: Piece) -> Result<Option<Bytes>, Error> {
+        let stored = self.get(&format!("{SPARES}/{}", name_of(&piece.digest))).await?;
+        let codec = self.codec.clone();
+        Ok(blocking(move || codec.decode(&piece.digest, piece.plain_bytes, stored?)).await)
+    }
+
+    /// The head of a backup, or its spare if the head is damaged or gone.
+    pub(crate) async fn head_or_spare(&self, name: BackupName) -> Result<Backup, Error> {
+        match self.head(BACKUPS, name).await {
+            // A flipped bit can also raise the number of the format.
+            Err(error @ (Error::Damaged { .. } | Error::NoBackup(_) | Error::Newer(_))) => {
+                let spare = self.head(SPARES, name).await.map_err(|_| error)?;
+                tracing::error!("{BACKUPS}/{name} is damaged or missing; its second copy is used");
+                Ok(spare)
+            }
+            head => head,
+        }
+    }
+
+    /// The name of the newest backup. One of which only the spare is left may have been removed by an earlier
+    /// release, so it is chosen only if there is no other.
+    pub(crate) async fn newest_name(&self) -> Result<Option<BackupName>, Error> {
+        let spare = self.names(SPARES).await?.pop();
+        let Some(newest) = self.names(BACKUPS).await?.pop() else { return Ok(spare) };
+        if let Some(later) = spare.filter(|spare| *spare > newest) {
+            tracing::error!(
+                "the head of a later backup is missing; `--backup {later}` uses its second copy"
+            );
+        }
+        Ok(Some(newest))
+    }
+}
