@@ -174,6 +174,17 @@ impl Slot {
         (slot.sequence > 0 && slot.length <= CHUNK_BYTES_MAX).then_some(slot)
     }
 
+    /// The slot from which these bytes differ in one bit. Without it, the last append would be lost with that bit.
+    /// Two slots that match their checksums differ in at least six bits.
+    fn correct(bytes: &[u8], crc32c: Crc32c) -> Option<Self> {
+        let found: [u8; SLOT_BYTES + BINDING_BYTES] = *bytes.first_chunk()?;
+        (0..8 * SLOT_BYTES).find_map(|bit| {
+            let mut candidate = found;
+            candidate[bit / 8] ^= 1 << (bit % 8);
+            Self::decode(&candidate, crc32c)
+        })
+    }
+
     /// Where this slot lies in the file.
     pub(super) fn at(&self) -> u64 {
         SLOT_AT[((self.sequence + 1) % 2) as usize]
@@ -182,7 +193,10 @@ impl Slot {
 
 /// The slots of a header that verify, newest first.
 pub(super) fn slots(header: &[u8], crc32c: Crc32c) -> Vec<Slot> {
-    let slot = |at: &u64| Slot::decode(header.get(*at as usize..)?, crc32c);
+    let slot = |at: &u64| {
+        let bytes = header.get(*at as usize..)?;
+        Slot::decode(bytes, crc32c).or_else(|| Slot::correct(bytes, crc32c))
+    };
     let mut slots: Vec<_> = SLOT_AT.iter().filter_map(slot).collect();
     slots.sort_by_key(|slot| core::cmp::Reverse(slot.sequence));
     slots

@@ -4,7 +4,11 @@
 //! Each change writes the slot that is not the newest, and counts when all of it is durable. A write
 //! that fails leaves the state before it: nothing of that was written over, and the next change
 //! takes the place of the failed one.
+//!
+//! A last append that does not match its checksums was torn by a crash, or acknowledged and damaged later. Only the
+//! namespace knows which. The append is *in doubt* until the seal: it does not count, but nothing of it is given up.
 
+use alloc::boxed::Box;
 use alloc::format;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -31,6 +35,10 @@ pub struct Image {
     /// The sequence of the last slot that was written or begun: beyond the durable one's after a
     /// write has failed.
     begun: u64,
+    /// The state with the last append, while that is in doubt.
+    in_doubt: Option<Box<Image>>,
+    /// The other slot of a damaged replica. Its checksum verifies the start of a block whose rest is damaged.
+    earlier: Option<Slot>,
 }
 
 /// Writes that make a file another image once all of them are durable.
@@ -46,7 +54,15 @@ impl Image {
     pub fn new(version: ChunkVersion, crc32c: Crc32c) -> Self {
         let (length, tail_crc, sealed, damaged) = (0, 0, false, false);
         let slot = Slot { sequence: 1, version, length, tail_crc, sealed, damaged, binding: None };
-        Self { slot, table: Vec::new(), chunk: None, crc32c, begun: slot.sequence }
+        Self {
+            slot,
+            table: Vec::new(),
+            chunk: None,
+            crc32c,
+            begun: slot.sequence,
+            in_doubt: None,
+            earlier: None,
+        }
     }
 
     /// The same, with changes that are refused in the file of any other chunk.
@@ -76,28 +92,42 @@ impl Image {
     ///
     /// The newest slot counts if the bytes that were written with it are there: slot and data went
     /// to disk in one sync, and a crash may have kept the slot alone. The older slot's bytes were
-    /// durable before the newer one was written.
+    /// durable before the newer one was written. If they do not match either, the replica is damaged, and
+    /// still gives its other blocks.
     ///
     /// # Errors
     /// When no slot matches its checksums, or the file cannot be read.
     pub fn recover<M: Medium>(file: &M, header: &[u8]) -> Result<Self, ChunkError> {
         let slots = format::slots(header, M::CRC32C);
-        let mut problem = None;
-        for (place, &slot) in slots.iter().enumerate() {
-            let older = slots.get(place + 1).map_or(slot.length, |older| older.length);
-            let (table, begun) = (format::table(header, slot.length), slots[0].sequence);
-            let chunk = format::chunk_in(header);
-            let image = Self { slot, table, chunk, crc32c: M::CRC32C, begun };
-            // A sealed replica's bytes were durable before they were sealed.
-            let verified = if slot.sealed { Ok(()) } else { image.verify_from(file, older) };
-            match verified {
-                Ok(()) => return image.check_binding(file).map(|()| image),
-                Err(error @ ChunkError::Corrupt { .. }) => problem = Some(error),
-                Err(failed) => return Err(failed),
+        let Some(&newest_slot) = slots.first() else {
+            return Err(file.corrupt("neither of its two slots matches its checksum"));
+        };
+        let older_slot = slots.get(1).copied();
+        let image_of = |slot: Slot| Self {
+            slot,
+            table: format::table(header, slot.length),
+            chunk: format::chunk_in(header),
+            crc32c: M::CRC32C,
+            begun: newest_slot.sequence,
+            in_doubt: None,
+            earlier: None,
+        };
+        let mut newest = image_of(newest_slot);
+        if !newest.is_intact_from(file, older_slot.unwrap_or(newest_slot).length)? {
+            if let Some(mut older) = older_slot.map(image_of)
+                && older.is_intact_from(file, older.slot.length)?
+            {
+                older.check_binding(file)?;
+                older.slot.version = newest_slot.version;
+                older.slot.damaged = newest_slot.damaged;
+                older.in_doubt = newest.check_binding(file).is_ok().then(|| Box::new(newest));
+                return Ok(older);
             }
+            newest.slot.damaged = true;
         }
-        Err(problem
-            .unwrap_or_else(|| file.corrupt("neither of its two slots matches its checksum")))
+        newest.earlier = older_slot.filter(|_| newest.slot.damaged);
+        newest.check_binding(file)?;
+        Ok(newest)
     }
 
     fn binding(&self, table: &[u32]) -> Option<u32> {
@@ -122,14 +152,22 @@ impl Image {
         Err(file.corrupt("its blocks were written for another chunk, or in another order"))
     }
 
-    /// Verifies the blocks from the one that holds `from` to the end.
-    fn verify_from(&self, file: &impl Medium, from: u64) -> Result<(), ChunkError> {
+    /// Whether the blocks from the one that holds `from` to the end match their checksums.
+    fn is_intact_from(&self, file: &impl Medium, from: u64) -> Result<bool, ChunkError> {
+        // A sealed replica's bytes were durable before they were sealed.
+        if self.slot.sealed {
+            return Ok(true);
+        }
         let length = self.slot.length;
         let first = from.min(length) / CHUNK_BLOCK_BYTES * CHUNK_BLOCK_BYTES;
         for at in (first..length).step_by(PIECE_BYTES_MAX) {
-            self.read(file, at, PIECE_BYTES_MAX.min((length - at) as usize))?;
+            match self.read(file, at, PIECE_BYTES_MAX.min((length - at) as usize)) {
+                Ok(_) => {}
+                Err(ChunkError::Corrupt { .. }) => return Ok(false),
+                Err(error) => return Err(error),
+            }
         }
-        Ok(())
+        Ok(true)
     }
 
     /// What the replica has.
@@ -145,13 +183,13 @@ impl Image {
 
     /// A change did not become durable, or not all of it.
     pub fn failed(&mut self, change: &Change) {
-        self.begun = change.next.slot.sequence;
+        self.begun = change.next.begun;
     }
 
     /// The state after the next write. Its slot never lies where the durable one does, so that
     /// this one is still there if the write is torn.
     fn next(&self) -> Self {
-        let mut next = self.clone();
+        let mut next = Self { in_doubt: None, ..self.clone() };
         next.slot.sequence = self.begun + if self.has_failed() { 2 } else { 1 };
         next.begun = next.slot.sequence;
         next
@@ -183,9 +221,57 @@ impl Image {
         if version <= self.slot.version {
             return None;
         }
+        Some(self.amend(|slot| slot.version = version))
+    }
+
+    /// Changes the version or a flag. An append in doubt stays so: its slot is written again, in its own place.
+    fn amend(&self, edit: impl Fn(&mut Slot)) -> Change {
         let mut next = self.next();
-        next.slot.version = version;
-        Some(next.written(Vec::new()))
+        let Some(mut in_doubt) = self.in_doubt.clone() else {
+            edit(&mut next.slot);
+            return next.written(Vec::new());
+        };
+        in_doubt.slot.sequence = next.begun;
+        next.slot = self.slot;
+        edit(&mut in_doubt.slot);
+        edit(&mut next.slot);
+        let writes = vec![(in_doubt.slot.at(), in_doubt.slot.encode(self.crc32c).into())];
+        next.in_doubt = Some(in_doubt);
+        Change { writes, next }
+    }
+
+    /// Whether the last append does not match its checksums, and no seal has decided on it yet.
+    pub fn has_append_in_doubt(&self) -> bool {
+        self.in_doubt.is_some()
+    }
+
+    /// The state with the append in doubt, if `end` lies within that append.
+    fn in_doubt_at(&self, end: u64) -> Option<&Self> {
+        let in_doubt = self.in_doubt.as_deref()?;
+        (self.slot.length < end && end <= in_doubt.slot.length).then_some(in_doubt)
+    }
+
+    /// Ends the chunk at a length. If that lies within the append in doubt, the append was acknowledged, and the
+    /// replica is damaged.
+    pub(super) fn plan_seal(
+        &self,
+        file: &impl Medium,
+        version: ChunkVersion,
+        length: u64,
+    ) -> Result<Change, ChunkError> {
+        let Some(in_doubt) = self.in_doubt_at(length) else {
+            return Ok(self.seal(version, length, &self.tail(file, length)?));
+        };
+        let tail_crc = if length == in_doubt.slot.length {
+            in_doubt.slot.tail_crc
+        } else {
+            (self.crc32c)(0, &in_doubt.tail(file, length)?)
+        };
+        let mut next = self.next();
+        next.table.clone_from(&in_doubt.table);
+        next.slot.damaged = true;
+        next.earlier = Some(self.slot);
+        Ok(next.sealed(version, length, tail_crc))
     }
 
     /// Whether the chunk ends at this length here, under this version or a newer one.
@@ -198,13 +284,16 @@ impl Image {
     pub fn seal(&self, version: ChunkVersion, length: u64, tail: &[u8]) -> Change {
         assert!(length <= self.slot.length, "a replica is sealed at a length that it has");
         assert_eq!(tail.len() as u64, length % CHUNK_BLOCK_BYTES, "the tail is the last block's");
-        let mut next = self.next();
-        next.table.truncate((length / CHUNK_BLOCK_BYTES) as usize);
-        next.slot.tail_crc = (self.crc32c)(0, tail);
-        next.slot.length = length;
-        next.slot.version = next.slot.version.max(version);
-        next.slot.sealed = true;
-        next.written(Vec::new())
+        self.next().sealed(version, length, (self.crc32c)(0, tail))
+    }
+
+    fn sealed(mut self, version: ChunkVersion, length: u64, tail_crc: u32) -> Change {
+        self.table.truncate((length / CHUNK_BLOCK_BYTES) as usize);
+        self.slot.tail_crc = tail_crc;
+        self.slot.length = length;
+        self.slot.version = self.slot.version.max(version);
+        self.slot.sealed = true;
+        self.written(Vec::new())
     }
 
     /// Remembers that a checksum did not match, unless that is known.
@@ -212,9 +301,7 @@ impl Image {
         if self.slot.damaged {
             return None;
         }
-        let mut next = self.next();
-        next.slot.damaged = true;
-        Some(next.written(Vec::new()))
+        Some(self.amend(|slot| slot.damaged = true))
     }
 
     fn written(mut self, mut writes: Vec<(u64, Bytes)>) -> Change {
@@ -249,6 +336,9 @@ impl Image {
     ) -> Result<Bytes, ChunkError> {
         let end = offset + length as u64;
         if end > self.slot.length {
+            if let Some(in_doubt) = self.in_doubt_at(end) {
+                return in_doubt.read_with(file, offset, length, read_blocks);
+            }
             let Identity { chunk, node, .. } = file.identity();
             return Err(ChunkError::OutOfRange {
                 chunk,
@@ -267,7 +357,7 @@ impl Image {
         for (block, data) in (from as usize / BLOCK..).zip(bytes.chunks(BLOCK)) {
             let expected = self.table.get(block).copied().unwrap_or(self.slot.tail_crc);
             let found = (self.crc32c)(0, data);
-            if found != expected {
+            if found != expected && !self.is_start_intact(block, data, end) {
                 let reason =
                     format!("block {block} has CRC32C {found:08x} instead of {expected:08x}");
                 return Err(file.corrupt(&reason));
@@ -277,11 +367,24 @@ impl Image {
         Ok(bytes.slice(start..start + length))
     }
 
+    /// Whether the earlier slot verifies a damaged block as far as `end`.
+    fn is_start_intact(&self, block: usize, data: &[u8], end: u64) -> bool {
+        let Some(earlier) = self.earlier else { return false };
+        let length = earlier.length as usize;
+        let Some(start) = data.get(..length % BLOCK) else { return false };
+        end <= earlier.length
+            && block == length / BLOCK
+            && (self.crc32c)(0, start) == earlier.tail_crc
+    }
+
     /// One checksum of the first `length` bytes: that of the checksums of their blocks.
     ///
     /// # Errors
     /// When they are not all there, or a last block that is not full cannot be read.
     pub fn checksum(&self, file: &impl Medium, length: u64) -> Result<u32, ChunkError> {
+        if let Some(in_doubt) = self.in_doubt_at(length) {
+            return in_doubt.checksum(file, length);
+        }
         let tail_crc = (self.crc32c)(0, &self.tail(file, length)?);
         Ok(self.checksum_with(length, tail_crc))
     }

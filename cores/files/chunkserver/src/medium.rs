@@ -110,7 +110,7 @@ impl Image {
             Operation::Seal { version, length } if self.is_sealed_at(version, length) => Ok(None),
             Operation::Seal { version, length } => {
                 self.check_after_failure(file)?;
-                Ok(Some(self.seal(version, length, &self.tail(file, length)?)))
+                self.plan_seal(file, version, length).map(Some)
             }
             Operation::MarkDamaged => Ok(self.damage()),
             Operation::Create { .. } | Operation::Install | Operation::Delete => {

@@ -224,6 +224,9 @@ impl<H: Host> Master<H> {
                 }
             }
         }
+        if silent.is_empty() {
+            self.claim_appends_in_doubt(term, &layout, &mut fenced).await;
+        }
         let finish = match layout.coded() {
             Some(coded) => {
                 self.coded_seal_with_stand_ins(term, coded, fenced, silent.len()).await?
@@ -241,6 +244,30 @@ impl<H: Host> Master<H> {
             self.notify_sealed(term, &Layout { record, ..layout }).await;
         }
         Ok(())
+    }
+
+    /// A replica does not count a last append that fails its checksums, since a crash may have torn it. If files
+    /// refer to that append and too few replicas have it, a seal tells the others to keep it as damaged.
+    async fn claim_appends_in_doubt(
+        &self,
+        term: u64,
+        layout: &Layout,
+        fenced: &mut [(NodeId, ReplicaReport)],
+    ) {
+        let mut length = layout.record.committed_end;
+        if let Some(geometry) = layout.coded().map(Coded::geometry) {
+            length = length.div_ceil(geometry.stripe_bytes()) * u64::from(geometry.cell_bytes);
+        }
+        let complete = fenced.iter().filter(|(_, report)| report.length >= length);
+        if complete.count() >= layout.files_needed() {
+            return;
+        }
+        for (node, report) in fenced {
+            let at = At { chunk: report.chunk, version: layout.record.version };
+            if report.length < length && self.seal_replica(term, *node, at, length).await.is_ok() {
+                *report = ReplicaReport { length, sealed: true, damaged: true, ..*report };
+            }
+        }
     }
 
     /// The command that ends the sealing of a chunk with copies.

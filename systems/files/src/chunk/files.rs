@@ -68,6 +68,13 @@ impl Files {
                     .map_err(|it| io_error(chunk, self.node, &place, &it))?;
                 Err(error)
             }
+            Ok(file) if file.image().has_append_in_doubt() => {
+                tracing::warn!(
+                    %chunk,
+                    "the last append to a chunk replica is torn or damaged; it is kept until the chunk is sealed"
+                );
+                Ok(file.summary())
+            }
             opened => opened.map(|file| file.summary()),
         }
     }

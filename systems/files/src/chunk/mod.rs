@@ -8,6 +8,8 @@ mod file;
 mod files;
 mod folder;
 mod keys;
+#[cfg(test)]
+mod last_append;
 pub(crate) mod methods;
 #[cfg(test)]
 mod power_loss;
