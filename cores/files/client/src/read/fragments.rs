@@ -36,12 +36,12 @@ impl<H: Host> ChunkReader<H> {
             let (own, locations) = (self.host.node(), self.host.locations());
             let data = coded.file(0)..coded.file(coded.coding.code.data());
             let shares = piece.length >= H::CELL_BYTES
-                && (0..coded.coding.code.data()).any(|index| self.is_avoided(coded.holder(index)));
+                && (0..coded.coding.code.data()).any(|index| self.is_decoded(coded, index));
             let mut order = Vec::from_iter(coded.indexes());
             order.sort_by_cached_key(|index| {
                 let node = coded.holder(*index);
                 (
-                    self.is_avoided(node),
+                    self.is_decoded(coded, *index),
                     shares && !data.contains(&coded.file(*index)),
                     locations.distance(own, node),
                 )
@@ -78,6 +78,17 @@ impl<H: Host> ChunkReader<H> {
         until.is_some_and(|until| self.host.now() < until) || self.host.reads_slowly(node)
     }
 
+    /// Whether a fragment is rather decoded than read: its holder is avoided, or K others answer much faster.
+    fn is_decoded(&self, coded: Coded<'_>, index: usize) -> bool {
+        let node = coded.holder(index);
+        if self.is_avoided(node) {
+            return true;
+        }
+        let holders = coded.indexes().map(|other| coded.holder(other));
+        let now = self.host.now();
+        self.state.lock().latencies.count_faster(node, holders, now) >= coded.coding.code.data()
+    }
+
     async fn read_shared(
         &self,
         coded: Coded<'_>,
@@ -105,11 +116,14 @@ impl<H: Host> ChunkReader<H> {
         request: ReadRequest,
     ) -> Result<Bytes, ChunkError> {
         let recorded = coded.checksum_of(request.at.chunk, node);
+        let began = self.host.now();
         let read = self.host.read_fragment(node, request, recorded).await;
-        let until = self.host.now() + SILENT_FOR;
+        let now = self.host.now();
+        let mut state = self.state.lock();
+        state.latencies.record(node, now - began, now);
         match read {
-            Err(ChunkError::Unreachable { .. }) => self.state.lock().silent.insert(node, until),
-            _ => self.state.lock().silent.remove(&node),
+            Err(ChunkError::Unreachable { .. }) => state.silent.insert(node, now + SILENT_FOR),
+            _ => state.silent.remove(&node),
         };
         read
     }
@@ -131,7 +145,7 @@ impl<H: Host> ChunkReader<H> {
             self.state.lock().counts.degraded += 1;
             Some(interpolate(&known, index))
         });
-        if self.is_avoided(fragments.coded.holder(index)) {
+        if self.is_decoded(fragments.coded, index) {
             return decoded.await;
         }
         let mut direct = pin!(async {

@@ -3,6 +3,7 @@
 mod fragments;
 mod hedge;
 mod holders;
+mod latencies;
 mod open_files;
 mod race;
 mod replicas;

@@ -13,6 +13,7 @@ use onefold_types::NodeId;
 
 use super::ChunkReader;
 use super::hedge::HedgePolicy;
+use super::latencies::Latencies;
 use super::race::{Asked, race};
 use super::shared::SharedCells;
 
@@ -29,6 +30,7 @@ pub(super) struct State {
     /// Until when the fragments of nodes that did not answer are decoded from others.
     pub(super) silent: BTreeMap<NodeId, Duration>,
     pub(super) cells: SharedCells,
+    pub(super) latencies: Latencies,
     small: HedgePolicy,
     large: HedgePolicy,
     pub(super) counts: Counts,
