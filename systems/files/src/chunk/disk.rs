@@ -34,6 +34,13 @@ impl Disk {
         Arc::new(Self { id, files, queue, lost, is_suspect, round, round_asked })
     }
 
+    /// Fails all that waits for the disk, and closes its files.
+    pub(super) fn close(self: Arc<Self>) {
+        self.lost.cancel();
+        // Closing may hang, too.
+        drop(self.queue.clone().spawn(move |_| self.files.close_all()));
+    }
+
     /// Works on a chunk's file; fails as soon as the disk is lost, even if the work hangs.
     pub(super) async fn run<T: Send + 'static>(
         self: &Arc<Self>,

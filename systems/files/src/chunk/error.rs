@@ -89,9 +89,19 @@ pub enum StoreError {
     /// What an operator asked for cannot be done to this folder; with the reason and the remedy.
     #[error("the chunk folder {0} {1}")]
     Refused(PathBuf, &'static str),
+    /// The disk can be read, and not written.
+    #[error(
+        "the disk of the chunk folder {0} takes no writes ({1}), and only serves reads; make it writable, or \
+         add another disk and keep this one until `onefold status` shows no under-replicated chunks"
+    )]
+    ReadOnly(PathBuf, io::Error),
 }
 
 impl StoreError {
+    pub(super) fn is_read_only(&self) -> bool {
+        matches!(self, Self::ReadOnly(..))
+    }
+
     pub(super) fn io(path: &Path) -> impl Fn(io::Error) -> Self + Copy {
         |source| Self::Io { path: path.to_owned(), source }
     }

@@ -3,7 +3,7 @@
 //! Whole pieces, of which large files consist, bypass the page cache unless they are read often
 //! (`docs/decisions/0059-large-transfers.md`). Everything smaller goes through it.
 
-use std::fs::OpenOptions;
+use std::fs::{File, OpenOptions};
 use std::io;
 use std::num::NonZeroU64;
 use std::ops::Range;
@@ -104,7 +104,7 @@ impl ChunkFile {
     /// Opens a replica as the last process left it.
     pub(super) fn open(vault: &Vault, identity: Identity, path: &Path) -> Result<Self, ChunkError> {
         let failed = |error: io::Error| io_error(identity.chunk, identity.node, path, &error);
-        let file = OpenOptions::new().read(true).write(true).open(path).map_err(failed)?;
+        let file = open_existing(path).map_err(failed)?;
         let file = VaultFile::resume(vault, file).map_err(failed)?;
         let file_bytes = file.size().map_err(failed)?;
         let image = Image::open(
@@ -248,6 +248,14 @@ impl ChunkFile {
     fn io(&self, error: &io::Error) -> ChunkError {
         io_error(self.identity.chunk, self.identity.node, &self.path, error)
     }
+}
+
+/// Opens a file for reading and, if its disk allows that, for writing.
+fn open_existing(path: &Path) -> io::Result<File> {
+    OpenOptions::new().read(true).write(true).open(path).or_else(|error| match error.kind() {
+        io::ErrorKind::ReadOnlyFilesystem | io::ErrorKind::PermissionDenied => File::open(path),
+        _ => Err(error),
+    })
 }
 
 /// The parts of some writes that lie within a range of their file.

@@ -189,6 +189,11 @@ impl Files {
         }
     }
 
+    /// What the header of a file says.
+    pub(super) fn summary(&self, chunk: ChunkId) -> Result<Summary, ChunkError> {
+        Ok(self.file(chunk)?.summary())
+    }
+
     /// One checksum of the first `length` bytes of a file.
     pub(super) fn checksum(&self, chunk: ChunkId, length: u64) -> Result<u32, ChunkError> {
         self.file(chunk)?.checksum(length)

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use onefold_disk::Room;
 use onefold_types::{ChunkId, ClusterId, NodeId};
+use rustix::fs::{Access, access};
 
 use super::error::StoreError;
 use super::keys::WrappedKeys;
@@ -89,6 +90,11 @@ impl Folder {
         })
     }
 
+    /// Whether the system says that writes would fail. It answers without touching the disk.
+    pub(super) fn refuses_writes(&self) -> bool {
+        access(&self.path, Access::WRITE_OK).is_err()
+    }
+
     pub(super) fn room(&self) -> Result<Room, StoreError> {
         self.check_present()?;
         Room::of(&self.path).map_err(StoreError::io(&self.path))
@@ -112,6 +118,23 @@ impl Folder {
         }
         chunks.sort_unstable();
         chunks.dedup();
+        Ok(chunks)
+    }
+
+    /// The chunks that have a replica, in order. Changes nothing.
+    pub(super) fn list_read_only(
+        &self,
+        progress: Progress<'_>,
+    ) -> Result<Vec<ChunkId>, StoreError> {
+        let io = StoreError::io(&self.path);
+        let mut chunks = Vec::new();
+        for name in names(&self.path).map_err(io)? {
+            if let Some((chunk, "chunk")) = named(&name.map_err(io)?) {
+                chunks.push(chunk);
+            }
+            progress();
+        }
+        chunks.sort_unstable();
         Ok(chunks)
     }
 

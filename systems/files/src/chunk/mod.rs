@@ -15,6 +15,7 @@ pub(crate) mod methods;
 mod power_loss;
 mod probe;
 mod queue;
+mod read_only;
 mod scrub;
 mod server;
 mod store;

@@ -152,8 +152,16 @@ impl ChunkServer {
     async fn answer(&self, request: Request) -> Result<Answer, ChunkError> {
         self.0.store.until_read(request.chunk()).await;
         let (to, answer) = tokio::sync::oneshot::channel();
+        let is_fence = matches!(request, Request::Fence(_));
         self.step(Input::Request(request, to));
-        answer.await.expect("the replicas answer everybody")
+        match answer.await.expect("the replicas answer everybody") {
+            // A replica on a read-only disk never takes an append again. Only a sealed chunk is copied off it.
+            Err(missing @ ChunkError::NotFound { chunk, .. }) if is_fence => {
+                let report = self.0.store.read_only().report(chunk).await;
+                report.map(Answer::Fenced).ok_or(missing)
+            }
+            answer => answer,
+        }
     }
 
     /// Asks the replicas of a node, this one or another.

@@ -21,6 +21,7 @@ use tokio::sync::oneshot;
 use super::disk::Disk;
 use super::file::ChunkFile;
 use super::queue::Progress;
+use super::read_only::ReadOnlyDisks;
 use crate::commands::Commands;
 use crate::durations::DiskHistograms;
 
@@ -49,6 +50,7 @@ struct Inner {
     replicas: Mutex<Replicas<Waiter>>,
     /// A disk is here before the replicas know of it, and until they have forgotten it.
     disks: RwLock<BTreeMap<DiskId, Arc<Disk>>>,
+    read_only: ReadOnlyDisks,
     next_disk: AtomicU64,
     histograms: Arc<DiskHistograms>,
     records: OnceLock<Commands>,
@@ -75,8 +77,17 @@ impl ChunkStore {
     /// A store without disks.
     pub(super) fn new(node: NodeId) -> Self {
         let (replicas, began) = (Mutex::new(Replicas::without_disks(node)), Instant::now());
-        let (disks, next_disk, histograms, records) = Default::default();
-        Self(Arc::new(Inner { node, replicas, disks, next_disk, histograms, records, began }))
+        let (disks, read_only, next_disk, histograms, records) = Default::default();
+        Self(Arc::new(Inner {
+            node,
+            replicas,
+            disks,
+            read_only,
+            next_disk,
+            histograms,
+            records,
+            began,
+        }))
     }
 
     /// The node whose replicas these are.
@@ -103,6 +114,11 @@ impl ChunkStore {
         self.0.disks.read().values().cloned().collect()
     }
 
+    /// The disks that serve only reads.
+    pub(super) fn read_only(&self) -> &ReadOnlyDisks {
+        &self.0.read_only
+    }
+
     fn disk(&self, id: DiskId) -> Option<Arc<Disk>> {
         self.0.disks.read().get(&id).cloned()
     }
@@ -119,9 +135,7 @@ impl ChunkStore {
     pub(super) fn detach(&self, id: DiskId) {
         self.step(Input::Disk(id, DiskEvent::Lost));
         let Some(disk) = self.0.disks.write().remove(&id) else { return };
-        disk.lost.cancel();
-        // Closing may hang, too.
-        drop(disk.queue.clone().spawn(move |_| disk.files.close_all()));
+        disk.close();
     }
 
     /// Has the replicas process an input, and carries out what they say; gives back what other nodes
@@ -258,7 +272,17 @@ impl ChunkStore {
         let began = Instant::now();
         self.until_read(chunk).await;
         loop {
-            let disk = self.disk_of(chunk)?;
+            let disk = match self.disk_of(chunk) {
+                Ok(disk) => disk,
+                Err(missing) => {
+                    let disk = self.read_only().disk_of(chunk).ok_or(missing)?;
+                    // It cannot record a new version, and any replica holds a prefix of its chunk.
+                    let any = ChunkVersion::ZERO;
+                    return disk
+                        .run(chunk, move |files| files.read(chunk, any, offset, length))
+                        .await;
+                }
+            };
             if length <= CACHED_READ_BYTES_MAX
                 && let Some(bytes) = disk.files.read_cached(chunk, version, offset, length)
             {
@@ -294,7 +318,9 @@ impl ChunkStore {
         FragmentChecksum { length, checksum }: FragmentChecksum,
     ) -> Result<(), ChunkError> {
         self.until_read(chunk).await;
-        let disk = self.disk_of(chunk)?;
+        let disk = self
+            .disk_of(chunk)
+            .or_else(|missing| self.read_only().disk_of(chunk).ok_or(missing))?;
         let found = match disk.files.known_checksum(chunk, length) {
             Some(found) => Ok(found),
             None => disk.run(chunk, move |files| files.stored_checksum(chunk, length)).await,

@@ -19,14 +19,22 @@ use crate::chunk::queue::Progress;
 /// Headers that are read to tell whose a folder without a marker is.
 const SAMPLED_MAX: usize = 100;
 
+/// What a disk has when it is opened.
+pub(super) struct Listing {
+    pub(super) chunks: Vec<ChunkId>,
+    pub(super) room: Room,
+    /// Why it serves only reads, if it does.
+    pub(super) write_error: Option<StoreError>,
+}
+
 impl Disks {
-    /// The files of a slot's disk, the chunks that they are of, and its room.
+    /// The files of a slot's disk, and what it has.
     pub(super) fn open(
         &self,
         id: SlotId,
         path: &Path,
         progress: Progress<'_>,
-    ) -> Result<(Files, Vec<ChunkId>, Room), StoreError> {
+    ) -> Result<(Files, Listing), StoreError> {
         let DisksConfig { ref vault, cluster, node, incarnation, .. } = self.config;
         let io = StoreError::io(path);
         let is_new = self.may_label(id, path);
@@ -53,13 +61,23 @@ impl Disks {
             keys.vault(path, vault)?
         };
         let folder = Folder::open(path, cluster, label)?;
-        folder.probe()?;
+        let write_error = match folder.probe() {
+            Ok(()) => None,
+            Err(StoreError::Io { path, source }) if found == Some(label) => {
+                Some(StoreError::ReadOnly(path, source))
+            }
+            Err(error) => return Err(error),
+        };
         // Before its first chunk, or the next start could take its empty mount point for a new disk.
         self.state.lock().remember(id, label.disk);
         self.save()?;
-        let (chunks, room) = (folder.list(progress)?, folder.room()?);
+        let chunks = match write_error {
+            None => folder.list(progress)?,
+            Some(_) => folder.list_read_only(progress)?,
+        };
+        let room = folder.room()?;
         let files = Files::new(files_vault, folder, cluster, node, self.store.histograms().clone());
-        Ok((files, chunks, room))
+        Ok((files, Listing { chunks, room, write_error }))
     }
 
     /// The keys of one of the node's disks. Its marker follows the operator's key, or an old one would open it.

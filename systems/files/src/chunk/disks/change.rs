@@ -51,7 +51,9 @@ impl Disks {
             disks.state.lock().slots.entry(id).and_modify(|slot| slot.take_over = take_over);
             disks.watch(id).cancelled().await;
             let mut state = disks.state.lock();
-            let Some(problem) = state.slots.get_mut(&id).and_then(|slot| slot.problem.take())
+            let is_fatal = |problem: &mut StoreError| !problem.is_read_only();
+            let Some(problem) =
+                state.slots.get_mut(&id).and_then(|slot| slot.problem.take_if(is_fatal))
             else {
                 return Ok(());
             };

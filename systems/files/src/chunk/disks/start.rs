@@ -49,7 +49,8 @@ impl Disks {
     fn check_new(&self, id: SlotId) -> Result<(), StoreError> {
         let state = &mut *self.state.lock();
         let is_fatal = |problem: &mut StoreError| {
-            !state.is_listed || !matches!(problem, StoreError::Io { .. })
+            let may_return = state.is_listed && matches!(problem, StoreError::Io { .. });
+            !may_return && !problem.is_read_only()
         };
         state.slots.get_mut(&id).and_then(|slot| slot.problem.take_if(is_fatal)).map_or(Ok(()), Err)
     }

@@ -328,3 +328,24 @@ async fn an_encrypted_disk_goes_from_node_to_node_with_the_key_of_the_last_one()
         (former, former_key_file) = (node, key_file);
     }
 }
+
+#[tokio::test]
+async fn a_disk_that_takes_no_writes_serves_reads_until_it_takes_them_again() {
+    let (_root, node, [a, ..]) = site();
+    let disks = node.start(&[&a]).await.unwrap();
+    put(&disks, &[1, 2]).await;
+    // A folder in the place of the probe fails the test write, also for root.
+    fs::create_dir(a.join("probe")).unwrap();
+    disks.store.disks()[0].is_suspect.store(true, std::sync::atomic::Ordering::Relaxed);
+    until(&disks, |all| all[0].problem.iter().any(|text| text.contains("only serves reads"))).await;
+    assert_eq!(readable(&disks).await, 2);
+    stop(&disks).await;
+
+    let disks = node.start(&[&a]).await.unwrap();
+    until_states(&disks, &[Failed]).await;
+    assert_eq!(readable(&disks).await, 2);
+    fs::remove_dir(a.join("probe")).unwrap();
+    until_states(&disks, &[Active]).await;
+    put(&disks, &[3]).await;
+    assert_eq!(readable(&disks).await, 3);
+}

@@ -13,6 +13,7 @@ use rustix::io::Errno;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::attach::Listing;
 use super::{Disks, SlotId};
 use crate::chunk::disk::Disk;
 use crate::chunk::queue::Queue;
@@ -51,6 +52,7 @@ impl Disks {
 impl Watch {
     async fn run_until(self, first: DiskId, stop: CancellationToken) {
         stop.run_until_cancelled(self.run(first)).await;
+        self.disks.store.read_only().remove(&self.queue);
         let disk = self.disks.state.lock().slots.get(&self.slot).map(|slot| slot.disk.clone());
         match disk {
             Some(Some(disk)) => drop(timeout(SAVE_TIMEOUT, scrub::save(&disk)).await),
@@ -62,20 +64,33 @@ impl Watch {
 
     async fn run(&self, mut id: DiskId) -> Infallible {
         loop {
-            let problem = tokio::select! {
-                Err(problem) = self.serve(id) => problem,
-                () = self.until_hanging() => StoreError::Hanging(self.path.clone()),
+            let outcome = tokio::select! {
+                outcome = self.serve(id) => outcome,
+                () = self.until_hanging() => Err(StoreError::Hanging(self.path.clone())),
             };
-            let has_served = self.take_out(id, problem);
+            self.disks.store.read_only().remove(&self.queue);
+            let pause = outcome.err().map_or(0, |problem| self.pause_after(id, problem));
             // An operation that ends late must not change what was listed anew.
             while self.queue.pending() > 0 {
                 sleep(TICK / 10).await;
             }
             self.disks.state.lock().slots.entry(self.slot).and_modify(|slot| slot.claim = None);
-            let pause = if has_served { self.queue.watchdog().lost() } else { 1 };
             sleep(TICK * pause as u32).await;
             id = self.disks.store.next_disk_id();
         }
+    }
+
+    /// Takes the disk out of service, and answers after how many ticks it is opened again.
+    fn pause_after(&self, id: DiskId, problem: StoreError) -> u64 {
+        let is_remounted = matches!(
+            &problem,
+            StoreError::Io { source, .. } if source.kind() == io::ErrorKind::ReadOnlyFilesystem
+        );
+        if !self.take_out(id, problem) {
+            return 1;
+        }
+        // Readers are waiting for a disk that has turned read-only.
+        if is_remounted { 0 } else { self.queue.watchdog().lost() }
     }
 
     async fn until_hanging(&self) {
@@ -84,26 +99,39 @@ impl Watch {
         }
     }
 
-    async fn serve(&self, id: DiskId) -> Result<Infallible, StoreError> {
-        let disk = self.attach(id).await?;
+    /// Ends without an error when a disk that was read-only takes writes again.
+    async fn serve(&self, id: DiskId) -> Result<(), StoreError> {
+        let (disk, listing) = self.open(id).await?;
+        if let Some(problem) = listing.write_error {
+            self.disks.store.read_only().insert(disk.clone(), listing.chunks);
+            self.take_out(id, problem);
+            return self.until_writable(&disk).await;
+        }
+        self.attach(&disk, listing)?;
         self.tried.cancel();
         tokio::select! {
-            failed = self.until_failed(&disk) => failed,
-            never = scrub::run(&self.disks.store, &disk, &self.disks.config.scrub) => Ok(never),
+            Err(problem) = self.until_failed(&disk) => Err(problem),
+            never = scrub::run(&self.disks.store, &disk, &self.disks.config.scrub) => match never {},
         }
     }
 
-    async fn attach(&self, id: DiskId) -> Result<Arc<Disk>, StoreError> {
+    async fn open(&self, id: DiskId) -> Result<(Arc<Disk>, Listing), StoreError> {
         let (disks, slot, path, queue) =
             (self.disks.clone(), self.slot, self.path.clone(), self.queue.clone());
         let opened = self.queue.run(move |progress| {
-            let (files, chunks, room) = disks.open(slot, &path, progress)?;
-            Ok::<_, StoreError>((Disk::open(id, files, queue), chunks, room))
+            let (files, listing) = disks.open(slot, &path, progress)?;
+            Ok((Disk::open(id, files, queue), listing))
         });
-        let (disk, chunks, room) = opened.await?;
+        opened.await
+    }
+
+    fn attach(&self, disk: &Arc<Disk>, listing: Listing) -> Result<(), StoreError> {
+        let Listing { chunks, room, .. } = listing;
         let mut state = self.disks.state.lock();
-        let slot =
-            state.slots.get_mut(&slot).ok_or_else(|| StoreError::Missing(self.path.clone()))?;
+        let slot = state
+            .slots
+            .get_mut(&self.slot)
+            .ok_or_else(|| StoreError::Missing(self.path.clone()))?;
         (slot.disk, slot.problem) = (Some(disk.clone()), None);
         (slot.device, slot.room) = (Some(disk.files.folder().device()), room);
         tracing::info!(replicas = chunks.len(), "the disk {} is in service", self.path.display());
@@ -111,7 +139,23 @@ impl Watch {
         self.disks
             .store
             .attach(disk.clone(), DiskEvent::Listed { chunks, free_bytes, is_draining });
-        Ok(disk)
+        Ok(())
+    }
+
+    async fn until_writable(&self, disk: &Arc<Disk>) -> Result<(), StoreError> {
+        loop {
+            sleep(TICK).await;
+            let disk = disk.clone();
+            let is_writable = self.queue.run(move |_| {
+                // Open files would keep an operator from unmounting the disk.
+                disk.files.close_all();
+                let folder = disk.files.folder();
+                folder.check_present().map(|()| folder.probe().is_ok())
+            });
+            if is_writable.await? {
+                return Ok(());
+            }
+        }
     }
 
     /// One bad sector fails no disk: after an error it has to fail a write of its own as well.
@@ -120,7 +164,8 @@ impl Watch {
             sleep(TICK).await;
             let examined = disk.clone();
             let room = self.queue.run(move |_| {
-                if examined.is_suspect.swap(false, Ordering::Relaxed) {
+                let is_suspect = examined.is_suspect.swap(false, Ordering::Relaxed);
+                if is_suspect || examined.files.folder().refuses_writes() {
                     examined.files.folder().probe()?;
                 }
                 examined.files.folder().room()
