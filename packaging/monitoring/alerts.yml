@@ -151,7 +151,9 @@ groups:
           summary: The state of {{ $labels.group }} on node {{ $labels.node }} differs from that of others.
           description: The node's log says whether it is rebuilt. If no majority agrees, stop writing.
       - alert: OnefoldChunksUnavailable
-        expr: max by (job) (onefold_files_chunks_unavailable) > 0
+        expr: >-
+          max by (job) (onefold_files_chunks_unavailable) > 0
+          or max by (job) (onefold_files_check_unreadable_files) > 0
         for: 2m
         labels: { severity: critical }
         annotations:

@@ -12,6 +12,7 @@ use onefold_admin::{
     AllServiceDetails, ClusterEvent, ClusterReport, Delays, Deliveries, GetClusterReport,
     GetMemberReport, MemberReport, NodeInfo, NoteImport, ReportParts, ServiceInfo, WorkerState,
 };
+use onefold_files::check::CheckSummary;
 use onefold_keyring::NodeKeyring;
 use onefold_membership::STATUS_TIMEOUT;
 use onefold_membership::fan_out::ask_each;
@@ -41,6 +42,12 @@ use crate::status::LocalStatus;
 /// How long a node waits for a part of its own report. It is less than [`STATUS_TIMEOUT`], after which the whole
 /// node passes for silent.
 const OWN_PART_TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// How long a report waits for a new check of the files, before it takes the result of the last one.
+const FILE_CHECK_WAIT: Duration = Duration::from_secs(1);
+
+/// How old a clean check may be for the status and the console, which are polled. The doctor always asks for a new one.
+const FILE_CHECK_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// Long enough to get past a silent replica of the system group, and less than the 10 s that a client waits.
 const EVENTS_TIMEOUT: Duration = Duration::from_secs(8);
@@ -204,6 +211,7 @@ impl Reporter {
         tokio::join!(
             fill(parts.health, &mut report.health, health),
             fill(parts.delays, &mut waiting, chunks),
+            fill(parts.details, &mut report.file_check, self.file_check(parts)),
         );
 
         report.node = self.local.member.id;
@@ -228,6 +236,13 @@ impl Reporter {
             report.imports = self.imports.list(Instant::now().into_std());
         }
         report
+    }
+
+    async fn file_check(&self, parts: ReportParts) -> Option<CheckSummary> {
+        let is_for_doctor = parts.health && !parts.may_be_recent;
+        let age_max = if is_for_doctor { Duration::ZERO } else { FILE_CHECK_AGE_MAX };
+        let _ = timeout(FILE_CHECK_WAIT, self.local.files.refresh_check(age_max)).await;
+        self.local.files.check_summary()
     }
 
     async fn ask_members(&self, registry: &Registry, parts: ReportParts) -> Vec<MemberReport> {

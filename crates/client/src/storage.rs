@@ -1,11 +1,18 @@
 //! How the bytes of files are kept: copies or erasure codes.
 
+use std::time::Duration;
+
+use bytes::Bytes;
 use onefold_files::FilesError;
+use onefold_files::check::{CheckPage, CheckRequest};
 use onefold_files::image::BucketPlace;
-use onefold_files::methods::{GetRedundancy, GetStorage, ListUnavailable, SetStorage};
+use onefold_files::methods::{CheckFiles, GetRedundancy, GetStorage, ListUnavailable, SetStorage};
 use onefold_files::storage::{FilesPage, Redundancy, Storage, StorageInfo};
 
 use crate::{Client, ClientError};
+
+/// How long a page of a check may take. It may have to wait for nodes that are down, more than once.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What the file system has answered, unless no node answers, or that node runs 0.2.0 or earlier.
 type Answer<T> = Result<Result<T, FilesError>, ClientError>;
@@ -44,6 +51,15 @@ impl Client {
         bucket: &str,
         from: Option<BucketPlace>,
     ) -> Answer<FilesPage> {
-        self.ask::<ListUnavailable>(&(bucket.to_owned(), from)).await
+        self.ask_with::<ListUnavailable>(&(bucket.to_owned(), from), Bytes::new(), CHECK_TIMEOUT)
+            .await
+    }
+
+    /// Checks one page of the files at a path, and says what is wrong with each unreadable one.
+    ///
+    /// # Errors
+    /// When there is no such bucket, the namespace has no leader, or the cluster's upgrade is not finished.
+    pub async fn check_files(&self, request: &CheckRequest) -> Answer<CheckPage> {
+        self.ask_with::<CheckFiles>(request, Bytes::new(), CHECK_TIMEOUT).await
     }
 }

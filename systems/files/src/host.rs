@@ -7,12 +7,13 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use onefold_files_chunkserver::{
-    Answer, ChunkError, Inventory, InventoryRequest, ReadRequest, Request,
+    Answer, ChunkError, Inventory, InventoryRequest, ReadRequest, ReplicaReport, Request,
 };
+use onefold_files_client::check::CheckHost;
 use onefold_files_client::router::Groups;
 use onefold_files_host::Host;
 use onefold_files_layout::{FragmentChecksum, Layout};
-use onefold_files_namespace::{Command, Lookup, Query, Reply};
+use onefold_files_namespace::{Command, Found, Lookup, Query, Reply};
 use onefold_replica::Consistency;
 use onefold_table::SpaceView;
 use onefold_transport::Turn;
@@ -213,5 +214,16 @@ impl Host for NodeHost {
         recorded: Option<FragmentChecksum>,
     ) -> Result<Bytes, ChunkError> {
         self.0.chunks.read_from(node, request, recorded).await
+    }
+}
+
+impl CheckHost for NodeHost {
+    async fn find(&self, lookup: Lookup) -> Result<Found, FilesError> {
+        // The router is asked directly, or the balancer would take a check for load on its bucket.
+        self.0.commands.router().look_up(lookup, Consistency::Linearizable).await
+    }
+
+    async fn inspect(&self, node: NodeId, files: Vec<ChunkId>) -> Option<Vec<ReplicaReport>> {
+        self.0.chunks.inspect_at(node, files).await
     }
 }

@@ -75,7 +75,7 @@ mod versioned;
 #[cfg(feature = "node")]
 mod write;
 
-pub use onefold_files_api::{etag, journal, repairs, storage};
+pub use onefold_files_api::{check, etag, journal, repairs, storage};
 
 pub use api::ChangeFollower;
 pub use api::{

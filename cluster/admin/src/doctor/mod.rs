@@ -13,6 +13,7 @@ mod cluster;
 mod compat;
 mod delays;
 mod disks;
+mod files;
 mod imports;
 mod machines;
 mod mounts;
@@ -72,6 +73,8 @@ pub fn judge_report(report: &ClusterReport) -> Vec<Finding> {
     }
     findings.extend(failing_workers(report));
     findings.extend(disks::judge(report));
+    findings.extend(files::unreadable(report));
+    findings.extend(files::unchecked(report));
     findings.extend(space::judge(&report.full_nodes));
     findings.extend(redundancy::judge(report));
     findings.extend(time::judge(report));
@@ -91,6 +94,7 @@ pub fn troubles(report: &ClusterReport) -> Vec<Finding> {
     let mut of_disks = disks::judge(report);
     of_disks.retain(|finding| finding.severity == Severity::Failure);
     findings.extend(of_disks);
+    findings.extend(files::unreadable(report));
     findings.extend(space::judge(&report.full_nodes));
     if let Some(delays) = &report.delays {
         delays::explain_repairs(&mut findings, delays);

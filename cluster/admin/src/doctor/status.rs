@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use onefold_files::Usage;
 use onefold_types::{GroupId, NodeId};
 
 use super::Severity::{Failure, Warning};
@@ -48,7 +47,7 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
         }
         found.extend(lost_state(cluster, group, members));
     }
-    found.extend(chunks(cluster.files.as_ref()));
+    found.extend(chunks(cluster));
     let servers = cluster.files.iter().flat_map(|files| &files.servers);
     for server in servers.filter(|server| server.is_full) {
         let (node, free) = (server.node, bytes(server.free_bytes));
@@ -68,12 +67,23 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
     found
 }
 
-fn chunks(files: Option<&Usage>) -> Option<Finding> {
-    let (severity, problem, remedy) = match files {
+fn chunks(cluster: &ClusterReport) -> Option<Finding> {
+    // A node that does not answer may lead a group, whose files then have no result.
+    let are_files_readable = cluster.statuses().count() == cluster.nodes.len()
+        && cluster.file_check().is_some_and(|check| check.is_clean() && check.age_s == 0);
+    let (severity, problem, remedy) = match &cluster.files {
         None => (
             Failure,
             "the file system does not answer".to_owned(),
             "it does once the group files has a leader",
+        ),
+        Some(files) if files.chunks_unavailable > 0 && are_files_readable => (
+            Warning,
+            format!(
+                "every file can be read, but the cluster has no intact copy of {} on a working disk",
+                counted(files.chunks_unavailable, "chunk")
+            ),
+            "bring back or replace the disks that have failed. Removed files and unfinished uploads may have lost data",
         ),
         Some(files) if files.chunks_unavailable > 0 => (
             Failure,

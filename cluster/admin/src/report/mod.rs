@@ -14,6 +14,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use onefold_files::check::CheckSummary;
 use onefold_files::mount::Mounts;
 use onefold_files::repairs::WaitingChunks;
 use onefold_files::storage::Redundancy;
@@ -216,6 +217,11 @@ impl ClusterReport {
         self.nodes.iter().find(|member| member.node == node)?.health.as_ref()
     }
 
+    /// What the check of files has found in all namespace groups whose leaders answer. Nothing below level 5.
+    pub fn file_check(&self) -> Option<CheckSummary> {
+        self.nodes.iter().filter_map(|member| member.file_check.clone()).reduce(CheckSummary::and)
+    }
+
     /// The leader of each group that has one: what the replica with the highest term says.
     pub fn leaders(&self) -> BTreeMap<GroupId, NodeId> {
         leaders(self.statuses())
@@ -251,6 +257,8 @@ pub struct MemberReport {
     pub workers: Option<Vec<WorkerStatus>>,
     /// Its disks for chunks. Part `details`.
     pub disks: Option<Vec<DiskInfo>>,
+    /// What the check of files has found in the namespace groups that it leads. Part `details`.
+    pub file_check: Option<CheckSummary>,
     /// Its memory. Part `status`.
     pub memory: Option<NodeMemory>,
     /// Its machine. Part `health`.

@@ -7,6 +7,7 @@ mod accounts;
 mod backup;
 mod delays;
 mod disks;
+mod file_check;
 mod files;
 mod identity;
 mod images;
@@ -143,6 +144,7 @@ impl Metrics {
             journals: files.journal_metrics(),
             direct_read_bytes: files.direct_read_bytes(),
             packed: files.packed(),
+            file_check: files.check_summary(),
             mounts: files.mount_metrics(),
             file_durations: files.durations(),
             s3: Arc::clone(&self.s3),
@@ -204,6 +206,7 @@ struct Reading {
     journals: JournalMetrics,
     direct_read_bytes: u64,
     packed: onefold_files::Totals,
+    file_check: Option<onefold_files::check::CheckSummary>,
     mounts: MountMetrics,
     file_durations: FilesDurations,
     s3: Arc<Traffic>,
@@ -273,6 +276,7 @@ fn collect(reading: &Reading) -> Scrape {
     journals::collect(scope, reading.journals);
     files::collect_direct_reads(scope, reading.direct_read_bytes);
     packing::collect(scope, reading.packed);
+    file_check::collect(scope, reading.file_check.as_ref());
     redundancy::collect_patrol(scope, reading.patrol);
     mounts::collect(scope, &reading.mounts);
     disks::collect(scope, &reading.chunk_disks);

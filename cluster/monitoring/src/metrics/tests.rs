@@ -100,6 +100,7 @@ fn reading() -> Reading {
         journals: Default::default(),
         direct_read_bytes: 0,
         packed: Default::default(),
+        file_check: Some(Default::default()),
         mounts: Default::default(),
         chunk_disks: vec![DiskInfo::default()],
         slow: Vec::new(),

@@ -112,6 +112,15 @@ impl UserCall<'_> {
                 let (bucket, _) = call.request::<ListUnavailable>()?;
                 self.require_files(Needed::OnBucket(s3::Action::LIST_BUCKET, &bucket, "")).await?;
             }
+            CheckFiles::ID => {
+                let request = call.request::<CheckFiles>()?;
+                let path = &request.path;
+                let listing = Needed::OnBucket(s3::Action::LIST_BUCKET, path.bucket(), path.key());
+                self.require_files(listing).await?;
+                if request.reads_bytes {
+                    self.require_files(Needed::One(Read, at(path))).await?;
+                }
+            }
             GetStorage::ID => {
                 let bucket = call.request::<GetStorage>()?;
                 self.require_files(Needed::OnBucket(s3::Action::LIST_BUCKET, &bucket, "")).await?;

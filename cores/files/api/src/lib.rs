@@ -10,6 +10,7 @@
 
 extern crate alloc;
 
+pub mod check;
 mod compat;
 pub mod content;
 #[doc(hidden)]

@@ -299,7 +299,7 @@ impl Redundancy {
     }
 }
 
-/// Some of the files of a bucket that have bytes in certain chunks.
+/// Some of the files of a bucket that cannot be read.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FilesPage {

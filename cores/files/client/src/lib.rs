@@ -3,6 +3,7 @@
 //! ```text
 //! write    pieces of files into open chunks, which the master grants
 //! read     pieces from the nearest replica, or from fragments
+//! check    which files can be read, from their names down to their bytes
 //! router   commands and lookups to the group of the namespace that has their bucket
 //! ```
 //!
@@ -15,6 +16,7 @@
 
 extern crate alloc;
 
+pub mod check;
 pub mod read;
 pub mod router;
 pub mod write;

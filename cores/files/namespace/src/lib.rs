@@ -44,6 +44,7 @@ mod chores;
 mod chunks;
 mod command;
 mod compat;
+mod extents;
 mod files;
 mod folder_quotas;
 mod groups;
@@ -93,6 +94,7 @@ pub use allowances::{AllLedgers, LedgerPlan};
 pub use chores::Chore;
 pub use command::{COMMAND_CHUNKS_MAX, Command, Reply, decode_answer};
 pub use compat::not_yet;
+pub use extents::{ExtentsPage, FileExtents};
 pub use groups::{
     Arrival, Arrived, BucketSummary, Cursor, Declined, Enrolled, Export, FORMER_MS, GroupCommand,
     GroupState, Intent, IntentKind, Item, Located, Page, Prepare, ROOT, Route, Scope, Selection,

@@ -24,6 +24,7 @@ use onefold_files_layout::{ChunkRecord, Layout, Wanted};
 use onefold_types::{ChunkId, GroupId, SessionTag, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use super::extents::ExtentsPage;
 use super::groups::Access;
 use super::journal::JournalPart;
 use super::pin::pins_of;
@@ -100,7 +101,7 @@ pub enum Lookup {
     WriteSettings(String),
     /// Those of a group's claims that the root does not have.
     NewClaims(GroupId, Vec<(ChunkId, Wanted)>),
-    /// The files of a bucket that have bytes in these chunks, from a place on.
+    /// The files of a bucket that have bytes in these chunks, from a place on. Only sent below level 5.
     FilesIn(String, BTreeSet<ChunkId>, Option<BucketPlace>),
     /// What a mount of this bucket asks.
     Mount(String, Question),
@@ -124,6 +125,10 @@ pub enum Lookup {
     JournalReaders(String),
     /// A part of that journal from a place on, although the bucket may be frozen.
     JournalPart(String, Option<ChangeCursor>),
+    /// The extents of the files at a path, from a place on. Needs level 5.
+    Extents(FilePath, Option<BucketPlace>),
+    /// The layouts of those of the chunks that have a record. Needs level 5.
+    Layouts(Vec<ChunkId>),
 }
 
 /// What the root knows of all buckets, at one moment.
@@ -202,6 +207,8 @@ found! {
     Changes(Option<ChangePage>),
     JournalReaders(Vec<ReaderInfo>),
     JournalPart(Option<JournalPart>),
+    Extents(ExtentsPage),
+    Layouts(Vec<Layout>),
 }
 
 impl Found {
@@ -241,10 +248,11 @@ impl Lookup {
             }
             Self::Mount(bucket, question) => question_access(bucket, question),
             Self::OtherNames(bucket, file) => Access::key(bucket, &file.key),
-            Self::FolderQuotas(folder) => Access::path(folder),
+            Self::FolderQuotas(path) | Self::Extents(path, _) => Access::path(path),
             Self::Buckets(_)
             | Self::Mounts(_)
             | Self::Chunk(_)
+            | Self::Layouts(_)
             | Self::Garbage(_)
             | Self::Open
             | Self::BucketsBeingRestored
@@ -315,6 +323,11 @@ impl Lookup {
             }
             Self::Row(bucket, key) => Found::Row(query.row(bucket, key)?),
             Self::Chunk(chunk) => Found::Chunk(query.layout(*chunk)?),
+            Self::Extents(path, from) => Found::Extents(query.extents(path, from.as_ref())?),
+            Self::Layouts(chunks) => {
+                let layouts = chunks.iter().filter_map(|chunk| query.layout(*chunk).transpose());
+                Found::Layouts(layouts.collect::<Result<_, _>>()?)
+            }
             Self::Garbage(chunks) => Found::Chunks(query.garbage_among(chunks)?),
             Self::Open => Found::Open(query.check_open()?),
             Self::BucketsBeingRestored => Found::Names(query.buckets_being_restored()?),

@@ -1,5 +1,6 @@
 //! `onefold fs`: files and folders. A path is `/BUCKET/KEY`, the same objects that S3 shows.
 
+mod check;
 mod copies;
 mod disks;
 mod export;
@@ -265,8 +266,10 @@ pub enum FsCommand {
         #[arg(value_parser = storage::parse)]
         setting: Option<onefold_files::storage::Storage>,
     },
-    /// List the files that cannot be read now, because too many nodes or disks are missing. Fails if there are any.
-    Unavailable,
+    /// Check that files can be read, and say what is wrong with the others. Fails if there are any.
+    Check(check::CheckArgs),
+    /// List the files that cannot be read now: the same check, with only their paths. Fails if there are any.
+    Unavailable(check::CheckArgs),
     /// Show which Raft group has the metadata of which buckets, or move a bucket.
     Groups(groups::GroupsArgs),
     /// Show a bucket or a folder as a directory of this machine, until it is unmounted.
@@ -298,6 +301,9 @@ impl FsCommand {
             | Self::Undelete { path, .. }
             | Self::Storage { bucket: Some(path), .. }
             | Self::Quota { path, .. } => (vec![path], 0),
+            Self::Check(arguments) | Self::Unavailable(arguments) => {
+                (arguments.path.iter_mut().collect(), 0)
+            }
             Self::Watch(arguments) => (vec![&mut arguments.path], 0),
             Self::Snapshot { source, target } => (vec![source, target], 1),
             _ => (Vec::new(), 0),
@@ -396,7 +402,8 @@ pub async fn run(mut command: FsCommand, client: &Client, format: Format) -> any
             storage::of_bucket(client, &bucket, setting, format).await
         }
         FsCommand::Storage { bucket: None, .. } => storage::of_cluster(client, format).await,
-        FsCommand::Unavailable => storage::unavailable(client, format).await,
+        FsCommand::Check(arguments) => check::report(client, arguments, format).await,
+        FsCommand::Unavailable(arguments) => check::list(client, arguments, format).await,
         FsCommand::Df => disks::df(client, &files, format).await,
         FsCommand::Scrub { no_wait } => disks::scrub(client, no_wait, format).await,
     }

@@ -1,15 +1,11 @@
-//! `onefold fs storage` and `onefold fs unavailable`.
+//! `onefold fs storage`.
 
 use anyhow::ensure;
-use futures::{StreamExt, stream};
 use onefold_client::Client;
 use onefold_files::storage::{Code, Redundancy, Storage, StorageInfo, Tolerance};
 use onefold_files::{FilePath, FilesError};
 
-use crate::output::{Format, bytes, plain, print_json, print_outcome, print_rows};
-
-/// Buckets that are searched at once.
-const SEARCHES_MAX: usize = 16;
+use crate::output::{Format, bytes, print_json, print_outcome, print_rows};
 
 pub(super) fn parse(text: &str) -> Result<Storage, String> {
     text.parse().map_err(|error: FilesError| error.to_string())
@@ -92,7 +88,7 @@ pub(super) async fn of_cluster(client: &Client, format: Format) -> anyhow::Resul
 /// One line on what may fail and what is being recoded, if there are chunks.
 pub fn summary(redundancy: &Redundancy) -> Option<String> {
     if redundancy.unavailable_chunks > 0 {
-        return Some("some files cannot be read; `onefold fs unavailable` lists them".to_owned());
+        return Some("some chunks have no intact copy; `onefold fs unavailable` lists the files that cannot be read".to_owned());
     }
     let waiting = Some(redundancy.bytes_to_recode()).filter(|waiting| *waiting > 0);
     let waiting = waiting.map(|it| format!("; {} to be recoded", bytes(it))).unwrap_or_default();
@@ -101,80 +97,4 @@ pub fn summary(redundancy: &Redundancy) -> Option<String> {
         return Some(format!("some files would not survive the loss of a disk or node{waiting}"));
     }
     Some(format!("files still survive the loss of {tolerance}{waiting}"))
-}
-
-/// Prints paths as they are found; as JSON, a string on each line.
-pub(super) async fn unavailable(client: &Client, format: Format) -> anyhow::Result<()> {
-    let (mut buckets, mut is_complete) = searchable_buckets(client).await?;
-    // The count spares a search. Only operators get it; any other failure shows again below.
-    let chunks =
-        client.redundancy().await.ok().and_then(Result::ok).map(|it| it.unavailable_chunks);
-    if chunks == Some(0) {
-        buckets.clear();
-    }
-    let search =
-        |name: String| async move { (print_unavailable(client, &name, format).await, name) };
-    let mut searches = stream::iter(buckets).map(search).buffer_unordered(SEARCHES_MAX);
-    let mut files = 0;
-    while let Some((found, bucket)) = searches.next().await {
-        match found {
-            Ok(found) => files += found,
-            Err(error) if matches!(error.downcast_ref(), Some(FilesError::NoSuchBucket { .. })) => {
-            }
-            Err(error) if error.is::<std::io::Error>() => return Err(error),
-            Err(error) => {
-                eprintln!("warning: /{bucket} was not searched: {error:#}");
-                is_complete = false;
-            }
-        }
-    }
-    let chunks = chunks.unwrap_or(0);
-    ensure!(
-        chunks == 0,
-        "unreadable chunks: {chunks}; their files are listed for the buckets that you may list"
-    );
-    ensure!(files == 0, "unreadable files: {files}; an operator's `onefold doctor` says why");
-    ensure!(is_complete, "the files of the buckets named above may be unreadable");
-    Ok(())
-}
-
-/// The buckets whose groups answer, and whether those are all. The others get a warning.
-async fn searchable_buckets(client: &Client) -> anyhow::Result<(Vec<String>, bool)> {
-    let error = match client.files().list_buckets().await {
-        Ok(all) => return Ok((all.into_iter().map(|it| it.name).collect(), true)),
-        Err(error @ FilesError::Unavailable { .. }) => error,
-        Err(error) => return Err(error.into()),
-    };
-    // The listing needs every group. The root has the names too, but does not show them to every user.
-    let Ok(Ok(groups)) = client.namespace_groups().await else {
-        let hint =
-            "no bucket was searched (an administrator can skip a failed group other than `files`)";
-        return Err(anyhow::Error::new(error).context(hint));
-    };
-    let (mut names, mut are_all) = (Vec::new(), true);
-    for group in groups {
-        let buckets = group.buckets.into_iter().map(|it| it.name);
-        match group.problem {
-            None => names.extend(buckets),
-            Some(problem) => {
-                buckets.for_each(|it| eprintln!("warning: /{it} was not searched: {problem}"));
-                are_all = false;
-            }
-        }
-    }
-    Ok((names, are_all))
-}
-
-/// Answers how many files of the bucket it has printed.
-async fn print_unavailable(client: &Client, bucket: &str, format: Format) -> anyhow::Result<usize> {
-    let (mut files, mut from) = (0, None);
-    loop {
-        let page = client.unavailable_files(bucket, from).await??;
-        files += page.paths.len();
-        for path in &page.paths {
-            print_outcome(format, path, &plain(path.clone()))?;
-        }
-        let Some(next) = page.next else { return Ok(files) };
-        from = Some(next);
-    }
 }

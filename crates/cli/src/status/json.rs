@@ -15,6 +15,7 @@ pub(super) fn of_cluster(report: &ClusterReport, arguments: &StatusArgs) -> Valu
         "cluster": report.cluster.to_string(),
         "answered_by": report.answered_by,
         "files": report.files,
+        "file_check": report.file_check(),
         "keyspaces": report.keyspaces,
         "redundancy": report.redundancy,
         "namespace_tolerance": report.namespace_tolerance(),

@@ -327,6 +327,15 @@ fn print_files(report: &ClusterReport) {
             println!("{copying}");
         }
     }
+    if let Some(check) = report.file_check().filter(|check| check.files > 0) {
+        let rest = if check.unchecked_groups > 0 { "; others are not checked yet" } else { "" };
+        println!(
+            "{} checked {} ago, {} unreadable{rest}",
+            counted(check.files, "file"),
+            duration(check.age_s),
+            check.unreadable_files,
+        );
+    }
 }
 
 fn print_services(report: &ClusterReport) {

@@ -50,6 +50,14 @@ fn files_beyond_their_code_are_named_and_come_back_with_their_fragments() {
     cluster.wait_for("the file to be named", |it| {
         it.run(&["fs", "unavailable"]).stdout == b"/coded/x\n"
     });
+    assert_eq!(cluster.must(&["fs", "unavailable", "/copied", "--output", "json"]).trim(), "[]");
+    let checked = cluster.run(&["fs", "check", "--output", "json"]);
+    assert_eq!(checked.status.code(), Some(1));
+    let checked: serde_json::Value = serde_json::from_slice(&checked.stdout).expect("one document");
+    assert_eq!(checked["unreadable"][0]["path"], "/coded/x");
+    cluster.wait_for("the doctor to count the file", |cluster| {
+        String::from_utf8_lossy(&cluster.run(&["doctor"]).stdout).contains("1 file cannot be read")
+    });
     assert!(cluster.must(&["fs", "cat", "/copied/x"]) == text);
 
     cluster.act("kill", 2);

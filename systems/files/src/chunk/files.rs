@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use onefold_cipher::Vault;
-use onefold_files_chunkserver::{ChunkError, Identity, Operation, Summary};
+use onefold_files_chunkserver::{ChunkError, DATA_AT, Identity, Operation, Summary};
 use onefold_types::{ChunkId, ChunkVersion, ClusterId, NodeId};
 use parking_lot::Mutex;
 
@@ -187,6 +187,12 @@ impl Files {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Whether a replica's file is in the folder, and large enough for so much data. Reads none of the data.
+    pub(super) fn reaches(&self, chunk: ChunkId, length: u64) -> bool {
+        let file = self.vault.open_file(&self.path(chunk, "chunk"));
+        file.and_then(|file| file.size()).is_ok_and(|size| size >= DATA_AT + length)
     }
 
     /// What the header of a file says.

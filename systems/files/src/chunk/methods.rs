@@ -34,4 +34,6 @@ methods! {
     139 pub(crate) Checksum "chunk.checksum" (ChunkId, u64) => u32, Peer on Cluster;
     /// Leader to chunkserver: digests or files of some ranges. Nodes up to 0.3.0 do not know the call.
     140 pub(crate) GetInventory "chunk.inventory" InventoryRequest => Option<Inventory>, Peer on Cluster;
+    /// Any node to chunkserver, from level 5: which of these files are on its disks, and how they are.
+    143 pub(crate) Inspect "chunk.inspect" Vec<ChunkId> => Vec<ReplicaReport>, Peer on Cluster;
 }

@@ -7,6 +7,7 @@ mod error;
 mod file;
 mod files;
 mod folder;
+mod inspect;
 mod keys;
 #[cfg(test)]
 mod last_append;

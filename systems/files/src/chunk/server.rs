@@ -10,7 +10,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use onefold_files_chunkserver::{
     Answer, At, BuildRequest, ChunkError, CopyRequest, Demand, Input, Inventory, InventoryRequest,
-    Operation, Output, ReadRequest, Request, Served, Throttle, WriteRequest, fetch,
+    Operation, Output, ReadRequest, ReplicaReport, Request, Served, Throttle, WriteRequest, fetch,
 };
 use onefold_files_layout::FragmentChecksum;
 use onefold_transport::{CallError, Method, Peers, RemoteCode, RemoteError, Router};
@@ -20,7 +20,8 @@ use onefold_worker::{boxed, spawn};
 use parking_lot::Mutex;
 
 use super::methods::{
-    Append, Build, Checksum, Copy, Create, Delete, Fence, GetInventory, Read, Seal, Stat, Write,
+    Append, Build, Checksum, Copy, Create, Delete, Fence, GetInventory, Inspect, Read, Seal, Stat,
+    Write,
 };
 use super::store::{ChunkStore, PendingCopy, Waiter};
 use crate::api::limits::PIECE_BYTES_MAX;
@@ -28,6 +29,9 @@ use crate::content::class;
 
 /// Pieces of a copy that are fetched ahead.
 const COPY_AHEAD: usize = 4;
+
+/// How long a node may take to say which files it has.
+const INSPECT_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// A node's chunkserver. Cheap to clone.
 #[derive(Clone)]
@@ -294,6 +298,18 @@ impl ChunkServer {
         self.0.peers.ask::<GetInventory>(node, request, InventoryRequest::TIMEOUT).await
     }
 
+    /// Those of the files that a node has, this one or another; nothing if it does not answer.
+    pub(crate) async fn inspect_at(
+        &self,
+        node: NodeId,
+        files: Vec<ChunkId>,
+    ) -> Option<Vec<ReplicaReport>> {
+        if node == self.0.store.node() {
+            return Some(self.0.store.inspect(files).await);
+        }
+        self.0.peers.ask::<Inspect>(node, &files, INSPECT_TIMEOUT).await.ok()
+    }
+
     /// Fetches the pieces of a chunk from the sources, every block of it verified where it is read.
     async fn make_copy(&self, request: &CopyRequest) -> Result<(), ChunkError> {
         let read = |source, piece| self.read_paced(request, source, piece, None);
@@ -372,6 +388,9 @@ impl ChunkServer {
         self.route::<Stat>(router, |head, _| Request::Stat(head), Answer::found);
         router.answer_node(GetInventory, self, async |server, _, request| {
             Ok(server.0.store.replicas().inventory(&request))
+        });
+        router.answer_node(Inspect, self, async |server, _, files| {
+            Ok(server.0.store.inspect(files).await)
         });
         router.answer_node(Checksum, self, async |server, _, (file, length)| {
             server.0.store.checksum(file, length).await.map_err(remote)

@@ -252,7 +252,7 @@ impl ChunkStore {
         }
     }
 
-    fn disk_of(&self, chunk: ChunkId) -> Result<Arc<Disk>, ChunkError> {
+    pub(super) fn disk_of(&self, chunk: ChunkId) -> Result<Arc<Disk>, ChunkError> {
         let replicas = self.replicas();
         replicas.disk_of(chunk).and_then(|id| self.disk(id)).ok_or_else(|| replicas.missing(chunk))
     }

@@ -60,6 +60,7 @@ pub struct LocalFiles {
     pub(super) mount_counts: Arc<parking_lot::Mutex<super::MountMetrics>>,
     pub(super) keyring: Arc<KeyringSlot>,
     pub(super) packing_counts: Arc<super::packing::PackingCounts>,
+    pub(super) check_rounds: Arc<super::check_rounds::Rounds>,
     pub(super) direct_read_bytes: Arc<std::sync::atomic::AtomicU64>,
     /// See [`for_gateway`](Self::for_gateway).
     pub(super) caller_reads_settings: bool,

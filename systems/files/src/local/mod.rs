@@ -1,5 +1,7 @@
 //! The file system on a node.
 
+mod check;
+mod check_rounds;
 mod compact;
 mod delays;
 mod files;

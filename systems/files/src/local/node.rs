@@ -31,7 +31,7 @@ use crate::write::{Appender, HeldChunks, Pools};
 /// How often within the grace period the namespace hears which chunks writers and readers still need.
 const TOUCHES_PER_GRACE: u32 = 10;
 
-const WORKERS: [&str; 9] = [
+const WORKERS: [&str; 10] = [
     "chunk-repair",
     "chunk-scrub",
     "chunk-compaction",
@@ -41,6 +41,7 @@ const WORKERS: [&str; 9] = [
     "pin-audit",
     "storage-census",
     "file-packing",
+    "file-check",
 ];
 
 /// Settings of a node's files.
@@ -107,7 +108,7 @@ pub struct FilesNode {
     disks: Arc<Disks>,
     scrubber: Scrubber,
     remote: RemoteService,
-    workers: [Worker; 9],
+    workers: [Worker; 10],
     tasks: TaskTracker,
     shutdown: CancellationToken,
 }
@@ -143,8 +144,18 @@ impl FilesNode {
         let compact_bytes_min = config.compact_bytes_min;
         let copy_bytes_per_second = config.copy_bytes_per_second;
         let workers = WORKERS.map(Worker::new);
-        let [repair, scrub, compaction, transfers, tidying, balancer, audit, census, packing] =
-            workers.clone();
+        let [
+            repair,
+            scrub,
+            compaction,
+            transfers,
+            tidying,
+            balancer,
+            audit,
+            census,
+            packing,
+            check,
+        ] = workers.clone();
         let (tasks, shutdown) = (TaskTracker::new(), CancellationToken::new());
         let of_disks = DisksConfig {
             vault,
@@ -190,12 +201,14 @@ impl FilesNode {
             keyring: Default::default(),
             direct_read_bytes: Arc::default(),
             packing_counts: Default::default(),
+            check_rounds: Arc::default(),
             peers,
             caller_reads_settings: false,
         };
         if !config.pack_after.is_zero() {
             host.spawn(files.clone().pack_forever(config.pack_after, packing));
         }
+        host.spawn(files.clone().check_forever(check));
         let remote = RemoteService::new(files.clone(), cluster);
         let started = Self { files, host, disks, scrubber, remote, workers, tasks, shutdown };
         started.tasks.spawn(boxed(touch(
@@ -218,6 +231,7 @@ impl FilesNode {
         self.files.leader.register(router);
         self.files.commands.groups().register(router);
         self.files.register_storage(router);
+        self.files.register_check(router);
         self.files.register_folder_quotas(router);
         self.files.register_journal(router);
         self.remote.register(router);

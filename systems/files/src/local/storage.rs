@@ -7,10 +7,9 @@ use onefold_types::Feature;
 
 use super::LocalFiles;
 use crate::api::{FilesError, validate_bucket_name};
-use crate::image::BucketPlace;
-use crate::remote::methods::{GetRedundancy, GetStorage, ListUnavailable, SetStorage};
+use crate::remote::methods::{GetRedundancy, GetStorage, SetStorage};
 use crate::repairs::PatrolMetrics;
-use crate::storage::{FilesPage, Redundancy, Storage, StorageInfo};
+use crate::storage::{Redundancy, Storage, StorageInfo};
 
 impl LocalFiles {
     /// A bucket's storage setting, and what it means now.
@@ -66,28 +65,11 @@ impl LocalFiles {
         self.reader.counts().degraded
     }
 
-    async fn unavailable(
-        &self,
-        bucket: String,
-        from: Option<BucketPlace>,
-    ) -> Result<FilesPage, FilesError> {
-        let chunks = self.leader.stock().await?.unavailable;
-        if chunks.is_empty() {
-            return Ok(FilesPage::default());
-        }
-        self.commands
-            .look_up(Lookup::FilesIn(bucket, chunks, from), Consistency::Linearizable)
-            .await
-    }
-
     pub(super) fn register_storage(&self, router: &mut Router) {
         router.answer(GetStorage, self, async |files, bucket| Ok(files.storage(bucket).await));
         router.answer(SetStorage, self, async |files, (bucket, storage)| {
             Ok(files.set_storage(bucket, storage).await)
         });
         router.answer(GetRedundancy, self, async |files, ()| Ok(files.redundancy().await));
-        router.answer(ListUnavailable, self, async |files, (bucket, from)| {
-            Ok(files.unavailable(bucket, from).await)
-        });
     }
 }

@@ -1,5 +1,5 @@
 //! The calls of a client of the file system. Numbers 158 to 175. Those of mounts have 200 to 204, and quotas of folders
-//! 205 and 206. The journal has 207, and direct reads 218 and 219.
+//! 205 and 206. The journal has 207, the check 217, and direct reads 218 and 219.
 
 use bytes::Bytes;
 use onefold_transport::methods;
@@ -10,6 +10,7 @@ use crate::api::{
     AppendRequest, Appended, FileInfo, FilePath, FilesError, FinishOptions, FolderQuota,
     NamespaceGroupInfo, Quota, Request, Response, WriteTarget,
 };
+use crate::check::{CheckPage, CheckRequest};
 use crate::content::{Content, Extent};
 use crate::image::BucketPlace;
 use crate::journal::{ChangePage, ChangesRequest};
@@ -118,6 +119,8 @@ methods! {
     158 pub GetRedundancy "files.redundancy" () => Result<Redundancy, FilesError>, Monitor on Cluster;
     /// The files of a bucket that cannot be read now, from a place on.
     159 pub ListUnavailable "files.unavailable" (String, Option<BucketPlace>) => Result<FilesPage, FilesError>, Read on Files;
+    /// One page of a check. Nodes up to 0.4.0 do not know the call.
+    217 pub CheckFiles "files.check" CheckRequest => Result<CheckPage, FilesError>, Read on Files;
     /// Everything that carries no file content.
     160 pub Call "files.call" (Request, Once) => Answer, Own on Files;
     /// Starts a file, to become visible by the command of this name; answers the writer's number.

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod chaos;
+mod check;
 mod cluster;
 mod direct_reads;
 mod erasure;

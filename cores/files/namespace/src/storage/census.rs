@@ -1,14 +1,11 @@
 //! Whose bytes a chunk holds. No row says that, so it is found by reading the records of files.
 
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::format;
-
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use onefold_files_api::content::Content;
-use onefold_files_api::image::{BucketEntry, BucketPlace};
-use onefold_files_api::storage::{FilesPage, Storage};
+use onefold_files_api::storage::Storage;
 use onefold_files_api::{FilesError, validate_bucket_name};
 use onefold_files_layout::Wanted;
 use onefold_table_core::{KeyRange, Order, TableError, View};
@@ -21,10 +18,6 @@ use crate::records::{
 };
 use crate::versions::VersionRecord;
 use crate::{Query, keys};
-
-/// Entries of a bucket that are looked at for one page of [`Query::files_in`], and most names in it.
-const LOOKED_AT_MAX: usize = 20_000;
-const NAMES_MAX: usize = 1000;
 
 impl Query<'_> {
     /// For those of the chunks that this group's buckets refer to, their settings. Reads every file
@@ -72,29 +65,6 @@ impl Query<'_> {
             _ => census.take(&buckets)?,
         }
         Ok(census.wanted.into_iter().filter_map(|(chunk, it)| Some((chunk, it?))).collect())
-    }
-
-    /// The files and versions of a bucket, from a place on, that have bytes in one of the chunks.
-    pub fn files_in(
-        &self,
-        bucket: &str,
-        chunks: &BTreeSet<ChunkId>,
-        from: Option<&BucketPlace>,
-    ) -> Result<FilesPage, FilesError> {
-        let (mut page, mut looked_at) = (FilesPage::default(), 0);
-        self.visit(bucket, from, &mut |entry| {
-            if let BucketEntry::Version(it) = &entry
-                && it.content.extents.iter().any(|extent| chunks.contains(&extent.chunk))
-            {
-                let older = it.slot.sequence.map(|_| format!(" (version {})", it.version));
-                page.paths.push(format!("/{bucket}/{}{}", it.slot.key, older.unwrap_or_default()));
-            }
-            looked_at += 1;
-            let is_full = looked_at == LOOKED_AT_MAX || page.paths.len() == NAMES_MAX;
-            page.next = is_full.then(|| entry.place());
-            !is_full
-        })?;
-        Ok(page)
     }
 }
 

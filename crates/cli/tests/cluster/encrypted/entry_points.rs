@@ -68,6 +68,7 @@ const TABLE: &[(&str, &str)] = &[
     ("peer fs mounts", "AOR------"),
     ("peer fs storage", "AOR------"),
     ("peer fs unavailable", "AORCMG---"),
+    ("peer fs check", "AORCMG---"),
     ("peer status --events", "AOR------"),
     (
         r#"{ peer status --placement --output json || true; } | grep '"busiest_buckets": \['"#,

@@ -1,0 +1,261 @@
+//! `onefold fs check` and `onefold fs unavailable`: one check, printed in two ways.
+
+use std::sync::{Mutex, MutexGuard};
+
+use anyhow::{bail, ensure};
+use futures::{StreamExt, stream};
+use onefold_admin::ReportParts;
+use onefold_client::{Client, ClientError};
+use onefold_files::check::{CheckPage, CheckRequest, UnreadableFile};
+use onefold_files::{FilePath, FilesError, Totals};
+use onefold_transport::RemoteCode;
+use serde_json::json;
+
+use crate::output::{Format, bytes, counted, plain, print_json, print_outcome};
+
+/// Buckets that are searched at once.
+const SEARCHES_MAX: usize = 16;
+
+/// The flags of both verbs.
+#[derive(clap::Args)]
+pub struct CheckArgs {
+    /// A bucket, a folder or a file [default: all buckets].
+    pub(super) path: Option<String>,
+    /// Also read every byte, which finds damage that no scrub or reader has met yet.
+    #[arg(long)]
+    read: bool,
+}
+
+/// What is printed of an unreadable file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Detail {
+    Name,
+    Reason,
+}
+
+/// Runs `fs check`.
+pub(super) async fn report(
+    client: &Client,
+    arguments: CheckArgs,
+    format: Format,
+) -> anyhow::Result<()> {
+    let found = Search::run(client, arguments, Detail::Reason, format).await?;
+    let value = json!({
+        "files": found.checked.files,
+        "bytes": found.checked.bytes,
+        "unreadable": found.kept,
+        "is_complete": found.gap.is_none(),
+    });
+    let files = counted(found.checked.files, "file");
+    let text =
+        format!("checked {files}, {}: {} unreadable", bytes(found.checked.bytes), found.unreadable);
+    print_outcome(format, &value, &text)?;
+    found.verdict(
+        "bring back the nodes and disks that are named, or else restore the files from a backup",
+    )
+}
+
+/// Runs `fs unavailable`. As JSON it prints a string on each line, as it was released, or else an empty list.
+pub(super) async fn list(
+    client: &Client,
+    arguments: CheckArgs,
+    format: Format,
+) -> anyhow::Result<()> {
+    let found = Search::run(client, arguments, Detail::Name, format).await?;
+    if format == Format::Json && found.unreadable == 0 {
+        print_json(&json!([]))?;
+    }
+    found.verdict("`onefold fs check` says why")
+}
+
+#[derive(Default)]
+struct Found {
+    checked: Totals,
+    unreadable: u64,
+    /// The unreadable files that are printed at the end, as one JSON document.
+    kept: Vec<UnreadableFile>,
+    /// Why there may be further ones.
+    gap: Option<&'static str>,
+}
+
+impl Found {
+    fn verdict(&self, remedy: &str) -> anyhow::Result<()> {
+        ensure!(self.unreadable == 0, "unreadable files: {}; {remedy}", self.unreadable);
+        if let Some(gap) = self.gap {
+            bail!(gap);
+        }
+        Ok(())
+    }
+}
+
+struct Search<'a> {
+    client: &'a Client,
+    reads_bytes: bool,
+    detail: Detail,
+    format: Format,
+    found: Mutex<Found>,
+}
+
+impl<'a> Search<'a> {
+    async fn run(
+        client: &'a Client,
+        arguments: CheckArgs,
+        detail: Detail,
+        format: Format,
+    ) -> anyhow::Result<Found> {
+        let search =
+            Self { client, reads_bytes: arguments.read, detail, format, found: Mutex::default() };
+        match arguments.path.as_deref() {
+            None | Some("/") => search.all_buckets().await?,
+            Some(path) => search.file_or_folder(path.parse()?).await?,
+        }
+        Ok(std::mem::take(&mut *search.found()))
+    }
+
+    fn found(&self) -> MutexGuard<'_, Found> {
+        self.found.lock().expect("a panic ends the command")
+    }
+
+    async fn file_or_folder(&self, path: FilePath) -> anyhow::Result<()> {
+        if path.is_bucket() {
+            return self.bucket(path.bucket()).await;
+        }
+        self.check(path.clone()).await?;
+        if !path.is_directory() {
+            self.check(FilePath::existing(path.bucket(), &format!("{}/", path.key()))).await?;
+        }
+        ensure!(
+            self.found().checked.files > 0,
+            "{path} does not exist; `onefold fs ls` shows what does"
+        );
+        Ok(())
+    }
+
+    async fn all_buckets(&self) -> anyhow::Result<()> {
+        let (buckets, mut is_complete) = searchable_buckets(self.client).await?;
+        let overview = Overview::ask(self.client).await;
+        let search = |name: String| async move { (self.bucket(&name).await, name) };
+        let mut searches = stream::iter(buckets).map(search).buffer_unordered(SEARCHES_MAX);
+        let mut searched = 0;
+        while let Some((outcome, bucket)) = searches.next().await {
+            match outcome {
+                Ok(()) => searched += 1,
+                Err(error)
+                    if matches!(error.downcast_ref(), Some(FilesError::NoSuchBucket { .. })) => {}
+                Err(error) if error.is::<std::io::Error>() => return Err(error),
+                Err(error) if is_denied(&error) && overview.is_some() && !self.reads_bytes => {}
+                Err(error) => {
+                    eprintln!("warning: /{bucket} was not searched: {error:#}");
+                    is_complete = false;
+                }
+            }
+        }
+        if !is_complete {
+            self.found().gap = Some("the files of the buckets named above may be unreadable");
+        } else if overview.is_some_and(|all| all.has_losses && searched < all.buckets) {
+            self.found().gap = Some(
+                "the cluster has unreadable files; they are named only in the buckets that you may list",
+            );
+        }
+        Ok(())
+    }
+
+    async fn bucket(&self, bucket: &str) -> anyhow::Result<()> {
+        if self.detail == Detail::Reason || self.reads_bytes {
+            return self.check(FilePath::existing(bucket, "")).await;
+        }
+        // Older nodes know this call too.
+        let mut from = None;
+        loop {
+            let page = self.client.unavailable_files(bucket, from).await??;
+            self.found().unreadable += page.paths.len() as u64;
+            for name in page.paths {
+                self.print(name)?;
+            }
+            let Some(next) = page.next else { return Ok(()) };
+            from = Some(next);
+        }
+    }
+
+    async fn check(&self, path: FilePath) -> anyhow::Result<()> {
+        let mut request = CheckRequest::new(path);
+        request.reads_bytes = self.reads_bytes;
+        loop {
+            let mut page = self.client.check_files(&request).await??;
+            let next = page.next.take();
+            self.add(page)?;
+            let Some(next) = next else { return Ok(()) };
+            request.from = next;
+        }
+    }
+
+    fn add(&self, page: CheckPage) -> anyhow::Result<()> {
+        let mut found = self.found();
+        found.checked = found.checked + page.checked;
+        found.unreadable += page.unreadable.len() as u64;
+        for file in page.unreadable {
+            match (self.detail, self.format) {
+                (Detail::Name, _) => self.print(file.name())?,
+                (Detail::Reason, Format::Table) => {
+                    self.print(format!("{}: {}", file.name(), file.reason))?
+                }
+                (Detail::Reason, Format::Json) => found.kept.push(file),
+            }
+        }
+        Ok(())
+    }
+
+    fn print(&self, line: String) -> anyhow::Result<()> {
+        print_outcome(self.format, &line, &plain(line.clone()))
+    }
+}
+
+/// What an operator, who may not list buckets, learns of all of them.
+struct Overview {
+    buckets: u64,
+    has_losses: bool,
+}
+
+impl Overview {
+    async fn ask(client: &Client) -> Option<Self> {
+        let usage = client.files().usage().await.ok()?;
+        let report = client.report(ReportParts::for_doctor()).await.ok();
+        let check = report.and_then(|report| report.file_check());
+        let losses = check.map_or(usage.chunks_unavailable, |check| check.unreadable_files);
+        Some(Self { buckets: usage.buckets, has_losses: losses > 0 })
+    }
+}
+
+fn is_denied(error: &anyhow::Error) -> bool {
+    matches!(
+        error.downcast_ref(),
+        Some(ClientError::Call(call)) if call.remote_code() == Some(RemoteCode::Denied)
+    )
+}
+
+/// The buckets whose groups answer, and whether those are all. The others get a warning.
+async fn searchable_buckets(client: &Client) -> anyhow::Result<(Vec<String>, bool)> {
+    let error = match client.files().list_buckets().await {
+        Ok(all) => return Ok((all.into_iter().map(|it| it.name).collect(), true)),
+        Err(error @ FilesError::Unavailable { .. }) => error,
+        Err(error) => return Err(error.into()),
+    };
+    // The listing needs every group. The root has the names too, but does not show them to every user.
+    let Ok(Ok(groups)) = client.namespace_groups().await else {
+        let hint =
+            "no bucket was searched (an administrator can skip a failed group other than `files`)";
+        return Err(anyhow::Error::new(error).context(hint));
+    };
+    let (mut names, mut are_all) = (Vec::new(), true);
+    for group in groups {
+        let buckets = group.buckets.into_iter().map(|it| it.name);
+        match group.problem {
+            None => names.extend(buckets),
+            Some(problem) => {
+                buckets.for_each(|it| eprintln!("warning: /{it} was not searched: {problem}"));
+                are_all = false;
+            }
+        }
+    }
+    Ok((names, are_all))
+}
