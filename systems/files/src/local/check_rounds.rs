@@ -24,7 +24,7 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Default)]
 pub(super) struct Rounds {
     /// The last round of each group that the node leads.
-    last: watch::Sender<BTreeMap<GroupId, Round>>,
+    pub(super) last: watch::Sender<BTreeMap<GroupId, Round>>,
     /// Somebody wants rounds that began at this time or later.
     wanted: Mutex<Duration>,
     asked: Notify,

@@ -234,7 +234,7 @@ impl LocalFiles {
     }
 
     /// Moves a group's files out of some chunks; says how many bytes those were.
-    async fn empty(
+    pub(super) async fn empty(
         &self,
         group: &GroupAccess,
         sparse: &BTreeSet<ChunkId>,

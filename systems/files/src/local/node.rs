@@ -209,6 +209,7 @@ impl FilesNode {
             host.spawn(files.clone().pack_forever(config.pack_after, packing));
         }
         host.spawn(files.clone().check_forever(check));
+        host.spawn(files.clone().salvage_forever());
         let remote = RemoteService::new(files.clone(), cluster);
         let started = Self { files, host, disks, scrubber, remote, workers, tasks, shutdown };
         started.tasks.spawn(boxed(touch(

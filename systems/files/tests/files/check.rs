@@ -143,3 +143,23 @@ async fn an_open_chunk_is_read_and_repaired_from_a_disk_that_takes_no_writes() {
     eventually("the other node has a copy", || async { chunk_files(&cluster.folder(2)).pop() })
         .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_chunk_goes_once_its_unreadable_file_is_replaced() {
+    let cluster = Cluster::start_with(1, Duration::from_secs(2)).await;
+    let files = cluster.files(1);
+    // The neighbour is the larger one, or compaction would move it.
+    let neighbour = content(2 * SIZE, 1);
+    put(&files, "neighbour", &neighbour).await.unwrap();
+    put(&files, "x", &content(SIZE, 2)).await.unwrap();
+    flip(&cluster, 1, &content(SIZE, 2)[SIZE / 2..]);
+    assert_eq!(unreadable(&cluster, true).await, ["/bucket/x"]);
+    let has_lost = async |count| {
+        files.refresh_check(Duration::ZERO).await;
+        (files.usage().await.ok()?.chunks_unavailable == count).then_some(())
+    };
+    eventually("the chunk counts as lost", || has_lost(1)).await;
+    put(&files, "x", &content(SIZE, 2)).await.unwrap();
+    eventually("the chunk is collected", || has_lost(0)).await;
+    assert!(get(&files, "neighbour").await.unwrap() == neighbour);
+}
