@@ -94,21 +94,21 @@ impl Membership {
 
     /// Tells the host as soon as the cluster's level allows a time that goes back.
     pub async fn await_reversible_time(&self) {
-        let has_feature =
-            |level: &Option<u32>| level.is_some_and(|level| Feature::ReversibleTime.is_in(level));
-        if self.level.known().wait_for(has_feature).await.is_ok() {
-            self.host.allow_time_reversal();
-        }
+        self.level.until_has(Feature::ReversibleTime).await;
+        self.host.allow_time_reversal();
+    }
+
+    /// Tells the host as soon as the cluster's level says that all replicas can compare their histories.
+    pub async fn await_fork_detection(&self) {
+        self.level.until_has(Feature::ForkDetection).await;
+        self.host.require_comparisons();
     }
 
     /// Has watches of keyspaces elsewhere share subscriptions, as soon as the cluster's level says that every holder
     /// serves those.
     pub async fn await_subscriptions(&self) {
-        let has_feature = |level: &Option<u32>| {
-            level.is_some_and(|level| Feature::WatchSubscriptions.is_in(level))
-        };
-        let is_allowed = self.level.known().wait_for(has_feature).await.is_ok();
-        self.routes.stores.allow_subscriptions(is_allowed);
+        self.level.until_has(Feature::WatchSubscriptions).await;
+        self.routes.stores.allow_subscriptions(true);
     }
 
     /// The system group's time, as well as this node knows it without asking.

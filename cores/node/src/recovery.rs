@@ -3,19 +3,12 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use onefold_raft::Membership;
 use onefold_types::{GroupId, LogIndex, NodeId, Term};
 
 use crate::api::{KeyspaceState, NodeState};
 use crate::catalog::{Catalog, KeyspaceRecord};
 use crate::records::Change;
 use crate::registry::{Member, NodeRecord, Registry};
-
-/// Whether these nodes can elect a leader of a group.
-pub fn is_quorum(members: &Membership, nodes: &BTreeSet<NodeId>) -> bool {
-    let is_majority = |voters: &BTreeSet<_>| 2 * voters.intersection(nodes).count() > voters.len();
-    is_majority(&members.voters) && (!members.is_joint() || is_majority(&members.outgoing))
-}
 
 /// Makes the survivor an active voter, and removes all other nodes and invitations.
 ///
@@ -78,6 +71,8 @@ pub fn entries_behind(own: &Positions, newest: &Positions) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use onefold_raft::Membership;
+
     use alloc::borrow::ToOwned;
 
     use super::*;
@@ -93,11 +88,11 @@ mod tests {
     fn learners_make_no_quorum_and_a_joint_configuration_needs_both_majorities() {
         let three =
             Membership { learners: nodes([4, 5]), ..Membership::of_voters(nodes([1, 2, 3])) };
-        assert!(is_quorum(&three, &nodes([1, 3])));
-        assert!(!is_quorum(&three, &nodes([1, 4, 5])));
+        assert!(three.is_quorum(&nodes([1, 3])));
+        assert!(!three.is_quorum(&nodes([1, 4, 5])));
         let joint = Membership { outgoing: nodes([1, 6, 7]), ..three };
-        assert!(!is_quorum(&joint, &nodes([1, 3])));
-        assert!(is_quorum(&joint, &nodes([1, 3, 7])));
+        assert!(!joint.is_quorum(&nodes([1, 3])));
+        assert!(joint.is_quorum(&nodes([1, 3, 7])));
     }
 
     #[test]

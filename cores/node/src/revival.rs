@@ -15,7 +15,6 @@ use serde::{Deserialize, Serialize};
 use crate::api::{KeyspaceState, Revival, RevivedGroup, group_name};
 use crate::catalog::Catalog;
 use crate::placement::COMMON_GROUPS;
-use crate::recovery::is_quorum;
 use crate::words::list;
 
 /// One node's replica of a group.
@@ -149,7 +148,7 @@ fn stopped(
 ) -> Option<Stopped> {
     let positions = || replicas.values().map(|replica| &replica.position);
     let newest = positions().max_by_key(|position| position.last).cloned().unwrap_or_default();
-    if is_quorum(&newest.membership, answering) {
+    if newest.membership.is_quorum(answering) {
         return None;
     }
     let term = positions().map(|position| position.term).max().unwrap_or_default().next();

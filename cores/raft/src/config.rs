@@ -184,8 +184,8 @@ pub enum ConfigError {
     },
     /// The entries have a hole or go backwards.
     #[error(
-        "the restored log is not contiguous at index {index}: its file is damaged; remove this node \
-         from the cluster, and let the machine join as a new node on an empty data directory"
+        "the restored log is not contiguous at index {index}: its file is damaged; run \
+         `onefold node repair --renew`, which sets the data aside, and start the node"
     )]
     LogNotContiguous {
         /// The first entry out of place.
@@ -194,8 +194,8 @@ pub enum ConfigError {
     /// The hard state is older than the log.
     #[error(
         "the restored term {term} is before the log's last term {last_term}: the hard state was \
-         lost; remove this node from the cluster, and let the machine join as a new node on an empty \
-         data directory"
+         lost; run \
+         `onefold node repair --renew`, which sets the data aside, and start the node"
     )]
     TermLost {
         /// Of the hard state.
@@ -205,8 +205,8 @@ pub enum ConfigError {
     },
     /// The log ends before what it acknowledged.
     #[error(
-        "the restored log ends at {last_index}, before {what} {index}: its end was lost; remove this \
-         node from the cluster, and let the machine join as a new node on an empty data directory"
+        "the restored log ends at {last_index}, before {what} {index}: its end was lost; run \
+         `onefold node repair --renew`, which sets the data aside, and start the node"
     )]
     LogEndLost {
         /// The log's last index.

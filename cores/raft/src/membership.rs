@@ -54,6 +54,11 @@ impl Membership {
         self.voters.contains(&id) || self.outgoing.contains(&id)
     }
 
+    /// Whether these servers alone could decide.
+    pub fn is_quorum(&self, servers: &BTreeSet<NodeId>) -> bool {
+        crate::quorum::reached(self, |id| servers.contains(&id)) == Some(true)
+    }
+
     /// Whether a group can have these members: a leader makes no others.
     pub(crate) fn is_consistent(&self) -> bool {
         !self.voters.is_empty()

@@ -162,8 +162,9 @@ pub enum StepError {
     /// must stop this replica.
     #[error(
         "the log ends at {last_index}, but entry {acknowledged} was acknowledged: the disk lost data, \
-         or this is an older copy of the data directory; remove this node from the cluster, and let the machine \
-         join as a new node on an empty data directory"
+         or this is an older copy of the data directory. Start the node on its current data directory if \
+         that still exists. If the cluster has lost its majority by this, start the node again as it is. \
+         Otherwise run `onefold node repair --renew`, which sets its data aside, and start it"
     )]
     AcknowledgedEntriesLost {
         /// The log's last index.

@@ -28,6 +28,8 @@ pub struct HostConfig {
     /// acknowledged elsewhere. It works while a majority has it; a node that is started again
     /// without it must have stood still for longer than an election takes.
     pub lease_reads: bool,
+    /// Replicas compare their histories before they talk, from the start on. All nodes must be able to answer.
+    pub compares_histories: bool,
     /// The bounds.
     pub limits: Limits,
 }
@@ -55,6 +57,7 @@ impl HostConfig {
             election_ticks: Self::ELECTION_TICKS,
             quiesce: true,
             lease_reads: false,
+            compares_histories: false,
             limits: Limits::default(),
         }
     }

@@ -305,6 +305,19 @@ pub enum ReplicaError {
         /// What was refused.
         reason: String,
     },
+    /// The majority of the group has another history than this replica.
+    #[error(
+        "this node holds another history of the group {group} than the majority does: some machines \
+         were started from older disks or snapshots. It stops and keeps its data, which may have writes \
+         that no other node has. To get its files and keys out, run `onefold backup create rescued \
+         --data-dir DIR --allow-missing` here, and restore what you need from that backup. Only then let \
+         it join as a new node, with `onefold node repair --renew --data-dir DIR`. If the wrong disks were \
+         attached by mistake, attach the right ones instead, and start the nodes again"
+    )]
+    Forked {
+        /// The group.
+        group: GroupId,
+    },
     /// A record of the host in log or table does not decode.
     #[error(
         "group {group}: {what} does not decode ({reason}); it was written by a newer program or \

@@ -1,4 +1,4 @@
-//! What hosts send each other unasked: beats, and one frame of Raft messages a round and destination.
+//! What hosts send each other unasked: beats, summaries of logs, and one frame of Raft messages a round and destination.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -8,13 +8,15 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use onefold_raft::{Body, Message};
 use onefold_types::{GroupId, serialize_after};
+use serde::{Deserialize, Serialize};
 
+use crate::history::LogSummary;
 use crate::liveness::{Beat, BeatKind};
 
 /// What a frame carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FrameKind {
-    /// Raft [`messages`] of any groups.
+    /// Raft [`messages`] of any groups, or the summary of a log that has to come before them.
     Messages,
     /// A [`beat`].
     Beat,
@@ -50,6 +52,38 @@ pub fn beat(payload: &[u8]) -> Option<(Beat, u64)> {
         _ => BeatKind::Neighbour,
     };
     Some((Beat { kind, ..beat }, wall_micros))
+}
+
+/// The format of a frame with a comparison: this byte, then the comparison. From level 5 on.
+const COMPARISON_FORMAT: u8 = 4;
+
+/// One replica's side of a comparison of histories. The order of variants and fields is a format.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Comparison {
+    pub(crate) group: GroupId,
+    pub(crate) kind: ComparisonKind,
+    pub(crate) summary: LogSummary,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum ComparisonKind {
+    /// The sender knows nothing of the receiver's log, as after a start.
+    FirstRequest,
+    Request,
+    Answer,
+}
+
+impl Comparison {
+    pub(crate) fn encode(&self) -> Bytes {
+        let encoded = serialize_after(vec![COMPARISON_FORMAT], self);
+        encoded.expect("a summary serializes into memory").into()
+    }
+
+    /// The comparison in a frame, if the frame is one.
+    pub(crate) fn decode(frame: &[u8]) -> Option<Self> {
+        let decoded: Self = postcard::from_bytes(frame.strip_prefix(&[COMPARISON_FORMAT])?).ok()?;
+        decoded.summary.is_bounded().then_some(decoded)
+    }
 }
 
 /// The format of a frame of messages: this byte, then pairs of group and message up to its end.

@@ -33,6 +33,11 @@ fn core() -> Raft {
 
 /// Steps the messages of a frame into cores, as they come from a member and from a stranger.
 fn step(frame: &[u8]) -> bool {
+    if let Some(crate::frames::Comparison { summary, .. }) =
+        crate::frames::Comparison::decode(frame)
+    {
+        return !summary.has_forked_from(&summary);
+    }
     let mut is_whole = !frame.is_empty();
     for (from, campaigns) in [(NodeId(2), false), (NodeId(9), false), (NodeId(2), true)] {
         let mut core = core();

@@ -19,6 +19,7 @@ mod error;
 pub mod frames;
 #[cfg(test)]
 mod fuzz;
+mod history;
 mod lease;
 pub mod liveness;
 pub mod metrics;
@@ -31,6 +32,7 @@ mod status;
 pub use config::{HostConfig, Limits};
 pub use consistency::Consistency;
 pub use error::{ChangeError, ProposeError, ReadError, ReplicaError, TransferError};
+pub use history::{History, LogSummary};
 pub use onefold_types::SessionTag;
 pub use published::Published;
 pub use state::machine::{Apply, StateMachine};

@@ -91,7 +91,7 @@ pub(crate) async fn open(
     let table = decrypted(table, data_dir.vault());
 
     lifecycle.set(Phase::Opening("restoring the groups from the log"));
-    let (host, feeds) = start_groups(config, joined, &log, recovered, &table).await?;
+    let (host, feeds) = start_groups(config, &data_dir, joined, &log, recovered, &table).await?;
     let (system, kv, stores) = start_stores(config, peers, &host, feeds);
     let address = config.advertise.clone();
     let member = Membership::new(
@@ -126,6 +126,7 @@ pub(crate) async fn open(
 /// Starts the cluster's own groups, and the keyspaces that were on this one.
 async fn start_groups(
     config: &NodeConfig,
+    data_dir: &DataDir,
     joined: &Joined,
     log: &Log,
     recovered: Recovered,
@@ -150,6 +151,8 @@ async fn start_groups(
     let further_log = config.memory.further_log;
     let mut config = HostConfig { lease_reads: config.lease_reads, ..HostConfig::new(joined.id) };
     config.limits.retained_bytes_max += further_log;
+    // The cluster's level is known only after replicas have talked, so the data directory tells it.
+    config.compares_histories = data_dir.has(Feature::ForkDetection);
     let logged = recovered.iter().filter_map(|(id, it)| Some((*id, it.hard_state?.commit)));
     let logged: Vec<_> = logged.collect();
     let host = blocking(move || Host::start(config, log, recovered, table, peers, groups)).await?;

@@ -70,6 +70,7 @@ pub(crate) fn workers(
         tokio::join!(
             member.level.watch(&data_dir, &worker),
             member.await_reversible_time(),
+            member.await_fork_detection(),
             member.await_subscriptions()
         );
     });

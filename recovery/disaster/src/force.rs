@@ -13,7 +13,6 @@ use onefold_log::{Log, LogError};
 use onefold_membership::Membership;
 use onefold_membership::joining::PeerConfig;
 use onefold_membership::records::RETRY_PAUSE;
-use onefold_node_core::recovery::is_quorum;
 use onefold_node_core::registry::{Formed, Member};
 use onefold_node_core::words::list;
 use onefold_replica::{Consistency, StoredReplica};
@@ -186,7 +185,7 @@ pub async fn begin_forcing(
     if !is_begun {
         let found = peers::discover(config, data_dir, &formed).await?;
         found.refuse_if_majority(formed.cluster, node, &replicas)?;
-        if replicas.values().all(|it| is_quorum(it.membership(), &[node].into())) {
+        if replicas.values().all(|replica| replica.membership().is_quorum(&[node].into())) {
             tracing::warn!(
                 "--force-new-cluster changes nothing: this node is a majority by itself"
             );

@@ -13,7 +13,6 @@ use onefold_data_dir::DataDir;
 use onefold_membership::joining::PeerConfig;
 use onefold_membership::joining::probe::{ProbeResponder, probe};
 use onefold_node_core::placement::COMMON_GROUPS;
-use onefold_node_core::recovery::is_quorum;
 use onefold_node_core::registry::Formed;
 use onefold_replica::StoredReplica;
 use onefold_transport::{CallError, Class, Peers, Refusal};
@@ -46,7 +45,9 @@ impl Found {
         let running = &self.answering | &[node].into();
         let goes_on = |group: &GroupId| {
             self.led.contains(group)
-                || replicas.get(group).is_some_and(|it| is_quorum(it.membership(), &running))
+                || replicas
+                    .get(group)
+                    .is_some_and(|replica| replica.membership().is_quorum(&running))
         };
         if self.answering.is_empty() || !COMMON_GROUPS.iter().all(goes_on) {
             return Ok(());

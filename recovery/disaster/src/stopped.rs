@@ -12,6 +12,7 @@ use onefold_log::{Log, LogOptions};
 use onefold_node_core::catalog::{Catalog, KeyspaceRecord};
 use onefold_node_core::records::Record;
 use onefold_node_core::recovery::{Positions, newest};
+use onefold_replica::LogSummary;
 use onefold_table::{FjallTable, SpaceView, Table, TableOptions};
 use onefold_types::{ClusterId, GroupId, Timestamp};
 use tempfile::TempDir;
@@ -26,6 +27,7 @@ pub(crate) struct StoppedNode {
     pub(crate) data_dir: ReadOnlyDataDir,
     pub(crate) positions: Positions,
     pub(crate) newest_entry: Timestamp,
+    summaries: BTreeMap<GroupId, LogSummary>,
     views: BTreeMap<GroupId, SpaceView>,
     chunks: StoredChunks,
     // The table has to be closed before its files are removed: fields are dropped in this order.
@@ -50,13 +52,30 @@ impl StoppedNode {
         let positions = replicas.iter().map(|(group, replica)| (*group, replica.last())).collect();
         let newest_entry = replicas.values().map(|it| it.time()).max().unwrap_or_default();
         let mut views = BTreeMap::new();
+        let mut summaries = BTreeMap::new();
         for (group, replica) in replicas {
+            summaries.insert(group, replica.summary());
             views.insert(group, replica.replay()?);
         }
         let ReadOnlyDataDir { path, chunk_cluster, node, .. } = &data_dir;
         let chunks = StoredChunks::open(vault.clone(), &path.join("chunks"), *chunk_cluster, *node)
             .map_err(RecoveryError::data)?;
-        Ok(Self { data_dir, positions, newest_entry, views, chunks, _table: table, _copy: copy })
+        Ok(Self {
+            data_dir,
+            positions,
+            newest_entry,
+            summaries,
+            views,
+            chunks,
+            _table: table,
+            _copy: copy,
+        })
+    }
+
+    fn has_forked_from(&self, other: &Self) -> bool {
+        self.summaries.iter().any(|(group, own)| {
+            other.summaries.get(group).is_some_and(|theirs| own.has_forked_from(theirs))
+        })
     }
 
     pub(crate) fn chunks(&self) -> StoredChunks {
@@ -92,8 +111,9 @@ impl StoppedNodes {
         let nodes: Vec<_> =
             data_dirs.into_iter().map(StoppedNode::open).collect::<Result<_, _>>()?;
         let mut views = BTreeMap::new();
-        for (group, position) in newest(nodes.iter().map(|node| &node.positions)) {
-            let holder = nodes.iter().find(|node| node.positions.get(&group) == Some(&position));
+        let sources = of_first_history(&nodes);
+        for (group, position) in newest(sources.iter().map(|node| &node.positions)) {
+            let holder = sources.iter().find(|node| node.positions.get(&group) == Some(&position));
             views.extend(holder.map(|node| (group, node.views[&group].clone())));
         }
         if let Some(group) = lacking_common_group(&views) {
@@ -128,6 +148,22 @@ impl StoppedNodes {
     pub(crate) fn newest_entry(&self) -> Timestamp {
         self.nodes.iter().map(|node| node.newest_entry).max().unwrap_or_default()
     }
+}
+
+/// The nodes whose replicas can be combined. Chunks of any node can, since no two histories share the id of a chunk.
+fn of_first_history(nodes: &[StoppedNode]) -> Vec<&StoppedNode> {
+    let mut sources: Vec<&StoppedNode> = Vec::new();
+    for node in nodes {
+        match sources.iter().find(|source| source.has_forked_from(node)) {
+            Some(source) => tracing::error!(
+                "{} holds another history than {}, so only its chunks are used; name it first to get its history",
+                node.data_dir.path.display(),
+                source.data_dir.path.display()
+            ),
+            None => sources.push(node),
+        }
+    }
+    sources
 }
 
 fn check_pair(one: &ReadOnlyDataDir, other: &ReadOnlyDataDir) -> Result<(), RecoveryError> {

@@ -237,5 +237,5 @@ fn install(
     replica.cell.applied_time(&replica.state);
     tracing::info!(%group, index = %mark.index, "installed a snapshot");
     let hash = replica.state.hash();
-    Ok(Report::SnapshotInstalled(group, mark, hash))
+    Ok(Report::SnapshotInstalled(group, mark, hash, replica.state.history()))
 }

@@ -92,6 +92,12 @@ pub enum HostError {
         /// What was refused.
         reason: String,
     },
+    /// The majority of the group has another history than this node.
+    #[error("{}", ReplicaError::Forked { group: *group })]
+    Forked {
+        /// The group.
+        group: GroupId,
+    },
     /// A record of the host in log or table does not decode.
     #[error("{}", ReplicaError::Undecodable { group: *group, what, reason: reason.clone() })]
     Undecodable {
@@ -132,6 +138,7 @@ impl From<ReplicaError> for HostError {
             ReplicaError::Undecodable { group, what, reason } => {
                 Self::Undecodable { group, what, reason }
             }
+            ReplicaError::Forked { group } => Self::Forked { group },
             ReplicaError::Table(error) => Self::Table(error),
         }
     }

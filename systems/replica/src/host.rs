@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use crate::forward::proposals;
 use crate::liveness::LivenessMap;
+use crate::shared::inbox::Event;
 use crate::shared::{Shared, lock};
 use crate::start::{Started, start};
 use crate::wire::{
@@ -202,6 +203,16 @@ impl Host {
     /// while the clocks are in doubt. Each group remembers that from its next command on.
     pub fn allow_time_reversal(&self) {
         self.shared.is_time_reversible.store(true, Ordering::Relaxed);
+    }
+
+    /// All nodes can compare histories: from now on, replicas here talk only to those that have not forked from them.
+    pub fn require_comparisons(&self) {
+        self.shared.inbox.report(Event::RequireComparisons);
+    }
+
+    /// The nodes that hold another history of some group than this node does.
+    pub fn forked_nodes(&self) -> BTreeSet<NodeId> {
+        self.shared.groups.unretired().flat_map(|cell| lock(&cell.forks).clone()).collect()
     }
 
     /// What this node knows of each of its groups, in the order of their numbers. Retired replicas are left out.

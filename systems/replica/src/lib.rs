@@ -53,7 +53,7 @@ pub use liveness_watch::LivenessWatch;
 pub use onefold_raft::{Membership, MembershipChange, NotRevived, Position, Revive};
 pub use onefold_replica_core::metrics::{GroupMetrics, HostMetrics, NodeMetrics, SnapshotMetrics};
 pub use onefold_replica_core::{
-    Apply, ChangeError, GroupStatus, HostConfig, Limits, MemberProgress, ProgressMode,
+    Apply, ChangeError, GroupStatus, HostConfig, Limits, LogSummary, MemberProgress, ProgressMode,
     ProposeError, ReadError, ReplicaError, Role, StateMachine, TransferError, divergence, liveness,
     replicated_time, state,
 };

@@ -159,7 +159,8 @@ pub(crate) fn restore(
     }
     let last_checkpoint = Checkpoint { index: applied, hash: state.hash() };
     let published = cell.published.clone();
-    let seat = GroupSetup { id, handle: cell, published, raft, logged, last_checkpoint };
+    let history = state.history();
+    let seat = GroupSetup { id, handle: cell, published, raft, logged, last_checkpoint, history };
     Ok(Restored { seat, state })
 }
 

@@ -14,7 +14,7 @@ use onefold_types::{LogIndex, NodeId, Term, Timestamp};
 
 use crate::start::open_state;
 use crate::state::{GroupState, time_of_command};
-use crate::{GroupSpec, HostError, persist};
+use crate::{GroupSpec, HostError, LogSummary, persist};
 
 /// Bytes that one round of a replay writes to the table.
 const REPLAY_ROUND_BYTES: usize = 1 << 20;
@@ -57,6 +57,11 @@ impl StoredReplica {
     pub fn last(&self) -> (Term, LogIndex) {
         let index = self.raft.last_index();
         (self.raft.term_at(index).unwrap_or_default(), index)
+    }
+
+    /// What tells whether another replica has forked from this one.
+    pub fn summary(&self) -> LogSummary {
+        LogSummary::new(self.state.history(), &self.raft, None)
     }
 
     /// The group's members by the latest configuration in this log.

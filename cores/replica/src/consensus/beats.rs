@@ -95,6 +95,7 @@ impl<O: Outputs> Consensus<O> {
                 driven.set_clock(out, self.now_micros);
                 driven.step(out, input.clone())?;
                 self.stepped.insert(*group);
+                self.comparisons.schedule(*group);
             }
         }
         out.neighbour_changed(change);

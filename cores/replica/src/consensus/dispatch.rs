@@ -75,6 +75,10 @@ impl<O: Outputs> Consensus<O> {
         let driven = self.groups.get_mut(&group).expect("its output was taken");
         let is_thrifty = driven.waiters.len() <= THRIFTY_COMMANDS_MAX;
         for (to, message) in &output.messages {
+            if !self.comparisons.admits(driven, *to) {
+                self.comparisons.ask(out, driven, *to);
+                continue;
+            }
             let frame = self.frames.entry(*to).or_default();
             let is_spare = is_thrifty && driven.thrift.can_spare(*to, &message.body);
             let full = if is_spare && out.may_defer(&driven.handle, &message.body) {
@@ -103,6 +107,9 @@ impl<O: Outputs> Consensus<O> {
         driven.publish();
         driven.answer_reads(out, output.read_states);
         if !output.committed.is_empty() {
+            for entry in &output.committed {
+                driven.history.record(entry);
+            }
             let waiters = driven.take_waiters(out, &output.committed);
             out.apply(&driven.handle, output.committed, waiters);
         }
@@ -142,6 +149,7 @@ impl<O: Outputs> Consensus<O> {
         if self.neighbours.replace(own, &before, &driven.members) {
             self.update_watched(out);
         }
+        self.comparisons.schedule(group);
         let new: Vec<_> = self.groups[&group].members.difference(&before).copied().collect();
         for node in new {
             // What the core was told of a member that left and came back is long out of date.

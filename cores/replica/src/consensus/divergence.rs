@@ -78,6 +78,10 @@ impl<O: Outputs> Consensus<O> {
         for (group, checkpoint) in made {
             // A group that is not here is none of this node's business.
             let Some(driven) = self.groups.get_mut(&group) else { continue };
+            // The state of another history is not wrong, and must not be given up.
+            if !self.comparisons.admits(driven, from) {
+                continue;
+            }
             let ConsensusGroup { hash_comparator, raft, .. } = driven;
             let findings = hash_comparator.heard(from, checkpoint, raft.membership());
             self.act_on(out, group, findings)?;

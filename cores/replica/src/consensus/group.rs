@@ -12,6 +12,7 @@ use onefold_raft::{
 };
 use onefold_types::{GroupId, LogIndex, NodeId, Term};
 
+use super::forks::ComparedPeer;
 use super::rebuilds::Rebuilds;
 use super::retained::Retained;
 use super::thrift::Thrift;
@@ -20,7 +21,7 @@ use super::unapplied::Unapplied;
 use super::{Dropped, GroupChange, GroupSetup, Notice, Outputs};
 use crate::divergence::HashComparator;
 use crate::state::{Checkpoint, StateHash};
-use crate::{HostConfig, Limits, MemberProgress, ProposeError, Published, ReplicaError};
+use crate::{History, HostConfig, Limits, MemberProgress, ProposeError, Published, ReplicaError};
 
 /// One group: its core, and who waits for what.
 pub(super) struct ConsensusGroup<O: Outputs> {
@@ -53,6 +54,10 @@ pub(super) struct ConsensusGroup<O: Outputs> {
     pub(super) hash_comparator: HashComparator,
     /// Where the state ends.
     pub(super) last_checkpoint: Checkpoint,
+    /// The latest terms of the entries that were handed out to be applied.
+    pub(super) history: History,
+    /// The replicas whose histories were compared with that.
+    pub(super) compared: BTreeMap<NodeId, ComparedPeer>,
     /// Syncs of the table up to this one began with another state than the present one.
     syncs_ignored: u64,
     /// An apply thread was told to install a staged snapshot.
@@ -61,7 +66,7 @@ pub(super) struct ConsensusGroup<O: Outputs> {
 
 impl<O: Outputs> ConsensusGroup<O> {
     pub(super) fn new(setup: GroupSetup<O::Handle>, config: &HostConfig) -> Self {
-        let GroupSetup { id, handle, published, raft, logged, last_checkpoint } = setup;
+        let GroupSetup { id, handle, published, raft, logged, last_checkpoint, history } = setup;
         let mut retained =
             Retained::after(LogIndex(raft.first_index().get() - 1), config.limits.keep_entries);
         let mut unapplied = Unapplied::default();
@@ -76,6 +81,8 @@ impl<O: Outputs> ConsensusGroup<O> {
         Self {
             hash_comparator: HashComparator::new(config.node),
             last_checkpoint,
+            history,
+            compared: BTreeMap::new(),
             syncs_ignored: 0,
             is_installing: false,
             id,
@@ -421,7 +428,10 @@ fn is_standing(role: Role) -> bool {
     matches!(role, Role::PreCandidate | Role::Candidate)
 }
 
-/// What a core refuses that only a bug or a broken disk can cause.
+/// What a core refuses that only a bug, or a broken or rolled-back disk, can cause.
 fn broken(group: GroupId, error: &StepError) -> ReplicaError {
-    ReplicaError::Consensus { group, reason: error.to_string() }
+    match error {
+        StepError::CommittedEntryReplaced { .. } => ReplicaError::Forked { group },
+        _ => ReplicaError::Consensus { group, reason: error.to_string() },
+    }
 }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use onefold_raft::{PersistSequence, SnapshotMark, SnapshotOutcome};
 use onefold_types::{GroupId, LogIndex, NodeId};
 
+use crate::History;
 use crate::liveness::Beat;
 use crate::spool::Stretch;
 use crate::state::{Checkpoint, StateHash};
@@ -27,8 +28,8 @@ pub enum Report {
         /// Those that it passed, oldest first.
         checkpoints: Vec<Checkpoint>,
     },
-    /// A staged snapshot now is the state, which has this hash.
-    SnapshotInstalled(GroupId, SnapshotMark, StateHash),
+    /// A staged snapshot now is the state, which has this hash and this history.
+    SnapshotInstalled(GroupId, SnapshotMark, StateHash, History),
     /// There was no such staged snapshot.
     SnapshotMissing(GroupId, SnapshotMark),
     /// A snapshot was delivered to a follower, or not.

@@ -11,7 +11,7 @@ use onefold_types::{GroupId, LogIndex, Term};
 use super::group::ConsensusGroup;
 use super::{Consensus, Outputs};
 use crate::state::Checkpoint;
-use crate::{Published, ReplicaError};
+use crate::{History, Published, ReplicaError};
 
 /// A group as log and table hold it.
 pub struct GroupSetup<Handle> {
@@ -27,6 +27,8 @@ pub struct GroupSetup<Handle> {
     pub logged: Vec<(LogIndex, usize)>,
     /// The hash of the state where it ends.
     pub last_checkpoint: Checkpoint,
+    /// The history of the state.
+    pub history: History,
 }
 
 impl<O: Outputs> Consensus<O> {
@@ -68,7 +70,7 @@ impl<O: Outputs> Consensus<O> {
     }
 
     /// Gives up the state and the applied entries of a replica that has left its group. False if it is not here,
-    /// leads, installs a snapshot, or was added again.
+    /// leads, installs a snapshot, was added again, or may hold the last copy of another history.
     ///
     /// `left_by` is the term and the commit index of a leader that did not list this node. A member whose log goes
     /// beyond that has got the order late: it may hold entries that were committed by its acknowledgement.
@@ -92,6 +94,12 @@ impl<O: Outputs> Consensus<O> {
         }
         let is_back = driven.raft.membership().contains(driven.node) && driven.log_end() > left_by;
         if is_back || driven.raft.role() == Role::Leader || driven.is_installing {
+            return Ok(false);
+        }
+        let members = driven.raft.membership();
+        if members.contains(driven.node)
+            && driven.forked_peers().iter().any(|node| members.contains(*node))
+        {
             return Ok(false);
         }
         let applied = driven.raft.applied_index();

@@ -12,6 +12,7 @@ mod beats;
 mod compaction;
 mod dispatch;
 mod divergence;
+mod forks;
 mod group;
 mod inputs;
 mod lifecycle;
@@ -31,13 +32,14 @@ use alloc::vec::Vec;
 use onefold_raft::{Input, Raft};
 use onefold_types::{GroupId, NodeId};
 
+use self::forks::Comparisons;
 use self::group::ConsensusGroup;
 pub use self::inputs::{Arrived, Proposal, Report};
 pub use self::lifecycle::GroupSetup;
 use self::neighbours::Neighbours;
 pub use self::outputs::{Dropped, GroupChange, Notice, Outputs, Waiter};
 pub use self::requests::ChangeStep;
-use crate::frames::{Frame, messages};
+use crate::frames::{Comparison, Frame, messages};
 use crate::liveness::Liveness;
 use crate::metrics::NodeCounters;
 use crate::state::Checkpoint;
@@ -56,6 +58,7 @@ pub struct Consensus<O: Outputs> {
     /// The nodes that the host's users want watched, whether they are neighbours or not.
     requested: Neighbours,
     liveness: Liveness,
+    comparisons: Comparisons,
     /// Nodes that get beats even if they are not watched, and how many more.
     replies_due: BTreeMap<NodeId, u32>,
     frames: BTreeMap<NodeId, Frame>,
@@ -76,6 +79,7 @@ impl<O: Outputs> Consensus<O> {
     pub fn new(config: HostConfig, counters: Arc<NodeCounters>, process: u64) -> Self {
         Self {
             liveness: Liveness::new(process, config.election_ticks),
+            comparisons: Comparisons::new(config.compares_histories),
             config: Arc::new(config),
             counters,
             groups: BTreeMap::new(),
@@ -126,7 +130,8 @@ impl<O: Outputs> Consensus<O> {
                 self.note_checkpoints(out, group, last, checkpoints)?;
                 self.sync_table_if_due(out, group);
             }
-            Report::SnapshotInstalled(group, mark, hash) => {
+            Report::SnapshotInstalled(group, mark, hash, history) => {
+                self.at(out, group).history = history;
                 let syncs = self.syncs;
                 self.retaining(out, group, |driven, out| {
                     driven.snapshot_installed(out, mark, hash, syncs)
@@ -167,6 +172,9 @@ impl<O: Outputs> Consensus<O> {
 
     fn step_frame(&mut self, out: &mut O, from: NodeId, frame: &[u8]) -> Result<(), ReplicaError> {
         self.counters.frames_received_total.increment();
+        if let Some(comparison) = Comparison::decode(frame) {
+            return self.step_comparison(out, from, &comparison);
+        }
         for message in messages(frame) {
             let (group, message) = match message {
                 Ok(message) => message,
@@ -179,6 +187,9 @@ impl<O: Outputs> Consensus<O> {
             self.counters.messages_received_total.increment();
             if !self.groups.contains_key(&group) {
                 out.log(Notice::Dropped(from, group, Dropped::NotHosted));
+                continue;
+            }
+            if !self.screen(out, group, from, &message.body) {
                 continue;
             }
             let has_room = !self.is_retaining_too_much();

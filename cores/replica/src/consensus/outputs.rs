@@ -1,6 +1,6 @@
 //! Every way out of the core.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -115,6 +115,8 @@ pub enum GroupChange<'a> {
     Members(&'a Membership),
     /// How far the others are; `None` unless this replica leads.
     Progress(Option<BTreeMap<NodeId, MemberProgress>>),
+    /// The nodes whose replicas have another history than this one.
+    Forks(BTreeSet<NodeId>),
 }
 
 /// What is worth a line in the node's log.
@@ -128,6 +130,8 @@ pub enum Notice<'a> {
     SnapshotOvertaken(GroupId, NodeId),
     /// The replicas of a group differ.
     Found(GroupId, &'a Finding),
+    /// A node's replica of a group has another history than this one.
+    Forked(GroupId, NodeId),
     /// A frame of a node does not decode, for this reason.
     Undecodable(NodeId, &'a str),
     /// A message of a node to a group was dropped.

@@ -48,6 +48,7 @@ impl<O: Outputs> Consensus<O> {
         }
         if is_beating {
             self.beat(out, wall_micros);
+            self.continue_comparisons(out);
         }
         Ok(())
     }

@@ -16,12 +16,12 @@ use super::command::Envelope;
 use super::hash::{Kind, Step};
 use super::records::read_state;
 use super::records::{
-    Generation, HOST, MACHINE, REVERSIBLE, STATE, State, encode, generation_space,
+    Generation, HISTORY, HOST, MACHINE, REVERSIBLE, STATE, State, decode, encode, generation_space,
 };
 use super::sessions::{Admission, SessionBounds, SessionTable, Sessions};
 use super::{Checkpoint, Generations, Staged, StateHash};
 use crate::replicated_time::steady_after;
-use crate::{Apply, ProposeError, ReplicaError, SessionTag, StateMachine};
+use crate::{Apply, History, ProposeError, ReplicaError, SessionTag, StateMachine};
 
 /// Rows that a command is expected to write, and the most for which a round makes room beforehand.
 const ROWS_PER_COMMAND: usize = 4;
@@ -32,6 +32,7 @@ pub struct GroupState {
     generations: Arc<Generations>,
     machine: Box<dyn StateMachine>,
     state: State,
+    history: History,
     is_time_reversible: bool,
     sessions: Sessions,
     generation: Space,
@@ -91,6 +92,7 @@ impl GroupState {
         let mut opened = Self {
             sessions: Sessions::new(generations.group(), bounds, 0),
             state: State::default(),
+            history: History::default(),
             is_time_reversible: false,
             host: generation.inner(HOST),
             machine_space: generation.inner(MACHINE),
@@ -117,6 +119,11 @@ impl GroupState {
         }
         self.host = generation.inner(HOST);
         self.is_time_reversible = self.host.get(REVERSIBLE)?.is_some();
+        self.history = match self.host.get(HISTORY)? {
+            Some(record) => decode(group, "the history in the table", &record)?,
+            None => History::default(),
+        };
+        self.history.resume(state.term, state.applied);
         self.machine_space = generation.inner(MACHINE);
         self.generation = generation;
         self.sessions = Sessions::new(group, self.sessions.bounds(), state.sessions);
@@ -167,6 +174,11 @@ impl GroupState {
     /// The hash of everything that the entries did.
     pub fn hash(&self) -> StateHash {
         self.state.hash
+    }
+
+    /// The latest terms of the entries that were applied.
+    pub fn history(&self) -> History {
+        self.history.clone()
     }
 
     /// What a snapshot of the state covers.
@@ -239,12 +251,19 @@ impl GroupState {
             bytes: 0,
         };
         round.machine.reserve(ROWS_EXPECTED_MAX.min(ROWS_PER_COMMAND * entries.len()));
+        let mut history_record = None;
         while round.machine.bytes() + round.host.bytes() < bytes_max {
             let Some(entry) = entries.pop_front() else { break };
+            if self.history.record(&entry) {
+                history_record = Some(encode(&self.history));
+            }
             self.apply_entry(entry, &mut round)?;
         }
         self.state.sessions = self.sessions.count();
         round.host.put(STATE, encode(&self.state));
+        if let Some(record) = history_record {
+            round.host.put(HISTORY, record);
+        }
 
         let mut batch = Batch::new();
         batch.append(round.machine.into_batch(MACHINE));

@@ -4,6 +4,7 @@
 //! group 8 │ 00                              root: which generation is the state
 //!         │ 01 generation 4 │ 'h' 's'       applied index, time, membership, hash
 //!         │                 │ 'h' 'r'       the group's time can go back
+//!         │                 │ 'h' 'h'       the latest terms, see `history`
 //!         │                 │ 'h' …         sessions, see `sessions`
 //!         │                 │ 'm' …         the state machine's own keys
 //!         │ 02 generation 4                 how far a snapshot is staged, see `staging`
@@ -55,6 +56,9 @@ pub(crate) const STATE: &[u8] = b"s";
 /// The key in the host's part that says that the group has applied a stamp of level 4. A node that starts with a
 /// wrong clock needs to know that before it has learnt the cluster's level.
 pub(crate) const REVERSIBLE: &[u8] = b"r";
+/// The key of the [`History`](crate::History) in the host's part. Like the state record it does not count in the hash,
+/// so replicas of releases that ignore it agree with those that write it.
+pub(crate) const HISTORY: &[u8] = b"h";
 
 /// Names one whole state of a group within its space.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -161,6 +161,7 @@ fn step(
         Event::ChangeMembership { group, change, reply } => {
             let _ = reply.send(consensus.change_membership(out, group, change));
         }
+        Event::RequireComparisons => consensus.require_comparisons(),
         Event::Watch { before, now } => consensus.watch(out, &before, &now),
         Event::Transfer { group, to, reply } => {
             let _ = reply.send(consensus.transfer(out, group, to));

@@ -33,6 +33,11 @@ impl Notices {
                  for the entries that it lacks; if this repeats, check the disks of both nodes"
             ),
             Notice::Found(group, finding) => log_finding(group, finding),
+            Notice::Forked(group, node) => tracing::error!(
+                %group, %node,
+                "a replica has another history than this one, and is ignored: some machines were started from older \
+                 disks or snapshots; keep all data directories, and run `onefold doctor`"
+            ),
             Notice::Undecodable(from, reason) => {
                 if self.is_news(from, "frame") {
                     tracing::warn!(%from, reason, "dropped a frame that does not decode");

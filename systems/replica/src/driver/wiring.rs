@@ -17,12 +17,12 @@ use super::deferral::Deferrable;
 use super::notices::Notices;
 use crate::apply::Appliers;
 use crate::liveness::LivenessChange;
-use crate::shared::Shared;
 use crate::shared::cell::GroupCell;
 use crate::shared::inbox::{Proposal, Proposer, Reader};
 use crate::shared::maintenance::Job;
 use crate::shared::rounds::submit_inline;
 use crate::shared::work::{Waiter, Work};
+use crate::shared::{Shared, lock};
 use crate::state::GroupState;
 use crate::wire::{BEATS, CHECKPOINTS, MESSAGES};
 use crate::{HostError, ProposeError, ReadError, persist, snapshot};
@@ -215,6 +215,7 @@ impl Outputs for Wiring {
             GroupChange::Leadership(change) => cell.set_leadership(change),
             GroupChange::Members(membership) => cell.set_membership(membership),
             GroupChange::Progress(progress) => cell.set_progress(progress),
+            GroupChange::Forks(nodes) => *lock(&cell.forks) = nodes,
         }
     }
 

@@ -1,6 +1,6 @@
 //! The state that the threads and the handles of one group share.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
@@ -43,6 +43,8 @@ pub(crate) struct GroupCell {
     is_removed: AtomicBool,
     is_destroyed: AtomicBool,
     members: Mutex<Members>,
+    /// The nodes whose replicas have another history than this one.
+    pub(crate) forks: Mutex<BTreeSet<NodeId>>,
     /// When the last confirmed read began, by [`clock::monotonic_micros`], and what it saw: that is
     /// at most so old.
     confirmed: Mutex<Option<(u64, LogIndex)>>,
@@ -87,6 +89,7 @@ impl GroupCell {
                 is_joined: state.generations().formed().contains(node),
                 ..Members::default()
             }),
+            forks: Mutex::default(),
             confirmed: Mutex::new(None),
             time: Mutex::new(ReplicatedTime::new(state.time(), clock::monotonic_micros())),
             last_command_ms: state.time().get().into(),

@@ -39,6 +39,8 @@ pub(crate) struct Restored {
 
 /// Something that the host's own threads and tasks report.
 pub(crate) enum Event {
+    /// All nodes can compare the histories of their replicas.
+    RequireComparisons,
     /// Something that consensus asked for is done.
     Report(Report),
     /// A group that is durable on this node shall be taken part in.

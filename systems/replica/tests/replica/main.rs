@@ -3,6 +3,7 @@
 mod bad_messages;
 mod cluster;
 mod divergence;
+mod forks;
 mod lifecycle;
 mod limits_and_failures;
 mod membership;

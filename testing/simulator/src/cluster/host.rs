@@ -50,7 +50,10 @@ impl World {
             seats.push(seat);
         }
         let (now, counters) = (self.now, Arc::default());
-        let consensus = Consensus::new(self.plan.host(id), Arc::clone(&counters), process_number);
+        let mut config = self.plan.host(id);
+        // Nodes with and without comparisons meet during an upgrade. A planted bug is left to its own invariant.
+        config.compares_histories = self.sabotage.is_none() && process_number.is_multiple_of(2);
+        let consensus = Consensus::new(config, Arc::clone(&counters), process_number);
         let node = self.node_mut(id);
         node.process = Some(Process {
             consensus: Some(Box::new(consensus)),
@@ -101,6 +104,7 @@ impl World {
         let staging = staging.map_err(|error| failed(error.to_string()))?;
         let time = self.time_read(id, state.time());
         let last_checkpoint = Checkpoint { index: state.applied(), hash: state.hash() };
+        let history = state.history();
         let hosted = Hosted::new(state, time, driver, staging);
         let published = hosted.published.clone();
         self.count_start(id, group, &raft, is_retired);
@@ -123,6 +127,7 @@ impl World {
                 raft,
                 logged,
                 last_checkpoint,
+                history,
             },
         ))
     }

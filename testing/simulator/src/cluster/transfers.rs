@@ -336,6 +336,7 @@ impl World {
         wipe_generation(&generations, replaced)?;
         let index = mark.index;
         let hash = hosted.state.hash();
+        let history = hosted.state.history();
         self.explain(|| format!("n{id} g{group} installed a snapshot of {index}"));
         self.coverage.hit(Branch::SnapshotInstalled);
         let was_discarded = std::mem::take(&mut self.node_mut(id).is_discarded[group]);
@@ -353,7 +354,7 @@ impl World {
         self.node_mut(id).installed[group] = index;
         self.checkers[group].installed(id, &mark)?;
         self.sabotage_installed(id, group);
-        self.report(id, Report::SnapshotInstalled(group_id(group), mark, hash));
+        self.report(id, Report::SnapshotInstalled(group_id(group), mark, hash, history));
         self.caught_up(id, group)
     }
 

@@ -143,7 +143,7 @@ impl Outputs for World {
             GroupChange::Members(now) => {
                 self.explain(|| format!("n{id} g{group} has the members {now:?}"))
             }
-            GroupChange::Progress(_) => {}
+            GroupChange::Progress(_) | GroupChange::Forks(_) => {}
         }
     }
 
@@ -157,6 +157,9 @@ impl Outputs for World {
             Notice::Compacted(..) => self.coverage.hit(Branch::Compacted),
             Notice::Found(_, Finding::Diverged { .. }) => {
                 self.coverage.hit(Branch::DivergenceFound)
+            }
+            Notice::Forked(..) => {
+                panic!("no history forks unless disks are rolled back: {notice:?}")
             }
             Notice::Undecodable(_, reason) => panic!("frames arrive whole: {reason}"),
             Notice::Role(..)

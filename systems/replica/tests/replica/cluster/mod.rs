@@ -219,6 +219,7 @@ pub(crate) struct Setup {
     pub(crate) limits: Limits,
     pub(crate) election_ticks: u32,
     pub(crate) lease_reads: bool,
+    pub(crate) compares_histories: bool,
     pub(crate) is_thrifty: bool,
     /// The gate of the first node's state machines.
     pub(crate) gate: Gate,
@@ -234,6 +235,7 @@ impl Setup {
             limits: Limits::default(),
             election_ticks: HostConfig::ELECTION_TICKS,
             lease_reads: false,
+            compares_histories: false,
             is_thrifty: false,
             gate: Gate::default(),
         }
@@ -302,6 +304,7 @@ impl Cluster {
         config.limits = self.setup.limits.clone();
         config.election_ticks = self.setup.election_ticks;
         config.lease_reads = self.setup.lease_reads;
+        config.compares_histories = self.setup.compares_histories;
         let founders = self.setup.nodes - self.setup.joiners;
         let formed = if node.get() <= founders {
             Formation::Founders((1..=founders).map(NodeId).collect())
