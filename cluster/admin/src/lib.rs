@@ -85,8 +85,8 @@ pub use onefold_types::service_options::{
 pub use onefold_types::worker::{WorkerError, WorkerState, WorkerStatus};
 pub use owners::{ListServiceOwners, ServiceOwner, TakeOverService};
 pub use placement::{
-    GetEvents, GetPlacement, GiveUpNamespaceGroup, PlanRevival, REPLICA_COUNTS, Revive,
-    SetKeyspaceReplicas, SetMaintenance,
+    AcceptRollback, GetEvents, GetPlacement, GiveUpNamespaceGroup, PlanRevival, REPLICA_COUNTS,
+    Revive, SetKeyspaceReplicas, SetMaintenance,
 };
 pub use providers::{
     AddProvider, BeginDeviceLogin, BindSubject, DeviceLogin, DeviceProgress, DevicePrompt,

@@ -22,6 +22,8 @@ methods! {
     643 pub PlanRevival "cluster.plan_revival" () => Revival, Administer on Cluster;
     /// Removes these nodes for good, and revives the groups that have no majority without them.
     644 pub Revive "cluster.revive" BTreeSet<NodeId> => Revival, Administer on Cluster;
+    /// Gives up the files that a start from older data directories has lost. Answers whether there was such a start.
+    659 pub AcceptRollback "cluster.accept_rollback" () => bool, Administer on Cluster;
 }
 
 /// The numbers of replicas that can be chosen for a group. An even number survives no more than the one below it.

@@ -217,6 +217,8 @@ impl Reporter {
         report.node = self.local.member.id;
         if parts.status {
             report.status = Some(self.local.status(parts.scope()));
+            report.forked_nodes = Vec::from_iter(self.local.member.host.forked_nodes());
+            report.has_seen_rollback = self.local.files.has_seen_rollback();
             let memory = report.memory.get_or_insert_default();
             memory.budget_bytes = self.local.memory_bytes;
             memory.resident_bytes = onefold_metrics::process::resident_bytes();

@@ -10,16 +10,23 @@ use onefold_types::{GroupId, NodeId};
 
 use crate::output::{Format, print_outcome, time};
 
-/// The nodes that are gone.
+/// What is gone.
 #[derive(Args)]
 pub struct ReviveArgs {
     /// The numbers of the nodes that will never come back. They are removed for good, with what only they hold.
     #[arg(long, value_name = "NODE,…", value_delimiter = ',')]
     lost: Vec<u64>,
+    /// Give up the files that were lost when nodes started from older data directories. Their chunks are deleted
+    /// after the undelete period.
+    #[arg(long, conflicts_with = "lost")]
+    accept_rollback: bool,
 }
 
 /// Runs the verb.
 pub async fn run(arguments: ReviveArgs, client: &Client, format: Format) -> anyhow::Result<()> {
+    if arguments.accept_rollback {
+        return accept_rollback(client, format).await;
+    }
     let lost: BTreeSet<NodeId> = arguments.lost.into_iter().map(NodeId).collect();
     if lost.is_empty() {
         let plan = client.plan_revival().await?;
@@ -41,6 +48,16 @@ pub async fn run(arguments: ReviveArgs, client: &Client, format: Format) -> anyh
     print_outcome(format, &revival, &text)?;
     ensure!(revival.without_survivor.is_empty(), "some groups have no survivor");
     Ok(())
+}
+
+async fn accept_rollback(client: &Client, format: Format) -> anyhow::Result<()> {
+    let was_rolled_back = client.accept_rollback().await?;
+    let text = if was_rolled_back {
+        "the rollback is accepted; chunks that no file refers to are deleted after the undelete period"
+    } else {
+        "the cluster knows of no rollback, so nothing was changed"
+    };
+    print_outcome(format, &serde_json::json!({ "accepted": was_rolled_back }), text)
 }
 
 /// What was done, and what may be missing.

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_admin::{
-    BucketLoad, ClusterEvent, GetBusiestBuckets, GetEvents, GetPlacement, GiveUpNamespaceGroup,
-    Maintenance, PauseRebalancing, PlacementStatus, PlanRevival, Revival, Revive,
-    SetKeyspaceReplicas, SetMaintenance,
+    AcceptRollback, BucketLoad, ClusterEvent, GetBusiestBuckets, GetEvents, GetPlacement,
+    GiveUpNamespaceGroup, Maintenance, PauseRebalancing, PlacementStatus, PlanRevival, Revival,
+    Revive, SetKeyspaceReplicas, SetMaintenance,
 };
 use onefold_files::methods::{ListGroups, MoveBucket};
 use onefold_files::{FilesError, NamespaceGroupInfo};
@@ -92,6 +92,15 @@ impl Client {
     /// When one of the nodes answers, a silent member of such a group is not among them, or no node answers.
     pub async fn revive(&self, lost: &BTreeSet<NodeId>) -> Result<Revival, ClientError> {
         self.ask_with::<Revive>(lost, Bytes::new(), REVIVAL_TIMEOUT).await
+    }
+
+    /// Gives up the files that a start from older data directories has lost, so that chunks are deleted again. Answers
+    /// whether the cluster knew of such a start.
+    ///
+    /// # Errors
+    /// When no node answers, or the upgrade from 0.4.0 is not finished.
+    pub async fn accept_rollback(&self) -> Result<bool, ClientError> {
+        self.ask::<AcceptRollback>(&()).await
     }
 
     /// The latest events of nodes and groups, the oldest first.

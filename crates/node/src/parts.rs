@@ -197,7 +197,8 @@ fn recovery(
         Box::new(move |request, error| security.audit(request, error)),
     );
     let standby = StandbyServer::new(member.clone());
-    let reviver = Arc::new(Reviver { member: member.clone(), sync: sync.clone() });
+    let reviver =
+        Arc::new(Reviver { member: member.clone(), sync: sync.clone(), files: files.files() });
     RecoveryParts {
         reviver,
         images: images.into(),

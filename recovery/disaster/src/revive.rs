@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
-use onefold_admin::{PlanRevival, Revival, Revive};
-use onefold_files::{Command, GroupCommand};
+use onefold_admin::{AcceptRollback, PlanRevival, Revival, Revive};
+use onefold_files::{Command, GroupCommand, LocalFiles};
 use onefold_image::records::REVIVAL;
 use onefold_kv::{Kv, LeaderCommand, PutRequest, RangeRequest};
 use onefold_membership::Membership;
@@ -47,6 +47,8 @@ pub struct Reviver {
     pub member: Arc<Membership>,
     /// What refuses removed nodes.
     pub sync: Arc<RegistrySync>,
+    /// This node's way to the namespace.
+    pub files: LocalFiles,
 }
 
 impl Reviver {
@@ -54,6 +56,10 @@ impl Reviver {
     pub fn register(self: &Arc<Self>, router: &mut Router) {
         router.answer(PlanRevival, self, async |reviver, ()| Ok(reviver.dry_run().await));
         router.answer(Revive, self, async |reviver, lost| reviver.revive(lost).await);
+        router.answer(AcceptRollback, self, async |reviver, ()| {
+            reviver.member.level.require(Feature::UniqueChunkIds, "accepting a rollback").await?;
+            reviver.files.accept_rollback().await.map_err(unavailable)
+        });
         router.answer_node(SurveyReplicas, self, async |reviver, _, lost| {
             Ok(reviver.survey_here(&lost).await)
         });

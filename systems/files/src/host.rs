@@ -17,7 +17,7 @@ use onefold_files_namespace::{Command, Found, Lookup, Query, Reply};
 use onefold_replica::Consistency;
 use onefold_table::SpaceView;
 use onefold_transport::Turn;
-use onefold_types::{ChunkId, ClusterTime, Feature, Locations, NodeId, Timestamp};
+use onefold_types::{ChunkId, ClusterTime, Feature, GroupId, Locations, NodeId, Timestamp};
 use onefold_worker::boxed;
 use parking_lot::RwLock;
 use tokio_util::sync::CancellationToken;
@@ -162,6 +162,14 @@ impl Host for NodeHost {
     async fn close_pins(&self, chunk: ChunkId) -> Result<u64, FilesError> {
         let pins = Query(&self.view()).open_pins(chunk)?;
         self.0.commands.router().close_pins(pins).await
+    }
+
+    async fn referenced_ends(
+        &self,
+        group: GroupId,
+        chunks: &[ChunkId],
+    ) -> Result<Vec<(ChunkId, u64)>, FilesError> {
+        self.0.commands.router().referenced_ends(group, chunks).await
     }
 
     async fn run_in_other_groups(&self, command: &Command) {

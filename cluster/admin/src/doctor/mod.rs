@@ -20,6 +20,7 @@ mod mounts;
 mod named_keys;
 mod notifications;
 mod redundancy;
+mod rollbacks;
 mod space;
 mod standbys;
 mod status;
@@ -59,7 +60,8 @@ pub use crate::health::GetSupportBundle as GetDossier;
 /// All that is wrong, the worst first. The report needs [these parts](crate::ReportParts::for_doctor); what no node
 /// has told is not judged.
 pub fn judge_report(report: &ClusterReport) -> Vec<Finding> {
-    let mut findings = status::judge(report);
+    let mut findings = rollbacks::judge(report);
+    findings.extend(status::judge(report));
     findings.extend(cluster::judge(report));
     findings.extend(machines::judge(report));
     findings.extend(backups::judge(report));
@@ -90,7 +92,8 @@ pub fn judge_report(report: &ClusterReport) -> Vec<Finding> {
 
 /// What `onefold status` names. Its exit code is 1 for each, so scripts rely on what is not here.
 pub fn troubles(report: &ClusterReport) -> Vec<Finding> {
-    let mut findings = status::judge(report);
+    let mut findings = rollbacks::judge(report);
+    findings.extend(status::judge(report));
     let mut of_disks = disks::judge(report);
     of_disks.retain(|finding| finding.severity == Severity::Failure);
     findings.extend(of_disks);

@@ -261,6 +261,10 @@ pub struct MemberReport {
     pub file_check: Option<CheckSummary>,
     /// Its memory. Part `status`.
     pub memory: Option<NodeMemory>,
+    /// The nodes that hold another history of some group than this one. Part `status`.
+    pub forked_nodes: Vec<NodeId>,
+    /// Whether it leads the files, and has found chunks that are newer than their metadata. Part `status`.
+    pub has_seen_rollback: bool,
     /// Its machine. Part `health`.
     pub health: Option<Health>,
     /// What is slow there. Part `delays`.

@@ -61,6 +61,7 @@ pub(super) fn describe(control: &AccessControl, call: &PendingCall) -> Option<Au
         PauseRebalancing(is_paused) => is_paused,
         RemoveNode(removal) => removal,
         Revive(lost) => lost,
+        AcceptRollback(()) => (),
         AddDisk(disk) => disk,
         TakeOverDisk((disk, _)) => disk,
         DrainDisk((disk, undo)) => json!({ "node": disk.node, "path": disk.path, "undo": undo }),

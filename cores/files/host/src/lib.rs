@@ -30,7 +30,7 @@ use onefold_files_layout::{FragmentChecksum, Layout};
 use onefold_files_namespace::{Command, Query, Reply};
 use onefold_table_core::SpaceView;
 use onefold_types::limits::CHUNK_BYTES_MAX;
-use onefold_types::{ChunkId, ClusterTime, Feature, Locations, NodeId, Timestamp};
+use onefold_types::{ChunkId, ClusterTime, Feature, GroupId, Locations, NodeId, Timestamp};
 
 pub use self::grant::Grant;
 
@@ -148,6 +148,15 @@ pub trait Host: Clone + Send + Sync + 'static {
     /// the last byte that they refer to.
     fn close_pins(&self, _chunk: ChunkId) -> impl Future<Output = Result<u64, FilesError>> + Send {
         async { Ok(0) }
+    }
+
+    /// The chunks among these that one of those groups has pinned, each with the end of the last byte that it refers to.
+    fn referenced_ends(
+        &self,
+        _group: GroupId,
+        _chunks: &[ChunkId],
+    ) -> impl Future<Output = Result<Vec<(ChunkId, u64)>, FilesError>> + Send {
+        async { Ok(Vec::new()) }
     }
 
     /// Sends a command to each of those groups, whatever becomes of it.

@@ -204,6 +204,7 @@ impl<H: Host> Master<H> {
         reservation: Reservation<'_, H>,
     ) -> Result<Result<Layout, ChunkError>, FilesError> {
         let (term, replicas) = (reservation.term, reservation.nodes.clone());
+        self.skip_numbers(term).await?;
         let coding = code.map(|code| Coding::new(code, H::CELL_BYTES, &replicas));
         let command = if storage == Storage::Copies {
             Command::Allocate { replicas: replicas.clone(), writer }

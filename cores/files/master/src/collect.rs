@@ -19,6 +19,9 @@ const COLLECT_EVERY: u64 = 5;
 /// How long each kind of work may take in one look.
 const WORK: Duration = Duration::from_secs(2);
 
+/// How long a new leader waits at most for the patrol's first rounds, which would show a rollback.
+const FIRST_ROUNDS_WAIT_MS: u64 = 300_000;
+
 impl<H: Host> Master<H> {
     /// Does what is due of all this.
     pub(super) async fn collect(&self, term: u64) -> Result<(), FilesError> {
@@ -30,11 +33,17 @@ impl<H: Host> Master<H> {
         if !tick.is_multiple_of(COLLECT_EVERY) {
             return Ok(());
         }
-        self.purge_early(term).await?;
+        let may_delete = !self.holds_deletions(term) && !self.awaits_first_rounds(term);
+        if may_delete {
+            self.purge_early(term).await?;
+        }
         for chore in Chore::on_rows(self.config.undelete_grace) {
             if let Some(command) = self.step_of(chore)? {
                 self.repeat(&command).await?;
             }
+        }
+        if !may_delete {
+            return Ok(());
         }
         let grace = self.config.garbage_grace;
         self.collect_chunks(term, Chore::Collect(grace)).await?;
@@ -43,6 +52,13 @@ impl<H: Host> Master<H> {
             self.collect_chunks(term, Chore::CollectEarly(grace)).await?;
         }
         Ok(())
+    }
+
+    fn awaits_first_rounds(&self, term: u64) -> bool {
+        let alive = self.alive(term);
+        let now = self.now();
+        let state = self.state(term);
+        now < state.since_ms + FIRST_ROUNDS_WAIT_MS && state.patrol.doubts_any(alive.iter())
     }
 
     fn step_of(&self, chore: Chore) -> Result<Option<Command>, FilesError> {

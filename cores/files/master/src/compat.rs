@@ -81,6 +81,7 @@ pub fn examine(
     record: Option<&ChunkRecord>,
     nodes: &Nodes,
 ) -> Action {
+    let Some(record) = record else { return Action::Delete };
     match plan::examine(node, report, record, &nodes.0) {
         plan::Action::None | plan::Action::StandIn => Action::None,
         plan::Action::Restore => Action::Restore,

@@ -23,6 +23,7 @@ mod copies;
 mod load;
 mod losses;
 mod meter;
+mod orphans;
 mod patrol;
 mod plan;
 mod purge;
@@ -31,6 +32,7 @@ mod quorums;
 mod ranking;
 mod repair;
 mod retries;
+mod rollback;
 mod room;
 mod schedule;
 mod seal;
@@ -120,6 +122,8 @@ struct State {
     damaged: Arc<BTreeSet<(ChunkId, NodeId)>>,
     repair: repair::State,
     patrol: patrol::State,
+    orphans: orphans::State,
+    rollback: rollback::State,
     /// Orders given to chunkservers.
     orders: u64,
     ticks: u64,
@@ -330,6 +334,7 @@ impl<H: Host> Master<H> {
             };
             let mut failure = None;
             for result in [
+                self.skip_numbers(term).await,
                 self.build_digests(term).await,
                 self.seal_abandoned(term).await,
                 self.find_repairs(term).await,
@@ -359,6 +364,9 @@ impl<H: Host> Master<H> {
         self.patrol(term, &heartbeat);
         let now = self.now();
         let mut state = self.state(term);
+        if heartbeat.have_disks_changed {
+            state.orphans.restart_wait(heartbeat.node);
+        }
         let Heartbeat {
             node,
             term: obeyed_term,

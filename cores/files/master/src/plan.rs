@@ -115,10 +115,9 @@ impl Nodes {
 pub(super) fn examine(
     node: NodeId,
     report: &ReplicaReport,
-    record: Option<&ChunkRecord>,
+    record: &ChunkRecord,
     nodes: &Nodes,
 ) -> Action {
-    let Some(record) = record else { return Action::Delete };
     let is_member = record.replicas.contains(&node);
     if record.state != ChunkState::Sealed {
         // Members: the seal will find out what they have. Others have it from a member's disk.

@@ -10,6 +10,7 @@ use core::time::Duration;
 use onefold_files_api::{FilesError, ServerUsage, Totals};
 use onefold_files_host::Host;
 use onefold_files_namespace::{COMMAND_CHUNKS_MAX, Command, Query};
+use onefold_types::NodeId;
 use onefold_types::limits::CHUNK_REPLICAS;
 
 use super::Master;
@@ -79,6 +80,11 @@ impl<H: Host> Master<H> {
     /// Whether the cluster refuses writes for lack of room, or is about to.
     pub(super) fn lacks_room(&self, term: u64) -> bool {
         wanted_bytes(&self.staying_servers(term), u64::MAX) > 0
+    }
+
+    /// Whether a node's disks are full, or nearly so.
+    pub(super) fn is_short_of_room(&self, term: u64, node: NodeId) -> bool {
+        self.staying_servers(term).iter().any(|server| server.node == node && is_tight(server))
     }
 
     fn staying_servers(&self, term: u64) -> Vec<ServerUsage> {

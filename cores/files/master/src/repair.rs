@@ -88,11 +88,15 @@ impl<H: Host> Master<H> {
             }
         }
         let reported = page.map_or_else(Vec::new, |page| page.replicas);
+        let mut orphans = Vec::new();
         for report in damaged.iter().chain(&reported) {
             let layout = Query(&view).layout(chunk_of(report.chunk))?;
-            self.examine(term, node, report, layout.as_ref()).await?;
+            match layout {
+                Some(layout) => self.examine(term, node, report, &layout).await?,
+                None => orphans.push(*report),
+            }
         }
-        Ok(())
+        self.examine_orphans(term, node, &orphans).await
     }
 
     /// Compares a replica with the record of its chunk, and does what follows.
@@ -101,21 +105,25 @@ impl<H: Host> Master<H> {
         term: u64,
         node: NodeId,
         report: &ReplicaReport,
-        layout: Option<&Layout>,
+        layout: &Layout,
     ) -> Result<(), FilesError> {
-        let (chunk, record) = (report.chunk, layout.map(|layout| &layout.record));
-        let at = At { chunk, version: record.map_or(report.version, |record| record.version) };
+        if self.adopt_recoded(term, report, layout).await {
+            return Ok(());
+        }
+        let chunk = report.chunk;
+        let at = At { chunk, version: layout.record.version };
         // Asked first, so that the picture of the nodes has all losses that are known by then.
-        let may_delete = record.is_none_or(|record| self.are_losses_known(term, &record.replicas));
-        let action = match layout.filter(|it| it.coding.is_some() || it.chunk != chunk) {
-            Some(layout) => coding::plan::examine(node, report, layout, &self.nodes(term)),
-            None => plan::examine(node, report, record, &self.nodes(term)),
+        let may_delete = self.are_losses_known(term, &layout.record.replicas);
+        let action = if layout.coding.is_some() || layout.chunk != chunk {
+            coding::plan::examine(node, report, layout, &self.nodes(term))
+        } else {
+            plan::examine(node, report, &layout.record, &self.nodes(term))
         };
         if action != Action::Delete {
             self.state(term).repair.unneeded.remove(&(node, chunk));
         }
         // Also where nothing can be done about it: the chunk then counts as unavailable.
-        let is_faulty = layout.is_some_and(|layout| plan::is_faulty(node, report, layout));
+        let is_faulty = plan::is_faulty(node, report, layout);
         if !is_faulty || !self.is_listed(chunk, node)? {
             self.state(term).repaired(chunk, node);
         } else if self.state(term).damaged(chunk, node) {
@@ -127,6 +135,10 @@ impl<H: Host> Master<H> {
 
         match action {
             Action::None => {}
+            // Newer metadata may refer to the bytes that would go.
+            Action::Delete if self.holds_deletions(term) => {}
+            Action::Seal { length } | Action::Adopt { length }
+                if length < report.length && report.sealed && self.holds_deletions(term) => {}
             Action::Close => self.seal_soon(chunk_of(chunk)),
             Action::StandIn => self.state(term).seals.note_stand_in(chunk, node),
             Action::Restore => {
@@ -183,7 +195,13 @@ impl<H: Host> Master<H> {
 
     /// Removes a replica that nothing needs: at once when it is damaged, so that a good one can
     /// take its place; else when it was seen so for a while. No copy of the chunk is made meanwhile.
-    async fn delete_unneeded(&self, term: u64, node: NodeId, chunk: ChunkId, damaged: bool) {
+    pub(super) async fn delete_unneeded(
+        &self,
+        term: u64,
+        node: NodeId,
+        chunk: ChunkId,
+        damaged: bool,
+    ) {
         {
             let now = self.now();
             let mut state = self.state(term);
@@ -228,7 +246,7 @@ impl<H: Host> Master<H> {
             damaged: true,
         };
         let report = answer.found().unwrap_or(nothing);
-        self.examine(term, node, &report, Some(&layout)).await?;
+        self.examine(term, node, &report, &layout).await?;
         Ok(true)
     }
 
@@ -267,6 +285,10 @@ impl<H: Host> Master<H> {
         node: NodeId,
         chunk: ChunkId,
     ) -> Result<(), ChunkError> {
+        if self.holds_deletions(term) {
+            let reason = "nothing is deleted while the metadata is older than the chunks".into();
+            return Err(ChunkError::NotWritable { chunk, node, reason });
+        }
         let request = DeleteRequest { order: self.order(term), chunk };
         self.host.ask(node, Request::Delete(request)).await.map(drop)
     }

@@ -52,13 +52,23 @@ pub(super) fn check_holds(
 
 impl Change<'_> {
     pub(super) fn allocate(&mut self, replicas: Vec<NodeId>, writer: NodeId) -> Applied<Reply> {
+        let chunk = ChunkId(self.next_id());
+        self.open_chunk(chunk, replicas, writer)
+    }
+
+    /// Enters an open chunk whose primary is the first of the replicas.
+    pub(super) fn open_chunk(
+        &mut self,
+        chunk: ChunkId,
+        replicas: Vec<NodeId>,
+        writer: NodeId,
+    ) -> Applied<Reply> {
         let Some(&primary) = replicas.first() else {
             return Err(invalid("a chunk needs at least one replica").into());
         };
         let mut sorted = replicas;
         sorted.sort_unstable();
         sorted.dedup();
-        let chunk = ChunkId(self.next_id());
         let record = ChunkRecord {
             version: ChunkVersion(1),
             state: ChunkState::Open,

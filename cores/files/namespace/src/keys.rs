@@ -47,6 +47,7 @@
 //! | `u` | bucket | how far its small files are [packed](super::packing) |
 //! | `v` | bucket, hash of a place | how many directories took their inode number from there and left |
 //! | `x` | nothing; `d`, node, level, first file; `l`, node, file | in the root: the [`DigestState`](super::DigestState); the digest of a range; a lost file |
+//! | `z` | nothing; last number | in the root: its [`Numbering`](super::Numbering); the first of the numbers that were skipped up to there |
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -66,6 +67,7 @@ pub(super) const HAS_LEDGERS: &[u8] = b"Q";
 pub(super) const GROUPS: &[u8] = b"g";
 pub(super) const GROUP_STATE: &[u8] = b"i";
 pub(super) const STORAGE: &[u8] = b"a";
+pub(super) const NUMBERING: &[u8] = b"z";
 
 /// What the keys of the totals of all classes start with.
 pub(super) const CLASSES: &[u8] = b"n";
@@ -105,6 +107,10 @@ pub(super) fn parse_bucket(key: &[u8]) -> Option<&str> {
 
 pub(super) fn ledger(account: &str) -> Vec<u8> {
     key(b'q', &[], account.as_bytes())
+}
+
+pub(super) fn skipped(last: u64) -> Vec<u8> {
+    key(b'z', &[last], b"")
 }
 
 pub(super) fn page(number: u64) -> Vec<u8> {

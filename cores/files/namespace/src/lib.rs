@@ -115,6 +115,6 @@ pub use records::{Counters, FileRecord};
 pub use relocate::Users;
 pub use splits::SplitFiles;
 pub use state::{Namespace, NamespaceGroup, apply, apply_in, is_final};
-pub use storage::{CensusMark, DigestState, Holders, StorageCommand};
+pub use storage::{Adoption, CensusMark, DigestState, Holders, Numbering, StorageCommand};
 pub use target::WriteTargetExt;
 pub use work::{Question, Work};

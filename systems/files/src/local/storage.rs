@@ -1,6 +1,6 @@
 //! What people ask about copies and codes.
 
-use onefold_files_namespace::{Lookup, StorageCommand};
+use onefold_files_namespace::{Lookup, Reply, StorageCommand};
 use onefold_replica::Consistency;
 use onefold_transport::Router;
 use onefold_types::Feature;
@@ -53,6 +53,19 @@ impl LocalFiles {
     /// The same as of some seconds ago, if this node leads.
     pub fn cached_redundancy(&self) -> Option<Redundancy> {
         self.leader.cached_redundancy()
+    }
+
+    /// Whether this node leads, and has found chunks that are newer than the namespace.
+    pub fn has_seen_rollback(&self) -> bool {
+        self.leader.master.is_rolled_back().unwrap_or(false)
+    }
+
+    /// Lets chunks be deleted again after a rollback, and answers whether there was one. It needs format level 5.
+    ///
+    /// # Errors
+    /// When the namespace does not answer.
+    pub async fn accept_rollback(&self) -> Result<bool, FilesError> {
+        Ok(self.commands.run(&StorageCommand::AcceptRollback.into()).await? == Reply::Number(1))
     }
 
     /// What comparing the nodes' chunks with their records has found, if this node leads.

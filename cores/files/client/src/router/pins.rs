@@ -118,6 +118,19 @@ impl Router<'_> {
         Ok(found)
     }
 
+    /// The chunks among these that a group has pinned, each with the end of the last byte that it refers to.
+    ///
+    /// # Errors
+    /// When the group does not answer soon.
+    pub async fn referenced_ends(
+        self,
+        group: GroupId,
+        chunks: &[ChunkId],
+    ) -> Result<Vec<(ChunkId, u64)>, FilesError> {
+        let pinned = self.glance(group, self.chunks(group, chunks)).await?;
+        Ok(pinned.into_iter().map(|(chunk, (record, _))| (chunk, record.committed_end)).collect())
+    }
+
     /// The root's records of the chunks, with the bytes that all groups together refer to.
     ///
     /// # Errors

@@ -182,6 +182,7 @@ impl<H: Host> Round<H> {
         let held = self.ask(InventoryRequest::Files(leaves.clone())).await?;
         let reported = held.replicas.len() + held.unread.len();
         self.master.state(self.term).patrol.reported_files += reported as u64;
+        self.master.detect_rollback(self.term, self.node, &held.unread).await?;
         let lost = self.log_missing(before, &leaves, &held).await?;
         self.with_progress(|progress| {
             progress.unidentified = progress.unidentified.saturating_sub(lost);
@@ -239,11 +240,15 @@ impl<H: Host> Round<H> {
         let Self { ref master, term, node, .. } = *self;
         let mut found = Vec::new();
         let mut lost = Vec::new();
+        let mut orphans = Vec::new();
         for report in reports {
             let file = report.chunk;
-            let layout = Query(&master.host.view()).layout(chunk_of(file))?;
-            master.examine(term, node, report, layout.as_ref()).await?;
-            let is_faulty = layout.is_some_and(|layout| plan::is_faulty(node, report, &layout));
+            let Some(layout) = Query(&master.host.view()).layout(chunk_of(file))? else {
+                orphans.push(*report);
+                continue;
+            };
+            master.examine(term, node, report, &layout).await?;
+            let is_faulty = plan::is_faulty(node, report, &layout);
             let is_lost = master.nodes(term).losses.contains(file, node);
             if is_lost && !is_faulty {
                 found.push(file);
@@ -253,7 +258,8 @@ impl<H: Host> Round<H> {
         }
         self.with_progress(|_| ())?;
         master.set_lost(term, node, &found, false).await?;
-        master.set_lost(term, node, &lost, true).await
+        master.set_lost(term, node, &lost, true).await?;
+        master.examine_orphans(term, node, &orphans).await
     }
 
     /// A file that is whole again agrees with the root, so no report takes its damage back.

@@ -46,7 +46,7 @@ fn report(length: u64, sealed: bool, damaged: bool) -> ReplicaReport {
 fn members_that_lost_something_are_made_anew() {
     let record = sealed(&[1, 2, 3]);
     let alive = live(&[1, 2, 3]);
-    let examine = |report| examine(NodeId(1), &report, Some(&record), &alive);
+    let examine = |report| examine(NodeId(1), &report, &record, &alive);
     assert_eq!(examine(report(100, true, false)), Action::None);
     assert_eq!(examine(report(100, true, true)), Action::Restore);
     assert_eq!(examine(report(99, false, false)), Action::Restore);
@@ -57,20 +57,19 @@ fn members_that_lost_something_are_made_anew() {
 fn a_returning_replica_is_taken_up_again_when_it_is_needed() {
     let record = sealed(&[1, 2]);
     let whole = report(100, true, false);
-    let examine = |report, alive| examine(NodeId(3), &report, Some(&record), &alive);
+    let examine = |report, alive| examine(NodeId(3), &report, &record, &alive);
     assert_eq!(examine(whole, live(&[1, 2, 3])), Action::Adopt { length: 100 });
     assert_eq!(examine(whole, live(&[1, 3])), Action::Adopt { length: 100 });
     assert_eq!(examine(report(100, true, true), live(&[1, 2, 3])), Action::None);
     let full = sealed(&[1, 2, 4]);
     let alive = live(&[1, 2, 3, 4]);
-    assert_eq!(super::examine(NodeId(3), &whole, Some(&full), &alive), Action::Delete);
-    assert_eq!(super::examine(NodeId(3), &whole, None, &alive), Action::Delete);
+    assert_eq!(super::examine(NodeId(3), &whole, &full, &alive), Action::Delete);
 }
 
 #[test]
 fn a_complete_replica_that_the_seal_left_out_is_adopted_while_it_is_needed() {
     let record = sealed(&[1]);
-    let examine = |report, alive: &[u64]| examine(NodeId(3), &report, Some(&record), &live(alive));
+    let examine = |report, alive: &[u64]| examine(NodeId(3), &report, &record, &live(alive));
     for length in [100, 120] {
         let complete = report(length, false, false);
         assert_eq!(examine(complete, &[1, 3]), Action::Adopt { length: 100 });
@@ -82,7 +81,7 @@ fn a_complete_replica_that_the_seal_left_out_is_adopted_while_it_is_needed() {
     let full = sealed(&[1, 2, 4]);
     let alive = live(&[1, 2, 3, 4]);
     let spare = report(100, false, false);
-    assert_eq!(super::examine(NodeId(3), &spare, Some(&full), &alive), Action::Delete);
+    assert_eq!(super::examine(NodeId(3), &spare, &full, &alive), Action::Delete);
 }
 
 #[test]
@@ -100,8 +99,7 @@ fn a_chunk_ends_on_one_replica_only_after_the_others_had_their_time() {
 fn a_damaged_replica_is_kept_while_no_other_answers() {
     let record = sealed(&[1, 2]);
     let damaged = report(100, true, true);
-    let examine =
-        |node, alive: &[u64]| examine(NodeId(node), &damaged, Some(&record), &live(alive));
+    let examine = |node, alive: &[u64]| examine(NodeId(node), &damaged, &record, &live(alive));
     assert_eq!(examine(1, &[1, 3]), Action::None);
     assert_eq!(examine(3, &[3]), Action::None);
     assert_eq!(examine(1, &[1, 2]), Action::Restore);
@@ -112,10 +110,10 @@ fn open_chunks_are_left_to_the_seal() {
     let record = ChunkRecord { state: ChunkState::Open, ..sealed(&[1, 2]) };
     let short = report(1, false, false);
     let alive = live(&[1, 2, 3]);
-    assert_eq!(examine(NodeId(1), &short, Some(&record), &alive), Action::None);
-    assert_eq!(examine(NodeId(3), &short, Some(&record), &alive), Action::StandIn);
+    assert_eq!(examine(NodeId(1), &short, &record, &alive), Action::None);
+    assert_eq!(examine(NodeId(3), &short, &record, &alive), Action::StandIn);
     let damaged = report(1, false, true);
-    assert_eq!(examine(NodeId(1), &damaged, Some(&record), &alive), Action::Close);
+    assert_eq!(examine(NodeId(1), &damaged, &record, &alive), Action::Close);
 }
 
 #[test]
@@ -152,7 +150,7 @@ fn replicas_on_leaving_nodes_are_made_anew_from_them_and_then_let_go() {
     let moved = sealed(&[1, 2, 3]);
     assert_eq!(repair(CHUNK, &moved, &leaving(&all, &[4, 5]), &nodes(&[]), false), None);
     let left = report(100, true, false);
-    let action = examine(NodeId(4), &left, Some(&moved), &leaving(&all, &[4, 5]));
+    let action = examine(NodeId(4), &left, &moved, &leaving(&all, &[4, 5]));
     assert_eq!(action, Action::Delete);
 }
 

@@ -140,7 +140,7 @@ impl Change<'_> {
         Err(FilesError::Unavailable { reason }.into())
     }
 
-    pub(super) fn pin(&mut self, group: GroupId, chunks: &[(ChunkId, u64)]) -> Applied<Vec<Pin>> {
+    pub(crate) fn pin(&mut self, group: GroupId, chunks: &[(ChunkId, u64)]) -> Applied<Vec<Pin>> {
         if chunks.len() > COMMAND_CHUNKS_MAX || chunks.iter().any(|it| it.1 > CHUNK_BYTES_MAX) {
             return Err(invalid("too many chunks are pinned, or bytes outside of one").into());
         }

@@ -22,10 +22,6 @@ use super::ROOT;
 /// How long a route remembers a group that its bucket has left: longer than any client repeats a command.
 pub const FORMER_MS: u64 = 600_000;
 
-/// Numbers that a group skips after a disaster. It may have lost its last commands, and no chunk, version or
-/// transfer must get the number of one that another group, a client or a backup still refers to.
-const NUMBERS_SKIPPED: u64 = 1 << 32;
-
 /// Where a bucket is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Route {
@@ -240,8 +236,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    pub(super) fn recover(&mut self) -> Applied<()> {
-        self.counters.last_id += NUMBERS_SKIPPED;
+    pub(crate) fn recover(&mut self) -> Applied<()> {
+        self.skip_lost_numbers()?;
         if self.table.get(keys::GROUPS)?.is_some() {
             self.state.is_recovering = true;
         }

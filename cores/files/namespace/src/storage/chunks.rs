@@ -3,14 +3,16 @@
 use alloc::format;
 use alloc::vec::Vec;
 
+use onefold_files_api::storage::Storage;
 use onefold_files_api::{FilesError, Totals};
 use onefold_files_erasure::{FragmentId, chunk_of};
 use onefold_files_layout::{ChunkRecord, ChunkState, Class, Coding, Fragment, Layout, Wanted};
 use onefold_table_core::{KeyRange, Order, TableError, View};
+use onefold_types::limits::CHUNK_BYTES_MAX;
 use onefold_types::{ChunkId, ChunkVersion, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
-use super::Holders;
+use super::{Adoption, Holders};
 use crate::chunks::get_chunk;
 use crate::files::invalid;
 use crate::pin::pins_of;
@@ -114,6 +116,44 @@ impl Change<'_> {
             (layout.wanted, layout.coding) = (wanted, coding);
             Ok(true)
         })
+    }
+
+    pub(super) fn adopt(&mut self, adoption: Adoption) -> Applied<()> {
+        let Adoption { chunk, holders, length, pins } = adoption;
+        let (nodes, coding) = holders.into_parts();
+        let length = length.map(|length| length.min(CHUNK_BYTES_MAX));
+        let may_adopt = match get_chunk(&self.table, chunk)? {
+            Some(record) => {
+                record.state != ChunkState::Sealed && length >= Some(record.committed_end)
+            }
+            None => {
+                self.open_chunk(chunk, nodes.clone(), NodeId(0))?;
+                chunk.0 <= self.counters.last_id
+            }
+        };
+        if !may_adopt {
+            return Err(invalid(format!("the files of chunk {chunk} do not fit the root")).into());
+        }
+        self.check_pins_closed(chunk)?;
+        self.change_layout(chunk, |change, layout| {
+            if let Some(coding) = &coding {
+                // It keeps its code until a census has found what its buckets want.
+                layout.wanted = Storage::Code(coding.code).into();
+            }
+            layout.coding = coding;
+            layout.record.replicas = nodes;
+            if let Some(length) = length {
+                if layout.record.state == ChunkState::Open {
+                    layout.record.version = layout.record.version.next();
+                }
+                layout.record = change.set_length(chunk, layout.record.clone(), length);
+            }
+            Ok(true)
+        })?;
+        for (group, end) in pins {
+            self.pin(group, &[(chunk, end.min(length.unwrap_or(end)))])?;
+        }
+        Ok(())
     }
 
     pub(super) fn finish_coded_seal(

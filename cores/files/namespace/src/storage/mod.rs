@@ -11,6 +11,7 @@ mod census;
 mod changes;
 mod chunks;
 mod digests;
+mod numbering;
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -28,6 +29,7 @@ pub use self::changes::CensusMark;
 pub(super) use self::chunks::{indexed_class, layout_of};
 pub use self::digests::DigestState;
 pub(super) use self::digests::check_digests;
+pub use self::numbering::Numbering;
 use super::command::{Command, Reply};
 use super::keys;
 use super::query::Query;
@@ -57,6 +59,27 @@ pub enum StorageCommand {
     BuildDigests { limit: u32 },
     /// Root: these replicas or fragments of `node` are lost, or whole again. Of format level 4.
     SetLost { node: NodeId, files: Vec<ChunkId>, is_lost: bool },
+    /// Root: passes the numbers that another history may have given out. This and the rest are of format level 5.
+    SkipNumbers { random: u64 },
+    /// Root: a node has this chunk. If the root never gave out its id, the root was rolled back.
+    NoteRollback { chunk: ChunkId },
+    /// Root: what a rollback has taken is given up. Answers 1, or 0 if there was none.
+    AcceptRollback,
+    /// Root: enters files whose record it has lost.
+    Adopt(Adoption),
+}
+
+/// A chunk as the master has found it on the disks. The order of the fields is the format of the log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Adoption {
+    /// The chunk. The root has no record of it, or one that is not sealed.
+    pub chunk: ChunkId,
+    /// Where its files are.
+    pub holders: Holders,
+    /// Its length, if the files are sealed. Otherwise it is entered as open, and sealed like any other.
+    pub length: Option<u64>,
+    /// The groups that refer to it, each with the end of the last byte that it uses.
+    pub pins: Vec<(GroupId, u64)>,
 }
 
 /// Where the files of a chunk are.
@@ -185,6 +208,10 @@ impl Change<'_> {
             C::Move { file, node, checksum } => return self.move_fragment(file, node, checksum),
             C::BuildDigests { limit } => return self.build_digests(limit),
             C::SetLost { node, files, is_lost } => self.set_lost(node, &files, is_lost)?,
+            C::SkipNumbers { random } => self.skip_numbers(random)?,
+            C::NoteRollback { chunk } => self.note_rollback(chunk)?,
+            C::AcceptRollback => return Ok(Reply::Number(self.accept_rollback()?.into())),
+            C::Adopt(adoption) => self.adopt(adoption)?,
         }
         Ok(Reply::Done)
     }

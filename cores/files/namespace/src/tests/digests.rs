@@ -7,7 +7,7 @@ const NODE: NodeId = NodeId(1);
 const SEALED: ChunkVersion = ChunkVersion(2);
 
 impl Store {
-    fn run_checked(&mut self, command: impl Into<Command>) -> Reply {
+    pub(super) fn run_checked(&mut self, command: impl Into<Command>) -> Reply {
         let reply = self.run(command.into()).unwrap();
         self.check();
         reply

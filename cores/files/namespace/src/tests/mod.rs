@@ -18,6 +18,7 @@ mod packing;
 mod posix;
 mod publish;
 mod puts;
+mod rollbacks;
 mod steps;
 mod storage;
 mod summaries;

@@ -78,6 +78,7 @@ const TABLE: &[(&str, &str)] = &[
     ("{ peer doctor || true; } | grep '^skipped.*quotas of accounts'", "-O-------"),
     ("peer node maintenance 1 --end", "AO-------"),
     ("peer node revive", "A--------"),
+    ("peer node revive --accept-rollback", "A--------"),
     ("peer rebalance resume", "AO-------"),
     ("peer node invite", "A--------"),
     ("peer s3 account limit onefold --objects 1000000", "A--------"),
