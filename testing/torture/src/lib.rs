@@ -142,8 +142,11 @@ async fn torture(
         node_flags.push(format!("--replace-dead-after={}", resize::REPLACE_DEAD_AFTER));
     }
     // After the cluster's machines come that of a standby, that on which backups are restored, and the source of imports.
-    let sites = if systems.contains(&System::Imports) {
-        3
+    // The machines of the trials of recovery are the last.
+    let sites = if faults.iter().any(|fault| fault.needs_own_cluster()) {
+        workloads::SITES + trials::recovery::MACHINES
+    } else if systems.contains(&System::Imports) {
+        workloads::SITES
     } else if systems.contains(&System::Backups) {
         2
     } else {

@@ -90,6 +90,10 @@ pub enum Fault {
     TornCutAll,
     /// Another account floods the S3 port of a node with listings, small puts and slow uploads.
     GreedyNeighbour,
+    /// In a cluster of its own, one, two and all machines are rolled back, and data directories are swapped for older ones.
+    RollBack,
+    /// In a cluster of its own, one object is damaged: in all its replicas, in a backup, and at a standby.
+    DamageFile,
     /// A node is killed and its data deleted. Only `--resize` does that.
     #[value(skip)]
     Die,
@@ -199,7 +203,7 @@ impl Fault {
             Self::WrongClock | Self::WrongClockAll => Lane::Clocks,
             Self::ClientStall | Self::ClientCut | Self::LoseAnswers => Lane::Clients,
             Self::GreedyNeighbour => Lane::Neighbours,
-            Self::FillAll | Self::KillTolerated => Lane::Trials,
+            Self::FillAll | Self::KillTolerated | Self::RollBack | Self::DamageFile => Lane::Trials,
         }
     }
 
@@ -226,6 +230,11 @@ impl Fault {
     /// Whether a library has to be preloaded into the nodes for it.
     pub fn needs_interposer(self) -> bool {
         self.changes_clocks() || self.tears() || matches!(self, Self::SlowDisk | Self::FailSync)
+    }
+
+    /// Whether it loses data on purpose, and so is done to a cluster of its own.
+    pub(crate) fn needs_own_cluster(self) -> bool {
+        matches!(self, Self::RollBack | Self::DamageFile)
     }
 
     /// Whether it takes the room of logs and tables.

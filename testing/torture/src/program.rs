@@ -46,14 +46,50 @@ impl Program {
         variables: &[(&str, &str)],
         words: &[&str],
     ) -> anyhow::Result<Value> {
+        let outcome = self.attempt_with(variables, words).await?;
+        let name = name_of(words);
+        ensure!(outcome.has_succeeded, "{name} fails: {}", outcome.said);
+        serde_json::from_str(&outcome.printed).with_context(|| format!("{name} prints no JSON"))
+    }
+
+    /// Runs a command that may fail.
+    pub async fn attempt(&self, words: &[&str]) -> anyhow::Result<Outcome> {
+        self.attempt_with(&[], words).await
+    }
+
+    async fn attempt_with(
+        &self,
+        variables: &[(&str, &str)],
+        words: &[&str],
+    ) -> anyhow::Result<Outcome> {
         let mut command = Command::new(&self.path);
         self.configure(&mut command);
         command.envs(variables.iter().copied()).args(words);
-        let name = format!("`onefold {}`", words.join(" "));
         let output = timeout(CHANGE_TIMEOUT, command.output()).await;
-        let output = output.with_context(|| format!("{name} does not end"))??;
-        let said = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "{name} fails: {}", said.trim());
-        serde_json::from_slice(&output.stdout).with_context(|| format!("{name} prints no JSON"))
+        let output = output.with_context(|| format!("{} does not end", name_of(words)))??;
+        Ok(Outcome {
+            has_succeeded: output.status.success(),
+            printed: String::from_utf8_lossy(&output.stdout).into_owned(),
+            said: String::from_utf8_lossy(&output.stderr).trim().to_owned(),
+        })
     }
+}
+
+/// How a command has ended.
+pub struct Outcome {
+    pub has_succeeded: bool,
+    /// Its standard output.
+    pub printed: String,
+    /// Its standard error.
+    pub said: String,
+}
+
+impl Outcome {
+    pub fn mentions(&self, text: &str) -> bool {
+        self.printed.contains(text) || self.said.contains(text)
+    }
+}
+
+fn name_of(words: &[&str]) -> String {
+    format!("`onefold {}`", words.join(" "))
 }

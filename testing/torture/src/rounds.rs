@@ -106,6 +106,10 @@ impl Run {
                 concluded.with_context(|| format!("{system} cannot be judged"))?;
             }
         }
+        for &fault in self.faults.iter().filter(|fault| fault.needs_own_cluster()) {
+            let tried = trials::recovery::run(self, fault).await;
+            tried.with_context(|| format!("{fault} cannot be judged"))?;
+        }
         Ok(())
     }
 
@@ -135,7 +139,8 @@ impl Run {
             self.outage(&injector, outage, &running).await?;
             when = format!("after {} of {} ended", outage.fault, outage.victim);
         }
-        for &fault in self.faults.iter().filter(|fault| fault.lane() == Lane::Trials) {
+        let is_trial = |fault: &&Fault| fault.lane() == Lane::Trials && !fault.needs_own_cluster();
+        for &fault in self.faults.iter().filter(is_trial) {
             if !self.wait_until_whole(&when).await {
                 break;
             }

@@ -252,6 +252,10 @@ impl Settings {
             _ => 1,
         });
         for fault in candidates {
+            if fault.needs_own_cluster() {
+                selection.leave_out(fault, &anyhow::anyhow!("it takes minutes; name it too"));
+                continue;
+            }
             let faults = [&selection.faults[..], &[fault]].concat();
             match machine.check(fault).and_then(|()| self.check_faults(&faults, &selection.systems))
             {
@@ -334,7 +338,7 @@ mod tests {
     fn all_leaves_out_only_what_excludes_something_else() {
         assert_eq!(
             left_out(&everything(), ABLE),
-            "damage-disk fill-all fill-disk grow pull-disk replace-disk shrink wasi-http wasi-pair"
+            "damage-disk damage-file fill-all fill-disk grow pull-disk replace-disk roll-back shrink wasi-http wasi-pair"
         );
         assert_eq!(
             left_out(&Settings { encrypted: true, ..everything() }, ABLE),
@@ -342,7 +346,7 @@ mod tests {
         );
         assert_eq!(
             left_out(&Settings { disks: 2, ..everything() }, ABLE),
-            "fill-all grow power-cut power-cut-all shrink torn-cut torn-cut-all wasi-http wasi-pair"
+            "damage-file fill-all grow power-cut power-cut-all roll-back shrink torn-cut torn-cut-all wasi-http wasi-pair"
         );
     }
 
@@ -351,7 +355,7 @@ mod tests {
         let settings = Settings { faults: vec![Fault::Grow, Fault::FillAll], ..everything() };
         assert_eq!(
             left_out(&settings, ABLE),
-            "boot-unmounted damage-disk fill-disk jobs pull-disk replace-disk wasi-http wasi-pair"
+            "boot-unmounted damage-disk damage-file fill-disk jobs pull-disk replace-disk roll-back wasi-http wasi-pair"
         );
     }
 

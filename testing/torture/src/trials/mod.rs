@@ -4,6 +4,7 @@
 
 mod deaths;
 mod full;
+pub mod recovery;
 
 use anyhow::{Context, ensure};
 use futures::future::try_join_all;

@@ -55,6 +55,9 @@ use crate::system::System;
 
 const MOVE_DELAY_MS_MAX: u64 = 5_000;
 
+/// Most sites that the workloads of a run have beside its cluster.
+pub const SITES: usize = site::Purpose::ImportSource as usize;
+
 /// The clients of one system, through all rounds of a run.
 #[async_trait]
 pub trait Workload: Send + Sync {

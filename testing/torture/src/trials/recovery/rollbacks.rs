@@ -1,0 +1,150 @@
+//! Machines are rolled back to a snapshot, or started on older data directories beside their newer disks.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use onefold_local::retry_for;
+use tokio::process::Command;
+
+use super::scene::{Machine, Scene, kill, start};
+use super::{NOTICE_TIME, Scenario};
+
+/// Long enough for the master to delete whatever it takes for garbage.
+const COLLECTION_TIME: Duration = Duration::from_secs(30);
+
+pub(super) const SCENARIOS: &[Scenario] = &[
+    ("one machine is rolled back", |scene| Box::pin(beside_a_newer_one(scene, 1))),
+    ("two machines are rolled back beside the third", |scene| {
+        Box::pin(beside_a_newer_one(scene, 2))
+    }),
+    ("two machines are rolled back and take writes", |scene| Box::pin(fork(scene))),
+    ("all machines are rolled back", |scene| Box::pin(all_machines(scene))),
+    ("the data directories are swapped for older ones", |scene| Box::pin(older_directories(scene))),
+];
+
+/// The objects that a snapshot has, and those that were written after it.
+struct Written {
+    older: Vec<u64>,
+    newer: Vec<u64>,
+}
+
+impl Written {
+    fn all(&self) -> Vec<u64> {
+        [&self.older[..], &self.newer].concat()
+    }
+}
+
+type Part = fn(&Machine) -> &Path;
+const WHOLE_MACHINE: Part = |machine| &machine.folder;
+const DATA_DIRECTORY: Part = |machine| &machine.entry.data_dir;
+
+/// Writes before and after a snapshot of a part of each member, and leaves them stopped.
+async fn write_around_snapshot(scene: &mut Scene, part: Part) -> anyhow::Result<Written> {
+    let older = scene.write(3).await?;
+    kill(&scene.members).await;
+    for member in &scene.members {
+        let folder = part(member);
+        let snapshot = folder.with_extension("snapshot");
+        let copied = Command::new("cp").arg("-a").arg(folder).arg(snapshot).status().await?;
+        ensure!(copied.success(), "{} cannot be copied", folder.display());
+    }
+    start(&scene.members).await?;
+    let newer = scene.write(3).await?;
+    // A node that has read the objects has their entries.
+    for member in &scene.members {
+        member.expect_all(&newer).await?;
+    }
+    kill(&scene.members).await;
+    Ok(Written { older, newer })
+}
+
+/// Exchanges a part of each machine with its snapshot.
+fn swap(machines: &[Machine], part: Part) -> anyhow::Result<()> {
+    for folder in machines.iter().map(part) {
+        let aside = folder.with_extension("aside");
+        fs::rename(folder, &aside)?;
+        fs::rename(folder.with_extension("snapshot"), folder)?;
+        fs::rename(aside, folder.with_extension("snapshot"))?;
+    }
+    Ok(())
+}
+
+/// Nothing is lost while a machine runs that has everything.
+async fn beside_a_newer_one(scene: &mut Scene, rolled_back: usize) -> anyhow::Result<()> {
+    let written = write_around_snapshot(scene, WHOLE_MACHINE).await?;
+    swap(&scene.members[..rolled_back], WHOLE_MACHINE)?;
+    scene.members.reverse();
+    start(&scene.members).await?;
+    for member in &scene.members {
+        member.expect_all(&written.all()).await?;
+    }
+    Ok(())
+}
+
+/// The third machine stops without a wrong answer, and its advice brings its objects out.
+async fn fork(scene: &mut Scene) -> anyhow::Result<()> {
+    let written = write_around_snapshot(scene, WHOLE_MACHINE).await?;
+    swap(&scene.members[..2], WHOLE_MACHINE)?;
+    start(&scene.members[..2]).await?;
+    let current = [scene.write(2).await?, written.older.clone()].concat();
+    let third = &scene.members[2];
+    third.start()?;
+    let stop = || async {
+        if let Err(wrong) = third.unreadable(&current).await {
+            return Ok(Err(wrong));
+        }
+        third.last_words().map(Ok).context("the node with the other history does not stop")
+    };
+    let last_words = retry_for(NOTICE_TIME, stop).await??;
+    ensure!(last_words.contains("backup create"), "the third node ends with: {last_words}");
+    for member in &scene.members[..2] {
+        member.expect_all(&current).await?;
+    }
+    scene.members[0].expect_finding("another history").await?;
+
+    let target = scene.backups();
+    let data_dir = format!("--data-dir={}", third.entry.data_dir.display());
+    third.program.run(&["backup", "create", &target, &data_dir, "--allow-missing"]).await?;
+    scene.start_spare().await?;
+    scene.spare.program.run(&["backup", "restore", &target]).await?;
+    scene.spare.expect_all(&written.all()).await
+}
+
+async fn all_machines(scene: &mut Scene) -> anyhow::Result<()> {
+    let written = write_around_snapshot(scene, WHOLE_MACHINE).await?;
+    swap(&scene.members, WHOLE_MACHINE)?;
+    start(&scene.members).await?;
+    let current = [scene.write(3).await?, written.older].concat();
+    for member in &scene.members {
+        member.expect_all(&current).await?;
+    }
+    Ok(())
+}
+
+/// The cluster says what is wrong, and all objects are back with the right directories, although it took writes.
+async fn older_directories(scene: &mut Scene) -> anyhow::Result<()> {
+    const FINDING: &str = "newer than the metadata";
+    let written = write_around_snapshot(scene, DATA_DIRECTORY).await?;
+    swap(&scene.members, DATA_DIRECTORY)?;
+    start(&scene.members).await?;
+    let meanwhile = scene.write(3).await?;
+    let first = &scene.members[0];
+    first.expect_all(&meanwhile).await?;
+    let finding = first.expect_finding(FINDING).await;
+    tokio::time::sleep(COLLECTION_TIME).await;
+
+    kill(&scene.members).await;
+    swap(&scene.members, DATA_DIRECTORY)?;
+    start(&scene.members).await?;
+    first.expect_all(&written.all()).await?;
+    finding?;
+    // Now the chunks that were written meanwhile are those of another history.
+    first.expect_finding(FINDING).await?;
+    first.program.run(&["node", "revive", "--accept-rollback"]).await?;
+    tokio::time::sleep(COLLECTION_TIME).await;
+    let doctor = first.program.attempt(&["doctor"]).await?;
+    ensure!(!doctor.printed.contains(FINDING), "the rollback is not accepted");
+    first.expect_all(&written.all()).await
+}
