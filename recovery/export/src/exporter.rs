@@ -14,6 +14,7 @@ use onefold_s3_client::{Client, Depth};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
+use crate::guard::{Counts, MARKER};
 use crate::listings::side_by_side;
 use crate::object::Difference;
 use crate::target::Target;
@@ -24,8 +25,6 @@ use crate::{Error, Report};
 const VERIFYING_PASSES_MAX: usize = 3;
 /// When the target fails or forbids so many keys in a row, the fault is not with those keys.
 const FAILURES_IN_A_ROW_MAX: u32 = 20;
-/// Fewer surplus objects than this are no surprise, unless the source is empty.
-const SURPRISE_OBJECTS_MIN: u64 = 10;
 
 /// What becomes of objects that have no file here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,8 +66,10 @@ pub struct Exporter {
     pub(crate) opaque_etags: [AtomicBool; 2],
     /// What the target is known to make of some headers, so that uploading again would change nothing.
     pub(crate) rewritten: Mutex<BTreeSet<Difference>>,
-    /// Once removals wait for a person, they do for the rest of the run: what it copies must not outweigh them.
-    has_stopped_removals: AtomicBool,
+    /// Whether the guard has looked at the target.
+    pub(crate) is_guard_armed: AtomicBool,
+    /// Whether the target records that removals wait for a person.
+    pub(crate) has_marker: AtomicBool,
     failures_in_a_row: AtomicU32,
     throttle: Mutex<Throttle>,
     began: Instant,
@@ -95,7 +96,8 @@ impl Exporter {
             uploads: Mutex::default(),
             opaque_etags: Default::default(),
             rewritten: Mutex::default(),
-            has_stopped_removals: false.into(),
+            is_guard_armed: false.into(),
+            has_marker: false.into(),
             failures_in_a_row: 0.into(),
             throttle: Throttle::new(options.bytes_per_second).into(),
             began: Instant::now(),
@@ -162,6 +164,7 @@ impl Exporter {
     /// When either side fails as a whole. What concerns one key goes to the [report](Self::report).
     pub fn pass(&self, depth: Depth) -> Outcome<'_> {
         Box::pin(async move {
+            self.arm_guard().await?;
             self.report.lock().begin_pass();
             let mut objects = 0;
             let pairs = side_by_side(self, "", &self.target.0.target().prefix);
@@ -172,19 +175,20 @@ impl Exporter {
                 })
                 .await?;
             let Report { surplus, files, .. } = self.report();
-            if surplus == 0 || self.options.deletions == Deletions::Keep {
+            if self.options.deletions == Deletions::Keep {
                 return Ok(());
             }
-            let is_many = files == 0 || surplus >= SURPRISE_OBJECTS_MIN && surplus > objects / 4;
-            let is_doubtful = is_many || self.has_stopped_removals.load(Ordering::Relaxed);
-            if is_doubtful && self.options.deletions != Deletions::Always {
-                self.has_stopped_removals.store(true, Ordering::Relaxed);
+            if surplus == 0 {
+                return self.lift_stop().await;
+            }
+            self.stop_if_surprising(Counts { files, objects, surplus }).await?;
+            if self.is_stopped() {
                 self.report.lock().is_removal_stopped = true;
                 return Ok(());
             }
             self.remove_surplus("", surplus).await?;
             self.report.lock().surplus = 0;
-            Ok(())
+            self.lift_stop().await
         })
     }
 
@@ -239,7 +243,8 @@ impl Exporter {
                 keys.keys().copied().partition(|key| keys[key]);
             self.reconcile_keys(present).await?;
             self.reconcile_keys(gone).await?;
-            if self.options.deletions != Deletions::Keep {
+            // A folder in the target may hold the very objects that the guard protects.
+            if self.options.deletions != Deletions::Keep && !self.is_stopped() {
                 for folder in folders {
                     self.remove_surplus(folder, u64::MAX).await?;
                 }
@@ -320,6 +325,9 @@ impl Exporter {
 
     /// The empty name is the marker of the folder itself, and a bucket has none.
     pub(crate) fn is_exported(&self, name: &str) -> bool {
+        if name == MARKER {
+            return false;
+        }
         !name.is_empty() || !self.source.is_bucket() && !self.target.0.target().prefix.is_empty()
     }
 

@@ -20,6 +20,7 @@
 
 mod aliases;
 mod exporter;
+mod guard;
 mod listings;
 mod object;
 mod reconcile;

@@ -62,7 +62,7 @@ pub(crate) struct Job {
     /// Whether an object under SSE-S3 has matched its ETag, which shows that this store's are MD5s.
     pub(crate) has_md5_under_sse: AtomicBool,
     /// While removals wait for a person: the versions that were here when they began to.
-    present_at_stop: Mutex<Option<u64>>,
+    pub(crate) present_at_stop: Mutex<Option<u64>>,
     throttle: Mutex<Throttle>,
     began: Instant,
 }
@@ -180,7 +180,7 @@ impl Pass {
             join_until(&mut tasks, 0).await
         };
         tokio::try_join!(reconciling, listing)?;
-        self.settle_removals(first_file.as_ref()).await;
+        self.settle_removals(first_file.as_ref()).boxed().await?;
         let mut report = self.job.report.lock();
         if let keys @ 1.. = report.unlisted.saturating_sub(report.listed_late) {
             let reason = format!(
@@ -198,7 +198,11 @@ impl Pass {
     }
 
     /// Submits the removals of a pass that has seen the whole bucket, or reports why it does not.
-    async fn settle_removals(&self, first_file: Option<&Listed>) {
+    async fn settle_removals(&self, first_file: Option<&Listed>) -> Result<(), Error> {
+        let deletions = self.job.options.deletions;
+        if deletions == Deletions::Keep {
+            return Ok(());
+        }
         let removals = std::mem::take(&mut *self.removals.lock());
         let Removals { present, missing, .. } = removals;
         // A source that loses everything during a pass seems to lack only what was not yet listed.
@@ -206,27 +210,28 @@ impl Pass {
             Some(file) if missing > 0 => self.has_vanished(file).await,
             _ => false,
         };
-        {
+        let stop = self.job.stop().await?;
+        let listed = self.job.report.lock().versions;
+        if removals.need_confirmation(deletions, listed, stop) {
+            self.job.set_stop(stop.or(Some(present))).await?;
             let mut report = self.job.report.lock();
-            let mut present_at_stop = self.job.present_at_stop.lock();
-            let deletions = self.job.options.deletions;
-            if removals.need_confirmation(deletions, report.versions, *present_at_stop) {
-                present_at_stop.get_or_insert(present);
-                report.surplus += missing;
-                report.is_removal_stopped = true;
-                return;
-            }
-            if is_outdated {
-                report.differences += missing;
-                return;
-            }
-            *present_at_stop = None;
-            // Those that did not fit need another pass.
-            report.differences += missing - removals.waiting.len() as u64;
+            report.surplus += missing;
+            report.is_removal_stopped = true;
+            return Ok(());
         }
+        if is_outdated {
+            self.job.report.lock().differences += missing;
+            return Ok(());
+        }
+        if stop.is_some() {
+            self.job.set_stop(None).await?;
+        }
+        // Those that did not fit need another pass.
+        self.job.report.lock().differences += missing - removals.waiting.len() as u64;
         for (key, step) in removals.waiting {
             self.submit(&key, step).await;
         }
+        Ok(())
     }
 }
 

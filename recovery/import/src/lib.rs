@@ -33,6 +33,7 @@ mod report;
 pub mod server;
 mod settings;
 mod source;
+mod stops;
 mod transfer;
 pub mod users;
 

@@ -1,4 +1,4 @@
-//! The calls of an import (560 to 566). Any node answers them. They are for administrators: they set times, ETags
+//! The calls of an import (560 to 566, 568 and 569). Any node answers them. They are for administrators: they set times, ETags
 //! and locks as no client of S3 can.
 
 use std::ops::Range;
@@ -30,6 +30,11 @@ methods! {
     565 pub DigestRange "import.digest" (String, String, Version, Range<u64>) => [u8; 16], Administer on Cluster;
     /// Whether the cluster's level has a feature. Nodes up to 0.3.0 do not know the call.
     566 pub HasFeature "import.feature" ImportFeature => bool, Administer on Cluster;
+    /// By bucket and source: how many versions were here when removals began to wait for a person, if they do.
+    /// Nodes up to 0.4.0 know neither this call nor the next.
+    568 pub GetStop "import.stop" (String, String) => Option<u64>, Administer on Cluster;
+    /// Records that number, or that removals no longer wait.
+    569 pub SetStop "import.set_stop" (String, String, Option<u64>) => (), Administer on Cluster;
 }
 
 /// What an import does only once all nodes can.

@@ -42,7 +42,7 @@ impl Pass {
         History { key, source, target }: History,
     ) -> Result<(), Error> {
         if target.iter().any(|it| it.file.is_some() && self.source_id(it).is_none()) {
-            let reason = "a file that was not imported from there has this key, and stays; remove it to get the source's";
+            let reason = "a file that was not imported from there has this key, and stays; move it away to get the source's";
             self.leave(&key, &source, reason.into());
             return Ok(());
         }
@@ -188,7 +188,7 @@ impl Pass {
             != (listed.size, &there.content_type, &there.metadata)
         {
             return Err(VersionError::Unfit(format!(
-                "its size or metadata differs; remove version {} here, and import again",
+                "its size or metadata differs; save and remove version {} here, and import again",
                 entry.version
             )));
         }

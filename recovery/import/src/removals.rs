@@ -51,8 +51,10 @@ impl Removals {
         let is_several = self.missing >= SURPRISE_VERSIONS_MIN;
         match deletions {
             Deletions::Keep | Deletions::Always => false,
-            Deletions::UnlessSourceIsEmpty => listed == 0 && self.missing > 1,
-            Deletions::UnlessMany => {
+            Deletions::UnlessSourceIsEmpty if present_then.is_none() => {
+                listed == 0 && self.missing > 1
+            }
+            Deletions::UnlessSourceIsEmpty | Deletions::UnlessMany => {
                 let is_everything = self.missing > 1 && self.missing >= present;
                 is_everything || is_several && self.missing > present / 4
             }
@@ -79,6 +81,7 @@ mod tests {
     #[test]
     fn a_source_that_fills_with_other_objects_lifts_no_stop() {
         assert!(stops(Deletions::UnlessMany, 100, 5000, Some(100)));
+        assert!(stops(Deletions::UnlessSourceIsEmpty, 100, 101, Some(100)));
         assert!(!stops(Deletions::UnlessMany, 3, 5000, Some(100)), "its objects are back");
     }
 

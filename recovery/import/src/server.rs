@@ -22,6 +22,7 @@ struct Server {
 
 /// Enters the methods into a node's router.
 pub fn register(files: LocalFiles, keys: Arc<dyn AccessKeys>, router: &mut Router) {
+    crate::stops::register(&files, router);
     let server = Arc::new(Server { files, keys });
     router.answer(BeginImport, &server, async |server, beginning| {
         server.check(&beginning.bucket).await?;

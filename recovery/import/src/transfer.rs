@@ -390,7 +390,7 @@ impl Job {
             );
             if self.cluster.ask::<DigestRange>(&range).await?[..] != Md5::digest(block)[..] {
                 return Err(VersionError::Unfit(format!(
-                    "its bytes differ; remove version {version} here, and import again"
+                    "its bytes differ; save and remove version {version} here, and import again"
                 )));
             }
         }

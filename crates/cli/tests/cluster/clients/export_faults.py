@@ -141,8 +141,11 @@ def deletions_travel_only_on_request() -> None:
     assert run(0)["surplus"] == 1 and "in/c" in objects
     assert run(0, "--delete")["removed"] == 1
     objects.update({f"foreign/{number}": objects["a"] for number in range(10)})
-    assert run(1, "--delete")["is_removal_stopped"] and len(objects) == 12
-    assert run(0, "--force-delete")["removed"] == 10
+    assert run(1, "--delete")["is_removal_stopped"] and ".onefold-export-stopped" in objects
+    # So few would stop no export by themselves.
+    del objects["foreign/0"]
+    assert run(1, "--delete")["surplus"] == 9
+    assert run(0, "--force-delete")["removed"] == 9 and len(objects) == 2
 
 
 def wrong_places_and_missing_rights_are_refused() -> None:

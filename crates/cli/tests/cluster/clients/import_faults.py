@@ -159,4 +159,7 @@ with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as following:
     assert "--force-delete" in following.stderr.read()
 assert following.returncode == 1
 assert json.loads(run(1, target="/last"))["surplus"] == 12
+# A source that gets new objects is no longer empty, and has still lost the others.
+OBJECTS["after-the-loss"] = next(iter(saved.values()))
+assert json.loads(run(1, target="/last"))["surplus"] == 12
 assert json.loads(run(0, target="/last", how="--force-delete"))["removed"] == 12
