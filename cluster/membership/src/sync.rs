@@ -16,6 +16,7 @@ use onefold_types::{Location, NodeId, Revision};
 use onefold_worker::Worker;
 use parking_lot::Mutex;
 
+use crate::joining::announce::AnnounceAddress;
 use crate::joining::formation::{Join, JoinRequest};
 use crate::joining::probe::{Probe, ProbeResponder};
 use crate::member::Membership;
@@ -188,7 +189,8 @@ fn update_addresses(
     for record in registry.members().filter(|record| !registry.is_displaced(record)) {
         let is_known = gone.remove(&record.id).is_some();
         let before = recorded.insert(record.id, record.address.clone());
-        if !is_known || before.as_ref() != Some(&record.address) {
+        let is_news = !is_known || before.as_ref() != Some(&record.address);
+        if is_news && record.id != member.id {
             member.peers.set_address(record.id, record.address.clone());
         }
     }
@@ -217,6 +219,8 @@ async fn until_refused_at_start(member: &Membership) {
 async fn exchange(member: &Membership) {
     let mut last = member.id;
     let mut logged = String::new();
+    // The contacts that were told this node's address since they last failed to answer.
+    let mut greeted = BTreeSet::new();
     loop {
         let leaves = member.registry.get().state(member.id) == Some(NodeState::Removing);
         let pause = if leaves { LEAVING_INTERVAL } else { EXCHANGE_INTERVAL };
@@ -225,37 +229,50 @@ async fn exchange(member: &Membership) {
         let mut others = member.contacts();
         others.sort_unstable();
         let next = others.iter().find(|id| **id > last).or(others.first());
-        let Some(&other) = next else { continue };
+        let Some(&other) = next else {
+            report_address(member, member.id, &mut logged).await;
+            continue;
+        };
         last = other;
         let call = member.peers.ask::<Exchange>(other, &registry.revision, EXCHANGE_TIMEOUT);
         match call.await {
             Ok(later) => {
                 later.into_iter().for_each(|later| member.registry.offer(&later));
-                let problem = report_address(member, other).await.err().unwrap_or_default();
-                if !problem.is_empty() && problem != logged {
-                    tracing::warn!("the cluster does not note this node's address: {problem}");
+                report_address(member, other, &mut logged).await;
+                // A node that was down while all others moved can reach none of them to ask.
+                if !greeted.contains(&other) {
+                    let greeting =
+                        member.peers.ask::<AnnounceAddress>(other, &member.address, MOVE_TIMEOUT);
+                    greeted.extend(greeting.await.is_ok().then_some(other));
                 }
-                logged = problem;
             }
             Err(CallError::Refused { reason: Refusal::Removed { node: id }, .. })
                 if id == member.id =>
             {
                 return;
             }
-            Err(error) => tracing::debug!("asking node {other} for the members: {error}"),
+            Err(error) => {
+                greeted.remove(&other);
+                tracing::debug!("asking node {other} for the members: {error}");
+            }
         }
     }
 }
 
 /// Has the registry record this node's address, if it has moved or an empty directory has taken its place.
-async fn report_address(member: &Membership, other: NodeId) -> Result<(), String> {
+/// `logged` is the last failure, which is not logged again.
+async fn report_address(member: &Membership, other: NodeId, logged: &mut String) {
     let registry = member.registry.get();
     let own = registry.all.get(&member.id).filter(|_| registry.next > 0);
     let moved = own.filter(|own| own.address != member.address || registry.may_return(own.id));
-    let Some(incarnation) = moved.and_then(|own| own.incarnation) else { return Ok(()) };
+    let Some(incarnation) = moved.and_then(|own| own.incarnation) else { return };
     let request = JoinRequest { incarnation, address: member.address.clone() };
     let call = member.peers.ask::<Join>(other, &request, MOVE_TIMEOUT);
-    call.await.map(drop).map_err(|error| error.to_string())
+    let problem = call.await.err().map(|error| error.to_string()).unwrap_or_default();
+    if !problem.is_empty() && problem != *logged {
+        tracing::warn!("the cluster does not note this node's address: {problem}");
+    }
+    *logged = problem;
 }
 
 /// Records this node's zone and rack in the registry, whenever that has others. Never ends.

@@ -71,10 +71,23 @@ pub async fn announce(peers: &Peers, responder: &ProbeResponder) {
             continue;
         }
         let address = &own.address;
+        let named = own.founders.iter().filter(|named| *named != address);
+        join_all(named.map(|named| discover(peers, responder, named))).await;
         let mut others = own.founders;
         others.extend(peers.addresses().into_values());
+        // Another member may have taken this node's former address.
+        others.extend(members.into_iter().map(|member| member.address));
         others.remove(address);
         join_all(others.into_iter().map(|other| send(peers, other, address))).await;
+    }
+}
+
+/// Notes which member is at an address of `--join`, which may be newer than all that the data directory knows.
+async fn discover(peers: &Peers, responder: &ProbeResponder, address: &str) {
+    let Ok(found) = probe(peers, address, PROBE_TIMEOUT).await else { return };
+    let formed = responder.get().formed;
+    if let Some(member) = formed.as_ref().and_then(|formed| formed.member(found.incarnation)) {
+        accept(peers, responder, member.id, found.address).await;
     }
 }
 

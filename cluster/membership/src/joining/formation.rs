@@ -334,8 +334,7 @@ fn missing(own: &ProbeAnswer, answers: &Answers) -> Vec<String> {
         match answer {
             Err(error) => missing.push(error.to_string()),
             Ok(answer) if !incarnations.insert(answer.incarnation) => missing.push(format!(
-                "{address} runs on a copy of another founder's data directory; start it on an empty \
-                 one"
+                "{address} runs on a copy of another founder's data directory; start it on another, empty one"
             )),
             Ok(answer) if answer.address != *address => missing.push(format!(
                 "{address} calls itself {}; use the same spelling in every --join",

@@ -88,6 +88,8 @@ pub async fn join(
         peers.set_address(member.id, member.address.clone());
     }
     let id = data_dir.node().expect("a formed directory is a member");
+    // The node may have moved, and calls itself before the registry knows that.
+    peers.set_address(id, config.advertise.clone());
     Ok(Joined { id, formed, peers, identity, responder })
 }
 
@@ -152,7 +154,7 @@ fn warn_if_alone(config: &PeerConfig, formed: &Formed) {
     if let ([alone], true) = (&formed.members[..], expects_others) {
         tracing::warn!(
             "this data directory is node {} of cluster {}, which has no other; --join changes nothing \
-             about that: to join another cluster, start on an empty directory",
+             about that: to join another cluster, start on another, empty directory",
             alone.id,
             formed.cluster
         );

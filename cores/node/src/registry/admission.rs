@@ -79,7 +79,8 @@ fn check_others(
     let is_silent = |other: &NodeRecord| other.state.is_staying() && !answering.contains(&other.id);
     let missing: BTreeSet<NodeId> = registry
         .members()
-        .filter(|other| other.address != former.address)
+        .filter(|other| other.id != former.id)
+        .filter(|other| other.address != former.address || other.state.is_staying())
         .filter(|other| is_silent(other) || registry.may_return(other.id))
         .map(|other| other.id)
         .collect();
@@ -94,8 +95,11 @@ fn readmit(registry: &Registry, known: &NodeRecord, address: &str) -> Decision<N
     if known.state == NodeState::Removed && !is_returning {
         return Err(ChangeRefused::Removed(known.id));
     }
+    // Members may exchange their addresses, as under DHCP: the other one reports its new address in turn. A node
+    // that is being removed would pass for one whose directory was replaced.
     if known.address != address
         && let Some(other) = registry.members().find(|record| record.address == address)
+        && !(known.state.is_staying() && other.state.is_staying())
     {
         return Err(ChangeRefused::AddressTaken { address: address.to_owned(), node: other.id });
     }
@@ -164,6 +168,17 @@ mod tests {
             registry.apply(finish_removal(&registry, NodeId(4)).unwrap());
             assert_eq!(registry.refused(), [NodeId(4)].into());
         }
+    }
+
+    #[test]
+    fn two_members_exchange_their_addresses() {
+        let mut registry = registry();
+        registry.apply(arrive(&registry, 101, "h:2", &[]).unwrap());
+        let empty = arrive(&registry, 55, "h:2", &[3]);
+        assert!(matches!(empty, Err(ChangeRefused::Suspicious { .. })), "it could be either node");
+        registry.apply(arrive(&registry, 102, "h:1", &[]).unwrap());
+        let active = registry.having(|state| state == NodeState::Active);
+        assert_eq!(Vec::from_iter(active.map(|record| &record.address)), ["h:2", "h:1", "h:3"]);
     }
 
     #[test]

@@ -28,8 +28,8 @@ pub enum ChangeRefused {
     Unknown(NodeId),
     /// The node left for good.
     #[error(
-        "node {0} was removed from the cluster, and its number is not given again; let the machine \
-         join as a new node on an empty data directory"
+        "node {0} was removed from the cluster, and its number is not given again; keep its data \
+         directory, and let the machine join as a new node on another, empty one"
     )]
     Removed(NodeId),
     /// Nobody could connect to it.
@@ -344,6 +344,7 @@ pub(super) mod tests {
         assert_eq!(registry.state(NodeId(4)), Some(NodeState::Joining));
         let moved = admit(&registry, 55, "h:44").unwrap();
         assert_eq!(moved.put[0].address, "h:44");
+        registry.apply(retire(&registry, NodeId(1), false).unwrap());
         assert!(matches!(
             admit(&registry, 55, "h:1"),
             Err(ChangeRefused::AddressTaken { node: NodeId(1), .. })
