@@ -20,7 +20,7 @@ from chart import until
 
 HERE = Path(__file__).resolve().parent
 SERVER = "https://127.0.0.1:6443"
-LAST_RELEASE = "4b512b1"
+LAST_RELEASE = "dc4e2bc"
 PODS = "api/v1/namespaces/default/pods"
 STATEFUL_SET = "apis/apps/v1/namespaces/default/statefulsets/onefold"
 API_SERVER = """kube-apiserver --etcd-servers http://127.0.0.1:2379 --cert-dir .

@@ -52,6 +52,11 @@ def eventually(holds: Callable[[], bool]) -> bool:
     return False
 
 
+def becomes(what: object, read: Callable[[], object], wanted: object) -> None:
+    if not eventually(lambda: read() == wanted):
+        same(what, read(), wanted)
+
+
 @dataclass
 class Node:
     number: int

@@ -110,12 +110,17 @@ def survey_files(it: Survey, folder: Path) -> None:
     it.run("fs snapshot", "/data/in", "/data/copy")
     it.do("fs", "quota", "/data", "--bytes=1G", "--files=1000")
     it.run("fs quota", "/data")
+    it.do("fs", "quota", "/data/in", "--bytes=1G", "--files=1000")
+    it.run("fs quota /data/in")
     it.run("fs ls", "/data")
     it.run("fs stat", "/data/in/text")
     it.run("fs stat /data")
     it.run("fs stat /data/in")
     it.run("fs du", "/data")
+    cursor = it.run("fs watch", "/data", "--no-wait")["cursor"]
+    it.do("fs", "cp", "/data/in/text", "/data/again")
     it.do("fs", "rm", "/data/log")
+    it.run("fs watch", "/data", "--no-wait", f"--from={cursor}")
     it.run("fs ls --removed", "/data")
     it.run("fs df")
     it.run("fs scrub")
@@ -159,6 +164,26 @@ def survey_users(it: Survey, folder: Path) -> None:
     it.run("user remove", "ada")
 
 
+def survey_gateway(survey: Survey) -> None:
+    survey.run(
+        "s3 account limit",
+        "partner",
+        "--requests-per-second=100",
+        "--bytes-per-second=1M",
+        "--bytes=1G",
+        "--objects=1000",
+    )
+    survey.run("s3 account usage")
+    for verb in ("create", "rotate", "enable", "disable"):
+        survey.run(f"s3 kms {verb}", "ledger")
+    survey.run("s3 kms list")
+    survey.run("s3 kms remove", "ledger")
+    survey.run("s3 webhook add", "thumbs", f"https://{survey.node.address('http-listen')}/nowhere")
+    survey.run("s3 webhook list")
+    survey.run("s3 webhook status")
+    survey.run("s3 webhook remove", "thumbs")
+
+
 def survey_backups(it: Survey, folder: Path) -> None:
     target = folder / "backups"
     it.run("backup create", target)
@@ -191,7 +216,15 @@ def survey_states(it: Survey, standby: Node) -> bool:
 
 
 def survey_cluster(it: Survey, unused_address: str) -> None:
-    for label in ("status", "doctor", "node list", "upgrade status"):
+    for label in (
+        "status",
+        "doctor",
+        "node list",
+        "upgrade status",
+        "node revive",
+        "rebalance pause",
+        "rebalance resume",
+    ):
         it.run(label)
     it.run("bench kv", "--seconds=1", "--clients=1", "put")
     it.run("node add", unused_address)
@@ -234,6 +267,7 @@ def survey(program: str, folder: Path, base_port: int) -> Survey:
         survey_files(it, folder)
         survey_jobs_and_services(it, base_port + 40)
         survey_users(it, folder)
+        survey_gateway(it)
         survey_backups(it, folder)
         survey_standby(it, standby)
         for path in ("/health", "/readyz"):

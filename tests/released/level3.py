@@ -10,7 +10,7 @@ from typing import Any, Optional
 
 from cluster import Node, b64, eventually, running, same, unpacked
 from level3_mount import read_mount
-from stored import KEEP_ALL, Site, digest, once_served
+from stored import KEEP_ALL, Site, digest, once_served, place
 
 HERE = Path(__file__).parent / "level3"
 WANTED = json.loads((HERE / "contents.json").read_bytes())
@@ -65,16 +65,9 @@ def read_keys(site: Site) -> None:
 
 
 def read_objects(site: Site) -> None:
-    latest: dict[str, Any] = {}
-    for row in WANTED["objects"]:
-        latest.setdefault(row["path"], {})
-        if row["since"] <= site.generation:
-            latest[row["path"]] = row
-    for path, row in latest.items():
+    for path, row in site.latest(WANTED["objects"]).items():
         site.compare_object(path, row)
-    for row in WANTED["ranges"]:
-        got = site.s3("GET", row["path"], headers={"range": f"bytes={row['bytes']}"})
-        same(row, digest(got.body), row["digest"])
+    site.compare_ranges(WANTED["ranges"])
 
 
 def versions_in(site: Site, bucket: str) -> list[dict[str, str]]:
@@ -158,25 +151,13 @@ def read_services(site: Site) -> None:
 def read_layout(site: Site) -> None:
     """Where things are, which backups do not hold."""
     data = site.any().folder / "data"
-    same("the level", site.listed("upgrade", "status")["level"], 3)
-    nodes = [
-        (it["node"], it["state"], it["location"]["rack"]) for it in site.listed("node", "list")
-    ]
-    same("nodes", nodes, [(node.number, "active", f"r{node.number}") for node in site.nodes])
-    site.any().wait_until_healthy(site.program)
-    groups = site.listed("status", "--placement")["placement"]["groups"]
-    replicas = {group["name"]: len(group["voters"]) for group in groups}
-    same("replicas", {name: replicas.get(name) for name in WANTED["replicas"]}, WANTED["replicas"])
-    placed = {it["bucket"]: it["group"] for it in site.listed("fs", "groups", "--buckets")}
-    same("the groups of buckets", placed, WANTED["groups"])
+    site.compare_layout(3, WANTED)
     events = site.listed("status", "--events")["events"]
     events = [{name: event[name] for name in ("time", "kind", "node")} for event in events]
     same("events that are gone", [row for row in WANTED["events"] if row not in events], [])
     disks = sorted((it["node"], it["path"], it["state"]) for it in site.listed("disk", "list"))
     wanted = [(row["node"], str(data / row["path"]), row["state"]) for row in WANTED["disks"]]
     same("disks", disks, wanted)
-    aside = [*data.glob("**/set-aside"), *data.glob("**/*.damaged")]
-    same("data set aside", aside, [])
 
 
 def read_what_backups_lack(site: Site) -> None:
@@ -204,22 +185,13 @@ def start(program: str, some: list[Node], nodes: list[Node]) -> None:
         node.wait_until_ready()
 
 
-def scrub(site: Site) -> None:
-    def are_alive() -> bool:
-        return sum(server["alive"] for server in site.listed("fs", "df")["servers"]) == NODES
-
-    same("all chunkservers", eventually(are_alive), True)
-    damaged = [node["scrub"]["damaged"] for node in site.listed("fs", "scrub")]
-    same("damaged replicas and fragments", damaged, [0] * NODES)
-
-
 def check_nodes(program: str, nodes: list[Node], readers: list[Reader]) -> None:
     with running(nodes):
         start(program, nodes, nodes)
         site = Site(program, nodes, LAST)
         site.wait_until_addresses_are_noted()
         # Before any read, which would have a damaged replica repaired.
-        scrub(site)
+        site.scrub()
         away = [node for node in nodes if node.number in HOLDERS_OF_DATA]
         for node in away:
             node.stop(in_order=False)
@@ -242,14 +214,6 @@ def check_backup(program: str, node: Node, name: str, readers: list[Reader]) -> 
         if name == WANTED["backups"][-1]:
             site.must("backup", "verify", *target)
             site.must("backup", "create", *target, "--take-over")
-
-
-def place(number: int, folder: Path, base_port: int) -> Node:
-    """A node whose services, ten ports apart, lie between the nodes' own ports."""
-    row, column = divmod(number - 1, 6)
-    first_service = base_port + 40 * row + 4 + column
-    offset = first_service - min(SERVICE_PORTS.values()) - (number - 1)
-    return Node(number, folder, base_port, True, offset)
 
 
 def main() -> None:

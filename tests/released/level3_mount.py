@@ -1,70 +1,12 @@
 """Mounts the bucket of level 3 that was written through a mount, and compares its tree."""
 
 import fcntl
-import os
-import stat
-import subprocess
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from cluster import ENVIRONMENT, PATIENCE_SECONDS, eventually, same
+from cluster import eventually, same
+from mounts import compare_tree, mounted
 from stored import Site, digest
-
-
-@contextmanager
-def mounted(site: Site, bucket: str) -> Iterator[Path]:
-    node = site.any()
-    folder = node.folder / f"mount-{node.number}"
-    folder.mkdir()
-    command = [site.program, f"--endpoint={node.address('listen')}"]
-    command += [f"--login={node.admin_login()}", "fs", "mount", bucket, str(folder)]
-    with subprocess.Popen(command, env={**ENVIRONMENT, "XDG_CONFIG_HOME": os.devnull}) as mount:
-        try:
-            eventually(lambda: folder.is_mount() or mount.poll() is not None)
-            same(f"{bucket} is mounted", folder.is_mount(), True)
-            yield folder
-        finally:
-            subprocess.run(["umount", "--lazy", folder], check=False)
-            mount.terminate()
-            mount.wait(PATIENCE_SECONDS)
-
-
-def describe(top: Path) -> dict[str, dict[str, object]]:
-    """A row for each path below `top`. Hard links have the same `first_name`."""
-    rows = {}
-    first_names: dict[int, str] = {}
-    for path in sorted(top.rglob("*"), key=str):
-        name = str(path.relative_to(top))
-        status = path.lstat()
-        attributes = {
-            key: digest(os.getxattr(path, key, follow_symlinks=False))
-            for key in os.listxattr(path, follow_symlinks=False)
-        }
-        row: dict[str, object] = {
-            "path": name,
-            "mode": stat.filemode(status.st_mode),
-            "owner": status.st_uid,
-            "group": status.st_gid,
-            "modified_ns": status.st_mtime_ns,
-            "attributes": attributes,
-        }
-        if not stat.S_ISDIR(status.st_mode):
-            row["links"] = status.st_nlink
-            row["first_name"] = first_names.setdefault(status.st_ino, name)
-            row["size"] = status.st_size
-            row["content"] = content(path, status)
-        rows[name] = row
-    return rows
-
-
-def content(path: Path, status: os.stat_result) -> object:
-    if stat.S_ISREG(status.st_mode):
-        return digest(path.read_bytes())
-    if stat.S_ISLNK(status.st_mode):
-        return os.readlink(path)
-    return status.st_rdev
 
 
 def can_lock(path: Path) -> bool:
@@ -80,10 +22,7 @@ def read_mount(site: Site, wanted: Any, has_lock: bool) -> None:
     """`has_lock` if the cluster remembers the lock of a mount that was killed."""
     with mounted(site, "/posix") as folder:
         tree = folder / "tree"
-        found = describe(tree)
-        same("the names", sorted(found), sorted(row["path"] for row in wanted["tree"]))
-        for row in wanted["tree"]:
-            same(ascii(row["path"]), found[row["path"]], row)
+        compare_tree(tree, wanted["tree"])
         with (tree / "one").open("ab") as file:
             file.write(b"appended")
         linked = site.must("fs", "cat", "/posix/tree/shared/three")

@@ -14,7 +14,7 @@ SOMETIMES_EMPTY = {
     "kv keyspace create": {".leader?", ".usage?"},
     "kv keyspace set": {".leader?", ".usage?"},
     "kv keyspace show": {".leader?", ".usage?"},
-    "service deploy": {".running?"},
+    "service deploy": {".program?", ".running?"},
     "torture": {".hit?"},
 }
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Rolling upgrades from the last release under load: run.sh PROGRAM [PROGRAM_OF_THAT_RELEASE]
 set -euo pipefail
-release=${RELEASE:-4b512b1}
+release=${RELEASE:-dc4e2bc}
 root=$(cd "$(dirname "$0")/../.." && pwd)
 work=$root/target/released/$release
 previous=${2:-$work/onefold}

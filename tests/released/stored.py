@@ -12,12 +12,20 @@ from cluster import Answer, Node, b64, eventually, same, sha256
 
 # Nothing may expire, however much later this runs.
 KEEP_ALL = ("--undelete-hours=800000", "--etcd-auto-compaction-retention=0")
+FIRST_SERVICE_PORT = 1100
 CUSTOMER_KEY = hashlib.sha256(b"a throw-away key of a client").digest()
 SSE = "x-amz-server-side-encryption"
 
 
 def digest(data: bytes) -> str:
     return sha256(data)[:16]
+
+
+def subset(record: Any, wanted: Any) -> Any:
+    """The fields of a record that `wanted` has, at any depth."""
+    if not isinstance(wanted, dict) or not isinstance(record, dict):
+        return record
+    return {name: subset(record.get(name), inner) for name, inner in wanted.items()}
 
 
 def customer(key: bytes) -> dict[str, str]:
@@ -72,11 +80,11 @@ class Site:
         access, secret = f"example-{key}", f"throw-away-{key}"
         return node.s3(method, path, query, body, access, secret, headers=headers)
 
-    def log_in(self, user: str) -> Path:
+    def log_in(self, user: str, *flags: str) -> Path:
         """A new login of a user."""
         node = self.any()
         login = node.folder / f"{user}-{node.number}.pem"
-        token = re.findall(rb"onefold\d+_\S+", self.must("user", "add", user))[0]
+        token = re.findall(rb"onefold\d+_\S+", self.must("user", "add", user, *flags))[0]
         same("a login", node.run(self.program, "login", login=login, given=token).returncode, 0)
         return login
 
@@ -96,6 +104,15 @@ class Site:
         self.s3("POST", path, f"uploadId={upload['id']}", parts)
         return self.s3("GET", path).body
 
+    def latest(self, rows: Any) -> dict[str, Any]:
+        """The row of each path in this generation, which is empty for one that came later."""
+        latest: dict[str, Any] = {}
+        for row in rows:
+            latest.setdefault(row["path"], {})
+            if row["since"] <= self.generation:
+                latest[row["path"]] = row
+        return latest
+
     def compare_object(self, path: str, row: Any, query: str = "") -> None:
         """A row without a digest says that the object is not there."""
         headers = customer(CUSTOMER_KEY) if row.get("sse") == "c" else None
@@ -107,20 +124,57 @@ class Site:
             found = [sse, len(got.body), digest(got.body), got.headers["etag"].strip('"')]
             same(row, found, [row[it] for it in ("sse", "size", "digest", "etag")])
 
+    def compare_ranges(self, rows: Any) -> None:
+        for row in rows:
+            got = self.s3("GET", row["path"], headers={"range": f"bytes={row['bytes']}"})
+            same(row, digest(got.body), row["digest"])
+
+    def scrub(self) -> None:
+        def are_alive() -> bool:
+            servers = self.listed("fs", "df")["servers"]
+            return len([server for server in servers if server["alive"]]) == len(self.nodes)
+
+        same("all chunkservers", eventually(are_alive), True)
+        damaged = [node["scrub"]["damaged"] for node in self.listed("fs", "scrub")]
+        same("damaged replicas and fragments", damaged, [0] * len(self.nodes))
+
+    def compare_layout(self, level: int, wanted: Any) -> None:
+        """Level, racks, replicas and groups are as they were stored, and nothing was set aside."""
+        same("the level", self.listed("upgrade", "status")["level"], level)
+        rows = self.listed("node", "list")
+        nodes = [(row["node"], row["state"], row["location"]["rack"]) for row in rows]
+        same("nodes", nodes, [(node.number, "active", f"r{node.number}") for node in self.nodes])
+        self.any().wait_until_healthy(self.program)
+        groups = self.listed("status", "--placement")["placement"]["groups"]
+        voters = {group["name"]: len(group["voters"]) for group in groups}
+        same("replicas", subset(voters, wanted["replicas"]), wanted["replicas"])
+        placed = {row["bucket"]: row["group"] for row in self.listed("fs", "groups", "--buckets")}
+        same("the groups of buckets", placed, wanted["groups"])
+        data = self.any().folder / "data"
+        same("data set aside", [*data.glob("**/set-aside"), *data.glob("**/*.damaged")], [])
+
     def compare_settings(self, rows: Any) -> None:
         for row in rows:
             text = self.s3("GET", row["path"], row["query"]).body.decode()
             same((row, text), all(words in text for words in row["has"]), True)
 
 
-def once_served(node: Node, port: int, path: str, body: bytes, login: Optional[Path]) -> bytes:
+def once_served(
+    node: Node,
+    port: int,
+    path: str,
+    body: bytes,
+    login: Optional[Path],
+    head: Optional[dict[str, str]] = None,
+    method: str = "POST",
+) -> bytes:
     """The answer at the port of a keyspace or service, which opens some time after the node."""
     bodies: list[bytes] = []
+    head = head or {"idempotency-key": "check"}
 
     def is_answered() -> bool:
-        head = {"idempotency-key": "check"}
         try:
-            answer = node.request(node.moved(port), "POST", path, head, body, 1, login)
+            answer = node.request(node.moved(port), method, path, head, body, 1, login)
         except (OSError, http.client.HTTPException):
             return False
         bodies.append(answer.body)
@@ -128,3 +182,11 @@ def once_served(node: Node, port: int, path: str, body: bytes, login: Optional[P
 
     same(f"an answer at port {port}", eventually(is_answered), True)
     return bodies[-1]
+
+
+def place(number: int, folder: Path, base_port: int) -> Node:
+    """A node whose services, ten ports apart, lie between the nodes' own ports."""
+    row, column = divmod(number - 1, 6)
+    first_service = base_port + 40 * row + 4 + column
+    offset = first_service - FIRST_SERVICE_PORT - (number - 1)
+    return Node(number, folder, base_port, True, offset)

@@ -43,8 +43,10 @@ pub use self::shared::SharedDataDir;
 pub use self::storage::decrypted;
 
 /// The newest layout of data directories that this program reads. A directory has it once its cluster has reached
-/// level 4.
-pub const DATA_DIR_FORMAT: u32 = 7;
+/// level 5.
+pub const DATA_DIR_FORMAT: u32 = 8;
+/// The layout of a directory whose cluster has reached level 4.
+const LEVEL_4_FORMAT: u32 = 7;
 /// The layout of a directory whose cluster has reached level 3, or whose node has further disks.
 const LEVEL_3_FORMAT: u32 = 6;
 /// The layout of a directory whose node was made a new cluster by force.
@@ -120,7 +122,8 @@ fn format_of_level(level: u32) -> u32 {
         ..2 => FORMER_FORMAT,
         2 => LEVEL_2_FORMAT,
         3 => LEVEL_3_FORMAT,
-        4.. => DATA_DIR_FORMAT,
+        4 => LEVEL_4_FORMAT,
+        5.. => DATA_DIR_FORMAT,
     }
 }
 

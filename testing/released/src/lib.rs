@@ -11,6 +11,8 @@
 mod client_0_2_0;
 #[path = "../../../tests/released/api/0.3.0/client.rs"]
 mod client_0_3_0;
+#[path = "../../../tests/released/api/0.4.0/client.rs"]
+mod client_0_4_0;
 #[cfg(feature = "node")]
 #[path = "../../../tests/released/api/0.1.0/crates.rs"]
 mod crates_0_1_0;
@@ -18,6 +20,8 @@ mod crates_0_1_0;
 mod impls_0_3_0;
 #[path = "../../../tests/released/api/0.3.0/job.rs"]
 mod job_0_3_0;
+#[path = "../../../tests/released/api/0.4.0/job.rs"]
+mod job_0_4_0;
 #[path = "../../../tests/released/api/0.3.0/macros.rs"]
 mod macros_0_3_0;
 #[path = "../../../tests/released/api/0.2.0/service.rs"]

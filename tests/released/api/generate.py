@@ -52,6 +52,10 @@ PROGRAMS = {
         Program("service.rs", modules("onefold_", "service")),
         Program("job.rs", modules("onefold_", "job")),
     ],
+    "0.4.0": [
+        Program("client.rs", modules("onefold_client::", *PARTS) | modules("onefold_", "client")),
+        Program("job.rs", modules("onefold_", "job")),
+    ],
 }
 
 

@@ -9,7 +9,7 @@ use clap::{Arg, ArgAction};
 
 use super::{Verb, default_of, in_repository};
 
-const RELEASES: [&str; 2] = ["0.2.0", "0.3.0"];
+const RELEASES: [&str; 3] = ["0.2.0", "0.3.0", "0.4.0"];
 
 /// What a user may rely on about an argument, its name first.
 fn facts(arg: &Arg) -> Vec<String> {

@@ -236,7 +236,7 @@ fn a_learner_says_what_it_lacks_and_the_other_folders_bring_that_back() {
 fn survivors_that_run_are_taken_along_with_their_chunks() {
     let (founders, mut site) = ("--join $PEER1,$PEER2,$PEER3,$PEER4", Site::new());
     (1..=4).for_each(|node| site.start(node, founders));
-    site.until(&at(1, "onefold status; onefold upgrade status | grep 'uses level 4'"));
+    site.until(&at(1, "onefold status; onefold upgrade status | grep 'uses level [4-9]'"));
     site.must(&at(1, FILL));
     // Two fragments of four are left, one on each survivor.
     site.must(&at(1, "head -c 4194304 /dev/urandom >coded; onefold fs put coded /data/coded"));
@@ -269,7 +269,7 @@ fn survivors_that_run_are_taken_along_with_their_chunks() {
 fn a_keyspace_that_is_restored_alone_keeps_its_number_of_replicas() {
     let (founders, mut site) = ("--join $PEER1,$PEER2,$PEER3,$PEER4", Site::new());
     (1..=4).for_each(|node| site.start(node, founders));
-    site.until(&at(1, "onefold status; onefold upgrade status | grep 'uses level 4'"));
+    site.until(&at(1, "onefold status; onefold upgrade status | grep 'uses level [4-9]'"));
     site.must(&at(
         1,
         "onefold kv keyspace create safe --replicas 5; onefold kv --keyspace safe put a 1
@@ -286,7 +286,7 @@ fn a_keyspace_that_is_restored_alone_keeps_its_number_of_replicas() {
 fn survivors_that_are_named_are_waited_for() {
     let (founders, mut site) = ("--join $PEER1,$PEER2,$PEER3,$PEER4", Site::new());
     (1..=4).for_each(|node| site.start(node, founders));
-    site.until(&at(1, "onefold status; onefold upgrade status | grep 'uses level 4'"));
+    site.until(&at(1, "onefold status; onefold upgrade status | grep 'uses level [4-9]'"));
     site.must(&at(1, FILL));
     site.must(&at(1, "head -c 4194304 /dev/urandom >coded; onefold fs put coded /data/coded"));
     site.until("ls n1/chunks/8*.chunk n2/chunks/8*.chunk");
@@ -305,7 +305,7 @@ fn survivors_that_are_named_are_waited_for() {
 fn a_survivor_that_was_left_out_gives_its_chunks_to_the_forced_node() {
     let (founders, mut site) = ("--join $PEER1,$PEER2,$PEER3,$PEER4", Site::new());
     (1..=4).for_each(|node| site.start(node, founders));
-    site.until(&at(1, "onefold status; onefold upgrade status | grep 'uses level 4'"));
+    site.until(&at(1, "onefold status; onefold upgrade status | grep 'uses level [4-9]'"));
     site.must(&at(1, FILL));
     site.must(&at(1, "head -c 4194304 /dev/urandom >coded; onefold fs put coded /data/coded"));
     site.until("ls n1/chunks/8*.chunk n2/chunks/8*.chunk");

@@ -38,6 +38,17 @@ fn the_tree_that_a_mount_wrote_at_level_3_is_read_back() {
 }
 
 #[test]
+fn the_last_backup_of_level_4_is_read_back() {
+    check("level4.py", &["--only-backup"]);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn the_six_nodes_the_standby_and_the_mounted_trees_of_level_4_are_read_back() {
+    check("level4.py", &["--mount"]);
+}
+
+#[test]
 fn every_json_field_and_metric_of_a_release_is_kept() {
     check("interface.py", &[]);
 }
