@@ -174,14 +174,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The keyspace {{ $labels.keyspace }} takes over 80 % of its quota.
-          description: Delete keys, compact its history, or raise its quota.
+          description: Raise its quota, compact its history, or delete keys.
       - alert: OnefoldKeyspaceFull
         expr: max by (job, keyspace) (onefold_kv_is_full) == 1
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: The keyspace {{ $labels.keyspace }} refuses to grow.
-          description: Delete keys, compact its history, or raise its quota.
+          description: Raise its quota, compact its history, or delete keys.
       - alert: OnefoldServiceFaults
         expr: sum by (job, service) (increase(onefold_service_faults_total[10m])) > 0
         for: 15m

@@ -29,7 +29,8 @@ pub enum DataDirError {
     /// Both identity files are gone or damaged, and nothing else says whose the directory is.
     #[error(
         "{path} is damaged ({reason}), its copy {IDENTITY_COPY} too; restore one of them from a \
-             backup, or run `onefold node remove` for the node and start on an empty --data-dir"
+             backup, or run `onefold node remove` for the node, keep this directory, and start on \
+         another, empty --data-dir"
     )]
     Damaged {
         /// The file.

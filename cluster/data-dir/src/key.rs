@@ -28,7 +28,8 @@ pub enum UnlockError {
     WrongKey(PathBuf),
     /// The directory's own key is gone.
     #[error(
-        "{0} is encrypted, and its data.key is gone; put it back, or run `onefold node remove` for the node and start on an empty --data-dir"
+        "{0} is encrypted, and its data.key is gone; put it back, or run `onefold node remove` for the node, \
+         keep this directory, and start on another, empty --data-dir"
     )]
     Lost(PathBuf),
     /// It has plain data.

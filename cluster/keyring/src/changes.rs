@@ -126,8 +126,9 @@ impl NodeKeyring {
     ) -> Result<Vec<Operation>, KeyError> {
         let all = self.read_all().await?;
         if all.by_name.values().map(|key| key.versions.len()).sum::<usize>() >= VERSIONS_MAX {
-            let reason =
-                format!("all keys together can have {VERSIONS_MAX} versions; remove a key");
+            let reason = format!(
+                "all keys together can have {VERSIONS_MAX} versions; remove a key that no object needs"
+            );
             return Err(KeyError::Refused(reason));
         }
         let secret = match &vault_key {

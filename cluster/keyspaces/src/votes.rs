@@ -44,7 +44,9 @@ impl Votes {
             return Err(ControlError::TooFewStarted);
         }
         if members > 1 && self.answering < majority(members + 1) {
-            return Err(unhealthy("members that vote do not answer; remove those that are gone"));
+            return Err(unhealthy(
+                "members that vote do not answer; start them, or remove those that are gone",
+            ));
         }
         Ok(())
     }
@@ -56,7 +58,9 @@ impl Votes {
             return Err(ControlError::TooFewStarted);
         }
         if self.answering - 1 < majority(rest) {
-            return Err(unhealthy("members that vote do not answer; remove those that are gone"));
+            return Err(unhealthy(
+                "members that vote do not answer; start them, or remove those that are gone",
+            ));
         }
         Ok(())
     }

@@ -36,7 +36,7 @@ pub enum MembershipError {
     /// The data directory is a copy of that of a running node.
     #[error(
         "node {node} runs at {former} already, so this process has a copy of its data directory; stop \
-         it, and let it join on an empty directory"
+         it, and let it join on another, empty directory"
     )]
     Copied {
         /// The running node.

@@ -35,16 +35,16 @@ pub enum TableError {
     InUse(PathBuf),
     /// The folder holds files, but none that say that it is a table.
     #[error(
-        "{0} has files, but its format file, which says that it is a table of Onefold, is missing. If \
-         other nodes hold the data as well, delete the folder and start the node again: it gets what was \
-         in it from them"
+        "{0} has files, but its format file, which says that it is a table of Onefold, is missing. Start \
+         the other nodes, and then this one: if they hold the data as well, it sets the folder aside and \
+         gets what was in it from them"
     )]
     Foreign(PathBuf),
     /// The table was made for another data directory. Nothing was changed.
     #[error(
         "table {path} belongs to data directory {found:016x}, not to this one, {expected:016x}. Put the \
-         folders back to where they were made; or, if other nodes hold the data as well, delete this \
-         one and start the node again: it gets what was in it from them"
+         folders back to where they were made; or start the other nodes, and then this one: if they hold \
+         the data as well, it sets the folder aside and gets what was in it from them"
     )]
     OtherOwner {
         /// The table's folder.
@@ -67,8 +67,8 @@ pub enum TableError {
     },
     /// A file of the table is damaged. Nothing was changed or repaired.
     #[error(
-        "table file {file} is damaged: {reason}. If other nodes hold the data as well, delete the \
-         folder of the table and start the node again: it gets what was in it from them"
+        "table file {file} is damaged: {reason}. Start the other nodes, and then this one: if they hold \
+         the data as well, it sets the table aside and gets what was in it from them"
     )]
     Corrupt {
         /// The damaged file; the table's folder when no single file can be named.

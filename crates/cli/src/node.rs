@@ -213,7 +213,7 @@ fn print_repair(format: Format, data_dir: &Path, repaired: &Repair) -> anyhow::R
             format!(
                 "its log is given up, so node {former} cannot come back as what it was. Start the node: it \
                  joins the cluster as a new one, and node {former} is removed by itself. What was in the \
-                 folder is in {}; delete that when `onefold status` finds nothing wrong",
+                 folder is in {}; keep that until `onefold doctor` finds nothing wrong",
                 aside.display()
             ),
         ),

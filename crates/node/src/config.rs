@@ -184,7 +184,8 @@ pub enum NodeError {
     /// Another process runs as this node.
     #[error(
         "another process runs as node {node}: this data directory is a copy of its directory, or the \
-         other way round. The members know that one, so this one stops. Stop and delete the copy"
+         other way round. The members know that one, so this one stops. Keep both directories \
+         until you know which is the newer one, and start only that"
     )]
     Duplicate {
         /// The node.

@@ -79,7 +79,7 @@ pub enum Refusal {
     /// One of the two was removed from the cluster.
     #[error(
         "node {node} was removed from the cluster and its number is never used again; stop that \
-         process, and let the machine join as a new node on an empty data directory"
+         process, keep its data directory, and let the machine join as a new node on another, empty one"
     )]
     Removed {
         /// The node.

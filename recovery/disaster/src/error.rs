@@ -24,7 +24,8 @@ pub enum RecoveryError {
     /// The cluster went on without this node.
     #[error(
         "--force-new-cluster is refused: the node at {address} has gone on without this one. Let this \
-         machine join it as a new node, on an empty --data-dir"
+         machine join it as a new node, on another, empty --data-dir. Keep this one: it may hold writes \
+         that exist nowhere else"
     )]
     Superseded {
         /// Who says so.

@@ -167,7 +167,8 @@ impl Reviver {
             return Ok(());
         }
         let reason = "groups are revived only in a cluster whose upgrade from 0.3.0 was finished; \
-                      use `onefold start --force-new-cluster`, or restore a backup";
+                      back up the survivors with `onefold backup create --data-dir`, then use \
+                      `onefold start --force-new-cluster`";
         Err(RemoteError::new(RemoteCode::Conflict, reason))
     }
 

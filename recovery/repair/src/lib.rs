@@ -95,8 +95,8 @@ pub async fn open_or_replace_table(
     drop(opened);
     let aside = data_dir.set_table_aside()?;
     tracing::warn!(
-        "the damaged table is in {} now, and can be deleted; this node gets another one from its log \
-         and the other nodes",
+        "the damaged table is in {} now; keep it until `onefold doctor` finds nothing wrong. This node \
+         gets another one from its log and the other nodes",
         aside.display()
     );
     Ok(data_dir.open_table(options).await?)

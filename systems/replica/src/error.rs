@@ -66,7 +66,7 @@ pub enum HostError {
     /// from.
     #[error(
         "group {group}: the table has applied index {applied}, but the log begins after {first} \
-         and no other node votes in the group; restore the table and the log from one copy"
+         and no other node votes in the group; keep this data directory, and start on a copy whose table and log belong together"
     )]
     StateLost {
         /// The group.

@@ -307,7 +307,8 @@ pub(crate) fn decode<T: for<'a> Deserialize<'a>>(key: &[u8], value: &[u8]) -> Re
     serde_json::from_slice(value).map_err(|error| {
         let key = String::from_utf8_lossy(key);
         let reason = format!(
-            "the cluster's record {key:?} is damaged ({error}); remove the service, and deploy it again"
+            "the cluster's record {key:?} is damaged ({error}); copy its folder in /onefold-services, \
+             then remove the service, and deploy it again"
         );
         KvError::Internal { reason }
     })

@@ -26,7 +26,7 @@ pub(super) fn judge(account: &AccountQuota) -> Option<Finding> {
         (Severity::Note, format!("has used {percent} % of its quota"))
     };
     let problem = format!("the account {name} {how}: its buckets hold {held}");
-    let remedy = format!("delete objects, or raise it with `onefold s3 account limit {name}`");
+    let remedy = format!("raise it with `onefold s3 account limit {name}`, or delete objects");
     Some(Finding::new(severity, Check::Space, problem, &remedy))
 }
 

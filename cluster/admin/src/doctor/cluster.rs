@@ -159,7 +159,7 @@ fn quotas(cluster: &ClusterReport, found: &mut Vec<Finding>) {
         };
         let (taken, quota) = (bytes(taken), bytes(usage.quota_bytes));
         let problem = format!("keyspace {name} {how}: it takes {taken} of {quota}");
-        let remedy = "delete keys, compact its history, or raise its quota";
+        let remedy = "raise its quota, compact its history, or delete keys";
         found.push(Finding::new(severity, Check::Space, problem, remedy));
     }
 }

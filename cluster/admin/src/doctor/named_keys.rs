@@ -15,7 +15,7 @@ pub(super) fn judge(member: &MemberReport) -> Vec<Finding> {
     }
     if let Some(reason) = &keyring.damage {
         let problem = format!("node {node} cannot read a named key: {reason}");
-        let remedy = "restore the cluster from a backup, or upgrade the node";
+        let remedy = "upgrade the node if others are newer; else restore a backup into a new cluster, and keep this one";
         findings.push(Finding::new(Severity::Failure, Check::Kms, problem, remedy).at(node));
     }
     findings

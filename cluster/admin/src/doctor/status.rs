@@ -19,12 +19,15 @@ pub(super) const UNDER_REPLICATED_REMEDY: &str = "they are repaired as soon as t
 pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
     let mut found = Vec::new();
     let leaders = cluster.leaders();
+    let members = members(cluster);
+    let all_are_led = members.keys().all(|group| leaders.contains_key(group));
     for node in cluster.nodes.iter().filter(|node| node.status.is_none()) {
         let (node, reason) = (node.node, node.error.as_deref().unwrap_or("no reason given"));
         let problem = format!("node {node} does not answer: {reason}");
         let remedy = match leaders.get(&GroupId::SYSTEM) {
-            Some(_) => format!("start it; if it is gone for good, run `onefold node remove {node}`"),
-            None => "start it; if a majority is gone for good, start all survivors and run `onefold node revive`, or promote a standby, or start the only survivor with --force-new-cluster, or restore a backup into a new cluster".to_owned(),
+            Some(_) if all_are_led => format!("start it; if it is gone for good, run `onefold node remove {node}`"),
+            Some(_) => "start it; if it is gone for good, keep its disks, and run `onefold node revive` before you remove any node".to_owned(),
+            None => "start it, with --join if the others have new addresses; if a majority is gone for good, start all survivors and run `onefold node revive`, or promote a standby. The last resorts are --force-new-cluster, and restoring a backup into a new cluster".to_owned(),
         };
         found.push(Finding::new(Failure, Check::Nodes, problem, &remedy).at(node));
     }
@@ -37,7 +40,7 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
         let remedy = "look for errors of that disk in the kernel's log";
         found.push(Finding::new(Failure, Check::Disk, problem, remedy).at(node.node));
     }
-    for (group, members) in members(cluster) {
+    for (group, members) in members {
         if !leaders.contains_key(&group) {
             let name = cluster.group_name(group);
             let voters = if cluster.nodes.len() > 5 { "its nodes" } else { "the nodes" };
@@ -58,7 +61,7 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
             ),
             _ => (
                 format!("the disk of node {node} is full, {free} are free"),
-                "delete files, make room there, or add disks or nodes",
+                "add disks or nodes, make room there, or delete files",
             ),
         };
         let problem = format!("{problem}: it takes no new chunks");

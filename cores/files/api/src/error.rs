@@ -138,7 +138,7 @@ pub enum FilesError {
         reason: String,
     },
     /// No node has room for the data.
-    #[error("no space is left for new data: {reason}; remove files or add a node")]
+    #[error("no space is left for new data: {reason}; add a disk or a node, or remove files")]
     NoSpace {
         /// Which nodes were tried.
         reason: String,
@@ -193,7 +193,7 @@ pub enum FilesError {
     },
     /// The bucket would hold more than its own quota allows, or that of its account or of a folder.
     #[error(
-        "a quota is reached: the bucket {bucket:?} would hold {reason}; remove files or raise that quota"
+        "a quota is reached: the bucket {bucket:?} would hold {reason}; raise that quota, or remove files"
     )]
     QuotaExceeded {
         /// The bucket.

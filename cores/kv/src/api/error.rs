@@ -165,7 +165,7 @@ fn no_space(quota_bytes: &u64, formatter: &mut fmt::Formatter<'_>) -> fmt::Resul
     }
     write!(
         formatter,
-        "the store has reached its quota of {quota_bytes} bytes; delete keys, compact, or raise the quota"
+        "the store has reached its quota of {quota_bytes} bytes; raise the quota, compact, or delete keys"
     )
 }
 

@@ -160,7 +160,7 @@ fn is_entered(services: &Services, claim: &Claim<'_>, token: u64) -> Outcome<boo
         }
         return taken(format!(
             "there is a service {name:?} already; `onefold service upgrade {name}` gives it another \
-             module, `onefold service remove {name}` ends it"
+             module, `onefold service remove {name}` deletes it with its state"
         ));
     }
     claim.check(services)?;

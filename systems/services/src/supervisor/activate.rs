@@ -214,7 +214,7 @@ async fn recover(
     };
     if !has_snapshot {
         if journal.end().await?.0 > 0 {
-            return Err("its snapshot is gone; bring it back, or remove the service".to_owned());
+            return Err("its snapshot is gone; bring it back to /onefold-services with `onefold fs undelete -r`, or from a backup".to_owned());
         }
         let base = service.base().clone();
         let written = snapshots::Writer::default().write(context, deployment, epoch, &base).await;

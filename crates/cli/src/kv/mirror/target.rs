@@ -123,8 +123,9 @@ impl Target {
         {
             let name = String::from_utf8_lossy(&self.cursor_key);
             bail!(
-                "the cursor {name:?} is of another mirror (prefix {:?} of cluster {}); delete the \
-                 key to begin anew, or choose another with --cursor-key",
+                "the cursor {name:?} is of another mirror (prefix {:?} of cluster {}); check --from, or \
+                 mirror to another --dest-prefix with another --cursor-key. Deleting that key begins anew, \
+                 and removes the keys that this source lacks",
                 cursor.prefix,
                 cursor.source
             );
@@ -170,8 +171,8 @@ impl Target {
         );
         ensure!(
             renamed.len() <= KEY_BYTES_MAX,
-            "the source has a key of {} bytes here, of which {KEY_BYTES_MAX} are possible: {}…; delete it \
-             there and mirror with --once, or mirror without it with --prefix",
+            "the source has a key of {} bytes here, of which {KEY_BYTES_MAX} are possible: {}…; mirror \
+             without it with --prefix, or delete it there and mirror with --once",
             renamed.len(),
             String::from_utf8_lossy(&key[..key.len().min(KEY_SHOWN)])
         );
