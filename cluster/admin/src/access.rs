@@ -9,6 +9,7 @@ use onefold_transport::{
     AnyNode, Attempts, CallError, Class, Identity, IdentityCell, Limits, Peers, Persistence,
     methods,
 };
+use onefold_types::ClusterId;
 use onefold_types::service_options::NetworkGrant;
 use serde::{Deserialize, Serialize};
 
@@ -121,7 +122,21 @@ pub enum Claimant {
 /// # Errors
 /// When the cluster refuses it, or no node of that cluster answers.
 pub async fn redeem(token: &Token, claimant: Claimant) -> Result<String, CallError> {
-    let identity = IdentityCell::new(Identity::CLIENT).dialling(Some(Connector::invited(token)));
+    redeem_in(None, token, claimant).await
+}
+
+/// The same for a claimant that may belong to a cluster already. Any other cluster refuses the connection, so its
+/// token stays unused.
+///
+/// # Errors
+/// As [`redeem`].
+pub async fn redeem_in(
+    cluster: Option<ClusterId>,
+    token: &Token,
+    claimant: Claimant,
+) -> Result<String, CallError> {
+    let identity = IdentityCell::new(Identity { cluster, node: None })
+        .dialling(Some(Connector::invited(token)));
     let nodes =
         AnyNode::new(Peers::new(Arc::new(identity), Limits::default()), token.addresses.clone());
     let attempts = Attempts {

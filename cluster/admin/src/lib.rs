@@ -17,6 +17,7 @@ mod delays;
 mod details;
 mod disks;
 pub mod doctor;
+mod expiries;
 mod health;
 mod imports;
 mod keys;
@@ -36,7 +37,7 @@ pub mod words;
 pub use access::{
     AddUser, ChangeRights, Claim, Claimant, CreateUserKey, GrantNetwork, Holder, HolderInfo,
     InviteNode, ListNetworkGrants, ListRights, ListUsers, Redeem, RemoveGroup, RemoveUser,
-    RevokeNetwork, RightsChange, TOKEN_LIFETIME_MAX, User, redeem,
+    RevokeNetwork, RightsChange, TOKEN_LIFETIME_MAX, User, redeem, redeem_in,
 };
 pub use accounts::{
     AccountLimit, AccountLimitChanges, AccountLimits, AccountQuota, AccountUsage, GetAccountUsage,
@@ -60,6 +61,7 @@ pub use console::{ConsoleLink, OpenConsole};
 pub use delays::{Delays, PauseRebalancing, S3Contention, SlowCause, SlowPart};
 pub use details::{ForcedCluster, Ownerless};
 pub use disks::{AddDisk, DiskName, DrainDisk, GetDisks, RemoveDisk, TakeOverDisk};
+pub use expiries::{Expiries, OwnerExpiry};
 pub use imports::{IMPORT_NOTE_INTERVAL, ImportProgress, NoteImport};
 pub use keys::{
     CreateAccountKey, CreateS3Key, ListS3Accounts, ListS3Keys, NewAccountKey, NewS3Key,
@@ -85,8 +87,8 @@ pub use onefold_types::service_options::{
 pub use onefold_types::worker::{WorkerError, WorkerState, WorkerStatus};
 pub use owners::{ListServiceOwners, ServiceOwner, TakeOverService};
 pub use placement::{
-    AcceptRollback, GetEvents, GetPlacement, GiveUpNamespaceGroup, PlanRevival, REPLICA_COUNTS,
-    Revive, SetKeyspaceReplicas, SetMaintenance,
+    AcceptRollback, DiscardGroup, GetEvents, GetPlacement, GiveUpNamespaceGroup, PlanRevival,
+    REPLICA_COUNTS, Revive, SetKeyspaceReplicas, SetMaintenance,
 };
 pub use providers::{
     AddProvider, BeginDeviceLogin, BindSubject, DeviceLogin, DeviceProgress, DevicePrompt,

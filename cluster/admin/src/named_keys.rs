@@ -76,6 +76,9 @@ pub struct KeyringStatus {
     pub vault_keys: u64,
     /// Why the node cannot use Vault.
     pub vault_problem: Option<String>,
+    /// The seconds that the node's token for Vault has left, and those that it began with, if renewing no longer
+    /// prolongs it.
+    pub vault_token_s: Option<(u64, u64)>,
     /// Why a key's record cannot be read.
     pub damage: Option<String>,
 }

@@ -33,6 +33,7 @@ pub struct NodeKeyring {
     cache: Cache,
     /// What the last check of Vault has found.
     vault_problem: Mutex<Option<String>>,
+    vault_token_s: Mutex<Option<(u64, u64)>>,
     failed_uses: AtomicU64,
 }
 
@@ -58,6 +59,7 @@ impl NodeKeyring {
             copy: RwLock::default(),
             cache: Cache::default(),
             vault_problem: Mutex::default(),
+            vault_token_s: Mutex::default(),
             failed_uses: AtomicU64::default(),
         }
     }
@@ -71,6 +73,7 @@ impl NodeKeyring {
         status.keys = copy.by_name.len() as u64;
         status.vault_keys = enabled.filter(|key| key.vault_key().is_some()).count() as u64;
         status.damage = keys().find_map(|key| key.damage.clone());
+        status.vault_token_s = *self.vault_token_s.lock();
         status.vault_problem = match self.vault() {
             Ok(_) => self.vault_problem.lock().clone(),
             Err(error) => (status.vault_keys > 0).then(|| error.to_string()),
@@ -116,7 +119,9 @@ impl NodeKeyring {
     pub async fn check_vault(&self) {
         let Some(vault) = &self.vault else { return std::future::pending().await };
         loop {
-            let mut problem = vault.keep_token_alive().await.err();
+            let token = vault.keep_token_alive().await;
+            *self.vault_token_s.lock() = token.as_ref().ok().copied().flatten();
+            let mut problem = token.err();
             let copy = self.copy.read().clone();
             let is_usable = |entry: &Entry| copy.usable(&entry.name, Some(&entry.version)).is_ok();
             // While the copy is being read anew, nothing is known to be unusable.

@@ -107,15 +107,25 @@ impl VaultClient {
         ciphertext_in(&self.transit("rewrap", key, json!({ "ciphertext": ciphertext })).await?)
     }
 
-    /// Checks the token, and renews it once half of its time is over.
-    pub(crate) async fn keep_token_alive(&self) -> Result<(), KeyError> {
+    /// Checks the token, and renews it once half of its time is over. If it is going to end all the same, answers
+    /// the seconds that it has left and those that it began with.
+    pub(crate) async fn keep_token_alive(&self) -> Result<Option<(u64, u64)>, KeyError> {
         let answer = self.call("auth/token/lookup-self", None).await?;
         let token = &answer["data"];
         let left_s = token["ttl"].as_u64().ok_or_else(not_vault)?;
-        if token["renewable"] == true && left_s <= token["creation_ttl"].as_u64().unwrap_or(0) / 2 {
-            self.call("auth/token/renew-self", Some(json!({}))).await?;
+        let lifetime_s = token["creation_ttl"].as_u64().unwrap_or(0);
+        if token["renewable"] != true {
+            // A token without an end has a TTL of 0.
+            return Ok((left_s > 0).then_some((left_s, lifetime_s)));
         }
-        Ok(())
+        if left_s > lifetime_s / 2 {
+            return Ok(None);
+        }
+        let renewed = self.call("auth/token/renew-self", Some(json!({}))).await?;
+        // Vault grants less than was asked for when the token nears its maximum TTL.
+        let granted_s =
+            renewed["auth"]["lease_duration"].as_u64().filter(|granted_s| *granted_s < lifetime_s);
+        Ok(granted_s.map(|granted_s| (granted_s, lifetime_s)))
     }
 
     async fn transit(&self, operation: &str, key: &str, body: Value) -> Result<Value, KeyError> {

@@ -7,10 +7,11 @@ use futures::future::BoxFuture;
 use onefold_admin::{
     CreateKeyspace, FindKeyspace, History, KeyspaceLimits, NewKeyspace, NodeState,
 };
+use onefold_kv::Keyspaces;
 use onefold_membership::Membership;
 use onefold_membership::placement::claims::LeaderClaims;
 use onefold_node_core::catalog::{change, service_log_shards};
-use onefold_node_core::grants::service_log_name;
+use onefold_node_core::grants::{is_reserved, service_log_name};
 use onefold_services::Journals;
 use onefold_transport::{CallError, RemoteCode};
 use onefold_types::{Feature, GroupId};
@@ -56,6 +57,15 @@ impl ServiceLogs {
     /// Those of this node's cluster.
     pub fn new(member: Arc<Membership>) -> Self {
         Self { member, claims: LeaderClaims::default() }
+    }
+
+    /// Keeps the clients of the peer port from changing keys in these keyspaces.
+    pub fn reserve(member: &Membership, stores: &Keyspaces) {
+        let catalog = member.catalog.subscribe();
+        stores.reserve(Box::new(move |group| {
+            group.is_in_catalog()
+                && catalog.borrow().of_group(group).is_some_and(|record| is_reserved(&record.name))
+        }));
     }
 
     async fn open(&self, name: &String) -> Result<GroupId, CallError> {

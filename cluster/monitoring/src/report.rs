@@ -20,6 +20,7 @@ use onefold_membership::placement::{LocalNode, Placement, events, nodes, rebalan
 use onefold_node_core::placement::World;
 use onefold_node_core::registry::Registry;
 use onefold_s3::Traffic;
+use onefold_security::AccessControl;
 use onefold_transport::{Peers, RemoteCode, RemoteError, Router};
 use onefold_types::NodeId;
 use onefold_types::tagged::Tagged;
@@ -76,6 +77,8 @@ pub struct Reporter {
     pub webhooks: Arc<Webhooks>,
     /// What imports have told this node.
     pub imports: Arc<Imports>,
+    /// Its certificates, and the logins of users.
+    pub access: Arc<AccessControl>,
     /// Its named keys.
     pub keyring: Arc<NodeKeyring>,
     /// What callers may share.
@@ -115,14 +118,18 @@ impl Reporter {
         let mut mounts = None;
         let mut busiest_buckets = None;
         let mut account_quotas = None;
+        let mut expiries = None;
+        let schedule_owner = self.doctor.backups.owner();
         tokio::join!(
             fill(true, &mut report, self.shared_report(parts.without_restricted())),
             fill(parts.mounts, &mut mounts, in_time(self.local.files.mounts())),
             fill(parts.busiest_buckets, &mut busiest_buckets, some(self.buckets.busiest())),
+            fill(parts.expiries, &mut expiries, in_time(self.access.expiries(schedule_owner))),
             fill(parts.account_quotas, &mut account_quotas, in_time(self.accounts.quotas())),
         );
         report.mounts = mounts;
         report.busiest_buckets = busiest_buckets;
+        report.expiries = expiries;
         report.account_quotas = account_quotas;
         // These come with the nodes' own reports, which saves a round of calls.
         let mut deliveries = Deliveries::default();
@@ -215,6 +222,9 @@ impl Reporter {
         );
 
         report.node = self.local.member.id;
+        if parts.health {
+            report.authority_expiry_s = self.access.security.ports.authority_expiry();
+        }
         if parts.status {
             report.status = Some(self.local.status(parts.scope()));
             report.forked_nodes = Vec::from_iter(self.local.member.host.forked_nodes());

@@ -16,8 +16,9 @@ use onefold_kv::{Keyspaces, LocalKv};
 use onefold_log::Log;
 use onefold_membership::placement::LocalNode;
 use onefold_membership::{Membership, STATUS_TIMEOUT};
+use onefold_node_core::grants::service_log_name;
 use onefold_node_core::placement::Contents;
-use onefold_node_core::registry::Registry;
+use onefold_node_core::registry::{NodeRecord, Registry};
 use onefold_services::ServicesNode;
 use onefold_table::Table;
 use onefold_transport::{RemoteCode, RemoteError, Router};
@@ -73,7 +74,11 @@ pub fn register(local: &Arc<LocalStatus>, router: &mut Router) {
     router.answer(GetNodeStatus, local, async |local, ()| Ok(local.status(StatusScope::Full)));
     router.answer_node(GetScopedStatus, local, async |local, _, scope| Ok(local.status(scope)));
     router.answer(GetMembers, &local.member, async |member, ()| {
-        let addresses = member.registry.get().members().map(|it| it.address.clone()).collect();
+        // The registry learns of a move later than the connections do.
+        let address_of = |record: &NodeRecord| {
+            member.peers.address(record.id).unwrap_or_else(|| record.address.clone())
+        };
+        let addresses = member.registry.get().members().map(address_of).collect();
         Ok(Members { cluster: member.cluster, addresses })
     });
     router.answer(GetKeyspaceUsage, local, async |local, ()| Ok(local.keyspace_usage()));
@@ -142,6 +147,20 @@ impl LocalNode for LocalStatus {
             })
         };
         self.stores.all_local().iter().filter_map(usage).collect()
+    }
+
+    fn service_with_log_in<'a>(
+        &'a self,
+        keyspace: &'a str,
+    ) -> BoxFuture<'a, Result<Option<String>, RemoteError>> {
+        Box::pin(async move {
+            let Some(services) = &self.services else { return Ok(None) };
+            let shards = services.log_shards().await;
+            let shards = shards
+                .map_err(|error| RemoteError::new(RemoteCode::Unavailable, error.to_string()))?;
+            let found = shards.into_iter().find(|(_, shard)| service_log_name(*shard) == keyspace);
+            Ok(found.map(|(service, _)| service))
+        })
     }
 
     fn chunks_left<'a>(&'a self, registry: &'a Registry) -> BoxFuture<'a, BTreeMap<NodeId, u64>> {

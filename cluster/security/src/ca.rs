@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use onefold_admin::{Claimant, redeem};
+use onefold_admin::{Claimant, redeem_in};
 use onefold_cipher::Vault;
 use onefold_tls::{
     CertificateAuthority, Connector, Keys, Protocol, Role, Subject, TlsError, Token, write_public,
@@ -47,7 +47,13 @@ pub(super) async fn obtain(
         }
         _ if path.exists() => CertificateAuthority::read(&path)?,
         _ if let Some(pem) = &sealed => CertificateAuthority::from_pem(pem)?,
-        Encryption::Invited(token) => ask(token, claim(data_dir)?).await?,
+        // A plaintext directory that has lost the name of its cluster cannot be shown to be of the token's.
+        Encryption::Invited(_)
+            if !is_new && config.cluster.is_none() && !data_dir.join(MARK_FILE).exists() =>
+        {
+            return Err(SecurityError::OtherCluster);
+        }
+        Encryption::Invited(token) => ask(token, config).await?,
         Encryption::Keyed(key) => CertificateAuthority::of_key(key)?,
         _ if data_dir.join(MARK_FILE).exists() => return Err(SecurityError::Lost(path)),
         Encryption::Off => return Ok(None),
@@ -105,10 +111,17 @@ fn claim(data_dir: &Path) -> Result<[u8; 16], TlsError> {
 }
 
 /// Waits for as long as the cluster does not answer.
-async fn ask(token: &Token, number: [u8; 16]) -> Result<CertificateAuthority, SecurityError> {
+async fn ask(token: &Token, config: &Startup<'_>) -> Result<CertificateAuthority, SecurityError> {
+    let number = claim(config.data_dir)?;
     loop {
-        match redeem(token, Claimant::Node(number)).await {
+        match redeem_in(config.cluster, token, Claimant::Node(number)).await {
             Ok(pem) => return Ok(CertificateAuthority::from_pem(&pem)?),
+            Err(CallError::Refused { reason: Refusal::OtherCluster { .. }, .. }) => {
+                delete(&config.data_dir.join(CLAIM_FILE));
+                // This fails, as it should, if the folder holds more than the claim.
+                let _ = std::fs::remove_dir(config.data_dir.join("tls"));
+                return Err(SecurityError::OtherCluster);
+            }
             Err(error) if is_final(&error) => return Err(SecurityError::Refused(error)),
             Err(error) => tracing::info!("not let in yet: {error}"),
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use onefold_cipher::{Key, Vault};
 use onefold_tls::{KeyFiles, TlsError, Token};
 use onefold_transport::CallError;
+use onefold_types::ClusterId;
 
 /// What a node does whose folder was never encrypted. One that was, stays so.
 #[derive(Clone, Debug, Default)]
@@ -69,6 +70,8 @@ pub struct Startup<'a> {
     pub advertise: &'a str,
     /// Every name and address by which clients may call this node.
     pub hosts: Vec<String>,
+    /// The cluster that the data directory belongs to.
+    pub cluster: Option<ClusterId>,
     /// Whether the data directory has never belonged to a cluster.
     pub is_new: bool,
     /// Whether the node was told of other nodes to join.
@@ -111,7 +114,7 @@ pub enum SecurityError {
     Lost(PathBuf),
     /// Token and folder do not go together.
     #[error(
-        "the token is of another cluster than this data directory; leave it out, or start on an empty folder"
+        "the token is of another cluster than this data directory; leave it out, or start on another, empty --data-dir"
     )]
     OtherCluster,
     /// Key and folder do not go together.

@@ -12,6 +12,7 @@
 //! authorization   authorizer                       gathers what a decision needs
 //!                 rpc/                             finds the resource of each call at the peer port
 //!                 explain, owners                  `onefold user can`; whose rights services have
+//!                 expiries                         the logins and sign-ins that end soon
 //! audit           audit                            writes every audit event
 //! ```
 //!
@@ -30,6 +31,7 @@ mod config;
 mod console;
 mod directory;
 mod entry_points;
+mod expiries;
 mod explain;
 mod federated_users;
 mod key_cache;

@@ -28,16 +28,19 @@ methods! {
 
 /// What is stored of a login, as JSON.
 #[derive(Serialize, Deserialize)]
-struct Issued {
-    id: LoginId,
-    generation: u32,
+pub(crate) struct Issued {
+    pub(crate) id: LoginId,
+    pub(crate) generation: u32,
     issued_s: u64,
-    expires_s: u64,
+    pub(crate) expires_s: u64,
 }
+
+/// What the keys of all logins begin with.
+pub(crate) const LOGINS: &str = "security/logins/";
 
 /// What the keys of a user's logins begin with.
 pub(crate) fn prefix(user: u64) -> String {
-    format!("security/logins/{user:016x}/")
+    format!("{LOGINS}{user:016x}/")
 }
 
 pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {

@@ -1,6 +1,5 @@
 //! The keys of each port: renewed before they end, and read again when their files change.
 
-use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, SystemTime};
 
@@ -30,7 +29,7 @@ pub struct Ports {
     pub https: Option<Acceptor>,
     /// Which names the certificate of those has.
     pub https_certificate: Option<Arc<dyn CertificateCheck>>,
-    expiries: Vec<Arc<AtomicI64>>,
+    in_use: Vec<Arc<CurrentKeys>>,
     /// Its drop ends the renewals.
     _renewing: mpsc::Sender<()>,
 }
@@ -67,11 +66,11 @@ impl Ports {
             connector: node.as_mut().map(KeyRotation::connector).transpose()?,
             etcd: serve(etcd.as_mut().or(node.as_mut()), Protocol::Grpc, !is_auto)?,
             https: serve(https.as_mut().or(node.as_mut()), Protocol::Web, false)?,
-            https_certificate: https.as_mut().or(node.as_mut()).map(KeyRotation::certificate),
-            expiries: [&node, &etcd, &https]
+            https_certificate: https.as_ref().or(node.as_ref()).map(KeyRotation::certificate),
+            in_use: [&node, &etcd, &https]
                 .into_iter()
                 .flatten()
-                .map(|it| it.expiry.clone())
+                .map(|rotation| rotation.current.clone())
                 .collect(),
             _renewing,
         };
@@ -88,7 +87,12 @@ impl Ports {
 
     /// When the first of the certificates in use ends, in seconds since 1970.
     pub fn expiry(&self) -> Option<u64> {
-        self.expiries.iter().map(|it| it.load(Ordering::Relaxed)).min()?.try_into().ok()
+        self.in_use.iter().filter_map(|keys| keys.0.lock().expiry()).min()?.try_into().ok()
+    }
+
+    /// When the first CA ends that a port depends on, in seconds since 1970.
+    pub fn authority_expiry(&self) -> Option<u64> {
+        self.in_use.iter().filter_map(|keys| keys.0.lock().authority_expiry()).min()
     }
 }
 
@@ -104,7 +108,8 @@ impl CertificateCheck for CurrentKeys {
 struct KeyRotation {
     source: Source,
     keys: Keys,
-    expiry: Arc<AtomicI64>,
+    /// The same keys, for other threads.
+    current: Arc<CurrentKeys>,
     subscribers: Vec<Subscriber>,
     /// What was last said to be wrong.
     problem: Option<String>,
@@ -129,8 +134,8 @@ impl Source {
 impl KeyRotation {
     fn new(mut source: Source) -> Result<Self, TlsError> {
         let keys = source.keys()?;
-        let expiry = Arc::new(AtomicI64::new(keys.expiry().unwrap_or_default()));
-        Ok(Self { source, keys, expiry, subscribers: Vec::new(), problem: None })
+        let current = Arc::new(CurrentKeys(Mutex::new(keys.clone())));
+        Ok(Self { source, keys, current, subscribers: Vec::new(), problem: None })
     }
 
     fn acceptor(
@@ -155,14 +160,8 @@ impl KeyRotation {
         Ok(connector)
     }
 
-    fn certificate(&mut self) -> Arc<dyn CertificateCheck> {
-        let current = Arc::new(CurrentKeys(Mutex::new(self.keys.clone())));
-        let subscriber = Arc::clone(&current);
-        self.subscribers.push(Box::new(move |keys| {
-            *subscriber.0.lock() = keys.clone();
-            Ok(())
-        }));
-        current
+    fn certificate(&self) -> Arc<dyn CertificateCheck> {
+        self.current.clone()
     }
 
     fn poll(&mut self) {
@@ -180,7 +179,7 @@ impl KeyRotation {
         let keys = self.source.keys()?;
         if keys != self.keys {
             self.subscribers.iter().try_for_each(|notify| notify(&keys))?;
-            self.expiry.store(keys.expiry().unwrap_or_default(), Ordering::Relaxed);
+            *self.current.0.lock() = keys.clone();
             tracing::info!(name = keys.subject().map(|it| it.name), "new certificates are in use");
             self.keys = keys;
         }

@@ -37,6 +37,7 @@ mod owners;
 mod placement;
 mod providers;
 mod quotas;
+mod removed_buckets;
 mod services;
 mod storage;
 mod webhooks;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_admin::{
-    AcceptRollback, BucketLoad, ClusterEvent, GetBusiestBuckets, GetEvents, GetPlacement,
-    GiveUpNamespaceGroup, Maintenance, PauseRebalancing, PlacementStatus, PlanRevival, Revival,
-    Revive, SetKeyspaceReplicas, SetMaintenance,
+    AcceptRollback, BucketLoad, ClusterEvent, DiscardGroup, GetBusiestBuckets, GetEvents,
+    GetPlacement, GiveUpNamespaceGroup, Maintenance, PauseRebalancing, PlacementStatus,
+    PlanRevival, Revival, Revive, SetKeyspaceReplicas, SetMaintenance,
 };
 use onefold_files::methods::{ListGroups, MoveBucket};
 use onefold_files::{FilesError, NamespaceGroupInfo};
@@ -64,9 +64,17 @@ impl Client {
     /// Deletes such a group for good, with all its buckets.
     ///
     /// # Errors
-    /// When a majority of its nodes answers, or no node does.
+    /// When a majority of its nodes answers, it can be [revived](Self::revive), or no node answers.
     pub async fn give_up_namespace_group(&self, group: GroupId) -> Result<(), ClientError> {
         self.ask::<GiveUpNamespaceGroup>(&group).await
+    }
+
+    /// Deletes a keyspace, or gives up a group of the namespace, even if it could be revived.
+    ///
+    /// # Errors
+    /// When there is none of that name, no node answers, or that node runs 0.4.0 or earlier.
+    pub async fn discard_group(&self, name: &str) -> Result<(), ClientError> {
+        self.ask::<DiscardGroup>(&name.to_owned()).await
     }
 
     /// Chooses how many replicas a keyspace has: 3, 5, 7 or 9. They come and go in the background.

@@ -104,6 +104,7 @@ pub(crate) async fn open(
         (stores.clone(), system),
     );
     let member = Arc::new(member);
+    ServiceLogs::reserve(&member, &stores);
 
     lifecycle.set(Phase::Opening("looking through the chunks"));
     let files = start_files(config, &data_dir, &member).await?;

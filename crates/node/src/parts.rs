@@ -117,9 +117,9 @@ impl Parts {
             last_round: Default::default(),
         });
         let recovery = recovery(security, &placement, &systems, fence, &registry_sync);
-        let monitoring = monitoring(process, local, &placement, &recovery, inbound);
-        let etcd = Arc::new(etcd_frontend(process, &placement, &monitoring));
         let access = security::access_control(config, security, &member, &systems).await;
+        let monitoring = monitoring(process, local, &placement, &access, &recovery, inbound);
+        let etcd = Arc::new(etcd_frontend(process, &placement, &monitoring));
         Self {
             member,
             joined,
@@ -212,6 +212,7 @@ fn monitoring(
     Process { config, open_files, security, .. }: &Process,
     local: Arc<LocalStatus>,
     placement: &Arc<Placement>,
+    access: &Arc<AccessControl>,
     RecoveryParts { images, backups, standby, fence, .. }: &RecoveryParts,
     inbound: Arc<TransportStatus>,
 ) -> MonitoringParts {
@@ -252,6 +253,7 @@ fn monitoring(
         buckets: Arc::new(Buckets::new(local.member.clone(), sampler.s3.clone())),
         accounts: accounts.clone(),
         webhooks: webhooks.clone(),
+        access: access.clone(),
         imports: Default::default(),
         keyring: keyring.clone(),
         recent: Default::default(),
@@ -309,6 +311,7 @@ fn etcd_frontend(
         placement: placement.clone(),
         statistics: Arc::new(statistics),
         options: Box::new(move |name| EtcdOptions {
+            is_reserved: onefold_node_core::grants::is_reserved(name),
             authorization: security.for_etcd(name),
             ..common.clone()
         }),

@@ -29,6 +29,7 @@ pub(crate) async fn open(
         vault: data_dir.vault(),
         advertise: &config.advertise,
         hosts: hosts(config),
+        cluster: data_dir.formed().map(|formed| formed.cluster),
         is_new: data_dir.formed().is_none() && !data_dir.is_log_begun(),
         has_peers: config.join.iter().chain(data_dir.rejoins()).any(|it| *it != config.advertise),
     })

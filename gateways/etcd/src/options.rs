@@ -25,6 +25,8 @@ pub struct Options {
     /// Whether a call without a token is that of the user whom the client's certificate names. Etcd's
     /// `--client-cert-auth`.
     pub certificates_name_users: bool,
+    /// Whether the keyspace has the logs of services, whose keys clients only read.
+    pub is_reserved: bool,
     /// Who decides before etcd's own users do, and keeps the audit log.
     pub authorization: Option<Arc<crate::Authorization>>,
 }
@@ -45,6 +47,7 @@ impl Default for Options {
             request_bytes_max: REQUEST_BYTES_MAX,
             txn_operations_max: TXN_OPERATIONS_MAX,
             certificates_name_users: false,
+            is_reserved: false,
             authorization: None,
         }
     }

@@ -16,6 +16,7 @@ pub(crate) const GENERATION: [u64; 4] = [2, 5, 4, 44];
 pub(crate) struct Certificate {
     pub(crate) from: SystemTime,
     pub(crate) until: SystemTime,
+    issuer: Vec<(ObjectIdentifier, TaggedDerValue)>,
     subject: Vec<(ObjectIdentifier, TaggedDerValue)>,
     /// The `SubjectPublicKeyInfo`, as DER.
     pub(crate) public_key: Vec<u8>,
@@ -30,15 +31,16 @@ impl Certificate {
         signed.read_sequence(|fields| {
             fields
                 .read_optional(|version| version.read_tagged(Tag::context(0), |it| it.read_u8()))?;
-            // Serial number, algorithm, issuer.
-            (0..3).try_for_each(|_| fields.next().read_der().map(drop))?;
+            let _serial_number = fields.next().read_der()?;
+            let _algorithm = fields.next().read_der()?;
+            // An issuer that cannot be read only hides when its CA expires.
+            let issuer = yasna::parse_der(&fields.next().read_der()?, name).unwrap_or_default();
             let (from, until) =
                 fields.next().read_sequence(|it| Ok((time(it.next())?, time(it.next())?)))?;
-            let subject =
-                fields.next().collect_sequence_of(|set| set.collect_set_of(attribute))?.concat();
+            let subject = name(fields.next())?;
             let public_key = fields.next().read_der()?;
             while fields.read_optional(|rest| rest.read_der())?.is_some() {}
-            Ok(Self { from, until, subject, public_key })
+            Ok(Self { from, until, issuer, subject, public_key })
         })
     }
 
@@ -63,9 +65,17 @@ impl Certificate {
         Some(8 * modulus.iter().skip_while(|byte| **byte == 0).count())
     }
 
+    pub(crate) fn names_as_issuer(&self, authority: &Self) -> bool {
+        self.issuer == authority.subject
+    }
+
     pub(crate) fn is_valid_now(&self) -> bool {
         (self.from..=self.until).contains(&SystemTime::now())
     }
+}
+
+fn name(reader: BERReader<'_, '_>) -> ASN1Result<Vec<(ObjectIdentifier, TaggedDerValue)>> {
+    Ok(reader.collect_sequence_of(|set| set.collect_set_of(attribute))?.concat())
 }
 
 /// The elements of a `SEQUENCE`, each as DER.

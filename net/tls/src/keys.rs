@@ -121,6 +121,25 @@ impl Keys {
         since_1970.as_secs().try_into().ok()
     }
 
+    /// When the first CA ends that these keys depend on, in seconds since 1970: one above the own certificate, or
+    /// the last of the trusted ones. A CA that was renewed, or that only lingers in a bundle, does not count.
+    pub fn authority_expiry(&self) -> Option<u64> {
+        let parse = |all: &[CertificateDer<'_>]| {
+            Vec::from_iter(all.iter().filter_map(|der| Certificate::parse(der)))
+        };
+        let chain = parse(self.chain().unwrap_or_default());
+        let trusted = parse(&self.trusted);
+        let mut ends = Vec::from_iter(trusted.iter().map(|authority| authority.until).max());
+        for certificate in &chain {
+            let issuers = chain[1..]
+                .iter()
+                .chain(&trusted)
+                .filter(|authority| certificate.names_as_issuer(authority));
+            ends.extend(issuers.map(|authority| authority.until).max());
+        }
+        Some(ends.into_iter().min()?.duration_since(UNIX_EPOCH).ok()?.as_secs())
+    }
+
     /// The authorities that are trusted.
     pub fn trusted_pem(&self) -> String {
         self.trusted.iter().map(|authority| pem("CERTIFICATE", authority)).collect()

@@ -1,7 +1,7 @@
 //! Talking to the namespace: commands exactly once, reads as fresh as they must be.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -22,6 +22,7 @@ use crate::api::FilesError;
 use crate::durations::{OperationHistograms, Timer};
 use crate::groups::NamespaceGroups;
 use crate::requester::with_requester;
+use crate::service_files::{self, ServiceFolders};
 use crate::sessions::Once;
 
 /// Chunks whose places a node without a replica of the root remembers, and for how long. As with a replica that
@@ -37,6 +38,8 @@ pub(crate) struct Commands {
     once: Option<Once>,
     /// The guard that its commands change.
     swap: Option<Arc<GuardSwap>>,
+    /// Whether its commands may remove the files of services.
+    is_of_services: bool,
 }
 
 struct Inner {
@@ -45,6 +48,7 @@ struct Inner {
     histograms: OperationHistograms,
     /// The root is known to give new buckets a storage setting.
     has_storage: AtomicBool,
+    service_folders: OnceLock<Box<dyn ServiceFolders>>,
 }
 
 impl Commands {
@@ -56,9 +60,11 @@ impl Commands {
                 chunks,
                 histograms,
                 has_storage: false.into(),
+                service_folders: OnceLock::new(),
             }),
             once: None,
             swap: None,
+            is_of_services: false,
         }
     }
 
@@ -98,6 +104,12 @@ impl Commands {
     /// A handle for one command, which is carried out only together with this swap.
     pub(crate) fn guarded(&self, swap: GuardSwap) -> Self {
         Self { swap: Some(Arc::new(swap)), ..self.clone() }
+    }
+
+    /// The only handle that may remove files in these folders from now on.
+    pub(crate) fn reserve(&self, folders: Box<dyn ServiceFolders>) -> Self {
+        self.inner.service_folders.get_or_init(|| folders);
+        Self { is_of_services: true, ..self.clone() }
     }
 
     /// Carries out a command, exactly once.
@@ -191,6 +203,11 @@ impl Commands {
         name: Name,
     ) -> BoxFuture<'a, Result<Reply, FilesError>> {
         Box::pin(async move {
+            if let Some(folders) = self.inner.service_folders.get()
+                && !self.is_of_services
+            {
+                service_files::check(command, &**folders).await?;
+            }
             let _timer = Timer::start(&self.histograms().namespace_writes);
             self.count(|| command.bucket());
             self.router().run(command, name).await

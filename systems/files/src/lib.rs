@@ -62,6 +62,8 @@ mod read;
 mod remote;
 #[cfg(feature = "node")]
 mod requester;
+#[cfg(feature = "node")]
+mod service_files;
 mod sessions;
 #[cfg(feature = "node")]
 mod slow;
@@ -83,9 +85,9 @@ pub use api::{
     CreateOptions, DiskInfo, DiskState, ErrorKind, FileInfo, FilePath, FileReader, FileSystem,
     FileWriter, FilesError, FilesMetrics, FinishOptions, FolderQuota, HeaderChanges, ListEntry,
     ListPage, ListRequest, NamespaceGroupInfo, NativeFiles, PartInfo, PartPage, PlacedBucket,
-    Quota, RangeSource, RecordPage, Removal, RemoveCondition, RemoveTarget, Removed, RemovedInfo,
-    Request, Response, Scrub, ServerUsage, Setting, Split, SplitPage, SplitRequest, Totals,
-    UploadInfo, UploadPage, Usage, VERSION_HEADER, Version, VersionEntry, VersionPage,
+    Quota, RangeSource, RecordPage, Removal, RemoveCondition, RemoveTarget, Removed, RemovedBucket,
+    RemovedInfo, Request, Response, Scrub, ServerUsage, Setting, Split, SplitPage, SplitRequest,
+    Totals, UploadInfo, UploadPage, Usage, VERSION_HEADER, Version, VersionEntry, VersionPage,
     VersionedFiles, Versioning, VersionsRequest, WriteTarget, image, import, limits, lock,
     validate_bucket_name, validate_key,
 };
@@ -127,6 +129,7 @@ pub use {
     local::JournalMetrics,
     onefold_files_namespace::{Changed, PACKED_BYTES, Scope},
     requester::on_behalf_of,
+    service_files::ServiceFolders,
 };
 #[cfg(feature = "node")]
 #[doc(hidden)]

@@ -28,6 +28,8 @@ use crate::{
 /// a request itself waits: a node that does not answer leaves time for another one.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
 
+const RESERVED: &str = "this keyspace has the logs of durable services; `onefold service remove` deletes a service with its log";
+
 /// Enters the methods through which other processes reach these keyspaces into a node's router.
 /// `peers` reaches the nodes that have what this one has not.
 pub fn register(keyspaces: &Keyspaces, peers: &Peers, router: &mut Router) {
@@ -41,11 +43,11 @@ pub fn register(keyspaces: &Keyspaces, peers: &Peers, router: &mut Router) {
         kv.range_part(request)
     });
     entry.on_any::<Hash>(|kv, scope| kv.hash(scope));
-    entry.on_any::<Put>(|kv, request| kv.put(request));
+    entry.on_write::<Put>(|kv, request| kv.put(request), |_| true);
     entry.on::<PutMany>(|kv, puts| Box::pin(kv.write(puts)));
     entry.on::<WriteMany>(|kv, batch| Box::pin(kv.write(batch)));
-    entry.on_any::<DeleteRange>(|kv, request| kv.delete_range(request));
-    entry.on_any::<Txn>(|kv, request| kv.answer_txn(request));
+    entry.on_write::<DeleteRange>(|kv, request| kv.delete_range(request), |_| true);
+    entry.on_write::<Txn>(|kv, request| kv.answer_txn(request), |txn| !txn.is_read_only());
     entry.on_any::<Compact>(|kv, request| kv.compact(request));
     entry.on_any::<LeaseGrant>(|kv, request| kv.lease_grant(request));
     entry.on_any::<LeaseRevoke>(|kv, id| kv.lease_revoke(id));
@@ -131,11 +133,26 @@ struct Entry<'a> {
 impl Entry<'_> {
     /// Has `answer` answer the method from this node's replica, or for a client through the holders.
     fn on_any<M: Method<Request: Envelope> + 'static>(&mut self, answer: AnyHandler<M>) {
+        self.on_write::<M>(answer, |_| false);
+    }
+
+    /// The same for a method whose requests may change keys.
+    fn on_write<M: Method<Request: Envelope> + 'static>(
+        &mut self,
+        answer: AnyHandler<M>,
+        changes_keys: fn(&Content<M>) -> bool,
+    ) {
         let keyspaces = self.keyspaces.clone();
         let peers = self.peers.clone();
         self.router.call::<M, _, _>(move |asker, request, _| {
             let (address, request) = request.into_parts();
-            let kv = served(&keyspaces, &peers, address, asker.node.is_none());
+            let is_of_client = asker.node.is_none();
+            let kv =
+                if is_of_client && changes_keys(&request) && keyspaces.is_reserved(address.group) {
+                    Err(to_remote(KvError::closed(RESERVED)))
+                } else {
+                    served(&keyspaces, &peers, address, is_of_client)
+                };
             async move {
                 let kv = kv?;
                 let response = answer(&*kv, request).await.map_err(to_remote)?;

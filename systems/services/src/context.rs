@@ -23,6 +23,8 @@ pub(crate) struct Context {
     /// The users' own keyspace.
     pub(crate) kv: Arc<dyn Kv>,
     pub(crate) files: Arc<LocalFiles>,
+    /// The same with the right to remove modules and snapshots, which the orders of programs must not have.
+    pub(crate) own_files: LocalFiles,
     /// None on a plain cluster.
     pub(crate) authorizer: Option<Arc<dyn Authorizer>>,
     pub(crate) modules: Arc<ModuleStore>,

@@ -30,6 +30,7 @@ pub mod front;
 mod halt;
 mod hedged;
 mod host;
+mod in_use;
 mod maintenance;
 mod methods;
 mod modules;

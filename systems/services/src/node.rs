@@ -114,6 +114,7 @@ impl ServicesNode {
             peers,
             store: store.clone(),
             kv,
+            own_files: files.reserve(Box::new(store.clone())),
             files,
             authorizer,
             modules,

@@ -6,7 +6,7 @@ use super::Severity::{Failure, Note, Warning};
 use super::{Certificate, Check, Finding, Machine};
 use crate::health::SLOW_SYNC;
 use crate::words::{bytes, duration};
-use crate::{ClusterReport, MemberReport};
+use crate::{ClusterReport, Expiries, MemberReport};
 
 /// As many open files as a node can use.
 pub const OPEN_FILES_WANTED: usize = 48 << 10;
@@ -30,8 +30,6 @@ const FULL_WITHIN: Duration = Duration::from_secs(12 * 3600);
 const CLOCK_APART_MS_MAX: u64 = 1000;
 /// Beyond this, signatures of S3 requests are refused.
 const CLOCK_APART_MS_FATAL: u64 = 15 * 60 * 1000;
-
-const CERTIFICATE_NOTICE_S: u64 = 14 * 24 * 3600;
 
 pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
     let mut found = clocks(cluster);
@@ -159,7 +157,7 @@ fn clocks(cluster: &ClusterReport) -> Vec<Finding> {
 
 /// What nodes make themselves is renewed after a third of its time, so half is never reached.
 fn notice_s(own_lifetime_s: u64) -> u64 {
-    CERTIFICATE_NOTICE_S.min(own_lifetime_s / 2)
+    Expiries::NOTICE_S.min(own_lifetime_s / 2)
 }
 
 fn certificate(who: &str, certificate: Certificate) -> Option<Finding> {

@@ -13,6 +13,7 @@ mod cluster;
 mod compat;
 mod delays;
 mod disks;
+mod expiries;
 mod files;
 mod imports;
 mod machines;
@@ -79,6 +80,7 @@ pub fn judge_report(report: &ClusterReport) -> Vec<Finding> {
     findings.extend(files::unchecked(report));
     findings.extend(space::judge(&report.full_nodes));
     findings.extend(redundancy::judge(report));
+    findings.extend(expiries::judge(report));
     findings.extend(time::judge(report));
     findings.extend(report.mounts.iter().flat_map(judge_mounts));
     findings.extend(report.account_quotas.iter().flatten().filter_map(accounts::judge));

@@ -27,9 +27,9 @@ use serde::{Deserialize, Serialize};
 use crate::health::{Health, Visitor};
 use crate::status::leaders;
 use crate::{
-    AccountQuota, BackupSchedule, BucketLoad, ClusterEvent, Delays, Deliveries, ForcedCluster,
-    FullNodes, ImportProgress, NodeInfo, NodeStatus, Ownerless, PlacementStatus, ServiceDetails,
-    ServiceInfo, SlowPart, StatusScope, WorkerStatus, group_name,
+    AccountQuota, BackupSchedule, BucketLoad, ClusterEvent, Delays, Deliveries, Expiries,
+    ForcedCluster, FullNodes, ImportProgress, NodeInfo, NodeStatus, Ownerless, PlacementStatus,
+    ServiceDetails, ServiceInfo, SlowPart, StatusScope, WorkerStatus, group_name,
 };
 
 methods! {
@@ -67,6 +67,8 @@ pub struct ReportParts {
     pub mounts: bool,
     /// The buckets with the most S3 traffic. Left out for a user who may not read all buckets.
     pub busiest_buckets: bool,
+    /// The logins and sign-ins of users that end soon. Left out for a user who may not read all buckets.
+    pub expiries: bool,
     /// How full the quotas of accounts are. Left out for a user who may not read all buckets.
     pub account_quotas: bool,
     /// With `delays`: how far webhooks are behind. Left out for a user who may not read all buckets.
@@ -91,6 +93,7 @@ impl ReportParts {
             services: true,
             delays: true,
             mounts: true,
+            expiries: true,
             account_quotas: true,
             notifications: true,
             imports: true,
@@ -112,6 +115,7 @@ impl ReportParts {
         Self {
             mounts: false,
             busiest_buckets: false,
+            expiries: false,
             account_quotas: false,
             notifications: false,
             imports: false,
@@ -186,6 +190,8 @@ pub struct ClusterReport {
     pub mounts: Option<Mounts>,
     /// The busiest buckets, the busiest first. Part `busiest_buckets`.
     pub busiest_buckets: Option<Vec<BucketLoad>>,
+    /// The logins and sign-ins of users that end soon. Part `expiries`.
+    pub expiries: Option<Expiries>,
     /// The accounts that have a quota, by name. Part `account_quotas`.
     pub account_quotas: Option<Vec<AccountQuota>>,
     /// The deliveries of events to webhooks. Part `notifications`.
@@ -253,6 +259,8 @@ pub struct MemberReport {
     /// Its ports and replicas. Part `status`.
     #[serde(with = "onefold_types::packed")]
     pub status: Option<NodeStatus>,
+    /// When the first CA ends that one of its ports depends on, in seconds since 1970. Part `health`.
+    pub authority_expiry_s: Option<u64>,
     /// Its background workers, by name. Part `details`.
     pub workers: Option<Vec<WorkerStatus>>,
     /// Its disks for chunks. Part `details`.

@@ -1,4 +1,4 @@
-//! Operators create, change, delete and list keyspaces; clients find them by name.
+//! Operators create, change and list keyspaces; clients find them by name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use onefold_admin::{
-    CreateKeyspace, DeleteKeyspace, FindKeyspace, KeyspaceEndpoint, KeyspaceInfo, KeyspaceLimits,
-    KeyspaceState, KeyspaceUsage, ListKeyspaces, NewKeyspace, NodeStatus, SetKeyspace, StatusScope,
+    CreateKeyspace, FindKeyspace, KeyspaceEndpoint, KeyspaceInfo, KeyspaceLimits, KeyspaceState,
+    KeyspaceUsage, ListKeyspaces, NewKeyspace, NodeStatus, SetKeyspace, StatusScope,
 };
 use onefold_node_core::catalog::{DEFAULT_NAME, KeyspaceRecord, Refused, change};
 use onefold_node_core::placement::{World, founders};
@@ -15,7 +15,7 @@ use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::{GroupId, NodeId};
 use tokio::time::timeout;
 
-use super::{Placement, counts, losses};
+use super::Placement;
 use crate::records::RecordsError;
 
 /// How long the answer waits for a new keyspace to serve.
@@ -30,12 +30,6 @@ pub(super) fn register(placement: &Arc<Placement>, router: &mut Router) {
         placement.local.check_writable().await?;
         Ok(create(&placement, new).await?)
     });
-    router.answer(DeleteKeyspace, placement, async |placement, name| {
-        placement.local.check_writable().await?;
-        note_if_lost(&placement, &name).await?;
-        placement.member.catalog.change(|catalog| change::delete(catalog, &name)).await?;
-        counts::forget(&placement.member, &name).await
-    });
     router.answer(SetKeyspace, placement, async |placement, wanted| {
         placement.local.check_writable().await?;
         Ok(placement.member.catalog.change(|catalog| change::set_limits(catalog, &wanted)).await?)
@@ -44,21 +38,6 @@ pub(super) fn register(placement: &Arc<Placement>, router: &mut Router) {
     router.answer(FindKeyspace, placement, async |placement, name| {
         Ok(find(&placement, &name).await?)
     });
-}
-
-/// A keyspace without a leader is deleted in order to be restored, so its copies have to stay.
-async fn note_if_lost(placement: &Placement, name: &str) -> Result<(), RemoteError> {
-    let catalog = placement.member.catalog.read().await?;
-    let Ok(group) = change::serving(&catalog, name) else { return Ok(()) };
-    let (world, _) = placement.observe().await;
-    if world.group(group).is_some() {
-        return Ok(());
-    }
-    losses::note(
-        &placement.member,
-        format!("the keyspace {name:?} was deleted while it had no leader"),
-    )
-    .await
 }
 
 /// Creates a keyspace, and waits a few seconds for it to serve.

@@ -7,6 +7,7 @@
 pub mod claims;
 pub mod controller;
 mod counts;
+mod deletion;
 pub mod events;
 pub mod keyspaces;
 pub mod losses;
@@ -54,6 +55,15 @@ pub trait LocalNode: Send + Sync {
     /// Waits until no request is served from this node's replica of a keyspace.
     fn until_released(&self, group: GroupId) -> BoxFuture<'_, ()>;
 
+    /// One of the durable services whose logs are in a keyspace.
+    ///
+    /// # Errors
+    /// When the services cannot be read.
+    fn service_with_log_in<'a>(
+        &'a self,
+        keyspace: &'a str,
+    ) -> BoxFuture<'a, Result<Option<String>, RemoteError>>;
+
     /// Checks that the cluster takes writes.
     ///
     /// # Errors
@@ -78,7 +88,7 @@ impl Placement {
     pub fn register(self: &Arc<Self>, router: &mut Router) {
         nodes::register(self, router);
         keyspaces::register(self, router);
-        namespace::register(self, router);
+        deletion::register(self, router);
         counts::register(self, router);
         controller::register(self, router);
         steps::register(self, router);

@@ -1,14 +1,9 @@
-//! The controller adds groups to the namespace as the cluster grows; an operator gives up one that is lost.
+//! The controller adds groups to the namespace as the cluster grows.
 
-use std::sync::Arc;
-
-use onefold_admin::{GiveUpNamespaceGroup, NodeState};
+use onefold_admin::NodeState;
 use onefold_node_core::catalog::{Catalog, REPLICAS, change, namespace_groups};
 use onefold_node_core::placement::{ChosenReplicas, World, namespace_founders};
-use onefold_transport::{RemoteCode, RemoteError, Router};
-use onefold_types::GroupId;
 
-use super::Placement;
 use super::steps::Outcome;
 use crate::member::Membership;
 
@@ -40,31 +35,4 @@ pub(super) async fn grow(
         tracing::info!("the namespace gets the group {group}");
     }
     Ok(())
-}
-
-pub(super) fn register(placement: &Arc<Placement>, router: &mut Router) {
-    router.answer(GiveUpNamespaceGroup, placement, async |placement, group| {
-        give_up(&placement, group).await
-    });
-}
-
-async fn give_up(placement: &Placement, group: GroupId) -> Result<(), RemoteError> {
-    let catalog = placement.member.catalog.read().await?;
-    let Some(record) = catalog.namespace_groups().find(|record| record.group == group) else {
-        let reason =
-            format!("{group} is not among the groups beside files; `onefold fs groups` shows them");
-        return Err(RemoteError::new(RemoteCode::NotFound, reason));
-    };
-    let (world, _) = placement.observe().await;
-    if world.group(group).is_some()
-        || 2 * record.members.intersection(&world.up).count() > record.members.len()
-    {
-        let reason = format!(
-            "a majority of the nodes of {group} answers, so it is not lost; its buckets stay"
-        );
-        return Err(RemoteError::new(RemoteCode::Conflict, reason));
-    }
-    super::losses::note(&placement.member, format!("the group {} was given up", record.name))
-        .await?;
-    Ok(placement.member.catalog.change(|catalog| change::give_up(catalog, group)).await?)
 }

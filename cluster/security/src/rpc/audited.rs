@@ -5,7 +5,9 @@ use std::fmt::Display;
 use onefold_admin::doctor::GetSupportBundle;
 use onefold_admin::*;
 use onefold_files::Request;
-use onefold_files::methods::{Call, EvictMount, MoveBucket, SetFolderQuota, SetStorage};
+use onefold_files::methods::{
+    Call, EvictMount, MoveBucket, PurgeBucket, SetFolderQuota, SetStorage, UndeleteBucket,
+};
 use onefold_image::methods::{Claim as ClaimLoad, Take};
 use onefold_import::methods::{BeginImport, ImportSetting, SettingOutcome};
 use onefold_kv::methods::{ChangeAuth, Import, KeyspaceRequest};
@@ -71,7 +73,10 @@ pub(super) fn describe(control: &AccessControl, call: &PendingCall) -> Option<Au
         MoveBucket((bucket, group)) => (bucket, group.to_string()),
         SetStorage((bucket, storage)) => (bucket, storage.to_string()),
         SetFolderQuota((folder, quota)) => (folder.to_string(), quota),
+        UndeleteBucket(bucket) => bucket,
+        PurgeBucket(bucket) => bucket,
         EvictMount((bucket, mount)) => (bucket, mount.to_string()),
+        DiscardGroup(name) => name,
         GiveUpNamespaceGroup(group) => group.to_string(),
         SetBackupSchedule(plan) => plan.target.to_string(),
         RemoveBackupSchedule(()) => (),

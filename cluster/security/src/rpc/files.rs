@@ -131,6 +131,25 @@ impl UserCall<'_> {
                     Needed::OnBucket(s3::Action::LIST_BUCKET, folder.bucket(), folder.key());
                 self.require_files(listing).await?;
             }
+            ListRemovedBuckets::ID => {
+                let visible = call.run_and_amend::<ListRemovedBuckets>(|answer, _| {
+                    if let Ok(buckets) = answer {
+                        buckets.retain(|bucket| self.sees(Resource::Bucket(&bucket.name)));
+                    }
+                });
+                return visible.await;
+            }
+            UndeleteBucket::ID => {
+                let bucket = call.request::<UndeleteBucket>()?;
+                for action in [s3::Action::CREATE_BUCKET, s3::Action::DELETE_BUCKET] {
+                    self.require_files(Needed::OnBucket(action, &bucket, "")).await?;
+                }
+            }
+            PurgeBucket::ID => {
+                let bucket = call.request::<PurgeBucket>()?;
+                self.require_files(Needed::OnBucket(s3::Action::DELETE_BUCKET, &bucket, ""))
+                    .await?;
+            }
             ResumeWriter::ID => {
                 let ResumeCall { target, checkpoint, .. } = call.request::<ResumeWriter>()?;
                 self.require_target(&target).await?;

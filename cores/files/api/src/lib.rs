@@ -34,6 +34,7 @@ mod path;
 #[doc(hidden)]
 pub mod posix;
 mod quotas;
+mod removed;
 pub mod repairs;
 pub mod request;
 #[doc(hidden)]
@@ -54,6 +55,7 @@ pub use info::{
 pub use metrics::FilesMetrics;
 pub use path::{FilePath, validate_bucket_name, validate_key};
 pub use quotas::FolderQuota;
+pub use removed::RemovedBucket;
 pub use versions::{
     HeaderChanges, RemoveCondition, RemoveTarget, Removed, VERSION_HEADER, Version, VersionEntry,
     VersionPage, Versioning, VersionsRequest,

@@ -328,6 +328,17 @@ pub enum Command {
         bucket: String,
         mount: MountId,
     },
+    /// Deletes an empty bucket, and leaves a tombstone if files that were removed from it are kept. Of format level 5.
+    RemoveBucket {
+        bucket: String,
+    },
+    /// Gives a bucket some of the removed files of the tombstone `former`. Answers whether more are left. Of format
+    /// level 5.
+    Inherit {
+        bucket: String,
+        former: u64,
+        with_settings: bool,
+    },
 }
 
 /// What a command answers when it was carried out.

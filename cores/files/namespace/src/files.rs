@@ -22,6 +22,7 @@ use super::records::{
     BucketId, BucketRecord, Directory, FileRecord, RemovedEntry, SharedId, corrupt,
 };
 use super::state::{Applied, Change};
+use super::tombstones::has_removed_files;
 use super::tree::{components, find_directory, find_file, get_bucket, no_such_key};
 use super::versions::{get_version, has_versions};
 use super::walk::Walk;
@@ -198,8 +199,7 @@ impl Change<'_> {
         self.forget_mounts(record.id)?;
         self.forget_journal(record.id)?;
         self.counters.buckets -= 1;
-        let removed = KeyRange::prefix(&keys::removed_under(record.id, ""));
-        if self.table.scan(removed, Order::Ascending).next().transpose()?.is_some() {
+        if has_removed_files(&self.table, record.id)? {
             self.table.put(keys::gone_bucket(record.id), Vec::new());
         }
         self.give_up_empty(&record.tree)?;

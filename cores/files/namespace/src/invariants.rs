@@ -20,10 +20,11 @@ use super::pages::{expand, extent_count, pages};
 use super::pin::Pin;
 use super::query::Query;
 use super::records::{
-    BucketRecord, Counters, Directory, Entry, FileRecord, PartRecord, RemovedEntry, RemovedRecord,
-    SharedId, decode,
+    BucketId, BucketRecord, Counters, Directory, Entry, FileRecord, PartRecord, RemovedEntry,
+    RemovedRecord, SharedId, decode,
 };
 use super::storage::{check_digests, indexed_class, layout_of};
+use super::tombstones::has_removed_files;
 use super::tree::find_file;
 use super::versions::{VersionRecord, sequence_of};
 
@@ -84,6 +85,10 @@ impl Checker<'_> {
             self.keys_of(b'Y').len(),
             "removed entries are indexed by name"
         );
+        for key in self.keys_of(keys::TOMBSTONES[0]) {
+            let has_files = has_removed_files(self.table, BucketId(leading_number(&key)));
+            assert!(has_files.expect(READABLE), "a tombstone goes with its last removed file");
+        }
         let mut rows_of: BTreeSet<SharedId> = BTreeSet::new();
         let mut page_rows = Vec::new();
         for (key, value) in self.rows(b'D') {

@@ -46,6 +46,7 @@
 //! | `t` | bucket name | in the root: by group, the newest of the bucket's routes that the group's summary was carried over to |
 //! | `u` | bucket | how far its small files are [packed](super::packing) |
 //! | `v` | bucket, hash of a place | how many directories took their inode number from there and left |
+//! | `w` | bucket | it was removed and can be brought back: its [`Tombstone`](super::Tombstone) |
 //! | `x` | nothing; `d`, node, level, first file; `l`, node, file | in the root: the [`DigestState`](super::DigestState); the digest of a range; a lost file |
 //! | `z` | nothing; last number | in the root: its [`Numbering`](super::Numbering); the first of the numbers that were skipped up to there |
 
@@ -247,6 +248,13 @@ pub(super) fn removed_names(bucket: BucketId, name: &str) -> Vec<u8> {
 /// What the keys of all removed things start with whose names start with `prefix`.
 pub(super) fn removed_under(bucket: BucketId, prefix: &str) -> Vec<u8> {
     begun_name(b'Y', bucket, prefix.as_bytes())
+}
+
+/// What the keys of all tombstones start with.
+pub(super) const TOMBSTONES: &[u8] = b"w";
+
+pub(super) fn tombstone(bucket: BucketId) -> Vec<u8> {
+    key(TOMBSTONES[0], &[bucket.0], b"")
 }
 
 pub(super) fn gone_bucket(bucket: BucketId) -> Vec<u8> {

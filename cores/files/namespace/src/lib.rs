@@ -81,6 +81,7 @@ mod storage;
 mod target;
 #[cfg(test)]
 mod tests;
+mod tombstones;
 mod tree;
 mod uploads;
 mod version_list;
@@ -117,4 +118,5 @@ pub use splits::SplitFiles;
 pub use state::{Namespace, NamespaceGroup, apply, apply_in, is_final};
 pub use storage::{Adoption, CensusMark, DigestState, Holders, Numbering, StorageCommand};
 pub use target::WriteTargetExt;
+pub use tombstones::Tombstone;
 pub use work::{Question, Work};

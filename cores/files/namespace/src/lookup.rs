@@ -17,8 +17,8 @@ use onefold_files_api::request::{Request, Response, WriteTarget};
 use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::storage::{FilesPage, Storage};
 use onefold_files_api::{
-    BucketInfo, FilePath, FilesError, FolderQuota, SplitRequest, Version, VersionPage, Versioning,
-    VersionsRequest,
+    BucketInfo, FilePath, FilesError, FolderQuota, RemovedBucket, SplitRequest, Version,
+    VersionPage, Versioning, VersionsRequest,
 };
 use onefold_files_layout::{ChunkRecord, Layout, Wanted};
 use onefold_types::{ChunkId, GroupId, SessionTag, Timestamp};
@@ -33,7 +33,7 @@ use super::state::Stop;
 use super::target::WriteTargetExt;
 use super::{
     BucketSummary, Counters, Declined, Enrolled, Export, FileRecord, GroupState, Ledgers, Located,
-    OtherName, Page, Pin, Query, Route, Scope, Selection, SplitFiles, TransferId, Work,
+    OtherName, Page, Pin, Query, Route, Scope, Selection, SplitFiles, Tombstone, TransferId, Work,
 };
 
 /// A read of one state of the namespace. Nodes send it to each other, so variants are only appended.
@@ -129,6 +129,10 @@ pub enum Lookup {
     Extents(FilePath, Option<BucketPlace>),
     /// The layouts of those of the chunks that have a record. Needs level 5.
     Layouts(Vec<ChunkId>),
+    /// The last bucket of this name that one group has removed and can bring back.
+    Tombstone(String),
+    /// The buckets that one group can bring back.
+    RemovedBuckets,
 }
 
 /// What the root knows of all buckets, at one moment.
@@ -209,6 +213,8 @@ found! {
     JournalPart(Option<JournalPart>),
     Extents(ExtentsPage),
     Layouts(Vec<Layout>),
+    Tombstone(Option<Tombstone>),
+    RemovedBuckets(Vec<RemovedBucket>),
 }
 
 impl Found {
@@ -250,6 +256,8 @@ impl Lookup {
             Self::OtherNames(bucket, file) => Access::key(bucket, &file.key),
             Self::FolderQuotas(path) | Self::Extents(path, _) => Access::path(path),
             Self::Buckets(_)
+            | Self::Tombstone(_)
+            | Self::RemovedBuckets
             | Self::Mounts(_)
             | Self::Chunk(_)
             | Self::Layouts(_)
@@ -363,6 +371,8 @@ impl Lookup {
             Self::Mount(bucket, question) => {
                 Found::Mount(query.answer_mount(bucket, question)?.into())
             }
+            Self::Tombstone(bucket) => Found::Tombstone(query.tombstone(bucket)?),
+            Self::RemovedBuckets => Found::RemovedBuckets(query.removed_buckets()?),
             Self::Mounts(now) => Found::Mounts(query.mounts(*now)?),
             Self::Guard(bucket, owner) => Found::Guard(query.guard(bucket, *owner)?),
             Self::OtherNames(bucket, file) => Found::OtherNames(query.other_names(bucket, file)?),

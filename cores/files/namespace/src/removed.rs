@@ -2,6 +2,7 @@
 //! everything in it. It still holds its bytes; its bucket's totals do not count them.
 
 use alloc::borrow::ToOwned;
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -128,7 +129,11 @@ impl Change<'_> {
     }
 
     /// Since when something was removed, its number, and what it is, from the row of its name.
-    fn removed(&self, row: &[u8], since: &[u8]) -> Applied<(Timestamp, u64, RemovedRecord)> {
+    pub(super) fn removed(
+        &self,
+        row: &[u8],
+        since: &[u8],
+    ) -> Applied<(Timestamp, u64, RemovedRecord)> {
         let number = keys::trailing_number(row).ok_or_else(|| corrupt("removed", "short key"))?;
         let since = decode("removed", since)?;
         Ok((since, number, get(&self.table, since, number)?))
@@ -259,18 +264,25 @@ impl Change<'_> {
     /// Gives these up until it has done about `limit` things; says whether nothing is left of them or
     /// behind them.
     fn purge_all(&mut self, due: Vec<(Timestamp, u64)>, limit: usize) -> Applied<bool> {
-        let (mut done, is_last) = (0, due.len() < limit);
+        let mut done = 0;
+        let mut is_last = due.len() < limit;
+        let mut buckets = BTreeSet::new();
         for (since, number) in due {
             if done >= limit {
-                return Ok(false);
+                is_last = false;
+                break;
             }
             let record = get(&self.table, since, number)?;
+            buckets.insert(record.bucket);
             done += match &record.what {
                 RemovedEntry::File(file) => file.weight(),
                 RemovedEntry::Directory(directory) => directory.layers.len(),
             };
             self.forget_removed(since, number, &record);
             self.give_up_removed(&record.what)?;
+        }
+        for bucket in buckets {
+            self.drop_spent_tombstone(bucket)?;
         }
         Ok(is_last)
     }

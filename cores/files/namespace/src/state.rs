@@ -206,6 +206,10 @@ impl Change<'_> {
                 self.create_bucket_with(&bucket, settings)
             }
             Command::DeleteBucket { bucket } => self.delete_bucket_after_its_events(&bucket),
+            Command::RemoveBucket { bucket } => self.remove_bucket(&bucket),
+            Command::Inherit { bucket, former, with_settings } => {
+                self.inherit(&bucket, former, with_settings)
+            }
             Command::PutFile { bucket, key, content, etag, options } => {
                 self.put_file(&bucket, &key, content, etag, options)
             }

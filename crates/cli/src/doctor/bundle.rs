@@ -91,6 +91,7 @@ impl Bundle {
         }
         // They name users and their folders.
         cluster.mounts = None;
+        cluster.expiries = None;
         cluster.account_quotas = None;
         cluster.notifications = None;
         cluster.imports.clear();

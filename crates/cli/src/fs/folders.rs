@@ -1,7 +1,8 @@
 //! Snapshots of folders, and what was removed.
 
-use anyhow::ensure;
-use onefold_files::{CopyOptions, FilePath, FilesError, RemovedInfo, Totals};
+use anyhow::{bail, ensure};
+use onefold_client::Client;
+use onefold_files::{CopyOptions, FilePath, FilesError, RemovedBucket, RemovedInfo, Totals};
 use serde::Serialize;
 
 use super::paths::{Target, as_folder};
@@ -56,22 +57,51 @@ async fn removed_below(files: &Native, path: &FilePath) -> anyhow::Result<Vec<Re
 
 #[derive(Serialize)]
 struct RemovedRow {
-    #[serde(skip)]
     bucket: String,
     #[serde(flatten)]
     removed: RemovedInfo,
 }
 
+impl From<RemovedBucket> for RemovedRow {
+    fn from(RemovedBucket { name, removed, totals, .. }: RemovedBucket) -> Self {
+        Self {
+            bucket: name,
+            removed: RemovedInfo { key: String::new(), number: 0, removed, totals },
+        }
+    }
+}
+
+/// The last removed bucket of a name. A group that does not answer must not stop work on the present bucket.
+async fn former_bucket(client: &Client, name: &str) -> Option<RemovedBucket> {
+    client.removed_buckets(Some(name)).await.ok()?.ok()?.pop()
+}
+
+fn lacks_bucket(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(FilesError::NoSuchBucket { .. }))
+}
+
 pub(super) async fn list_removed(
+    client: &Client,
     files: &Native,
     paths: &[String],
     format: Format,
 ) -> anyhow::Result<()> {
     let mut rows = Vec::new();
     for path in paths {
+        if path == "/" {
+            rows.extend(client.removed_buckets(None).await??.into_iter().map(RemovedRow::from));
+            continue;
+        }
         let path: FilePath = path.parse()?;
         let row = |removed| RemovedRow { bucket: path.bucket().to_owned(), removed };
-        rows.extend(removed_below(files, &path).await?.into_iter().map(row));
+        let former =
+            if path.is_bucket() { former_bucket(client, path.bucket()).await } else { None };
+        let below = match removed_below(files, &path).await {
+            Err(error) if former.is_some() && lacks_bucket(&error) => Vec::new(),
+            below => below?,
+        };
+        rows.extend(former.map(RemovedRow::from));
+        rows.extend(below.into_iter().map(row));
     }
     print_rows(format, &["removed", "size", "files", "path"], &rows, |row| {
         let RemovedInfo { key, removed, totals, .. } = &row.removed;
@@ -81,6 +111,7 @@ pub(super) async fn list_removed(
 }
 
 pub(super) async fn undelete(
+    client: &Client,
     files: &Native,
     path: &str,
     to: Option<&str>,
@@ -88,11 +119,48 @@ pub(super) async fn undelete(
     format: Format,
 ) -> anyhow::Result<()> {
     let path: FilePath = path.parse()?;
-    let totals = match recursive {
-        true => undelete_below(files, &as_folder(&path)?).await?,
-        false => undelete_one(files, &path, to).await?,
+    let bucket = path.bucket();
+    let is_back = path.is_bucket() && undelete_bucket(client, files, bucket, recursive).await?;
+    if is_back && !recursive && !has_removed_content(files, bucket).await? {
+        eprintln!(
+            "/{bucket} was empty when it was removed; -r brings back what was removed from it before"
+        );
+        return print_totals(Totals::default(), format);
+    }
+    let undeleted = if recursive {
+        undelete_below(files, &as_folder(&path)?).await
+    } else {
+        undelete_one(files, &path, to).await
     };
-    print_totals(totals, format)
+    if undeleted.as_ref().is_err_and(lacks_bucket) && former_bucket(client, bucket).await.is_some()
+    {
+        bail!("the whole bucket was removed; `onefold fs undelete /{bucket}` brings it back");
+    }
+    print_totals(undeleted?, format)
+}
+
+/// Brings back a removed bucket, unless the command can mean what was removed from the present one of that name.
+async fn undelete_bucket(
+    client: &Client,
+    files: &Native,
+    bucket: &str,
+    recursive: bool,
+) -> anyhow::Result<bool> {
+    let is_meant = match files.list_removed(bucket, "", None).await {
+        Err(FilesError::NoSuchBucket { .. }) => true,
+        Ok(own) => {
+            let has_own = own.iter().any(|removed| recursive || removed.key.is_empty());
+            !has_own && former_bucket(client, bucket).await.is_some()
+        }
+        Err(_) => false,
+    };
+    Ok(is_meant && client.undelete_bucket(bucket).await??)
+}
+
+/// Whether the whole content of a bucket was removed at once, and is kept.
+async fn has_removed_content(files: &Native, bucket: &str) -> anyhow::Result<bool> {
+    let page = files.list_removed(bucket, "", None).await?;
+    Ok(page.first().is_some_and(|removed| removed.key.is_empty()))
 }
 
 async fn undelete_one(files: &Native, path: &FilePath, to: Option<&str>) -> anyhow::Result<Totals> {
@@ -132,6 +200,7 @@ async fn undelete_below(files: &Native, folder: &FilePath) -> anyhow::Result<Tot
     let mut all = removed_below(files, folder).await?;
     all.dedup_by(|later, earlier| later.key == earlier.key);
     let mut sum = Totals::default();
+    let mut is_taken = false;
     for removed in all {
         let restored = match removed.key.as_str() {
             "" => files.restore(&format!("/{}", folder.bucket()).parse()?, None).await,
@@ -139,10 +208,14 @@ async fn undelete_below(files: &Native, folder: &FilePath) -> anyhow::Result<Tot
         };
         match restored {
             Ok(totals) => sum = sum + totals,
-            Err(FilesError::PreconditionFailed { .. }) => {}
+            Err(FilesError::PreconditionFailed { .. }) => is_taken |= removed.key == folder.key(),
             Err(error) => return Err(error.into()),
         }
     }
+    ensure!(
+        sum.files > 0 || !is_taken,
+        "{folder} has other files now; without -r, what was removed there takes their place"
+    );
     ensure!(sum.files > 0, "nothing that was removed below {folder} can be brought back");
     Ok(sum)
 }

@@ -25,6 +25,9 @@ pub struct GroupsArgs {
     /// Delete a group whose nodes are gone for good, with all its buckets.
     #[arg(long, value_name = "GROUP")]
     give_up: Option<String>,
+    /// Give it up even if `onefold node revive` could bring it back.
+    #[arg(long, requires = "give_up")]
+    discard_survivors: bool,
 }
 
 pub(super) async fn run(
@@ -42,9 +45,13 @@ pub(super) async fn run(
                 json!({ "bucket": path.bucket(), "group": to }),
             )
         }
-        GroupsArgs { give_up: Some(name), .. } => {
+        GroupsArgs { give_up: Some(name), discard_survivors, .. } => {
             let lost = named(&groups, &name)?;
-            client.give_up_namespace_group(lost.group).await?;
+            if discard_survivors {
+                client.discard_group(&name).await?;
+            } else {
+                client.give_up_namespace_group(lost.group).await?;
+            }
             let buckets = Vec::from_iter(lost.buckets.iter().map(|it| &it.name));
             let mut text = format!(
                 "{name} is given up; `onefold backup restore --path /BUCKET` brings a bucket back"

@@ -54,7 +54,7 @@ pub enum FsCommand {
         /// Folders themselves, not what is in them.
         #[arg(short, long, conflicts_with = "recursive")]
         directory: bool,
-        /// What was removed or replaced there and can be brought back with `undelete`.
+        /// What was removed or replaced there and can be brought back with `undelete`; for /, the removed buckets.
         #[arg(long, requires = "paths", conflicts_with_all = ["recursive", "directory"])]
         removed: bool,
     },
@@ -188,7 +188,7 @@ pub enum FsCommand {
     /// Bring back what was removed or replaced last under a path. What is there now takes its place, and
     /// comes back in the same way.
     Undelete {
-        /// /BUCKET/KEY, or a folder ending in /
+        /// /BUCKET/KEY, a folder ending in /, or /BUCKET
         path: String,
         /// Another place in the same bucket to bring it back to: /BUCKET/KEY, or the key alone.
         #[arg(long, conflicts_with = "recursive")]
@@ -211,7 +211,7 @@ pub enum FsCommand {
         #[arg(long, conflicts_with_all = ["bytes", "files"])]
         none: bool,
     },
-    /// Remove files. They can be brought back for a day, while there is room for them; a bucket can not.
+    /// Remove files, folders or buckets. They can be brought back for a day, while there is room for them.
     Rm {
         /// /BUCKET/KEY or patterns, one or more.
         #[arg(required = true)]
@@ -327,7 +327,7 @@ pub async fn run(mut command: FsCommand, client: &Client, format: Format) -> any
     }
     match command {
         FsCommand::Ls { paths, removed: true, .. } => {
-            folders::list_removed(&native, &paths, format).await
+            folders::list_removed(client, &native, &paths, format).await
         }
         FsCommand::Ls { paths, recursive, directory, .. } => {
             let depth = match (directory, recursive) {
@@ -360,7 +360,7 @@ pub async fn run(mut command: FsCommand, client: &Client, format: Format) -> any
             folders::snapshot(&native, &source, &target, format).await
         }
         FsCommand::Undelete { path, to, recursive } => {
-            folders::undelete(&native, &path, to.as_deref(), recursive, format).await
+            folders::undelete(client, &native, &path, to.as_deref(), recursive, format).await
         }
         FsCommand::Quota { path, bytes, files, none } => {
             quotas::run(client, &path, Quota { files, bytes }, none, format).await
@@ -384,8 +384,13 @@ pub async fn run(mut command: FsCommand, client: &Client, format: Format) -> any
         FsCommand::Mv { paths } => copies::rename(&files, &paths).await,
         FsCommand::Rm { paths, recursive, force, for_good } => {
             let removal = if for_good { Removal::Final } else { Removal::Undoable };
-            remove::remove_all(&files, &paths, remove::RemoveOptions { recursive, force, removal })
-                .await
+            remove::remove_all(
+                client,
+                &files,
+                &paths,
+                remove::RemoveOptions { recursive, force, removal },
+            )
+            .await
         }
         FsCommand::Mkdir { paths, parents } => {
             for path in &paths {

@@ -1,6 +1,7 @@
 //! Removing files, folders and buckets.
 
 use anyhow::{bail, ensure};
+use onefold_client::Client;
 use onefold_files::limits::REMOVE_KEYS_MAX;
 use onefold_files::{FilePath, FilesError, Removal, Versioning};
 
@@ -18,13 +19,14 @@ pub(super) struct RemoveOptions {
 }
 
 pub(super) async fn remove_all(
+    client: &Client,
     files: &Files,
     paths: &[String],
     how: RemoveOptions,
 ) -> anyhow::Result<()> {
     let mut failures = Failures::default();
     for argument in paths {
-        if let Err(error) = remove(files, argument, how).await
+        if let Err(error) = remove(client, files, argument, how).await
             && !(how.force && is_missing(&error))
         {
             failures.note(error)?;
@@ -33,10 +35,15 @@ pub(super) async fn remove_all(
     failures.end()
 }
 
-async fn remove(files: &Files, argument: &str, how: RemoveOptions) -> anyhow::Result<()> {
+async fn remove(
+    client: &Client,
+    files: &Files,
+    argument: &str,
+    how: RemoveOptions,
+) -> anyhow::Result<()> {
     let found = expand(files, argument).await?;
     match &found[..] {
-        [path] if is_literal(path, argument) => remove_path(files, path, how).await,
+        [path] if is_literal(path, argument) => remove_path(client, files, path, how).await,
         found => remove_matches(files, argument, found, how).await,
     }
 }
@@ -49,7 +56,7 @@ async fn remove_matches(
     how: RemoveOptions,
 ) -> anyhow::Result<()> {
     if let Some(bucket) = found.iter().find(|path| path.is_bucket()) {
-        bail!("{pattern} matches the bucket {bucket}, which could not be brought back; name it");
+        bail!("{pattern} matches the bucket {bucket}; a bucket is removed only by its name");
     }
     ensure!(
         how.removal == Removal::Undoable,
@@ -79,27 +86,14 @@ async fn remove_matches(
 }
 
 pub(super) async fn remove_path(
+    client: &Client,
     files: &Files,
     path: &FilePath,
     how: RemoveOptions,
 ) -> anyhow::Result<()> {
     let RemoveOptions { recursive, removal, .. } = how;
     if path.is_bucket() {
-        if recursive {
-            ensure!(
-                files.head_bucket(path.bucket()).await?.versioning == Versioning::Never,
-                "{path} keeps the versions of its files; remove these with an S3 client first, or have \
-                 a lifecycle rule do it"
-            );
-            // Nothing comes back to a bucket that is gone.
-            files.remove_tree(path.bucket(), "", Removal::Final).await?;
-        }
-        return match files.delete_bucket(path.bucket()).await {
-            Err(FilesError::BucketNotEmpty { .. }) if !recursive => {
-                bail!("{path} is a bucket with something in it; remove all of it with -r")
-            }
-            done => Ok(done?),
-        };
+        return remove_bucket(client, files, path, how).await;
     }
     let is_done = !path.is_directory() && {
         let removed = files.remove_many(path.bucket(), &[path.key().to_owned()], removal).await?;
@@ -118,6 +112,52 @@ pub(super) async fn remove_path(
     }
     ensure!(recursive, "{path} is a folder; remove it with -r");
     files.remove_tree(folder.bucket(), folder.key(), removal).await?;
+    Ok(())
+}
+
+async fn remove_bucket(
+    client: &Client,
+    files: &Files,
+    path: &FilePath,
+    how: RemoveOptions,
+) -> anyhow::Result<()> {
+    let bucket = path.bucket();
+    let mut had_files = false;
+    if how.recursive || how.removal == Removal::Final {
+        let info = files.head_bucket(bucket).await?;
+        ensure!(
+            !how.recursive || info.versioning == Versioning::Never,
+            "{path} keeps the versions of its files; remove these with an S3 client first, or have \
+             a lifecycle rule do it"
+        );
+        had_files = info.used.files > 0;
+    }
+    if how.recursive {
+        files.remove_tree(bucket, "", how.removal).await?;
+    }
+    let deleted = match how.removal {
+        Removal::Undoable => files.delete_bucket(bucket).await,
+        Removal::Final => client.purge_bucket(bucket).await?,
+    };
+    if matches!(deleted, Err(FilesError::BucketNotEmpty { .. })) && !how.recursive {
+        bail!("{path} is a bucket with something in it; remove all of it with -r");
+    }
+    deleted?;
+    // The removal has succeeded, whether or not all groups answer this question.
+    if had_files
+        && how.removal == Removal::Undoable
+        && let Ok(Ok(kept)) = client.removed_buckets(Some(bucket)).await
+    {
+        if kept.is_empty() {
+            eprintln!(
+                "warning: the bucket /{bucket} is removed permanently; buckets are kept only after `onefold upgrade finish`, and for --undelete-hours"
+            );
+        } else {
+            eprintln!(
+                "removed the bucket /{bucket}; `onefold fs undelete /{bucket}` brings it back"
+            );
+        }
+    }
     Ok(())
 }
 

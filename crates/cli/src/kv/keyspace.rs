@@ -68,6 +68,9 @@ pub enum KeyspaceCommand {
         /// Return as soon as the cluster has noted it.
         #[arg(long)]
         no_wait: bool,
+        /// Delete it even if it has lost its majority and `onefold node revive` could bring it back.
+        #[arg(long)]
+        discard_survivors: bool,
     },
 }
 
@@ -98,9 +101,15 @@ pub async fn run(command: KeyspaceCommand, client: &Client, format: Format) -> a
             let found = found.with_context(|| format!("there is no keyspace {name:?}"))?;
             show(&found, format)
         }
-        KeyspaceCommand::Delete { name, force, no_wait } => {
+        KeyspaceCommand::Delete { name, force, no_wait, discard_survivors } => {
             ensure!(force || confirmed(&name)?, "nothing was deleted");
-            client.delete_keyspace(&name).await?;
+            if discard_survivors {
+                // The call would also take the name of a group of the namespace.
+                ensure!(find(client, &name).await?.is_some(), "there is no keyspace {name:?}");
+                client.discard_group(&name).await?;
+            } else {
+                client.delete_keyspace(&name).await?;
+            }
             if !no_wait {
                 wait(client, &name, |found| found.is_none()).await?;
             }

@@ -262,7 +262,13 @@ pub async fn run(arguments: KvArgs, global: &Global) -> anyhow::Result<ExitCode>
         KvCommand::Get(arguments) => read::run(&*kv, arguments, format).await?,
         KvCommand::Del { span, prev_kv } => {
             let (key, range_end) = span.parts()?;
-            delete(&*kv, DeleteRangeRequest { key, range_end, prev_kv }, format).await?;
+            delete(
+                &*kv,
+                keyspace.as_deref(),
+                DeleteRangeRequest { key, range_end, prev_kv },
+                format,
+            )
+            .await?;
         }
         KvCommand::Watch { span, rev, prev_kv, exec, command } => {
             let (key, range_end) = span.parts()?;
@@ -352,9 +358,24 @@ async fn put(kv: &dyn Kv, request: PutRequest, format: Format) -> anyhow::Result
     Ok(())
 }
 
-async fn delete(kv: &dyn Kv, request: DeleteRangeRequest, format: Format) -> anyhow::Result<()> {
+async fn delete(
+    kv: &dyn Kv,
+    keyspace: Option<&str>,
+    request: DeleteRangeRequest,
+    format: Format,
+) -> anyhow::Result<()> {
     let wants_previous = request.prev_kv;
+    let is_everything = matches!(request.key[..], [] | [0]) && request.range_end[..] == [0];
     let answer = kv.delete_range(request).await?;
+    // An unset variable in a script looks the same, and etcdctl's users rely on this form.
+    if is_everything && answer.deleted > 0 {
+        let before = answer.header.revision.get() - 1;
+        let keyspace = keyspace.map(|name| format!(" --keyspace {name}")).unwrap_or_default();
+        eprintln!(
+            "warning: no key was given, so all keys were deleted. Revision {before} still has them until it is \
+             compacted: `onefold kv get{keyspace} --prefix --rev {before}`"
+        );
+    }
     let previous: Vec<Record> = answer.prev_kvs.into_iter().map(Record::from).collect();
     match format {
         Format::Json if wants_previous => {

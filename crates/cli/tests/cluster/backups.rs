@@ -242,7 +242,9 @@ fn a_backup_names_the_keyspace_that_has_lost_its_majority_and_status_shows_the_f
         String::from_utf8_lossy(&shown).lines().any(|it| words.iter().all(|word| it.contains(word)))
     });
 
-    cluster.must(&["kv", "keyspace", "delete", "team", "--force"]);
+    let spared = cluster.run(&["kv", "keyspace", "delete", "team", "--force"]);
+    assert!(String::from_utf8_lossy(&spared.stderr).contains("onefold node revive"), "{spared:?}");
+    cluster.must(&["kv", "keyspace", "delete", "team", "--force", "--discard-survivors"]);
     cluster.must(&["backup", "create", &target("once")]);
     let pruned = cluster.must(&["backup", "prune", &target("once"), "--keep-last", "1"]);
     assert!(pruned.contains("was deleted while it had no leader"), "{pruned}");

@@ -4,6 +4,7 @@
 #![allow(unreachable_pub)]
 
 mod account_limits;
+mod addresses;
 mod aws;
 mod backups;
 mod bad_input;
@@ -46,6 +47,7 @@ mod logs;
 mod membership;
 mod metrics;
 mod minio;
+mod mistakes;
 mod mount;
 mod moving;
 mod namespace_groups;

@@ -119,8 +119,9 @@ async fn buckets_spread_as_the_cluster_grows_and_a_lost_group_is_restored() {
         String::from_utf8_lossy(&said).contains(&format!("{lost} has no leader; it is on nodes"))
     });
     refuses(&cluster, here, "onefold fs unavailable", "/logs was not searched");
+    refuses(&cluster, here, &give_up, "onefold node revive");
     cluster.wait_for("the group to be given up", |cluster| {
-        let said = cluster.run(&["fs", "groups", "--give-up", &lost]).stdout;
+        let said = cluster.run(&["fs", "groups", "--give-up", &lost, "--discard-survivors"]).stdout;
         String::from_utf8_lossy(&said).contains("deleted /logs")
     });
     cluster.wait_for("its buckets to be gone", |cluster| {

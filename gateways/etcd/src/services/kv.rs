@@ -14,6 +14,17 @@ use crate::proto::etcdserverpb::{
 };
 use crate::services::range_stream::range_stream;
 
+impl Gateway {
+    fn check_writable(&self) -> Result<(), Status> {
+        if self.options.is_reserved {
+            return Err(Status::permission_denied(
+                "this keyspace has the logs of durable services; `onefold service remove` deletes a service with its log",
+            ));
+        }
+        Ok(())
+    }
+}
+
 #[async_trait]
 impl Kv for Gateway {
     async fn range(&self, request: Request<RangeRequest>) -> Reply<RangeResponse> {
@@ -37,6 +48,7 @@ impl Kv for Gateway {
     async fn put(&self, request: Request<PutRequest>) -> Reply<PutResponse> {
         self.metrics.demand.note();
         let call = self.admit(request).await?;
+        self.check_writable()?;
         let sample = self.metrics.writes.begin();
         let response = call.kv.put(convert::put_request(call.request)).await.map_err(status)?;
         if let Some(sample) = sample {
@@ -52,6 +64,7 @@ impl Kv for Gateway {
     ) -> Reply<DeleteRangeResponse> {
         self.metrics.demand.note();
         let call = self.admit(request).await?;
+        self.check_writable()?;
         let request = convert::delete_request(call.request);
         let response = call.kv.delete_range(request).await.map_err(status)?;
         let header = self.header(response.header);
@@ -64,6 +77,7 @@ impl Kv for Gateway {
         let request = convert::txn_request(std::mem::take(&mut call.request))?;
         let is_write = !request.is_read_only();
         if is_write {
+            self.check_writable()?;
             call.require(onefold_authz::Action::Write)?;
         }
         if request.operations() > self.options.txn_operations_max {

@@ -160,6 +160,11 @@ impl Scheduler {
             && self.latest.lock().as_ref().is_some_and(|it| it.owner.is_none())
     }
 
+    /// The user with whose rights the schedule runs.
+    pub fn owner(&self) -> Option<Principal> {
+        self.latest.lock().as_ref()?.owner.clone()
+    }
+
     /// Keeps up with the schedule, and makes its backups while this node leads. Never ends.
     pub async fn run(&self, worker: &Worker) {
         let poll = async {

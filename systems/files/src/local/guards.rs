@@ -1,4 +1,4 @@
-//! Changes of files behind a guard, for the orders of services.
+//! What only services do with files: changes behind a guard for their orders, and removing their own files.
 
 use bytes::Bytes;
 use onefold_files_namespace::{GuardSwap, Lookup};
@@ -6,8 +6,16 @@ use onefold_replica::Consistency;
 
 use super::LocalFiles;
 use crate::api::FilesError;
+use crate::service_files::ServiceFolders;
 
 impl LocalFiles {
+    /// Protects the folders of services on this node, and returns the one file system that may remove files there.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn reserve(&self, folders: Box<dyn ServiceFolders>) -> Self {
+        Self { commands: self.commands.reserve(folders), ..self.clone() }
+    }
+
     /// The same file system for one write or removal, which is carried out together with the swap or fails with
     /// `PreconditionFailed`. The cluster must have `Feature::GuardedOrders`.
     #[must_use]

@@ -17,6 +17,7 @@ mod named_keys;
 mod node;
 mod packing;
 mod quotas;
+mod removed_buckets;
 mod salvage;
 mod service;
 mod storage;

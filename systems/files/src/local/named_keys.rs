@@ -68,6 +68,7 @@ impl LocalFiles {
             Request::Copy { options: CopyOptions { attributes: Some(attributes), .. }, .. } => {
                 conceal(attributes)
             }
+            Request::DeleteBucket { bucket } => return self.remove_bucket(bucket.clone()).await,
             Request::CreateUpload { options, .. } => conceal(&mut options.attributes),
             _ => {}
         }

@@ -1,5 +1,5 @@
 //! The calls of a client of the file system. Numbers 158 to 175. Those of mounts have 200 to 204, and quotas of folders
-//! 205 and 206. The journal has 207, the check 217, and direct reads 218 and 219.
+//! 205 and 206. The journal has 207, the check 217, direct reads 218 and 219, and removed buckets 235 to 237.
 
 use bytes::Bytes;
 use onefold_transport::methods;
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::{
     AppendRequest, Appended, FileInfo, FilePath, FilesError, FinishOptions, FolderQuota,
-    NamespaceGroupInfo, Quota, Request, Response, WriteTarget,
+    NamespaceGroupInfo, Quota, RemovedBucket, Request, Response, WriteTarget,
 };
 use crate::check::{CheckPage, CheckRequest};
 use crate::content::{Content, Extent};
@@ -153,6 +153,15 @@ methods! {
     174 pub GetStorage "files.storage" String => Result<StorageInfo, FilesError>, Read on Files;
     /// Changes it; the data follows in the background.
     175 pub SetStorage "files.set_storage" (String, Storage) => Result<StorageInfo, FilesError>, Administer on Cluster;
+}
+
+methods! {
+    /// The buckets that can be brought back; with a name, the last one that had it.
+    235 pub ListRemovedBuckets "files.removed_buckets" Option<String> => Result<Vec<RemovedBucket>, FilesError>, Read on Files;
+    /// Brings back a bucket, so that its files can be undeleted. Answers whether there was one.
+    236 pub UndeleteBucket "files.undelete_bucket" String => Result<bool, FilesError>, Own on Files;
+    /// Deletes an empty bucket with all that was removed from it. A bucket that does not exist is no error.
+    237 pub PurgeBucket "files.purge_bucket" String => Result<(), FilesError>, Own on Files;
 }
 
 /// What a node answers to a mount.

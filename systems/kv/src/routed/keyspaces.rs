@@ -1,7 +1,7 @@
 //! Where each keyspace is served from: this node's replica, or those of other nodes.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use onefold_kv_core::watch::RelayStatus;
 use onefold_transport::Peers;
@@ -22,9 +22,21 @@ pub struct Keyspaces {
     relays: Arc<RwLock<BTreeMap<GroupId, Arc<Relay>>>>,
     slots: CallSlots,
     subscriptions: Arc<Subscriptions>,
+    is_reserved: Arc<OnceLock<GroupFilter>>,
 }
 
+type GroupFilter = Box<dyn Fn(GroupId) -> bool + Send + Sync>;
+
 impl Keyspaces {
+    /// Tells which keyspaces have the logs of services, whose keys only nodes may change. Only the first call counts.
+    pub fn reserve(&self, is_reserved: GroupFilter) {
+        self.is_reserved.get_or_init(|| is_reserved);
+    }
+
+    pub(crate) fn is_reserved(&self, group: GroupId) -> bool {
+        self.is_reserved.get().is_some_and(|is_reserved| is_reserved(group))
+    }
+
     /// A keyspace is served from this replica from now on.
     pub fn set_local(&self, kv: LocalKv) {
         self.sender(kv.group()).send_replace(Route { replica: Some(kv), holders: None });

@@ -300,7 +300,7 @@ impl ServicesNode {
             return Err(no_such(service));
         }
         if let Err(error) =
-            bucket::remove(context.files.as_ref(), &bucket::folder(deployment), |_| true).await
+            bucket::remove(&context.own_files, &bucket::folder(deployment), |_| true).await
         {
             tracing::warn!(service, "files of a removed service stay: {error}");
         }

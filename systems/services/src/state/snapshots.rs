@@ -49,7 +49,8 @@ impl Writer {
         epoch: Epoch,
         base: &Base,
     ) -> Result<u64, String> {
-        let (files, prefix) = (context.files.as_ref(), prefix(deployment));
+        let files = &context.own_files;
+        let prefix = prefix(deployment);
         let (position, image) = (base.state.mark().position.0, &base.image);
         let changed_bytes = |since: &Outline| (since.changes(image).len() * CHUNK_BYTES) as u64;
         let is_near =

@@ -27,6 +27,7 @@ mod quotas;
 mod requests;
 mod survey;
 mod transfer;
+mod undelete;
 mod upkeep;
 
 use alloc::boxed::Box;

@@ -115,10 +115,11 @@ impl Router<'_> {
     }
 
     /// The root creates a bucket, and hands it to the group with the fewest before anybody can use it. If that
-    /// fails, the bucket stays in the root until the balancer moves it.
+    /// fails, the bucket stays in the root until the balancer moves it. With `only`, no other group gets it.
     pub(super) async fn create(
         self,
         command: &Command,
+        only: Option<GroupId>,
         tag: SessionTag,
     ) -> Result<Reply, FilesError> {
         let (bucket, settings) = match command {
@@ -129,6 +130,7 @@ impl Router<'_> {
         let is_free = self.is_name_free(bucket).await?;
         let mut groups: Vec<Enrolled> = self.read(ROOT, Lookup::Groups).await?;
         groups.retain(|it| it.is_wanted && is_free && bucket != SERVICES_BUCKET);
+        groups.retain(|enrolled| only.is_none_or(|group| group == enrolled.group));
         // Creations at the same moment see the same counts.
         let first = self.0.random() as usize % groups.len().max(1);
         groups.rotate_left(first);

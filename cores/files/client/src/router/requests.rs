@@ -115,7 +115,7 @@ impl Router<'_> {
             (None, Command::CreateBucket { .. } | Command::CreateBucketWith { .. })
                 if self.0.has_several() =>
             {
-                Box::pin(self.create(command, name.tag)).await
+                Box::pin(self.create(command, None, name.tag)).await
             }
             (None, Command::Settle) => Box::pin(self.settle(name.tag)).await,
             (None, Command::Load(load)) => Box::pin(self.load(load, name.tag)).await,
@@ -232,7 +232,7 @@ impl Router<'_> {
 
 fn deletes_bucket(command: &Command) -> bool {
     match command {
-        Command::DeleteBucket { .. } => true,
+        Command::DeleteBucket { .. } | Command::RemoveBucket { .. } => true,
         Command::Load(load) => matches!(load.steps.last(), Some(LoadStep::DropBucket(_))),
         _ => false,
     }

@@ -41,6 +41,9 @@ impl Command {
             Self::Pack(_) | Self::AdvancePacking { .. } => {
                 Some((Feature::PackedFiles, "packing small files"))
             }
+            Self::RemoveBucket { .. } | Self::Inherit { .. } => {
+                Some((Feature::RemovedBuckets, "undeleting buckets"))
+            }
             Self::SetFolderQuota { .. } => Some(QUOTAS),
             Self::Journal { .. } | Self::Requested { .. } | Self::CloseAbandoned { .. } => {
                 Some((Feature::ChangeJournal, "the journal of changes"))

@@ -258,7 +258,12 @@ impl Command {
             Self::SetFolderQuota { folder, .. } => {
                 vec![Access::settings(folder.bucket()).write(), Access::path(folder).exclusive()]
             }
-            Self::DeleteBucket { bucket } => vec![Access::prefix(bucket, "").exclusive()],
+            Self::Inherit { bucket, .. } => {
+                vec![Access::prefix(bucket, "").write(), Access::settings(bucket).write()]
+            }
+            Self::DeleteBucket { bucket } | Self::RemoveBucket { bucket } => {
+                vec![Access::prefix(bucket, "").exclusive()]
+            }
             Self::Load(load) => {
                 let bucket = loaded_bucket(load).map(|bucket| Access::prefix(bucket, "").write());
                 bucket.into_iter().collect()

@@ -22,6 +22,7 @@ mod rollbacks;
 mod steps;
 mod storage;
 mod summaries;
+mod tombstones;
 
 use alloc::collections::BTreeMap;
 

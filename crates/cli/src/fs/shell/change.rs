@@ -123,11 +123,12 @@ impl Shell<'_> {
         } else if path.is_bucket() {
             ensure!(
                 for_good && !has_wildcards(typed),
-                "`{shown}': a bucket cannot be brought back; name it, with -skipTrash"
+                "`{shown}': a bucket is removed only by its name, with -skipTrash; `onefold fs rm -r` can be undone"
             );
         }
         let removal = if for_good { Removal::Final } else { Removal::Undoable };
         remove_path(
+            &self.client,
             &self.files,
             path,
             RemoveOptions { recursive: item.is_folder(), force: false, removal },

@@ -122,6 +122,7 @@ fn usage() -> String {
 struct Shell<'a> {
     call: Call<'a>,
     home: Home,
+    client: onefold_client::Client,
     files: Files,
     native: Native,
 }
@@ -152,8 +153,9 @@ async fn execute(call: Call<'_>, global: &Global) -> anyhow::Result<bool> {
     {
         return read::in_task(&call, &home, socket.as_ref());
     }
-    let native = global.client().await?.files();
-    let shell = Shell { call, home, files: native.clone(), native };
+    let client = global.client().await?;
+    let native = client.files();
+    let shell = Shell { call, home, client, files: native.clone(), native };
     match shell.call.verb {
         "test" => shell.test().await,
         "getmerge" => shell.call.report(shell.merge().await),

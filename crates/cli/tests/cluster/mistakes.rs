@@ -1,0 +1,94 @@
+//! Commands that were not meant: each can be undone, or is refused.
+
+use crate::encrypted::site::Site;
+
+fn with_one_node(flags: &str) -> Site {
+    let mut site = Site::new();
+    site.found(1, flags);
+    site.until("onefold upgrade finish");
+    site
+}
+
+#[test]
+fn a_removed_bucket_comes_back_from_any_group_also_if_its_name_was_taken() {
+    let site = with_one_node("--namespace-groups 1");
+    site.until("onefold fs groups | grep files/1");
+    site.must(
+        "onefold fs mkdir /photos; onefold fs quota /photos --files 77; seq 5000 >cat
+         onefold fs put cat /photos/2026/cat; onefold fs rm -r /photos/
+         onefold fs ls --removed / | grep /photos/",
+    );
+    site.refuses("onefold fs ls /photos", "no bucket");
+    site.refuses("onefold fs undelete /photos/2026/cat", "`onefold fs undelete /photos`");
+    site.must("onefold user add ann --role reader | onefold --login ann login");
+    site.refuses("onefold --login ann fs undelete /photos", "ann");
+    let is_back = "onefold fs cat /photos/2026/cat | cmp - cat";
+    site.must(&format!(
+        "onefold fs undelete /photos; {is_back}; onefold fs quota /photos | grep 77"
+    ));
+
+    site.must("onefold fs rm -r /photos; onefold fs mkdir /photos; onefold fs put cat /photos/new");
+    site.must(&format!("onefold fs undelete /photos; {is_back}"));
+    site.must("onefold fs undelete /photos; onefold fs stat /photos/new");
+
+    site.must("onefold fs rm -r --for-good /photos");
+    site.refuses("onefold fs undelete /photos", "no bucket");
+}
+
+#[test]
+fn the_files_and_the_log_of_a_service_go_only_with_the_service() {
+    let site = with_one_node("--s3-key key:the-secret");
+    let module = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/counter.wat");
+    let port = site.base_port + 50;
+    site.must(&format!(
+        "onefold service deploy {module} --name tally --mode durable --port {port}"
+    ));
+    site.must("onefold fs mkdir /attic; echo | onefold fs put - /onefold-services/stray");
+    let curl = "/usr/bin/curl -sS --fail-with-body --cacert n1/tls/ca.pem";
+    let through_s3 = format!(
+        "{curl} --aws-sigv4 aws:amz:us-east-1:s3 -u key:the-secret -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' \
+         -X DELETE https://$S31$(onefold fs ls -r /onefold-services | grep -o '/onefold.*wasm')"
+    );
+    let through_etcd = format!(
+        r#"{curl} --cert n1/tls/admin.pem -H 'onefold-keyspace: onefold-services' \
+           https://$ETCD1/v3/kv/deleterange -d '{{"key": "AA==", "range_end": "AA=="}}'"#
+    );
+    for tidying in [
+        "onefold fs rm -r /onefold-services",
+        "onefold fs rm '/onefold-services/*/modules/*'",
+        "onefold fs mv '/onefold-services/tally*' /attic/",
+        "onefold kv keyspace delete onefold-services --force --discard-survivors",
+        "onefold kv --keyspace onefold-services del --prefix",
+        &through_s3,
+        &through_etcd,
+    ] {
+        site.refuses(tidying, "onefold service remove");
+    }
+    site.must(
+        "onefold fs rm /onefold-services/stray; onefold service remove tally
+         onefold fs rm -r /onefold-services; onefold kv keyspace delete onefold-services --force",
+    );
+}
+
+#[test]
+fn deleting_all_keys_names_a_command_that_still_reads_them() {
+    let site = with_one_node("");
+    site.must("onefold kv put colour blue; onefold kv put shape round");
+    assert_eq!(site.must("onefold kv del --prefix shape 2>&1"), "1\n");
+    let warning = site.must("onefold kv del --prefix 2>&1");
+    let command = warning.split('`').nth(1).expect(&warning);
+    assert_eq!(site.must(command), "colour\nblue\n");
+}
+
+#[test]
+fn a_token_neither_converts_the_directory_of_another_cluster_nor_is_used_up_by_it() {
+    let mut site = with_one_node("");
+    site.must("onefold node invite >token");
+    site.start(2, "");
+    site.until("grep 'is ready' n2.log");
+    site.start(2, "--token $(<token)");
+    site.until("grep 'the token is of another cluster' n2.log");
+    site.must("test ! -e n2/tls; test ! -e n2/encrypted");
+    site.start(3, "--token $(<token)");
+    site.until("grep 'is ready' n3.log");
+}
