@@ -164,8 +164,6 @@ pub struct BackupCoverage {
     pub is_in_cluster: bool,
     /// Whether the schedule reaches its target with an access key that expires.
     pub has_temporary_key: bool,
-    /// Whether the schedule ends with its owner's sign-in at an identity provider.
-    pub has_temporary_owner: bool,
 }
 
 /// The backups in a target.

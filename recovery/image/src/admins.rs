@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use onefold_kv::{Kv, KvError, RangeRequest};
 use serde_json::Value;
 
 use crate::records::{self, USERS};
@@ -85,19 +84,6 @@ fn kept(
     }
     kept.retain(may_stay);
     Ok(kept)
-}
-
-/// Whether a user has rights only until a sign-in at an identity provider expires, by the nearest replica.
-///
-/// # Errors
-/// When no replica of the system keyspace answers.
-pub async fn is_federated(system: &dyn Kv, name: &str) -> Result<bool, KvError> {
-    let request =
-        RangeRequest { serializable: true, ..RangeRequest::key(format!("{USERS}{name}")) };
-    let found = system.range(request).await?;
-    let record =
-        found.kvs.first().and_then(|record| serde_json::from_slice::<Value>(&record.value).ok());
-    Ok(record.is_some_and(|record| record["federation"].is_object()))
 }
 
 fn undecided(name: &str) -> ImageError {

@@ -60,12 +60,6 @@ pub(super) fn judge_coverage(cluster: &ClusterReport) -> Vec<Finding> {
             "set it again with a role, or with a key that does not expire",
         );
     }
-    if coverage.has_temporary_owner {
-        warn(
-            "the schedule of backups stops when the sign-in of its owner expires",
-            "set it again as a user from `onefold user add`",
-        );
-    }
     findings
 }
 

@@ -17,7 +17,6 @@ use onefold_admin::{
 };
 use onefold_authz::{Authorizer, Principal, Request};
 use onefold_cipher::Key;
-use onefold_image::admins::is_federated;
 use onefold_kv::{
     DeleteRangeRequest, Kv, KvError, Operation, PutRequest, RangeRequest, TxnRequest,
 };
@@ -143,13 +142,8 @@ impl Scheduler {
     /// When no replica of the system group answers.
     pub async fn coverage(&self) -> Result<BackupCoverage, KvError> {
         let mut coverage = coverage::read(&self.member.system).await?;
-        let mut owner = None;
         if let Some(found) = &*self.latest.lock() {
             coverage.has_temporary_key = matches!(&found.record.plan.target, BackupTarget::S3(s3) if s3.session_token.is_some());
-            owner.clone_from(&found.owner);
-        }
-        if let Some(owner) = owner {
-            coverage.has_temporary_owner = is_federated(&self.member.system, &owner.name).await?;
         }
         Ok(coverage)
     }
