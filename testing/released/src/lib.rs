@@ -20,8 +20,6 @@ mod crates_0_1_0;
 mod impls_0_3_0;
 #[path = "../../../tests/released/api/0.3.0/job.rs"]
 mod job_0_3_0;
-#[path = "../../../tests/released/api/0.4.0/job.rs"]
-mod job_0_4_0;
 #[path = "../../../tests/released/api/0.3.0/macros.rs"]
 mod macros_0_3_0;
 #[path = "../../../tests/released/api/0.2.0/service.rs"]

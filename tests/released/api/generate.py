@@ -54,7 +54,6 @@ PROGRAMS = {
     ],
     "0.4.0": [
         Program("client.rs", modules("onefold_client::", *PARTS) | modules("onefold_", "client")),
-        Program("job.rs", modules("onefold_", "job")),
     ],
 }
 

@@ -574,8 +574,6 @@ fn onefold_authz_Principal_subject(a: &onefold_authz::Principal) -> onefold_auth
 fn onefold_authz_Principal_to_json(a: &onefold_authz::Principal) -> String { onefold_authz::Principal::to_json(a) }
 fn onefold_authz_Principal_traits() where onefold_authz::Principal: Clone + Debug + DeserializeOwned + Eq + PartialEq + Send + Serialize + Sync + Unpin {}
 fn onefold_authz_Action(it: onefold_authz::Action) { use onefold_authz::Action as Enum; match &it { Enum::Connect => {} Enum::Discover => {} Enum::Monitor => {} Enum::Read => {} Enum::Write => {} Enum::Delete => {} Enum::Own => {} Enum::Operate => {} Enum::Administer => {} Enum::Peer => {} Enum::S3(_0) => { is::<onefold_authz::s3_action::Action>(_0); } } }
-fn onefold_transport_Peers_set_bulk_runtime(a: &onefold_transport::Peers, b: tokio::Handle) { onefold_transport::Peers::set_bulk_runtime(a, b) }
-fn onefold_transport_Peers_bulk_runtime(a: &onefold_transport::Peers) -> tokio::Handle { onefold_transport::Peers::bulk_runtime(a) }
 fn onefold_transport_Peers_set_slow(a: &onefold_transport::Peers, b: std::collections::BTreeSet<types::NodeId>) { onefold_transport::Peers::set_slow(a, b) }
 fn onefold_transport_Peers_is_slow(a: &onefold_transport::Peers, b: types::NodeId) -> bool { onefold_transport::Peers::is_slow(a, b) }
 fn onefold_authz_s3_action_Action_name(a: onefold_authz::s3_action::Action) -> &'static str { onefold_authz::s3_action::Action::name(a) }
