@@ -26,6 +26,8 @@ enum Survivors {
 /// How much is left of a group.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Remains {
+    Leader,
+    /// A majority answers, and has not elected a leader.
     Majority,
     /// This node answers, and has the group's data.
     Survivor(NodeId),
@@ -65,12 +67,7 @@ async fn delete_keyspace(
     {
         let remains = remains_of(placement, record).await?;
         check_survivors(name, remains, survivors)?;
-        if remains != Remains::Majority {
-            // It is deleted in order to be restored, so its copies have to stay.
-            let notice = format!("the keyspace {name:?} was deleted while it had no leader");
-            losses::note(&placement.member, notice).await?;
-        }
-        if remains == Remains::Majority
+        if matches!(remains, Remains::Leader | Remains::Majority)
             && is_reserved(name)
             && let Some(service) = placement.local.service_with_log_in(name).await?
         {
@@ -79,6 +76,11 @@ async fn delete_keyspace(
                  remove {service}`"
             );
             return Err(RemoteError::new(RemoteCode::Conflict, reason));
+        }
+        // A keyspace without a leader is deleted in order to be restored, so its copies have to stay.
+        if remains != Remains::Leader {
+            let loss = format!("the keyspace {name:?} was deleted while it had no leader");
+            losses::note(&placement.member, loss).await?;
         }
     }
     placement.member.catalog.change(|catalog| change::delete(catalog, name)).await?;
@@ -97,7 +99,7 @@ async fn give_up(
         return Err(RemoteError::new(RemoteCode::NotFound, reason));
     };
     let remains = remains_of(placement, record).await?;
-    if remains == Remains::Majority {
+    if matches!(remains, Remains::Leader | Remains::Majority) {
         let reason = format!(
             "a majority of the nodes of {group} answers, so it is not lost; its buckets stay"
         );
@@ -114,7 +116,10 @@ async fn remains_of(
 ) -> Result<Remains, RemoteError> {
     let (world, statuses) = placement.observe().await;
     let answering = record.members.intersection(&world.up).count();
-    if world.group(record.group).is_some() || 2 * answering > record.members.len() {
+    if world.group(record.group).is_some() {
+        return Ok(Remains::Leader);
+    }
+    if 2 * answering > record.members.len() {
         return Ok(Remains::Majority);
     }
     if let Some(survivor) = statuses.values().find(|status| has_data(status, record.group))
@@ -141,7 +146,7 @@ fn has_data(status: &NodeStatus, group: GroupId) -> bool {
 fn check_survivors(name: &str, remains: Remains, survivors: Survivors) -> Result<(), RemoteError> {
     let way_back = match remains {
         _ if survivors == Survivors::Discard => return Ok(()),
-        Remains::Majority | Remains::Nothing => return Ok(()),
+        Remains::Leader | Remains::Majority | Remains::Nothing => return Ok(()),
         Remains::Survivor(node) => format!(
             "node {node} has its data. Start its other nodes; if they are gone for good, run `onefold node revive`"
         ),
