@@ -353,6 +353,16 @@ pub(super) fn seal(
     Some((length, members.map(|(node, _)| *node).collect()))
 }
 
+/// Leaves the shorter files out of a seal, so that it cuts no byte that can be read from `needed` sound ones.
+pub(super) fn keep_longest(fenced: &mut Vec<(NodeId, ReplicaReport)>, needed: usize) {
+    let sound = fenced.iter().filter(|(_, report)| !report.damaged);
+    let mut lengths = Vec::from_iter(sound.map(|(_, report)| report.length));
+    lengths.sort_unstable();
+    if let Some(&readable) = lengths.iter().nth_back(needed - 1) {
+        fenced.retain(|(_, report)| report.length >= readable);
+    }
+}
+
 /// Whether a seal may leave out the replicas that did not take part.
 ///
 /// While one is silent, a chunk does not end on a single replica: that one's disk would be all

@@ -138,7 +138,7 @@ impl<H: Host> Master<H> {
             // Newer metadata may refer to the bytes that would go.
             Action::Delete if self.holds_deletions(term) => {}
             Action::Seal { length } | Action::Adopt { length }
-                if length < report.length && report.sealed && self.holds_deletions(term) => {}
+                if length < report.length && self.holds_deletions(term) => {}
             Action::Close => self.seal_soon(chunk_of(chunk)),
             Action::StandIn => self.state(term).seals.note_stand_in(chunk, node),
             Action::Restore => {

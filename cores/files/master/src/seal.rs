@@ -227,6 +227,10 @@ impl<H: Host> Master<H> {
         if silent.is_empty() {
             self.claim_appends_in_doubt(term, &layout, &mut fenced).await;
         }
+        // After a rollback the shortest file may be that of an older disk, and the others' further bytes acknowledged.
+        if self.holds_deletions(term) || fenced.iter().any(|(_, report)| report.sealed) {
+            plan::keep_longest(&mut fenced, layout.files_needed());
+        }
         let finish = match layout.coded() {
             Some(coded) => {
                 self.coded_seal_with_stand_ins(term, coded, fenced, silent.len()).await?

@@ -303,3 +303,18 @@ fn a_move_for_balance_takes_the_first_target_with_room_that_keeps_the_replicas_a
     assert_eq!(find(&at(&["a", "b", "c", "b", "a"]), &[(5, 400), (4, 300)]), Some(4));
     assert_eq!(find(&live(&[1, 2, 4, 5]), &[(5, 400)]), None, "repair comes first");
 }
+
+#[test]
+fn after_a_rollback_a_seal_keeps_all_that_can_be_read() {
+    let reports = [
+        report(30, false, false),
+        report(60, false, false),
+        report(50, false, false),
+        report(90, false, true),
+    ];
+    for (needed, kept) in [(1, vec![2, 4]), (2, vec![2, 3, 4]), (4, vec![1, 2, 3, 4])] {
+        let mut fenced = Vec::from_iter((1..).map(NodeId).zip(reports));
+        keep_longest(&mut fenced, needed);
+        assert_eq!(Vec::from_iter(fenced.iter().map(|(node, _)| node.0)), kept);
+    }
+}
