@@ -197,7 +197,9 @@ impl<O: Outputs> Consensus<O> {
             out.log(Notice::Forked(group, from));
         }
         let forked = driven.forked_peers();
-        if driven.raft.membership().is_quorum(&forked) {
+        let members = driven.raft.membership();
+        // A replica that was rolled back to before its group grew does not know the others as voters.
+        if members.is_quorum(&forked) || forked.len() > members.voters.len() {
             return Err(ReplicaError::Forked { group });
         }
         out.publish(&driven.handle, GroupChange::Forks(forked));
