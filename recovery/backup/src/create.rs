@@ -134,11 +134,12 @@ impl Repository {
                 let names = self.names(BACKUPS).await?;
                 let name = BackupName::after(names.last().copied(), options.time);
                 let newest = self.newest().await?;
-                let predecessor = Predecessor::judge(newest.as_ref(), &names, source).await?;
                 let positions = match source.journals() {
                     Some(journals) => journals.positions().await,
                     None => Positions::new(),
                 };
+                let predecessor =
+                    Predecessor::judge(newest.as_ref(), &names, source, &positions).await?;
                 let mut layering = Layering::whole(name, image, positions);
                 let known = if options.is_full {
                     Index::default()

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use onefold_image::changes::Positions;
 use onefold_image::{Manifest, Missing, Source};
 use serde::{Deserialize, Serialize};
 
@@ -57,12 +58,15 @@ impl Predecessor {
         newest: Option<&Backup>,
         present: &[BackupName],
         source: &dyn Source,
+        positions: &Positions,
     ) -> Result<Self, Error> {
         let Some(newest) = newest else { return Ok(Self::default()) };
+        let rollback =
+            newest.chain.as_ref().and_then(|chain| rolled_back(&chain.positions, positions));
         let mut holds = newest.holds.clone();
         holds.before_loss.retain(|name, _| present.contains(name));
         holds.before_damage.retain(|name| present.contains(name));
-        if let Some(loss) = loss_since(newest, source).await? {
+        if let Some(loss) = loss_since(newest, source).await?.or(rollback) {
             tracing::warn!("backup {} is held, because after it {loss}", newest.name);
             holds.before_loss.insert(newest.name, loss);
         }
@@ -107,6 +111,16 @@ fn set_back(earlier: &Manifest, later: &Manifest) -> Option<String> {
     })
 }
 
+/// Names a bucket whose journal has become shorter, or has as many rows and other ones.
+fn rolled_back(earlier: &Positions, later: &Positions) -> Option<String> {
+    earlier.iter().find_map(|(bucket, before)| {
+        let now = later.get(bucket).filter(|now| now.epoch == before.epoch)?;
+        let has_other_rows = now.row == before.row && now.checksum != before.checksum;
+        let went_back = now.row < before.row || has_other_rows;
+        went_back.then(|| format!("the bucket {bucket:?} went back to an earlier state"))
+    })
+}
+
 /// Names a keyspace or a bucket that has less than before.
 fn shrunk(earlier: &Manifest, later: &Manifest) -> Option<String> {
     for before in &earlier.keyspaces {
@@ -131,4 +145,20 @@ pub(crate) fn on(name: BackupName, kept: &[Backup], expired: &[Backup]) -> Optio
     let partial = kept.iter().rfind(|backup| backup.holds.before_damage.contains(&name))?;
     let reason = format!("{} could not be read", partial.missing);
     Some(Held { name, reason, is_permanent: false })
+}
+
+#[cfg(test)]
+mod tests {
+    use onefold_files_api::journal::ChangeCursor;
+
+    use super::*;
+
+    #[test]
+    fn a_journal_that_goes_back_within_its_epoch_shows_a_rollback() {
+        let at = |epoch, row| Positions::from([("docs".to_owned(), ChangeCursor::new(epoch, row))]);
+        assert!(rolled_back(&at(1, 9), &at(1, 3)).is_some());
+        for later in [at(1, 9), at(1, 12), at(2, 3), Positions::new()] {
+            assert_eq!(rolled_back(&at(1, 9), &later), None);
+        }
+    }
 }

@@ -182,7 +182,11 @@ async fn back_up_and_prune(member: &Membership, record: &mut Record) -> Result<(
     });
     let mut problems = Vec::new();
     if !backup.missing.is_empty() {
-        problems.push(format!("it lacks {}, which the cluster cannot read", backup.missing));
+        // Operators see this text, and may not know the names of files.
+        let count = backup.missing.count;
+        problems.push(format!(
+            "it lacks {count} of the files, which the cluster cannot read; `onefold backup verify` names them"
+        ));
     }
     if let Some(retention) = plan.retention {
         problems.extend(prune(member, &repository, retention, backup.name).await.err());
