@@ -200,6 +200,16 @@ async fn until_drained(client: &Client, disk: &DiskArgs) -> anyhow::Result<()> {
         if found.replicas != left {
             (most, left, moved) = (most.max(found.replicas), found.replicas, answered);
         }
+        let has_only_damage = left > 0 && found.replicas_damaged >= left;
+        if has_only_damage
+            && moved.elapsed() >= STALLED_AFTER
+            && client.files().usage().await?.chunks_unavailable > 0
+        {
+            bail!(
+                "the disk has only damaged replicas left, and some chunks have no intact one. Restore or delete the files \
+                 that `onefold fs unavailable` names; the other files then move, and the drain goes on by itself"
+            );
+        }
         progress.rename(match moved.elapsed() < STALLED_AFTER {
             true => "draining",
             false => "waiting for a disk or a node that can take the rest",

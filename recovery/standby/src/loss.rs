@@ -118,7 +118,7 @@ impl Loss {
         ImageError::Refused(format!(
             "the primary has lost data that this standby has: {}; first save it with `onefold backup create` \
              here. Then restore it at the primary, or promote the standby; `onefold standby follow --overwrite` \
-             gives it up",
+             with the primary's --from gives it up",
             self.what
         ))
     }

@@ -9,6 +9,9 @@ use super::{Check, Finding};
 use crate::ClusterReport;
 use crate::words::bytes;
 
+pub(super) const DAMAGE_REMEDY: &str = "they are repaired if other copies exist; restore what `onefold fs unavailable` names, and if \
+    it happens again, replace the disk";
+
 /// The disks that are out of service, short of room, being emptied, or not disks of their own.
 pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
     let mut found = Vec::new();
@@ -33,14 +36,14 @@ fn judge_disk(node: NodeId, disk: &DiskInfo) -> Option<Finding> {
     let (severity, check, how, remedy) = if disk.state == DiskState::Drained {
         (Note, Check::Disk, "is drained".to_owned(), "run `onefold disk remove`")
     } else if disk.state == DiskState::Draining {
-        let remedy = "if that number stays, no other disk or node can take them: add one";
+        let remedy = "if that number stays, no other disk or node can take them: add one. Damaged ones wait until the \
+                      files that `onefold fs unavailable` names are restored or deleted";
         (Note, Check::Disk, format!("is draining, with {replicas} replicas left"), remedy)
     } else if disk.is_default && disk.shares_with.is_some() {
         // It is judged with its machine.
         return None;
     } else if *replicas_damaged > 0 {
-        let remedy = "they are repaired; if it happens again, replace the disk";
-        (Warning, Check::Disk, format!("has {replicas_damaged} damaged replicas"), remedy)
+        (Warning, Check::Disk, format!("has {replicas_damaged} damaged replicas"), DAMAGE_REMEDY)
     } else if is_short {
         let how = format!("has only {} of {} free", bytes(*free_bytes), bytes(*size_bytes));
         (Warning, Check::Space, how, "make room there, or add disks")

@@ -44,7 +44,7 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
         if health.replicas_damaged > 0 {
             let count = health.replicas_damaged;
             let problem = format!("the disk of {who} returned wrong bytes for {count} chunks");
-            let remedy = "they are repaired; if it happens again, replace the disk";
+            let remedy = super::disks::DAMAGE_REMEDY;
             own.push(Finding::new(Warning, Check::Replicas, problem, remedy));
         }
         found.extend(own.into_iter().map(|finding| finding.at(node)));
