@@ -337,8 +337,16 @@ impl Follower {
         if self.state.holds.is_none() && seen.revision == Revision::ZERO {
             return Ok(None);
         }
-        let found =
-            Loss::find(&self.primary, mark, source, own, seen, self.before.is_none()).await?;
+        let found = Loss::find(
+            &self.primary,
+            mark,
+            source,
+            own,
+            seen,
+            &self.baseline,
+            self.before.is_none(),
+        )
+        .await?;
         // Half of a first copy is not kept, but it must not be completed from another history either.
         let Some(holds) = self.state.holds else { return Ok(found) };
         if let Some(mut loss) = found {

@@ -12,6 +12,7 @@ use onefold_kv::{KeyValue, RangeRequest, StoreEntry, StoreHead};
 use onefold_types::{GroupId, Revision};
 use serde::{Deserialize, Serialize};
 
+use crate::baseline::Baseline;
 use crate::mark::Mark;
 
 /// A revived keyspace skips twice as many revisions, less those that it has lost. No system keyspace writes so many
@@ -51,6 +52,7 @@ impl Loss {
         image: &Image,
         own_image: &Image,
         seen: &Seen,
+        baseline: &Baseline,
         is_resumed: bool,
     ) -> Result<Option<Self>, ImageError> {
         let own = own_image.manifest();
@@ -67,6 +69,12 @@ impl Loss {
         let mut what = None;
         if image.condition().files.1 < seen.files_index {
             what = Some("its files are in an earlier state than before".to_owned());
+        } else if (is_resumed || image.condition().files.1 > seen.files_index)
+            && !baseline.stamps.is_empty()
+            && let Some(bucket) = baseline.rolled_back(&image.stamps().await)
+        {
+            // The writes to other groups hide that in the sum.
+            what = Some(format!("its bucket {bucket:?} is in an earlier state than before"));
         }
         // A round of release 0.3.0 has left no revision to compare with.
         if seen.revision > Revision::ZERO {

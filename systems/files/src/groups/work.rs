@@ -36,7 +36,7 @@ pub(crate) async fn run(groups: Arc<NamespaceGroups>, graces: Graces, workers: W
         end_transfers(&groups, &workers.transfers),
         tidy(&groups, graces, &workers.tidying),
         balance(&groups, &workers.balancer),
-        audit(&groups, &workers.audit),
+        audit(&groups, graces, &workers.audit),
         census::run(&groups, &workers.census),
         load::report(&groups),
         full::purge_records(&groups),
@@ -102,8 +102,9 @@ async fn balance(groups: &NamespaceGroups, worker: &Worker) {
     }
 }
 
-async fn audit(groups: &NamespaceGroups, worker: &Worker) {
-    let (mut auditor, mut next_round) = (Auditor::default(), Duration::ZERO);
+async fn audit(groups: &NamespaceGroups, graces: Graces, worker: &Worker) {
+    let mut auditor = Auditor::new(graces.undelete);
+    let mut next_round = Duration::ZERO;
     loop {
         sleep(BUSY_INTERVAL).await;
         let Some(root) = groups.root.led() else {

@@ -22,16 +22,31 @@ use super::Router;
 /// The pause after all pins were looked at.
 const PASS_PAUSE: Duration = Duration::from_secs(600);
 
+/// Most unknown pins that wait at once. Further ones stay, and begin to wait when these are gone.
+const UNKNOWN_PINS_MAX: usize = 100_000;
+
+/// Since when each pin, by its chunk and number, is unknown to its group.
+type UnknownPins = BTreeMap<(ChunkId, u64), Duration>;
+
 /// How far a leader of the root has come.
 #[derive(Default)]
 pub struct Auditor {
     after: Option<(ChunkId, GroupId)>,
     next_pass: Duration,
+    grace: Duration,
+    unknown: UnknownPins,
+    unknown_in_last_pass: UnknownPins,
 }
 
 impl Auditor {
     /// How often a [`round`](Self::round) is due.
     pub const INTERVAL: Duration = Duration::from_secs(10);
+
+    /// An auditor that keeps a pin for `grace` although its group does not know it. A group that was rolled back has
+    /// forgotten pins too, and needs their chunks when its newer disks return.
+    pub fn new(grace: Duration) -> Self {
+        Self { grace, ..Self::default() }
+    }
 
     /// Looks at the routes, and at the next page of pins.
     ///
@@ -53,6 +68,9 @@ impl Auditor {
         if router.0.now() < self.next_pass {
             return Ok(());
         }
+        if self.after.is_none() {
+            self.unknown_in_last_pass = core::mem::take(&mut self.unknown);
+        }
         let page = Query(&root).pins(self.after)?;
         drop(root);
         self.after =
@@ -65,9 +83,38 @@ impl Auditor {
             .for_each(|pin| by_group.entry(pin.group).or_default().push((pin.chunk, pin.number)));
         let mut outcome = Ok(());
         for (group, pins) in by_group {
-            outcome = outcome.and(router.glance(group, check_pins(router, group, pins)).await);
+            outcome = outcome.and(router.glance(group, self.check_pins(router, group, pins)).await);
         }
         outcome
+    }
+
+    /// A writer may have died between pinning and entering, or a leader between collecting and unpinning.
+    async fn check_pins(
+        &mut self,
+        router: Router<'_>,
+        group: GroupId,
+        mut pins: Vec<(ChunkId, u64)>,
+    ) -> Result<(), FilesError> {
+        if !router.exists(group).await? {
+            router.step(ROOT, GroupCommand::Unpin { group, pins }).await?;
+            return Ok(());
+        }
+        let known =
+            router.chunks(group, &Vec::from_iter(pins.iter().map(|(chunk, _)| *chunk))).await?;
+        pins.retain(|(chunk, _)| !known.contains_key(chunk));
+        pins.retain(|pin| self.has_waited(*pin, router.0.now()));
+        if !pins.is_empty() {
+            router.unpin(group, &GroupCommand::DisownPins(pins).into()).await?;
+        }
+        Ok(())
+    }
+
+    fn has_waited(&mut self, pin: (ChunkId, u64), now: Duration) -> bool {
+        let since = self.unknown_in_last_pass.get(&pin).copied().unwrap_or(now);
+        if self.unknown.len() < UNKNOWN_PINS_MAX {
+            self.unknown.insert(pin, since);
+        }
+        now >= since + self.grace
     }
 }
 
@@ -86,24 +133,6 @@ async fn summarize_former_groups(router: Router<'_>, root: &SpaceView) -> Result
     let summarize = |group| router.glance(group, router.summarize(group, as_of));
     // One that does not answer is asked again in the next round.
     join_all(due.into_iter().map(summarize)).await;
-    Ok(())
-}
-
-/// A writer may have died between pinning and entering, or a leader between collecting and unpinning.
-async fn check_pins(
-    router: Router<'_>,
-    group: GroupId,
-    mut pins: Vec<(ChunkId, u64)>,
-) -> Result<(), FilesError> {
-    if !router.exists(group).await? {
-        router.step(ROOT, GroupCommand::Unpin { group, pins }).await?;
-        return Ok(());
-    }
-    let known = router.chunks(group, &Vec::from_iter(pins.iter().map(|(chunk, _)| *chunk))).await?;
-    pins.retain(|(chunk, _)| !known.contains_key(chunk));
-    if !pins.is_empty() {
-        router.unpin(group, &GroupCommand::DisownPins(pins).into()).await?;
-    }
     Ok(())
 }
 
