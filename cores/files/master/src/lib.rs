@@ -334,8 +334,8 @@ impl<H: Host> Master<H> {
             };
             let mut failure = None;
             for result in [
-                self.skip_numbers(term).await,
                 self.build_digests(term).await,
+                self.skip_numbers(term).await,
                 self.seal_abandoned(term).await,
                 self.find_repairs(term).await,
                 self.survey(term).await,
