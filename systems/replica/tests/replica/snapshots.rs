@@ -166,8 +166,8 @@ async fn a_transfer_that_a_crash_ends_leaves_the_old_state_and_no_trace() {
     let table = cluster.node(behind).table.clone();
     let expected = pairs(&cluster.group(behind).view()).len();
     eventually("leftovers are removed", || async {
-        // The state's pairs, and the host's own two records.
-        (pairs(&*table).len() == expected + 2).then_some(())
+        // The state's pairs, and the host's own three records.
+        (pairs(&*table).len() == expected + 3).then_some(())
     })
     .await;
     assert_eq!(&pairs(&cluster.group(behind).view())[0].0, &Bytes::from_static(b"key/00000"));
@@ -262,7 +262,7 @@ async fn a_transfer_whose_sender_is_gone_is_replaced_and_leaves_no_trace() {
     assert_eq!(transfers(&cluster, behind).given_up, 1);
     let table = cluster.node(behind).table.clone();
     eventually("what it left is removed", || async {
-        (pairs(&*table).len() == state.len() + 2).then_some(())
+        (pairs(&*table).len() == state.len() + 3).then_some(())
     })
     .await;
 }
