@@ -97,7 +97,8 @@ impl Host for Process {
 
     fn allows(&self, feature: Feature) -> bool {
         let world = self.world();
-        feature.is_in(3) || world.now >= world.plan.upgraded_at
+        let is_upgraded = world.now >= world.plan.upgraded_at;
+        feature.is_in(if is_upgraded { world.plan.upgraded_level } else { 3 })
     }
 
     fn term(&self) -> Option<u64> {

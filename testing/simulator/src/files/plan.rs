@@ -45,6 +45,8 @@ pub(super) struct Plan {
     pub(super) upkeep: Option<Upkeep>,
     /// When the cluster leaves level 3, and whole reports give way to digests.
     pub(super) upgraded_at: Micros,
+    /// The level from then on.
+    pub(super) upgraded_level: u32,
     /// If some files are written into their rows: for how long they stay there unchanged.
     pub(super) pack_after: Option<Micros>,
 }
@@ -91,6 +93,7 @@ impl Plan {
             settings: Vec::new(),
             upkeep: None,
             upgraded_at: 0,
+            upgraded_level: onefold_types::LEVEL,
             pack_after: None,
         }
     }

@@ -114,7 +114,8 @@ impl World {
         };
         let packs = plan.upkeep.is_some() && seed % 20 >= 16;
         let pack_after = packs.then(|| SECOND * random.pick(&[1, 3, 10]));
-        let plan = Plan { upgraded_at, pack_after, ..plan };
+        let upgraded_level = if seed % 5 == 4 { plan.upgraded_level } else { 4 };
+        let plan = Plan { upgraded_at, upgraded_level, pack_after, ..plan };
         trace.show(|| format!("{plan:#?}"));
         let mut world = Self {
             plan,
