@@ -54,7 +54,7 @@ fn fixed_seeds_hold_and_look_everywhere_that_matters() {
         Branch::LossLogged,
         Branch::LossCleared,
     ];
-    let seeds = [0, 1, 2, 3, 6, 8, 18, 20, 43, 87].into_iter().chain(0..200);
+    let seeds = [0, 1, 2, 3, 6, 8, 11, 18, 20, 87].into_iter().chain(0..200);
     seeds::reach(&files::SIMULATION, seeds, &expected, |run, branch| {
         run.totals.coverage.count(branch)
     });

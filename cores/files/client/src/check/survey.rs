@@ -121,15 +121,12 @@ impl Survey {
             };
             reading.boxed()
         };
-        let outcome = match layout.coded() {
-            Some(coded) => {
-                let fragments = Fragments { coded, order: coded.indexes().collect(), read: &read };
-                fragments.read(piece.offset.into()..piece.end()).await
-            }
-            None => {
-                let record = &layout.record;
-                fetch(host.node(), &record.replicas, request(piece, record), read).await
-            }
+        let outcome = if let Some(coded) = layout.coded() {
+            let fragments = Fragments { coded, order: coded.indexes().collect(), read: &read };
+            fragments.read(piece.offset.into()..piece.end()).await
+        } else {
+            let record = &layout.record;
+            fetch(host.node(), &record.replicas, request(piece, record), read).await
         };
         outcome.map(drop).map_err(|_| self.explain(layout, piece))
     }
