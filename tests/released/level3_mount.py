@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster import eventually, same
-from mounts import compare_tree, mounted
+from mounted_trees import compare_tree, mounted
 from stored import Site, digest
 
 

@@ -18,7 +18,7 @@ from level4_data import (
     use_limits_and_named_keys,
 )
 from level4_work import output_of, read_jobs, read_people, read_services
-from mounts import mounted
+from mounted_trees import mounted
 from stored import KEEP_ALL, Site, place
 
 # Generations 1 to 3 are the backups, and the standby has the third. The last is only in the cluster.

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster import Node, b64, same
-from mounts import compare_tree, mounted
+from mounted_trees import compare_tree, mounted
 from stored import SSE, Site, digest, subset
 
 HERE = Path(__file__).parent / "level4"
