@@ -30,6 +30,7 @@ impl CheckRequest {
 
 /// Where a check goes on. The default is its start.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct CheckCursor {
     /// The files before this place are done.
     #[doc(hidden)]
@@ -37,6 +38,14 @@ pub struct CheckCursor {
     /// The file within which the page has ended, and how many of its bytes in chunks are done.
     #[doc(hidden)]
     pub within: Option<(Slot, u64)>,
+}
+
+impl CheckCursor {
+    /// A cursor with these fields.
+    #[doc(hidden)]
+    pub fn new(place: Option<BucketPlace>, within: Option<(Slot, u64)>) -> Self {
+        Self { place, within }
+    }
 }
 
 /// What some seconds of a check have found.

@@ -97,7 +97,7 @@ async fn check_once(
                     let previous = listed.files[..index].last().map(FileExtents::place);
                     let place = previous.or_else(|| request.from.place.clone());
                     let within = Some((file.slot.clone(), done));
-                    page.next = Some(CheckCursor { place, within });
+                    page.next = Some(CheckCursor::new(place, within));
                     return Ok(page);
                 }
             }
@@ -105,11 +105,11 @@ async fn check_once(
         page.checked.files += 1;
         page.checked.bytes += file.size;
         if needs_reading && host.now() >= deadline {
-            page.next = Some(CheckCursor { place: Some(file.place()), within: None });
+            page.next = Some(CheckCursor::new(Some(file.place()), None));
             return Ok(page);
         }
     }
-    page.next = listed.next.map(|place| CheckCursor { place: Some(place), within: None });
+    page.next = listed.next.map(|place| CheckCursor::new(Some(place), None));
     Ok(page)
 }
 
