@@ -11,6 +11,7 @@ TYPES = {bool: "boolean", int: "number", float: "number", str: "string"}
 MAPS = ("faults", "operations", "task")
 # Fields that had a value when a release was recorded, and by chance have none in some runs.
 SOMETIMES_EMPTY = {
+    "doctor": {".findings[].node?"},
     "kv keyspace create": {".leader?", ".usage?"},
     "kv keyspace set": {".leader?", ".usage?"},
     "kv keyspace show": {".leader?", ".usage?"},

@@ -316,9 +316,13 @@ fn a_survivor_that_was_left_out_gives_its_chunks_to_the_forced_node() {
     for words in ["gives up node 2, 3, 4", "  /data/coded", "disk add 1 FOLDER --take-over"] {
         assert!(said.contains(words), "{words}: {said}");
     }
-    // Node 2 may have chunks that node 1 has never heard of, so new ones get numbers from 2^32 on.
+    // Node 2 may have chunks that node 1 has never heard of, so new ones get numbers that are 2^32 greater.
     site.until(&at(1, "onefold fs put numbers /data/later"));
-    site.until("ls n1/chunks/00000001*.chunk");
+    site.until(
+        "later=$(ls n1/chunks | grep '^0.*chunk$' | tail -n 1 | cut -c 1-16)
+         coded=$(ls n2/chunks | grep '^8.*chunk$' | tail -n 1 | cut -c 2-12)
+         test $((0x$later - 0x$coded)) -ge $((1 << 32))",
+    );
 
     site.start(2, founders);
     site.until("grep '^error.*was removed.*disk add NODE FOLDER --take-over' n2.log");
