@@ -86,6 +86,11 @@ impl Comparison {
     }
 }
 
+/// The frame with which a replica answers a request for its summary.
+pub fn encode_summary(group: GroupId, summary: LogSummary) -> Bytes {
+    Comparison { group, kind: ComparisonKind::Answer, summary }.encode()
+}
+
 /// The format of a frame of messages: this byte, then pairs of group and message up to its end.
 const FRAME_FORMAT: u8 = 3;
 

@@ -7,11 +7,11 @@
 //!
 //! Each record is true by itself. A history with gaps may therefore miss a fork, but never reports one wrongly.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use onefold_raft::{Entry, Payload, Raft};
-use onefold_types::{LogIndex, Term};
+use onefold_types::{LogIndex, NodeId, Term};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -57,6 +57,10 @@ impl TermRange {
     }
 }
 
+/// A position up to which a log was committed. Kept outside its group, it shows whether all replicas were rolled back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Watermark(TermRange);
+
 /// The latest terms of a log, the oldest first. The order of all fields in it is a format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History(VecDeque<TermRange>);
@@ -99,6 +103,19 @@ impl History {
         }
     }
 
+    /// The end of a history of committed entries; `None` while it is empty.
+    pub fn watermark(&self) -> Option<Watermark> {
+        self.0.back().copied().map(Watermark)
+    }
+
+    /// Whether a history of committed entries lacks some of those up to the watermark. A replica that lags lacks
+    /// them too, so only the history after a linearizable read proves a loss.
+    pub fn has_lost(&self, Watermark(range): Watermark) -> bool {
+        let marked = LogSummary::of_committed(Self([range].into()), BTreeSet::new());
+        let own = LogSummary::of_committed(self.clone(), BTreeSet::new());
+        own.commit < marked.commit || own.has_forked_from(&marked)
+    }
+
     /// The term and the index of the last entry that was recorded.
     pub(crate) fn end(&self) -> (Term, LogIndex) {
         self.0.back().map(|range| (range.term, range.last)).unwrap_or_default()
@@ -114,6 +131,8 @@ pub struct LogSummary {
     /// The commands at the ends of both logs. They show a fork within a term, which machines cause that are rolled back
     /// with their memory.
     pub(crate) samples: Vec<CommandDigest>,
+    /// The group's voters in this history.
+    pub(crate) voters: BTreeSet<NodeId>,
 }
 
 impl LogSummary {
@@ -132,11 +151,18 @@ impl LogSummary {
         for index in their_end.into_iter().chain([last]) {
             samples.extend(raft.entries(index, index, 0).first().and_then(CommandDigest::of));
         }
-        Self { history, commit: raft.commit_index(), samples }
+        let voters = raft.membership().voters.clone();
+        Self { history, commit: raft.commit_index(), samples, voters }
+    }
+
+    /// Summarizes only the entries that a replica has applied.
+    pub fn of_committed(history: History, voters: BTreeSet<NodeId>) -> Self {
+        let (_, commit) = history.end();
+        Self { history, commit, samples: Vec::new(), voters }
     }
 
     /// Whether a replica can have sent it. Comparing takes quadratic time.
-    pub(crate) fn is_bounded(&self) -> bool {
+    pub fn is_bounded(&self) -> bool {
         self.history.0.len() <= TERMS_MAX && self.samples.len() <= Self::SAMPLES_MAX
     }
 
@@ -215,6 +241,18 @@ mod tests {
         ];
         for (log, commit) in forks {
             assert!(original.has_forked_from(&summary(log, commit)), "{log}");
+        }
+    }
+
+    #[test]
+    fn a_watermark_is_lost_by_a_rollback_however_much_follows() {
+        let watermark = summary("1 1a 2 2b 2c", 5).history.watermark().unwrap();
+        for log in ["1 1a 2 2b 2c", "1 1a 2 2b 2c 2d", "1 1a 2 2b 2c 3 3d"] {
+            assert!(!summary(log, 0).history.has_lost(watermark), "{log}");
+        }
+        for log in ["1 1a", "1 1a 2 2b", "1 1a 2 2x 2y 2z", "1 1a 2 2b 3 3x 3y", "1 2 2x 2y 2z 2w"]
+        {
+            assert!(summary(log, 0).history.has_lost(watermark), "{log}");
         }
     }
 

@@ -32,7 +32,7 @@ mod status;
 pub use config::{HostConfig, Limits};
 pub use consistency::Consistency;
 pub use error::{ChangeError, ProposeError, ReadError, ReplicaError, TransferError};
-pub use history::{History, LogSummary};
+pub use history::{History, LogSummary, Watermark};
 pub use onefold_types::SessionTag;
 pub use published::Published;
 pub use state::machine::{Apply, StateMachine};

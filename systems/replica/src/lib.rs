@@ -27,6 +27,7 @@ mod driver;
 mod error;
 mod forward;
 mod group;
+mod history;
 mod host;
 mod leader;
 mod lifecycle;
@@ -53,9 +54,9 @@ pub use liveness_watch::LivenessWatch;
 pub use onefold_raft::{Membership, MembershipChange, NotRevived, Position, Revive};
 pub use onefold_replica_core::metrics::{GroupMetrics, HostMetrics, NodeMetrics, SnapshotMetrics};
 pub use onefold_replica_core::{
-    Apply, ChangeError, GroupStatus, HostConfig, Limits, LogSummary, MemberProgress, ProgressMode,
-    ProposeError, ReadError, ReplicaError, Role, StateMachine, TransferError, divergence, liveness,
-    replicated_time, state,
+    Apply, ChangeError, GroupStatus, History, HostConfig, Limits, LogSummary, MemberProgress,
+    ProgressMode, ProposeError, ReadError, ReplicaError, Role, StateMachine, TransferError,
+    Watermark, divergence, liveness, replicated_time, state,
 };
 pub use onefold_types::{Leadership, SessionTag};
 pub use pause::Pause;

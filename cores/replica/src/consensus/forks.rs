@@ -6,7 +6,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
-use onefold_raft::{Body, Role};
+use onefold_raft::{Body, Membership, Role};
 use onefold_types::{GroupId, LogIndex, NodeId};
 
 use super::group::ConsensusGroup;
@@ -190,21 +190,33 @@ impl<O: Outputs> Consensus<O> {
             let answer = Comparison { group, kind: ComparisonKind::Answer, summary: own };
             out.send(from, FrameKind::Messages, answer.encode());
         }
-        if !is_news {
-            return Ok(());
-        }
-        if has_forked {
-            out.log(Notice::Forked(group, from));
-        }
         let forked = driven.forked_peers();
-        let members = driven.raft.membership();
-        // A replica that was rolled back to before its group grew does not know the others as voters.
-        if members.is_quorum(&forked) || forked.len() > members.voters.len() {
+        if has_forked && is_outvoted(driven.raft.membership(), &forked, &theirs.voters) {
             return Err(ReplicaError::Forked { group });
         }
-        out.publish(&driven.handle, GroupChange::Forks(forked));
+        if is_news && has_forked {
+            out.log(Notice::Forked(group, from));
+        }
+        if is_news {
+            out.publish(&driven.handle, GroupChange::Forks(forked));
+        }
         Ok(())
     }
+}
+
+/// Whether a replica has to leave the group to the `forked` ones.
+///
+/// Where the two histories have different voters, each side can have a majority of its own. So both count by the same
+/// voters: the more numerous, or else those with the newer nodes.
+fn is_outvoted(
+    own: &Membership,
+    forked: &BTreeSet<NodeId>,
+    their_voters: &BTreeSet<NodeId>,
+) -> bool {
+    let by_count = their_voters.len().cmp(&own.voters.len());
+    let precedence = by_count.then(their_voters.iter().rev().cmp(own.voters.iter().rev()));
+    let allies = their_voters.difference(forked).filter(|voter| own.contains(**voter)).count();
+    own.is_quorum(forked) || (precedence.is_gt() && 2 * allies < their_voters.len())
 }
 
 impl<O: Outputs> ConsensusGroup<O> {
@@ -224,5 +236,41 @@ impl<O: Outputs> ConsensusGroup<O> {
             return LogSummary { commit: self.raft.commit_index(), ..LogSummary::default() };
         }
         LogSummary::new(self.history.clone(), &self.raft, their_end)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn nodes(bits: u64) -> BTreeSet<NodeId> {
+        (0..5).filter(|place| bits & (1 << place) != 0).map(|place| NodeId(place + 1)).collect()
+    }
+
+    #[test]
+    fn of_two_histories_with_a_majority_each_exactly_one_goes_on() {
+        let memberships = Vec::from_iter((1..32).map(nodes).map(Membership::of_voters));
+        let mut conflicts = 0;
+        for split in 1..31 {
+            let left = nodes(split);
+            let right = nodes(!split);
+            for of_left in memberships.iter().filter(|members| members.is_quorum(&left)) {
+                for of_right in memberships.iter().filter(|members| members.is_quorum(&right)) {
+                    let stops_left = is_outvoted(of_left, &right, &of_right.voters);
+                    let stops_right = is_outvoted(of_right, &left, &of_left.voters);
+                    assert_ne!(stops_left, stops_right, "{left:?} {of_left:?} {of_right:?}");
+                    conflicts += 1;
+                }
+            }
+        }
+        assert!(conflicts > 1000);
+    }
+
+    #[test]
+    fn a_node_from_before_its_group_grew_stops_at_the_first_contact() {
+        let alone = Membership::of_voters(nodes(0b1));
+        assert!(is_outvoted(&alone, &nodes(0b10), &nodes(0b111)));
+        let three = Membership::of_voters(nodes(0b111));
+        assert!(!is_outvoted(&three, &nodes(0b11000), &nodes(0b11111)));
     }
 }

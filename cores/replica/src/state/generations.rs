@@ -11,11 +11,11 @@ use spin::mutex::SpinMutex;
 
 pub use super::records::Generation;
 use super::records::{
-    GENERATIONS, PROGRESS, Progress, RETIRED, ROOT, Root, encode, progress_key, read_progress,
-    read_root, read_state,
+    GENERATIONS, PROGRESS, Progress, RETIRED, ROOT, Root, encode, progress_key, read_history,
+    read_progress, read_root, read_state,
 };
 use super::{Export, Staging, Wipe};
-use crate::ReplicaError;
+use crate::{History, ReplicaError};
 
 /// The generations of one group's state in the table. Shared by whoever applies to the state, reads
 /// it, and stages snapshots beside it.
@@ -103,12 +103,25 @@ impl Generations {
     /// # Errors
     /// When the table can't be read, or holds what this program does not understand.
     pub fn export(&self) -> Result<Export, ReplicaError> {
-        // Root, state and data are of one moment.
-        let space = self.space.snapshot();
-        let root = read_root(self.group, &space)?.unwrap_or_default();
-        let view = space.inner(&root.current.prefix());
+        let view = self.whole_view()?;
         let mark = read_state(self.group, &view)?.mark();
         Ok(Export::new(view, mark))
+    }
+
+    /// The history of the state as it is now.
+    ///
+    /// # Errors
+    /// As [`export`](Self::export).
+    pub fn history(&self) -> Result<History, ReplicaError> {
+        let view = self.whole_view()?;
+        read_history(self.group, &view, &read_state(self.group, &view)?)
+    }
+
+    /// The current generation with the host's part. Root, state and data are of one moment.
+    fn whole_view(&self) -> Result<SpaceView, ReplicaError> {
+        let space = self.space.snapshot();
+        let root = read_root(self.group, &space)?.unwrap_or_default();
+        Ok(space.inner(&root.current.prefix()))
     }
 
     /// Begins to stage a snapshot that covers `mark`, in a generation of its own. `transfer` names

@@ -14,9 +14,9 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::command::Envelope;
 use super::hash::{Kind, Step};
-use super::records::read_state;
 use super::records::{
-    Generation, HISTORY, HOST, MACHINE, REVERSIBLE, STATE, State, decode, encode, generation_space,
+    Generation, HISTORY, HOST, MACHINE, REVERSIBLE, STATE, State, encode, generation_space,
+    read_history, read_state,
 };
 use super::sessions::{Admission, SessionBounds, SessionTable, Sessions};
 use super::{Checkpoint, Generations, Staged, StateHash};
@@ -119,11 +119,7 @@ impl GroupState {
         }
         self.host = generation.inner(HOST);
         self.is_time_reversible = self.host.get(REVERSIBLE)?.is_some();
-        self.history = match self.host.get(HISTORY)? {
-            Some(record) => decode(group, "the history in the table", &record)?,
-            None => History::default(),
-        };
-        self.history.resume(state.term, state.applied);
+        self.history = read_history(group, &generation, &state)?;
         self.machine_space = generation.inner(MACHINE);
         self.generation = generation;
         self.sessions = Sessions::new(group, self.sessions.bounds(), state.sessions);

@@ -30,7 +30,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{Position, StateHash};
-use crate::ReplicaError;
+use crate::{History, ReplicaError};
 
 /// The first byte of every record of the host.
 const FORMAT: u8 = 3;
@@ -56,7 +56,7 @@ pub(crate) const STATE: &[u8] = b"s";
 /// The key in the host's part that says that the group has applied a stamp of level 4. A node that starts with a
 /// wrong clock needs to know that before it has learnt the cluster's level.
 pub(crate) const REVERSIBLE: &[u8] = b"r";
-/// The key of the [`History`](crate::History) in the host's part. Like the state record it does not count in the hash,
+/// The key of the [`History`] in the host's part. Like the state record it does not count in the hash,
 /// so replicas of releases that ignore it agree with those that write it.
 pub(crate) const HISTORY: &[u8] = b"h";
 
@@ -222,6 +222,20 @@ pub(crate) fn read_state(group: GroupId, generation: &dyn View) -> Result<State,
         || Ok(State::default()),
         |bytes| decode(group, "the state record in the table", &bytes),
     )
+}
+
+/// The history of a generation that has this state record.
+pub(crate) fn read_history(
+    group: GroupId,
+    generation: &dyn View,
+    state: &State,
+) -> Result<History, ReplicaError> {
+    let mut history = match generation.get(&[HOST, HISTORY].concat())? {
+        Some(record) => decode(group, "the history in the table", &record)?,
+        None => History::default(),
+    };
+    history.resume(state.term, state.applied);
+    Ok(history)
 }
 
 #[cfg(test)]
