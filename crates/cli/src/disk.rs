@@ -206,8 +206,9 @@ async fn until_drained(client: &Client, disk: &DiskArgs) -> anyhow::Result<()> {
             && client.files().usage().await?.chunks_unavailable > 0
         {
             bail!(
-                "the disk has only damaged replicas left, and some chunks have no intact one. Restore or delete the files \
-                 that `onefold fs unavailable` names; the other files then move, and the drain goes on by itself"
+                "the disk has only damaged replicas left, which cannot be read or fit on no other disk of the node. Add a \
+                 disk if room is short, or restore or delete the files that `onefold fs unavailable` names; the drain then \
+                 goes on by itself. `onefold disk remove --force` leaves the replicas on the disk"
             );
         }
         progress.rename(match moved.elapsed() < STALLED_AFTER {

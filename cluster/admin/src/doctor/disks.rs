@@ -36,7 +36,7 @@ fn judge_disk(node: NodeId, disk: &DiskInfo) -> Option<Finding> {
     let (severity, check, how, remedy) = if disk.state == DiskState::Drained {
         (Note, Check::Disk, "is drained".to_owned(), "run `onefold disk remove`")
     } else if disk.state == DiskState::Draining {
-        let remedy = "if that number stays, no other disk or node can take them: add one. Damaged ones wait until the \
+        let remedy = "if that number stays, no other disk or node can take them: add one. Unreadable ones wait until the \
                       files that `onefold fs unavailable` names are restored or deleted";
         (Note, Check::Disk, format!("is draining, with {replicas} replicas left"), remedy)
     } else if disk.is_default && disk.shares_with.is_some() {

@@ -200,17 +200,20 @@ impl<W> Replicas<W> {
         best.map(|(disk, _)| disk)
     }
 
-    /// Removes the other files of a chunk, once the one that counts is sealed, whole and durable.
+    /// Removes the other files of a chunk, once the one that counts is sealed, whole and durable. A damaged one
+    /// replaces only its like on a disk that drains.
     pub(super) fn drop_duplicates(&mut self, chunk: ChunkId, outputs: &mut Vec<Output<W>>) {
         let mut holders = self.disks.values().filter(|disk| disk.has(chunk));
         if holders.clone().count() < 2 || holders.any(|it| it.is_busy(chunk) || it.is_unread(chunk))
         {
             return;
         }
-        let is_whole =
-            |disk: &&Disk<W>| disk.stat(chunk).is_some_and(|it| it.sealed && !it.damaged);
-        if let Some(kept) = self.holder(chunk).filter(is_whole).map(|disk| disk.id) {
-            self.delete_except(chunk, kept, outputs);
+        let Some(holder) = self.holder(chunk) else { return };
+        let Some(kept) = holder.stat(chunk).filter(|replica| replica.sealed) else { return };
+        let mut others = self.disks.values().filter(|disk| disk.id != holder.id && disk.has(chunk));
+        let has_moved = others.all(|disk| disk.drain.is_some() && disk.stat(chunk) == Some(kept));
+        if !kept.damaged || has_moved {
+            self.delete_except(chunk, holder.id, outputs);
         }
     }
 

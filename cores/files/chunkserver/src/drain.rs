@@ -40,8 +40,10 @@ impl<W> Replicas<W> {
             {
                 continue;
             }
-            // The leader replaces a damaged one anyway.
-            let Some(replica) = self.disk(source).stat(chunk).filter(|it| !it.damaged) else {
+            // A damaged one moves too, once the leader has sealed it: its intact blocks may exist nowhere else.
+            let Some(replica) =
+                self.disk(source).stat(chunk).filter(|found| found.sealed || !found.damaged)
+            else {
                 continue;
             };
             if replica.sealed

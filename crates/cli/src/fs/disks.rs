@@ -37,6 +37,11 @@ pub(super) async fn scrub(client: &Client, no_wait: bool, format: Format) -> any
         tokio::time::sleep(POLL_INTERVAL).await;
     };
     progress.finish();
+    if !no_wait && servers.iter().any(|server| server.scrub.damaged > 0) {
+        eprintln!(
+            "warning: damaged replicas are repaired only if other copies exist; `onefold fs unavailable` names the files that are lost"
+        );
+    }
     let head = ["node", "state", "verified", "damaged"];
     print_rows(format, &head, &servers, |server| {
         let Scrub { runs, verified_bytes, damaged, .. } = server.scrub;

@@ -202,6 +202,23 @@ impl ChunkFile {
         verified
     }
 
+    /// Checks that the next start would find in the header what this handle remembers.
+    pub(super) fn verify_header(&self) -> Result<(), ChunkError> {
+        let _writer = self.writer.lock();
+        let image = self.image();
+        if image.has_failed() {
+            return Ok(());
+        }
+        self.medium().forget(0, DATA_AT);
+        let mut medium = OnDisk { access: Access::ReadOnly, ..self.medium() };
+        let stored = Image::open(&mut medium, self.size()?)?;
+        let length = image.summary().length;
+        if stored.known_checksum(length) == image.known_checksum(length) {
+            return Ok(());
+        }
+        Err(medium.corrupt("its header or its last append was changed after it was written"))
+    }
+
     /// Reads durable bytes and verifies every block that they touch.
     pub(super) fn read(&self, offset: u64, length: usize) -> Result<Bytes, ChunkError> {
         if length >= PIECE_BYTES_MAX && self.count_read(offset) <= DIRECT_READS_MAX {
@@ -229,6 +246,25 @@ impl ChunkFile {
     /// As [`read`](Self::read), if that succeeds without waiting for the disk.
     pub(super) fn read_cached(&self, offset: u64, length: usize) -> Option<Bytes> {
         self.image().read(&OnDisk { access: Access::Cached, ..self.medium() }, offset, length).ok()
+    }
+
+    /// The bytes of header and data.
+    pub(super) fn size(&self) -> Result<u64, ChunkError> {
+        self.file.size().map_err(|error| self.io(&error))
+    }
+
+    /// Reads at an offset of the file, without regard to checksums.
+    pub(super) fn read_unverified(&self, at: u64, length: usize) -> Result<Vec<u8>, ChunkError> {
+        self.medium().read(at, length)
+    }
+
+    /// Writes at an offset of the file, which has to be [synced](Self::sync) and opened anew afterwards.
+    pub(super) fn write_unverified(&self, at: u64, bytes: &[u8]) -> Result<(), ChunkError> {
+        self.file.write_all_at(bytes, at).map_err(|error| self.io(&error))
+    }
+
+    pub(super) fn sync(&self) -> Result<(), ChunkError> {
+        onefold_disk::sync_data(self.file.raw(), &self.path).map_err(|error| self.io(&error))
     }
 
     /// One checksum of the first `length` bytes.
@@ -384,6 +420,23 @@ mod tests {
                 assert!(file.read(0, 300).unwrap() == data[..300]);
                 assert!(file.read(300, piece_bytes).unwrap() == data[300..]);
             }
+        }
+    }
+
+    #[test]
+    fn damage_to_the_header_of_an_open_replica_is_found() {
+        let identity = Identity { chunk: ChunkId(1), cluster: ClusterId(7), node: NodeId(1) };
+        // These lie in the identity, the newest slot and the table of checksums.
+        for at in [18, 1032, 4096] {
+            let folder = tempfile::tempdir().unwrap();
+            let path = folder.path().join("1.chunk");
+            let file =
+                ChunkFile::create(&Vault::default(), identity, &path, ChunkVersion(1)).unwrap();
+            let pieces = vec![Bytes::from(vec![7; 100_000])];
+            file.change(&Operation::Append { pieces }, &Default::default()).unwrap();
+            file.verify_header().unwrap();
+            file.write_unverified(at, b"junk").unwrap();
+            assert!(matches!(file.verify_header(), Err(ChunkError::Corrupt { .. })), "byte {at}");
         }
     }
 

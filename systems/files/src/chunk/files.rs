@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use onefold_cipher::Vault;
-use onefold_files_chunkserver::{ChunkError, DATA_AT, Identity, Operation, Summary};
+use onefold_files_chunkserver::{ChunkError, DATA_AT, Identity, Operation, ReplicaReport, Summary};
 use onefold_types::{ChunkId, ChunkVersion, ClusterId, NodeId};
 use parking_lot::Mutex;
 
@@ -118,7 +118,7 @@ impl Files {
         path_of(self.folder.path(), chunk, extension)
     }
 
-    fn file(&self, chunk: ChunkId) -> Result<Arc<ChunkFile>, ChunkError> {
+    pub(super) fn file(&self, chunk: ChunkId) -> Result<Arc<ChunkFile>, ChunkError> {
         if let Some(file) = self.open.lock().find(chunk) {
             return Ok(file);
         }
@@ -264,7 +264,11 @@ impl Files {
             } else {
                 self.file(chunk)?
             };
-            file.verify_from_disk(offset, length)
+            file.verify_from_disk(offset, length)?;
+            if !is_sealed && offset == 0 {
+                file.verify_header()?;
+            }
+            Ok(())
         };
         match verify() {
             // Twice: its header may just have been written.
@@ -283,6 +287,28 @@ impl Files {
         let path = self.path(chunk, "copy");
         let copy = ChunkFile::start(&self.vault, self.identity(chunk), &path, version)?;
         self.check_present(chunk).map(|()| copy)
+    }
+
+    /// Makes the unverified copy of a damaged replica durable, and checks that its header says the same.
+    pub(super) fn finish_damaged_copy(
+        &self,
+        copy: &ChunkFile,
+        replica: ReplicaReport,
+    ) -> Result<(), ChunkError> {
+        let ReplicaReport { chunk, version, length, sealed, damaged } = replica;
+        copy.sync()?;
+        let copy = ChunkFile::open(&self.vault, self.identity(chunk), &self.path(chunk, "copy"))?;
+        // The failing disk may not have taken the mark.
+        if self.change(&copy, &Operation::MarkDamaged)?
+            == (Summary { version, length, sealed, damaged })
+        {
+            return Ok(());
+        }
+        Err(ChunkError::Corrupt {
+            chunk,
+            node: self.node,
+            reason: "its header has changed".to_owned(),
+        })
     }
 }
 

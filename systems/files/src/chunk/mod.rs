@@ -1,6 +1,7 @@
 //! A node's chunkserver: carries out what [`onefold_files_chunkserver`] decides, on its `disks` (`store`) and
 //! at other nodes (`server`).
 
+mod damaged_move;
 mod disk;
 mod disks;
 mod error;

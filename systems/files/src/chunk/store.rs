@@ -18,6 +18,7 @@ use onefold_worker::spawn;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use tokio::sync::oneshot;
 
+use super::damaged_move;
 use super::disk::Disk;
 use super::file::ChunkFile;
 use super::queue::Progress;
@@ -434,6 +435,10 @@ impl ChunkStore {
     /// Copies one of the node's replicas to another of its disks.
     async fn copy_own(&self, replica: ReplicaReport) -> Result<(), ChunkError> {
         let ReplicaReport { chunk, version, length, .. } = replica;
+        if replica.damaged {
+            return damaged_move::copy(&self.disk_of(chunk)?, &self.disk_of_copy(chunk)?, replica)
+                .await;
+        }
         let copy = self.start_copy(chunk, version).await?;
         for offset in (0..length).step_by(MOVE_STEP_BYTES) {
             let step = MOVE_STEP_BYTES.min((length - offset) as usize);
