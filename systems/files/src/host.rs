@@ -231,6 +231,10 @@ impl CheckHost for NodeHost {
         self.0.commands.router().look_up(lookup, Consistency::Linearizable).await
     }
 
+    fn is_member(&self, node: NodeId) -> bool {
+        node == self.node() || self.0.chunks.knows(node)
+    }
+
     async fn inspect(&self, node: NodeId, files: Vec<ChunkId>) -> Option<Vec<ReplicaReport>> {
         self.0.chunks.inspect_at(node, files).await
     }

@@ -8,8 +8,8 @@ use crate::words::counted;
 pub(super) fn unreadable(cluster: &ClusterReport) -> Option<Finding> {
     let check = cluster.file_check().filter(|check| check.unreadable_files > 0)?;
     let problem = format!("{} cannot be read", counted(check.unreadable_files, "file"));
-    let remedy = "`onefold fs check` says which and why. Bring back the nodes and disks that it names, \
-                  or else restore those files from a backup";
+    let remedy = "`onefold fs check` says which and why. Bring back the nodes and disks that it names (the disks of \
+                  removed nodes with `onefold disk add --take-over`), or else restore those files from a backup";
     Some(Finding::new(Failure, Check::Replicas, problem, remedy))
 }
 

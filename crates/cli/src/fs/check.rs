@@ -51,21 +51,23 @@ pub(super) async fn report(
         format!("checked {files}, {}: {} unreadable", bytes(found.checked.bytes), found.unreadable);
     print_outcome(format, &value, &text)?;
     found.verdict(
-        "bring back the nodes and disks that are named, or else restore the files from a backup",
+        "start unreachable nodes, mount missing disks, and give the disks of removed nodes to a running one with `onefold \
+         disk add --take-over`; or else restore the files from a backup",
     )
 }
 
-/// Runs `fs unavailable`. As JSON it prints a string on each line, as it was released, or else an empty list.
+/// Runs `fs unavailable`. As JSON it prints one array. Only without any argument do unreadable files get a line
+/// each, which is the form that was released.
 pub(super) async fn list(
     client: &Client,
     arguments: CheckArgs,
     format: Format,
 ) -> anyhow::Result<()> {
     let found = Search::run(client, arguments, Detail::Name, format).await?;
-    if format == Format::Json && found.unreadable == 0 {
-        print_json(&json!([]))?;
+    if format == Format::Json && (found.unreadable == 0 || !found.names.is_empty()) {
+        print_json(&found.names)?;
     }
-    found.verdict("`onefold fs check` says why")
+    found.verdict("`onefold fs check` says why, or `onefold doctor` while an upgrade is unfinished")
 }
 
 #[derive(Default)]
@@ -74,6 +76,8 @@ struct Found {
     unreadable: u64,
     /// The unreadable files that are printed at the end, as one JSON document.
     kept: Vec<UnreadableFile>,
+    /// The names that are printed at the end, as one JSON array.
+    names: Vec<String>,
     /// Why there may be further ones.
     gap: Option<&'static str>,
 }
@@ -91,6 +95,7 @@ impl Found {
 struct Search<'a> {
     client: &'a Client,
     reads_bytes: bool,
+    prints_array: bool,
     detail: Detail,
     format: Format,
     found: Mutex<Found>,
@@ -103,8 +108,15 @@ impl<'a> Search<'a> {
         detail: Detail,
         format: Format,
     ) -> anyhow::Result<Found> {
-        let search =
-            Self { client, reads_bytes: arguments.read, detail, format, found: Mutex::default() };
+        let prints_array = format == Format::Json && (arguments.path.is_some() || arguments.read);
+        let search = Self {
+            client,
+            prints_array,
+            reads_bytes: arguments.read,
+            detail,
+            format,
+            found: Mutex::default(),
+        };
         match arguments.path.as_deref() {
             None | Some("/") => search.all_buckets().await?,
             Some(path) => search.file_or_folder(path.parse()?).await?,
@@ -170,7 +182,7 @@ impl<'a> Search<'a> {
             let page = self.client.unavailable_files(bucket, from).await??;
             self.found().unreadable += page.paths.len() as u64;
             for name in page.paths {
-                self.print(name)?;
+                self.add_name(&mut self.found(), name)?;
             }
             let Some(next) = page.next else { return Ok(()) };
             from = Some(next);
@@ -195,13 +207,21 @@ impl<'a> Search<'a> {
         found.unreadable += page.unreadable.len() as u64;
         for file in page.unreadable {
             match (self.detail, self.format) {
-                (Detail::Name, _) => self.print(file.name())?,
+                (Detail::Name, _) => self.add_name(&mut found, file.name())?,
                 (Detail::Reason, Format::Table) => {
                     self.print(format!("{}: {}", file.name(), file.reason))?
                 }
                 (Detail::Reason, Format::Json) => found.kept.push(file),
             }
         }
+        Ok(())
+    }
+
+    fn add_name(&self, found: &mut Found, name: String) -> anyhow::Result<()> {
+        if !self.prints_array {
+            return self.print(name);
+        }
+        found.names.push(name);
         Ok(())
     }
 

@@ -147,6 +147,11 @@ impl ChunkServer {
         }
     }
 
+    /// Whether a node is in the address book, which forgets those that are removed.
+    pub(crate) fn knows(&self, node: NodeId) -> bool {
+        self.0.peers.address(node).is_some()
+    }
+
     /// The order for a copy is a small call, and its work must not stay on the threads of those.
     fn spawn_bulk(&self, work: impl Future<Output = ()> + Send + 'static) {
         drop(self.0.peers.bulk_runtime().spawn(boxed(work)));

@@ -42,6 +42,9 @@ pub trait CheckHost: Host {
     /// Answers a lookup from a state that shows everything acknowledged before the call.
     fn find(&self, lookup: Lookup) -> impl Future<Output = Result<Found, FilesError>> + Send;
 
+    /// Whether a node is still in the cluster, running or not.
+    fn is_member(&self, node: NodeId) -> bool;
+
     /// Those of the replicas and fragments that a node has; nothing if it does not answer.
     fn inspect(
         &self,

@@ -35,6 +35,8 @@ pub(super) struct Survey {
     layouts: BTreeMap<ChunkId, Layout>,
     /// The nodes that have answered.
     nodes: BTreeMap<NodeId, Reports>,
+    /// The holders that are no longer in the cluster.
+    removed: BTreeSet<NodeId>,
 }
 
 impl Survey {
@@ -56,6 +58,9 @@ impl Survey {
         }
         let mut answers = FuturesUnordered::new();
         for (node, files) in expected {
+            if !host.is_member(node) {
+                survey.removed.insert(node);
+            }
             answers.push(ask_holder(host, node, files));
         }
         while !answers.is_empty() {
@@ -134,7 +139,9 @@ impl Survey {
     fn explain(&self, layout: &Layout, piece: Extent) -> String {
         let mut faults = Vec::new();
         for (file, node) in layout.files() {
-            if let Some(fault) = self.fault(layout, piece, file, node) {
+            if self.removed.contains(&node) {
+                faults.push(format!("on the removed node {node}"));
+            } else if let Some(fault) = self.fault(layout, piece, file, node) {
                 faults.push(format!("{fault} on node {node}"));
             }
         }
@@ -208,5 +215,8 @@ mod tests {
             "chunk 7 is unreachable on node 1, missing on node 2, damaged on node 3, too short on node 4, \
              stale on node 5"
         );
+        survey.removed.insert(NodeId(1));
+        let reason = survey.explain(&survey.layouts[&chunk], second);
+        assert!(reason.starts_with("chunk 7 is on the removed node 1, missing"), "{reason}");
     }
 }
