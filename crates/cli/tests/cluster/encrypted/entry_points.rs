@@ -2,16 +2,19 @@
 //! and what running services and jobs may do in `owners`.
 
 use bytes::Bytes;
+use onefold_admin::DiscardGroup;
 use onefold_client::{Client, Login};
-use onefold_files::methods::{Call, LocateChunk, ReadAtHolder};
+use onefold_files::methods::{Call, LocateChunk, PurgeBucket, ReadAtHolder, UndeleteBucket};
 use onefold_files::{Content, FileInfo, Request};
-use onefold_transport::{Class, Method, Sessions};
+use onefold_import::methods::{GetStop, SetStop};
+use onefold_standby::api::GetUncopied;
+use onefold_transport::{Class, Method, RemoteCode, Sessions};
 
 use super::{Site, has};
 use crate::local_cluster::TIMEOUT;
 
 /// Each is a login, an access key and a session of the console, as far as it can have them. `grantee` is a member
-/// who owns the keyspace `default`, the bucket `data` and the service `shop`. `revoked` was an administrator.
+/// who owns the keyspace `default`, the buckets `data`, `gone` and `never`, and the service `shop`. `revoked` was an administrator.
 const PRINCIPALS: [(char, &str); 9] = [
     ('A', "admin"),
     ('O', "operator"),
@@ -43,13 +46,14 @@ const CLIENTS: &str = r#"
 
 const SET_UP: &str = r#"
     onefold fs mkdir /data; echo a b >text; onefold fs put text /data/a; onefold fs mkdir /data/d; onefold kv put a 1
+    onefold fs mkdir /gone; onefold fs put text /gone/a; onefold fs rm -r /gone
     for who in admin operator reader client member grantee revoked; do
         role=$who; [ $who != grantee ] || role=member; [ $who != revoked ] || role=admin
         onefold user add $who --role $role | onefold --login $who login
         [ $who = revoked ] || onefold s3 key create --user $who --access-key $who --secret-key $who-secret
         touch $who.proof; console session -d "{\"link\": \"$(peer console | cut -d= -f2)\"}" >made; mv made $who.proof
     done
-    onefold user grant grantee own:keyspace/default own:bucket/data own:service/shop
+    onefold user grant grantee own:keyspace/default own:bucket/data own:bucket/gone own:bucket/never own:service/shop
     onefold user revoke-login revoked --all
     onefold s3 key create --access-key key --secret-key key-secret; touch key.proof nobody.proof; who=key
     console session -d '{"key": {"access_key": "key", "secret_key": "key-secret"}}' >made; mv made key.proof"#;
@@ -69,6 +73,9 @@ const TABLE: &[(&str, &str)] = &[
     ("peer fs storage", "AOR------"),
     ("peer fs unavailable", "AORCMG---"),
     ("peer fs check", "AORCMG---"),
+    ("peer fs check /data", "A-R--G---"),
+    ("peer fs check /data --read", "A-R--G---"),
+    ("peer fs ls --removed / | grep gone", "A-R--G---"),
     ("peer status --events", "AOR------"),
     (
         r#"{ peer status --placement --output json || true; } | grep '"busiest_buckets": \['"#,
@@ -158,14 +165,44 @@ async fn call<M: Method>(
     peers.call_address::<M>(address, Class::Bulk, request, body, TIMEOUT).await.ok()
 }
 
+fn client_of(site: &Site, name: &str) -> Client {
+    let plain = Client::new(vec![site.must("printf $PEER1")]).expect("there is an address");
+    match Login::read(site.path(name)) {
+        Ok(login) => plain.with_login(&login).expect("the node has issued it"),
+        Err(_) => plain,
+    }
+}
+
+/// The principals whose call gets past the authorizer, written as in the table.
+async fn admitted<M: Method>(site: &Site, request: &M::Request) -> String {
+    let mut marks = String::new();
+    for (mark, name) in PRINCIPALS {
+        let client = client_of(site, name);
+        let address = &client.addresses()[0];
+        let peers = client.any_node().peers();
+        let answer =
+            peers.call_address::<M>(address, Class::Call, request, Bytes::new(), TIMEOUT).await;
+        let is_refused = answer
+            .is_err_and(|error| matches!(error.remote_code(), None | Some(RemoteCode::Denied)));
+        marks.push(if is_refused { '-' } else { mark });
+    }
+    marks
+}
+
+/// Commands make these calls only after others, whose refusal would hide theirs.
+async fn check_later_calls(site: &Site) {
+    let never = "never".to_owned();
+    assert_eq!(admitted::<UndeleteBucket>(site, &never).await, "A----G---");
+    assert_eq!(admitted::<PurgeBucket>(site, &never).await, "A----G---");
+    assert_eq!(admitted::<DiscardGroup>(site, &never).await, "A--------");
+    assert_eq!(admitted::<GetStop>(site, &("data".into(), never.clone())).await, "A--------");
+    assert_eq!(admitted::<SetStop>(site, &("data".into(), never, None)).await, "A--------");
+    assert_eq!(admitted::<GetUncopied>(site, &()).await, "A--------");
+}
+
 async fn check_direct_reads(site: &Site) {
     site.must("seq 9999 | onefold fs put - /data/large");
-    let plain = Client::new(vec![site.must("printf $PEER1")]).expect("there is an address");
-    let client_of = |name: &str| match Login::read(site.path(name)) {
-        Ok(login) => plain.with_login(&login).expect("the node has issued it"),
-        Err(_) => plain.clone(),
-    };
-    let owner = client_of("grantee");
+    let owner = client_of(site, "grantee");
     let cluster = owner.members().await.expect("the node answers").cluster;
     let open = Request::Open { bucket: "data".into(), key: "large".into() };
     let open = (open, (&Sessions::new(1).turn()).into());
@@ -178,7 +215,7 @@ async fn check_direct_reads(site: &Site) {
     for (has_token, expected) in DIRECT_READS {
         let token = if has_token { token.clone() } else { Bytes::new() };
         for (mark, name) in PRINCIPALS {
-            let client = client_of(name);
+            let client = client_of(site, name);
             let located = call::<LocateChunk>(&client, &extent, token.clone()).await;
             let read = call::<ReadAtHolder>(&client, &(cluster, vec![extent]), token.clone()).await;
             let found = [matches!(located, Some((Ok(_), _))), matches!(read, Some((Ok(()), _)))];
@@ -196,7 +233,9 @@ fn every_kind_of_principal_gets_at_each_entry_point_what_the_table_says() {
     site.start(1, "--tls");
     site.until("grep 'is ready' n1.log");
     site.must(&format!("{CLIENTS} {SET_UP}"));
-    tokio::runtime::Runtime::new().unwrap().block_on(check_direct_reads(&site));
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    runtime.block_on(check_direct_reads(&site));
+    runtime.block_on(check_later_calls(&site));
     let mut wrong = Vec::new();
     for (request, expected) in TABLE {
         let attempt = |(mark, name): &(char, &str)| {
