@@ -34,7 +34,8 @@ pub enum UnlockError {
     Lost(PathBuf),
     /// It has plain data.
     #[error(
-        "{0} has data that is not encrypted; start without a key, or run `onefold node repair --renew` first, so that it gets all anew from the other nodes"
+        "{0} has data that is not encrypted; start without a key, or run `onefold node repair --renew` first, so that it gets all anew from the other nodes. \
+         A single node is encrypted by restoring its backup into a new one"
     )]
     Plain(PathBuf),
 }
@@ -54,6 +55,17 @@ pub(crate) fn read_vault(data_dir: &Path, master: Option<&Key>) -> Result<Vault,
 impl DataDir {
     fn is_encrypted(&self) -> bool {
         self.identity.encrypted || FILES.iter().any(|name| self.part(name).exists())
+    }
+
+    /// What opens the directory's data, for a tool that starts no node on it.
+    ///
+    /// # Errors
+    /// When it is encrypted, and this is not the operator's key.
+    pub fn read_vault(&self, key: Option<&Key>) -> Result<Vault, DataDirError> {
+        if !self.is_encrypted() {
+            return Ok(Vault::default());
+        }
+        Ok(read_vault(&self.path, key)?)
     }
 
     /// Finds the directory's key, or makes one for a directory without data. `current` is the operator's key;

@@ -263,6 +263,26 @@ impl DataDir {
         Ok(aside)
     }
 
+    /// Copies the log to where nobody uses it, durably, and says where that is. Its folder may be a mount point.
+    pub fn copy_log_aside(&self) -> Result<PathBuf, DataDirError> {
+        let aside = self.set_aside(&[])?.join("log");
+        let copy = || {
+            onefold_disk::create_private_folder(&aside)?;
+            for entry in fs::read_dir(self.part("log"))? {
+                let entry = entry?;
+                if entry.path().is_file() {
+                    onefold_disk::replace(
+                        &aside.join(entry.file_name()),
+                        &fs::read(entry.path())?,
+                    )?;
+                }
+            }
+            Ok(())
+        };
+        copy().map_err(io_error(&aside))?;
+        Ok(aside)
+    }
+
     /// Makes the directory that of a node that nobody knows and that made no promise, which joins the
     /// cluster of these members. All that was in it is kept where nobody uses it.
     pub fn renew(&mut self, members: BTreeSet<String>) -> Result<PathBuf, DataDirError> {
@@ -446,7 +466,7 @@ fn read_identity(data_dir: &Path, path: &Path) -> Result<Option<IdentityFile>, D
         checksum: Option<u32>,
     }
     let Frame { format, checksum } = serde_json::from_slice(&text).map_err(damaged)?;
-    if format > DATA_DIR_FORMAT {
+    if format > DATA_DIR_FORMAT && !is_format_flipped(&text, format, checksum) {
         return Err(DataDirError::Newer { path: data_dir.to_owned(), found: format });
     }
     let is_covered = checksum.is_some() || format >= FORMAT_WITH_CHECKSUM;
@@ -466,6 +486,16 @@ fn read_identity(data_dir: &Path, path: &Path) -> Result<Option<IdentityFile>, D
         });
     }
     Ok(Some(identity))
+}
+
+/// Whether the checksum shows that the number of the format was written with one other bit.
+fn is_format_flipped(text: &[u8], format: u32, checksum: Option<u32>) -> bool {
+    let text = String::from_utf8_lossy(text);
+    let field = |number: u32| format!("\"format\": {number}");
+    (0..u32::BITS).any(|bit| {
+        let written = text.replacen(&field(format), &field(format ^ (1 << bit)), 1);
+        checksum.is_some() && checksum == expected_checksum(written.as_bytes())
+    })
 }
 
 /// The identity as JSON that ends with its checksum: one wrong digit could make it another node's.

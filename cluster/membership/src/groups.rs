@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use onefold_log::Recovered;
 use onefold_node_core::placement::election_rank;
+use onefold_node_core::registry::Formed;
 use onefold_replica::state::{StoredGroups, stored_groups};
 use onefold_replica::{Formation, Group, GroupSpec, Host, HostError, StateMachine};
 use onefold_table::Table;
@@ -32,6 +33,11 @@ pub fn group_spec(
     };
     let election_rank = election_rank(group, members, node);
     GroupSpec { election_rank, ..GroupSpec::new(group, formation, machine) }
+}
+
+/// How a group of the catalog is formed if the table has lost it: its leader tells the members, if there can be one.
+pub fn catalog_formation(node: NodeId, formed: &Formed) -> Formation {
+    if formed.members.len() == 1 { Formation::Founders([node].into()) } else { Formation::Joining }
 }
 
 /// The groups of the catalog that a node's own data knows, whatever the cluster has decided meanwhile.

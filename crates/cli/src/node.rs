@@ -85,7 +85,7 @@ pub enum NodeCommand {
         #[arg(long, conflicts_with = "time")]
         end: bool,
     },
-    /// Repair the damaged data directory of a stopped node from the other nodes.
+    /// Repair the damaged data directory of a stopped node from the other nodes, or a single node from what is intact.
     ///
     /// Run it on the node's own machine, and start the node again afterwards. Nothing is deleted: what
     /// is damaged is set aside within the folder. A node that is encrypted at rest needs its key, or --login.
@@ -97,7 +97,7 @@ pub enum NodeCommand {
         /// it lost votes or entries.
         #[arg(long)]
         renew: bool,
-        /// Give up files' data that no other running node has.
+        /// Give up files' data that no other running node has, or the writes that the log of a single node has lost.
         #[arg(long)]
         force: bool,
         #[command(flatten)]
@@ -183,12 +183,14 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
             let named =
                 global.login.clone().or(own).map_or(Ok(None), |it| login::find(Some(&it), None))?;
             let mut login = named.map(|it| Connector::new(Protocol::Peer, &it.keys)).transpose()?;
+            let key = key.key()?;
             if login.is_none()
-                && let Some(key) = key.key()?
+                && let Some(key) = &key
             {
-                login = connector_of_encrypted_data_dir(&data_dir, &key)?;
+                login = connector_of_encrypted_data_dir(&data_dir, key)?;
             }
-            let repaired = repair(login, &data_dir, RepairOptions { renew, force }).await?;
+            let repaired =
+                repair(login, &data_dir, RepairOptions { renew, force }, key.as_ref()).await?;
             print_repair(format, &data_dir, &repaired)
         }
         NodeCommand::Revive(arguments) => {
@@ -204,9 +206,17 @@ fn print_repair(format: Format, data_dir: &Path, repaired: &Repair) -> anyhow::R
         Repair::Table { damage } => (
             "table damaged",
             Some(damage),
-            "its table is damaged; start the node, and it gets another one from the others"
+            "its table is damaged; start the node, and it gets another one from its log or from the others"
                 .to_owned(),
         ),
+        Repair::Salvaged { damage, losses, aside } => {
+            let lost = if losses.is_empty() { "nothing is lost".to_owned() } else { losses.join("; ") };
+            let text = format!(
+                "its log is rewritten, and {lost}. Start the node, and run `onefold doctor`. The former log is kept in {}",
+                aside.display()
+            );
+            ("salvaged", Some(damage), text)
+        }
         Repair::Renewed { damage, former, aside } => (
             "renewed",
             Some(damage),
@@ -223,7 +233,11 @@ fn print_repair(format: Format, data_dir: &Path, repaired: &Repair) -> anyhow::R
             "data_dir": data_dir,
             "state": state,
             "damage": damage,
-            "set_aside": match repaired { Repair::Renewed { aside, .. } => Some(aside), _ => None },
+            "set_aside": match repaired {
+                Repair::Renewed { aside, .. } | Repair::Salvaged { aside, .. } => Some(aside),
+                _ => None,
+            },
+            "losses": match repaired { Repair::Salvaged { losses, .. } => &losses[..], _ => &[] },
         })),
         Format::Table => {
             println!("{}: {text}", data_dir.display());

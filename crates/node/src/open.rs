@@ -14,13 +14,15 @@ use onefold_kv::{
 use onefold_log::{Log, Recovered};
 use onefold_mapreduce::{ClusterLevel, MapReduceNode, NodeOptions, Protection};
 use onefold_membership::Membership;
-use onefold_membership::groups::{common_group, group_spec, stored_catalog_groups};
+use onefold_membership::groups::{
+    catalog_formation, common_group, group_spec, stored_catalog_groups,
+};
 use onefold_membership::joining::Joined;
 use onefold_membership::level::Level;
 use onefold_monitoring::lifecycle::{Lifecycle, Phase};
 use onefold_monitoring::status::Storage;
 use onefold_repair::open_or_replace_table;
-use onefold_replica::{Formation, Group, GroupSpec, Host, HostConfig, StateMachine};
+use onefold_replica::{Group, GroupSpec, Host, HostConfig, StateMachine};
 use onefold_sandbox::{Mode, Sandbox};
 use onefold_security::Security;
 use onefold_services::{ServicesNode, SystemLeader};
@@ -80,14 +82,13 @@ pub(crate) async fn open(
     data_dir.begin_log()?;
 
     lifecycle.set(Phase::Opening("opening the table"));
-    let logged = recovered.keys().copied().collect();
     let options = TableOptions {
         cache_bytes: config.memory.block_cache,
         values_bytes: config.memory.value_cache,
         open_files: open_files.table,
         ..TableOptions::default()
     };
-    let table = open_or_replace_table(&mut data_dir, options, formed, logged, peers).await?;
+    let table = open_or_replace_table(&mut data_dir, options, formed, &recovered, peers).await?;
     let table = decrypted(table, data_dir.vault());
 
     lifecycle.set(Phase::Opening("restoring the groups from the log"));
@@ -143,10 +144,9 @@ async fn start_groups(
         group_spec(GroupId::NAMESPACE, joined.id, &founders, &members, Box::new(Namespace)),
     ];
     for group in stored_catalog_groups(table, &recovered)? {
-        // The formation counts only for a group whose root is lost: its leader tells the members.
         let machine: Box<dyn StateMachine> =
             if group.is_namespace() { Box::new(NamespaceGroup(group)) } else { store(group) };
-        groups.push(GroupSpec::new(group, Formation::Joining, machine));
+        groups.push(GroupSpec::new(group, catalog_formation(joined.id, &joined.formed), machine));
     }
     let (log, table, peers) = (log.clone(), Arc::clone(table), joined.peers.clone());
     let further_log = config.memory.further_log;

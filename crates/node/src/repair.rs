@@ -19,12 +19,13 @@ pub async fn repair(
     login: Option<Connector>,
     path: &Path,
     options: RepairOptions,
+    key: Option<&Key>,
 ) -> Result<Repair, NodeError> {
     let connector = |data_dir: &DataDir| {
         let own = offline_connector(path, data_dir.vault()).map_err(|error| error.to_string())?;
         Ok(own.or_else(|| login.clone()))
     };
-    Ok(onefold_repair::repair(path, options, &connector).await?)
+    Ok(onefold_repair::repair(path, options, key, &connector).await?)
 }
 
 /// A connector to the cluster of a stopped node that is encrypted at rest, if its data directory holds the

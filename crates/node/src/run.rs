@@ -1,6 +1,7 @@
 //! The life of a node's process: join, open the parts, serve, stop.
 
 use std::panic::AssertUnwindSafe;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use onefold_console::Console;
 use onefold_data_dir::DataDir;
 use onefold_disaster::{Fence, ForceOptions, Survivors, begin_forcing, finish_forcing};
 use onefold_etcd::Directory;
+use onefold_files::Disks;
 use onefold_membership::joining::duplicate::until_duplicated;
 use onefold_membership::joining::{Joined, PeerConfig, join};
 use onefold_membership::placement::maintenance;
@@ -68,7 +70,8 @@ async fn run_with_http_port(
     let open_files = OpenFiles::claim();
     let runtimes = Runtimes::start(config.strict_priorities)?;
     let path = config.data_dir.clone();
-    let mut data_dir = blocking(move || DataDir::open(&path)).await?;
+    let chunk_dirs = config.chunk_dirs.clone();
+    let mut data_dir = blocking(move || open_data_dir(&path, &chunk_dirs)).await?;
     let keys = config.security.at_rest.as_ref();
     data_dir.unlock(keys.map(|it| &it.current), keys.and_then(|it| it.old.as_ref()))?;
     // Ports first: one that is taken is the commonest mistake, and cheap to find.
@@ -109,6 +112,14 @@ async fn run_with_http_port(
         log.flush().await;
     }
     outcome
+}
+
+/// Looks at the disks first: a node on an empty directory would found a cluster, or take a member's place.
+fn open_data_dir(path: &Path, chunk_dirs: &[PathBuf]) -> Result<DataDir, NodeError> {
+    if onefold_log::owner(&path.join("log")).is_none() {
+        Disks::check_unused(&path.join("chunks"), chunk_dirs)?;
+    }
+    Ok(DataDir::open(path)?)
 }
 
 /// Everything between the opening and the closing of the HTTP port.
@@ -163,6 +174,9 @@ async fn serve(
     lifecycle.begin_stopping();
     stop::stop(&parts.member, &parts.systems, &parts.etcd.served, &mut tasks).await;
     drop(tasks);
+    if data_dir.lock().formed().is_some_and(|formed| formed.members.len() == 1) {
+        stop::flush_table(parts.monitoring.local.storage.table.clone()).await;
+    }
     // The last to go: until here the node needs the answers of the others, and they need its own.
     stop::until_answered(&inbound).await;
     close_peer_port.cancel();

@@ -1,12 +1,14 @@
 //! Graceful shutdown, so that no client loses an answer and no group waits for an election.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use onefold_keyspaces::ServedKeyspaces;
 use onefold_membership::Membership;
 use onefold_services::ServicesNode;
+use onefold_table::Table;
 use onefold_transport::TransportStatus;
 use tokio::time::timeout_at;
 
@@ -30,6 +32,9 @@ const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long each part may take to hand to other nodes what this one does.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long the last flush of the table may take. On a full disk it would wait for room.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -91,6 +96,16 @@ pub(crate) async fn stop(
     host.shutdown().await;
     // Served keyspaces refer to the storage, which would keep the data directory locked.
     served.clear();
+}
+
+/// Makes the table a second copy of the latest writes, for a node whose log would be their only one.
+pub(crate) async fn flush_table(table: Arc<dyn Table>) {
+    let (sender, flushed) = tokio::sync::oneshot::channel();
+    // The runtime would wait for one of its own threads before the process ends.
+    let flusher = std::thread::Builder::new().spawn(move || sender.send(table.sync().is_ok()));
+    if flusher.is_err() || tokio::time::timeout(FLUSH_TIMEOUT, flushed).await != Ok(Ok(true)) {
+        tracing::warn!("the table was not flushed, so only the log has the latest writes");
+    }
 }
 
 /// Waits until what other processes asked is answered, and the answers are on their way.

@@ -67,7 +67,9 @@ pub enum RecoveryError {
         group: String,
     },
     /// The copies could not be opened.
-    #[error("{path} cannot be used; leave it out. In the copy that was made of it, {reason}")]
+    #[error(
+        "{path} cannot be used; leave it out, or restore a backup if there is no other. In the copy that was made of it, {reason}"
+    )]
     Unusable {
         /// The data directory.
         path: PathBuf,

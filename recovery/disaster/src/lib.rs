@@ -10,6 +10,7 @@
 //! fence      nodes of the former cluster that come back are refused as removed
 //!
 //! stopped    the data of stopped nodes, read without changing their directories
+//! salvage    what is left of a damaged log, and what that lacks
 //! inspect    which of them is best to go on from
 //! missing    the keyspaces and files that some nodes lack
 //! image      their data as an image, for `onefold backup create --data-dir`
@@ -31,6 +32,7 @@ mod namespace;
 mod peers;
 mod replicas;
 mod revive;
+mod salvage;
 mod stopped;
 mod stranded;
 
@@ -42,4 +44,5 @@ pub use self::image::StoppedImage;
 pub use self::inspect::{Candidate, Inspection, Position};
 pub use self::missing::Missing;
 pub use self::revive::Reviver;
+pub use self::salvage::{DamagedLog, SalvagedLog, is_uncompacted};
 pub use self::stopped::StoppedNodes;

@@ -1,7 +1,7 @@
 //! The data of stopped nodes of one cluster, read from their directories without changing them. Blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use onefold_cipher::Key;
@@ -21,12 +21,16 @@ use crate::error::RecoveryError;
 use crate::missing::Missing;
 use crate::namespace::Namespaces;
 use crate::replicas::{lacking_common_group, open_replicas};
+use crate::salvage::{DamagedLog, SalvagedLog, is_uncompacted};
 
 /// One node, with its whole log applied to a copy of its table.
 pub(crate) struct StoppedNode {
     pub(crate) data_dir: ReadOnlyDataDir,
     pub(crate) positions: Positions,
     pub(crate) newest_entry: Timestamp,
+    pub(crate) is_log_damaged: bool,
+    /// What the damage of its log costs.
+    losses: Vec<String>,
     summaries: BTreeMap<GroupId, LogSummary>,
     views: BTreeMap<GroupId, SpaceView>,
     chunks: StoredChunks,
@@ -45,9 +49,19 @@ impl StoppedNode {
     fn replay(data_dir: ReadOnlyDataDir, copy: TempDir) -> Result<Self, RecoveryError> {
         let (owner, vault) = (data_dir.incarnation, &data_dir.vault);
         let options = LogOptions { owner, must_exist: true, ..LogOptions::default() };
-        let (_, recovered) = Log::open_in(vault.clone(), &copy.path().join("log"), options)?;
-        let options = TableOptions { owner, ..TableOptions::default() };
-        let table = decrypted(FjallTable::open(&copy.path().join("table"), options)?, vault);
+        let folder = copy.path().join("log");
+        let opened = Log::open_in(vault.clone(), &folder, options).map(|(_, recovered)| recovered);
+        let table = open_table(copy.path(), owner, opened.as_ref().is_ok_and(is_uncompacted))?;
+        let table = decrypted(table, vault);
+        let is_log_damaged = opened.is_err();
+        let SalvagedLog { groups: recovered, losses } = match opened {
+            Err(error) if error.is_damage() => {
+                let ReadOnlyDataDir { node, ref formed, .. } = data_dir;
+                DamagedLog { folder: &folder, node, owner, formed, vault, table: &table }
+                    .salvage()?
+            }
+            opened => SalvagedLog { groups: opened?, losses: Vec::new() },
+        };
         let replicas = open_replicas(data_dir.node, &data_dir.formed, recovered, &table)?;
         let positions = replicas.iter().map(|(group, replica)| (*group, replica.last())).collect();
         let newest_entry = replicas.values().map(|it| it.time()).max().unwrap_or_default();
@@ -64,6 +78,8 @@ impl StoppedNode {
             data_dir,
             positions,
             newest_entry,
+            is_log_damaged,
+            losses,
             summaries,
             views,
             chunks,
@@ -131,6 +147,18 @@ impl StoppedNodes {
         Ok(Self { cluster, views, namespace, catalog, nodes })
     }
 
+    /// What damaged logs lack, in words for an operator.
+    pub fn log_losses(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for node in &self.nodes {
+            let path = node.data_dir.path.display();
+            lines.extend(
+                node.losses.iter().map(|loss| format!("in the damaged log of {path}, {loss}")),
+            );
+        }
+        lines
+    }
+
     /// What none of them has. Names up to `paths_max` files.
     ///
     /// # Errors
@@ -148,6 +176,20 @@ impl StoppedNodes {
     pub(crate) fn newest_entry(&self) -> Timestamp {
         self.nodes.iter().map(|node| node.newest_entry).max().unwrap_or_default()
     }
+}
+
+/// Opens the table in the copy of a data directory, or an empty one if that is damaged and follows from the log.
+fn open_table(
+    copy: &Path,
+    owner: u64,
+    follows_from_log: bool,
+) -> Result<FjallTable, RecoveryError> {
+    let mut path = copy.join("table");
+    FjallTable::restore_markers(&path, owner)?;
+    if follows_from_log && FjallTable::verify(&path, owner).is_err_and(|error| error.is_damage()) {
+        path = copy.join("rebuilt-table");
+    }
+    Ok(FjallTable::open(&path, TableOptions { owner, ..TableOptions::default() })?)
 }
 
 /// The nodes whose replicas can be combined. Chunks of any node can, since no two histories share the id of a chunk.

@@ -1,4 +1,4 @@
-//! Repair of a data directory whose log or table is damaged, while the other nodes have everything.
+//! Repair of a data directory whose log or table is damaged.
 //!
 //! The table only holds what follows from the log, so a node gets another one by itself: from its log
 //! and from the groups' leaders. The log holds promises (votes, acknowledged entries). A node that lost
@@ -6,9 +6,12 @@
 //! operator asks for it with [`repair`].
 //!
 //! Both need healthy peers. If all nodes gave up their tables at once, nobody could send
-//! anything; and nothing is deleted, so that an operator can undo a repair.
+//! anything; and nothing is deleted, so that an operator can undo a repair. The only node of a cluster
+//! has promised nothing to any peer, and is repaired from what it has itself (`alone`).
 //!
 //! Internal to Onefold: this crate has no stable API.
+
+mod alone;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -17,11 +20,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use onefold_admin::{ClusterStatus, GetClusterStatus, GetNodeStatus, NodeStatus, group_name};
+use onefold_cipher::Key;
 use onefold_data_dir::{DataDir, DataDirError};
-use onefold_log::LogError;
+use onefold_disaster::{RecoveryError, is_uncompacted};
+use onefold_log::{LogError, Recovered};
 use onefold_node_core::placement::{COMMON_GROUPS, GroupView, views};
 use onefold_node_core::registry::Formed;
-use onefold_table::{FjallTable, KeyRange, Order, TableError, TableOptions, View};
+use onefold_table::{FjallTable, TableError, TableOptions};
 use onefold_tls::Connector;
 use onefold_transport::{Class, Identity, IdentityCell, Limits, Peers};
 use onefold_types::{GroupId, NodeId};
@@ -47,13 +52,40 @@ pub enum RepairError {
     /// Its table cannot be opened.
     #[error(transparent)]
     Table(#[from] TableError),
+    /// Its replicas cannot be restored.
+    #[error(transparent)]
+    Recovery(#[from] RecoveryError),
+    /// The only node of a cluster can go on only if an operator accepts a loss.
+    #[error(
+        "{path} is left as it is, since a part of its log is gone: {losses}. If the log is on a disk that is not \
+         mounted, mount that. Otherwise save all that is intact with `onefold backup create TARGET --data-dir {path} \
+         --allow-missing`, and repeat this command with --force to go on from it"
+    )]
+    Loss {
+        /// The directory.
+        path: PathBuf,
+        /// What is or may be lost.
+        losses: String,
+    },
+    /// The only node of a cluster lacks what it needs to go on.
+    #[error(
+        "the only node of this cluster cannot go on from {path}: {reason}. Keep the directory. Try `onefold backup \
+         create TARGET --data-dir {path} --allow-missing`, and restore that or else an earlier backup into a new cluster"
+    )]
+    Irreparable {
+        /// The directory.
+        path: PathBuf,
+        /// What it lacks.
+        reason: String,
+    },
     /// No client certificate can be made to ask the other nodes with.
     #[error("{0}")]
     Connector(String),
     /// It holds what no other node has.
     #[error(
-        "{path} is left as it is, since its node can only come back as a new one and {reason}. What is \
-         wrong with it: {damage}"
+        "{path} is left as it is, since its node can only come back as a new one and {reason}. If the others \
+         are gone for good, `onefold backup create TARGET --data-dir {path} --allow-missing` saves all that is \
+         intact. What is wrong with it: {damage}"
     )]
     Unsafe {
         /// The directory.
@@ -65,8 +97,8 @@ pub enum RepairError {
     },
 }
 
-/// Opens the table. A damaged one is replaced by an empty one if the others can fill it; `groups` are
-/// those that the log knows.
+/// Opens the table. A damaged one is replaced by an empty one if the others can fill it, or the `log` of
+/// a node without others.
 ///
 /// # Errors
 /// When it cannot be opened, and is not replaced.
@@ -74,9 +106,13 @@ pub async fn open_or_replace_table(
     data_dir: &mut DataDir,
     options: TableOptions,
     formed: &Formed,
-    groups: BTreeSet<GroupId>,
+    log: &Recovered,
     peers: &Peers,
 ) -> Result<FjallTable, RepairError> {
+    if formed.members.len() == 1 {
+        return alone::open_table(data_dir, options, is_uncompacted(log)).await;
+    }
+    let groups = log.keys().copied().collect();
     let opened = data_dir.open_table(options).await.map_err(RepairError::from);
     let damage = match &opened {
         Ok(_) if !data_dir.is_table_damaged() => return opened,
@@ -147,10 +183,19 @@ fn lacking(
 pub enum Repair {
     /// Nothing is wrong with log and table.
     Whole,
-    /// The table is damaged. The node gets another one from the others when it starts.
+    /// The table is damaged. The node rebuilds it when it starts.
     Table {
         /// What is wrong with it.
         damage: String,
+    },
+    /// The log of a cluster's only node was rewritten from what is intact.
+    Salvaged {
+        /// What was wrong with the log.
+        damage: String,
+        /// What is or may be lost.
+        losses: Vec<String>,
+        /// Where the damaged log is kept.
+        aside: PathBuf,
     },
     /// The log was lost or given up. The directory is that of a new node, which joins the cluster when it starts.
     Renewed {
@@ -168,27 +213,32 @@ pub enum Repair {
 pub struct RepairOptions {
     /// Come back as a new node although the log can be read.
     pub renew: bool,
-    /// Give up what no other running node has of files.
+    /// Give up what no other running node has of files, or the writes that a single node's log has lost.
     pub force: bool,
 }
 
 /// Repairs the data directory of a node that does not run. `connector` is asked only if the other nodes have
-/// to be: it gives the client certificate for an encrypted cluster.
+/// to be: it gives the client certificate for an encrypted cluster. Only the log of a single node needs
+/// the `key` of an encrypted directory.
 ///
 /// # Errors
 /// When the directory cannot be used, or the others do not have what would be given up.
 pub async fn repair(
     path: &Path,
     options: RepairOptions,
+    key: Option<&Key>,
     connector: &(dyn Fn(&DataDir) -> Result<Option<Connector>, String> + Sync),
 ) -> Result<Repair, RepairError> {
     let owned = path.to_owned();
     let mut data_dir = blocking(move || DataDir::open(&owned)).await?;
     let Some(formed) = data_dir.formed().cloned() else { return Ok(Repair::Whole) };
+    if formed.members.len() == 1 {
+        return alone::repair(data_dir, formed, options, key).await;
+    }
     let damage = match data_dir.open_log().await.map(drop) {
         Ok(()) if options.renew => "no damage; --renew gives up a log that is whole".to_owned(),
         Ok(()) => return verify_table(data_dir).await,
-        Err(error) if error.is_damage() => error.to_string(),
+        Err(error) if error.is_damage() => describe_log(&error),
         Err(error) => return Err(error.into()),
     };
     let own = data_dir.node().unwrap_or_default();
@@ -201,16 +251,20 @@ pub async fn repair(
     Ok(Repair::Renewed { damage, former: own, aside })
 }
 
-/// Reads all of the table: its files are verified only where they are read.
+/// The damage of a log, without the advice to run this repair.
+fn describe_log(error: &LogError) -> String {
+    match error {
+        LogError::Corrupt { file, offset, reason } => {
+            format!("log file {} is damaged at byte {offset}: {reason}", file.display())
+        }
+        LogError::Missing(file) => format!("log file {} is missing", file.display()),
+        other => other.to_string(),
+    }
+}
+
 async fn verify_table(mut data_dir: DataDir) -> Result<Repair, RepairError> {
     let (path, owner) = (data_dir.part("table"), data_dir.incarnation());
-    let options = TableOptions { owner, ..TableOptions::default() };
-    let read = move || {
-        let table = FjallTable::open(&path, options)?;
-        let mut pairs = table.scan(KeyRange::all(), Order::Ascending);
-        pairs.try_for_each(|pair| pair.map(drop))
-    };
-    match blocking(read).await {
+    match blocking(move || FjallTable::verify(&path, owner)).await {
         Ok(()) => Ok(Repair::Whole),
         Err(error) if error.is_damage() => {
             data_dir.note_table_damage()?;

@@ -60,7 +60,7 @@ pub enum LogError {
         "log file {file} is damaged at byte {offset}: {reason}. Acknowledged entries or votes may \
          be lost, so this replica must not go on, and an older copy of the folder would not know \
          them either: run `onefold node repair` on the data directory and start the node again: it will \
-         join as a new node and get everything from the others"
+         join as a new node and get everything from the others, or keep all that is intact if it is the only one"
     )]
     Corrupt {
         /// The damaged file.
@@ -74,7 +74,8 @@ pub enum LogError {
     #[error(
         "log file {0} is missing. Acknowledged entries or votes may be lost, so this replica must \
          not go on: bring that very file back, or run `onefold node repair` on the data directory and \
-         start the node again: it will join as a new node and get everything from the others"
+         start the node again: it will join as a new node and get everything from the others, or keep all \
+         that is intact if it is the only one"
     )]
     Missing(PathBuf),
     /// There is no space for another segment file. Nothing was written; the log itself is intact.

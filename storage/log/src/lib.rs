@@ -30,6 +30,7 @@ mod manifest;
 mod queue;
 mod recovery;
 mod room;
+mod salvage;
 mod segment;
 mod status;
 #[cfg(test)]
@@ -39,6 +40,7 @@ mod writer;
 
 pub use error::LogError;
 pub use log::{Done, Log, LogOptions, owner};
+pub use salvage::{SalvageOptions, Salvaged, rewrite, salvage};
 pub use status::LogStatus;
 pub use types::{GroupState, HardState, Recovered, RecoveredEntry, SnapshotMark, Write};
 

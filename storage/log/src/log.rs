@@ -251,7 +251,7 @@ pub fn owner(folder: &Path) -> Option<u64> {
 }
 
 /// What a sealed entry is bound to.
-fn place(group: GroupId, index: LogIndex) -> [u8; 16] {
+pub(crate) fn place(group: GroupId, index: LogIndex) -> [u8; 16] {
     (u128::from(group.get()) << 64 | u128::from(index.get())).to_be_bytes()
 }
 

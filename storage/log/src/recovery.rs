@@ -173,7 +173,7 @@ fn check_files(folder: &Path, manifest: Manifest) -> Result<Vec<PathBuf>, LogErr
     Ok(useless)
 }
 
-fn file_names(folder: &Path) -> Result<Vec<String>, LogError> {
+pub(crate) fn file_names(folder: &Path) -> Result<Vec<String>, LogError> {
     let mut names = Vec::new();
     for entry in fs::read_dir(folder).map_err(LogError::io(folder))? {
         let name = entry.map_err(LogError::io(folder))?.file_name();
@@ -323,9 +323,9 @@ impl Segment<'_> {
 
 /// The contents of live entries, beside the index that follows their places.
 #[derive(Default)]
-struct Replay {
-    index: Index,
-    entries: BTreeMap<GroupId, BTreeMap<LogIndex, RecoveredEntry>>,
+pub(crate) struct Replay {
+    pub(crate) index: Index,
+    pub(crate) entries: BTreeMap<GroupId, BTreeMap<LogIndex, RecoveredEntry>>,
 }
 
 impl Replay {
@@ -340,10 +340,14 @@ impl Replay {
             let bytes = (body.len() - reader.remaining() - start) as u64;
             let place =
                 Place { segment: segment.origin.segment, offset: (offset + start) as u64, bytes };
-            self.contents(&record);
-            self.index.apply(record, place);
+            self.record(record, place);
         }
         Ok(())
+    }
+
+    pub(crate) fn record(&mut self, record: Record<'_>, place: Place) {
+        self.contents(&record);
+        self.index.apply(record, place);
     }
 
     /// Follows a record's effect on the contents; before the index, whose marks it asks for.

@@ -66,7 +66,8 @@ pub enum HostError {
     /// from.
     #[error(
         "group {group}: the table has applied index {applied}, but the log begins after {first} \
-         and no other node votes in the group; keep this data directory, and start on a copy whose table and log belong together"
+         and no other node votes in the group; keep this data directory, and start on a copy whose table and log belong together, \
+         or restore a backup"
     )]
     StateLost {
         /// The group.

@@ -39,6 +39,7 @@ mod propose;
 mod read;
 mod revival;
 mod routed;
+mod salvage;
 mod shared;
 mod snapshot;
 mod start;
@@ -61,5 +62,6 @@ pub use onefold_replica_core::{
 pub use onefold_types::{Leadership, SessionTag};
 pub use pause::Pause;
 pub use routed::{Route, RoutedGroup, has_caught_up};
+pub use salvage::fit_to_table;
 pub use state::{SESSION_ANSWERS_MAX, SESSION_IDLE_MS_MIN, SESSIONS_MAX};
 pub use stored::StoredReplica;

@@ -53,6 +53,14 @@ impl StoppedArgs {
         let (file, command) = (&self.encryption_key_file, &self.encryption_key_command);
         let key = keys::fetch(file.as_deref(), command.as_deref())?;
         let nodes = StoppedNodes::open(&self.data_dir, key.as_ref())?;
+        let losses = nodes.log_losses();
+        if !losses.is_empty() {
+            eprintln!("{}", losses.join("\n"));
+            ensure!(
+                self.allow_missing,
+                "no backup was made; --allow-missing saves all that is intact"
+            );
+        }
         let missing = nodes.missing(FILES_NAMED)?;
         // Chunks of removed files and unfinished uploads are in no backup.
         if !missing.keyspaces.is_empty() || !missing.buckets.is_empty() || missing.files > 0 {

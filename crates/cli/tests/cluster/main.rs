@@ -67,6 +67,7 @@ mod services_liveness;
 mod services_orders;
 mod services_page;
 mod services_unchanged;
+mod single_node;
 mod slow;
 mod standby;
 mod surface;

@@ -21,6 +21,11 @@ pub(crate) const BATCH_ALIGNMENT: usize = 32;
 /// What a disk writes as a whole or not at all, at least.
 pub(crate) const SECTOR_BYTES: usize = 512;
 
+/// The longest body in which a flipped bit is corrected. Random damage to it passes for one bit once in 8,192 times.
+const CORRECTED_BYTES_MAX: usize = 64 << 10;
+/// The polynomial of CRC32C, with its bits reversed.
+const POLYNOMIAL: u32 = 0x82f6_3b78;
+
 const ZERO_SECTOR: [u8; SECTOR_BYTES] = [0; SECTOR_BYTES];
 
 /// Which segment of whose log a batch stands in. It is part of a header's checksum, as is the
@@ -58,6 +63,34 @@ impl BatchHeader {
             zero_sectors: reader.u32()?,
         };
         (header_checksum(&bytes[4..], origin, offset) == checksum).then_some(header)
+    }
+
+    /// The valid header that differs in one bit from what stands at an offset, if there is one.
+    pub(crate) fn corrected(bytes: &[u8], origin: Origin, offset: u64) -> Option<Self> {
+        let found: &[u8; BATCH_HEADER_BYTES] = bytes.first_chunk()?;
+        (0..8 * BATCH_HEADER_BYTES).find_map(|bit| {
+            let mut candidate = *found;
+            candidate[bit / 8] ^= 1 << (bit % 8);
+            Self::decode(&candidate, origin, offset)
+        })
+    }
+
+    /// Corrects one flipped bit in the body, and says whether that was its damage. A CRC is linear, so the difference
+    /// of the checksums depends only on the bit's distance from the end.
+    pub(crate) fn correct(self, body: &mut [u8]) -> bool {
+        if body.len() > CORRECTED_BYTES_MAX {
+            return false;
+        }
+        let difference = crc32c(body) ^ self.body_checksum;
+        let mut syndrome = 1;
+        for bit in (0..8 * body.len()).rev() {
+            syndrome = (syndrome >> 1) ^ ((syndrome & 1) * POLYNOMIAL);
+            if syndrome == difference {
+                body[bit / 8] ^= 1 << (bit % 8);
+                return self.fits(body);
+            }
+        }
+        false
     }
 
     fn encode(self, origin: Origin, offset: u64) -> [u8; BATCH_HEADER_BYTES] {

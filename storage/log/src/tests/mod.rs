@@ -9,6 +9,7 @@ mod fuzz;
 mod model;
 mod power_loss;
 mod recovery;
+mod salvage;
 
 use std::path::Path;
 use std::sync::{Arc, Mutex};

@@ -19,6 +19,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
 use super::synced::SyncedFile;
+use super::verify::VERSION_MARKER;
 use crate::{TABLE_FORMAT, TableError};
 
 const MAGIC: &[u8; 8] = b"OFTABLE\0";
@@ -108,6 +109,34 @@ impl Folder {
         onefold_disk::sync_folder_tree(&new).map_err(io_error(&new))?;
         onefold_disk::rename(&new, &self.path.join(DATA)).map_err(io_error(&new))
     }
+}
+
+/// Rewrites the damaged ones among the small files that hold no data, and names them.
+pub(super) fn restore_markers(path: &Path, owner: u64) -> Result<Vec<PathBuf>, TableError> {
+    let data = path.join(DATA);
+    let mut restored = Vec::new();
+    if !data.join(STORE).exists() {
+        return Ok(restored);
+    }
+    let _lock = take_lock(path)?;
+    let mut restore = |file: PathBuf, bytes: &[u8]| {
+        onefold_disk::replace(&file, bytes).map_err(io_error(&file))?;
+        restored.push(file);
+        Ok::<_, TableError>(())
+    };
+    match read_format(path, &data.join(FORMAT)) {
+        Ok(_) => {}
+        Err(error) if error.is_damage() => restore(data.join(FORMAT), &encode_format(owner))?,
+        Err(error) => return Err(error),
+    }
+    if SyncedFile::open(&data.join(SYNCED)).is_err_and(|error| error.is_damage()) {
+        restore(data.join(SYNCED), &SyncedFile::empty())?;
+    }
+    let version = data.join(STORE).join("version");
+    if !fs::read(&version).is_ok_and(|bytes| bytes == VERSION_MARKER) {
+        restore(version, VERSION_MARKER)?;
+    }
+    Ok(restored)
 }
 
 /// Whether the folder holds anything but what an unfinished creation leaves behind.

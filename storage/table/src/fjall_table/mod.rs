@@ -31,7 +31,7 @@ mod values;
 mod verify;
 mod writeback;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Instant;
@@ -112,6 +112,27 @@ impl FjallTable {
             table.threads.push(thread.map_err(folder::io_error(path))?);
         }
         Ok(table)
+    }
+
+    /// Reads all of a closed table, whose files are otherwise verified only where they are read.
+    ///
+    /// # Errors
+    /// Those of [`open`](Self::open).
+    pub fn verify(path: &Path, owner: u64) -> Result<(), TableError> {
+        let table = Self::open(path, TableOptions { owner, ..TableOptions::default() })?;
+        for pair in table.scan(KeyRange::all(), Order::Ascending) {
+            pair?;
+        }
+        Ok(())
+    }
+
+    /// Rewrites those small files of a closed table that are damaged and hold no data, and names them. The table is
+    /// then taken for the owner's, so this is only for one that no other node can replace.
+    ///
+    /// # Errors
+    /// When the table is in use, of a newer format or not accessible.
+    pub fn restore_markers(path: &Path, owner: u64) -> Result<Vec<PathBuf>, TableError> {
+        folder::restore_markers(path, owner)
     }
 
     /// The folder of the table.

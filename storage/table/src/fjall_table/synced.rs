@@ -26,11 +26,12 @@ pub(super) struct SyncedFile {
 impl SyncedFile {
     /// Creates the file for a table without batches.
     pub(super) fn create(path: &Path) -> Result<(), TableError> {
-        let mut bytes = [0; SLOT_BYTES * SLOTS];
-        for slot in bytes.chunks_mut(SLOT_BYTES) {
-            slot.copy_from_slice(&encode(0));
-        }
-        onefold_disk::write_new(path, &bytes).map_err(io_error(path))
+        onefold_disk::write_new(path, &Self::empty()).map_err(io_error(path))
+    }
+
+    /// The content of a file that vouches for no batch.
+    pub(super) fn empty() -> Vec<u8> {
+        encode(0).repeat(SLOTS)
     }
 
     pub(super) fn open(path: &Path) -> Result<Self, TableError> {

@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::Xxh3Default;
 
 use crate::TableError;
 
-const VERSION_MARKER: &[u8] = b"FJL\x03";
+pub(super) const VERSION_MARKER: &[u8] = b"FJL\x03";
 const KEYSPACES: &str = "keyspaces";
 /// fjall's own tree and that of the table.
 const TREES: usize = 2;

@@ -22,7 +22,8 @@ pub enum StoreError {
     /// The disk that the node knows is not there.
     #[error(
         "the disk of the chunk folder {0} is not there; mount it, or give it up with `onefold disk \
-         remove` and add another"
+         remove` and add another. If its files are there and only its label is damaged, `onefold disk remove --force` \
+         and `onefold disk add --take-over` bring them back"
     )]
     Missing(PathBuf),
     /// An operation does not end.
@@ -52,6 +53,20 @@ pub enum StoreError {
          `onefold disk add --take-over`, or empty it and add it anew"
     )]
     OtherNode(PathBuf, NodeId),
+    /// A new data directory was given the disk of a node that has run.
+    #[error(
+        "the data directory {data_dir} holds no data, but the chunk folder {disk} is a disk of node {node}; nothing was \
+         changed. Mount the data directory of that node, or correct --data-dir. If it is lost for good, start without \
+         this --chunk-dir, and bring the disk's chunks back with `onefold disk add NODE {disk} --take-over`"
+    )]
+    WithoutDataDir {
+        /// The data directory.
+        data_dir: PathBuf,
+        /// The chunk folder.
+        disk: PathBuf,
+        /// The node that its label names.
+        node: NodeId,
+    },
     /// Two paths lead to one disk.
     #[error("the chunk folders {0} and {1} are the same disk; name each disk once")]
     Twice(PathBuf, PathBuf),

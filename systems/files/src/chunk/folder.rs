@@ -213,6 +213,12 @@ pub(super) fn write_label(
     onefold_disk::replace(&folder.join(MARKER), text.as_bytes())
 }
 
+/// The node that the label of a folder names, whatever its cluster.
+pub(super) fn owner(folder: &Path) -> Option<NodeId> {
+    let text = fs::read_to_string(folder.join(MARKER)).ok()?;
+    text.lines().find_map(|line| line.strip_prefix("node "))?.parse().ok().map(NodeId)
+}
+
 /// The label of a folder of this cluster; none if an earlier release made it.
 pub(super) fn read_label(folder: &Path, cluster: ClusterId) -> Result<Option<Label>, StoreError> {
     let foreign =

@@ -117,6 +117,11 @@ impl Site {
             .insert(node, command.stdin(Stdio::piped()).stdout(log).spawn().expect("it starts"));
     }
 
+    /// Shuts a node down gracefully: waiting for it closes its standard input.
+    pub fn stop(&mut self, node: u16) {
+        self.nodes.remove(&node).expect("it runs").wait().expect("it ends");
+    }
+
     pub fn kill(&mut self, node: u16) {
         if let Some(mut child) = self.nodes.remove(&node) {
             drop(child.kill());

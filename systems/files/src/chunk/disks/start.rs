@@ -19,6 +19,26 @@ use crate::chunk::{ChunkStore, StoreError, folder};
 const START_WAIT: Duration = Duration::from_secs(4);
 
 impl Disks {
+    /// Checks the `named` disks of a data directory without a log, whose own folder of chunks is `default`. Changes
+    /// nothing, and blocks.
+    ///
+    /// # Errors
+    /// When one of them is a node's disk, so that the data directory is probably an empty mount point.
+    #[doc(hidden)]
+    pub fn check_unused(default: &Path, named: &[PathBuf]) -> Result<(), StoreError> {
+        // `node repair` leaves a renewed directory its disks.
+        if DiskList::read(default)?.is_some() {
+            return Ok(());
+        }
+        for disk in named {
+            if let Some(node) = folder::owner(disk) {
+                let data_dir = data_dir(default).to_owned();
+                return Err(StoreError::WithoutDataDir { data_dir, disk: disk.clone(), node });
+            }
+        }
+        Ok(())
+    }
+
     /// Brings the disks into service, and watches them until shutdown. Only an operator's mistake is an
     /// error, or a default folder that cannot be used by a node which never had another.
     pub(crate) async fn start(

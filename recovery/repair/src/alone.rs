@@ -1,0 +1,112 @@
+//! Repair of the only node of a cluster, where the log and the table make up for each other.
+
+use onefold_cipher::Key;
+use onefold_data_dir::{DataDir, decrypted};
+use onefold_disaster::{DamagedLog, is_uncompacted};
+use onefold_node_core::registry::Formed;
+use onefold_table::{FjallTable, TableError, TableOptions};
+use onefold_worker::blocking;
+
+use crate::{Repair, RepairError, RepairOptions, describe_log};
+
+/// Opens the table. A damaged one is replaced by an empty one if it `follows_from_log`.
+pub(crate) async fn open_table(
+    data_dir: &mut DataDir,
+    options: TableOptions,
+    follows_from_log: bool,
+) -> Result<FjallTable, RepairError> {
+    restore_markers(data_dir)?;
+    match data_dir.open_table(options).await {
+        Ok(_) if follows_from_log && data_dir.is_table_damaged() => {}
+        Err(error) if follows_from_log && error.is_damage() => {}
+        opened => return opened.map_err(|error| table_error(data_dir, error)),
+    }
+    let aside = data_dir.set_table_aside()?;
+    tracing::warn!("the damaged table is in {} now, and is rebuilt from the log", aside.display());
+    Ok(data_dir.open_table(options).await?)
+}
+
+pub(crate) async fn repair(
+    mut data_dir: DataDir,
+    formed: Formed,
+    options: RepairOptions,
+    key: Option<&Key>,
+) -> Result<Repair, RepairError> {
+    restore_markers(&data_dir)?;
+    let damage = match data_dir.open_log().await.map(|(_, log)| is_uncompacted(&log)) {
+        Ok(_) if options.renew => {
+            "no damage; a single node is not renewed, but its log is fitted to its table".to_owned()
+        }
+        Ok(follows_from_log) => {
+            return blocking(move || verify_table(&mut data_dir, follows_from_log)).await;
+        }
+        Err(error) if error.is_damage() => describe_log(&error),
+        Err(error) => return Err(error.into()),
+    };
+    let vault = data_dir.read_vault(key)?;
+    let table = data_dir.open_table(TableOptions::default()).await;
+    let table = decrypted(table.map_err(|error| table_error(&data_dir, error))?, &vault);
+    blocking(move || {
+        let path = data_dir.path().to_owned();
+        let damaged = DamagedLog {
+            folder: &data_dir.part("log"),
+            node: data_dir.node().unwrap_or_default(),
+            owner: data_dir.incarnation(),
+            formed: &formed,
+            vault: &vault,
+            table: &table,
+        };
+        let log = damaged.salvage()?;
+        if let Some(reason) = damaged.obstacle(&log)? {
+            return Err(RepairError::Irreparable { path, reason: format!("{reason} ({damage})") });
+        }
+        if !log.losses.is_empty() && !options.force {
+            return Err(RepairError::Loss { path, losses: log.losses.join("; ") });
+        }
+        let aside = data_dir.copy_log_aside()?;
+        onefold_log::rewrite(&vault, damaged.folder, damaged.owner, &log.groups)?;
+        Ok(Repair::Salvaged { damage, losses: log.losses, aside })
+    })
+    .await
+}
+
+fn restore_markers(data_dir: &DataDir) -> Result<(), TableError> {
+    for file in FjallTable::restore_markers(&data_dir.part("table"), data_dir.incarnation())? {
+        tracing::warn!(
+            "{} was lost or damaged, and is written anew; it held no data",
+            file.display()
+        );
+    }
+    Ok(())
+}
+
+fn verify_table(data_dir: &mut DataDir, follows_from_log: bool) -> Result<Repair, RepairError> {
+    match FjallTable::verify(&data_dir.part("table"), data_dir.incarnation()) {
+        Ok(()) => Ok(Repair::Whole),
+        Err(error) if follows_from_log && error.is_damage() => {
+            data_dir.note_table_damage()?;
+            Ok(Repair::Table { damage: describe_table(&error) })
+        }
+        Err(error) => Err(table_error(data_dir, error)),
+    }
+}
+
+/// The error for a table that nothing can replace.
+fn table_error(data_dir: &DataDir, error: TableError) -> RepairError {
+    if !error.is_damage() {
+        return error.into();
+    }
+    let reason =
+        format!("{}, and the log no longer has all that was in it", describe_table(&error));
+    RepairError::Irreparable { path: data_dir.path().to_owned(), reason }
+}
+
+/// The damage of a table, without the advice to start other nodes.
+fn describe_table(error: &TableError) -> String {
+    match error {
+        TableError::Corrupt { file, reason } => {
+            format!("table file {} is damaged: {reason}", file.display())
+        }
+        other => other.to_string(),
+    }
+}
