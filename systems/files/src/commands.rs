@@ -206,7 +206,7 @@ impl Commands {
             if let Some(folders) = self.inner.service_folders.get()
                 && !self.is_of_services
             {
-                service_files::check(command, &**folders).await?;
+                service_files::check(command, &**folders, &self.router()).await?;
             }
             let _timer = Timer::start(&self.histograms().namespace_writes);
             self.count(|| command.bucket());

@@ -1,11 +1,12 @@
-//! Keeps the modules and snapshots of services from being removed by anybody but the services themselves.
+//! Keeps the modules and snapshots of services from being removed or overwritten by anybody but the services themselves.
 //!
 //! A durable log is trimmed up to the last snapshot, so a service whose files are tidied away is lost at its next
-//! restart. Whole files can still be put and undeleted there, which is how a damaged one is brought back.
+//! restart. A lost file can still be put or undeleted there, and a damaged one replaced by the bytes that it should have.
 
 use futures::future::BoxFuture;
-use onefold_files_client::router::SERVICES_BUCKET;
-use onefold_files_namespace::{Command, Scope};
+use onefold_files_client::router::{Router, SERVICES_BUCKET};
+use onefold_files_namespace::{Command, FileRecord, Lookup, Scope};
+use onefold_replica::Consistency;
 
 use crate::api::mount::Operation;
 use crate::api::{FilePath, FilesError};
@@ -20,8 +21,11 @@ pub trait ServiceFolders: Send + Sync {
 pub(crate) async fn check(
     command: &Command,
     folders: &dyn ServiceFolders,
+    router: &Router<'_>,
 ) -> Result<(), FilesError> {
-    let endangered = endangered_by(command);
+    let command = unwrapped(command);
+    let mut endangered = endangered_by(command);
+    endangered.extend(overwritten_by(command, router).await?);
     if endangered.is_empty() {
         return Ok(());
     }
@@ -40,12 +44,57 @@ pub(crate) async fn check(
     Ok(())
 }
 
+fn unwrapped(command: &Command) -> &Command {
+    match command {
+        Command::Keeping(inner)
+        | Command::Guarded { command: inner, .. }
+        | Command::Requested { command: inner, .. } => unwrapped(inner),
+        _ => command,
+    }
+}
+
+/// The file in the services' bucket that a command replaces, unless the new one is known to have the same bytes.
+async fn overwritten_by(
+    command: &Command,
+    router: &Router<'_>,
+) -> Result<Option<Scope>, FilesError> {
+    let (key, new) = match command {
+        Command::PutFile { bucket, key, etag, .. } if bucket == SERVICES_BUCKET => {
+            (key.as_str(), Some(etag.clone()))
+        }
+        Command::CompleteUpload { bucket, key, .. } if bucket == SERVICES_BUCKET => {
+            (key.as_str(), None)
+        }
+        Command::Copy { from, to, .. }
+        | Command::CopyVersion { from, version: None, to, .. }
+        | Command::Rename { from, to, .. }
+            if to.bucket() == SERVICES_BUCKET && !to.is_directory() =>
+        {
+            (to.key(), etag_of(router, from.bucket(), from.key()).await?)
+        }
+        Command::CopyVersion { to, .. } if to.bucket() == SERVICES_BUCKET => (to.key(), None),
+        _ => return Ok(None),
+    };
+    let old = etag_of(router, SERVICES_BUCKET, key).await?;
+    Ok((old.is_some() && old != new).then(|| Scope::Key(key.to_owned())))
+}
+
+async fn etag_of(
+    router: &Router<'_>,
+    bucket: &str,
+    key: &str,
+) -> Result<Option<String>, FilesError> {
+    let lookup = Lookup::File(bucket.to_owned(), key.to_owned());
+    // Boxed, since every write would otherwise carry the state of this rare lookup.
+    match Box::pin(router.look_up(lookup, Consistency::Linearizable)).await {
+        Err(FilesError::NoSuchKey { .. } | FilesError::NoSuchBucket { .. }) => Ok(None),
+        found => Ok(Some(FileRecord::try_from(found?)?.info.etag)),
+    }
+}
+
 /// The parts of the services' bucket that a command removes, moves away or changes in place.
 fn endangered_by(command: &Command) -> Vec<Scope> {
     match command {
-        Command::Keeping(command)
-        | Command::Guarded { command, .. }
-        | Command::Requested { command, .. } => endangered_by(command),
         Command::Remove { bucket, keys, .. } if bucket == SERVICES_BUCKET => {
             keys.iter().cloned().map(Scope::Key).collect()
         }
@@ -66,6 +115,11 @@ fn endangered_by(command: &Command) -> Vec<Scope> {
             scopes_of(&[path])
         }
         Command::Replace { from, to } => scopes_of(&[from, to]),
+        Command::Publish { marker, to, replaces_folders: true }
+            if marker.bucket() == SERVICES_BUCKET =>
+        {
+            vec![Scope::Prefix(to.clone())]
+        }
         // The folders of services that were deployed since would make way for the former content.
         Command::Exchange(path) if path.is_bucket() => scopes_of(&[path]),
         Command::Mount(mount) if mount.bucket == SERVICES_BUCKET => match mount.operation {

@@ -44,6 +44,10 @@ fn the_files_and_the_log_of_a_service_go_only_with_the_service() {
         "onefold service deploy {module} --name tally --mode durable --port {port}"
     ));
     site.must("onefold fs mkdir /attic; echo | onefold fs put - /onefold-services/stray");
+    site.must(
+        "onefold fs ls -r /onefold-services | grep -o '/onefold.*wasm' >module
+         onefold fs get $(<module) same; onefold fs put same $(<module)",
+    );
     let curl = "/usr/bin/curl -sS --fail-with-body --cacert n1/tls/ca.pem";
     let through_s3 = format!(
         "{curl} --aws-sigv4 aws:amz:us-east-1:s3 -u key:the-secret -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' \
@@ -59,6 +63,9 @@ fn the_files_and_the_log_of_a_service_go_only_with_the_service() {
         "onefold fs mv '/onefold-services/tally*' /attic/",
         "onefold kv keyspace delete onefold-services --force --discard-survivors",
         "onefold kv --keyspace onefold-services del --prefix",
+        "echo junk | onefold fs put - $(<module)",
+        "onefold fs cp /onefold-services/stray $(<module)",
+        "onefold fs mv /onefold-services/stray $(<module)",
         &through_s3,
         &through_etcd,
     ] {
@@ -91,4 +98,23 @@ fn a_token_neither_converts_the_directory_of_another_cluster_nor_is_used_up_by_i
     site.must("test ! -e n2/tls; test ! -e n2/encrypted");
     site.start(3, "--token $(<token)");
     site.until("grep 'is ready' n3.log");
+}
+
+#[test]
+fn a_sync_from_an_empty_source_can_be_undone_in_both_directions() {
+    let site = with_one_node("");
+    site.must("mkdir -p full/2026 empty; seq 9 >full/2026/a; onefold fs mkdir /box; onefold fs sync full /box");
+    let warning = site.must("onefold fs sync empty /box --delete 2>&1");
+    site.must("onefold fs sync /box full --delete; test ! -e full/2026");
+    site.must(warning.split('`').nth(1).expect(&warning));
+    site.must("onefold fs cat /box/2026/a | cmp - full.removed-*/2026/a");
+}
+
+#[test]
+fn an_empty_data_directory_beside_a_used_disk_is_refused_and_stays_empty() {
+    let mut site = with_one_node("--chunk-dir disk");
+    site.kill(1);
+    site.must("mv n1 unmounted; mkdir n1");
+    site.refuses(&Site::start_command(1, "--tls --chunk-dir disk"), "Mount the data directory");
+    site.must("rmdir n1");
 }

@@ -1,5 +1,6 @@
 //! `onefold fs sync`: copies what is new or changed, and on request removes what is gone.
 
+mod empty_source;
 mod filter;
 mod side;
 
@@ -140,6 +141,10 @@ pub(super) async fn run(files: &Files, arguments: SyncArgs, format: Format) -> a
     let unchanged = (from.files.len() - changed.len()) as u64;
     let is_local = matches!(target, Side::Local(_));
     let surplus = if delete { extraneous(&from, &to, is_local) } else { Vec::new() };
+    let empties_target = delete && from.files.is_empty() && !to.files.is_empty();
+    if empties_target {
+        empty_source::warn(&source, &target, to.files.len());
+    }
     let changed_bytes = changed.iter().map(|name| from.files[name].bytes()).sum();
     if dry_run {
         let copy = |name: &String| Step {
@@ -172,6 +177,9 @@ pub(super) async fn run(files: &Files, arguments: SyncArgs, format: Format) -> a
     copy(files, (&source, &target), changed, folders, from).await?;
     // Nothing is removed unless all else went well: what looks surplus may only have been unreadable.
     let removed = surplus.len() as u64;
+    if empties_target {
+        empty_source::keep(files, &target, &surplus).await;
+    }
     remove(files, &target, surplus).await?;
     let done = Totals { copied, bytes: changed_bytes, removed, unchanged };
     if format == Format::Json {
