@@ -9,7 +9,7 @@ pub(super) fn unreadable(cluster: &ClusterReport) -> Option<Finding> {
     let check = cluster.file_check().filter(|check| check.unreadable_files > 0)?;
     let problem = format!("{} cannot be read", counted(check.unreadable_files, "file"));
     let remedy = "`onefold fs check` says which and why. Bring back the nodes and disks that it names (the disks of \
-                  removed nodes with `onefold disk add --take-over`), or else restore those files from a backup";
+                  removed nodes with `onefold disk add --take-over`), or else restore those files from a backup or a standby";
     Some(Finding::new(Failure, Check::Replicas, problem, remedy))
 }
 

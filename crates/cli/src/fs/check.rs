@@ -52,7 +52,7 @@ pub(super) async fn report(
     print_outcome(format, &value, &text)?;
     found.verdict(
         "start unreachable nodes, mount missing disks, and give the disks of removed nodes to a running one with `onefold \
-         disk add --take-over`; or else restore the files from a backup",
+         disk add --take-over`; or else restore the files from a backup or a standby",
     )
 }
 

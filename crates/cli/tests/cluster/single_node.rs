@@ -47,7 +47,7 @@ fn flipped_bits_in_the_log_the_identity_and_the_table_cost_nothing() {
     site.until(READ_ALL);
 
     site.stop(1);
-    damage(&site, "n1/table/data/store/keyspaces/1/current", 10, 1);
+    damage(&site, "n1/table/data/store/keyspaces/1/current", 10, 0xff);
     site.must(&format!("onefold backup create saved --data-dir n1 {KEY}"));
     site.found(1, KEY);
     site.until(READ_ALL);
@@ -64,7 +64,9 @@ fn a_lost_batch_costs_only_what_the_table_lacks_and_that_needs_consent() {
     for fruit in ["apple", "cherry"] {
         damage(&site, "n1/log/*.log", offset_in_log(&site, fruit), 0xff);
     }
-    damage(&site, "n1/table/data/format", 10, 1);
+    for file in ["format", "store/keyspaces/1/current", "store/keyspaces/0/v*"] {
+        damage(&site, &format!("n1/table/data/{file}"), 10, 1);
+    }
     site.refuses(REPAIR, "the latest writes to kv are lost");
     site.refuses("onefold backup create saved --data-dir n1", "--allow-missing");
     site.must("onefold backup create saved --data-dir n1 --allow-missing; onefold backup ls saved /docs | grep first");

@@ -19,7 +19,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
 use super::synced::SyncedFile;
-use super::verify::VERSION_MARKER;
+use super::verify::{VERSION_MARKER, corrections};
 use crate::{TABLE_FORMAT, TableError};
 
 const MAGIC: &[u8; 8] = b"OFTABLE\0";
@@ -135,6 +135,9 @@ pub(super) fn restore_markers(path: &Path, owner: u64) -> Result<Vec<PathBuf>, T
     let version = data.join(STORE).join("version");
     if !fs::read(&version).is_ok_and(|bytes| bytes == VERSION_MARKER) {
         restore(version, VERSION_MARKER)?;
+    }
+    for (file, bytes) in corrections(&data.join(STORE)) {
+        restore(file, &bytes)?;
     }
     Ok(restored)
 }

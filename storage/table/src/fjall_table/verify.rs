@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
-use xxhash_rust::xxh3::Xxh3Default;
+use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
 
 use crate::TableError;
 
@@ -18,6 +18,8 @@ const KEYSPACES: &str = "keyspaces";
 const TREES: usize = 2;
 /// Number and checksum of the version file, type of the checksum.
 const CURRENT_BYTES: usize = 8 + 16 + 1;
+/// The longest version file in which a flipped bit is looked for. The search takes quadratic time.
+const CORRECTED_BYTES_MAX: usize = 64 << 10;
 
 /// Checks the small files that say what belongs to the store. Tables are checked block by block
 /// when they are read.
@@ -46,6 +48,45 @@ pub(super) fn damaged_file(store: &Path) -> Option<PathBuf> {
         return Some(file);
     }
     trees(store).ok()?.iter().find_map(|tree| damaged_part(tree))
+}
+
+/// The version files and files `current` that have one flipped bit, each with the bytes that the checksum confirms.
+pub(super) fn corrections(store: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+    let trees = trees(store).unwrap_or_default();
+    let damaged = trees.iter().filter(|tree| check_version_file(tree).is_err());
+    damaged.filter_map(|tree| correction(tree)).collect()
+}
+
+fn correction(tree: &Path) -> Option<(PathBuf, Vec<u8>)> {
+    let named_by = |current: &[u8]| {
+        let path = tree.join(format!("v{}", u64::from_le_bytes(*current.first_chunk()?)));
+        fs::read(&path).ok().map(|version| (path, version))
+    };
+    let fits = |current: &[u8], version: &[u8]| {
+        current[8..24] == xxh3_128(version).to_le_bytes() && current[24] == 0
+    };
+    let path = tree.join("current");
+    let current = fs::read(&path).ok().filter(|bytes| bytes.len() == CURRENT_BYTES)?;
+    let is_right =
+        |current: &[u8]| named_by(current).is_some_and(|(_, version)| fits(current, &version));
+    if let Some(corrected) = flip_until(current.clone(), is_right) {
+        return Some((path, corrected));
+    }
+    let (path, version) =
+        named_by(&current).filter(|(_, version)| version.len() <= CORRECTED_BYTES_MAX)?;
+    Some((path, flip_until(version, |version| fits(&current, version))?))
+}
+
+/// The bytes with the one bit flipped that makes them right, if there is one.
+fn flip_until(mut bytes: Vec<u8>, is_right: impl Fn(&[u8]) -> bool) -> Option<Vec<u8>> {
+    for bit in 0..8 * bytes.len() {
+        bytes[bit / 8] ^= 1 << (bit % 8);
+        if is_right(&bytes) {
+            return Some(bytes);
+        }
+        bytes[bit / 8] ^= 1 << (bit % 8);
+    }
+    None
 }
 
 fn trees(store: &Path) -> io::Result<Vec<PathBuf>> {

@@ -37,7 +37,8 @@ pub enum StoreError {
     #[error(
         "the chunk folder {path} belongs to cluster {found}, and this node to {expected}; give it back \
          to its own cluster. If --force-new-cluster made this cluster out of that one, take the disk over \
-         at the node that was forced. Empty it only if no cluster needs its chunks"
+         at the node that was forced. If the two differ in one digit, its label is damaged: `onefold disk remove \
+         --force` and `onefold disk add` write it anew. Empty it only if no cluster needs its chunks"
     )]
     OtherCluster {
         /// The folder.
