@@ -97,7 +97,7 @@ pub use providers::{
 };
 pub use report::{
     ClusterReport, GetClusterReport, GetMemberReport, MemberReport, NodeMemory, ReportParts,
-    StandbyLag, StandbyProgress,
+    Rollback, StandbyLag, StandbyProgress,
 };
 pub use services::{
     DeployService, DeployServiceWith, GetCompilation, GetServiceLog, GetServiceOptions,

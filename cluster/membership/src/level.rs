@@ -88,7 +88,7 @@ impl Level {
     }
 
     /// Waits until this node has heard that the cluster's level has a feature.
-    pub(crate) async fn until_has(&self, feature: Feature) {
+    pub async fn until_has(&self, feature: Feature) {
         let has_feature = |level: &Option<u32>| level.is_some_and(|level| feature.is_in(level));
         self.known().wait_for(has_feature).await.expect("the sender lives as long as `self`");
     }

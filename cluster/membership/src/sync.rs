@@ -10,9 +10,11 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use onefold_admin::NodeState;
 use onefold_data_dir::{DataDir, DataDirError, SharedDataDir};
-use onefold_node_core::registry::{Formed, Registry, change};
+use onefold_kv::{Kv, RangeRequest};
+use onefold_node_core::records::Record;
+use onefold_node_core::registry::{Formed, NodeRecord, Registry, change};
 use onefold_transport::{CallError, IdentityCell, Refusal, Router, methods};
-use onefold_types::{Location, NodeId, Revision};
+use onefold_types::{GroupId, Location, NodeId, Revision};
 use onefold_worker::Worker;
 use parking_lot::Mutex;
 
@@ -27,6 +29,9 @@ const EXCHANGE_INTERVAL: Duration = Duration::from_secs(2);
 /// That pause on a node that is being removed: the sooner it stops, the sooner its clients turn to
 /// others.
 const LEAVING_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Pause between two looks at whether the registry still has this node.
+const OWN_RECORD_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long the cluster may take to note that this node has moved.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -178,6 +183,24 @@ pub async fn watch_registry(member: &Membership, worker: &Worker) {
     member.registry.watch(is_founder.then(|| change::bootstrap(&member.formed)), worker).await;
 }
 
+/// Ends when the cluster was rolled back to before this node joined. A voter of the system group finds that out by
+/// comparing histories; the other nodes have none.
+pub async fn until_forgotten(member: &Membership) {
+    let key = format!("{}{}", NodeRecord::PREFIX, member.id);
+    let is_founder = member.formed.founders().contains(&member.id);
+    let mut misses = 0;
+    // One answer may come from a rolled-back node that is about to stop.
+    while misses < 2 {
+        tokio::time::sleep(OWN_RECORD_INTERVAL).await;
+        if is_founder || member.group(GroupId::SYSTEM).status().voters.contains(&member.id) {
+            continue;
+        }
+        let found = member.system.range(RangeRequest::key(key.clone())).await;
+        let is_missing = found.is_ok_and(|found| found.kvs.is_empty());
+        misses = if is_missing { misses + 1 } else { 0 };
+    }
+}
+
 /// Sets the addresses of the members. `recorded` has those of the last registry: an unchanged one does not
 /// replace an address that the member has announced since.
 fn update_addresses(
@@ -237,7 +260,13 @@ async fn exchange(member: &Membership) {
         let call = member.peers.ask::<Exchange>(other, &registry.revision, EXCHANGE_TIMEOUT);
         match call.await {
             Ok(later) => {
-                later.into_iter().for_each(|later| member.registry.offer(&later));
+                // The registry of another history would make this node forget its own peers.
+                if let Some(later) = later
+                    && later.next > member.id.get()
+                    && !member.host.forked_nodes().contains(&other)
+                {
+                    member.registry.offer(&later);
+                }
                 report_address(member, other, &mut logged).await;
                 // A node that was down while all others moved can reach none of them to ask.
                 if !greeted.contains(&other) {

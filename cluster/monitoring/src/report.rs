@@ -12,6 +12,7 @@ use onefold_admin::{
     AllServiceDetails, ClusterEvent, ClusterReport, Delays, Deliveries, GetClusterReport,
     GetMemberReport, MemberReport, NodeInfo, NoteImport, ReportParts, ServiceInfo, WorkerState,
 };
+use onefold_disaster::RollbackDetector;
 use onefold_files::check::CheckSummary;
 use onefold_keyring::NodeKeyring;
 use onefold_membership::STATUS_TIMEOUT;
@@ -81,6 +82,8 @@ pub struct Reporter {
     pub access: Arc<AccessControl>,
     /// Its named keys.
     pub keyring: Arc<NodeKeyring>,
+    /// Which rollbacks were found.
+    pub rollbacks: Arc<RollbackDetector>,
     /// What callers may share.
     pub recent: RecentReports,
 }
@@ -163,6 +166,7 @@ impl Reporter {
         let mut report = ClusterReport::default();
         let mut being_restored = None;
         let mut standby_lags = None;
+        let mut rollbacks = None;
         let mut is_paused = None;
         let mut services = Default::default();
         let files = local.files.clone();
@@ -170,6 +174,7 @@ impl Reporter {
         tokio::join!(
             fill(true, &mut report.nodes, self.ask_members(&registry, parts)),
             fill(parts.status, &mut report.files, local.files_usage()),
+            fill(parts.status, &mut rollbacks, in_time(self.rollbacks.findings())),
             fill(parts.details, &mut report.redundancy, redundancy),
             fill(parts.details, &mut report.ownerless, some(self.details.read_ownerless())),
             fill(parts.health, &mut report.level, in_time(member.level.current(true))),
@@ -191,6 +196,7 @@ impl Reporter {
         report.answered_by = member.id;
         report.keyspaces = local.keyspace_names();
         report.full_nodes = self.space.full_nodes();
+        report.rollbacks = rollbacks.unwrap_or_default();
         if parts.details {
             report.forced = self.details.forced();
         }

@@ -191,6 +191,17 @@ pub enum NodeError {
         /// The node.
         node: NodeId,
     },
+    /// The cluster was rolled back to before this node joined.
+    #[error(
+        "the cluster does not know node {node}: other machines were started from disks or snapshots that are older \
+         than this node. It stops and keeps its data. Attach the newest disks there, if they still exist. Otherwise \
+         get the newer files and keys out with `onefold backup create rescued --allow-missing`, with a `--data-dir` \
+         for each node that has stopped. Only then let it join again, with `onefold node repair --renew --data-dir DIR`"
+    )]
+    Forgotten {
+        /// The node.
+        node: NodeId,
+    },
     /// A part ended that should run for as long as the node.
     #[error("{part} ended unexpectedly{reason}; start the node again")]
     Ended {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use onefold_accounts::Accounts;
 use onefold_backup::scheduler::Scheduler;
-use onefold_disaster::{Fence, Reviver};
+use onefold_disaster::{Fence, Reviver, RollbackDetector};
 use onefold_etcd::{Capacity, Options as EtcdOptions};
 use onefold_image::server::ImageServer;
 use onefold_keyring::NodeKeyring;
@@ -54,6 +54,7 @@ pub(crate) struct RecoveryParts {
     pub(crate) standby: Arc<StandbyServer>,
     pub(crate) fence: Arc<Fence>,
     pub(crate) reviver: Arc<Reviver>,
+    pub(crate) rollbacks: Arc<RollbackDetector>,
 }
 
 pub(crate) struct MonitoringParts {
@@ -160,6 +161,7 @@ impl Parts {
         recovery.backups.register(&mut router);
         recovery.standby.register(&mut router);
         recovery.reviver.register(&mut router);
+        recovery.rollbacks.register(&mut router);
         onefold_import::server::register(systems.files.files(), self.access.for_s3(), &mut router);
 
         status::register(&monitoring.local, &mut router);
@@ -197,10 +199,15 @@ fn recovery(
         Box::new(move |request, error| security.audit(request, error)),
     );
     let standby = StandbyServer::new(member.clone());
-    let reviver =
-        Arc::new(Reviver { member: member.clone(), sync: sync.clone(), files: files.files() });
+    let reviver = Arc::new(Reviver { member: member.clone(), sync: sync.clone() });
+    let rollbacks = RollbackDetector {
+        member: member.clone(),
+        files: files.files(),
+        disks: files.disks().clone(),
+    };
     RecoveryParts {
         reviver,
+        rollbacks: rollbacks.into(),
         images: images.into(),
         backups: backups.into(),
         standby: standby.into(),
@@ -213,7 +220,7 @@ fn monitoring(
     local: Arc<LocalStatus>,
     placement: &Arc<Placement>,
     access: &Arc<AccessControl>,
-    RecoveryParts { images, backups, standby, fence, .. }: &RecoveryParts,
+    RecoveryParts { images, backups, standby, fence, rollbacks, .. }: &RecoveryParts,
     inbound: Arc<TransportStatus>,
 ) -> MonitoringParts {
     let ports = security.ports.clone();
@@ -256,6 +263,7 @@ fn monitoring(
         access: access.clone(),
         imports: Default::default(),
         keyring: keyring.clone(),
+        rollbacks: rollbacks.clone(),
         recent: Default::default(),
     });
     let metrics = Arc::new(Metrics {

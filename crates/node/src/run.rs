@@ -16,6 +16,7 @@ use onefold_files::Disks;
 use onefold_membership::joining::duplicate::until_duplicated;
 use onefold_membership::joining::{Joined, PeerConfig, join};
 use onefold_membership::placement::maintenance;
+use onefold_membership::sync::until_forgotten;
 use onefold_monitoring::http::HttpPort;
 use onefold_monitoring::lifecycle::{Lifecycle, Phase};
 use onefold_monitoring::not_ready;
@@ -284,6 +285,7 @@ async fn until_stop(
             Err(registry_sync.mark_removed().await.into())
         }
         () = until_duplicated(member.id, &member.peers, &witnesses) => Err(NodeError::Duplicate { node: member.id }),
+        () = until_forgotten(member) => Err(NodeError::Forgotten { node: member.id }),
         error = tasks.first_to_end() => Err(error),
         failed = failure.wait_for(Option::is_some) => {
             let error = failed.ok().and_then(|failed| failed.clone());

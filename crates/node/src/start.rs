@@ -124,6 +124,18 @@ pub(crate) fn workers(
     tasks.worker("former-cluster-fence", &recovery.fence, async |fence, worker| {
         fence.run(&worker).await
     });
+    tasks.worker("fork-probe", &recovery.rollbacks, async |rollbacks, worker| {
+        rollbacks.probe_silent_voters(&worker).await
+    });
+    tasks.worker("fork-record", &recovery.rollbacks, async |rollbacks, worker| {
+        rollbacks.record_forks(&worker).await
+    });
+    tasks.worker("group-watermarks", &recovery.rollbacks, async |rollbacks, worker| {
+        rollbacks.watch_groups(&worker).await
+    });
+    tasks.worker("disk-watermarks", &recovery.rollbacks, async |rollbacks, worker| {
+        rollbacks.watch_disks(&worker).await
+    });
 
     tasks.worker("limit-watch", &monitoring.accounts, async |accounts, worker| {
         accounts.follow_limits(&worker).await

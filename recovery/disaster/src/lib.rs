@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! revive     groups go on from their best survivors, in place and under the same identity
+//! rollbacks  finds groups and nodes that were started from older disks
 //!
 //! force      before the node opens: a new cluster identity, and every group's log names this node alone
 //!  └ peers   whether the former cluster still has a majority
@@ -32,6 +33,7 @@ mod namespace;
 mod peers;
 mod replicas;
 mod revive;
+mod rollbacks;
 mod salvage;
 mod stopped;
 mod stranded;
@@ -44,5 +46,6 @@ pub use self::image::StoppedImage;
 pub use self::inspect::{Candidate, Inspection, Position};
 pub use self::missing::Missing;
 pub use self::revive::Reviver;
+pub use self::rollbacks::RollbackDetector;
 pub use self::salvage::{DamagedLog, SalvagedLog, is_uncompacted};
 pub use self::stopped::StoppedNodes;

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
-use onefold_admin::{AcceptRollback, PlanRevival, Revival, Revive};
-use onefold_files::{Command, GroupCommand, LocalFiles};
+use onefold_admin::{PlanRevival, Revival, Revive};
+use onefold_files::{Command, GroupCommand};
 use onefold_image::records::REVIVAL;
 use onefold_kv::{Kv, LeaderCommand, PutRequest, RangeRequest};
 use onefold_membership::Membership;
@@ -27,6 +27,8 @@ use onefold_node_core::revival::{Plan, Replica, Stopped, Survey};
 use onefold_replica::{AnswerSize, Consistency, NotRevived};
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use onefold_types::{Feature, GroupId, NodeId};
+
+use crate::rollbacks::forget_watermark;
 
 /// A node that takes longer to describe its replicas counts as silent.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -47,8 +49,6 @@ pub struct Reviver {
     pub member: Arc<Membership>,
     /// What refuses removed nodes.
     pub sync: Arc<RegistrySync>,
-    /// This node's way to the namespace.
-    pub files: LocalFiles,
 }
 
 impl Reviver {
@@ -56,10 +56,6 @@ impl Reviver {
     pub fn register(self: &Arc<Self>, router: &mut Router) {
         router.answer(PlanRevival, self, async |reviver, ()| Ok(reviver.dry_run().await));
         router.answer(Revive, self, async |reviver, lost| reviver.revive(lost).await);
-        router.answer(AcceptRollback, self, async |reviver, ()| {
-            reviver.member.level.require(Feature::UniqueChunkIds, "accepting a rollback").await?;
-            reviver.files.accept_rollback().await.map_err(unavailable)
-        });
         router.answer_node(SurveyReplicas, self, async |reviver, _, lost| {
             Ok(reviver.survey_here(&lost).await)
         });
@@ -105,6 +101,9 @@ impl Reviver {
         let numbers = Vec::from_iter(lost.iter().map(ToString::to_string));
         let notice = PutRequest::new(REVIVAL, numbers.join(", "));
         member.system.put(notice).await.map_err(unavailable)?;
+        for &group in plan.groups.keys() {
+            forget_watermark(member, group).await.map_err(unavailable)?;
+        }
 
         if let Some(root) = plan.groups.get_mut(&GroupId::NAMESPACE) {
             self.revive_group(GroupId::NAMESPACE, root).await?;

@@ -2,40 +2,68 @@
 
 use std::collections::BTreeSet;
 
+use onefold_types::{GroupId, NodeId};
+
 use super::{Check, Finding, Severity};
-use crate::ClusterReport;
+use crate::{ClusterReport, Rollback};
 
 const FORK_REMEDY: &str = "keep all data directories. If older disks were attached by mistake, attach the right ones. \
     Otherwise run `onefold backup create rescued --data-dir DIR --allow-missing` on the node that has stopped, restore \
-    what you need from that backup, and only then run `onefold node repair --renew --data-dir DIR` there";
+    what you need from that backup, and only then run `onefold node repair --renew --data-dir DIR` there. If that node \
+    is gone for good, `onefold node revive --accept-rollback` gives its writes up";
 
-const ROLLBACK_REMEDY: &str = "start the nodes on their newest data directories, which brings the newer files back. If \
-    they run on those already, or those are gone for good, `onefold node revive --accept-rollback` gives these files up";
+const ROLLBACK_REMEDY: &str = "start the nodes on their newest data directories, which brings the lost writes back, or \
+    restore those from a backup or a standby. After that, or if no copy is left, run `onefold node revive \
+    --accept-rollback`, which gives up what is still missing";
 
-/// Nodes that hold another history, and metadata of files that is older than the chunks.
+/// Nodes that hold another history, groups that have lost writes, and metadata of files that is older than the chunks.
 pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
     let failure =
         |problem, remedy| Finding::new(Severity::Failure, Check::Replicas, problem, remedy);
-    let forked = BTreeSet::from_iter(cluster.nodes.iter().flat_map(|member| &member.forked_nodes));
     let mut found = Vec::new();
-    for &node in forked {
-        let is_member = cluster.nodes.iter().any(|member| member.node == node);
-        // A node that the registry has never had joined in the other history.
-        let is_stranger =
-            !cluster.registry.is_empty() && cluster.registry.iter().all(|known| known.node != node);
-        if !is_member && !is_stranger {
-            continue;
-        }
+    for node in forked_nodes(cluster) {
         let problem = format!(
             "node {node} holds another history than other nodes, since some machines were started from older disks or \
              snapshots; it may have writes that the cluster has lost"
         );
         found.push(failure(problem, FORK_REMEDY).at(node));
     }
+    for rollback in &cluster.rollbacks {
+        // The finding below speaks for the root.
+        if let Rollback::OfGroup(group) = *rollback
+            && group != GroupId::NAMESPACE
+        {
+            let subject = match cluster.keyspaces.get(&group).filter(|_| group.is_keyspace()) {
+                Some(name) => format!("the keyspace {name}"),
+                None => format!("the group {group}"),
+            };
+            let problem = format!(
+                "{subject} has lost writes, since all its nodes were started from older data directories"
+            );
+            found.push(failure(problem, ROLLBACK_REMEDY));
+        }
+    }
     if cluster.nodes.iter().any(|member| member.has_seen_rollback) {
-        let problem = "the disks have chunks that are newer than the metadata of files, so nodes were started from \
-                       older data directories; no chunk is deleted meanwhile";
+        let problem = "the disks with chunks are newer than the metadata of files, so nodes were started from older \
+                       data directories; no chunk is deleted meanwhile";
         found.push(failure(problem.to_owned(), ROLLBACK_REMEDY));
     }
     found
+}
+
+/// The members that others see with another history, and the nodes that have stopped for that reason.
+fn forked_nodes(cluster: &ClusterReport) -> BTreeSet<NodeId> {
+    let member = |node| cluster.nodes.iter().find(|member| member.node == node);
+    let seen = cluster.nodes.iter().flat_map(|witness| witness.forked_nodes.iter().copied());
+    let mut forked = BTreeSet::from_iter(seen.filter(|node| member(*node).is_some()));
+    for rollback in &cluster.rollbacks {
+        let Rollback::ForkOf(node) = *rollback else { continue };
+        // A node that the registry has never had joined in the other history.
+        let is_stranger =
+            !cluster.registry.is_empty() && cluster.registry.iter().all(|known| known.node != node);
+        if is_stranger || member(node).is_some_and(|member| member.status.is_none()) {
+            forked.insert(node);
+        }
+    }
+    forked
 }

@@ -148,6 +148,8 @@ pub struct ClusterReport {
 
     /// What the file system holds. Part `status`.
     pub files: Option<Usage>,
+    /// The rollbacks that no operator has accepted. Part `status`.
+    pub rollbacks: Vec<Rollback>,
 
     /// How file data is kept, and what it survives. Part `details`.
     pub redundancy: Option<Redundancy>,
@@ -201,6 +203,15 @@ pub struct ClusterReport {
 
     /// What only the machine knows on which somebody asks. No node fills it in.
     pub visitor: Option<Visitor>,
+}
+
+/// A sign that machines were started from older disks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Rollback {
+    /// All replicas of the group lack entries that were committed.
+    OfGroup(GroupId),
+    /// The node was seen with another history.
+    ForkOf(NodeId),
 }
 
 impl Record for ClusterReport {

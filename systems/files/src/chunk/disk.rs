@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::files::Files;
 use super::queue::Queue;
 use super::scrub::Round;
+use super::watermarks;
 
 pub(super) struct Disk {
     pub(super) id: DiskId,
@@ -24,14 +25,17 @@ pub(super) struct Disk {
     pub(super) round: Mutex<Round>,
     /// Somebody has asked for a round of the scrub.
     pub(super) round_asked: Notify,
+    /// The watermarks with which it came into service, until they are taken to be checked.
+    pub(super) found_watermarks: Mutex<Option<Vec<u8>>>,
 }
 
 impl Disk {
     /// Blocks.
     pub(super) fn open(id: DiskId, files: Files, queue: Arc<Queue>) -> Arc<Self> {
         let round = Mutex::new(Round::read(files.folder().path()));
+        let found_watermarks = Mutex::new(watermarks::read(files.folder().path()));
         let (lost, is_suspect, round_asked) = Default::default();
-        Arc::new(Self { id, files, queue, lost, is_suspect, round, round_asked })
+        Arc::new(Self { id, files, queue, lost, is_suspect, round, round_asked, found_watermarks })
     }
 
     /// Fails all that waits for the disk, and closes its files.

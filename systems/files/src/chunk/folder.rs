@@ -19,6 +19,9 @@ pub(super) const MARKER: &str = "chunks.format";
 /// The file that says how far the replicas are verified.
 pub(super) const SCRUB: &str = "scrub";
 
+/// The file that says how far the namespace was.
+pub(super) const WATERMARKS: &str = "watermarks";
+
 /// The file that is written to see whether the disk still works.
 const PROBE: &str = "probe";
 
@@ -142,7 +145,10 @@ impl Folder {
     pub(super) fn erase_label(&self) -> Result<(), StoreError> {
         self.check_present()?;
         let remove = |name| onefold_disk::remove_file(&self.path.join(name));
-        [SCRUB, MARKER].into_iter().try_for_each(remove).map_err(StoreError::io(&self.path))
+        [SCRUB, WATERMARKS, MARKER]
+            .into_iter()
+            .try_for_each(remove)
+            .map_err(StoreError::io(&self.path))
     }
 }
 
@@ -164,7 +170,7 @@ pub(super) fn named(name: &str) -> Option<(ChunkId, &str)> {
 /// The names in a folder, but for those of its own bookkeeping and what formatting leaves.
 pub(super) fn names(folder: &Path) -> io::Result<impl Iterator<Item = io::Result<String>>> {
     let is_bookkeeping = |name: &String| {
-        [MARKER, SCRUB, PROBE, ASIDE, "lost+found"]
+        [MARKER, SCRUB, WATERMARKS, PROBE, ASIDE, "lost+found"]
             .contains(&name.strip_suffix(".new").unwrap_or(name))
     };
     let all =

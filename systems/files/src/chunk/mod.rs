@@ -24,6 +24,7 @@ mod store;
 mod stored;
 #[cfg(test)]
 mod tests;
+mod watermarks;
 
 pub(crate) use disks::DisksConfig;
 pub use disks::{DiskLatency, Disks};

@@ -60,6 +60,14 @@ impl LocalFiles {
         self.leader.master.is_rolled_back().unwrap_or(false)
     }
 
+    /// Keeps all chunks until a rollback is accepted. It needs format level 5.
+    ///
+    /// # Errors
+    /// When the namespace does not answer.
+    pub async fn hold_deletions(&self) -> Result<(), FilesError> {
+        self.commands.run(&StorageCommand::HoldDeletions.into()).await.map(drop)
+    }
+
     /// Lets chunks be deleted again after a rollback, and answers whether there was one. It needs format level 5.
     ///
     /// # Errors

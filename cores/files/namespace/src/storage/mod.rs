@@ -67,6 +67,8 @@ pub enum StorageCommand {
     AcceptRollback,
     /// Root: enters files whose record it has lost.
     Adopt(Adoption),
+    /// Root: a watermark has shown that some group of the namespace was rolled back.
+    HoldDeletions,
 }
 
 /// A chunk as the master has found it on the disks. The order of the fields is the format of the log.
@@ -210,6 +212,7 @@ impl Change<'_> {
             C::SetLost { node, files, is_lost } => self.set_lost(node, &files, is_lost)?,
             C::SkipNumbers { random } => self.skip_numbers(random)?,
             C::NoteRollback { chunk } => self.note_rollback(chunk)?,
+            C::HoldDeletions => self.hold_deletions()?,
             C::AcceptRollback => return Ok(Reply::Number(self.accept_rollback()?.into())),
             C::Adopt(adoption) => self.adopt(adoption)?,
         }

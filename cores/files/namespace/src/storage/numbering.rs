@@ -121,9 +121,14 @@ impl Change<'_> {
         if !proves_rollback(&self.table, self.counters.last_id, chunk)? {
             return Ok(());
         }
+        self.hold_deletions()?;
+        self.skip_through(chunk.0 + RANDOM_SKIP_MAX)
+    }
+
+    pub(super) fn hold_deletions(&mut self) -> Applied<()> {
         let numbering = Numbering::read(&self.table)?.unwrap_or_default();
         self.table.put(keys::NUMBERING, encode(&Numbering { is_rolled_back: true, ..numbering }));
-        self.skip_through(chunk.0 + RANDOM_SKIP_MAX)
+        Ok(())
     }
 
     /// Answers whether there was a rollback to accept.

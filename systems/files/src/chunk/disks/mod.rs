@@ -17,6 +17,7 @@ mod start;
 #[cfg(test)]
 pub(super) mod tests;
 mod watch;
+mod watermarks;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -8,11 +8,17 @@ use anyhow::{Context, ensure};
 use onefold_local::retry_for;
 use tokio::process::Command;
 
-use super::scene::{Machine, Scene, kill, start};
+use super::scene::{BUCKET, Machine, Scene, kill, start};
 use super::{NOTICE_TIME, Scenario};
 
 /// Long enough for the master to delete whatever it takes for garbage.
 const COLLECTION_TIME: Duration = Duration::from_secs(30);
+
+/// Long enough for the nodes to write their watermarks.
+const WATERMARK_TIME: Duration = Duration::from_secs(5);
+
+/// What `doctor` says of data directories that are older than the disks.
+const FINDING: &str = "newer than the metadata";
 
 pub(super) const SCENARIOS: &[Scenario] = &[
     ("one machine is rolled back", |scene| Box::pin(beside_a_newer_one(scene, 1))),
@@ -22,6 +28,9 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     ("two machines are rolled back and take writes", |scene| Box::pin(fork(scene))),
     ("all machines are rolled back", |scene| Box::pin(all_machines(scene))),
     ("the data directories are swapped for older ones", |scene| Box::pin(older_directories(scene))),
+    ("the older data directories lack no chunk", |scene| Box::pin(without_a_new_chunk(scene))),
+    ("all machines of a keyspace are rolled back", |scene| Box::pin(whole_keyspace(scene))),
+    ("the founder is rolled back to when it was alone", |scene| Box::pin(before_growth(scene))),
 ];
 
 /// The objects that a snapshot has, and those that were written after it.
@@ -40,17 +49,22 @@ type Part = fn(&Machine) -> &Path;
 const WHOLE_MACHINE: Part = |machine| &machine.folder;
 const DATA_DIRECTORY: Part = |machine| &machine.entry.data_dir;
 
-/// Writes before and after a snapshot of a part of each member, and leaves them stopped.
-async fn write_around_snapshot(scene: &mut Scene, part: Part) -> anyhow::Result<Written> {
-    let older = scene.write(3).await?;
-    kill(&scene.members).await;
-    for member in &scene.members {
-        let folder = part(member);
+/// Copies a part of each machine while all are stopped, and starts them again.
+async fn take_snapshots(machines: &[Machine], part: Part) -> anyhow::Result<()> {
+    kill(machines).await;
+    for machine in machines {
+        let folder = part(machine);
         let snapshot = folder.with_extension("snapshot");
         let copied = Command::new("cp").arg("-a").arg(folder).arg(snapshot).status().await?;
         ensure!(copied.success(), "{} cannot be copied", folder.display());
     }
-    start(&scene.members).await?;
+    start(machines).await
+}
+
+/// Writes before and after a snapshot of a part of each member, and leaves them stopped.
+async fn write_around_snapshot(scene: &mut Scene, part: Part) -> anyhow::Result<Written> {
+    let older = scene.write(3).await?;
+    take_snapshots(&scene.members, part).await?;
     let newer = scene.write(3).await?;
     // A node that has read the objects has their entries.
     for member in &scene.members {
@@ -125,7 +139,6 @@ async fn all_machines(scene: &mut Scene) -> anyhow::Result<()> {
 
 /// The cluster says what is wrong, and all objects are back with the right directories, although it took writes.
 async fn older_directories(scene: &mut Scene) -> anyhow::Result<()> {
-    const FINDING: &str = "newer than the metadata";
     let written = write_around_snapshot(scene, DATA_DIRECTORY).await?;
     swap(&scene.members, DATA_DIRECTORY)?;
     start(&scene.members).await?;
@@ -147,4 +160,66 @@ async fn older_directories(scene: &mut Scene) -> anyhow::Result<()> {
     let doctor = first.program.attempt(&["doctor"]).await?;
     ensure!(!doctor.printed.contains(FINDING), "the rollback is not accepted");
     first.expect_all(&written.all()).await
+}
+
+/// Only the watermarks on the disks show that a bucket is missing.
+async fn without_a_new_chunk(scene: &mut Scene) -> anyhow::Result<()> {
+    let first = &scene.members[0];
+    take_snapshots(&scene.members, DATA_DIRECTORY).await?;
+    first.program.run(&["fs", "mkdir", "/newer"]).await?;
+    tokio::time::sleep(WATERMARK_TIME).await;
+    kill(&scene.members).await;
+    swap(&scene.members, DATA_DIRECTORY)?;
+    start(&scene.members).await?;
+    first.expect_finding(FINDING).await
+}
+
+/// The cluster's own groups catch up with the third machine, and know that a keyspace was further.
+async fn whole_keyspace(scene: &mut Scene) -> anyhow::Result<()> {
+    const KEYSPACES: [&str; 3] = ["first", "second", "third"];
+    let spared = &scene.members[0];
+    for name in KEYSPACES {
+        spared.program.run(&["kv", "keyspace", "create", name, "--replicas=1"]).await?;
+    }
+    take_snapshots(&scene.members, WHOLE_MACHINE).await?;
+    for name in KEYSPACES {
+        spared.program.run(&["kv", "--keyspace", name, "put", "key", "newer"]).await?;
+    }
+    tokio::time::sleep(WATERMARK_TIME).await;
+    kill(&scene.members).await;
+    swap(&scene.members[1..], WHOLE_MACHINE)?;
+    start(&scene.members).await?;
+    spared.expect_finding("has lost writes").await
+}
+
+/// The founder is a majority of the voters that it knows. It stops all the same, and no restart forgets it.
+async fn before_growth(scene: &mut Scene) -> anyhow::Result<()> {
+    kill(&scene.members).await;
+    let address = scene.members[0].entry.peer.clone();
+    for member in &mut scene.members {
+        fs::remove_dir_all(&member.entry.data_dir)?;
+        fs::remove_dir_all(member.disk())?;
+        member.founders.clone_from(&address);
+    }
+    let (founder, others) = scene.members.split_at(1);
+    start(founder).await?;
+    founder[0].program.run(&["fs", "mkdir", &format!("/{BUCKET}")]).await?;
+    take_snapshots(founder, WHOLE_MACHINE).await?;
+    start(others).await?;
+    retry_for(NOTICE_TIME, || founder[0].program.run(&["doctor"])).await?;
+    tokio::time::sleep(WATERMARK_TIME).await;
+    let written = scene.write(3).await?;
+
+    let (founder, others) = scene.members.split_at(1);
+    kill(founder).await;
+    swap(founder, WHOLE_MACHINE)?;
+    founder[0].start()?;
+    let stop = || async { founder[0].last_words().context("the founder does not stop") };
+    let last_words = retry_for(NOTICE_TIME, stop).await?;
+    ensure!(last_words.contains("another history"), "the founder ends with: {last_words}");
+    others[0].expect_all(&written).await?;
+    tokio::time::sleep(WATERMARK_TIME).await;
+    kill(others).await;
+    start(others).await?;
+    others[0].expect_finding("node 1 holds another history").await
 }

@@ -30,7 +30,7 @@ pub(super) struct Machine {
     pub(super) entry: NodeEntry,
     pub(super) program: Program,
     node: Node,
-    founders: String,
+    pub(super) founders: String,
     process: Mutex<Option<NodeProcess>>,
 }
 

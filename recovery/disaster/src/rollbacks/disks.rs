@@ -1,0 +1,102 @@
+//! Each node keeps watermarks of its replicas of the namespace on its disks with chunks.
+//!
+//! The ids of chunks do not show a rollback that took only small files, or bytes of chunks that were open before.
+
+use std::time::Duration;
+
+use onefold_admin::Rollback;
+use onefold_replica::{Group, ReplicaError, Watermark};
+use onefold_types::{ClusterId, Feature, GroupId, NodeId};
+use onefold_worker::Worker;
+use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
+
+use super::{CheckError, RollbackDetector, records};
+
+/// The pause between two rounds. A rollback by less may go unnoticed.
+const ROUND_INTERVAL: Duration = Duration::from_millis(250);
+
+/// What a disk holds, as JSON.
+#[derive(Serialize, Deserialize)]
+struct DiskWatermarks {
+    cluster: ClusterId,
+    node: NodeId,
+    groups: Vec<(GroupId, Watermark)>,
+}
+
+/// What earlier rounds have left to do, and have done.
+#[derive(Default)]
+struct Progress {
+    unchecked: Vec<(GroupId, Watermark)>,
+    /// The groups that have lost their watermarks. The disks keep those until the loss is accepted, so that they
+    /// still fit the newest data directory.
+    unaccepted: Vec<GroupId>,
+    written: Vec<(GroupId, Watermark)>,
+}
+
+impl RollbackDetector {
+    /// Checks the watermarks of each disk that comes into service, and then keeps them current. Never ends.
+    pub async fn watch_disks(&self, worker: &Worker) {
+        self.member.level.until_has(Feature::ForkDetection).await;
+        let mut progress = Progress::default();
+        loop {
+            worker.record(&self.advance_disks(&mut progress).await);
+            sleep(ROUND_INTERVAL).await;
+        }
+    }
+
+    async fn advance_disks(&self, progress: &mut Progress) -> Result<(), CheckError> {
+        while let Some(&(id, watermark)) = progress.unchecked.last() {
+            if let Some(group) = self.replica(id)
+                && self.check(&group, watermark).await?
+            {
+                progress.unaccepted.push(id);
+            }
+            progress.unchecked.pop();
+        }
+        while let Some(&id) = progress.unaccepted.last() {
+            if records::has_finding(&self.member, Rollback::OfGroup(id)).await? {
+                return Ok(());
+            }
+            progress.unaccepted.pop();
+        }
+        progress.unchecked = self.take_own_watermarks();
+        if !progress.unchecked.is_empty() {
+            return Ok(());
+        }
+        let current = self.current_watermarks()?;
+        if current.groups != progress.written {
+            self.disks.write_watermarks(&records::encode(&current));
+            progress.written = current.groups;
+        }
+        Ok(())
+    }
+
+    /// A disk that was taken over from a lost node may know of entries that a revival has given up.
+    fn take_own_watermarks(&self) -> Vec<(GroupId, Watermark)> {
+        let mut own = Vec::new();
+        for content in self.disks.take_watermarks() {
+            if let Ok(found) = serde_json::from_slice::<DiskWatermarks>(&content)
+                && found.cluster == self.member.cluster
+                && found.node == self.member.id
+            {
+                own.extend(found.groups);
+            }
+        }
+        own
+    }
+
+    fn current_watermarks(&self) -> Result<DiskWatermarks, ReplicaError> {
+        let catalog = self.member.catalog.get();
+        let ids = catalog.namespace_groups().map(|record| record.group).chain([GroupId::NAMESPACE]);
+        let mut groups = Vec::new();
+        for group in ids.filter_map(|id| self.replica(id)) {
+            groups.extend(group.history()?.watermark().map(|watermark| (group.id(), watermark)));
+        }
+        Ok(DiskWatermarks { cluster: self.member.cluster, node: self.member.id, groups })
+    }
+
+    fn replica(&self, id: GroupId) -> Option<Group> {
+        self.member.host.group(id).filter(|group| !group.is_retired())
+    }
+}

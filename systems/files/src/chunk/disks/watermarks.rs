@@ -1,0 +1,39 @@
+//! The [watermarks](crate::chunk::watermarks) of all disks that lie outside the data directory.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::Disks;
+use crate::chunk::disk::Disk;
+use crate::chunk::watermarks;
+
+impl Disks {
+    /// The watermarks that disks had when they came into service. Each is given out once.
+    pub fn take_watermarks(&self) -> Vec<Vec<u8>> {
+        let disks = self.outside_data_dir();
+        disks.iter().filter_map(|disk| disk.found_watermarks.lock().take()).collect()
+    }
+
+    /// Has the disks replace the watermarks that were taken. It waits for none, and passes over those that are busy.
+    pub fn write_watermarks(&self, content: &Bytes) {
+        for disk in self.outside_data_dir() {
+            if disk.queue.has_backlog() || disk.found_watermarks.lock().is_some() {
+                continue;
+            }
+            let content = content.clone();
+            let writing = disk.queue.clone().spawn(move |_| {
+                if let Err(error) = watermarks::write(disk.files.folder(), &content) {
+                    tracing::debug!(%error, "a disk keeps its older watermarks");
+                }
+            });
+            drop(writing);
+        }
+    }
+
+    fn outside_data_dir(&self) -> Vec<Arc<Disk>> {
+        let state = self.state.lock();
+        let outside = state.slots.values().filter(|slot| slot.entry.path != self.config.default);
+        outside.filter_map(|slot| slot.disk.clone()).collect()
+    }
+}
