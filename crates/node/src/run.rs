@@ -21,7 +21,7 @@ use onefold_monitoring::http::HttpPort;
 use onefold_monitoring::lifecycle::{Lifecycle, Phase};
 use onefold_monitoring::not_ready;
 use onefold_node_core::registry::Registry;
-use onefold_replica::HostError;
+use onefold_replica::{Host, HostError};
 use onefold_services::Topology;
 use onefold_tls::Listener;
 use onefold_transport::Server;
@@ -38,6 +38,9 @@ use crate::tasks::Tasks;
 use crate::{security, start, stop};
 
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A node with another history stays so long after its groups have stopped, so that the others can ask for that history.
+const FORK_LINGER: Duration = Duration::from_secs(2);
 
 /// Gets the events for the operator.
 type Notify<'a> = &'a dyn Fn(NodeEvent);
@@ -273,7 +276,6 @@ async fn until_stop(
     let Parts { member, registry_sync, systems, .. } = parts;
     let on_change = |registry: &Registry| update_systems(systems, registry);
     let witnesses = || member.routes.system.holders();
-    let mut failure = member.host.failure();
     let set_maintenance = |until| systems.files.set_maintenance(until);
     tokio::select! {
         () = shutdown.cancelled() => Ok(()),
@@ -287,13 +289,21 @@ async fn until_stop(
         () = until_duplicated(member.id, &member.peers, &witnesses) => Err(NodeError::Duplicate { node: member.id }),
         () = until_forgotten(member) => Err(NodeError::Forgotten { node: member.id }),
         error = tasks.first_to_end() => Err(error),
-        failed = failure.wait_for(Option::is_some) => {
-            let error = failed.ok().and_then(|failed| failed.clone());
-            Err(error.map_or_else(
-                || NodeError::Ended { part: "the group host", reason: String::new() },
-                NodeError::Host,
-            ))
+        error = host_failure(&member.host) => {
+            if matches!(error, NodeError::Host(HostError::Forked { .. })) {
+                tokio::time::sleep(FORK_LINGER).await;
+            }
+            Err(error)
         }
+    }
+}
+
+async fn host_failure(host: &Host) -> NodeError {
+    let mut failure = host.failure();
+    let failed = failure.wait_for(Option::is_some).await;
+    match failed.ok().and_then(|failed| failed.clone()) {
+        Some(error) => NodeError::Host(error),
+        None => NodeError::Ended { part: "the group host", reason: String::new() },
     }
 }
 

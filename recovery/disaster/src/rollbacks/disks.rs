@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use onefold_admin::Rollback;
 use onefold_replica::{Group, ReplicaError, Watermark};
-use onefold_types::{ClusterId, Feature, GroupId, NodeId};
+use onefold_types::{ClusterId, Feature, GroupId, LogIndex, NodeId};
 use onefold_worker::Worker;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
@@ -14,7 +14,10 @@ use tokio::time::sleep;
 use super::{CheckError, RollbackDetector, records};
 
 /// The pause between two rounds. A rollback by less may go unnoticed.
-const ROUND_INTERVAL: Duration = Duration::from_millis(250);
+const ROUND_INTERVAL: Duration = Duration::from_millis(50);
+
+/// That pause while there is no disk to write to, or a loss waits to be accepted.
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What a disk holds, as JSON.
 #[derive(Serialize, Deserialize)]
@@ -31,7 +34,8 @@ struct Progress {
     /// The groups that have lost their watermarks. The disks keep those until the loss is accepted, so that they
     /// still fit the newest data directory.
     unaccepted: Vec<GroupId>,
-    written: Vec<(GroupId, Watermark)>,
+    /// How far the replicas were at the last write.
+    written: Vec<LogIndex>,
 }
 
 impl RollbackDetector {
@@ -41,7 +45,8 @@ impl RollbackDetector {
         let mut progress = Progress::default();
         loop {
             worker.record(&self.advance_disks(&mut progress).await);
-            sleep(ROUND_INTERVAL).await;
+            let is_writing = self.disks.keeps_watermarks() && progress.unaccepted.is_empty();
+            sleep(if is_writing { ROUND_INTERVAL } else { IDLE_INTERVAL }).await;
         }
     }
 
@@ -64,10 +69,11 @@ impl RollbackDetector {
         if !progress.unchecked.is_empty() {
             return Ok(());
         }
-        let current = self.current_watermarks()?;
-        if current.groups != progress.written {
-            self.disks.write_watermarks(&records::encode(&current));
-            progress.written = current.groups;
+        let replicas = self.namespace_replicas();
+        let applied = Vec::from_iter(replicas.iter().map(Group::applied));
+        if applied != progress.written {
+            self.disks.write_watermarks(&records::encode(&self.watermarks_of(&replicas)?));
+            progress.written = applied;
         }
         Ok(())
     }
@@ -86,11 +92,15 @@ impl RollbackDetector {
         own
     }
 
-    fn current_watermarks(&self) -> Result<DiskWatermarks, ReplicaError> {
+    fn namespace_replicas(&self) -> Vec<Group> {
         let catalog = self.member.catalog.get();
         let ids = catalog.namespace_groups().map(|record| record.group).chain([GroupId::NAMESPACE]);
+        ids.filter_map(|id| self.replica(id)).collect()
+    }
+
+    fn watermarks_of(&self, replicas: &[Group]) -> Result<DiskWatermarks, ReplicaError> {
         let mut groups = Vec::new();
-        for group in ids.filter_map(|id| self.replica(id)) {
+        for group in replicas {
             groups.extend(group.history()?.watermark().map(|watermark| (group.id(), watermark)));
         }
         Ok(DiskWatermarks { cluster: self.member.cluster, node: self.member.id, groups })

@@ -9,6 +9,11 @@ use crate::chunk::disk::Disk;
 use crate::chunk::watermarks;
 
 impl Disks {
+    /// Whether any disk in service lies outside the data directory.
+    pub fn keeps_watermarks(&self) -> bool {
+        !self.outside_data_dir().is_empty()
+    }
+
     /// The watermarks that disks had when they came into service. Each is given out once.
     pub fn take_watermarks(&self) -> Vec<Vec<u8>> {
         let disks = self.outside_data_dir();
