@@ -212,7 +212,7 @@ pub(super) fn surplus(chunk: ChunkId, record: &ChunkRecord, nodes: &Nodes) -> Op
 }
 
 /// The copy that a chunk needs, if one can be made; `candidates` are in order of preference. A
-/// damaged replica is made anew where it is, unless `elsewhere` says that this was tried in vain.
+/// damaged replica is made anew where it is, unless `elsewhere` says that this was tried in vain and another node is free.
 pub(super) fn repair(
     chunk: ChunkId,
     record: &ChunkRecord,
@@ -236,7 +236,11 @@ pub(super) fn repair(
     let replaced = replaced.or(damaged).or_else(|| replicas().find(|node| nodes.is_awaited(*node)));
     let instead_of = replaced.filter(|_| record.replicas.len() >= CHUNK_REPLICAS);
     let good: Vec<_> = replicas().filter(|node| nodes.is_good(chunk, *node)).collect();
-    let target = nodes.locations.farthest(&good, &without(candidates, record))?;
+    let Some(target) = nodes.locations.farthest(&good, &without(candidates, record)) else {
+        // The earlier tries may have failed only because a source was away.
+        let in_place = copy(chunk, record, nodes, damaged?, None);
+        return (in_place.sources.len() > 1).then_some(in_place);
+    };
     Some(copy(chunk, record, nodes, target, instead_of))
 }
 

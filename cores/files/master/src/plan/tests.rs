@@ -223,7 +223,8 @@ fn a_damaged_replica_is_made_anew_where_it_is_and_read_last() {
     assert_eq!(found.sources, nodes(&[2, 3, 1]), "what nobody else has it may have");
     let found = repair(CHUNK, &record, &damaged, &nodes(&[4]), true).unwrap();
     assert_eq!((found.target, found.instead_of), (NodeId(4), Some(NodeId(1))));
-    assert_eq!(repair(CHUNK, &record, &damaged, &[], true), None, "there it stays");
+    let found = repair(CHUNK, &record, &damaged, &[], true).unwrap();
+    assert_eq!((found.target, found.instead_of), (NodeId(1), None), "no other node is free");
     assert_eq!(surplus(CHUNK, &record, &damaged), None);
     let four = sealed(&[1, 2, 3, 4]);
     assert_eq!(surplus(CHUNK, &four, &damaged), Some(NodeId(1)), "three good ones are left");
