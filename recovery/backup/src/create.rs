@@ -8,7 +8,7 @@ use onefold_image::{Cluster, Image, ImageError, Manifest, Source};
 use onefold_types::{ClusterId, Timestamp};
 
 use crate::batch::Packers;
-use crate::holds::Predecessor;
+use crate::holds::{self, Predecessor};
 use crate::index::Index;
 use crate::layers::Layering;
 use crate::listing::Listings;
@@ -138,8 +138,9 @@ impl Repository {
                     Some(journals) => journals.positions().await,
                     None => Positions::new(),
                 };
+                let lineage = holds::lineage(newest.as_ref(), source).await?;
                 let predecessor =
-                    Predecessor::judge(newest.as_ref(), &names, source, &positions).await?;
+                    Predecessor::judge(newest.as_ref(), &names, source, &lineage).await?;
                 let mut layering = Layering::whole(name, image, positions);
                 let known = if options.is_full {
                     Index::default()
@@ -148,7 +149,7 @@ impl Repository {
                 };
                 meter.begin(size(image));
                 let writer = Writer::new(self, &lock, name, source, known, meter, packers);
-                let backup = writer.run(layering, predecessor).await?;
+                let backup = writer.run(layering, predecessor, lineage.watermarks).await?;
                 checkpoints.push(name);
                 for name in checkpoints {
                     if let Err(error) = self.delete(&format!("{UNFINISHED}/{name}")).await {
@@ -178,7 +179,7 @@ impl Repository {
         let Some((mut outline, mut known)) = Outline::of(self, newest).await? else {
             return Ok(None);
         };
-        if newest.image.cluster != image.cluster || !source.shares_blobs_with(&newest.image).await {
+        if !continues(source, newest).await? {
             return Ok(None);
         }
         let packs = self.packs(PACKS).await?;
@@ -234,9 +235,7 @@ impl Repository {
         let unmetered = &Meter::new(0);
         let mut chain = None;
         for (at, backup) in earlier.iter().enumerate() {
-            // Another cluster has other bytes under the same numbers of chunks, and so has one that was set back.
-            let is_own = backup.image.cluster == source.manifest().cluster
-                && source.shares_blobs_with(&backup.image).await;
+            let is_own = continues(source, backup).await?;
             let is_taken_over = at == 0 && !is_own;
             match known.read(self, backup, is_own || is_taken_over).await {
                 Err(error) if error.is_damage() => tracing::warn!("{error}; it is stored anew"),
@@ -273,6 +272,14 @@ impl Repository {
         known.pieces.hide(is_given_up);
         Ok(known)
     }
+}
+
+/// Whether a backup's blobs and positions mean the same in the source. Another cluster has other bytes under the same
+/// numbers of chunks, and so may one that was set back.
+async fn continues(source: &dyn Source, earlier: &Backup) -> Result<bool, Error> {
+    Ok(earlier.image.cluster == source.manifest().cluster
+        && source.shares_blobs_with(&earlier.image).await
+        && source.lineage(&earlier.watermarks).await?.rolled_back.is_empty())
 }
 
 /// How much of each pack an index refers to.

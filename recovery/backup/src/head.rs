@@ -2,7 +2,7 @@
 
 use bytes::{Buf, Bytes};
 use futures::{StreamExt, stream};
-use onefold_image::{Manifest, Missing};
+use onefold_image::{Manifest, Missing, Watermarks};
 use onefold_types::{Revision, Timestamp};
 use onefold_worker::blocking;
 use serde::{Deserialize, Serialize};
@@ -39,6 +39,9 @@ pub struct Backup {
     /// The revision at which the cluster has noted its image.
     #[serde(default)]
     pub(crate) marked: Option<Revision>,
+    /// By these the next backup finds out whether some group was rolled back.
+    #[serde(default)]
+    pub(crate) watermarks: Watermarks,
     pub(crate) index: Vec<Piece>,
     /// Nothing unless some bucket had a journal.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -6,8 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use onefold_image::changes::Positions;
-use onefold_image::{Manifest, Missing, Source};
+use onefold_image::{Lineage, Manifest, Missing, Source, Watermarks};
 use serde::{Deserialize, Serialize};
 
 use crate::{Backup, BackupName, Error};
@@ -58,15 +57,13 @@ impl Predecessor {
         newest: Option<&Backup>,
         present: &[BackupName],
         source: &dyn Source,
-        positions: &Positions,
+        lineage: &Lineage,
     ) -> Result<Self, Error> {
         let Some(newest) = newest else { return Ok(Self::default()) };
-        let rollback =
-            newest.chain.as_ref().and_then(|chain| rolled_back(&chain.positions, positions));
         let mut holds = newest.holds.clone();
         holds.before_loss.retain(|name, _| present.contains(name));
         holds.before_damage.retain(|name| present.contains(name));
-        if let Some(loss) = loss_since(newest, source).await?.or(rollback) {
+        if let Some(loss) = loss_since(newest, source, lineage).await? {
             tracing::warn!("backup {} is held, because after it {loss}", newest.name);
             holds.before_loss.insert(newest.name, loss);
         }
@@ -86,39 +83,31 @@ impl Predecessor {
     }
 }
 
-async fn loss_since(earlier: &Backup, source: &dyn Source) -> Result<Option<String>, Error> {
+/// Compares a source with the watermarks of the newest backup, if that is of its cluster.
+pub(crate) async fn lineage(
+    newest: Option<&Backup>,
+    source: &dyn Source,
+) -> Result<Lineage, Error> {
+    let none = Watermarks::new();
+    let own = newest.filter(|backup| backup.image.cluster == source.manifest().cluster);
+    Ok(source.lineage(own.map_or(&none, |backup| &backup.watermarks)).await?)
+}
+
+async fn loss_since(
+    earlier: &Backup,
+    source: &dyn Source,
+    lineage: &Lineage,
+) -> Result<Option<String>, Error> {
     let image = source.manifest();
     if earlier.image.cluster == image.cluster {
-        if let Some(loss) = source.loss_since(&earlier.image, earlier.marked).await? {
-            return Ok(Some(loss));
-        }
-        if source.shares_blobs_with(&earlier.image).await {
-            return Ok(set_back(&earlier.image, image));
+        let noticed = source.loss_since(&earlier.image, earlier.marked).await?;
+        let loss = noticed.or_else(|| lineage.loss());
+        if loss.is_some() || source.shares_blobs_with(&earlier.image).await {
+            return Ok(loss);
         }
     }
     // Nothing says that this image goes on from the earlier one, so what it lacks may not have been deleted.
-    Ok(set_back(&earlier.image, image).or_else(|| shrunk(&earlier.image, image)))
-}
-
-/// Names a keyspace whose history has become shorter.
-fn set_back(earlier: &Manifest, later: &Manifest) -> Option<String> {
-    earlier.keyspaces.iter().find_map(|before| {
-        let now = &later.keyspace(&before.name)?.head;
-        let went_back = now.line == before.head.line && now.revision < before.head.revision;
-        went_back.then(|| {
-            format!("the keyspace {:?} went back to revision {}", before.name, now.revision)
-        })
-    })
-}
-
-/// Names a bucket whose journal has become shorter, or has as many rows and other ones.
-fn rolled_back(earlier: &Positions, later: &Positions) -> Option<String> {
-    earlier.iter().find_map(|(bucket, before)| {
-        let now = later.get(bucket).filter(|now| now.epoch == before.epoch)?;
-        let has_other_rows = now.row == before.row && now.checksum != before.checksum;
-        let went_back = now.row < before.row || has_other_rows;
-        went_back.then(|| format!("the bucket {bucket:?} went back to an earlier state"))
-    })
+    Ok(shrunk(&earlier.image, image))
 }
 
 /// Names a keyspace or a bucket that has less than before.
@@ -145,20 +134,4 @@ pub(crate) fn on(name: BackupName, kept: &[Backup], expired: &[Backup]) -> Optio
     let partial = kept.iter().rfind(|backup| backup.holds.before_damage.contains(&name))?;
     let reason = format!("{} could not be read", partial.missing);
     Some(Held { name, reason, is_permanent: false })
-}
-
-#[cfg(test)]
-mod tests {
-    use onefold_files_api::journal::ChangeCursor;
-
-    use super::*;
-
-    #[test]
-    fn a_journal_that_goes_back_within_its_epoch_shows_a_rollback() {
-        let at = |epoch, row| Positions::from([("docs".to_owned(), ChangeCursor::new(epoch, row))]);
-        assert!(rolled_back(&at(1, 9), &at(1, 3)).is_some());
-        for later in [at(1, 9), at(1, 12), at(2, 3), Positions::new()] {
-            assert_eq!(rolled_back(&at(1, 9), &later), None);
-        }
-    }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::join_all;
 use onefold_image::pages::Pager;
-use onefold_image::{Blob, Missing, Part, Source};
+use onefold_image::{Blob, Missing, Part, Source, Watermarks};
 
 use crate::batch::{self, Backlog, Batch, Packers, bytes_of};
 use crate::holds::{Holds, Predecessor};
@@ -85,6 +85,7 @@ impl<'a> Writer<'a> {
                 missing: Missing::default(),
                 holds: Holds::default(),
                 marked: source.marked(),
+                watermarks: Watermarks::new(),
                 index: Vec::new(),
                 chain: None,
                 has_split_blobs: false,
@@ -99,9 +100,11 @@ impl<'a> Writer<'a> {
         mut self,
         layering: Layering,
         predecessor: Predecessor,
+        watermarks: Watermarks,
     ) -> Result<Backup, Error> {
         let Layering { mut chain, buckets, outline } = layering;
         self.outline = outline;
+        self.backup.watermarks = watermarks;
         match self.copy(buckets).await {
             // The target is in order, so what it has can serve the next attempt.
             Err(error @ Error::Image(_)) => {

@@ -15,7 +15,7 @@ use onefold_files::{Query, StoredChunks};
 use onefold_image::methods::ReadRequest;
 use onefold_image::records::Unfinished;
 use onefold_image::server::{self, Contents, Head, contents};
-use onefold_image::{Blob, ImageError, Manifest, Part, Source};
+use onefold_image::{Blob, ImageError, Lineage, Manifest, Part, Source, Watermarks};
 use onefold_node_core::catalog::KeyspaceRecord;
 use onefold_types::{GroupId, NodeId};
 use onefold_worker::try_blocking;
@@ -115,6 +115,14 @@ impl Source for StoppedImage {
     /// The folders may be of any moment.
     async fn shares_blobs_with(&self, _: &Manifest) -> bool {
         false
+    }
+
+    async fn lineage(&self, earlier: &Watermarks) -> Result<Lineage, ImageError> {
+        let mut lineage = Lineage::default();
+        for (&group, history) in &self.nodes.histories {
+            lineage.add(group, server::describe(&self.nodes.catalog, group), history, earlier);
+        }
+        Ok(lineage)
     }
 
     fn pages(&self, part: &Part) -> BoxStream<'_, Result<Bytes, ImageError>> {

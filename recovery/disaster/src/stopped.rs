@@ -12,7 +12,7 @@ use onefold_log::{Log, LogOptions};
 use onefold_node_core::catalog::{Catalog, KeyspaceRecord};
 use onefold_node_core::records::Record;
 use onefold_node_core::recovery::{Positions, newest};
-use onefold_replica::LogSummary;
+use onefold_replica::{History, LogSummary};
 use onefold_table::{FjallTable, SpaceView, Table, TableOptions};
 use onefold_types::{ClusterId, GroupId, Timestamp};
 use tempfile::TempDir;
@@ -32,6 +32,7 @@ pub(crate) struct StoppedNode {
     /// What the damage of its log costs.
     losses: Vec<String>,
     summaries: BTreeMap<GroupId, LogSummary>,
+    histories: BTreeMap<GroupId, History>,
     views: BTreeMap<GroupId, SpaceView>,
     chunks: StoredChunks,
     // The table has to be closed before its files are removed: fields are dropped in this order.
@@ -67,9 +68,11 @@ impl StoppedNode {
         let newest_entry = replicas.values().map(|it| it.time()).max().unwrap_or_default();
         let mut views = BTreeMap::new();
         let mut summaries = BTreeMap::new();
-        for (group, replica) in replicas {
+        let mut histories = BTreeMap::new();
+        for (group, mut replica) in replicas {
             summaries.insert(group, replica.summary());
             views.insert(group, replica.replay()?);
+            histories.insert(group, replica.history());
         }
         let ReadOnlyDataDir { path, chunk_cluster, node, .. } = &data_dir;
         let chunks = StoredChunks::open(vault.clone(), &path.join("chunks"), *chunk_cluster, *node)
@@ -81,6 +84,7 @@ impl StoppedNode {
             is_log_damaged,
             losses,
             summaries,
+            histories,
             views,
             chunks,
             _table: table,
@@ -105,6 +109,8 @@ pub struct StoppedNodes {
     pub(crate) cluster: ClusterId,
     /// The newest state of each group; the cluster's own three are there.
     pub(crate) views: BTreeMap<GroupId, SpaceView>,
+    /// The history that has led to each of these states.
+    pub(crate) histories: BTreeMap<GroupId, History>,
     pub(crate) namespace: Namespaces,
     pub(crate) catalog: Catalog,
     pub(crate) nodes: Vec<StoppedNode>,
@@ -127,10 +133,12 @@ impl StoppedNodes {
         let nodes: Vec<_> =
             data_dirs.into_iter().map(StoppedNode::open).collect::<Result<_, _>>()?;
         let mut views = BTreeMap::new();
+        let mut histories = BTreeMap::new();
         let sources = of_first_history(&nodes);
         for (group, position) in newest(sources.iter().map(|node| &node.positions)) {
             let holder = sources.iter().find(|node| node.positions.get(&group) == Some(&position));
             views.extend(holder.map(|node| (group, node.views[&group].clone())));
+            histories.extend(holder.map(|node| (group, node.histories[&group].clone())));
         }
         if let Some(group) = lacking_common_group(&views) {
             let paths: Vec<_> = paths.iter().map(|path| path.display().to_string()).collect();
@@ -144,7 +152,7 @@ impl StoppedNodes {
         let time = nodes.iter().map(|node| node.newest_entry).max().unwrap_or_default();
         let namespace = Namespaces::of(&views, time).map_err(RecoveryError::data)?;
         views.extend(namespace.views.clone());
-        Ok(Self { cluster, views, namespace, catalog, nodes })
+        Ok(Self { cluster, views, histories, namespace, catalog, nodes })
     }
 
     /// What damaged logs lack, in words for an operator.

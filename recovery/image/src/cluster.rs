@@ -52,6 +52,17 @@ impl Cluster {
         Ok(self.call::<M>(Class::Call, request, Bytes::new()).await?.0)
     }
 
+    /// As [`ask`](Self::ask), but answers nothing where the node's release lacks the method.
+    pub(crate) async fn ask_if_supported<M: Method>(
+        &self,
+        request: &M::Request,
+    ) -> Result<Option<M::Response>, ImageError> {
+        match self.nodes.call::<M>(request, Bytes::new(), attempts(Class::Call)).await {
+            Err(error) if error.remote_code() == Some(RemoteCode::Unsupported) => Ok(None),
+            reply => Ok(Some(reply?.response)),
+        }
+    }
+
     /// The bytes of a blob of an image that somebody holds.
     ///
     /// # Errors

@@ -12,8 +12,8 @@ use onefold_kv::StoreHead;
 use onefold_types::{ChunkId, ClusterId, Feature, Revision, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::ImageError;
 use crate::changes::Journals;
+use crate::{ImageError, Lineage, Watermarks};
 
 /// The latest format of images: that of a cluster from level 4 on, whose records may be tagged.
 pub const FORMAT: u32 = 2;
@@ -75,6 +75,12 @@ pub trait Source: Send + Sync {
     ) -> Result<Option<String>, ImageError> {
         let _ = (earlier, marked);
         Ok(None)
+    }
+
+    /// Compares it with the watermarks of an earlier image of its cluster.
+    async fn lineage(&self, earlier: &Watermarks) -> Result<Lineage, ImageError> {
+        let _ = earlier;
+        Ok(Lineage::default())
     }
 
     /// Exactly the bytes of a blob. [`ImageError::Unreadable`] says that only this one is lost.

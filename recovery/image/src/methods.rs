@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::changes::{Positions, Scope};
 use crate::records::Unfinished;
-use crate::{Blob, Manifest, Part, Step};
+use crate::{Blob, Lineage, Manifest, Part, Step, Watermarks};
 
 methods! {
     /// Takes an image; the request says whether that is a round of a standby or a look of a loader.
@@ -41,6 +41,8 @@ methods! {
     536 pub GetChanged "image.changed" (HeldBucket, ChangeCursor) => Option<(Vec<Scope>, Option<ChangeCursor>)>, Administer on Cluster;
     /// The next pages of a bucket, with only the keys in these scopes.
     537 pub ReadScopes "image.read_scopes" (HeldBucket, Vec<Scope>, Option<BucketPlace>) => Pages, Administer on Cluster;
+    /// Compares the groups whose views this node holds with earlier watermarks; for the root's holder, all groups.
+    538 pub GetLineage "image.lineage" (u64, NodeId, Watermarks) => Lineage, Administer on Cluster;
     /// As `Store`, in chunks of buckets with this setting.
     539 pub StoreAs "image.store_as" Storage => Vec<Extent>, Administer on Cluster;
 }

@@ -12,7 +12,7 @@ use onefold_files::image::{BucketImage, BucketPlace, HIDDEN};
 use onefold_files::journal::ChangeCursor;
 use onefold_kv::{DeleteRangeRequest, Operation, PutRequest, RangeRequest, TxnRequest};
 use onefold_transport::{Class, Method};
-use onefold_types::{NodeId, Revision, Timestamp};
+use onefold_types::{GroupId, NodeId, Revision, Timestamp};
 use onefold_worker::spawn;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
@@ -23,11 +23,11 @@ use crate::changes::{
     JOURNALED_FILES_MIN, Journals, Positions, SCOPES_BYTES_MAX, Scopes, bytes_of,
 };
 use crate::methods::{
-    CHANGED_ROWS_MAX, Condition, Cursor, GetChanged, GetPositions, GetStamps, HeldBucket, Hold,
-    Pages, Read, ReadRequest, ReadScopes, Stamps, Take, Taken,
+    CHANGED_ROWS_MAX, Condition, Cursor, GetChanged, GetLineage, GetPositions, GetStamps,
+    HeldBucket, Hold, Pages, Read, ReadRequest, ReadScopes, Stamps, Take, Taken,
 };
 use crate::records::{REVIVAL, TAKEN, Unfinished, given_up_since};
-use crate::{Blob, Cluster, ImageError, Manifest, Part, Source};
+use crate::{Blob, Cluster, ImageError, Lineage, Manifest, Part, Source, Watermarks};
 
 /// How often the nodes hear that the image is still needed.
 const HOLD_INTERVAL: Duration = Duration::from_secs(15);
@@ -148,6 +148,11 @@ impl Image {
         let request = TxnRequest { compare: Vec::new(), success, failure: Vec::new() };
         self.marked = Some(self.cluster.system().txn(request).await?.header.revision);
         Ok(())
+    }
+
+    /// The group of one of its keyspaces.
+    pub fn group_of(&self, keyspace: &str) -> Option<GroupId> {
+        self.taken.keyspaces.get(keyspace).map(|(_, group)| *group)
     }
 
     /// How the cluster was.
@@ -307,6 +312,15 @@ impl Source for Image {
             return Ok(Some("the cluster was set back to an earlier state".to_owned()));
         }
         given_up_since(system, marked).await
+    }
+
+    async fn lineage(&self, earlier: &Watermarks) -> Result<Lineage, ImageError> {
+        let (root_holder, _) = self.taken.files;
+        let request = (self.taken.id, root_holder, earlier.clone());
+        match self.cluster.ask_if_supported::<GetLineage>(&request).await {
+            Err(ImageError::Cluster(reason)) => Err(ImageError::Lost(reason)),
+            answer => Ok(answer?.unwrap_or_default()),
+        }
     }
 
     async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError> {

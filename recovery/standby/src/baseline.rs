@@ -18,14 +18,6 @@ pub(crate) struct Baseline {
 }
 
 impl Baseline {
-    /// A bucket whose stamp is lower now within the same group, which that group's rollback alone explains.
-    pub(crate) fn rolled_back<'a>(&self, now: &'a Stamps) -> Option<&'a String> {
-        now.iter().find_map(|(bucket, (group, stamp))| {
-            let (former_group, former_stamp) = self.stamps.get(bucket)?;
-            (group == former_group && stamp < former_stamp).then_some(bucket)
-        })
-    }
-
     /// What is still equal, given how both clusters stand at the beginning of the next round.
     pub(crate) fn alike(&self, now: &Self) -> Alike {
         let is_intact = |name: &String| match self.own_positions.get(name) {
@@ -53,14 +45,6 @@ mod tests {
             positions: [("a".to_owned(), ChangeCursor::new(1, stamp))].into(),
             own_positions: [("a".to_owned(), ChangeCursor::new(own_epoch, 0))].into(),
         }
-    }
-
-    #[test]
-    fn a_lower_stamp_shows_a_rollback_unless_the_bucket_has_moved() {
-        let before = baseline(5, 1);
-        assert!(before.rolled_back(&baseline(4, 1).stamps).is_some());
-        assert_eq!(before.rolled_back(&baseline(5, 1).stamps), None);
-        assert_eq!(before.rolled_back(&[("a".to_owned(), (GroupId(17), 1))].into()), None);
     }
 
     #[test]

@@ -8,8 +8,8 @@ use onefold_image::changes::Journals;
 use onefold_image::methods::Condition;
 use onefold_image::records::{ORDER, Unfinished};
 use onefold_image::{
-    Alike, BucketImage, Cluster, Copier, Damage, Gaps, Image, ImageError, Keys, Loader, Plan, Sink,
-    Source, Step,
+    Alike, BucketImage, Cluster, Copier, Damage, Gaps, Image, ImageError, Keys, Lineage, Loader,
+    Plan, Sink, Source, Step,
 };
 use onefold_kv::{DeleteRangeRequest, Operation, RangeRequest};
 use onefold_types::Revision;
@@ -228,7 +228,8 @@ impl Follower {
         }
         source.manifest().check_target(own.manifest())?;
         let mark = Mark::read(&self.primary, own.manifest().cluster).await?;
-        if let Some(loss) = self.accepted_loss(&mark, &source, &own).await? {
+        let lineage = source.lineage(&self.state.seen.watermarks).await?;
+        if let Some(loss) = self.accepted_loss(&mark, &lineage, &source, &own).await? {
             own.forget_histories(&loss.keyspaces);
         }
         let revision = mark.read;
@@ -241,7 +242,7 @@ impl Follower {
             State { holds: Some(moment), problem: None, loss: None, ..self.state.clone() };
         done.seen.revision = revision;
         done.seen.marked = marked;
-        done.seen.files_index = condition.files.0;
+        done.seen.watermarks = lineage.watermarks;
         if let Some(baseline) = &baseline {
             done.seen.groups = baseline.stamps.values().map(|(group, _)| *group).collect();
         }
@@ -329,6 +330,7 @@ impl Follower {
     async fn accepted_loss(
         &mut self,
         mark: &Mark,
+        lineage: &Lineage,
         source: &Image,
         own: &Image,
     ) -> Outcome<Option<Loss>> {
@@ -337,16 +339,9 @@ impl Follower {
         if self.state.holds.is_none() && seen.revision == Revision::ZERO {
             return Ok(None);
         }
-        let found = Loss::find(
-            &self.primary,
-            mark,
-            source,
-            own,
-            seen,
-            &self.baseline,
-            self.before.is_none(),
-        )
-        .await?;
+        let found =
+            Loss::find(&self.primary, mark, source, own, seen, lineage, self.before.is_none())
+                .await?;
         // Half of a first copy is not kept, but it must not be completed from another history either.
         let Some(holds) = self.state.holds else { return Ok(found) };
         if let Some(mut loss) = found {

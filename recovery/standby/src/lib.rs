@@ -18,6 +18,7 @@
 pub mod api;
 mod baseline;
 mod bound;
+mod compact;
 mod follower;
 mod loss;
 mod mark;

@@ -7,12 +7,11 @@ use onefold_files::image::HIDDEN;
 use onefold_files::methods::ListGroups;
 use onefold_image::pages::Entries;
 use onefold_image::records::{REVIVAL, given_up_since};
-use onefold_image::{Cluster, Image, ImageError, KeyspaceImage, Part, Source};
+use onefold_image::{Cluster, Image, ImageError, KeyspaceImage, Lineage, Part, Source, Watermarks};
 use onefold_kv::{KeyValue, RangeRequest, StoreEntry, StoreHead};
 use onefold_types::{GroupId, Revision};
 use serde::{Deserialize, Serialize};
 
-use crate::baseline::Baseline;
 use crate::mark::Mark;
 
 /// A revived keyspace skips twice as many revisions, less those that it has lost. No system keyspace writes so many
@@ -29,9 +28,9 @@ pub(crate) struct Seen {
     pub(crate) marked: Revision,
     /// The groups of its namespace that had buckets.
     pub(crate) groups: BTreeSet<GroupId>,
-    /// The sum of the log indexes that the groups of its namespace had applied.
-    #[serde(default)]
-    pub(crate) files_index: u64,
+    /// How far the logs of its groups were.
+    #[serde(default, with = "crate::compact")]
+    pub(crate) watermarks: Watermarks,
 }
 
 /// What the standby has and its primary has lost.
@@ -52,7 +51,7 @@ impl Loss {
         image: &Image,
         own_image: &Image,
         seen: &Seen,
-        baseline: &Baseline,
+        lineage: &Lineage,
         is_resumed: bool,
     ) -> Result<Option<Self>, ImageError> {
         let own = own_image.manifest();
@@ -66,16 +65,7 @@ impl Loss {
             let keyspaces = own.keyspaces.iter().map(|keyspace| keyspace.name.clone()).collect();
             return Ok(Some(Self { what, keyspaces }));
         }
-        let mut what = None;
-        if image.condition().files.1 < seen.files_index {
-            what = Some("its files are in an earlier state than before".to_owned());
-        } else if (is_resumed || image.condition().files.1 > seen.files_index)
-            && !baseline.stamps.is_empty()
-            && let Some(bucket) = baseline.rolled_back(&image.stamps().await)
-        {
-            // The writes to other groups hide that in the sum.
-            what = Some(format!("its bucket {bucket:?} is in an earlier state than before"));
-        }
+        let mut what = lineage.loss();
         // A round of release 0.3.0 has left no revision to compare with.
         if seen.revision > Revision::ZERO {
             what = given_up_since(primary.system(), seen.revision).await?.or(what);
@@ -96,6 +86,11 @@ impl Loss {
                     "its keyspace {name:?} went back from revision {revision} to {shared}"
                 ));
                 keyspaces.insert(name.clone());
+            } else if image
+                .group_of(&here.name)
+                .is_some_and(|group| lineage.rolled_back.contains_key(&group))
+            {
+                keyspaces.insert(here.name.clone());
             } else if let Some(there) = there
                 && (is_resumed || there.head.revision > here.head.revision)
                 && can_compare(&here.head, &there.head)
@@ -162,8 +157,8 @@ fn can_compare(here: &StoreHead, there: &StoreHead) -> bool {
     here.line == there.line && here.revision > oldest
 }
 
-/// The first change that an image has under the last revision of a keyspace of the standby. Nothing else shows that
-/// the machines of just this keyspace were set back, once it has been written to as often again.
+/// The first change that an image has under the last revision of a keyspace of the standby. It shows a fork within one
+/// term, which watermarks miss: that of a keyspace whose machines were set back with their memory.
 async fn last_change(image: &Image, here: &KeyspaceImage) -> Result<Option<KeyValue>, ImageError> {
     let revision = here.head.revision;
     let pages = image.pages_since(&Part::Keyspace(here.name.clone()), Revision(revision.get() - 1));

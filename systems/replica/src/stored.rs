@@ -14,7 +14,7 @@ use onefold_types::{LogIndex, NodeId, Term, Timestamp};
 
 use crate::start::open_state;
 use crate::state::{GroupState, time_of_command};
-use crate::{GroupSpec, HostError, LogSummary, persist};
+use crate::{GroupSpec, History, HostError, LogSummary, persist};
 
 /// Bytes that one round of a replay writes to the table.
 const REPLAY_ROUND_BYTES: usize = 1 << 20;
@@ -62,6 +62,11 @@ impl StoredReplica {
     /// What tells whether another replica has forked from this one.
     pub fn summary(&self) -> LogSummary {
         LogSummary::new(self.state.history(), &self.raft, None)
+    }
+
+    /// The history of the entries that are applied.
+    pub fn history(&self) -> History {
+        self.state.history()
     }
 
     /// The group's members by the latest configuration in this log.
@@ -122,7 +127,7 @@ impl StoredReplica {
     ///
     /// # Panics
     /// When it [has no state](Self::has_state).
-    pub fn replay(mut self) -> Result<SpaceView, HostError> {
+    pub fn replay(&mut self) -> Result<SpaceView, HostError> {
         assert!(self.has_state(), "there is no state that the log could be applied to");
         while !self.unapplied.is_empty() {
             self.state.apply(&mut self.unapplied, REPLAY_ROUND_BYTES)?;

@@ -4,8 +4,11 @@ use std::fs;
 use std::os::unix::fs::FileExt;
 
 use async_trait::async_trait;
+use onefold_client::Client;
 use onefold_client::files::image::{LoadStep, Slot};
-use onefold_image::{Copier, Damage, Image, ImageError, Plan, Sink, Step};
+use onefold_image::{
+    Cluster, Copier, Damage, Image, ImageError, Plan, Sink, Source, Step, Watermarks,
+};
 
 use crate::encrypted::site::Site;
 use crate::images::reach;
@@ -100,6 +103,55 @@ fn a_standby_heals_itself_and_keeps_its_copy_of_what_the_primary_cannot_read() {
     site.must(&at(1, "onefold fs put a /docs/moved; onefold fs put b /docs/kept"));
     site.until(&at(2, "onefold fs cat /docs/kept | cmp - b; fails onefold fs stat /docs/a"));
     site.must(&at(2, "onefold standby switch; onefold fs cat /docs/moved | cmp - a"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_group_that_was_set_back_is_found_although_it_has_more_entries_by_now() {
+    let mut site = Site::new();
+    let restart = |site: &mut Site, meanwhile: &str| {
+        site.kill(1);
+        site.must(meanwhile);
+        site.start(1, "--namespace-groups 1");
+        site.until(&at(1, "onefold fs groups | grep files/1"));
+    };
+    let write = |count: u32| {
+        at(
+            1,
+            &format!(
+                "for n in $(seq {count}); do onefold kv put $n x; echo x | onefold fs put - /docs/$n; done"
+            ),
+        )
+    };
+    let address = site.must("printf %s $PEER1");
+    let lineage = async |earlier: &Watermarks| {
+        let client = Client::new(vec![address.clone()]).expect("an address");
+        let image = Image::take(&Cluster::new(client.any_node().clone())).await.expect("an image");
+        image.lineage(earlier).await.expect("the image is held")
+    };
+    restart(&mut site, ":");
+    site.until(&at(1, "onefold fs mkdir /docs"));
+    site.until(&at(
+        1,
+        "onefold fs groups --move /docs --to files/1 || onefold fs groups --buckets | grep files/1",
+    ));
+    let first = lineage(&Watermarks::new()).await;
+    restart(&mut site, "cp -a n1 old");
+    site.must(&write(1));
+    site.must(&at(1, "onefold backup create saved"));
+    let second = lineage(&first.watermarks).await;
+    assert_eq!(second.loss(), None, "a restart loses nothing");
+
+    restart(&mut site, "rm -r n1; mv old n1");
+    site.must(&write(5));
+    let names = Vec::from_iter(lineage(&second.watermarks).await.rolled_back.into_values());
+    for name in ["the group kv", "the group files/1"] {
+        assert!(names.iter().any(|found| found == name), "{names:?}");
+    }
+
+    // A backup of stopped nodes looks for no mark, so only the watermarks can hold its predecessor.
+    site.kill(1);
+    site.must("onefold backup create saved --data-dir n1");
+    site.must("onefold backup prune saved --keep-last 1 2>&1 | grep 'stays.*set back'");
 }
 
 struct Recorder(Vec<Step>);

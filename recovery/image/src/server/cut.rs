@@ -13,20 +13,20 @@ use futures::stream::FuturesUnordered;
 use onefold_admin::{KeyspaceState, group_name};
 use onefold_files::{GroupState, TransferId, finished, unfinished};
 use onefold_kv::StoreHead;
-use onefold_node_core::catalog::KeyspaceRecord;
+use onefold_node_core::catalog::{Catalog, KeyspaceRecord};
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use onefold_types::{ClusterId, GroupId, NodeId, Timestamp};
 use onefold_worker::try_blocking;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use super::{ImageServer, from_call, from_files, pins, read, unavailable};
+use super::{ImageServer, from_call, from_files, lineage, pins, read, unavailable};
 
 /// The longest that writes wait for one attempt.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// How long a node may take to say how its groups stand. They take writes meanwhile.
-const PIN_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const PIN_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The time between two attempts, in which writes go on; and for how long attempts are made.
 const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
@@ -114,7 +114,8 @@ async fn pin(
     let applied: Vec<_> = namespaces.iter().map(|it| it.applied().get()).collect();
     let views = try_join_all(wanted.into_iter().map(async |(group, pause)| {
         let late = || {
-            unavailable(format!("{} was too slow, or changed its leader", describe(server, group)))
+            let name = describe(&server.member.catalog.get(), group);
+            unavailable(format!("{name} was too slow, or changed its leader"))
         };
         let view = pause.ok_or_else(late)?.view().await.map_err(unavailable)?;
         Ok::<_, RemoteError>((group, view.ok_or_else(late)?))
@@ -198,6 +199,7 @@ async fn attempt(server: &ImageServer, id: u64, nodes: &[NodeId]) -> Result<Take
         let root = leaders[&GroupId::NAMESPACE];
         peers.ask::<Delegate>(root, &(id, elsewhere), PIN_TIMEOUT).await.map_err(from_call)?;
     }
+    lineage::announce_holders(server, id, &leaders).await?;
     Ok(Taken {
         id,
         manifest,
@@ -327,8 +329,9 @@ async fn pause(
     Ok(leaders)
 }
 
-fn describe(server: &ImageServer, group: GroupId) -> String {
-    match server.member.catalog.get().of_group(group).filter(|_| group.is_keyspace()) {
+/// What a group is called in a sentence.
+pub fn describe(catalog: &Catalog, group: GroupId) -> String {
+    match catalog.of_group(group).filter(|_| group.is_keyspace()) {
         Some(record) => format!("the keyspace {}", record.name),
         None => format!("the group {}", group_name(group)),
     }
@@ -340,7 +343,10 @@ fn describe(server: &ImageServer, group: GroupId) -> String {
 fn leaderless(server: &ImageServer, group: GroupId) -> RemoteError {
     let catalog = server.member.catalog.get();
     let Some(KeyspaceRecord { name, members, .. }) = catalog.of_group(group) else {
-        return unavailable(format!("{} has no leader", describe(server, group)));
+        return unavailable(format!(
+            "{} has no leader",
+            describe(&server.member.catalog.get(), group)
+        ));
     };
     let nodes: Vec<_> = members.iter().map(ToString::to_string).collect();
     let (command, lost) = match group.is_keyspace() {
@@ -351,7 +357,7 @@ fn leaderless(server: &ImageServer, group: GroupId) -> RemoteError {
         "{} has no leader, since a majority of its nodes ({}) does not answer; start them. If they \
          are gone for good, `onefold node revive` goes on from a replica that is left. Only if none is left, \
          run `onefold {command}` and restore {lost} from a standby or an earlier backup",
-        describe(server, group),
+        describe(&server.member.catalog.get(), group),
         nodes.join(", ")
     );
     RemoteError::new(RemoteCode::NotLeader, reason)

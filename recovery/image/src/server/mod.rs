@@ -5,12 +5,14 @@
 //! pins      the views that this node holds
 //! read      pages of a view; `listing` makes those of a bucket
 //! journals  what has changed in a bucket of a view
+//! lineage   whether the groups of the views continue an earlier image
 //! apply     the steps of a load, each at a node that has its group
 //! ```
 
 mod apply;
 mod cut;
 mod journals;
+mod lineage;
 mod listing;
 mod pins;
 mod read;
@@ -28,7 +30,7 @@ use onefold_transport::{AnyNode, CallError, RemoteCode, RemoteError, Router};
 use onefold_types::Feature;
 use onefold_worker::Worker;
 
-pub use self::cut::{Contents, Head, contents};
+pub use self::cut::{Contents, Head, contents, describe};
 use self::pins::Pins;
 pub use self::read::{head, pages};
 use crate::methods::{Claim, Keep, ReadBlob, Store, StoreAs};
@@ -98,6 +100,7 @@ fn register(server: &Arc<ImageServer>, router: &mut Router) {
     pins::register(server, router);
     read::register(server, router);
     journals::register(server, router);
+    lineage::register(server, router);
     apply::register(server, router);
     router.answer(Claim, server, async |server, ()| {
         require_level(&server.member).await?;

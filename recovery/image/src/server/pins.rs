@@ -37,6 +37,8 @@ struct Pinned {
     views: BTreeMap<GroupId, SpaceView>,
     /// With the view of the root: who holds the buckets of the other groups.
     delegates: BTreeMap<String, Holder>,
+    /// With the view of the root: all other nodes that hold views.
+    other_holders: BTreeSet<NodeId>,
     until: Instant,
 }
 
@@ -64,6 +66,7 @@ impl Pins {
                     pauses,
                     views: BTreeMap::new(),
                     delegates: BTreeMap::new(),
+                    other_holders: BTreeSet::new(),
                     until: Instant::now() + PAUSED_TIME,
                 },
             );
@@ -103,11 +106,31 @@ impl Pins {
         self.all().get(&id).map(|it| it.delegates.values().copied().collect()).unwrap_or_default()
     }
 
+    pub(super) fn set_other_holders(&self, id: u64, holders: BTreeSet<NodeId>) {
+        if let Some(pinned) = self.all().get_mut(&id) {
+            pinned.other_holders = holders;
+        }
+    }
+
+    /// The groups whose views are here, and, if the root is among them, the nodes that hold the other views.
+    pub(super) fn groups_and_other_holders(
+        &self,
+        id: u64,
+    ) -> Result<(Vec<GroupId>, BTreeSet<NodeId>), RemoteError> {
+        let all = self.all();
+        let pinned = all.get(&id).ok_or_else(forgotten)?;
+        Ok((pinned.views.keys().copied().collect(), pinned.other_holders.clone()))
+    }
+
     pub(super) fn view(&self, id: u64, group: GroupId) -> Result<SpaceView, RemoteError> {
         let view = self.all().get(&id).and_then(|pinned| pinned.views.get(&group).cloned());
-        let reason = "a node that held it was restarted, or did not hear of it for two minutes";
-        view.ok_or_else(|| RemoteError::new(RemoteCode::Stale, reason))
+        view.ok_or_else(forgotten)
     }
+}
+
+fn forgotten() -> RemoteError {
+    let reason = "a node that held it was restarted, or did not hear of it for two minutes";
+    RemoteError::new(RemoteCode::Stale, reason)
 }
 
 pub(super) fn register(server: &Arc<ImageServer>, router: &mut Router) {
@@ -121,6 +144,7 @@ pub(super) fn register(server: &Arc<ImageServer>, router: &mut Router) {
 pub(super) async fn hold(server: &ImageServer, id: u64, mut nodes: Vec<NodeId>, is_needed: bool) {
     if let Some(pinned) = server.pins.all().get(&id) {
         nodes.extend(pinned.delegates.values().map(|(node, _)| *node));
+        nodes.extend(&pinned.other_holders);
         nodes.sort_unstable();
         nodes.dedup();
     }
