@@ -12,7 +12,7 @@ use onefold_image::{Blob, ImageError};
 use onefold_worker::blocking;
 
 use crate::index::Pieces;
-use crate::pack::Packer;
+use crate::pack::{Packer, Redundancy};
 use crate::piece::{Digest, Piece};
 use crate::{Error, Repository};
 
@@ -152,7 +152,7 @@ pub(crate) trait Packers: Send + Sync {
 /// A batch in the memory of a packer, between its two steps.
 pub(crate) struct ReadBatch {
     repository: Repository,
-    pieces: Vec<(Digest, Bytes)>,
+    pieces: Vec<(Digest, Bytes, Redundancy)>,
 }
 
 impl ReadBatch {
@@ -169,20 +169,23 @@ impl ReadBatch {
                 return Err(ImageError::Unreadable(reason).into());
             }
             let codec = repository.codec.clone();
-            pieces.push(blocking(move || (codec.digest(&plain), plain)).await);
+            let redundancy = Redundancy::for_blobs(blobs);
+            pieces.push(blocking(move || (codec.digest(&plain), plain, redundancy)).await);
         }
         Ok(Self { repository, pieces })
     }
 
     pub(crate) fn digests(&self) -> Vec<Digest> {
-        self.pieces.iter().map(|(digest, _)| *digest).collect()
+        self.pieces.iter().map(|(digest, ..)| *digest).collect()
     }
 
     /// Stores the pieces with these digests, as far as it has them.
     pub(crate) async fn store(self, digests: &[Digest]) -> Result<Vec<Piece>, Error> {
         let (mut packer, mut stored) = (Packer::new(&self.repository), Pieces::default());
-        for (digest, plain) in self.pieces.into_iter().filter(|(it, _)| digests.contains(it)) {
-            packer.add_digested(&mut stored, digest, plain).await?;
+        for (digest, plain, redundancy) in self.pieces {
+            if digests.contains(&digest) {
+                packer.add_digested(&mut stored, digest, plain, redundancy).await?;
+            }
         }
         packer.flush().await?;
         Ok(stored.all().to_vec())

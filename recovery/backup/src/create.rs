@@ -17,7 +17,7 @@ use crate::outline::Outline;
 use crate::piece::{PackId, Piece};
 use crate::repository::{BACKUPS, DAMAGED, PACKS, UNFINISHED};
 use crate::writer::Writer;
-use crate::{Backup, BackupName, Error, Meter, Repository, take_over};
+use crate::{Backup, BackupName, Error, Meter, Repository, parity, take_over};
 
 /// Checkpoints of earlier attempts that are looked at.
 const CHECKPOINTS_MAX: usize = 8;
@@ -290,7 +290,10 @@ fn used_bytes(index: &Index) -> BTreeMap<PackId, u64> {
     }
     let mut used = BTreeMap::new();
     for (piece, in_blobs) in index.pieces.all().iter().zip(in_blobs) {
-        let (stored, plain) = (u64::from(piece.stored_bytes), u64::from(piece.plain_bytes));
+        // A small pack would otherwise pass for garbage because of its parity.
+        let stored =
+            u64::from(piece.stored_bytes) + parity::bytes(piece.stored_bytes as usize) as u64;
+        let plain = u64::from(piece.plain_bytes);
         let is_whole = in_blobs == 0 || in_blobs >= plain;
         *used.entry(piece.pack).or_default() +=
             if is_whole { stored } else { stored * in_blobs / plain };

@@ -8,7 +8,7 @@ use onefold_types::ClusterId;
 use crate::BackupName;
 
 /// How the read of a bad sector fails.
-const EIO: i32 = 5;
+pub(crate) const EIO: i32 = 5;
 
 /// Why a repository cannot do what it was asked.
 #[derive(Debug, thiserror::Error)]

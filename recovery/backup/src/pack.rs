@@ -1,18 +1,33 @@
 //! Gathering pieces into packs, and writing those while the next one fills.
 
 use bytes::Bytes;
+use onefold_image::Blob;
 use onefold_worker::{blocking, boxed};
 use tokio::task::JoinSet;
 
 use crate::index::{Entry, Number, Pieces};
 use crate::piece::{Digest, PIECE_BYTES_MAX, PackId, Piece};
-use crate::{Error, Repository};
+use crate::{Error, Repository, parity};
 
 /// A pack ends with the piece that takes it beyond this.
 const PACK_BYTES: usize = 8 << 20;
 /// A piece of an index ends after one entry in 256, by content, or beyond this.
 const INDEX_PIECE_BYTES: usize = 1 << 20;
 const WRITES_AT_ONCE: usize = 4;
+
+/// What is stored beside a piece.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Redundancy {
+    None,
+    Parity,
+}
+
+impl Redundancy {
+    /// Damage to a single blob costs no other file, so large files take no further room.
+    pub(crate) fn for_blobs(blobs: &[Blob]) -> Self {
+        if blobs.len() > 1 { Self::Parity } else { Self::None }
+    }
+}
 
 /// After an error, nothing that it was given may be referred to.
 pub(crate) struct Packer {
@@ -29,15 +44,25 @@ impl Packer {
         Self { repository, id, pack: Vec::new(), writes: JoinSet::new(), stored_bytes: 0 }
     }
 
-    /// Stores bytes, unless `pieces` has them.
+    /// Stores a page or a stretch of an index, unless `pieces` has it.
     pub(crate) async fn add(&mut self, pieces: &mut Pieces, plain: Bytes) -> Result<Number, Error> {
+        self.add_with(pieces, plain, Redundancy::Parity).await
+    }
+
+    /// Stores bytes, unless `pieces` has them.
+    pub(crate) async fn add_with(
+        &mut self,
+        pieces: &mut Pieces,
+        plain: Bytes,
+        redundancy: Redundancy,
+    ) -> Result<Number, Error> {
         if plain.len() > PIECE_BYTES_MAX {
             let reason = format!("the cluster sent a page of {} bytes", plain.len());
             return Err(onefold_image::ImageError::Damaged(reason).into());
         }
         let (codec, bytes) = (self.repository.codec.clone(), plain.clone());
         let digest = blocking(move || codec.digest(&bytes)).await;
-        self.add_digested(pieces, digest, plain).await
+        self.add_digested(pieces, digest, plain, redundancy).await
     }
 
     /// The same for bytes whose digest is known.
@@ -46,12 +71,18 @@ impl Packer {
         pieces: &mut Pieces,
         digest: Digest,
         plain: Bytes,
+        redundancy: Redundancy,
     ) -> Result<Number, Error> {
         if let Some(number) = pieces.find(&digest) {
             return Ok(number);
         }
         let (codec, plain_bytes) = (self.repository.codec.clone(), plain.len() as u32);
         let stored = blocking(move || codec.encode(&digest, &plain)).await;
+        if redundancy == Redundancy::Parity {
+            let stored = stored.clone();
+            let parity = blocking(move || parity::encode(&stored)).await;
+            self.pack.extend_from_slice(&parity);
+        }
         let (offset, stored_bytes) = (self.pack.len() as u32, stored.len() as u32);
         let number = pieces.add(Piece { pack: self.id, offset, stored_bytes, plain_bytes, digest });
         self.pack.extend_from_slice(&stored);

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,7 +11,6 @@ use onefold_admin::BackupTarget;
 use onefold_cipher::Key;
 use onefold_image::{Blob, ImageError, Part};
 use onefold_s3_client::Role;
-use onefold_worker::blocking;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
@@ -26,6 +26,7 @@ pub(crate) const SPLIT_BLOBS_FORMAT: u32 = 2;
 pub(crate) const LAYERS_FORMAT: u32 = 3;
 
 pub(crate) const IS_ARCHIVED: &str = "is archived, and must be restored in S3 to be read";
+pub(crate) const IS_CUT_OFF: &str = "is cut off";
 const PROBES_AT_ONCE: usize = 16;
 
 pub(crate) const MARKER: &str = "onefold-backups.json";
@@ -57,8 +58,8 @@ pub struct Repository {
     id: Option<String>,
     /// Where it lies, if that is in an S3 store.
     pub(crate) bucket_and_prefix: Option<(String, String)>,
-    /// Whether a damaged piece is read from its [spare](crate::spares).
-    uses_spares: bool,
+    /// Whether a damaged piece is rebuilt from its [parity](crate::parity) or read from its [spare](crate::spares).
+    pub(crate) recovers: bool,
     /// Has a receiver for each lock that is not removed yet.
     pub(crate) locks: watch::Sender<()>,
 }
@@ -97,8 +98,8 @@ impl Repository {
     }
 
     /// The same repository for a reader who wants all that can be had.
-    pub(crate) fn with_spares(&self) -> Self {
-        Self { uses_spares: true, ..self.clone() }
+    pub(crate) fn recovering(&self) -> Self {
+        Self { recovers: true, ..self.clone() }
     }
 
     pub(crate) async fn open_in(
@@ -112,7 +113,7 @@ impl Repository {
             blobs_of: onefold_image::blobs,
             id: None,
             bucket_and_prefix: None,
-            uses_spares: false,
+            recovers: false,
             locks: Default::default(),
         };
         let marker = match this.get(MARKER).await? {
@@ -235,21 +236,11 @@ impl Repository {
         Ok(Packs { sizes, archived: probed.into_iter().flatten().collect() })
     }
 
-    /// The bytes of a piece, checked.
-    pub(crate) async fn read(&self, piece: Piece) -> Result<Bytes, Error> {
-        match self.read_packed(piece).await {
-            Err(error) if error.is_damage() && self.uses_spares => {
-                let Some(plain) = self.read_spare(piece).await? else { return Err(error) };
-                tracing::warn!("{error}; a second copy is used");
-                Ok(plain)
-            }
-            read => read,
-        }
-    }
-
-    async fn read_packed(&self, piece: Piece) -> Result<Bytes, Error> {
-        let object = piece.pack.object();
-        let stored = match self.store.get(&object, Some(piece.offset.into()..piece.end())).await {
+    /// Exactly these bytes of a pack, unchecked.
+    pub(crate) async fn read_range(&self, pack: PackId, range: Range<u64>) -> Result<Bytes, Error> {
+        let object = pack.object();
+        let length = (range.end - range.start) as usize;
+        let stored = match self.store.get(&object, Some(range)).await {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 return Err(Error::damaged(object, "is missing"));
             }
@@ -258,12 +249,10 @@ impl Repository {
             }
             read => read.map_err(|error| Error::of_store("read", &object, error))?,
         };
-        if stored.len() < piece.stored_bytes as usize {
-            return Err(Error::damaged(object, "is cut off"));
+        if stored.len() < length {
+            return Err(Error::damaged(object, IS_CUT_OFF));
         }
-        let codec = self.codec.clone();
-        let plain = blocking(move || codec.decode(&piece.digest, piece.plain_bytes, stored)).await;
-        plain.ok_or_else(|| Error::damaged(object, "does not match its checksum"))
+        Ok(stored.slice(..length))
     }
 }
 
@@ -284,7 +273,7 @@ impl Packs {
     pub(crate) fn check_end(&self, pack: PackId, end: u64) -> Result<(), Error> {
         match self.sizes.get(&pack) {
             None => Err(Error::damaged(pack.object(), "is missing")),
-            Some(bytes) if *bytes < end => Err(Error::damaged(pack.object(), "is cut off")),
+            Some(bytes) if *bytes < end => Err(Error::damaged(pack.object(), IS_CUT_OFF)),
             Some(_) => self.check_archived(pack),
         }
     }

@@ -44,7 +44,7 @@ impl Repository {
     pub async fn stored(&self, choice: Choice, meter: Arc<Meter>) -> Result<Stored, Error> {
         let _lock = Lock::for_reading(self).await;
         let backup = self.choose(choice).await?;
-        let repository = self.with_spares();
+        let repository = self.recovering();
         let index = Index::of(&repository, &backup).await?;
         meter.begin(backup.bytes);
         Ok(Stored { repository, backup, index, meter, cache: Mutex::default(), _lock })
@@ -55,6 +55,11 @@ impl Stored {
     /// Its head.
     pub fn backup(&self) -> &Backup {
         &self.backup
+    }
+
+    /// Whether a blob was stored. Only reading it shows whether it is still intact.
+    pub fn has(&self, blob: Blob) -> bool {
+        cover(&self.index.blobs, blob).is_some()
     }
 
     /// Looks whether any of its packs is archived, so that a restore does not stop half way for that.

@@ -49,6 +49,8 @@ struct Verifier<'a> {
     read: BTreeSet<(PackId, u32)>,
     /// Those of them that are damaged.
     damaged: BTreeMap<(PackId, u32), &'static str>,
+    /// The damaged pieces that a restore reads all the same.
+    recoverable: BTreeSet<(PackId, u32)>,
 }
 
 impl Repository {
@@ -72,10 +74,10 @@ impl Repository {
         names.retain(|name| only.is_none_or(|only| only == *name));
         // After the heads, so that the packs of each are among them.
         let packs = self.readable_packs().await?;
-        let (read, damaged) = Default::default();
+        let (read, damaged, recoverable) = Default::default();
         let newest = names.last().copied();
         let mut verifier =
-            Verifier { repository: self, meter, depth, packs, newest, read, damaged };
+            Verifier { repository: self, meter, depth, packs, newest, read, damaged, recoverable };
         let mut verdicts = Vec::new();
         for name in names {
             let judged = async {
@@ -157,7 +159,7 @@ impl Verifier<'_> {
 
     /// Goes from the damaged pieces to the names of what lies in them.
     async fn name_missing(&mut self, name: BackupName, missing: &mut Missing) -> Result<(), Error> {
-        let repository = &self.repository.with_spares();
+        let repository = &self.repository.recovering();
         let backup = repository.head_or_spare(name).await?;
         let index = &Index::of(repository, &backup).await?;
         if self.depth == Depth::Bytes {
@@ -168,8 +170,10 @@ impl Verifier<'_> {
             let Some(spans) = cover(&index.blobs, blob) else {
                 return Some(NEVER_STORED.to_owned());
             };
-            let mut pieces = spans.iter().map(|(_, place)| index.pieces.get(place.piece));
-            pieces.find_map(|piece| self.check(&piece).err()).map(|error| error.to_string())
+            let pieces = spans.iter().map(|(_, place)| index.pieces.get(place.piece));
+            let mut suspects =
+                pieces.filter(|piece| !self.recoverable.contains(&(piece.pack, piece.offset)));
+            suspects.find_map(|piece| self.check(&piece).err()).map(|error| error.to_string())
         };
         let listings = Listings { repository, index, meter: self.meter };
         for (part, pages) in &index.pages {
@@ -231,7 +235,7 @@ impl Verifier<'_> {
 
     /// Goes on beyond damage, so that one run notes all of it.
     async fn read_new(&mut self, index: &Index, has_all_files: bool) -> Result<(), Error> {
-        let Self { repository, meter, read, damaged, .. } = self;
+        let Self { repository, meter, read, damaged, recoverable, .. } = self;
         let (repository, meter) = (*repository, *meter);
         let mut parts: BTreeMap<Number, &Part> = BTreeMap::new();
         for (part, pages) in &index.pages {
@@ -245,13 +249,16 @@ impl Verifier<'_> {
         let mut pieces = stream::iter(new)
             .map(|(number, piece)| async move {
                 meter.pass(piece.plain_bytes.into()).await;
-                (number, piece, repository.read(piece).await)
+                (number, piece, repository.read_with_parity(piece).await)
             })
             .buffered(PIECES_AT_ONCE);
         while let Some((number, piece, plain)) = pieces.next().await {
             match (plain, parts.get(&number)) {
                 (Err(Error::Damaged { problem, .. }), _) => {
                     damaged.insert((piece.pack, piece.offset), problem);
+                    if repository.recovering().read(piece).await.is_ok() {
+                        recoverable.insert((piece.pack, piece.offset));
+                    }
                 }
                 (Err(error), _) => return Err(error),
                 (Ok(page), Some(part)) if has_all_files => {

@@ -16,7 +16,7 @@ use crate::layers::{Chain, Increment, Layering};
 use crate::listing::Listings;
 use crate::lock::{GRACE, Lock};
 use crate::outline::{Outline, RunSearch};
-use crate::pack::Packer;
+use crate::pack::{Packer, Redundancy};
 use crate::piece::Digest;
 use crate::repository::{BACKUPS, PACKS, UNFINISHED};
 use crate::{Backup, BackupName, Error, Meter, Repository, spares};
@@ -266,7 +266,9 @@ impl<'a> Writer<'a> {
                 self.unreadable.insert(blob.chunk, reason);
             }
             if !joined.blobs.is_empty() {
-                let piece = self.packer.add(&mut self.index.pieces, joined.plain).await?;
+                let redundancy = Redundancy::for_blobs(&joined.blobs);
+                let piece =
+                    self.packer.add_with(&mut self.index.pieces, joined.plain, redundancy).await?;
                 self.enter(&joined.blobs, piece);
             }
             self.checkpoint_if_due().await?;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use anyhow::{Context, ensure};
 use clap::Args;
-use onefold_backup::{BackupName, Choice, Meter};
+use onefold_backup::{BackupName, Choice, Meter, Stored};
 use onefold_files::image::BucketEntry;
 use onefold_image::pages::Entries;
-use onefold_image::{Manifest, Part, Source, is_within};
+use onefold_image::{Blob, Manifest, Part, Source, is_within};
 use onefold_types::Timestamp;
 use serde::Serialize;
 
@@ -54,6 +54,8 @@ struct FileRow {
     size: Option<u64>,
     modified: Option<Timestamp>,
     version: Option<String>,
+    /// Whether the backup lacks bytes of it, which the cluster could not read.
+    is_missing: bool,
 }
 
 /// Runs the verb.
@@ -93,7 +95,7 @@ fn print_parts(image: &Manifest, format: Format) -> anyhow::Result<()> {
 
 /// Prints rows as they come: there may be millions.
 async fn print_files(
-    source: &dyn Source,
+    source: &Stored,
     (bucket, path): (&str, &str),
     is_recursive: bool,
     with_versions: bool,
@@ -112,6 +114,7 @@ async fn print_files(
         if !is_within(key, path) || stored.slot.sequence.is_some() && !with_versions {
             continue;
         }
+        let mut blobs = stored.content.extents.iter().copied().flat_map(Blob::all_of);
         let row = match key.get(inside..).and_then(|rest| rest.find('/')).filter(|_| !is_recursive)
         {
             Some(end) => FileRow {
@@ -125,6 +128,7 @@ async fn print_files(
                 size: stored.info.map(|info| info.size),
                 modified: Some(stored.modified),
                 version: with_versions.then(|| stored.version.to_string()),
+                is_missing: !blobs.all(|blob| source.has(blob)),
             },
         };
         if row.modified.is_none() && last.as_ref() == Some(&row.path) {
@@ -141,7 +145,8 @@ async fn print_files(
             let modified = row.modified.map(|it| time(it.get())).unwrap_or_default();
             let size = row.size.map_or(row.kind.into(), bytes);
             let version = row.version.map(|it| format!("{it:16}  ")).unwrap_or_default();
-            writeln!(out, "{modified:19}  {size:>10}  {version}{}", plain(row.path.clone()))?;
+            let note = if row.is_missing { "  (missing)" } else { "" };
+            writeln!(out, "{modified:19}  {size:>10}  {version}{}{note}", plain(row.path.clone()))?;
         }
         last = Some(row.path);
     }

@@ -65,6 +65,7 @@ fn a_backup_and_a_restore_name_what_is_damaged_and_bring_the_rest() {
     rot(&mut site, 1, "a");
     site.refuses(&at(1, "onefold backup create saved"), "lacks /docs/a, which");
     site.until(&at(1, "(onefold doctor || :) | grep 'warning.*backup lacks 1 file'"));
+    site.must("onefold backup ls saved /docs >listed; grep '/docs/a  (missing)' listed; grep '/docs/b$' listed");
 
     flip(&site, "saved/packs", "b");
     site.must("truncate -s 20 saved/backups/*");

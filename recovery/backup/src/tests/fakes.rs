@@ -30,6 +30,8 @@ pub(super) struct Objects {
     pub(super) room_bytes: Option<usize>,
     pub(super) reads: usize,
     pub(super) read_bytes: usize,
+    /// An offset at which no pack can be read.
+    pub(super) bad_sector: Option<u64>,
     /// A folder whose listing is empty.
     pub(super) unlisted: Option<&'static str>,
 }
@@ -97,6 +99,9 @@ impl Store for Memory {
     async fn get(&self, name: &str, range: Option<Range<u64>>) -> io::Result<Bytes> {
         let mut objects = self.objects();
         objects.reads += 1;
+        if range.as_ref().zip(objects.bad_sector).is_some_and(|(range, at)| range.contains(&at)) {
+            return Err(io::Error::from_raw_os_error(crate::error::EIO));
+        }
         let (content, _) = objects.all.get(name).ok_or(ErrorKind::NotFound)?;
         let within = |at: u64| content.len().min(at as usize);
         let read =

@@ -333,7 +333,9 @@ async fn a_damaged_page_below_a_layer_costs_only_its_own_entries() {
     let part = Part::Bucket(made.image.buckets[0].name.clone());
     let index = Index::of(&bucket.repository, &made).await.unwrap();
     let page = index.pieces.get(index.pages[&part][1]);
-    bucket.memory.objects().change(&page.pack.object(), |pack| pack[page.offset as usize] ^= 1);
+    bucket.memory.objects().change(&page.pack.object(), |pack| {
+        pack[page.offset as usize..page.end() as usize].fill(0)
+    });
 
     let stored = bucket.repository.stored(Choice::Newest, Meter::new(0).into()).await.unwrap();
     let pages: Vec<_> = stored.pages(&part).collect().await;

@@ -145,15 +145,28 @@ async fn damage_anywhere_is_found_and_the_next_backup_does_without_it() {
                 let opened = repository.stored(Choice::Newest, Meter::new(0).into()).await;
                 drop(opened.expect("the head and the index have spares"));
                 let read = compare(&repository, Choice::Newest, &files).await;
-                assert!(
-                    matches!(read, Ok(()) | Err(Error::Image(ImageError::Unreadable(_)))),
-                    "{case}"
-                );
+                let is_left_out = matches!(read, Err(Error::Image(ImageError::Unreadable(_))));
+                assert!(read.is_ok() || is_cut && is_left_out, "{case}");
                 assert_eq!(whole(&repository).await, [false], "{case}");
                 create(&repository, &files).await.expect("a backup");
                 compare(&repository, Choice::Newest, &files).await.expect(&case);
             }
         }
+    }
+}
+
+#[tokio::test]
+async fn a_bad_sector_among_small_files_costs_none_of_them() {
+    let (memory, repository) = repository().await;
+    let files = Files::new(0..100, 5000);
+    create(&repository, &files).await.unwrap();
+    assert!(memory.objects().bytes() < 103 * 5000, "{}", memory.objects().bytes());
+    let pack = memory.objects().names("packs/").remove(0);
+    memory.objects().change(&pack, |bytes| bytes[40_960..45_056].fill(0));
+    for bad_sector in [None, Some(40_960)] {
+        memory.objects().bad_sector = bad_sector;
+        compare(&repository, Choice::Newest, &files).await.unwrap();
+        assert_eq!(whole(&repository).await, [false]);
     }
 }
 
