@@ -122,8 +122,10 @@ pub async fn run(command: StandbyCommand, client: &Client, format: Format) -> an
                 lag_max_ms,
                 overwrites: overwrite,
             };
+            let before = cluster.ask::<GetStandby>(&()).await?;
             cluster.ask::<Follow>(&following).await?;
             let mut status = closed(&cluster).await?;
+            warn_of_settings(&following, &before, &status);
             if overwrite {
                 // It is of a round before this order, and would ask for the flag that was just given.
                 status.problem = None;
@@ -162,6 +164,25 @@ pub async fn run(command: StandbyCommand, client: &Client, format: Format) -> an
         json["missing"] = serde_json::to_value(&uncopied)?;
     }
     print_outcome(format, &json, &(describe(&status).join("\n") + &list_missing(&uncopied)))
+}
+
+/// Says where `follow` has had an effect that its flags do not show.
+fn warn_of_settings(asked: &Following, before: &Status, after: &Status) {
+    let Some((before, after)) = before.following.as_ref().zip(after.following.as_ref()) else {
+        return;
+    };
+    if let Some(lifted) = before.lag_max_ms.filter(|_| after.lag_max_ms.is_none()) {
+        eprintln!(
+            "warning: the lag is no longer limited to {}; give --lag-max to keep that",
+            seconds(lifted)
+        );
+    }
+    if after.interval_ms != asked.interval_ms {
+        eprintln!(
+            "warning: the interval stays at {}, to fit the --lag-max that is kept",
+            seconds(after.interval_ms)
+        );
+    }
 }
 
 /// The files that the primary could not give to this cluster. Only administrators are told, and not by older nodes.
@@ -206,7 +227,9 @@ async fn promoted(cluster: &Cluster) -> anyhow::Result<Status> {
         let status = current_status(cluster).await?;
         match status.following.as_ref().map(|it| it.phase) {
             None => return Ok(status),
-            Some(Phase::Switching | Phase::Promoting) => {}
+            Some(Phase::Switching) => {}
+            // A promotion does not wait for what has kept the standby from following.
+            Some(Phase::Promoting) => told.clone_from(&status.problem),
             Some(_) => {
                 bail!("{}", status.problem.as_deref().unwrap_or("no switch; see the status"))
             }

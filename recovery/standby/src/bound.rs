@@ -6,8 +6,8 @@ use onefold_types::{Revision, Timestamp};
 
 use crate::site::{HALTED, Site, change, delete, put};
 
-const REASON: &str =
-    "a standby is further behind than its --lag-max; wait for it, or `onefold standby forget` it";
+const REASON: &str = "a standby is further behind than its --lag-max; `onefold standby status` there says why, and \
+     `onefold standby forget` here lifts the limit";
 
 /// What is to be done: to close, to open, or nothing.
 fn due(member: &Membership, site: &Site) -> Option<bool> {

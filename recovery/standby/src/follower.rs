@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::api::{Following, GetStandby, GiveWay, Link, Promotion, Report, Standby};
 use crate::baseline::Baseline;
+use crate::deadlock::Newer;
 use crate::loss::Loss;
 use crate::mark::Mark;
 use crate::orders::{check_whole, withdrawn};
@@ -222,6 +223,12 @@ impl Follower {
             || condition.unfinished.is_some()
             || is_last && !condition.is_closed
         {
+            let other = Site::read(self.primary.system()).await?;
+            if let Some(newer) =
+                Newer::find(own.manifest().cluster, &self.order, &self.state, &other)
+            {
+                return Err(newer.refusal());
+            }
             return Err(ImageError::Refused(
                 "waiting for the other site to be the primary".to_owned(),
             ));

@@ -19,6 +19,7 @@ pub mod api;
 mod baseline;
 mod bound;
 mod compact;
+mod deadlock;
 mod follower;
 mod loss;
 mod mark;

@@ -120,7 +120,7 @@ impl Loss {
     pub(crate) fn refusal(&self) -> ImageError {
         ImageError::Refused(format!(
             "the primary has lost data that this standby has: {}; first save it with `onefold backup create` \
-             here. Then restore it at the primary, or promote the standby; `onefold standby follow --overwrite` \
+             here. Then restore it at the primary, or promote the standby with --force; `onefold standby follow --overwrite` \
              with the primary's --from gives it up",
             self.what
         ))

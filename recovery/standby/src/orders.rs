@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use crate::api::{
     Following, GetStandby, INTERVAL_MS_MIN, Link, Phase, STANDBYS_MAX, Standby, Status,
 };
+use crate::deadlock::Newer;
 use crate::site::{
     Order, STANDBYS, STATE, Site, State, Wish, change, delete, now, put, stopped_key,
 };
@@ -47,11 +48,11 @@ async fn ask(link: &Link) -> Result<Status, ImageError> {
 ///
 /// # Errors
 /// When that would lose data unasked, or the primary is none.
-pub async fn follow(cluster: &Cluster, following: Following) -> Outcome {
+pub async fn follow(cluster: &Cluster, mut following: Following) -> Outcome {
     if following.interval_ms < INTERVAL_MS_MIN {
         return refused(format!("give an interval of at least {INTERVAL_MS_MIN}ms"));
     }
-    if following.lag_max_ms.is_some_and(|most| most / 3 < following.interval_ms) {
+    if !has_room_for_rounds(&following) {
         return refused("a lag of two intervals is ordinary; give a bound of at least three");
     }
     let (site, image) = (Site::read(cluster.system()).await?, Image::look(cluster).await?);
@@ -74,11 +75,26 @@ pub async fn follow(cluster: &Cluster, following: Following) -> Outcome {
              then give --overwrite"
         ));
     }
+    if let Some(former) = same.as_ref().filter(|_| following.overwrites) {
+        keep_bound(&mut following, &former.following);
+    }
     let (since, gives_way) = same.map_or((now(), false), |order| (order.since, order.gives_way));
     let accepts_loss = following.overwrites && site.state.loss.is_some();
     let gives_up = site.state.holds.filter(|_| accepts_loss).map(|moment| moment.there);
     let order = Order { since, following, gives_way, wish: Wish::Follow, gives_up };
     change(cluster.system(), site.ordered, vec![put(ORDER, &order)]).await
+}
+
+fn has_room_for_rounds(following: &Following) -> bool {
+    following.lag_max_ms.is_none_or(|most| most / 3 >= following.interval_ms)
+}
+
+/// An operator who gives up lost data does not mean to give up the bound on the lag too.
+fn keep_bound(following: &mut Following, former: &Following) {
+    following.lag_max_ms = following.lag_max_ms.or(former.lag_max_ms);
+    if !has_room_for_rounds(following) {
+        following.interval_ms = former.interval_ms;
+    }
 }
 
 /// See [`GiveWay`](crate::api::GiveWay).
@@ -141,26 +157,47 @@ pub async fn switch(cluster: &Cluster, back: Link) -> Outcome {
 /// See [`Promote`](crate::api::Promote).
 ///
 /// # Errors
-/// When the cluster is no standby or is not whole, or the other site takes writes.
+/// When the cluster is no standby or is not whole, or the other site takes writes or has the newer data.
 pub async fn promote(cluster: &Cluster, is_forced: bool) -> Outcome {
-    let Site { order: Some(order), ordered, .. } = Site::read(cluster.system()).await? else {
+    let Site { order: Some(order), ordered, state, .. } = Site::read(cluster.system()).await?
+    else {
         return refused("the cluster is not a standby; it takes writes already");
     };
     if matches!(order.wish, Wish::Promote { .. }) {
         return Ok(());
     }
-    check_whole(Image::look(cluster).await?.condition().unfinished)?;
-    if !is_forced
-        && let Ok(other) = ask(&order.following.primary).await
-        && other.following.is_none_or(|it| matches!(it.phase, Phase::Switching | Phase::Promoting))
-    {
+    let image = Image::look(cluster).await?;
+    check_whole(image.condition().unfinished)?;
+    if !is_forced {
+        check_other_site(image.manifest().cluster, &order, &state).await?;
+    }
+    let order = Order { wish: Wish::Promote { is_planned: false }, ..order };
+    change(cluster.system(), ordered, vec![put(ORDER, &order)]).await
+}
+
+/// Refuses a promotion for which the other site, if it answers, shows a way that loses less.
+async fn check_other_site(own: ClusterId, order: &Order, state: &State) -> Outcome {
+    let link = &order.following.primary;
+    let Ok(other) = ask(link).await else { return Ok(()) };
+    let phase = other.following.map(|progress| progress.phase);
+    if matches!(phase, None | Some(Phase::Switching | Phase::Promoting)) {
         return refused(
             "the primary answers, and both would take writes; `onefold standby switch` loses nothing, and --force \
              promotes all the same",
         );
     }
-    let order = Order { wish: Wish::Promote { is_planned: false }, ..order };
-    change(cluster.system(), ordered, vec![put(ORDER, &order)]).await
+    let primary = link.reach()?;
+    // A site without its majority tells its status, but cannot be promoted itself.
+    let Ok(Ok(site)) = timeout(ASK_TIMEOUT, Site::read(primary.system())).await else {
+        return Ok(());
+    };
+    if Newer::find(own, order, state, &site) == Some(Newer::OtherSite) {
+        return refused(format!(
+            "{}; --force promotes this site without that data",
+            Newer::OtherSite.refusal()
+        ));
+    }
+    Ok(())
 }
 
 pub(crate) fn check_whole(unfinished: Option<Unfinished>) -> Outcome {

@@ -8,7 +8,7 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
         (Some(StandbyProgress { lag, problem: Some(problem), .. }), _) => (
             Severity::Warning,
             format!("this standby is {} s behind, and does not follow: {problem}", lag.as_secs()),
-            "it follows again once that is mended; `onefold standby promote` is only for a primary that is lost",
+            "it follows again once that is mended; if its primary is lost, run `onefold standby promote`",
         ),
         (Some(StandbyProgress { lag, problem: None, .. }), _) => (
             Severity::Note,

@@ -106,6 +106,30 @@ fn a_standby_heals_itself_and_keeps_its_copy_of_what_the_primary_cannot_read() {
     site.must(&at(2, "onefold standby switch; onefold fs cat /docs/moved | cmp - a"));
 }
 
+#[test]
+fn a_primary_that_is_set_back_to_before_its_switch_sends_the_operator_to_the_other_site() {
+    let mut site = two_clusters();
+    let follow = "onefold standby follow --from $PEER1 --interval 200ms";
+    site.must(&at(2, &format!("{follow} --lag-max 1h")));
+    site.until(&at(2, "onefold standby status | grep 'has all until'"));
+    site.must(&at(2, &format!("{follow} --overwrite | grep 'at most 3600'")));
+    site.must(&at(2, &format!("{follow} 2>&1 | grep 'warning.*no longer limited'")));
+    site.kill(2);
+    site.must("cp -a n2 old");
+    start(&mut site, 2);
+    site.must(&at(2, "onefold standby switch; onefold fs put a /docs/a"));
+    site.until(&at(1, "onefold fs stat /docs/a"));
+
+    site.kill(2);
+    site.must("rm -r n2; mv old n2");
+    start(&mut site, 2);
+    site.until(&at(1, "(onefold doctor || :) | grep 'promote. here'"));
+    site.until(&at(2, "(onefold doctor || :) | grep 'promote. there'"));
+    site.refuses(&at(2, "onefold standby promote"), "the other site has the newer data");
+    site.must(&at(1, "onefold standby promote"));
+    site.until(&at(2, "onefold fs cat /docs/a | cmp - a"));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn each_group_that_was_set_back_is_found_although_it_has_more_entries_by_now() {
     let mut site = Site::new();
