@@ -15,7 +15,7 @@ use crate::listing::Listings;
 use crate::lock::{Lock, Purpose};
 use crate::outline::Outline;
 use crate::piece::{PackId, Piece};
-use crate::repository::{BACKUPS, DAMAGED, PACKS, UNFINISHED};
+use crate::repository::{DAMAGED, PACKS, UNFINISHED};
 use crate::writer::Writer;
 use crate::{Backup, BackupName, Error, Meter, Repository, parity, take_over};
 
@@ -93,8 +93,8 @@ impl Repository {
 
     /// The newest whose head is whole.
     pub(crate) async fn newest(&self) -> Result<Option<Backup>, Error> {
-        for name in self.names(BACKUPS).await?.into_iter().rev() {
-            match self.head(BACKUPS, name).await {
+        for name in self.backup_names().await?.into_iter().rev() {
+            match self.remaining_head(name).await {
                 Err(Error::Damaged { .. } | Error::NoBackup(_)) => {}
                 head => return head.map(Some),
             }
@@ -131,7 +131,7 @@ impl Repository {
             let created = async {
                 lock.wait_for_sweeps().await?;
                 let mut checkpoints = self.names(UNFINISHED).await?;
-                let names = self.names(BACKUPS).await?;
+                let names = self.backup_names().await?;
                 let name = BackupName::after(names.last().copied(), options.time);
                 let newest = self.newest().await?;
                 let positions = match source.journals() {
@@ -216,7 +216,7 @@ impl Repository {
         layering: &mut Layering,
     ) -> Result<Index, Error> {
         if let Some(newest) = &mut newest {
-            let oldest = self.names(BACKUPS).await?.first().copied().unwrap_or(newest.name);
+            let oldest = self.backup_names().await?.first().copied().unwrap_or(newest.name);
             newest.chain.take_if(|chain| chain.outlives(oldest));
         }
         if let Some(newest) = newest.as_ref().filter(|_| checkpoints.is_empty()) {

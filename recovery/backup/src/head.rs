@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::holds::Holds;
 use crate::layers::Chain;
 use crate::piece::{Digest, PIECE_BYTES_MAX, Piece};
-use crate::repository::{BACKUPS, FORMAT, LAYERS_FORMAT, SPLIT_BLOBS_FORMAT};
+use crate::repository::{FORMAT, LAYERS_FORMAT, SPLIT_BLOBS_FORMAT};
 use crate::{BackupName, Error, Repository};
 
 const MAGIC: &str = "onefold backup ";
@@ -91,8 +91,8 @@ impl Repository {
     /// # Errors
     /// When the target fails.
     pub async fn backups(&self) -> Result<Vec<Found>, Error> {
-        let mut heads = stream::iter(self.names(BACKUPS).await?)
-            .map(|name| async move { (name, self.head(BACKUPS, name).await) })
+        let mut heads = stream::iter(self.backup_names().await?)
+            .map(|name| async move { (name, self.remaining_head(name).await) })
             .buffered(HEADS_AT_ONCE);
         let mut found = Vec::new();
         while let Some((name, backup)) = heads.next().await {
@@ -134,7 +134,7 @@ impl Repository {
         };
         let name = match name {
             Some(name) => name,
-            None => self.newest_name().await?.ok_or_else(|| none("whole backup yet"))?,
+            None => self.backup_names().await?.pop().ok_or_else(|| none("whole backup yet"))?,
         };
         self.head_or_spare(name).await
     }

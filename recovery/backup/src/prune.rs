@@ -193,7 +193,11 @@ impl Repository {
         let mut needed = Needed::default();
         let mut seen = BTreeSet::new();
         let listed = self.backups().await?;
-        if let Some(name) = known.filter(|name| listed.iter().all(|found| found.name != *name)) {
+        let heads = self.names(BACKUPS).await?;
+        let is_listed = |name: &BackupName| {
+            heads.contains(name) && listed.iter().any(|found| found.name == *name)
+        };
+        if let Some(name) = known.filter(|name| !is_listed(name)) {
             match self.head(BACKUPS, name).await {
                 // Somebody has pruned it.
                 Err(Error::NoBackup(_)) => {}

@@ -13,7 +13,7 @@ use onefold_worker::blocking;
 
 use crate::index::Index;
 use crate::piece::{Digest, Piece};
-use crate::repository::{BACKUPS, SPARES};
+use crate::repository::{BACKUPS, PACKS, SPARES};
 use crate::{Backup, BackupName, Error, Repository};
 
 const COPIES_AT_ONCE: usize = 8;
@@ -84,16 +84,36 @@ impl Repository {
         }
     }
 
-    /// The name of the newest backup. One of which only the spare is left may have been removed by an earlier
-    /// release, so it is chosen only if there is no other.
-    pub(crate) async fn newest_name(&self) -> Result<Option<BackupName>, Error> {
-        let spare = self.names(SPARES).await?.pop();
-        let Some(newest) = self.names(BACKUPS).await?.pop() else { return Ok(spare) };
-        if let Some(later) = spare.filter(|spare| *spare > newest) {
-            tracing::error!(
-                "the head of a later backup is missing; `--backup {later}` uses its second copy"
-            );
+    /// The head of a backup, or its spare if the head is gone. A damaged head is an error.
+    pub(crate) async fn remaining_head(&self, name: BackupName) -> Result<Backup, Error> {
+        match self.head(BACKUPS, name).await {
+            Err(Error::NoBackup(_)) => self.head(SPARES, name).await,
+            head => head,
         }
-        Ok(Some(newest))
+    }
+
+    /// The names of all backups, oldest first. Pruning removes the spare before the head, so a lone spare is a backup
+    /// that has lost its head.
+    pub(crate) async fn backup_names(&self) -> Result<Vec<BackupName>, Error> {
+        let mut names = self.names(BACKUPS).await?;
+        let mut lone = self.names(SPARES).await?;
+        lone.retain(|name| names.binary_search(name).is_err());
+        if lone.is_empty() {
+            return Ok(names);
+        }
+        let newest_head = names.last().copied();
+        let packs = self.packs(PACKS).await?.sizes;
+        for name in lone {
+            // Releases up to 0.4.0 leave the spare when they prune an old backup and its packs.
+            let is_swept =
+                |backup: Backup| backup.index.iter().any(|piece| !packs.contains_key(&piece.pack));
+            let is_pruned =
+                Some(name) < newest_head && self.head(SPARES, name).await.is_ok_and(is_swept);
+            if !is_pruned {
+                names.push(name);
+            }
+        }
+        names.sort_unstable();
+        Ok(names)
     }
 }

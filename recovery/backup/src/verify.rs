@@ -66,11 +66,7 @@ impl Repository {
         meter: &Meter,
     ) -> Result<Vec<Verdict>, Error> {
         let _lock = Lock::for_reading(self).await;
-        let mut names = self.names(BACKUPS).await?;
-        // Of the newest backup, only the spare of its head may be left.
-        let newest_spare = self.names(SPARES).await?.pop();
-        let headless = newest_spare.filter(|spare| Some(spare) > names.last());
-        names.extend(headless);
+        let mut names = self.backup_names().await?;
         names.retain(|name| only.is_none_or(|only| only == *name));
         // After the heads, so that the packs of each are among them.
         let packs = self.readable_packs().await?;
@@ -82,7 +78,9 @@ impl Repository {
         for name in names {
             let judged = async {
                 match self.head(BACKUPS, name).await {
-                    Err(Error::NoBackup(_)) if headless == Some(name) => {
+                    Err(Error::NoBackup(_)) => {
+                        // Without its spare too, it was pruned since the listing.
+                        self.head(SPARES, name).await?;
                         Err(Error::damaged(format!("{BACKUPS}/{name}"), "is missing"))
                     }
                     head => verifier.judge(&head?).await,

@@ -7,7 +7,6 @@ mod run;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::repository::BACKUPS;
 use crate::{Error, Repository, coverage, next_run};
 use futures::future::join_all;
 use onefold_admin::{
@@ -195,9 +194,9 @@ impl Record {
 
     async fn list(&self) -> Result<BackupList, String> {
         let repository = self.open().await?;
-        let names = repository.names(BACKUPS).await.map_err(|error| error.to_string())?;
+        let names = repository.backup_names().await.map_err(|error| error.to_string())?;
         let newest = Vec::from_iter(names.iter().rev().take(BACKUPS_LISTED_MAX).copied());
-        let heads = join_all(newest.iter().map(|name| repository.head(BACKUPS, *name))).await;
+        let heads = join_all(newest.iter().map(|name| repository.remaining_head(*name))).await;
         let mut list = BackupList::default();
         list.count = names.len() as u64;
         for (name, head) in newest.into_iter().zip(heads) {

@@ -232,6 +232,27 @@ async fn the_loss_of_any_object_but_a_pack_costs_nothing() {
 }
 
 #[tokio::test]
+async fn a_backup_whose_head_is_gone_is_reported_restored_and_kept() {
+    let (memory, repository) = repository().await;
+    let files = Files::new(3..6, 9);
+    let oldest = create(&repository, &Files::new(0..3, 9)).await.unwrap().name;
+    let oldest_pack = memory.objects().names("packs/").remove(0);
+    let headless = create(&repository, &files).await.unwrap().name;
+    memory.objects().all.remove(&format!("backups/{headless}"));
+    repository.prune(Vec::new()).await.unwrap();
+    compare(&repository, Choice::Newest, &files).await.unwrap();
+    create(&repository, &Files::new(6..9, 9)).await.unwrap();
+    assert_eq!(whole(&repository).await, [true, false, true]);
+
+    // Release 0.4.0 prunes the oldest.
+    memory.objects().all.remove(&format!("backups/{oldest}"));
+    memory.objects().all.remove(&oldest_pack);
+    assert_eq!(whole(&repository).await, [false, true]);
+    repository.prune(vec![headless]).await.unwrap();
+    assert_eq!(whole(&repository).await, [true]);
+}
+
+#[tokio::test]
 async fn a_listing_that_lacks_the_backups_costs_no_data() {
     let (memory, repository) = repository().await;
     let made = create(&repository, &Files::new(0..10, 9)).await.expect("a backup").name;
