@@ -31,9 +31,12 @@ pub struct Backup {
     pub stored_bytes: u64,
     /// How long that took.
     pub duration_ms: u64,
-    /// The files that it lists and has not all bytes of, since the cluster could not read them.
+    /// The files that it lacks, since the cluster or its primary could not read them.
     #[serde(default, skip_serializing_if = "Missing::is_empty")]
     pub missing: Missing,
+    /// The missing files that a standby had not copied. The pages show no trace of these.
+    #[serde(default, skip_serializing_if = "Missing::is_empty")]
+    pub uncopied: Missing,
     #[serde(default)]
     pub(crate) holds: Holds,
     /// The revision at which the cluster has noted its image.

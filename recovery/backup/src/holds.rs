@@ -105,8 +105,10 @@ async fn loss_since(
         if loss.is_some() || source.shares_blobs_with(&earlier.image).await {
             return Ok(loss);
         }
+    } else if !source.origin().await?.is_some_and(|origin| origin.includes(&earlier.image)) {
+        return Ok(Some("a cluster took the target over that was not restored from it".to_owned()));
     }
-    // Nothing says that this image goes on from the earlier one, so what it lacks may not have been deleted.
+    // No mark vouches for the time since the earlier image, so what this one lacks may not have been deleted.
     Ok(shrunk(&earlier.image, image))
 }
 

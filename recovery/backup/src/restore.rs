@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::future::{BoxFuture, Shared};
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, stream};
-use onefold_image::{Blob, ImageError, Manifest, Part, Source};
+use onefold_image::{Blob, ImageError, Manifest, Missing, Part, Source};
 use parking_lot::Mutex;
 
 use crate::index::{Index, Number, cover};
@@ -103,6 +103,10 @@ impl Source for Stored {
         let listings =
             Listings { repository: &self.repository, index: &self.index, meter: &self.meter };
         listings.pages(part).unwrap_or_else(|| stream::iter([Err(self.lacks(part))]).boxed())
+    }
+
+    async fn uncopied(&self) -> Result<Missing, ImageError> {
+        Ok(self.backup.uncopied.clone())
     }
 
     async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError> {

@@ -159,6 +159,7 @@ impl Verifier<'_> {
     async fn name_missing(&mut self, name: BackupName, missing: &mut Missing) -> Result<(), Error> {
         let repository = &self.repository.recovering();
         let backup = repository.head_or_spare(name).await?;
+        missing.append(backup.uncopied.clone());
         let index = &Index::of(repository, &backup).await?;
         if self.depth == Depth::Bytes {
             // Damage to the head or the index may have ended the first look early.

@@ -83,6 +83,7 @@ impl<'a> Writer<'a> {
                 stored_bytes: 0,
                 duration_ms: 0,
                 missing: Missing::default(),
+                uncopied: Missing::default(),
                 holds: Holds::default(),
                 marked: source.marked(),
                 watermarks: Watermarks::new(),
@@ -105,6 +106,7 @@ impl<'a> Writer<'a> {
         let Layering { mut chain, buckets, outline } = layering;
         self.outline = outline;
         self.backup.watermarks = watermarks;
+        self.backup.uncopied = self.source.uncopied().await?;
         match self.copy(buckets).await {
             // The target is in order, so what it has can serve the next attempt.
             Err(error @ Error::Image(_)) => {
@@ -140,7 +142,7 @@ impl<'a> Writer<'a> {
 
     /// Finds the files of the unreadable blobs. The next backup reads their buckets whole, and so tries them again.
     async fn name_missing(&mut self, chain: &mut Chain) -> Result<Missing, Error> {
-        let mut missing = Missing::default();
+        let mut missing = self.backup.uncopied.clone();
         if self.unreadable.is_empty() {
             return Ok(missing);
         }

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use onefold_files::etag::has_appended;
 use onefold_files::image::StoredVersion;
 use parking_lot::Mutex;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::Missing;
 use crate::missing::ITEMS_MAX;
@@ -53,6 +54,11 @@ pub struct Gaps {
     pub keys: Keys,
     /// The fingerprints of the missing files.
     contents: BTreeSet<u64>,
+    /// Hashes of the paths of the missing files that were changed in place. No fingerprint leads to their earlier
+    /// states, so any file that vanishes while one of them appears may be that.
+    edited: BTreeSet<u64>,
+    /// The fingerprints of the files that stay for this reason.
+    suspects: BTreeSet<u64>,
 }
 
 /// The damage around one plan. The default knows of none.
@@ -62,18 +68,25 @@ pub struct Damage {
     earlier: Gaps,
     /// The files that the target cannot read. They are copied again.
     pub(crate) holes: Keys,
+    /// Whether an [edited](Gaps::edited) file has gone missing since the last round.
+    suspects_all: bool,
     found: Mutex<Gaps>,
 }
 
 impl Damage {
     /// The damage for a plan that follows one with these gaps, into a target with these holes.
     pub fn new(earlier: Gaps, holes: Keys) -> Self {
-        Self { earlier, holes, found: Mutex::default() }
+        let suspects_all = earlier.suspects.len() >= ITEMS_MAX;
+        Self { earlier, holes, suspects_all, found: Mutex::default() }
     }
 
     /// Takes what the plan has found.
     pub fn take_gaps(&self) -> Gaps {
-        std::mem::take(&mut self.found.lock())
+        let mut gaps = std::mem::take(&mut *self.found.lock());
+        if gaps.edited.is_empty() {
+            gaps.suspects.clear();
+        }
+        gaps
     }
 
     /// Has the next plan spare the target's copies of what these gaps lack. Returns false if the last plan has
@@ -81,7 +94,9 @@ impl Damage {
     pub fn spare(&mut self, gaps: &Gaps) -> bool {
         let is_news = !self.spares_all() && !gaps.contents.is_subset(&self.earlier.contents);
         self.earlier.contents.extend(&gaps.contents);
-        is_news
+        let has_new_edits = !self.suspects_all && !gaps.edited.is_subset(&self.earlier.edited);
+        self.suspects_all |= has_new_edits;
+        is_news || has_new_edits
     }
 
     fn spares_all(&self) -> bool {
@@ -93,9 +108,19 @@ impl Damage {
     }
 
     /// Whether a file of the target may have the bytes that the source cannot read, as after a rename there.
-    pub(crate) fn is_last_copy(&self, file: &StoredVersion) -> bool {
-        let is_spared = |content| self.spares_all() || self.earlier.contents.contains(&content);
-        self.spares_any() && fingerprint(file).is_some_and(is_spared)
+    /// The `successor` is what the source has in its place.
+    pub(crate) fn is_last_copy(
+        &self,
+        file: &StoredVersion,
+        successor: Option<&StoredVersion>,
+    ) -> bool {
+        let Some(content) = fingerprint(file).filter(|_| self.spares_any()) else { return false };
+        // A rotated log is followed by a shorter one.
+        let has_vanished = successor.is_none_or(|successor| size(successor) < size(file));
+        self.spares_all()
+            || self.earlier.contents.contains(&content)
+            || self.earlier.suspects.contains(&content)
+            || self.suspects_all && has_vanished
     }
 
     /// The keys of a bucket that have to be compared although the source has not changed them.
@@ -110,12 +135,24 @@ impl Damage {
         if found.contents.len() < ITEMS_MAX {
             found.contents.extend(fingerprint(file));
         }
+        let is_edited = file.info.as_ref().is_some_and(|info| has_appended(&info.etag));
+        if is_edited && found.edited.len() < ITEMS_MAX {
+            found.edited.insert(xxh3_64(format!("{bucket}/{}", file.slot.key).as_bytes()));
+        }
     }
 
     /// Notes a file that stays as a last copy, and the file of the source that it keeps out.
-    pub(crate) fn note_spared(&self, bucket: &str, key: &str, successor: Option<&StoredVersion>) {
+    pub(crate) fn note_spared(
+        &self,
+        bucket: &str,
+        spared: &StoredVersion,
+        successor: Option<&StoredVersion>,
+    ) {
         let mut found = self.found.lock();
-        found.keys.insert(bucket, key);
+        found.keys.insert(bucket, &spared.slot.key);
+        if found.suspects.len() < ITEMS_MAX {
+            found.suspects.extend(fingerprint(spared));
+        }
         if let Some(file) = successor {
             let reason = "it would replace the last good copy of another file";
             found.missing.add_file(bucket, file, reason.to_owned());
@@ -125,6 +162,10 @@ impl Damage {
     pub(crate) fn note_part(&self, name: String, reason: String) {
         self.found.lock().missing.add(name, reason);
     }
+}
+
+fn size(file: &StoredVersion) -> u64 {
+    file.info.as_ref().map_or(0, |info| info.size)
 }
 
 /// What a file keeps when it is renamed or copied; a delete marker has none. Other files may have the same, so it

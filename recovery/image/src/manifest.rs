@@ -13,7 +13,7 @@ use onefold_types::{ChunkId, ClusterId, Feature, Revision, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::changes::Journals;
-use crate::{ImageError, Lineage, Watermarks};
+use crate::{ImageError, Lineage, Missing, Origin, Watermarks};
 
 /// The latest format of images: that of a cluster from level 4 on, whose records may be tagged.
 pub const FORMAT: u32 = 2;
@@ -81,6 +81,16 @@ pub trait Source: Send + Sync {
     async fn lineage(&self, earlier: &Watermarks) -> Result<Lineage, ImageError> {
         let _ = earlier;
         Ok(Lineage::default())
+    }
+
+    /// What its cluster was filled from, if that is known.
+    async fn origin(&self) -> Result<Option<Origin>, ImageError> {
+        Ok(None)
+    }
+
+    /// The files that are absent from its pages or outdated there, since it is of a standby that could not copy them.
+    async fn uncopied(&self) -> Result<Missing, ImageError> {
+        Ok(Missing::default())
     }
 
     /// Exactly the bytes of a blob. [`ImageError::Unreadable`] says that only this one is lost.

@@ -66,6 +66,21 @@ impl Missing {
         self.add(name, reason);
     }
 
+    /// Adds all items of another list.
+    pub fn append(&mut self, other: Self) {
+        self.count += other.unnamed();
+        for item in other.items {
+            self.add(item.name, item.reason);
+        }
+    }
+
+    /// Keeps the items with a wanted name, and those without a name.
+    pub(crate) fn retain(&mut self, is_wanted: impl Fn(&str) -> bool) {
+        let unnamed = self.unnamed();
+        self.items.retain(|item| is_wanted(&item.name));
+        self.count = unnamed + self.items.len() as u64;
+    }
+
     /// A copy that is short enough for a record.
     #[must_use]
     pub fn abridged(&self) -> Self {

@@ -11,7 +11,7 @@ use onefold_types::Revision;
 use serde::{Deserialize, Serialize};
 
 use crate::pages::Entries;
-use crate::{ImageError, Part, Source};
+use crate::{ImageError, Missing, Part, Source};
 
 /// What the keys that an image has begin with, ascending.
 pub const CARRIED: [&str; 13] = [
@@ -44,6 +44,9 @@ pub const EPOCH: &str = "image/epoch";
 
 /// Exists while the cluster follows another one.
 pub const ORDER: &str = "standby/order";
+
+/// How far a standby is, as JSON.
+pub const STATE: &str = "standby/state";
 
 /// Written before groups are revived in place, with the numbers of the lost nodes as text. It tells standbys that
 /// what the cluster lacks afterwards may not have been deleted.
@@ -102,6 +105,24 @@ pub async fn given_up_since(
     let found = system.range(RangeRequest::key(LOSS_KEY)).await?;
     let notice = found.kvs.first().filter(|notice| notice.mod_revision > revision);
     Ok(notice.map(|notice| String::from_utf8_lossy(&notice.value).into_owned()))
+}
+
+/// The files that a standby's last round has left out.
+pub(crate) async fn uncopied(system: &dyn Kv) -> Result<Missing, ImageError> {
+    #[derive(Deserialize)]
+    struct StandbyState {
+        #[serde(default)]
+        uncopied: Missing,
+    }
+    let found = system.range(RangeRequest::key(STATE)).await?;
+    let Some(record) = found.kvs.first() else { return Ok(Missing::default()) };
+    let StandbyState { mut uncopied } = serde_json::from_slice(&record.value).map_err(|error| {
+        ImageError::Refused(format!("the record {STATE} cannot be read: {error}"))
+    })?;
+    for item in &mut uncopied.items {
+        item.reason.insert_str(0, "the standby had at most an earlier state of it: ");
+    }
+    Ok(uncopied)
 }
 
 /// All records of an image.

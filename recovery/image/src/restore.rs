@@ -15,7 +15,7 @@ use crate::records::{self, REPLICAS, Unfinished};
 use crate::take::is_blank;
 use crate::{
     Alike, Cluster, Copier, DEFAULT_KEYSPACE, Damage, Image, ImageError, Loader, Manifest, Missing,
-    MissingItem, Part, Plan, Source, Step, named_keys,
+    MissingItem, Origin, Part, Plan, Source, Step, is_within, named_keys,
 };
 
 /// What clients are told meanwhile.
@@ -127,7 +127,16 @@ pub async fn load(
         }
     };
     let loaded = restore.copier.keeping(work).await?;
-    let missing = restore.damage.take_gaps().missing;
+    let mut missing = source.uncopied().await?;
+    match &options.selection {
+        Selection::Everything => {}
+        Selection::Keyspace { .. } => missing = Missing::default(),
+        Selection::Files { bucket, folder, .. } => {
+            let path = format!("/{bucket}/{folder}");
+            missing.retain(|name| is_within(name, &path));
+        }
+    }
+    missing.append(restore.damage.take_gaps().missing);
     Ok(Loaded { bytes: restore.copier.bytes(), missing, ..loaded })
 }
 
@@ -237,7 +246,11 @@ impl Restore<'_> {
                 let own = kept_records(self.source, &closed, false, None).await?;
                 plan.records(&own, false, &mut loader).await?;
             }
-            loader.apply(Step::txn(vec![Unfinished::note(Some(Unfinished::Opening))])).await?;
+            let &Manifest { cluster, taken, .. } = self.source.manifest();
+            let origin = Origin::note(Some(Origin { cluster, taken }));
+            loader
+                .apply(Step::txn(vec![origin, Unfinished::note(Some(Unfinished::Opening))]))
+                .await?;
         }
         let filled = Image::look(self.target).await?;
         let buckets = filled.manifest().buckets.clone();

@@ -12,7 +12,7 @@ use onefold_files::image::{BucketImage, BucketPlace, HIDDEN};
 use onefold_files::journal::ChangeCursor;
 use onefold_kv::{DeleteRangeRequest, Operation, PutRequest, RangeRequest, TxnRequest};
 use onefold_transport::{Class, Method};
-use onefold_types::{GroupId, NodeId, Revision, Timestamp};
+use onefold_types::{Feature, GroupId, NodeId, Revision, Timestamp};
 use onefold_worker::spawn;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
@@ -26,8 +26,10 @@ use crate::methods::{
     CHANGED_ROWS_MAX, Condition, Cursor, GetChanged, GetLineage, GetPositions, GetStamps,
     HeldBucket, Hold, Pages, Read, ReadRequest, ReadScopes, Stamps, Take, Taken,
 };
-use crate::records::{REVIVAL, TAKEN, Unfinished, given_up_since};
-use crate::{Blob, Cluster, ImageError, Lineage, Manifest, Part, Source, Watermarks};
+use crate::records::{REVIVAL, TAKEN, Unfinished, given_up_since, uncopied};
+use crate::{
+    Blob, Cluster, ImageError, Lineage, Manifest, Missing, Origin, Part, Source, Watermarks,
+};
 
 /// How often the nodes hear that the image is still needed.
 const HOLD_INTERVAL: Duration = Duration::from_secs(15);
@@ -319,8 +321,23 @@ impl Source for Image {
         let request = (self.taken.id, root_holder, earlier.clone());
         match self.cluster.ask_if_supported::<GetLineage>(&request).await {
             Err(ImageError::Cluster(reason)) => Err(ImageError::Lost(reason)),
+            // Every member knows the call at this level, so a rollback must not pass for an old release.
+            Ok(None) if self.cluster.has(Feature::PartialImages).await? => {
+                Err(ImageError::Lost("a node answered that is no member of the cluster".to_owned()))
+            }
             answer => Ok(answer?.unwrap_or_default()),
         }
+    }
+
+    async fn origin(&self) -> Result<Option<Origin>, ImageError> {
+        Origin::read(self.cluster.system()).await
+    }
+
+    async fn uncopied(&self) -> Result<Missing, ImageError> {
+        if !self.condition().is_standby {
+            return Ok(Missing::default());
+        }
+        uncopied(self.cluster.system()).await
     }
 
     async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError> {

@@ -9,7 +9,7 @@ use onefold_image::methods::Condition;
 use onefold_image::records::{ORDER, Unfinished};
 use onefold_image::{
     Alike, BucketImage, Cluster, Copier, Damage, Gaps, Image, ImageError, Keys, Lineage, Loader,
-    Plan, Sink, Source, Step,
+    Origin, Plan, Sink, Source, Step,
 };
 use onefold_kv::{DeleteRangeRequest, Operation, RangeRequest};
 use onefold_types::Revision;
@@ -296,8 +296,9 @@ impl Follower {
                     .keeping(self.plan(source, own, alike, damage, false, &mut stage))
                     .await?;
                 has_steps = stage.finish().await?;
-                self.gaps = damage.take_gaps();
-                if !damage.spare(&self.gaps) {
+                let gaps = damage.take_gaps();
+                if !damage.spare(&gaps) {
+                    self.gaps = gaps;
                     break;
                 }
                 self.loader.apply(stage::clear()).await?;
@@ -563,7 +564,10 @@ impl Follower {
             let (from, holds) =
                 (self.order.following.primary.cluster, self.state.holds.map(|it| it.there));
             let promotion = Some(Promotion { at: now(), from, is_planned, holds, revisions });
-            self.save(State { promotion, problem: None, ..self.state.clone() }, Vec::new()).await?;
+            let whole = holds.filter(|_| self.state.uncopied.is_empty());
+            let origin = Origin::note(whole.map(|taken| Origin { cluster: from, taken }));
+            self.save(State { promotion, problem: None, ..self.state.clone() }, vec![origin])
+                .await?;
         }
         self.loader.open().await?;
         tracing::info!("the cluster is a standby no more, and takes writes");

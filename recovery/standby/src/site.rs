@@ -15,6 +15,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use onefold_admin::{GetMembers, StandbyLag, StandbyProgress};
 use onefold_image::records::ORDER;
+pub(crate) use onefold_image::records::STATE;
 use onefold_image::{Cluster, ImageError, Missing};
 use onefold_kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, Kv, Operation, PutRequest,
@@ -28,7 +29,6 @@ use crate::api::{Following, Link, Phase, Progress, Promotion, Standby, Status};
 use crate::loss::{Loss, Seen};
 
 const PREFIX: &str = "standby/";
-pub(crate) const STATE: &str = "standby/state";
 pub(crate) const STANDBYS: &str = "standby/by/";
 const STOPPED: &str = "standby/stopped/";
 const LOGINS: &str = "standby/login/";

@@ -115,22 +115,23 @@ async fn print_files(
             continue;
         }
         let mut blobs = stored.content.extents.iter().copied().flat_map(Blob::all_of);
-        let row = match key.get(inside..).and_then(|rest| rest.find('/')).filter(|_| !is_recursive)
-        {
-            Some(end) => FileRow {
-                kind: "folder",
-                path: format!("/{bucket}/{}", &key[..=inside + end]),
-                ..FileRow::default()
-            },
-            None => FileRow {
-                kind: if stored.info.is_some() { "file" } else { "deleted" },
-                path: format!("/{bucket}/{key}"),
-                size: stored.info.map(|info| info.size),
-                modified: Some(stored.modified),
-                version: with_versions.then(|| stored.version.to_string()),
-                is_missing: !blobs.all(|blob| source.has(blob)),
-            },
-        };
+        let mut row =
+            match key.get(inside..).and_then(|rest| rest.find('/')).filter(|_| !is_recursive) {
+                Some(end) => FileRow {
+                    kind: "folder",
+                    path: format!("/{bucket}/{}", &key[..=inside + end]),
+                    ..FileRow::default()
+                },
+                None => FileRow {
+                    kind: if stored.info.is_some() { "file" } else { "deleted" },
+                    path: format!("/{bucket}/{key}"),
+                    size: stored.info.map(|info| info.size),
+                    modified: Some(stored.modified),
+                    version: with_versions.then(|| stored.version.to_string()),
+                    is_missing: !blobs.all(|blob| source.has(blob)),
+                },
+            };
+        row.is_missing |= source.backup().uncopied.items.iter().any(|item| item.name == row.path);
         if row.modified.is_none() && last.as_ref() == Some(&row.path) {
             continue;
         }

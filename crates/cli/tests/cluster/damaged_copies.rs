@@ -107,6 +107,46 @@ fn a_standby_heals_itself_and_keeps_its_copy_of_what_the_primary_cannot_read() {
 }
 
 #[test]
+fn a_standby_keeps_a_damaged_log_that_was_rotated_and_its_backups_name_the_gap() {
+    let mut site = two_clusters();
+    site.must(&at(1, "onefold fs put a /docs/log; onefold fs put b /docs/other"));
+    site.must(&at(2, "onefold standby follow --from $PEER1 --interval 200ms"));
+    site.until(&at(2, "onefold standby status | grep 'has all until'"));
+    site.kill(2);
+    site.must(&at(
+        1,
+        "echo line | onefold fs append /docs/log; onefold fs mv /docs/log /docs/log.1",
+    ));
+    rot(&mut site, 1, "a");
+    start(&mut site, 2);
+    site.until(&at(2, "onefold standby status | grep 'missing: /docs/log.1'"));
+    site.must(&at(1, "onefold fs rm /docs/other"));
+    site.until(&at(2, "fails onefold fs stat /docs/other"));
+    site.must(&at(2, "onefold fs cat /docs/log | cmp - a"));
+
+    site.refuses(&at(2, "onefold backup create saved"), "lacks /docs/log.1");
+    site.refuses("onefold backup verify saved", "missing: /docs/log.1");
+    site.refuses(&at(1, "onefold backup restore saved --path /docs --to all"), "but /docs/log.1");
+    site.must(&at(1, "onefold backup restore saved --path /docs/log --to one"));
+
+    site.must(&at(1, "onefold fs rm /docs/log.1"));
+    site.until(&at(2, "fails onefold fs stat /docs/log"));
+}
+
+#[test]
+fn a_take_over_holds_the_newest_backup_unless_the_cluster_was_restored_from_it() {
+    let site = two_clusters();
+    site.must(&at(1, "onefold kv put a old; onefold backup create saved; cp -r saved older"));
+    site.must(&at(1, "onefold kv put a new; onefold backup create saved"));
+    site.must(&at(2, "onefold backup restore older"));
+    for (target, left) in [("older", "1"), ("saved", "2")] {
+        site.must(&at(2, &format!("onefold backup create {target} --take-over")));
+        site.must(&format!("onefold backup prune {target} --keep-last 1"));
+        assert_eq!(site.must(&format!("ls {target}/backups | wc -l")).trim(), left);
+    }
+}
+
+#[test]
 fn a_primary_that_is_set_back_to_before_its_switch_sends_the_operator_to_the_other_site() {
     let mut site = two_clusters();
     let follow = "onefold standby follow --from $PEER1 --interval 200ms";

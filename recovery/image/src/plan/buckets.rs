@@ -41,9 +41,9 @@ impl Plan<'_> {
         let mut has = Listing::new(Some(self.target.pages(&Part::Bucket(name.to_owned()))));
         while let Some(entry) = has.take().await? {
             if let BucketEntry::Version(file) = entry
-                && self.damage.is_last_copy(&file)
+                && self.damage.is_last_copy(&file, None)
             {
-                self.damage.note_spared(name, &file.slot.key, None);
+                self.damage.note_spared(name, &file, None);
                 return Ok(true);
             }
         }
@@ -129,7 +129,7 @@ impl Plan<'_> {
                 (None, None) => {}
                 (Some(new), Some(old)) if is_same(&new, &old) && !is_hole => {}
                 (new, Some(old)) if self.would_lose(bucket, new.as_ref(), &old) => {
-                    self.damage.note_spared(&bucket.name, &old.slot.key, new.as_ref());
+                    self.damage.note_spared(&bucket.name, &old, new.as_ref());
                 }
                 (None, Some(old)) => steps.push(LoadStep::Drop(name.to_owned(), old.slot)).await?,
                 (Some(new), old) => {
@@ -198,7 +198,7 @@ impl Plan<'_> {
         old: &StoredVersion,
     ) -> bool {
         bucket.versioning == Versioning::Never
-            && self.damage.is_last_copy(old)
+            && self.damage.is_last_copy(old, new)
             && new.is_none_or(|new| fingerprint(new) != fingerprint(old))
     }
 

@@ -35,7 +35,7 @@ impl Plan<'_> {
             while let Some(pair) = next_pair(&mut wanted, &mut has).await? {
                 if let (None, Some(old)) = pair
                     && identity(&old).is_some_and(|identity| !awaited.contains(&identity))
-                    && !self.damage.is_last_copy(&old)
+                    && !self.damage.is_last_copy(&old, None)
                 {
                     steps.push(LoadStep::Drop(bucket.name.clone(), old.slot)).await?;
                 }
