@@ -165,6 +165,7 @@ impl Reporter {
 
         let mut report = ClusterReport::default();
         let mut being_restored = None;
+        let mut standby = None;
         let mut standby_lags = None;
         let mut rollbacks = None;
         let mut is_paused = None;
@@ -181,6 +182,7 @@ impl Reporter {
             fill(parts.health, &mut report.time, doctor.cluster_time()),
             fill(parts.health, &mut report.refusal, doctor.refusal()),
             fill(parts.health, &mut being_restored, in_time(local.files.buckets_being_restored())),
+            fill(parts.health, &mut standby, in_time(doctor.standby.progress())),
             fill(parts.health, &mut standby_lags, in_time(doctor.standby.lags())),
             fill(parts.health, &mut report.backup_coverage, in_time(doctor.backups.coverage())),
             fill(parts.services, &mut services, self.services()),
@@ -204,7 +206,7 @@ impl Reporter {
             report.registry = self.describe_registry(&registry, &report);
             report.backups = doctor.backups.schedule();
             report.buckets_being_restored = being_restored.unwrap_or_default();
-            report.standby = doctor.standby.progress();
+            report.standby = standby.flatten();
             report.standby_lags = standby_lags.unwrap_or_default();
         }
         if parts.delays {

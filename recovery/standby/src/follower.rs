@@ -189,6 +189,8 @@ impl Follower {
         if problem != state.problem {
             tracing::warn!("the standby does not follow: {error}");
         }
+        // A connection to a node that had no cluster yet would never learn which one that has joined.
+        self.primary = self.order.following.primary.reach()?;
         (self.before, self.copier) = (None, Copier::new(self.cluster()));
         self.save(State { problem, ..state }, Vec::new()).await?;
         sleep(RETRY_PAUSE).await;

@@ -66,13 +66,20 @@ pub async fn follow(cluster: &Cluster, mut following: Following) -> Outcome {
     if same.as_ref().is_some_and(|order| !matches!(order.wish, Wish::Follow)) {
         return refused("a switch is under way; wait for its end");
     }
-    if ask(&following.primary).await?.following.is_some() {
+    let other = ask(&following.primary).await?;
+    if other.following.is_some() {
         return refused("that cluster is a standby itself; follow its primary, or promote it");
     }
     if let Some(data) = image.data().filter(|_| same.is_none() && !following.overwrites) {
+        let has_succeeded =
+            other.promotion.is_some_and(|promotion| promotion.from == image.manifest().cluster);
+        let advice = if has_succeeded {
+            "see `onefold standby missing` there"
+        } else {
+            "first save it with `onefold backup create` here"
+        };
         return refused(format!(
-            "the cluster has data ({data}), and would lose what the primary lacks; see `onefold standby missing`, \
-             then give --overwrite"
+            "the cluster has data ({data}), and would lose what the primary lacks; {advice}, then give --overwrite"
         ));
     }
     if let Some(former) = same.as_ref().filter(|_| following.overwrites) {

@@ -29,13 +29,12 @@ const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 pub struct StandbyServer {
     member: Arc<Membership>,
     latest: Mutex<Option<Status>>,
-    progress: Mutex<Option<StandbyProgress>>,
 }
 
 impl StandbyServer {
     /// A server that does nothing until it is [run](Self::run).
     pub fn new(member: Arc<Membership>) -> Self {
-        Self { member, latest: Mutex::default(), progress: Mutex::default() }
+        Self { member, latest: Mutex::default() }
     }
 
     /// Enters the methods into the node's router.
@@ -78,9 +77,13 @@ impl StandbyServer {
         self.latest.lock().clone()
     }
 
-    /// How the cluster followed its primary when the status was last read, if it is a standby.
-    pub fn progress(&self) -> Option<StandbyProgress> {
-        self.progress.lock().clone()
+    /// How the cluster follows its primary, if it is a standby, by the nearest replica.
+    ///
+    /// # Errors
+    /// When no replica of the system group answers.
+    pub async fn progress(&self) -> Result<Option<StandbyProgress>, ImageError> {
+        let site = Site::read_here(&self.member.system).await?;
+        Ok(site.progress())
     }
 
     /// How far each standby of this cluster is behind, by the nearest replica.
@@ -101,7 +104,6 @@ impl StandbyServer {
     async fn poll_status(&self) {
         loop {
             if let Ok(site) = Site::read_here(&self.member.system).await {
-                *self.progress.lock() = site.progress();
                 *self.latest.lock() = Some(describe(self.member.cluster, site));
             }
             tokio::time::sleep(STATUS_INTERVAL).await;

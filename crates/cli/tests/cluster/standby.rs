@@ -65,7 +65,7 @@ async fn a_standby_is_switched_to_and_back_and_promoted() {
         }
         assert_eq!(count(&mut first, here), "1\n1\n");
     }
-    refuses(&first, here, &follow(&second, ""), "has data");
+    refuses(&first, here, &follow(&second, ""), "first save it with `onefold backup create`");
     must(&second, here, &follow(&first, ""));
     caught_up(&mut second, here);
     for write in ["kv put a 1", "fs put words /data/x", "kv keyspace create other", "s3 key create"]
