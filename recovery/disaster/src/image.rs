@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
+use onefold_admin::KeyspaceState;
 use onefold_files::image::{BucketEntry, Slot};
 use onefold_files::{Query, StoredChunks};
 use onefold_image::methods::ReadRequest;
@@ -17,7 +18,7 @@ use onefold_image::records::Unfinished;
 use onefold_image::server::{self, Contents, Head, contents};
 use onefold_image::{Blob, ImageError, Lineage, Manifest, Part, Source, Watermarks};
 use onefold_node_core::catalog::KeyspaceRecord;
-use onefold_types::{GroupId, NodeId};
+use onefold_types::{GroupId, NodeId, Revision};
 use onefold_worker::try_blocking;
 use tokio::task::JoinError;
 
@@ -115,6 +116,18 @@ impl Source for StoppedImage {
     /// The folders may be of any moment.
     async fn shares_blobs_with(&self, _: &Manifest) -> bool {
         false
+    }
+
+    async fn loss_since(
+        &self,
+        _: &Manifest,
+        _: Option<Revision>,
+    ) -> Result<Option<String>, ImageError> {
+        let is_absent = |record: &KeyspaceRecord| {
+            record.state == KeyspaceState::Active && !self.nodes.views.contains_key(&record.group)
+        };
+        let is_partial = !self.omitted.is_empty() || self.nodes.catalog.all.values().any(is_absent);
+        Ok(is_partial.then(|| "a backup from stopped nodes left out what those lacked".to_owned()))
     }
 
     async fn lineage(&self, earlier: &Watermarks) -> Result<Lineage, ImageError> {

@@ -156,6 +156,10 @@ impl Exporter {
     /// The caller has just been told that there is no such file.
     pub(crate) async fn remove(&self, name: &str) -> Result<(), Error> {
         assert_ne!(self.options.deletions, Deletions::Keep, "deletions travel only on request");
+        // The unreadable file may have had this name. A script that always forces deletions has not decided about that.
+        if self.report.lock().has_unreadable() {
+            return Err(Error::Spared);
+        }
         self.target.delete(name).await?;
         let mut report = self.report.lock();
         report.removed += 1;

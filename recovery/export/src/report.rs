@@ -19,6 +19,11 @@ pub enum Error {
     /// The two do not fit.
     #[error("{0}")]
     Refused(String),
+    /// An object without a file is not removed yet.
+    #[error(
+        "its object stays, since it may be the last good copy of a file that cannot be read here; fetch it before you replace or remove that file"
+    )]
+    Spared,
 }
 
 impl Error {
@@ -27,7 +32,7 @@ impl Error {
         match self {
             Self::Target(error) => error.may_pass() || error.refusal().1 == "NoSuchUpload",
             Self::Cluster(error) => ChangeFollower::may_pass(error),
-            Self::Upload(_) => true,
+            Self::Upload(_) | Self::Spared => true,
             Self::Refused(_) => false,
         }
     }
@@ -42,6 +47,8 @@ pub struct Finding {
     pub reason: String,
     #[serde(skip)]
     pub(crate) may_pass: bool,
+    #[serde(skip)]
+    is_unreadable: bool,
 }
 
 /// The first four counts and the warnings are of the whole run; the rest begins with the last comparison.
@@ -74,6 +81,9 @@ pub struct Report {
     /// Whether a failure that may pass is only counted, so that only a comparison finds its key again.
     #[serde(skip)]
     pub has_forgotten_keys: bool,
+    /// Whether a file that could not be read here is only counted.
+    #[serde(skip)]
+    pub has_forgotten_unreadable: bool,
 }
 
 impl Report {
@@ -87,8 +97,12 @@ impl Report {
     }
 
     pub(crate) fn fail(&mut self, key: &str, error: &Error) {
-        let finding =
-            Finding { key: key.to_owned(), reason: error.to_string(), may_pass: error.may_pass() };
+        let finding = Finding {
+            key: key.to_owned(),
+            reason: error.to_string(),
+            may_pass: error.may_pass(),
+            is_unreadable: matches!(error, Error::Cluster(_)),
+        };
         let place = self.place_of(key);
         self.failed += u64::from(place.is_err());
         match place {
@@ -96,8 +110,16 @@ impl Report {
             Err(place) if self.failures.len() < FINDINGS_MAX => {
                 self.failures.insert(place, finding)
             }
-            Err(_) => self.has_forgotten_keys |= finding.may_pass,
+            Err(_) => {
+                self.has_forgotten_keys |= finding.may_pass;
+                self.has_forgotten_unreadable |= finding.is_unreadable;
+            }
         }
+    }
+
+    /// Whether some file is not exported because this cluster could not read it.
+    pub(crate) fn has_unreadable(&self) -> bool {
+        self.has_forgotten_unreadable || self.failures.iter().any(|finding| finding.is_unreadable)
     }
 
     pub(crate) fn succeed(&mut self, key: &str) {

@@ -526,8 +526,10 @@ impl Follower {
             return Ok(());
         }
         Err(ImageError::Refused(format!(
-            "the standby lacks {}, which the primary cannot read; bring back the primary's nodes and disks, or else \
-             replace or remove these files there. `onefold standby promote` goes on without them",
+            "the standby lacks {}, which the primary cannot read; bring back the primary's nodes and disks. Otherwise \
+             first run `onefold backup create` here, since the standby may have the last good copies, also under \
+             former names, and only then replace or remove these files at the primary. \
+             `onefold standby promote` goes on without them",
             self.gaps.missing
         )))
     }

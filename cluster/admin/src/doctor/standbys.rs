@@ -66,7 +66,8 @@ pub(super) fn judge_uncopied(progress: &StandbyProgress) -> Option<Finding> {
     }
     let files = counted(progress.uncopied_files, "file");
     let problem = format!("this standby lacks {files} that its primary cannot read");
-    let remedy = "`onefold standby status` names them; see `onefold doctor` at the primary";
+    let remedy = "`onefold standby status` names them; see `onefold doctor` at the primary, and back this standby up \
+                  before you replace or remove them there, since it may have the last good copies";
     Some(Finding::new(Severity::Warning, Check::Writes, problem, remedy))
 }
 

@@ -67,11 +67,13 @@ fn a_backup_and_a_restore_name_what_is_damaged_and_bring_the_rest() {
     site.until(&at(1, "(onefold doctor || :) | grep 'warning.*backup lacks 1 file'"));
     site.must("onefold backup ls saved /docs >listed; grep '/docs/a  (missing)' listed; grep '/docs/b$' listed");
 
+    // The two blobs of b share a piece, which has parity. Most of c is a piece by itself.
     flip(&site, "saved/packs", "b");
+    flip(&site, "saved/packs", "c");
     site.must("truncate -s 20 saved/backups/*");
-    site.refuses("onefold backup verify saved", "missing: /docs/b");
+    site.refuses("onefold backup verify saved", "missing: /docs/c");
     site.refuses(&at(2, "onefold backup restore saved"), "all is restored but /docs/");
-    site.must(&at(2, "onefold fs cat /docs/c | cmp - c; fails onefold fs stat /docs/b"));
+    site.must(&at(2, "onefold fs cat /docs/b | cmp - b; fails onefold fs stat /docs/c"));
     site.must(&at(2, "onefold kv put open yes; onefold fs mkdir /vault"));
 
     let inside = "AWS_ACCESS_KEY_ID=tester AWS_SECRET_ACCESS_KEY=tester-secret AWS_SESSION_TOKEN= AWS_PROFILE= \
@@ -99,7 +101,7 @@ fn a_standby_heals_itself_and_keeps_its_copy_of_what_the_primary_cannot_read() {
     site.until(&at(2, "onefold fs cat /docs/new | cmp - c"));
     site.must(&at(2, "onefold fs cat /docs/a | cmp - a; onefold fs cat /docs/kept | cmp - c"));
     site.must(&at(2, "onefold standby status | grep 'missing: /docs/moved'"));
-    site.refuses(&at(2, "onefold standby switch"), "the standby lacks /docs/");
+    site.refuses(&at(2, "onefold standby switch"), "first run `onefold backup create` here");
 
     site.must(&at(1, "onefold fs put a /docs/moved; onefold fs put b /docs/kept"));
     site.until(&at(2, "onefold fs cat /docs/kept | cmp - b; fails onefold fs stat /docs/a"));
@@ -131,6 +133,26 @@ fn a_standby_keeps_a_damaged_log_that_was_rotated_and_its_backups_name_the_gap()
 
     site.must(&at(1, "onefold fs rm /docs/log.1"));
     site.until(&at(2, "fails onefold fs stat /docs/log"));
+}
+
+#[test]
+fn neither_an_export_nor_a_partial_backup_displaces_the_last_good_copy() {
+    let mut site = two_clusters();
+    let export = at(
+        1,
+        "AWS_ACCESS_KEY_ID=tester AWS_SECRET_ACCESS_KEY=tester-secret AWS_SESSION_TOKEN= AWS_PROFILE= \
+        AWS_CA_BUNDLE= onefold fs export /docs s3://copy --s3-endpoint http://$S32 --delete",
+    );
+    site.must(&at(1, "onefold fs put a /docs/a; onefold backup create saved"));
+    site.must(&export);
+    rot(&mut site, 1, "a");
+    site.must(&at(1, "onefold fs mv /docs/a /docs/moved; echo x | onefold fs put - /docs/new"));
+    site.refuses(&export, "last good copy");
+    site.must(&at(2, "onefold fs cat /copy/a | cmp - a"));
+
+    site.kill(1);
+    site.must("rm n1/chunks/*.chunk; onefold backup create saved --data-dir n1 --allow-missing");
+    site.must("onefold backup prune saved --keep-last 1 2>&1 | grep 'stays.*left out'");
 }
 
 #[test]
