@@ -7,7 +7,10 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use futures::future::{FutureExt, ready};
 use onefold_cipher::Vault;
-use onefold_files_chunkserver::{ChunkError, Fragments, Identity, Image, ReadRequest};
+use onefold_files_chunkserver::read::request;
+use onefold_files_chunkserver::{
+    ChunkError, Fragments, Identity, Image, ReadRequest, around_damage,
+};
 use onefold_files_layout::Layout;
 use onefold_types::{ChunkId, ClusterId, NodeId};
 
@@ -124,9 +127,13 @@ impl StoredChunks {
                 read.or_else(|first| next.read(piece).map_err(|it| first.or(it)))
             })
         };
-        let Some(coded) = layout.coded() else { return from_any(layout.record.primary, piece) };
         let read = |node, ReadRequest { at, offset, length }| {
             ready(from_any(node, Extent { chunk: at.chunk, offset: offset as u32, length })).boxed()
+        };
+        let Some(coded) = layout.coded() else {
+            let record = &layout.record;
+            let blocks = around_damage(request(piece, record), |part| read(record.primary, part));
+            return futures::executor::block_on(blocks);
         };
         let fragments = Fragments { coded, order: coded.indexes().collect(), read: &read };
         futures::executor::block_on(fragments.read(piece.offset.into()..piece.end()))
@@ -146,5 +153,55 @@ impl StoredChunks {
         let mut medium = OnDisk { identity, path: &path, file: &file, access: Access::ReadOnly };
         let image = Image::open(&mut medium, file_bytes)?;
         read(&medium, image)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use onefold_files_chunkserver::{DATA_AT, Operation};
+    use onefold_files_layout::{ChunkRecord, ChunkState};
+    use onefold_types::limits::CHUNK_BLOCK_BYTES;
+    use onefold_types::{ChunkVersion, Timestamp};
+
+    use super::*;
+    use crate::chunk::file::ChunkFile;
+
+    #[test]
+    fn replicas_that_are_damaged_in_different_blocks_give_the_whole_piece() {
+        let identity = Identity { chunk: ChunkId(1), cluster: ClusterId(7), node: NodeId(1) };
+        let Identity { chunk, cluster, node } = identity;
+        let version = ChunkVersion(1);
+        let length = 2 * CHUNK_BLOCK_BYTES;
+        let data = Bytes::from(vec![7; length as usize]);
+        let folders = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+        let mut nodes = Vec::new();
+        for (block, folder) in (0..).zip(&folders) {
+            let path = path_of(folder.path(), chunk, "chunk");
+            let file = ChunkFile::create(&Vault::default(), identity, &path, version).unwrap();
+            for operation in [
+                Operation::Append { pieces: vec![data.clone()] },
+                Operation::Seal { version, length },
+            ] {
+                file.change(&operation, &Default::default()).unwrap();
+            }
+            file.write_unverified(DATA_AT + block * CHUNK_BLOCK_BYTES, b"junk").unwrap();
+            let folders = vec![(folder.path().to_owned(), Vault::default())];
+            nodes.push(StoredChunks { folders, cluster, node });
+        }
+        let record = ChunkRecord {
+            version,
+            state: ChunkState::Sealed,
+            replicas: vec![node],
+            primary: node,
+            writer: node,
+            length,
+            committed_end: length,
+            references: 1,
+            referenced_bytes: length,
+            unreferenced_since: Timestamp(0),
+        };
+        let piece = Extent { chunk, offset: 0, length: length as u32 };
+        let read = StoredChunks::read_among(&nodes, &Layout::of_copies(chunk, record), piece);
+        assert!(read.unwrap() == data);
     }
 }
