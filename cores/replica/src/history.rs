@@ -103,9 +103,11 @@ impl History {
         }
     }
 
-    /// The end of a history of committed entries; `None` while it is empty.
+    /// The end of a history of committed entries; `None` while it is empty. Later terms without a command are left
+    /// out, since they hold no write and look alike in every history.
     pub fn watermark(&self) -> Option<Watermark> {
-        self.0.back().copied().map(Watermark)
+        let with_command = self.0.iter().rfind(|range| range.first_command.is_some());
+        with_command.or(self.0.back()).copied().map(Watermark)
     }
 
     /// Whether a history of committed entries lacks some of those up to the watermark. A replica that lags lacks
@@ -246,12 +248,11 @@ mod tests {
 
     #[test]
     fn a_watermark_is_lost_by_a_rollback_however_much_follows() {
-        let watermark = summary("1 1a 2 2b 2c", 5).history.watermark().unwrap();
+        let watermark = summary("1 1a 2 2b 2c 3", 6).history.watermark().unwrap();
         for log in ["1 1a 2 2b 2c", "1 1a 2 2b 2c 2d", "1 1a 2 2b 2c 3 3d"] {
             assert!(!summary(log, 0).history.has_lost(watermark), "{log}");
         }
-        for log in ["1 1a", "1 1a 2 2b", "1 1a 2 2x 2y 2z", "1 1a 2 2b 3 3x 3y", "1 2 2x 2y 2z 2w"]
-        {
+        for log in ["1 1a", "1 1a 2 2b", "1 1a 2 2x 2y 3", "1 1a 2 2b 3 3x 3y", "1 2 2x 2y 2z 2w"] {
             assert!(summary(log, 0).history.has_lost(watermark), "{log}");
         }
     }
