@@ -164,6 +164,8 @@ pub struct BackupCoverage {
     pub is_in_cluster: bool,
     /// Whether the schedule reaches its target with an access key that expires.
     pub has_temporary_key: bool,
+    /// Whether the answering node finds no backup where the schedule has made one.
+    pub is_target_lost: bool,
 }
 
 /// The backups in a target.

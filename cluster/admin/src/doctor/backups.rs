@@ -47,6 +47,12 @@ pub(super) fn judge_coverage(cluster: &ClusterReport) -> Vec<Finding> {
             "back up to a folder or a store elsewhere",
         );
     }
+    if coverage.is_target_lost {
+        warn(
+            "the target of the schedule cannot be read, or has lost its backups",
+            "`onefold backup list TARGET` says why; mount it again, or else set the schedule anew",
+        );
+    }
     if coverage.missing_files > 0 {
         let files = counted(coverage.missing_files, "file");
         warn(

@@ -3,8 +3,10 @@
 
 mod packers;
 mod run;
+mod target_check;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::{Error, Repository, coverage, next_run};
@@ -88,6 +90,8 @@ pub struct Scheduler {
     audit: Audit,
     /// As this node's replica had it last.
     latest: Mutex<Option<Found>>,
+    /// Whether this node last found no backup where the schedule has made one.
+    is_target_lost: AtomicBool,
     packer: Arc<LocalPacker>,
 }
 
@@ -99,7 +103,7 @@ impl Scheduler {
         audit: Audit,
     ) -> Self {
         let packer = Arc::new(LocalPacker::new(member.clone()));
-        Self { member, authorizer, audit, latest: Mutex::default(), packer }
+        Self { member, authorizer, audit, latest: Mutex::default(), is_target_lost: false.into(), packer }
     }
 
     /// Answers `onefold backup schedule`.
@@ -142,6 +146,7 @@ impl Scheduler {
     pub async fn coverage(&self) -> Result<BackupCoverage, KvError> {
         let mut coverage = coverage::read(&self.member.system).await?;
         if let Some(found) = &*self.latest.lock() {
+            coverage.is_target_lost = self.is_target_lost.load(Ordering::Relaxed);
             coverage.has_temporary_key = matches!(&found.record.plan.target, BackupTarget::S3(s3) if s3.session_token.is_some());
         }
         Ok(coverage)
@@ -174,7 +179,7 @@ impl Scheduler {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
-        tokio::join!(poll, run::when_due(self, worker));
+        tokio::join!(poll, run::when_due(self, worker), target_check::run(self));
     }
 }
 
