@@ -63,7 +63,15 @@ impl Predecessor {
         let mut holds = newest.holds.clone();
         holds.before_loss.retain(|name, _| present.contains(name));
         holds.before_damage.retain(|name| present.contains(name));
-        if let Some(loss) = loss_since(newest, source, lineage).await? {
+        let loss = loss_since(newest, source, lineage).await?;
+        // The unreadable files may be gone now without anybody having deleted them.
+        if loss.is_some() || newest.image.cluster != source.manifest().cluster {
+            for name in std::mem::take(&mut holds.before_damage) {
+                let reason = "files became unreadable, and the cluster may have lost them";
+                holds.before_loss.entry(name).or_insert_with(|| reason.to_owned());
+            }
+        }
+        if let Some(loss) = loss {
             tracing::warn!("backup {} is held, because after it {loss}", newest.name);
             holds.before_loss.insert(newest.name, loss);
         }

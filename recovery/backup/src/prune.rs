@@ -8,9 +8,9 @@ use onefold_admin::Retention;
 use onefold_image::Manifest;
 use serde::Serialize;
 
-use crate::index::{Entry, read_entries};
+use crate::index::{Entry, Index, read_entries};
 use crate::lock::{GRACE, Lock, Purpose};
-use crate::piece::PackId;
+use crate::piece::{PackId, Piece};
 use crate::repository::{BACKUPS, DAMAGED, HELD, PACKS, SPARES, UNFINISHED};
 use crate::store::UNNAMED_PREFIX;
 use crate::{Backup, BackupName, Error, Found, Held, Repository, holds, retention, spares};
@@ -101,6 +101,7 @@ impl Repository {
             let others = others.into_iter().map(readable).collect::<Result<Vec<_>, _>>()?;
             let (kept, not_kept) = split(retention, others);
             expired = Expired::sort_out(&kept, &not_kept, &self.names(HELD).await?);
+            self.hold_beside_damage(&mut expired, &kept).await?;
         }
         expired.removable.extend(gone);
         expired.removable.sort_unstable();
@@ -137,9 +138,42 @@ impl Repository {
             }
             before_shrinking.push(name);
         }
-        let Expired { removable, held } = Expired::sort_out(&kept, &expired, &before_shrinking);
-        self.prune_beside(removable, Some(made)).await?;
-        Ok(held)
+        let mut expired = Expired::sort_out(&kept, &expired, &before_shrinking);
+        self.hold_beside_damage(&mut expired, &kept).await?;
+        self.prune_beside(expired.removable, Some(made)).await?;
+        Ok(expired.held)
+    }
+
+    /// A damaged backup pushes out no other one.
+    async fn hold_beside_damage(
+        &self,
+        expired: &mut Expired,
+        kept: &[Backup],
+    ) -> Result<(), Error> {
+        let Some(newest) = kept.last() else { return Ok(()) };
+        if expired.removable.is_empty() || !self.is_damaged(newest).await? {
+            return Ok(());
+        }
+        for name in expired.removable.drain(..) {
+            let reason = format!("the newest backup, {}, was damaged", newest.name);
+            expired.held.push(Held { name, reason, is_permanent: false });
+        }
+        Ok(())
+    }
+
+    /// Whether a pack of the backup is missing or cut off, or a verification has found damage in one.
+    async fn is_damaged(&self, backup: &Backup) -> Result<bool, Error> {
+        let index = match Index::of(self, backup).await {
+            Err(error) if error.is_damage() => return Ok(true),
+            index => index?,
+        };
+        let packs = self.packs(PACKS).await?;
+        let damaged = self.packs(DAMAGED).await?;
+        let is_lost = |piece: &Piece| {
+            packs.sizes.get(&piece.pack).is_none_or(|bytes| *bytes < piece.end())
+                || damaged.sizes.contains_key(&piece.pack)
+        };
+        Ok(index.pieces.all().iter().any(is_lost))
     }
 
     /// As [`prune`](Self::prune). The backup `known` shows whether the target's listing can be believed.

@@ -103,7 +103,14 @@ impl Scheduler {
         audit: Audit,
     ) -> Self {
         let packer = Arc::new(LocalPacker::new(member.clone()));
-        Self { member, authorizer, audit, latest: Mutex::default(), is_target_lost: false.into(), packer }
+        Self {
+            member,
+            authorizer,
+            audit,
+            latest: Mutex::default(),
+            is_target_lost: false.into(),
+            packer,
+        }
     }
 
     /// Answers `onefold backup schedule`.

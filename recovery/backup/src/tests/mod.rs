@@ -210,6 +210,21 @@ async fn the_last_backup_before_a_loss_stays_until_it_is_named() {
 }
 
 #[tokio::test]
+async fn a_damaged_backup_pushes_out_no_other_one() {
+    let (memory, repository) = repository().await;
+    let oldest = create(&repository, &Files::new(0..3, 9)).await.unwrap().name;
+    create(&repository, &Files::new(3..6, 9)).await.unwrap();
+    let intact = memory.objects().names("packs/");
+    create(&repository, &Files::new(6..9, 9)).await.unwrap();
+    assert_eq!(repository.expired(Some(KEEP_TWO), &[]).await.unwrap().removable, [oldest]);
+
+    memory.objects().all.retain(|name, _| !name.starts_with("packs/") || intact.contains(name));
+    let expired = repository.expired(Some(KEEP_TWO), &[]).await.unwrap();
+    assert!(expired.removable.is_empty());
+    assert_eq!(expired.held[0].name, oldest);
+}
+
+#[tokio::test]
 async fn the_loss_of_any_object_but_a_pack_costs_nothing() {
     let key = Key::random();
     let intact = Arc::<Memory>::default();
