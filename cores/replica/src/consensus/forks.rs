@@ -191,7 +191,11 @@ impl<O: Outputs> Consensus<O> {
             out.send(from, FrameKind::Messages, answer.encode());
         }
         let forked = driven.forked_peers();
-        if has_forked && is_outvoted(driven.raft.membership(), &forked, &theirs.voters) {
+        let members = driven.raft.membership();
+        // A request may come from a removed node that is not refused yet. Such a node is never asked, so it never answers.
+        let their_voters =
+            if kind == ComparisonKind::Answer { &theirs.voters } else { &members.voters };
+        if has_forked && is_outvoted(members, &forked, their_voters) {
             return Err(ReplicaError::Forked { group });
         }
         if is_news && has_forked {

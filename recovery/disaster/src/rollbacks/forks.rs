@@ -8,7 +8,7 @@ use futures::future::join_all;
 use onefold_admin::Rollback;
 use onefold_membership::Membership;
 use onefold_replica::{Group, LogSummary, ReplicaError};
-use onefold_transport::{Router, methods};
+use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use onefold_types::{GroupId, NodeId};
 use onefold_worker::Worker;
 use tokio::time::{Instant, sleep};
@@ -31,6 +31,13 @@ methods! {
 
 pub(super) fn register(member: &Arc<Membership>, router: &mut Router) {
     router.answer_node(CompareHistories, member, async |member, from, theirs| {
+        // Nodes that a revival has given up hold another history too. Just after a start they are not refused yet.
+        if !member.registry.is_read() || member.registry.get().removed().contains(&from) {
+            return Err(RemoteError::new(
+                RemoteCode::Unavailable,
+                "the caller may have been removed",
+            ));
+        }
         let system = member.group(GroupId::SYSTEM);
         system.compare(from, theirs).map_err(CheckError::from)?;
         Ok(system.summary().map_err(CheckError::from)?)
