@@ -5,7 +5,8 @@ use std::time::Duration;
 use onefold_admin::ListUsers;
 use onefold_image::records::{ORDER, Unfinished};
 use onefold_image::{Cluster, Image, ImageError, Source};
-use onefold_kv::{Kv, Operation};
+use onefold_kv::{Kv, Operation, PutRequest};
+use onefold_membership::placement::losses::LOSS_KEY;
 use onefold_types::ClusterId;
 use tokio::time::timeout;
 
@@ -85,11 +86,19 @@ pub async fn follow(cluster: &Cluster, mut following: Following) -> Outcome {
     if let Some(former) = same.as_ref().filter(|_| following.overwrites) {
         keep_bound(&mut following, &former.following);
     }
+    let replaces_data = same.is_none() && image.data().is_some();
     let (since, gives_way) = same.map_or((now(), false), |order| (order.since, order.gives_way));
     let accepts_loss = following.overwrites && site.state.loss.is_some();
     let gives_up = site.state.holds.filter(|_| accepts_loss).map(|moment| moment.there);
     let order = Order { since, following, gives_way, wish: Wish::Follow, gives_up };
-    change(cluster.system(), site.ordered, vec![put(ORDER, &order)]).await
+    let mut writes = vec![put(ORDER, &order)];
+    // The backups of this site may have the last copy of what it is about to delete.
+    if accepts_loss || replaces_data {
+        let notice =
+            PutRequest::new(LOSS_KEY, "the cluster was overwritten with the data of a primary");
+        writes.push(Operation::Put(notice));
+    }
+    change(cluster.system(), site.ordered, writes).await
 }
 
 fn has_room_for_rounds(following: &Following) -> bool {
