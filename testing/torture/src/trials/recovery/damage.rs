@@ -73,8 +73,16 @@ async fn in_a_backup(scene: &mut Scene) -> anyhow::Result<()> {
     ensure!(flip_bit(Path::new(&target), victim)? > 0, "the backup lacks the object");
     scene.start_spare().await?;
     let restore = scene.spare.program.attempt(&["backup", "restore", &target]).await?;
-    let is_reported = !restore.has_succeeded && restore.mentions(&victim.to_string());
-    ensure!(is_reported, "the restore does not fail with the object's name: {}", restore.said);
+    // Parity brings the object back if it shares a piece with others.
+    if restore.has_succeeded {
+        objects.push(victim);
+    } else {
+        ensure!(
+            restore.mentions(&victim.to_string()),
+            "the restore does not name the object: {}",
+            restore.said
+        );
+    }
     scene.spare.expect_all(&objects).await
 }
 

@@ -31,6 +31,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     ("the older data directories lack no chunk", |scene| Box::pin(without_a_new_chunk(scene))),
     ("all machines of a keyspace are rolled back", |scene| Box::pin(whole_keyspace(scene))),
     ("the founder is rolled back to when it was alone", |scene| Box::pin(before_growth(scene))),
+    ("the nodes that a revival has given up return", |scene| Box::pin(lost_nodes_return(scene))),
 ];
 
 /// The objects that a snapshot has, and those that were written after it.
@@ -166,7 +167,7 @@ async fn older_directories(scene: &mut Scene) -> anyhow::Result<()> {
 async fn without_a_new_chunk(scene: &mut Scene) -> anyhow::Result<()> {
     let first = &scene.members[0];
     take_snapshots(&scene.members, DATA_DIRECTORY).await?;
-    first.program.run(&["fs", "mkdir", "/newer"]).await?;
+    first.create_bucket("newer").await?;
     tokio::time::sleep(WATERMARK_TIME).await;
     kill(&scene.members).await;
     swap(&scene.members, DATA_DIRECTORY)?;
@@ -174,22 +175,49 @@ async fn without_a_new_chunk(scene: &mut Scene) -> anyhow::Result<()> {
     first.expect_finding(FINDING).await
 }
 
-/// The cluster's own groups catch up with the third machine, and know that a keyspace was further.
+async fn until_all_vote(machine: &Machine) -> anyhow::Result<()> {
+    let check = || async {
+        let listed = machine.program.attempt(&["node", "list"]).await?;
+        ensure!(listed.has_succeeded && !listed.mentions("joining"), "a node is still joining");
+        Ok(())
+    };
+    retry_for(NOTICE_TIME, check).await
+}
+
+/// The cluster's own groups catch up with a fourth machine, and know that the keyspace was further.
 async fn whole_keyspace(scene: &mut Scene) -> anyhow::Result<()> {
-    const KEYSPACES: [&str; 3] = ["first", "second", "third"];
-    let spared = &scene.members[0];
-    for name in KEYSPACES {
-        spared.program.run(&["kv", "keyspace", "create", name, "--replicas=1"]).await?;
-    }
+    let first = &scene.members[0];
+    first.program.run(&["kv", "keyspace", "create", "apart"]).await?;
+    scene.spare.founders.clone_from(&first.entry.peer);
+    scene.start_spare().await?;
+    until_all_vote(first).await?;
     take_snapshots(&scene.members, WHOLE_MACHINE).await?;
-    for name in KEYSPACES {
-        spared.program.run(&["kv", "--keyspace", name, "put", "key", "newer"]).await?;
-    }
+    first.program.run(&["kv", "put", "key", "newer", "--keyspace=apart"]).await?;
     tokio::time::sleep(WATERMARK_TIME).await;
     kill(&scene.members).await;
-    swap(&scene.members[1..], WHOLE_MACHINE)?;
+    kill(std::slice::from_ref(&scene.spare)).await;
+    swap(&scene.members, WHOLE_MACHINE)?;
+    scene.spare.start()?;
     start(&scene.members).await?;
-    spared.expect_finding("has lost writes").await
+    first.expect_finding("the keyspace apart has lost writes").await
+}
+
+/// The nodes that were given up are a majority of the former voters, and must not stop the survivor.
+async fn lost_nodes_return(scene: &mut Scene) -> anyhow::Result<()> {
+    scene.members.sort_by_key(|member| member.entry.peer.clone());
+    kill(&scene.members[1..]).await;
+    let survivor = &scene.members[0].program;
+    retry_for(NOTICE_TIME, || survivor.run(&["node", "revive", "--lost=2,3"])).await?;
+    let written = scene.write(1).await?;
+    let (survivor, lost) = scene.members.split_at(1);
+    kill(survivor).await;
+    start(lost).await?;
+    start(survivor).await?;
+    for machine in lost {
+        let stop = || async { machine.last_words().context("a lost node does not stop") };
+        retry_for(NOTICE_TIME, stop).await?;
+    }
+    survivor[0].expect_all(&written).await
 }
 
 /// The founder is a majority of the voters that it knows. It stops all the same, and no restart forgets it.
@@ -203,11 +231,10 @@ async fn before_growth(scene: &mut Scene) -> anyhow::Result<()> {
     }
     let (founder, others) = scene.members.split_at(1);
     start(founder).await?;
-    founder[0].program.run(&["fs", "mkdir", &format!("/{BUCKET}")]).await?;
+    founder[0].create_bucket(BUCKET).await?;
     take_snapshots(founder, WHOLE_MACHINE).await?;
     start(others).await?;
-    retry_for(NOTICE_TIME, || founder[0].program.run(&["doctor"])).await?;
-    tokio::time::sleep(WATERMARK_TIME).await;
+    until_all_vote(&founder[0]).await?;
     let written = scene.write(3).await?;
 
     let (founder, others) = scene.members.split_at(1);

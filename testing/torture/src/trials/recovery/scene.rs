@@ -62,6 +62,12 @@ impl Machine {
         Ok(())
     }
 
+    pub(super) async fn create_bucket(&self, name: &str) -> anyhow::Result<()> {
+        let create = || async { S3Client::new(&self.node, name).create_bucket().await };
+        retry_for(TIMEOUT, create).await?;
+        Ok(())
+    }
+
     /// The last words of its process, if that has ended by itself.
     pub(super) fn last_words(&self) -> Option<String> {
         self.process.lock().as_mut()?.ended()
@@ -170,8 +176,7 @@ impl Scene {
         let mut random = SmallRng::seed_from_u64(seed);
         members.shuffle(&mut random);
         start(&members).await?;
-        let create = || async { S3Client::new(&members[0].node, BUCKET).create_bucket().await };
-        retry_for(TIMEOUT, create).await?;
+        members[0].create_bucket(BUCKET).await?;
         Ok(Self { folder: folder.to_owned(), members, spare, random })
     }
 
