@@ -311,8 +311,8 @@ pub enum ReplicaError {
          were started from older disks or snapshots. It stops and keeps its data, which may have writes \
          that no other node has. To get its files and keys out, run `onefold backup create rescued \
          --data-dir DIR --allow-missing` here, and restore what you need from that backup. Only then let \
-         it join as a new node, with `onefold node repair --renew --data-dir DIR`. If the wrong disks were \
-         attached by mistake, attach the right ones instead, and start the nodes again"
+         it join as a new node, with `onefold node repair --renew --data-dir DIR --join RUNNING_NODE`. If the \
+         wrong disks were attached by mistake, attach the right ones instead, and start the nodes again"
     )]
     Forked {
         /// The group.

@@ -97,6 +97,9 @@ pub enum NodeCommand {
         /// it lost votes or entries.
         #[arg(long)]
         renew: bool,
+        /// Running nodes to ask and to join, if the directory is too old to know any.
+        #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
+        join: Vec<String>,
         /// Give up files' data that no other running node has, or the writes that the log of a single node has lost.
         #[arg(long)]
         force: bool,
@@ -176,7 +179,7 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
             print_outcome(format, &serde_json::json!({ "node": node, "until": until }), &text)
         }
         // The folder names the other nodes, and its own, which `--endpoint` may mean, does not run.
-        NodeCommand::Repair { data_dir, renew, force, key } => {
+        NodeCommand::Repair { data_dir, renew, join, force, key } => {
             // A node of an earlier release that was encrypted at rest has left its login behind.
             let own = Some(SecurityConfig::admin_login(&data_dir))
                 .filter(|it| it.is_symlink() && it.canonicalize().is_ok() && it.is_file());
@@ -190,7 +193,8 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
                 login = connector_of_encrypted_data_dir(&data_dir, key)?;
             }
             let repaired =
-                repair(login, &data_dir, RepairOptions { renew, force }, key.as_ref()).await?;
+                repair(login, &data_dir, RepairOptions { renew, force, join }, key.as_ref())
+                    .await?;
             print_repair(format, &data_dir, &repaired)
         }
         NodeCommand::Revive(arguments) => {

@@ -77,9 +77,13 @@ pub fn describe(revival: &Revival) -> String {
 fn group_lines(revival: &Revival, verb: &str) -> Vec<String> {
     let mut lines = Vec::new();
     for RevivedGroup { group, name, survivor, complete_until, .. } in &revival.groups {
-        let (what, since) = (contents(*group), time(complete_until.get()));
+        let what = contents(*group);
+        let since = match complete_until.get() {
+            0 => "the group was created".to_owned(),
+            until => format!("{} UTC", time(until)),
+        };
         lines.push(format!(
-            "{name} {verb} from node {survivor}; may be missing: {what} after {since} UTC"
+            "{name} {verb} from node {survivor}; may be missing: {what} after {since}"
         ));
     }
     for name in &revival.without_survivor {

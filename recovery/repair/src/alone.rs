@@ -35,7 +35,8 @@ pub(crate) async fn repair(
     restore_markers(&data_dir)?;
     let damage = match data_dir.open_log().await.map(|(_, log)| is_uncompacted(&log)) {
         Ok(_) if options.renew => {
-            "no damage; a single node is not renewed, but its log is fitted to its table".to_owned()
+            "no damage; a single node is not renewed, but its log is fitted to its table. If its cluster has grown \
+             since this directory was copied, repeat this with --join and the address of a running node".to_owned()
         }
         Ok(follows_from_log) => {
             return blocking(move || verify_table(&mut data_dir, follows_from_log)).await;

@@ -209,12 +209,14 @@ pub enum Repair {
 }
 
 /// What [`repair`] may do beyond what is certainly harmless.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct RepairOptions {
     /// Come back as a new node although the log can be read.
     pub renew: bool,
     /// Give up what no other running node has of files, or the writes that a single node's log has lost.
     pub force: bool,
+    /// The addresses of members that the directory does not know.
+    pub join: Vec<String>,
 }
 
 /// Repairs the data directory of a node that does not run. `connector` is asked only if the other nodes have
@@ -232,7 +234,7 @@ pub async fn repair(
     let owned = path.to_owned();
     let mut data_dir = blocking(move || DataDir::open(&owned)).await?;
     let Some(formed) = data_dir.formed().cloned() else { return Ok(Repair::Whole) };
-    if formed.members.len() == 1 {
+    if formed.members.len() == 1 && options.join.is_empty() {
         return alone::repair(data_dir, formed, options, key).await;
     }
     let damage = match data_dir.open_log().await.map(drop) {
@@ -243,10 +245,9 @@ pub async fn repair(
     };
     let own = data_dir.node().unwrap_or_default();
     let connector = connector(&data_dir).map_err(RepairError::Connector)?;
-    let others =
-        others_without(connector, own, &formed, options.force).await.map_err(|reason| {
-            RepairError::Unsafe { path: path.to_owned(), damage: damage.clone(), reason }
-        })?;
+    let others = others_without(connector, own, &formed, &options).await.map_err(|reason| {
+        RepairError::Unsafe { path: path.to_owned(), damage: damage.clone(), reason }
+    })?;
     let aside = data_dir.renew(others)?;
     Ok(Repair::Renewed { damage, former: own, aside })
 }
@@ -279,26 +280,34 @@ async fn others_without(
     connector: Option<Connector>,
     own: NodeId,
     formed: &Formed,
-    force: bool,
+    options: &RepairOptions,
 ) -> Result<BTreeSet<String>, String> {
     let peers = Peers::new(
         IdentityCell::new(Identity::CLIENT).dialling(connector).into(),
         Limits::default(),
     );
     let check = || async {
-        let status = cluster_status(own, formed, &peers).await;
-        let status = status.ok_or("no other member of its cluster answers")?;
-        missing_without(own, &status, force).map_or(Ok(status), Err)
+        let status = cluster_status(own, formed, &options.join, &peers).await;
+        let status = status.ok_or(
+            "no other member of its cluster answers; --join names one that it does not know",
+        )?;
+        missing_without(own, &status, options.force).map_or(Ok(status), Err)
     };
     let others =
         retry_until_timeout(check).await?.nodes.into_iter().filter(|report| report.node != own);
     Ok(others.map(|report| report.address).collect())
 }
 
-async fn cluster_status(own: NodeId, formed: &Formed, peers: &Peers) -> Option<ClusterStatus> {
-    for member in formed.members.iter().filter(|member| member.id != own) {
+async fn cluster_status(
+    own: NodeId,
+    formed: &Formed,
+    named: &[String],
+    peers: &Peers,
+) -> Option<ClusterStatus> {
+    let others = formed.members.iter().filter(|member| member.id != own);
+    for address in named.iter().chain(others.map(|member| &member.address)) {
         let call = peers.call_address::<GetClusterStatus>(
-            &member.address,
+            address,
             Class::Call,
             &(),
             Bytes::new(),

@@ -9,8 +9,8 @@ use crate::{ClusterReport, Rollback};
 
 const FORK_REMEDY: &str = "keep all data directories. If older disks were attached by mistake, attach the right ones. \
     Otherwise run `onefold backup create rescued --data-dir DIR --allow-missing` on the node that has stopped, restore \
-    what you need from that backup, and only then run `onefold node repair --renew --data-dir DIR` there. If that node \
-    is gone for good, `onefold node revive --accept-rollback` gives its writes up";
+    what you need from that backup, and only then run `onefold node repair --renew --data-dir DIR --join RUNNING_NODE` \
+    there. If that node is gone for good, `onefold node revive --accept-rollback` gives its writes up";
 
 const ROLLBACK_REMEDY: &str = "start the nodes on their newest data directories, which brings the lost writes back, or \
     restore those from a backup or a standby. After that, or if no copy is left, run `onefold node revive \
@@ -52,7 +52,7 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
 }
 
 /// The members that others see with another history, and the nodes that have stopped for that reason.
-fn forked_nodes(cluster: &ClusterReport) -> BTreeSet<NodeId> {
+pub(super) fn forked_nodes(cluster: &ClusterReport) -> BTreeSet<NodeId> {
     let member = |node| cluster.nodes.iter().find(|member| member.node == node);
     let seen = cluster.nodes.iter().flat_map(|witness| witness.forked_nodes.iter().copied());
     let mut forked = BTreeSet::from_iter(seen.filter(|node| member(*node).is_some()));

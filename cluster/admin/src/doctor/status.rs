@@ -21,10 +21,12 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
     let leaders = cluster.leaders();
     let members = members(cluster);
     let all_are_led = members.keys().all(|group| leaders.contains_key(group));
+    let forked = super::rollbacks::forked_nodes(cluster);
     for node in cluster.nodes.iter().filter(|node| node.status.is_none()) {
         let (node, reason) = (node.node, node.error.as_deref().unwrap_or("no reason given"));
         let problem = format!("node {node} does not answer: {reason}");
         let remedy = match leaders.get(&GroupId::SYSTEM) {
+            _ if forked.contains(&node) => "keep its disks, and first get its other history out".to_owned(),
             Some(_) if all_are_led => format!("start it; if it is gone for good, run `onefold node remove {node}`"),
             Some(_) => "start it; if it is gone for good, keep its disks, and run `onefold node revive` before you remove any node".to_owned(),
             None => "start it, with --join if the others have new addresses; if a majority is gone for good, start all survivors and run `onefold node revive`, or promote a standby. The last resorts are --force-new-cluster, and restoring a backup into a new cluster".to_owned(),
