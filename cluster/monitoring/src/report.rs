@@ -197,6 +197,7 @@ impl Reporter {
         report.cluster = member.cluster;
         report.answered_by = member.id;
         report.keyspaces = local.keyspace_names();
+        report.active_groups = local.active_groups();
         report.full_nodes = self.space.full_nodes();
         report.rollbacks = rollbacks.unwrap_or_default();
         if parts.details {

@@ -7,7 +7,7 @@ use std::time::Instant;
 use futures::future::BoxFuture;
 use onefold_admin::{
     GetKeyspaceUsage, GetMembers, GetNodeStatus, GetScopedStatus, GroupMembers, GroupReport,
-    KeyspaceUsage, Members, NodeState, NodeStatus, Role, ScrubFiles, StatusScope,
+    KeyspaceState, KeyspaceUsage, Members, NodeState, NodeStatus, Role, ScrubFiles, StatusScope,
 };
 use onefold_data_dir::SharedDataDir;
 use onefold_files::{Disks, FileSystem, LocalFiles, Usage};
@@ -208,6 +208,13 @@ impl LocalStatus {
     pub(crate) fn keyspace_names(&self) -> BTreeMap<GroupId, String> {
         let catalog = self.member.catalog.get();
         catalog.all.values().map(|record| (record.group, record.name.clone())).collect()
+    }
+
+    /// The groups of the catalog that should be serving.
+    pub(crate) fn active_groups(&self) -> Vec<GroupId> {
+        let catalog = self.member.catalog.get();
+        let active = catalog.all.values().filter(|record| record.state == KeyspaceState::Active);
+        active.map(|record| record.group).collect()
     }
 
     /// What the file system holds, if it says so in time.

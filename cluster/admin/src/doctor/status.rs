@@ -21,6 +21,7 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
     let leaders = cluster.leaders();
     let members = members(cluster);
     let all_are_led = members.keys().all(|group| leaders.contains_key(group));
+    let all_answer = cluster.statuses().count() == cluster.nodes.len();
     let forked = super::rollbacks::forked_nodes(cluster);
     for node in cluster.nodes.iter().filter(|node| node.status.is_none()) {
         let (node, reason) = (node.node, node.error.as_deref().unwrap_or("no reason given"));
@@ -43,7 +44,10 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
         found.push(Finding::new(Failure, Check::Disk, problem, remedy).at(node.node));
     }
     for (group, members) in members {
-        if !leaders.contains_key(&group) {
+        let is_led = leaders.contains_key(&group);
+        if !is_led && members.is_empty() && all_answer && cluster.active_groups.contains(&group) {
+            found.push(without_replica(cluster, group));
+        } else if !is_led {
             let name = cluster.group_name(group);
             let voters = if cluster.nodes.len() > 5 { "its nodes" } else { "the nodes" };
             let problem = format!("{name} has no leader: a majority of {voters} must run");
@@ -52,7 +56,7 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
         }
         found.extend(lost_state(cluster, group, members));
     }
-    found.extend(chunks(cluster));
+    found.extend(chunks(cluster, all_answer && all_are_led));
     let servers = cluster.files.iter().flat_map(|files| &files.servers);
     for server in servers.filter(|server| server.is_full) {
         let (node, free) = (server.node, bytes(server.free_bytes));
@@ -72,9 +76,9 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
     found
 }
 
-fn chunks(cluster: &ClusterReport) -> Option<Finding> {
-    // A node that does not answer may lead a group, whose files then have no result.
-    let are_files_readable = cluster.statuses().count() == cluster.nodes.len()
+/// The check of files has a result for every group only if `all_leaders_answer`.
+fn chunks(cluster: &ClusterReport, all_leaders_answer: bool) -> Option<Finding> {
+    let are_files_readable = all_leaders_answer
         && cluster.file_check().is_some_and(|check| check.is_clean() && check.age_s == 0);
     let (severity, problem, remedy) = match &cluster.files {
         None => (
@@ -113,10 +117,11 @@ fn chunks(cluster: &ClusterReport) -> Option<Finding> {
 
 /// For each group, its members that answer, and whether each has lost the group's state.
 ///
-/// Most nodes lack most groups. One that no node reports is listed while nodes are silent, which may be all
-/// of its holders; otherwise it is a keyspace that comes or goes.
+/// Most nodes lack most groups. One that no node reports is listed if it should be serving, or while nodes are
+/// silent, which may be all of its holders; otherwise it is a keyspace that comes or goes.
 fn members(cluster: &ClusterReport) -> BTreeMap<GroupId, Vec<(NodeId, bool)>> {
-    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    let mut groups =
+        BTreeMap::from_iter(cluster.active_groups.iter().map(|group| (*group, Vec::new())));
     if cluster.nodes.iter().any(|node| node.status.is_none()) {
         let own = [GroupId::SYSTEM, GroupId::KV, GroupId::NAMESPACE];
         groups.extend(own.iter().chain(cluster.keyspaces.keys()).map(|group| (*group, Vec::new())));
@@ -129,6 +134,22 @@ fn members(cluster: &ClusterReport) -> BTreeMap<GroupId, Vec<(NodeId, bool)>> {
         }
     }
     groups
+}
+
+/// A group whose nodes have all been removed.
+fn without_replica(cluster: &ClusterReport, group: GroupId) -> Finding {
+    let name = cluster.group_name(group);
+    let give_up = if group.is_keyspace() {
+        format!("kv keyspace delete {name} --force")
+    } else {
+        format!("fs groups --give-up {name}")
+    };
+    let problem = format!("no node has a replica of {name}, so nothing in it can be read");
+    let remedy = format!(
+        "if the data directories of its removed nodes still exist, save them with `onefold backup create TARGET \
+         --data-dir DIR --allow-missing`. Then run `onefold {give_up}`, and restore from a backup or a standby"
+    );
+    Finding::new(Failure, Check::Leaders, problem, &remedy)
 }
 
 /// Which nodes have lost what a group had stored, and what becomes of it.
@@ -149,4 +170,20 @@ fn lost_state(
     let problem =
         format!("{lost} of {all} nodes have lost the data of {name}, node {first} for one");
     Some(Finding::new(Warning, Check::Replicas, problem, "they get it from the others"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_that_no_node_holds_fails_unless_it_comes_or_goes() {
+        let group = GroupId::of_namespace(2, 17);
+        let mut cluster = ClusterReport::default();
+        cluster.keyspaces.insert(group, "files/2".to_owned());
+        let failure = without_replica(&cluster, group);
+        assert!(!judge(&cluster).contains(&failure));
+        cluster.active_groups.push(group);
+        assert!(judge(&cluster).contains(&failure));
+    }
 }
