@@ -64,8 +64,15 @@ impl Predecessor {
         holds.before_loss.retain(|name, _| present.contains(name));
         holds.before_damage.retain(|name| present.contains(name));
         let loss = loss_since(newest, source, lineage).await?;
+        let is_take_over = newest.image.cluster != source.manifest().cluster;
+        // Any backup may have the good copy of what a damaged one did not give back.
+        if is_take_over
+            && source.origin().await?.is_some_and(|origin| origin.missing > newest.missing.count)
+        {
+            holds.before_damage.extend(present);
+        }
         // The unreadable files may be gone now without anybody having deleted them.
-        if loss.is_some() || newest.image.cluster != source.manifest().cluster {
+        if loss.is_some() || is_take_over {
             for name in std::mem::take(&mut holds.before_damage) {
                 let reason = "files became unreadable, and the cluster may have lost them";
                 holds.before_loss.entry(name).or_insert_with(|| reason.to_owned());

@@ -99,6 +99,11 @@ impl Damage {
         is_news || has_new_edits
     }
 
+    /// How many files and listings the plan has left out so far.
+    pub(crate) fn missing_count(&self) -> u64 {
+        self.found.lock().missing.count
+    }
+
     fn spares_all(&self) -> bool {
         self.earlier.contents.len() >= ITEMS_MAX
     }
@@ -135,8 +140,7 @@ impl Damage {
         if found.contents.len() < ITEMS_MAX {
             found.contents.extend(fingerprint(file));
         }
-        let is_edited = file.info.as_ref().is_some_and(|info| has_appended(&info.etag));
-        if is_edited && found.edited.len() < ITEMS_MAX {
+        if is_edited(file) && found.edited.len() < ITEMS_MAX {
             found.edited.insert(xxh3_64(format!("{bucket}/{}", file.slot.key).as_bytes()));
         }
     }
@@ -164,7 +168,12 @@ impl Damage {
     }
 }
 
-fn size(file: &StoredVersion) -> u64 {
+/// Whether the file was changed in place, which leaves no trace of its earlier fingerprints.
+pub(crate) fn is_edited(file: &StoredVersion) -> bool {
+    file.info.as_ref().is_some_and(|info| has_appended(&info.etag))
+}
+
+pub(crate) fn size(file: &StoredVersion) -> u64 {
     file.info.as_ref().map_or(0, |info| info.size)
 }
 

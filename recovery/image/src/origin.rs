@@ -16,6 +16,9 @@ pub struct Origin {
     pub cluster: ClusterId,
     /// When it was taken.
     pub taken: Timestamp,
+    /// How many of its files and listings could not be read.
+    #[serde(default)]
+    pub missing: u64,
 }
 
 impl Origin {

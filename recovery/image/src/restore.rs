@@ -247,7 +247,8 @@ impl Restore<'_> {
                 plan.records(&own, false, &mut loader).await?;
             }
             let &Manifest { cluster, taken, .. } = self.source.manifest();
-            let origin = Origin::note(Some(Origin { cluster, taken }));
+            let missing = plan.damage.missing_count();
+            let origin = Origin::note(Some(Origin { cluster, taken, missing }));
             loader
                 .apply(Step::txn(vec![origin, Unfinished::note(Some(Unfinished::Opening))]))
                 .await?;

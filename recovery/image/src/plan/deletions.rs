@@ -7,12 +7,35 @@ use onefold_files::image::{BucketEntry, HIDDEN, LoadStep, StoredVersion};
 use super::Plan;
 use super::buckets::{has_same_bytes, next_pair};
 use super::steps::Steps;
-use crate::damage::fingerprint;
+use crate::damage::{fingerprint, is_edited, size};
 use crate::pages::Entries;
 use crate::{ImageError, Part, Sink, Source, Step};
 
 /// The most files that may wait to be copied. Beyond that, a deletion cannot be told from a rename.
 const AWAITED_MAX: usize = 4_000_000;
+
+/// The source's files that the target lacks in their places.
+#[derive(Default)]
+struct Awaited {
+    identities: BTreeSet<u64>,
+    /// The size of the largest one that has grown in place, but not from the target's file of its name.
+    grown_bytes: u64,
+}
+
+impl Awaited {
+    fn add(&mut self, new: &StoredVersion, old: Option<&StoredVersion>) {
+        self.identities.extend(identity(new));
+        if is_edited(new) && old.is_none_or(|old| size(old) > size(new)) {
+            self.grown_bytes = self.grown_bytes.max(size(new));
+        }
+    }
+
+    /// Whether one of them may be this file of the target, or begin with it as a rotated log does.
+    fn may_include(&self, file: &StoredVersion) -> bool {
+        size(file) <= self.grown_bytes
+            || identity(file).is_none_or(|identity| self.identities.contains(&identity))
+    }
+}
 
 impl Plan<'_> {
     /// The steps that remove the keyspaces and files which the source has deleted. A file that was only renamed, or
@@ -34,7 +57,7 @@ impl Plan<'_> {
             let mut steps = Steps::new(sink, self.source);
             while let Some(pair) = next_pair(&mut wanted, &mut has).await? {
                 if let (None, Some(old)) = pair
-                    && identity(&old).is_some_and(|identity| !awaited.contains(&identity))
+                    && !awaited.may_include(&old)
                     && !self.damage.is_last_copy(&old, None)
                 {
                     steps.push(LoadStep::Drop(bucket.name.clone(), old.slot)).await?;
@@ -45,19 +68,19 @@ impl Plan<'_> {
         Ok(())
     }
 
-    /// The identities of the source's files that the target lacks in their places; nothing if they are too many.
-    async fn awaited(&self) -> Result<Option<BTreeSet<u64>>, ImageError> {
-        let mut awaited = BTreeSet::new();
+    /// Nothing if too many files are awaited.
+    async fn awaited(&self) -> Result<Option<Awaited>, ImageError> {
+        let mut awaited = Awaited::default();
         for bucket in &self.source.manifest().buckets {
             let mut wanted = versions(self.source, &bucket.name).await?;
             let mut has = versions(self.target, &bucket.name).await?;
             while let Some(pair) = next_pair(&mut wanted, &mut has).await? {
                 if let (Some(new), old) = pair
-                    && old.is_none_or(|old| !has_same_bytes(&new, &old))
+                    && old.as_ref().is_none_or(|old| !has_same_bytes(&new, old))
                 {
-                    awaited.extend(identity(&new));
+                    awaited.add(&new, old.as_ref());
                 }
-                if awaited.len() > AWAITED_MAX {
+                if awaited.identities.len() > AWAITED_MAX {
                     return Ok(None);
                 }
             }
