@@ -238,6 +238,7 @@ impl Reporter {
             report.status = Some(self.local.status(parts.scope()));
             report.forked_nodes = Vec::from_iter(self.local.member.host.forked_nodes());
             report.has_seen_rollback = self.local.files.has_seen_rollback();
+            report.has_damaged_table = self.local.storage.has_kept_damage;
             let memory = report.memory.get_or_insert_default();
             memory.budget_bytes = self.local.memory_bytes;
             memory.resident_bytes = onefold_metrics::process::resident_bytes();

@@ -31,6 +31,8 @@ pub struct Storage {
     pub log: Log,
     /// The table.
     pub table: Arc<dyn Table>,
+    /// Whether the node has started on a damaged table, since nothing could replace that.
+    pub has_kept_damage: bool,
     /// Declared last, so that it stays locked until the other two are closed.
     pub data_dir: SharedDataDir,
 }

@@ -93,6 +93,10 @@ pub(crate) async fn open(
 
     lifecycle.set(Phase::Opening("restoring the groups from the log"));
     let (host, feeds) = start_groups(config, &data_dir, joined, &log, recovered, &table).await?;
+    let has_kept_damage = data_dir.is_table_damaged();
+    if has_kept_damage {
+        host.tolerate_table_damage();
+    }
     let (system, kv, stores) = start_stores(config, peers, &host, feeds);
     let address = config.advertise.clone();
     let member = Membership::new(
@@ -121,7 +125,7 @@ pub(crate) async fn open(
         started,
         member,
         systems: Systems { kv, stores, files, mapreduce: Arc::new(mapreduce), services },
-        storage: Storage { log, table, data_dir: SharedDataDir::new(data_dir) },
+        storage: Storage { log, table, has_kept_damage, data_dir: SharedDataDir::new(data_dir) },
     })
 }
 

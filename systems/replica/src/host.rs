@@ -205,6 +205,12 @@ impl Host {
         self.shared.is_time_reversible.store(true, Ordering::Relaxed);
     }
 
+    /// Has a read that meets damage in the table fail alone, for a table that a restart could not replace. A command that
+    /// meets damage still stops the host.
+    pub fn tolerate_table_damage(&self) {
+        self.shared.tolerates_damage.store(true, Ordering::Relaxed);
+    }
+
     /// All nodes can compare histories: from now on, replicas here talk only to those that have not forked from them.
     pub fn require_comparisons(&self) {
         self.shared.inbox.report(Event::RequireComparisons);

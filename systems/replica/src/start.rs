@@ -75,6 +75,7 @@ pub(crate) fn start(
         groups: Groups::new(cells, destroyed.clone()),
         driver: Mutex::default(),
         has_follower_asked: false.into(),
+        tolerates_damage: false.into(),
         lifecycle: Mutex::default(),
         table: table.clone(),
         peers,

@@ -43,6 +43,9 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
         let remedy = "look for errors of that disk in the kernel's log";
         found.push(Finding::new(Failure, Check::Disk, problem, remedy).at(node.node));
     }
+    for member in cluster.nodes.iter().filter(|member| member.has_damaged_table) {
+        found.push(damaged_table(cluster, member.node));
+    }
     for (group, members) in members {
         let is_led = leaders.contains_key(&group);
         if !is_led && members.is_empty() && all_answer && cluster.active_groups.contains(&group) {
@@ -134,6 +137,16 @@ fn members(cluster: &ClusterReport) -> BTreeMap<GroupId, Vec<(NodeId, bool)>> {
         }
     }
     groups
+}
+
+fn damaged_table(cluster: &ClusterReport, node: NodeId) -> Finding {
+    let problem = format!("the table of node {node} is damaged, so some reads fail there");
+    let remedy = if cluster.nodes.len() > 1 {
+        "restart that node alone while all others run; it then gets a new table from them"
+    } else {
+        "stop the node, and run `onefold node repair` on its data directory"
+    };
+    Finding::new(Failure, Check::Disk, problem, remedy).at(node)
 }
 
 /// A group whose nodes have all been removed.

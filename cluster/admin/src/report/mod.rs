@@ -286,6 +286,8 @@ pub struct MemberReport {
     pub forked_nodes: Vec<NodeId>,
     /// Whether it leads the files, and has found chunks that are newer than their metadata. Part `status`.
     pub has_seen_rollback: bool,
+    /// Whether it runs on a table that is known to be damaged. Part `status`.
+    pub has_damaged_table: bool,
     /// Its machine. Part `health`.
     pub health: Option<Health>,
     /// What is slow there. Part `delays`.

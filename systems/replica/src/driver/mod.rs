@@ -122,7 +122,9 @@ impl Rounds for Driver {
         out.hand_out();
         // Whoever reads from the table may meet damage. A node that goes on with it may lead, and
         // never do what it could not read.
-        if let Some(damage) = shared.table.damage() {
+        if let Some(damage) = shared.table.damage()
+            && !shared.tolerates_damage.load(Ordering::Relaxed)
+        {
             return Err(damage.into());
         }
         let idle_until = next + tick * consensus.idle_ticks();

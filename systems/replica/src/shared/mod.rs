@@ -45,6 +45,8 @@ pub(crate) struct Shared {
     pub(crate) driver: Mutex<Option<Box<dyn Rounds>>>,
     /// Whether a follower has passed on a request since the last round.
     pub(crate) has_follower_asked: AtomicBool,
+    /// Whether the host goes on when a read meets damage in the table.
+    pub(crate) tolerates_damage: AtomicBool,
     pub(crate) groups: Groups,
     /// Held while a group is created or destroyed.
     pub(crate) lifecycle: Mutex<()>,
