@@ -237,6 +237,11 @@ impl DataDir {
         self.change(|identity| identity.table_damaged = true)
     }
 
+    /// Notes that the damage of the table is corrected.
+    pub fn clear_table_damage(&mut self) -> Result<(), DataDirError> {
+        self.change(|identity| identity.table_damaged = false)
+    }
+
     /// Whether the directory is closed to the programs that do not know a feature.
     pub fn has(&self, feature: Feature) -> bool {
         self.identity.format >= format_of_level(feature.level())
@@ -259,7 +264,7 @@ impl DataDir {
     /// Moves the table to where nobody uses it, and says where that is.
     pub fn set_table_aside(&mut self) -> Result<PathBuf, DataDirError> {
         let aside = self.set_aside(&["table"])?;
-        self.change(|identity| identity.table_damaged = false)?;
+        self.clear_table_damage()?;
         Ok(aside)
     }
 

@@ -213,6 +213,11 @@ fn print_repair(format: Format, data_dir: &Path, repaired: &Repair) -> anyhow::R
             "its table is damaged; start the node, and it gets another one from its log or from the others"
                 .to_owned(),
         ),
+        Repair::Corrected { damage } => (
+            "corrected",
+            Some(damage),
+            "its table is corrected, and nothing is lost. Check the disk, and start the node".to_owned(),
+        ),
         Repair::Salvaged { damage, losses, aside } => {
             let lost = if losses.is_empty() { "nothing is lost".to_owned() } else { losses.join("; ") };
             let text = format!(

@@ -21,6 +21,7 @@ use onefold_monitoring::http::HttpPort;
 use onefold_monitoring::lifecycle::{Lifecycle, Phase};
 use onefold_monitoring::not_ready;
 use onefold_node_core::registry::Registry;
+use onefold_repair::RepairError;
 use onefold_replica::{Host, HostError};
 use onefold_services::Topology;
 use onefold_tls::Listener;
@@ -136,12 +137,14 @@ async fn serve(
     shutdown: &CancellationToken,
     notify: Notify<'_>,
 ) -> Result<(), NodeError> {
+    let starts_alone = is_alone(&data_dir);
     let opening =
         AssertUnwindSafe(join_and_open(process, data_dir, lifecycle, notify).boxed_local());
     let Member { server, joined, opened, fence, survivors } = tokio::select! {
         // The panic's own message is in the log.
         opened = opening.catch_unwind() => {
-            opened.map_err(|_| NodeError::Ended { part: "opening", reason: String::new() })??
+            let opened = opened.map_err(|_| NodeError::Ended { part: "opening", reason: String::new() })?;
+            opened.map_err(|error| with_advice(error, &process.config, starts_alone))?
         }
         () = not_ready::answer(&listeners.etcd, &listeners.s3, lifecycle, shutdown) => return Ok(()),
     };
@@ -178,7 +181,8 @@ async fn serve(
     lifecycle.begin_stopping();
     stop::stop(&parts.member, &parts.systems, &parts.etcd.served, &mut tasks).await;
     drop(tasks);
-    if data_dir.lock().formed().is_some_and(|formed| formed.members.len() == 1) {
+    let stops_alone = is_alone(&data_dir.lock());
+    if stops_alone {
         stop::flush_table(parts.monitoring.local.storage.table.clone()).await;
     }
     // The last to go: until here the node needs the answers of the others, and they need its own.
@@ -187,7 +191,21 @@ async fn serve(
     if !peer_port.is_finished() && peer_port.await.is_err() {
         tracing::debug!("the peer port ended early while the node stopped");
     }
-    outcome
+    outcome.map_err(|error| with_advice(error, &process.config, stops_alone))
+}
+
+fn is_alone(data_dir: &DataDir) -> bool {
+    data_dir.formed().is_some_and(|formed| formed.members.len() == 1)
+}
+
+/// Replaces the advice of a damaged table to start the other nodes, where there are none.
+fn with_advice(error: NodeError, config: &NodeConfig, is_alone: bool) -> NodeError {
+    match error {
+        NodeError::Host(HostError::Table(damage)) if is_alone && damage.is_damage() => {
+            RepairError::of_only_table(&config.data_dir, &damage).into()
+        }
+        other => other,
+    }
 }
 
 /// A node that belongs to a cluster and has opened its data.

@@ -16,7 +16,7 @@ use onefold_files::{Query, StoredChunks};
 use onefold_image::methods::ReadRequest;
 use onefold_image::records::Unfinished;
 use onefold_image::server::{self, Contents, Head, contents};
-use onefold_image::{Blob, ImageError, Lineage, Manifest, Part, Source, Watermarks};
+use onefold_image::{Blob, ImageError, Lineage, Manifest, Missing, Part, Source, Watermarks};
 use onefold_node_core::catalog::KeyspaceRecord;
 use onefold_types::{GroupId, NodeId, Revision};
 use onefold_worker::try_blocking;
@@ -126,7 +126,9 @@ impl Source for StoppedImage {
         let is_absent = |record: &KeyspaceRecord| {
             record.state == KeyspaceState::Active && !self.nodes.views.contains_key(&record.group)
         };
-        let is_partial = !self.omitted.is_empty() || self.nodes.catalog.all.values().any(is_absent);
+        let is_partial = !self.omitted.is_empty()
+            || !self.nodes.unreadable.is_empty()
+            || self.nodes.catalog.all.values().any(is_absent);
         Ok(is_partial.then(|| "a backup from stopped nodes left out what those lacked".to_owned()))
     }
 
@@ -136,6 +138,10 @@ impl Source for StoppedImage {
             lineage.add(group, server::describe(&self.nodes.catalog, group), history, earlier);
         }
         Ok(lineage)
+    }
+
+    async fn uncopied(&self) -> Result<Missing, ImageError> {
+        Ok(self.nodes.unreadable.clone())
     }
 
     fn pages(&self, part: &Part) -> BoxStream<'_, Result<Bytes, ImageError>> {

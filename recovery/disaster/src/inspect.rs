@@ -81,6 +81,7 @@ impl StoppedNodes {
         let problem = match lacking_common_group(&node.positions) {
             _ if node.data_dir.is_removed => Some("it was removed from its cluster".to_owned()),
             _ if node.is_log_damaged => Some("its log is damaged".to_owned()),
+            _ if node.tables.is_damaged() => Some("its table is damaged".to_owned()),
             lacking => lacking.map(|group| format!("it lacks the data of the group {group}")),
         };
         let groups = node.positions.iter().filter_map(|(group, &(term, index))| {

@@ -11,6 +11,7 @@
 //! fence      nodes of the former cluster that come back are refused as removed
 //!
 //! stopped    the data of stopped nodes, read without changing their directories
+//!  └ tables  the groups in a table that may be damaged
 //! salvage    what is left of a damaged log, and what that lacks
 //! inspect    which of them is best to go on from
 //! missing    the keyspaces and files that some nodes lack
@@ -37,6 +38,7 @@ mod rollbacks;
 mod salvage;
 mod stopped;
 mod stranded;
+mod tables;
 
 pub use self::error::RecoveryError;
 pub use self::fence::Fence;

@@ -100,5 +100,10 @@ fn end_of(logged: &GroupState) -> Option<LogIndex> {
 
 /// Whether a log has every entry since its groups began, so that all of the table follows from it.
 pub fn is_uncompacted(log: &Recovered) -> bool {
-    log.values().flat_map(|group| &group.snapshot).all(|mark| mark.index == LogIndex::ZERO)
+    log.values().all(has_all_entries)
+}
+
+/// Whether the log of one group has every entry since that began.
+pub(crate) fn has_all_entries(logged: &GroupState) -> bool {
+    logged.snapshot.as_ref().is_none_or(|mark| mark.index == LogIndex::ZERO)
 }

@@ -1,27 +1,30 @@
 //! The data of stopped nodes of one cluster, read from their directories without changing them. Blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
+use onefold_admin::group_name;
 use onefold_cipher::Key;
-use onefold_data_dir::{ReadOnlyDataDir, decrypted};
-use onefold_files::StoredChunks;
+use onefold_data_dir::ReadOnlyDataDir;
+use onefold_files::{Query, StoredChunks};
+use onefold_image::server::describe;
 use onefold_kv::{KeySpan, StoreImage};
 use onefold_log::{Log, LogOptions};
 use onefold_node_core::catalog::{Catalog, KeyspaceRecord};
 use onefold_node_core::records::Record;
 use onefold_node_core::recovery::{Positions, newest};
-use onefold_replica::{History, LogSummary};
-use onefold_table::{FjallTable, SpaceView, Table, TableOptions};
+use onefold_replica::History;
+use onefold_table::{MemoryTable, SpaceView};
 use onefold_types::{ClusterId, GroupId, Timestamp};
 use tempfile::TempDir;
 
 use crate::error::RecoveryError;
 use crate::missing::Missing;
 use crate::namespace::Namespaces;
-use crate::replicas::{lacking_common_group, open_replicas};
+use crate::replicas::lacking_common_group;
 use crate::salvage::{DamagedLog, SalvagedLog, is_uncompacted};
+use crate::tables::{Groups, Tables};
 
 /// One node, with its whole log applied to a copy of its table.
 pub(crate) struct StoppedNode {
@@ -31,12 +34,10 @@ pub(crate) struct StoppedNode {
     pub(crate) is_log_damaged: bool,
     /// What the damage of its log costs.
     losses: Vec<String>,
-    summaries: BTreeMap<GroupId, LogSummary>,
-    histories: BTreeMap<GroupId, History>,
-    views: BTreeMap<GroupId, SpaceView>,
+    groups: Groups,
     chunks: StoredChunks,
-    // The table has to be closed before its files are removed: fields are dropped in this order.
-    _table: Arc<dyn Table>,
+    // The tables have to be closed before their files are removed: fields are dropped in this order.
+    pub(crate) tables: Tables,
     _copy: TempDir,
 }
 
@@ -52,28 +53,22 @@ impl StoppedNode {
         let options = LogOptions { owner, must_exist: true, ..LogOptions::default() };
         let folder = copy.path().join("log");
         let opened = Log::open_in(vault.clone(), &folder, options).map(|(_, recovered)| recovered);
-        let table = open_table(copy.path(), owner, opened.as_ref().is_ok_and(is_uncompacted))?;
-        let table = decrypted(table, vault);
+        let tables =
+            Tables::open(&data_dir, copy.path(), opened.as_ref().is_ok_and(is_uncompacted))?;
         let is_log_damaged = opened.is_err();
         let SalvagedLog { groups: recovered, losses } = match opened {
             Err(error) if error.is_damage() => {
                 let ReadOnlyDataDir { node, ref formed, .. } = data_dir;
-                DamagedLog { folder: &folder, node, owner, formed, vault, table: &table }
+                DamagedLog { folder: &folder, node, owner, formed, vault, table: &tables.main }
                     .salvage()?
             }
             opened => SalvagedLog { groups: opened?, losses: Vec::new() },
         };
-        let replicas = open_replicas(data_dir.node, &data_dir.formed, recovered, &table)?;
-        let positions = replicas.iter().map(|(group, replica)| (*group, replica.last())).collect();
-        let newest_entry = replicas.values().map(|it| it.time()).max().unwrap_or_default();
-        let mut views = BTreeMap::new();
-        let mut summaries = BTreeMap::new();
-        let mut histories = BTreeMap::new();
-        for (group, mut replica) in replicas {
-            summaries.insert(group, replica.summary());
-            views.insert(group, replica.replay()?);
-            histories.insert(group, replica.history());
-        }
+        let groups = tables.replay(&data_dir, recovered, !is_log_damaged)?;
+        let replicas = &groups.replayed;
+        let positions =
+            replicas.iter().map(|(group, replica)| (*group, replica.position)).collect();
+        let newest_entry = replicas.values().map(|replica| replica.time).max().unwrap_or_default();
         let ReadOnlyDataDir { path, chunk_cluster, node, .. } = &data_dir;
         let chunks = StoredChunks::open(vault.clone(), &path.join("chunks"), *chunk_cluster, *node)
             .map_err(RecoveryError::data)?;
@@ -83,18 +78,17 @@ impl StoppedNode {
             newest_entry,
             is_log_damaged,
             losses,
-            summaries,
-            histories,
-            views,
+            groups,
             chunks,
-            _table: table,
+            tables,
             _copy: copy,
         })
     }
 
     fn has_forked_from(&self, other: &Self) -> bool {
-        self.summaries.iter().any(|(group, own)| {
-            other.summaries.get(group).is_some_and(|theirs| own.has_forked_from(theirs))
+        self.groups.replayed.iter().any(|(group, own)| {
+            let theirs = other.groups.replayed.get(group);
+            theirs.is_some_and(|theirs| own.summary.has_forked_from(&theirs.summary))
         })
     }
 
@@ -113,6 +107,8 @@ pub struct StoppedNodes {
     pub(crate) histories: BTreeMap<GroupId, History>,
     pub(crate) namespace: Namespaces,
     pub(crate) catalog: Catalog,
+    /// What damaged tables cost.
+    pub(crate) unreadable: onefold_image::Missing,
     pub(crate) nodes: Vec<StoppedNode>,
 }
 
@@ -134,11 +130,15 @@ impl StoppedNodes {
             data_dirs.into_iter().map(StoppedNode::open).collect::<Result<_, _>>()?;
         let mut views = BTreeMap::new();
         let mut histories = BTreeMap::new();
+        let mut damaged = Vec::new();
         let sources = of_first_history(&nodes);
         for (group, position) in newest(sources.iter().map(|node| &node.positions)) {
-            let holder = sources.iter().find(|node| node.positions.get(&group) == Some(&position));
-            views.extend(holder.map(|node| (group, node.views[&group].clone())));
-            histories.extend(holder.map(|node| (group, node.histories[&group].clone())));
+            let replicas = sources.iter().filter_map(|node| node.groups.replayed.get(&group));
+            let current = replicas.filter(|replica| replica.position == position);
+            let Some(best) = current.min_by_key(|replica| replica.is_damaged) else { continue };
+            views.insert(group, best.view.clone());
+            histories.insert(group, best.history.clone());
+            damaged.extend(best.is_damaged.then_some(group));
         }
         if let Some(group) = lacking_common_group(&views) {
             let paths: Vec<_> = paths.iter().map(|path| path.display().to_string()).collect();
@@ -152,17 +152,56 @@ impl StoppedNodes {
         let time = nodes.iter().map(|node| node.newest_entry).max().unwrap_or_default();
         let namespace = Namespaces::of(&views, time).map_err(RecoveryError::data)?;
         views.extend(namespace.views.clone());
-        Ok(Self { cluster, views, histories, namespace, catalog, nodes })
+        let unreadable = lost_replicas(&nodes);
+        let mut stopped = Self { cluster, views, histories, namespace, catalog, unreadable, nodes };
+        for group in damaged {
+            if group.is_namespace() {
+                stopped.omit_unreadable_buckets(group);
+            } else if group != GroupId::SYSTEM {
+                stopped.omit_unreadable_keyspace(group);
+            }
+        }
+        Ok(stopped)
     }
 
-    /// What damaged logs lack, in words for an operator.
-    pub fn log_losses(&self) -> Vec<String> {
+    /// Leaves whole buckets out: a row that is skipped could let an older file of the same name show.
+    fn omit_unreadable_buckets(&mut self, group: GroupId) {
+        let Some(view) = self.views.get(&group) else { return };
+        for (bucket, holder) in self.namespace.buckets.clone() {
+            if holder == group && Query(view).visit(&bucket, None, &mut |_| true).is_err() {
+                self.namespace.buckets.remove(&bucket);
+                let reason = "the table is damaged there, so the bucket is left out";
+                self.unreadable.add(format!("/{bucket}/"), reason.to_owned());
+            }
+        }
+    }
+
+    fn omit_unreadable_keyspace(&mut self, group: GroupId) {
+        let Some(view) = self.views.get(&group) else { return };
+        let store = StoreImage(view);
+        if store.head().is_ok() && store.visit(None, None, &mut |_| true).is_ok() {
+            return;
+        }
+        let reason = "the table is damaged there, so its keys and users are left out";
+        self.unreadable.add(describe(&self.catalog, group), reason.to_owned());
+        self.views.remove(&group);
+        // Every image has the default keyspace.
+        if group == GroupId::KV {
+            self.views.insert(group, SpaceView::whole(Arc::new(MemoryTable::new())));
+        }
+    }
+
+    /// What damaged logs and tables lack, in words for an operator.
+    pub fn losses(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for node in &self.nodes {
             let path = node.data_dir.path.display();
             lines.extend(
                 node.losses.iter().map(|loss| format!("in the damaged log of {path}, {loss}")),
             );
+        }
+        for item in &self.unreadable.items {
+            lines.push(format!("{}: {}", item.name, item.reason));
         }
         lines
     }
@@ -186,18 +225,17 @@ impl StoppedNodes {
     }
 }
 
-/// Opens the table in the copy of a data directory, or an empty one if that is damaged and follows from the log.
-fn open_table(
-    copy: &Path,
-    owner: u64,
-    follows_from_log: bool,
-) -> Result<FjallTable, RecoveryError> {
-    let mut path = copy.join("table");
-    FjallTable::restore_markers(&path, owner)?;
-    if follows_from_log && FjallTable::verify(&path, owner).is_err_and(|error| error.is_damage()) {
-        path = copy.join("rebuilt-table");
+/// The replicas that damaged tables have made useless. They may have been ahead of all others.
+fn lost_replicas(nodes: &[StoppedNode]) -> onefold_image::Missing {
+    let mut lost = onefold_image::Missing::default();
+    for node in nodes {
+        let path = node.data_dir.path.display();
+        for group in &node.groups.lost {
+            let name = format!("what only {path} has of {}", group_name(*group));
+            lost.add(name, "its log cannot be applied to the damaged table".to_owned());
+        }
     }
-    Ok(FjallTable::open(&path, TableOptions { owner, ..TableOptions::default() })?)
+    lost
 }
 
 /// The nodes whose replicas can be combined. Chunks of any node can, since no two histories share the id of a chunk.

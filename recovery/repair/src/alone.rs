@@ -1,5 +1,7 @@
 //! Repair of the only node of a cluster, where the log and the table make up for each other.
 
+use std::path::PathBuf;
+
 use onefold_cipher::Key;
 use onefold_data_dir::{DataDir, decrypted};
 use onefold_disaster::{DamagedLog, is_uncompacted};
@@ -9,15 +11,23 @@ use onefold_worker::blocking;
 
 use crate::{Repair, RepairError, RepairOptions, describe_log};
 
-/// Opens the table. A damaged one is replaced by an empty one if it `follows_from_log`.
+/// Opens the table. A damaged one is corrected, or else replaced by an empty one if it `follows_from_log`.
 pub(crate) async fn open_table(
     data_dir: &mut DataDir,
     options: TableOptions,
     follows_from_log: bool,
 ) -> Result<FjallTable, RepairError> {
     restore_markers(data_dir)?;
-    match data_dir.open_table(options).await {
-        Ok(_) if follows_from_log && data_dir.is_table_damaged() => {}
+    if data_dir.is_table_damaged() {
+        correct_flips(data_dir).await?;
+    }
+    let mut opened = data_dir.open_table(options).await;
+    if opened.as_ref().is_err_and(TableError::is_damage) {
+        correct_flips(data_dir).await?;
+        opened = data_dir.open_table(options).await;
+    }
+    match opened {
+        Ok(table) if follows_from_log && data_dir.is_table_damaged() => drop(table),
         Err(error) if follows_from_log && error.is_damage() => {}
         opened => return opened.map_err(|error| table_error(data_dir, error)),
     }
@@ -33,13 +43,14 @@ pub(crate) async fn repair(
     key: Option<&Key>,
 ) -> Result<Repair, RepairError> {
     restore_markers(&data_dir)?;
+    let corrected = correct_flips(&mut data_dir).await?;
     let damage = match data_dir.open_log().await.map(|(_, log)| is_uncompacted(&log)) {
         Ok(_) if options.renew => {
             "no damage; a single node is not renewed, but its log is fitted to its table. If its cluster has grown \
              since this directory was copied, repeat this with --join and the address of a running node".to_owned()
         }
         Ok(follows_from_log) => {
-            return blocking(move || verify_table(&mut data_dir, follows_from_log)).await;
+            return blocking(move || verify_table(&mut data_dir, follows_from_log, &corrected)).await;
         }
         Err(error) if error.is_damage() => describe_log(&error),
         Err(error) => return Err(error.into()),
@@ -81,9 +92,30 @@ fn restore_markers(data_dir: &DataDir) -> Result<(), TableError> {
     Ok(())
 }
 
-fn verify_table(data_dir: &mut DataDir, follows_from_log: bool) -> Result<Repair, RepairError> {
+/// Returns the files that were corrected. Damage that remains is noted again when it is met.
+async fn correct_flips(data_dir: &mut DataDir) -> Result<Vec<PathBuf>, RepairError> {
+    let path = data_dir.part("table");
+    let corrected = blocking(move || FjallTable::correct_flips(&path)).await?;
+    for file in &corrected {
+        tracing::warn!("flipped bits in {} are corrected; check the disk", file.display());
+    }
+    if !corrected.is_empty() {
+        data_dir.clear_table_damage()?;
+    }
+    Ok(corrected)
+}
+
+fn verify_table(
+    data_dir: &mut DataDir,
+    follows_from_log: bool,
+    corrected: &[PathBuf],
+) -> Result<Repair, RepairError> {
     match FjallTable::verify(&data_dir.part("table"), data_dir.incarnation()) {
-        Ok(()) => Ok(Repair::Whole),
+        Ok(()) if corrected.is_empty() => Ok(Repair::Whole),
+        Ok(()) => {
+            let files: Vec<_> = corrected.iter().map(|file| file.display().to_string()).collect();
+            Ok(Repair::Corrected { damage: format!("bits were flipped in {}", files.join(", ")) })
+        }
         Err(error) if follows_from_log && error.is_damage() => {
             data_dir.note_table_damage()?;
             Ok(Repair::Table { damage: describe_table(&error) })
@@ -103,7 +135,7 @@ fn table_error(data_dir: &DataDir, error: TableError) -> RepairError {
 }
 
 /// The damage of a table, without the advice to start other nodes.
-fn describe_table(error: &TableError) -> String {
+pub(crate) fn describe_table(error: &TableError) -> String {
     match error {
         TableError::Corrupt { file, reason } => {
             format!("table file {} is damaged: {reason}", file.display())

@@ -78,6 +78,17 @@ pub enum RepairError {
         /// What it lacks.
         reason: String,
     },
+    /// The only node of a cluster has met damage in its table.
+    #[error(
+        "{damage}. No other node has this data. Run `onefold node repair --data-dir {path}`. If that cannot correct \
+         it, `onefold backup create TARGET --data-dir {path} --allow-missing` saves what is intact"
+    )]
+    OnlyTable {
+        /// The directory.
+        path: PathBuf,
+        /// What is wrong with its table.
+        damage: String,
+    },
     /// No client certificate can be made to ask the other nodes with.
     #[error("{0}")]
     Connector(String),
@@ -95,6 +106,13 @@ pub enum RepairError {
         /// What the others lack.
         reason: String,
     },
+}
+
+impl RepairError {
+    /// The error for damage that the only node of a cluster has met in the table of its directory.
+    pub fn of_only_table(path: &Path, error: &TableError) -> Self {
+        Self::OnlyTable { path: path.to_owned(), damage: alone::describe_table(error) }
+    }
 }
 
 /// Opens the table. A damaged one is replaced by an empty one if the others can fill it, or the `log` of
@@ -186,6 +204,11 @@ pub enum Repair {
     /// The table is damaged. The node rebuilds it when it starts.
     Table {
         /// What is wrong with it.
+        damage: String,
+    },
+    /// Flipped bits in the table of a cluster's only node were corrected. Nothing is lost.
+    Corrected {
+        /// What was wrong with the table.
         damage: String,
     },
     /// The log of a cluster's only node was rewritten from what is intact.

@@ -53,7 +53,7 @@ impl StoppedArgs {
         let (file, command) = (&self.encryption_key_file, &self.encryption_key_command);
         let key = keys::fetch(file.as_deref(), command.as_deref())?;
         let nodes = StoppedNodes::open(&self.data_dir, key.as_ref())?;
-        let losses = nodes.log_losses();
+        let losses = nodes.losses();
         if !losses.is_empty() {
             eprintln!("{}", losses.join("\n"));
             ensure!(

@@ -18,8 +18,9 @@ use crc_fast::crc32_iscsi as crc32c;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
+use super::flips;
 use super::synced::SyncedFile;
-use super::verify::{VERSION_MARKER, corrections};
+use super::verify::{VERSION_MARKER, corrections, damaged_parts};
 use crate::{TABLE_FORMAT, TableError};
 
 const MAGIC: &[u8; 8] = b"OFTABLE\0";
@@ -140,6 +141,27 @@ pub(super) fn restore_markers(path: &Path, owner: u64) -> Result<Vec<PathBuf>, T
         restore(file, &bytes)?;
     }
     Ok(restored)
+}
+
+/// As [`FjallTable::correct_flips`](super::FjallTable::correct_flips).
+pub(super) fn correct_flips(path: &Path) -> Result<Vec<PathBuf>, TableError> {
+    let store = path.join(DATA).join(STORE);
+    let mut corrected = Vec::new();
+    if !store.exists() {
+        return Ok(corrected);
+    }
+    let _lock = take_lock(path)?;
+    for (file, checksum) in damaged_parts(&store) {
+        let Some(bytes) = flips::corrected(&file, checksum) else { continue };
+        // fjall refuses unknown names among its files, so a crash must leave none there.
+        let staged = path.join(DATA).join("corrected");
+        onefold_disk::replace(&staged, &bytes).map_err(io_error(&staged))?;
+        fs::rename(&staged, &file).map_err(io_error(&file))?;
+        let folder = file.parent().unwrap_or(&store);
+        File::open(folder).and_then(|opened| opened.sync_all()).map_err(io_error(folder))?;
+        corrected.push(file);
+    }
+    Ok(corrected)
 }
 
 /// Whether the folder holds anything but what an unfinished creation leaves behind.

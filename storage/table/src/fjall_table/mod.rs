@@ -11,6 +11,7 @@
 //! that stops the table.
 
 mod buffer;
+mod flips;
 mod folder;
 mod guard;
 mod journal;
@@ -133,6 +134,15 @@ impl FjallTable {
     /// When the table is in use, of a newer format or not accessible.
     pub fn restore_markers(path: &Path, owner: u64) -> Result<Vec<PathBuf>, TableError> {
         folder::restore_markers(path, owner)
+    }
+
+    /// Rewrites those files of a closed table whose only damage is one flipped bit in some of their blocks or values,
+    /// and names them. Reads all files.
+    ///
+    /// # Errors
+    /// When the table is in use, or a file cannot be written.
+    pub fn correct_flips(path: &Path) -> Result<Vec<PathBuf>, TableError> {
+        folder::correct_flips(path)
     }
 
     /// The folder of the table.

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
 
+use super::flips::CORRECTED_BYTES_MAX;
 use crate::TableError;
 
 pub(super) const VERSION_MARKER: &[u8] = b"FJL\x03";
@@ -18,8 +19,6 @@ const KEYSPACES: &str = "keyspaces";
 const TREES: usize = 2;
 /// Number and checksum of the version file, type of the checksum.
 const CURRENT_BYTES: usize = 8 + 16 + 1;
-/// The longest version file in which a flipped bit is looked for. The search takes quadratic time.
-const CORRECTED_BYTES_MAX: usize = 64 << 10;
 
 /// Checks the small files that say what belongs to the store. Tables are checked block by block
 /// when they are read.
@@ -47,7 +46,7 @@ pub(super) fn damaged_file(store: &Path) -> Option<PathBuf> {
     if let Err(TableError::Corrupt { file, .. }) = check_manifests(store) {
         return Some(file);
     }
-    trees(store).ok()?.iter().find_map(|tree| damaged_part(tree))
+    damaged_parts(store).next().map(|(file, _)| file)
 }
 
 /// The version files and files `current` that have one flipped bit, each with the bytes that the checksum confirms.
@@ -125,18 +124,23 @@ fn check_version_file(tree: &Path) -> Result<PathBuf, TableError> {
     Ok(version)
 }
 
-/// The first table or file of values of a tree that does not match its checksum.
-fn damaged_part(tree: &Path) -> Option<PathBuf> {
+/// The tables and files of values that do not match their checksums, each with that checksum.
+pub(super) fn damaged_parts(store: &Path) -> impl Iterator<Item = (PathBuf, u128)> {
+    let trees = trees(store).unwrap_or_default();
+    let parts = trees.into_iter().filter_map(|tree| parts_of(&tree)).flatten();
+    parts.filter(|(file, checksum)| file_checksum(file).ok() != Some(*checksum))
+}
+
+/// The tables and files of values of a tree, each with its checksum.
+fn parts_of(tree: &Path) -> Option<Vec<(PathBuf, u128)>> {
     let version = check_version_file(tree).ok()?;
     let tables = tables_of(&version)?.into_iter().map(|part| ("tables", part));
     let values = values_of(&version)?.into_iter().map(|part| ("blobs", part));
+    let mut parts = Vec::new();
     for (folder, (number, checksum)) in tables.chain(values) {
-        let part = tree.join(folder).join(number.to_string());
-        if file_checksum(&part).ok() != Some(checksum) {
-            return Some(part);
-        }
+        parts.push((tree.join(folder).join(number.to_string()), checksum));
     }
-    None
+    Some(parts)
 }
 
 /// Number and checksum of each table that a version file lists.

@@ -4,6 +4,7 @@
 
 mod conformance;
 mod disk;
+mod flips;
 mod folder;
 mod full_disk;
 mod journal;
