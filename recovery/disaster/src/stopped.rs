@@ -8,7 +8,7 @@ use onefold_admin::group_name;
 use onefold_cipher::Key;
 use onefold_data_dir::ReadOnlyDataDir;
 use onefold_files::{Query, StoredChunks};
-use onefold_image::server::describe;
+use onefold_image::{DEFAULT_KEYSPACE, Part};
 use onefold_kv::{KeySpan, StoreImage};
 use onefold_log::{Log, LogOptions};
 use onefold_node_core::catalog::{Catalog, KeyspaceRecord};
@@ -183,7 +183,8 @@ impl StoppedNodes {
             return;
         }
         let reason = "the table is damaged there, so its keys and users are left out";
-        self.unreadable.add(describe(&self.catalog, group), reason.to_owned());
+        let name = self.catalog.of_group(group).map_or(DEFAULT_KEYSPACE, |record| &record.name);
+        self.unreadable.add(Part::Keyspace(name.to_owned()).to_string(), reason.to_owned());
         self.views.remove(&group);
         // Every image has the default keyspace.
         if group == GroupId::KV {

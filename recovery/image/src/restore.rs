@@ -130,7 +130,11 @@ pub async fn load(
     let mut missing = source.uncopied().await?;
     match &options.selection {
         Selection::Everything => {}
-        Selection::Keyspace { .. } => missing = Missing::default(),
+        Selection::Keyspace { name, .. } => {
+            let part = Part::Keyspace(name.clone()).to_string();
+            missing.items.retain(|item| item.name == part);
+            missing.count = missing.items.len() as u64;
+        }
         Selection::Files { bucket, folder, .. } => {
             let path = format!("/{bucket}/{folder}");
             missing.retain(|name| is_within(name, &path));
