@@ -158,7 +158,7 @@ pub(super) fn correct_flips(path: &Path) -> Result<Vec<PathBuf>, TableError> {
         onefold_disk::replace(&staged, &bytes).map_err(io_error(&staged))?;
         fs::rename(&staged, &file).map_err(io_error(&file))?;
         let folder = file.parent().unwrap_or(&store);
-        File::open(folder).and_then(|opened| opened.sync_all()).map_err(io_error(folder))?;
+        onefold_disk::sync_folder(folder).map_err(io_error(folder))?;
         corrected.push(file);
     }
     Ok(corrected)
