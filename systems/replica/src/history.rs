@@ -14,7 +14,7 @@ impl Group {
         self.cell.generations.history()
     }
 
-    /// That history, as another replica [compares](Self::compare) it.
+    /// The history of the applied entries, as another replica [compares](Self::compare) it.
     ///
     /// # Errors
     /// When the table cannot be read.

@@ -143,7 +143,7 @@ pub struct ClusterReport {
     pub nodes: Vec<MemberReport>,
     /// The names of the keyspaces, by their groups.
     pub keyspaces: BTreeMap<GroupId, String>,
-    /// Those of these groups that are neither being created nor deleted.
+    /// The groups of the catalog that are neither being created nor deleted.
     pub active_groups: Vec<GroupId>,
     /// The nodes whose data directories are full.
     pub full_nodes: FullNodes,

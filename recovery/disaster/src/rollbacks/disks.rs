@@ -16,7 +16,7 @@ use super::{CheckError, RollbackDetector, records};
 /// The pause between two rounds. A rollback by less may go unnoticed.
 const ROUND_INTERVAL: Duration = Duration::from_millis(50);
 
-/// That pause while there is no disk to write to, or a loss waits to be accepted.
+/// The pause between two rounds while there is no disk to write to, or a loss waits to be accepted.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What a disk holds, as JSON.
