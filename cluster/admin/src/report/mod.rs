@@ -209,11 +209,22 @@ pub struct ClusterReport {
 
 /// A sign that machines were started from older disks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Rollback {
     /// All replicas of the group lack entries that were committed.
     OfGroup(GroupId),
     /// The node was seen with another history.
     ForkOf(NodeId),
+}
+
+impl Rollback {
+    /// What it is about, as `group/3` or `node/2`. Findings are stored under this name.
+    pub fn subject(self) -> String {
+        match self {
+            Self::OfGroup(group) => format!("group/{}", group.get()),
+            Self::ForkOf(node) => format!("node/{node}"),
+        }
+    }
 }
 
 impl Record for ClusterReport {

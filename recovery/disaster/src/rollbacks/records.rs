@@ -24,11 +24,7 @@ fn findings_prefix(member: &Membership) -> String {
 }
 
 fn finding_key(member: &Membership, finding: Rollback) -> String {
-    let prefix = findings_prefix(member);
-    match finding {
-        Rollback::OfGroup(group) => format!("{prefix}group/{}", group.get()),
-        Rollback::ForkOf(node) => format!("{prefix}node/{node}"),
-    }
+    findings_prefix(member) + &finding.subject()
 }
 
 pub(super) fn encode(record: &impl Serialize) -> Bytes {
