@@ -180,6 +180,11 @@ impl Group {
         self.cell.leadership.borrow().is_self
     }
 
+    /// Whether its host has stopped with an error. Status and leadership then stay as they last were.
+    pub fn has_host_failed(&self) -> bool {
+        self.shared.failure.borrow().is_some()
+    }
+
     /// The leader, if that is another node and this one is known to be slow. A read is then answered there sooner
     /// than this replica has written and applied what the read must see.
     pub fn faster_leader(&self) -> Option<NodeId> {

@@ -72,7 +72,7 @@ impl<H: Host> Master<H> {
         Ok(())
     }
 
-    fn are_orphans_due(&self, term: u64, node: NodeId) -> Result<bool, FilesError> {
+    pub(super) fn are_orphans_due(&self, term: u64, node: NodeId) -> Result<bool, FilesError> {
         if self.holds_deletions(term) || Query(&self.host.view()).group_state()?.is_recovering {
             self.state(term).orphans.restart_wait(node);
             return Ok(false);

@@ -133,6 +133,14 @@ impl<H: Host> Master<H> {
                 .warn(format_args!("a {what} is damaged or incomplete chunk={chunk} node={node}"));
         }
 
+        // Only another history seals a file behind the end of its chunk, so the further bytes are kept as orphans are.
+        let is_overlong = report.sealed
+            && layout.record.state == ChunkState::Sealed
+            && layout.files().iter().any(|(file, _)| *file == chunk)
+            && report.length > layout.file_bytes();
+        if is_overlong && !report.damaged && !self.are_orphans_due(term, node)? {
+            return Ok(());
+        }
         match action {
             Action::None => {}
             // Newer metadata may refer to the bytes that would go.

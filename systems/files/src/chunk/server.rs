@@ -26,6 +26,7 @@ use super::methods::{
 use super::store::{ChunkStore, PendingCopy, Waiter};
 use crate::api::limits::PIECE_BYTES_MAX;
 use crate::content::class;
+use crate::groups::NamespaceGroups;
 
 /// Pieces of a copy that are fetched ahead.
 const COPY_AHEAD: usize = 4;
@@ -39,6 +40,7 @@ pub(crate) struct ChunkServer(Arc<Inner>);
 
 struct Inner {
     store: ChunkStore,
+    groups: Arc<NamespaceGroups>,
     peers: Peers,
     /// Of copies, on a clock that counts from `began`.
     pace: Mutex<Throttle>,
@@ -74,10 +76,15 @@ fn remote(error: ChunkError) -> RemoteError {
 impl ChunkServer {
     /// A chunkserver over a node's replicas, which copies so many bytes a second from others; zero
     /// stands for no bound.
-    pub(crate) fn new(store: ChunkStore, peers: Peers, copy_bytes_per_second: u64) -> Self {
+    pub(crate) fn new(
+        store: ChunkStore,
+        groups: Arc<NamespaceGroups>,
+        peers: Peers,
+        copy_bytes_per_second: u64,
+    ) -> Self {
         let (pace, began) = (Mutex::new(Throttle::new(copy_bytes_per_second)), Instant::now());
         let (copied_bytes, demand) = Default::default();
-        Self(Arc::new(Inner { store, peers, pace, began, copied_bytes, demand }))
+        Self(Arc::new(Inner { store, groups, peers, pace, began, copied_bytes, demand }))
     }
 
     /// The replicas.
@@ -157,9 +164,30 @@ impl ChunkServer {
         drop(self.0.peers.bulk_runtime().spawn(boxed(work)));
     }
 
-    /// Asks this node's replicas, at the first poll unless the chunk's header has yet to be read.
+    /// Whether a request would leave fewer bytes of its chunk here than there are now.
+    fn would_discard(&self, request: &Request) -> bool {
+        let kept_bytes = match request {
+            Request::Seal(seal) => seal.length,
+            Request::Copy(copy) => copy.length,
+            Request::Build(build) => build.copy.length,
+            Request::Delete(_) => 0,
+            Request::Create(_)
+            | Request::Append(..)
+            | Request::Write(..)
+            | Request::Fence(_)
+            | Request::Stat(_) => return false,
+        };
+        self.0.store.stat(request.chunk()).is_some_and(|replica| replica.length > kept_bytes)
+    }
+
+    /// Asks this node's replicas. An append reaches them at the first poll, unless the chunk's header has yet to be read.
     async fn answer(&self, request: Request) -> Result<Answer, ChunkError> {
         self.0.store.until_read(request.chunk()).await;
+        if self.would_discard(&request) && !self.0.groups.confirm_history().await {
+            let reason = "its node has yet to compare its history with the leader's".to_owned();
+            let node = self.0.store.node();
+            return Err(ChunkError::NotWritable { chunk: request.chunk(), node, reason });
+        }
         let (to, answer) = tokio::sync::oneshot::channel();
         let is_fence = matches!(request, Request::Fence(_));
         self.step(Input::Request(request, to));

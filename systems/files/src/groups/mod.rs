@@ -6,6 +6,7 @@
 //! fallback  other holders, when this node's replica hears no leader
 //! full      what a group does when its nodes have no room
 //! group     commands and reads of one group, here or at a holder
+//! history   whether this node shares the history of the others
 //! holders   the calls to those
 //! load      how many requests each bucket gets
 //! voters    who votes in each group
@@ -17,6 +18,7 @@ mod changes;
 mod fallback;
 mod full;
 mod group;
+mod history;
 mod holders;
 mod load;
 mod voters;

@@ -169,8 +169,9 @@ impl FilesNode {
         };
         let disks = Disks::start(of_disks, config.chunk_dirs).await?;
         let (store, scrubber) = (disks.store().clone(), Scrubber::new(disks.store().clone()));
-        let chunks = ChunkServer::new(store, peers.clone(), copy_bytes_per_second);
         let commands = Commands::new(NamespaceGroups::new(node, group, peers.clone(), level));
+        let groups = commands.groups().clone();
+        let chunks = ChunkServer::new(store, groups, peers.clone(), copy_bytes_per_second);
         chunks.store().set_records(commands.clone());
         let host = NodeHost::new(commands.clone(), chunks, tasks.clone(), shutdown.clone());
         let master = Master::new(

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use onefold_local::retry_for;
+use onefold_local::{NodeProcess, retry_for};
+use rand::RngExt;
 use tokio::process::Command;
 
 use super::scene::{BUCKET, Machine, Scene, kill, start};
@@ -16,6 +17,9 @@ const COLLECTION_TIME: Duration = Duration::from_secs(30);
 
 /// Long enough for the nodes to write their watermarks.
 const WATERMARK_TIME: Duration = Duration::from_secs(5);
+
+/// Long enough for a paused process to end the writes that it has begun.
+const SETTLING_TIME: Duration = Duration::from_millis(300);
 
 /// What `doctor` says of data directories that are older than the disks.
 const FINDING: &str = "newer than the metadata";
@@ -50,16 +54,22 @@ type Part = fn(&Machine) -> &Path;
 const WHOLE_MACHINE: Part = |machine| &machine.folder;
 const DATA_DIRECTORY: Part = |machine| &machine.entry.data_dir;
 
-/// Copies a part of each machine while all are stopped, and starts them again.
+/// Copies a part of each machine while all are paused. Their open chunks take further appends afterwards.
 async fn take_snapshots(machines: &[Machine], part: Part) -> anyhow::Result<()> {
-    kill(machines).await;
+    for machine in machines {
+        machine.signal(NodeProcess::pause);
+    }
+    tokio::time::sleep(SETTLING_TIME).await;
     for machine in machines {
         let folder = part(machine);
         let snapshot = folder.with_extension("snapshot");
         let copied = Command::new("cp").arg("-a").arg(folder).arg(snapshot).status().await?;
         ensure!(copied.success(), "{} cannot be copied", folder.display());
     }
-    start(machines).await
+    for machine in machines {
+        machine.signal(NodeProcess::resume);
+    }
+    Ok(())
 }
 
 /// Writes before and after a snapshot of a part of each member, and leaves them stopped.
@@ -104,6 +114,8 @@ async fn fork(scene: &mut Scene) -> anyhow::Result<()> {
     swap(&scene.members[..2], WHOLE_MACHINE)?;
     start(&scene.members[..2]).await?;
     let current = [scene.write(2).await?, written.older.clone()].concat();
+    // The master now tries to seal the chunks that were open, of which the third machine has more.
+    tokio::time::sleep(Duration::from_secs(scene.random.random_range(2..8))).await;
     let third = &scene.members[2];
     third.start()?;
     let stop = || async {
@@ -192,7 +204,8 @@ async fn whole_keyspace(scene: &mut Scene) -> anyhow::Result<()> {
     scene.start_spare().await?;
     until_all_vote(first).await?;
     take_snapshots(&scene.members, WHOLE_MACHINE).await?;
-    first.program.run(&["kv", "put", "key", "newer", "--keyspace=apart"]).await?;
+    let put = || first.program.run(&["kv", "put", "key", "newer", "--keyspace=apart"]);
+    retry_for(NOTICE_TIME, put).await?;
     tokio::time::sleep(WATERMARK_TIME).await;
     kill(&scene.members).await;
     kill(std::slice::from_ref(&scene.spare)).await;

@@ -68,6 +68,13 @@ impl Machine {
         Ok(())
     }
 
+    /// Sends a signal to its process, if it has one.
+    pub(super) fn signal(&self, send: fn(&NodeProcess)) {
+        if let Some(process) = &*self.process.lock() {
+            send(process);
+        }
+    }
+
     /// The last words of its process, if that has ended by itself.
     pub(super) fn last_words(&self) -> Option<String> {
         self.process.lock().as_mut()?.ended()
