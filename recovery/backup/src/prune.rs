@@ -162,7 +162,7 @@ impl Repository {
     }
 
     /// Whether a pack of the backup is missing or cut off, or a verification has found damage in one.
-    async fn is_damaged(&self, backup: &Backup) -> Result<bool, Error> {
+    pub(crate) async fn is_damaged(&self, backup: &Backup) -> Result<bool, Error> {
         let index = match Index::of(self, backup).await {
             Err(error) if error.is_damage() => return Ok(true),
             index => index?,

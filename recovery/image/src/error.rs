@@ -37,7 +37,7 @@ impl From<CallError> for ImageError {
     fn from(error: CallError) -> Self {
         match error.remote_code() {
             Some(RemoteCode::Unsupported) => Self::Refused(
-                "a node is no member of a cluster yet, or runs a release that cannot do this; upgrade all nodes".to_owned(),
+                "a node is no member of a cluster yet, or runs a release that cannot do this; see `onefold status` there, and if that shows an older release, upgrade all nodes".to_owned(),
             ),
             Some(RemoteCode::Stale) => Self::Lost(error.to_string()),
             None

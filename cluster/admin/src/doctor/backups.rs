@@ -22,8 +22,12 @@ pub(super) fn judge(cluster: &ClusterReport) -> Option<Finding> {
     let took_s = success.map_or(0, |it| it.duration_ms / 1000);
     let allowed_s = schedule.interval_seconds.saturating_mul(INTERVALS_MAX).saturating_add(took_s);
     let failure = schedule.last_failure.as_ref().filter(|it| it.at.get() >= last_ms);
-    let failed =
-        failure.map(|it| format!("the last backup failed on node {}: {}", it.node, it.reason));
+    let failed = failure.map(|failure| {
+        format!(
+            "the schedule's last run, on node {}, has an error: {}",
+            failure.node, failure.reason
+        )
+    });
     let (severity, problem) = if age_s > allowed_s {
         let why = failed.map(|it| format!(", and {it}")).unwrap_or_default();
         (Failure, format!("no backup has been made for {}{why}", duration(age_s)))
@@ -51,6 +55,12 @@ pub(super) fn judge_coverage(cluster: &ClusterReport) -> Vec<Finding> {
         warn(
             "the target of the schedule cannot be read, or has lost its backups",
             "`onefold backup list TARGET` says why; mount it again, or else set the schedule anew",
+        );
+    }
+    if coverage.is_damaged {
+        warn(
+            "the last backup of the schedule is damaged",
+            "`onefold backup create TARGET` makes a whole one now; `onefold backup verify TARGET` says what is lost",
         );
     }
     if coverage.missing_files > 0 {

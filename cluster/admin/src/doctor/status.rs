@@ -20,13 +20,14 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
     let mut found = Vec::new();
     let leaders = cluster.leaders();
     let members = members(cluster);
-    let all_are_led = members.keys().all(|group| leaders.contains_key(group));
+    let is_led = |group: &GroupId| leaders.contains_key(group) && has_majority(cluster, *group);
+    let all_are_led = members.keys().all(is_led);
     let all_answer = cluster.statuses().count() == cluster.nodes.len();
     let forked = super::rollbacks::forked_nodes(cluster);
     for node in cluster.nodes.iter().filter(|node| node.status.is_none()) {
         let (node, reason) = (node.node, node.error.as_deref().unwrap_or("no reason given"));
         let problem = format!("node {node} does not answer: {reason}");
-        let remedy = match leaders.get(&GroupId::SYSTEM) {
+        let remedy = match leaders.get(&GroupId::SYSTEM).filter(|_| is_led(&GroupId::SYSTEM)) {
             _ if forked.contains(&node) => "keep its disks, and first get its other history out".to_owned(),
             Some(_) if all_are_led => format!("start it; if it is gone for good, run `onefold node remove {node}`"),
             Some(_) => "start it; if it is gone for good, keep its disks, and run `onefold node revive` before you remove any node".to_owned(),
@@ -116,6 +117,16 @@ fn chunks(cluster: &ClusterReport, all_leaders_answer: bool) -> Option<Finding> 
         Some(_) => return None,
     };
     Some(Finding::new(severity, Check::Replicas, problem, remedy))
+}
+
+/// Whether most voters of a group answer. A leader that has lost them goes on for some seconds.
+fn has_majority(cluster: &ClusterReport, group: GroupId) -> bool {
+    let answers = |voter: &&NodeId| cluster.statuses().any(|status| status.node == **voter);
+    let replicas = cluster.statuses().flat_map(|status| &status.groups);
+    replicas.filter(|replica| replica.group == group).any(|replica| {
+        let voters = &replica.members.voters;
+        2 * voters.iter().filter(answers).count() > voters.len()
+    })
 }
 
 /// For each group, its members that answer, and whether each has lost the group's state.

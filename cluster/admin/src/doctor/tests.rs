@@ -120,6 +120,18 @@ fn second(change: impl FnOnce(&mut Health), expected: &[(Severity, &str)]) {
 }
 
 #[test]
+fn no_removal_is_advised_by_a_leader_that_has_just_lost_its_majority() {
+    let advises =
+        |facts: &Facts, words| judge(facts).iter().any(|found| found.remedy.contains(words));
+    let mut facts = healthy(3);
+    stop(&mut facts, 3);
+    assert!(advises(&facts, "node remove"));
+    stop(&mut facts, 2);
+    assert!(!advises(&facts, "node remove"));
+    assert!(advises(&facts, "node revive"));
+}
+
+#[test]
 fn restores_of_parts_are_named_unless_the_whole_cluster_is_closed() {
     let mut facts = healthy(3);
     examined(&mut facts, 1).health.keyspaces_closed.push(GroupId::KV);
@@ -387,9 +399,9 @@ fn backups_are_named_when_they_fail_or_stay_out() {
         ..healthy(3)
     };
     finds(&hourly(Some(110), Some(170)), &[]);
-    finds(&hourly(Some(70), Some(10)), &[(Warning, "failed on node 2: no room")]);
+    finds(&hourly(Some(70), Some(10)), &[(Warning, "on node 2, has an error: no room")]);
     finds(&hourly(Some(180), None), &[(Failure, "no backup has been made for 3 h")]);
-    finds(&hourly(None, Some(10)), &[(Failure, "for 10 h, and the last backup failed")]);
+    finds(&hourly(None, Some(10)), &[(Failure, "for 10 h, and the schedule's last run")]);
 }
 
 #[test]

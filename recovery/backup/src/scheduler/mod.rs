@@ -37,6 +37,8 @@ const SCHEDULE: &str = "backup/schedule";
 const OWNER: &str = "backup/owner";
 /// The number of the node that makes a backup, under a lease.
 const RUNNING: &str = "backup/running";
+/// Exists while the newest backup in the target is damaged.
+const DAMAGED: &str = "backup/damaged";
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
@@ -77,6 +79,7 @@ struct Found {
     running_on: Option<NodeId>,
     /// None if it was set on a plain cluster, or by an earlier release.
     owner: Option<Principal>,
+    is_damaged: bool,
 }
 
 /// Writes to the audit log how a run ended that the authorizer had allowed.
@@ -154,6 +157,7 @@ impl Scheduler {
         let mut coverage = coverage::read(&self.member.system).await?;
         if let Some(found) = &*self.latest.lock() {
             coverage.is_target_lost = self.is_target_lost.load(Ordering::Relaxed);
+            coverage.is_damaged = found.is_damaged && found.record.last_success.is_some();
             coverage.has_temporary_key = matches!(&found.record.plan.target, BackupTarget::S3(s3) if s3.session_token.is_some());
         }
         Ok(coverage)
@@ -283,7 +287,8 @@ async fn read(member: &Membership, serializable: bool) -> Result<Option<Found>, 
     let owner =
         owner.map_err(corrupt)?.filter(|it| it.since == record.since).map(|it| it.principal);
     let running_on = find(RUNNING).and_then(|it| serde_json::from_slice(&it.value).ok());
-    Ok(Some(Found { record, revision: stored.mod_revision, running_on, owner }))
+    let is_damaged = find(DAMAGED).is_some();
+    Ok(Some(Found { record, revision: stored.mod_revision, running_on, owner, is_damaged }))
 }
 
 /// Sets the schedule, which makes backups for as long as its owner is an administrator.

@@ -1,12 +1,17 @@
-//! Looks whether the schedule's target still has backups, so that its loss shows before the next one is due.
+//! Looks whether the schedule's target still has a whole backup, so that a loss shows before the next one is due.
+//!
+//! Every node lists the backups, since each has its own way to the target. Only the system group's leader looks at packs.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use onefold_admin::BackupTarget;
+use onefold_kv::{DeleteRangeRequest, Kv, KvError, PutRequest};
+use onefold_types::GroupId;
 use tokio::time::{Instant, sleep};
 
-use super::{Record, Scheduler};
+use super::{DAMAGED, Record, Scheduler};
+use crate::{BackupName, Error, Repository};
 
 /// The pause between two looks at a folder, or at a target that was lost.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -14,9 +19,14 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// The pause between two looks at a store, which may charge for each.
 const STORE_INTERVAL: Duration = Duration::from_secs(600);
 
+/// After a look at the packs, the leader rests so many times as long as that took.
+const REST_FACTOR: u32 = 200;
+
 /// Never ends.
 pub(super) async fn run(scheduler: &Scheduler) {
-    let mut due = Instant::now();
+    let mut listing_due = Instant::now();
+    let mut packs_due = Instant::now();
+    let mut examined = None;
     loop {
         sleep(INTERVAL).await;
         let record = scheduler.latest.lock().as_ref().map(|found| found.record.clone());
@@ -24,18 +34,57 @@ pub(super) async fn run(scheduler: &Scheduler) {
             scheduler.is_target_lost.store(false, Ordering::Relaxed);
             continue;
         };
-        if Instant::now() < due {
+        let was_damaged = scheduler.latest.lock().as_ref().is_some_and(|found| found.is_damaged);
+        let is_leader = scheduler.member.group(GroupId::SYSTEM).is_leader();
+        let awaits_successor = was_damaged && is_leader;
+        if Instant::now() < listing_due && !awaits_successor {
             continue;
         }
-        let is_lost = !has_backups(&record).await;
-        scheduler.is_target_lost.store(is_lost, Ordering::Relaxed);
-        if !is_lost && matches!(record.plan.target, BackupTarget::S3(_)) {
-            due = Instant::now() + STORE_INTERVAL;
+        let newest = newest_backup(&record).await;
+        scheduler.is_target_lost.store(newest.is_none(), Ordering::Relaxed);
+        let Some((repository, name)) = newest else { continue };
+        if matches!(record.plan.target, BackupTarget::S3(_)) {
+            listing_due = Instant::now() + STORE_INTERVAL;
+        }
+
+        let began = Instant::now();
+        let is_due = began >= packs_due || (awaits_successor && examined != Some(name));
+        if !is_leader || !is_due {
+            continue;
+        }
+        let verdict = is_damaged(&repository, name).await;
+        packs_due = listing_due.max(began + began.elapsed() * REST_FACTOR);
+        examined = Some(name);
+        if let Ok(is_damaged) = verdict
+            && is_damaged != was_damaged
+            && let Err(error) = record_damage(scheduler, is_damaged).await
+        {
+            tracing::warn!("`onefold doctor` does not learn how backup {name} is: {error}");
         }
     }
 }
 
-async fn has_backups(record: &Record) -> bool {
-    let Ok(repository) = record.open().await else { return false };
-    repository.backup_names().await.is_ok_and(|names| !names.is_empty())
+async fn newest_backup(record: &Record) -> Option<(Repository, BackupName)> {
+    let repository = record.open().await.ok()?;
+    let name = repository.backup_names().await.ok()?.into_iter().max()?;
+    Some((repository, name))
+}
+
+async fn is_damaged(repository: &Repository, name: BackupName) -> Result<bool, Error> {
+    let is_damaged = match repository.head_or_spare(name).await {
+        Err(error) if error.is_damage() => true,
+        head => repository.is_damaged(&head?).await?,
+    };
+    // A backup that was pruned meanwhile has rightly lost its packs.
+    Ok(is_damaged && repository.backup_names().await?.contains(&name))
+}
+
+async fn record_damage(scheduler: &Scheduler, is_damaged: bool) -> Result<(), KvError> {
+    let system = &scheduler.member.system;
+    if is_damaged {
+        system.put(PutRequest::new(DAMAGED, "")).await?;
+    } else {
+        system.delete_range(DeleteRangeRequest::key(DAMAGED)).await?;
+    }
+    Ok(())
 }
