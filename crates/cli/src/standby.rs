@@ -18,6 +18,7 @@ use onefold_types::ClusterId;
 
 use crate::backup::list_missing;
 use crate::duration;
+use crate::fs::check::Overview;
 use crate::output::{self, Format, print_outcome};
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
@@ -145,7 +146,9 @@ pub async fn run(command: StandbyCommand, client: &Client, format: Format) -> an
         }
         StandbyCommand::Promote { force } => {
             cluster.ask::<Promote>(&force).await?;
-            promoted(&cluster).await?
+            let status = promoted(&cluster).await?;
+            warn_of_unreadable_files(client).await;
+            status
         }
         StandbyCommand::Missing(old) => return missing(&old.link().await?, &cluster, format).await,
         StandbyCommand::Forget { cluster: standby } => {
@@ -181,6 +184,16 @@ fn warn_of_settings(asked: &Following, before: &Status, after: &Status) {
         eprintln!(
             "warning: the interval stays at {}, to fit the --lag-max that is kept",
             seconds(after.interval_ms)
+        );
+    }
+}
+
+/// The former primary may have the last good copies of what this cluster cannot read.
+async fn warn_of_unreadable_files(client: &Client) {
+    let overview = tokio::time::timeout(GLANCE_TIMEOUT, Overview::ask(client)).await;
+    if overview.ok().flatten().is_some_and(|overview| overview.has_losses) {
+        eprintln!(
+            "warning: this cluster has unreadable files, which `onefold fs check` names; keep the disks of the former primary"
         );
     }
 }

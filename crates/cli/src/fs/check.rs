@@ -1,5 +1,6 @@
 //! `onefold fs check` and `onefold fs unavailable`: one check, printed in two ways.
 
+use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard};
 
 use anyhow::{bail, ensure};
@@ -68,6 +69,36 @@ pub(super) async fn list(
         print_json(&found.names)?;
     }
     found.verdict("`onefold fs check` says why, or `onefold doctor` while an upgrade is unfinished")
+}
+
+/// The names below a folder whose latest version cannot be read.
+pub(super) async fn unreadable_below(
+    client: &Client,
+    folder: &FilePath,
+) -> anyhow::Result<BTreeSet<String>> {
+    let prefix = format!("/{}/{}", folder.bucket(), folder.key());
+    let mut names = BTreeSet::new();
+    let add = |page: CheckPage| {
+        let latest = page.unreadable.iter().filter(|file| file.version.is_none());
+        names.extend(latest.filter_map(|file| file.path.strip_prefix(&prefix)).map(str::to_owned));
+        Ok(())
+    };
+    check_pages(client, CheckRequest::new(folder.clone()), add).await?;
+    Ok(names)
+}
+
+async fn check_pages(
+    client: &Client,
+    mut request: CheckRequest,
+    mut take: impl FnMut(CheckPage) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    loop {
+        let mut page = client.check_files(&request).await??;
+        let next = page.next.take();
+        take(page)?;
+        let Some(next) = next else { return Ok(()) };
+        request.from = next;
+    }
 }
 
 #[derive(Default)]
@@ -162,11 +193,17 @@ impl<'a> Search<'a> {
                 }
             }
         }
+        let skipped = overview.as_ref().map_or(0, |all| all.buckets.saturating_sub(searched));
         if !is_complete {
             self.found().gap = Some("the files of the buckets named above may be unreadable");
-        } else if overview.is_some_and(|all| all.has_losses && searched < all.buckets) {
+        } else if overview.is_some_and(|all| all.has_losses && skipped > 0) {
             self.found().gap = Some(
                 "the cluster has unreadable files; they are named only in the buckets that you may list",
+            );
+        } else if skipped > 0 {
+            eprintln!(
+                "note: skipped {} that you may not list; the check in the background has found no unreadable file there",
+                counted(skipped, "bucket")
             );
         }
         Ok(())
@@ -192,13 +229,7 @@ impl<'a> Search<'a> {
     async fn check(&self, path: FilePath) -> anyhow::Result<()> {
         let mut request = CheckRequest::new(path);
         request.reads_bytes = self.reads_bytes;
-        loop {
-            let mut page = self.client.check_files(&request).await??;
-            let next = page.next.take();
-            self.add(page)?;
-            let Some(next) = next else { return Ok(()) };
-            request.from = next;
-        }
+        check_pages(self.client, request, |page| self.add(page)).await
     }
 
     fn add(&self, page: CheckPage) -> anyhow::Result<()> {
@@ -231,13 +262,13 @@ impl<'a> Search<'a> {
 }
 
 /// What an operator, who may not list buckets, learns of all of them.
-struct Overview {
+pub struct Overview {
     buckets: u64,
-    has_losses: bool,
+    pub has_losses: bool,
 }
 
 impl Overview {
-    async fn ask(client: &Client) -> Option<Self> {
+    pub async fn ask(client: &Client) -> Option<Self> {
         let usage = client.files().usage().await.ok()?;
         let report = client.report(ReportParts::for_doctor()).await.ok();
         let check = report.and_then(|report| report.file_check());

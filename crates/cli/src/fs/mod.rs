@@ -1,6 +1,6 @@
 //! `onefold fs`: files and folders. A path is `/BUCKET/KEY`, the same objects that S3 shows.
 
-mod check;
+pub mod check;
 mod copies;
 mod disks;
 mod export;
@@ -374,7 +374,9 @@ pub async fn run(mut command: FsCommand, client: &Client, format: Format) -> any
         }
         FsCommand::Import(arguments) => import::run(arguments, client, format).await,
         FsCommand::Export(arguments) => export::run(arguments, client, &files, format).await,
-        FsCommand::Sync(arguments) => interruptible(sync::run(&files, arguments, format)).await,
+        FsCommand::Sync(arguments) => {
+            interruptible(sync::run(client, &files, arguments, format)).await
+        }
         FsCommand::Cat { paths } => {
             copies::print(&files, &paths::expand_all(&files, &paths).await?).await
         }

@@ -83,6 +83,25 @@ fn a_backup_and_a_restore_name_what_is_damaged_and_bring_the_rest() {
 }
 
 #[test]
+fn sync_replaces_an_unreadable_file_and_doctor_finds_a_backup_without_its_packs() {
+    let mut site = Site::new();
+    start(&mut site, 1);
+    site.until(&at(1, "onefold upgrade status | grep -E 'uses level ([5-9]|[0-9]{2})'"));
+    site.must("mkdir docs; for name in a b; do head -c 700000 /dev/urandom >docs/$name; done");
+    site.must(&at(1, "onefold fs mkdir /docs; onefold fs sync docs s3://docs"));
+    rot(&mut site, 1, "docs/a");
+    site.until(&at(1, "(onefold fs unavailable --read || :) | grep /docs/a"));
+    site.until(&at(1, "onefold fs sync docs s3://docs; onefold fs cat /docs/a | cmp - docs/a"));
+
+    site.must(&at(1, "onefold backup schedule set saved --every 24h"));
+    site.until(&at(1, "onefold backup schedule show --output json | grep stored_bytes"));
+    site.must("rm -r saved/packs/*");
+    site.until(&at(1, "(onefold doctor || :) | grep 'schedule is damaged'"));
+    site.must(&at(1, "onefold backup create saved"));
+    site.until(&at(1, "(onefold doctor || :) | grep '^ok.*backups'"));
+}
+
+#[test]
 fn a_standby_heals_itself_and_keeps_its_copy_of_what_the_primary_cannot_read() {
     let mut site = two_clusters();
     site.must(&at(1, "onefold fs put a /docs/a; onefold fs put c /docs/kept"));

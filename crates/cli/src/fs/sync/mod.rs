@@ -12,6 +12,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::Context;
 use futures::{StreamExt, TryStreamExt, stream};
 use md5::{Digest, Md5};
+use onefold_client::Client;
 use onefold_files::limits::REMOVE_KEYS_MAX;
 use onefold_files::posix::mode_of;
 use onefold_files::{Condition, CopyOptions, FileInfo, FilePath, Removal, has_appended};
@@ -20,6 +21,7 @@ use serde::Serialize;
 use self::filter::Filters;
 use self::side::Side;
 use super::Files;
+use super::check::unreadable_below;
 use crate::output::{Format, bytes, print_json, print_rows};
 use crate::transfer::{self, Failures, Found, PARALLEL, Pair, Times};
 
@@ -128,7 +130,12 @@ struct Totals {
     unchanged: u64,
 }
 
-pub(super) async fn run(files: &Files, arguments: SyncArgs, format: Format) -> anyhow::Result<()> {
+pub(super) async fn run(
+    client: &Client,
+    files: &Files,
+    arguments: SyncArgs,
+    format: Format,
+) -> anyhow::Result<()> {
     let SyncArgs { source, target, delete, dry_run, checksum, filters } = arguments;
     let (source, target) = side::both(files, &source, &target).await?;
     let mut from = source.read(files, &target).await?;
@@ -137,7 +144,14 @@ pub(super) async fn run(files: &Files, arguments: SyncArgs, format: Format) -> a
         tree.files.retain(|name, _| filters.matches(name));
         tree.folders.retain(|name| filters.matches(name));
     }
-    let (changed, times) = find_changed(files, (&source, &target), (&from, &to), checksum).await?;
+    let (mut changed, times) =
+        find_changed(files, (&source, &target), (&from, &to), checksum).await?;
+    if changed.len() < from.files.len() {
+        let lost = find_lost(client, &source, &target).await;
+        changed.extend(lost.into_iter().filter(|name| from.files.contains_key(name)));
+        changed.sort_unstable();
+        changed.dedup();
+    }
     let unchanged = (from.files.len() - changed.len()) as u64;
     let is_local = matches!(target, Side::Local(_));
     let surplus = if delete { extraneous(&from, &to, is_local) } else { Vec::new() };
@@ -269,6 +283,25 @@ async fn find_changed(
         times.extend(time);
     }
     Ok((changed, times))
+}
+
+/// Names of files that the target cannot read, and the source can. Their records show no difference.
+async fn find_lost(client: &Client, source: &Side, target: &Side) -> BTreeSet<String> {
+    let Side::Remote(target) = target else { return BTreeSet::new() };
+    let search = async {
+        let mut lost = unreadable_below(client, target).await?;
+        if let Side::Remote(source) = source
+            && !lost.is_empty()
+        {
+            lost = &lost - &unreadable_below(client, source).await?;
+        }
+        anyhow::Ok(lost)
+    };
+    // Older clusters have no check of files.
+    search.await.unwrap_or_else(|error| {
+        tracing::debug!(%error, "unreadable files are not looked for");
+        BTreeSet::new()
+    })
 }
 
 /// The MD5 of a local file, as an ETag has it.
