@@ -167,6 +167,7 @@ impl Reporter {
         let mut being_restored = None;
         let mut standby = None;
         let mut standby_lags = None;
+        let mut second_primary = None;
         let mut rollbacks = None;
         let mut is_paused = None;
         let mut services = Default::default();
@@ -184,6 +185,7 @@ impl Reporter {
             fill(parts.health, &mut being_restored, in_time(local.files.buckets_being_restored())),
             fill(parts.health, &mut standby, in_time(doctor.standby.progress())),
             fill(parts.health, &mut standby_lags, in_time(doctor.standby.lags())),
+            fill(parts.health, &mut second_primary, in_time(doctor.standby.second_primary())),
             fill(parts.health, &mut report.backup_coverage, in_time(doctor.backups.coverage())),
             fill(parts.services, &mut services, self.services()),
             fill(parts.delays, &mut is_paused, in_time(rebalancing::is_paused(member))),
@@ -209,6 +211,7 @@ impl Reporter {
             report.buckets_being_restored = being_restored.unwrap_or_default();
             report.standby = standby.flatten();
             report.standby_lags = standby_lags.unwrap_or_default();
+            report.second_primary = second_primary.flatten();
         }
         if parts.delays {
             report.delays = Some(delays(&report.nodes, is_paused == Some(true)));

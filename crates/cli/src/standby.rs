@@ -152,9 +152,10 @@ pub async fn run(command: StandbyCommand, client: &Client, format: Format) -> an
         }
         StandbyCommand::Missing(old) => return missing(&old.link().await?, &cluster, format).await,
         StandbyCommand::Forget { cluster: standby } => {
-            let known = cluster.ask::<GetStandby>(&()).await?.standbys;
+            let known = cluster.ask::<GetStandby>(&()).await?;
+            let was_primary = known.promotion.is_some_and(|promotion| promotion.from == standby);
             ensure!(
-                known.iter().any(|it| it.cluster == standby),
+                was_primary || known.standbys.iter().any(|known| known.cluster == standby),
                 "no standby {standby} is known here; see the status"
             );
             cluster.ask::<Forget>(&standby).await?;

@@ -22,8 +22,8 @@ use crate::loss::Loss;
 use crate::mark::Mark;
 use crate::orders::{check_whole, withdrawn};
 use crate::site::{
-    HALTED, Moment, Order, STANDBYS, STATE, Site, State, Wish, change, delete, login_key, now, put,
-    stopped_key,
+    FORMER, HALTED, Moment, Order, STANDBYS, STATE, Site, State, Wish, change, delete, login_key,
+    now, put, stopped_key,
 };
 use crate::stage::{self, Stage};
 use crate::survey::{self, Surveyor};
@@ -132,7 +132,8 @@ impl Follower {
         self.loader.close(REASON).await?;
         let state = State { is_closed: true, ..self.state.clone() };
         let standbys = Operation::DeleteRange(DeleteRangeRequest::prefix(STANDBYS));
-        self.save(state, vec![standbys, delete(HALTED)]).await.map(|()| true)
+        let former = Operation::DeleteRange(DeleteRangeRequest::prefix(FORMER));
+        self.save(state, vec![standbys, former, delete(HALTED)]).await.map(|()| true)
     }
 
     async fn follow(&mut self) -> Outcome {
@@ -576,6 +577,8 @@ impl Follower {
         }
         self.loader.open().await?;
         tracing::info!("the cluster is a standby no more, and takes writes");
-        self.change(vec![delete(ORDER), Unfinished::note(None)]).await
+        let link = &self.order.following.primary;
+        let former = put(format!("{FORMER}{}", link.cluster), link);
+        self.change(vec![delete(ORDER), former, Unfinished::note(None)]).await
     }
 }

@@ -15,7 +15,7 @@ use crate::api::{
 };
 use crate::deadlock::Newer;
 use crate::site::{
-    Order, STANDBYS, STATE, Site, State, Wish, change, delete, now, put, stopped_key,
+    FORMER, Order, STANDBYS, STATE, Site, State, Wish, change, delete, now, put, stopped_key,
 };
 
 /// How long the other site may take to say how it is.
@@ -249,7 +249,8 @@ pub async fn report(system: &dyn Kv, standby: Standby) -> Outcome {
 /// When the cluster does not answer.
 pub async fn forget(system: &dyn Kv, standby: ClusterId) -> Outcome {
     let site = Site::read(system).await?;
-    change(system, site.ordered, vec![delete(format!("{STANDBYS}{standby}"))]).await
+    let records = [STANDBYS, FORMER].map(|prefix| delete(format!("{prefix}{standby}")));
+    change(system, site.ordered, records.into()).await
 }
 
 /// The changes that take back a wish which cannot be met.

@@ -11,8 +11,8 @@ use onefold_image::{Cluster, ImageError};
 use onefold_membership::Membership;
 use onefold_membership::level::UpgradeGuard;
 use onefold_transport::{RemoteCode, RemoteError, Router};
-use onefold_types::GroupId;
 use onefold_types::tagged::Tagged;
+use onefold_types::{ClusterId, GroupId};
 use onefold_worker::Worker;
 use parking_lot::Mutex;
 
@@ -24,6 +24,9 @@ use crate::{POLL_INTERVAL, RETRY_PAUSE, Services, bound, follower, mark, orders}
 
 /// How often the status is read for the metrics.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A former primary is often gone for good, and holds up each `doctor` for this long.
+const FORMER_PRIMARY_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// A node's part in replication between two sites.
 pub struct StandbyServer {
@@ -93,6 +96,24 @@ impl StandbyServer {
     pub async fn lags(&self) -> Result<Vec<StandbyLag>, ImageError> {
         let site = Site::read_here(&self.member.system).await?;
         Ok(site.lags())
+    }
+
+    /// The cluster whose place this one has taken, if that takes writes too. It does when it returns after a
+    /// promotion, or is rolled back to before a switch.
+    ///
+    /// # Errors
+    /// When no replica of the system group answers, or the other cluster refuses the call.
+    pub async fn second_primary(&self) -> Result<Option<ClusterId>, ImageError> {
+        let site = Site::read_here(&self.member.system).await?;
+        let Some(link) = site.former_primary.filter(|_| site.order.is_none()) else {
+            return Ok(None);
+        };
+        let other = link.reach()?;
+        let answer =
+            tokio::time::timeout(FORMER_PRIMARY_TIMEOUT, other.ask::<GetStandby>(&())).await;
+        let Ok(status) = answer else { return Ok(None) };
+        let status = status?;
+        Ok((status.cluster == link.cluster && status.following.is_none()).then_some(link.cluster))
     }
 
     /// Keeps the [status](Self::status) current, and does the cluster's part, as a standby or as the primary of

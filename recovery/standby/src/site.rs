@@ -7,6 +7,7 @@
 //! standby/mark/CLUSTER     in a primary: written by a standby in each round
 //! standby/stopped/CLUSTER  in a primary: exists from when a standby stops over lost data until its next report
 //! standby/login/CLUSTER    in a primary: when the login of a standby expires
+//! standby/former/CLUSTER   in a primary: the link to the cluster whose place it has taken
 //! standby/halted           in a primary: exists while it may be closed for a standby's sake
 //! ```
 
@@ -30,6 +31,7 @@ use crate::loss::{Loss, Seen};
 
 const PREFIX: &str = "standby/";
 pub(crate) const STANDBYS: &str = "standby/by/";
+pub(crate) const FORMER: &str = "standby/former/";
 const STOPPED: &str = "standby/stopped/";
 const LOGINS: &str = "standby/login/";
 pub(crate) const HALTED: &str = "standby/halted";
@@ -103,6 +105,8 @@ pub(crate) struct Site {
     pub(crate) state: State,
     pub(crate) standbys: Vec<Standby>,
     pub(crate) is_halted: bool,
+    /// The cluster whose place this one has taken.
+    pub(crate) former_primary: Option<Link>,
     /// The [keys](stopped_key) of the standbys that have stopped.
     stopped: BTreeSet<String>,
     /// When the logins of standbys expire, by their [keys](login_key).
@@ -132,6 +136,9 @@ impl Site {
                 STATE => site.state = decode(STATE, &record.value)?,
                 HALTED => site.is_halted = true,
                 key if key.starts_with(STANDBYS) => site.standbys.push(decode(key, &record.value)?),
+                key if key.starts_with(FORMER) => {
+                    site.former_primary = Some(decode(key, &record.value)?);
+                }
                 key if key.starts_with(LOGINS) => {
                     site.logins.insert(key.to_owned(), decode(key, &record.value)?);
                 }

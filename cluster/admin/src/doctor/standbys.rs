@@ -1,5 +1,7 @@
 //! What `onefold doctor` and the console say about standbys, at their primary and at their own site.
 
+use onefold_types::ClusterId;
+
 use super::{Check, Finding, Severity};
 use crate::words::{counted, duration};
 use crate::{ClusterReport, StandbyLag, StandbyProgress};
@@ -33,6 +35,16 @@ pub(super) fn judge(lag: &StandbyLag) -> Option<Finding> {
         "see `onefold standby status` there; if it is gone, run `onefold standby forget {cluster}`"
     );
     Some(Finding::new(severity, Check::Writes, problem, &remedy))
+}
+
+/// Clients that still reach the former primary write what this cluster never gets.
+pub(super) fn second_primary(cluster: ClusterId) -> Finding {
+    let problem = format!("cluster {cluster}, whose place this one has taken, takes writes too");
+    let remedy = format!(
+        "keep clients away from it, save what `onefold standby missing` lists, and then have it follow this cluster; \
+         if both are meant to take writes, run `onefold standby forget {cluster}`"
+    );
+    Finding::new(Severity::Warning, Check::Writes, problem, &remedy)
 }
 
 /// A finding for each login of a standby that expires soon: for this cluster's own, and for those of its standbys.
@@ -73,8 +85,6 @@ pub(super) fn judge_uncopied(progress: &StandbyProgress) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use onefold_types::ClusterId;
-
     use super::*;
 
     fn severity(lag_ms: u64, has_stopped: bool) -> Option<Severity> {

@@ -178,6 +178,8 @@ pub struct ClusterReport {
     pub standby: Option<StandbyProgress>,
     /// How far each standby of this cluster is behind. Part `health`.
     pub standby_lags: Vec<StandbyLag>,
+    /// The cluster whose place this one has taken, if that takes writes too. Part `health`.
+    pub second_primary: Option<ClusterId>,
 
     /// The services. Part `services`.
     #[serde(with = "onefold_types::packed")]
