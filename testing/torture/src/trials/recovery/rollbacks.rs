@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use onefold_local::{NodeProcess, retry_for};
-use rand::RngExt;
 use tokio::process::Command;
 
 use super::scene::{BUCKET, Machine, Scene, kill, start};
@@ -20,6 +19,9 @@ const WATERMARK_TIME: Duration = Duration::from_secs(5);
 
 /// Long enough for a paused process to end the writes that it has begun.
 const SETTLING_TIME: Duration = Duration::from_millis(300);
+
+/// A node that starts so long after an election runs just when the new master seals the open chunks of absent nodes.
+const BEFORE_SEALS: Duration = Duration::from_secs(4);
 
 /// What `doctor` says of data directories that are older than the disks.
 const FINDING: &str = "newer than the metadata";
@@ -113,9 +115,9 @@ async fn fork(scene: &mut Scene) -> anyhow::Result<()> {
     let written = write_around_snapshot(scene, WHOLE_MACHINE).await?;
     swap(&scene.members[..2], WHOLE_MACHINE)?;
     start(&scene.members[..2]).await?;
+    let until_seals = tokio::time::sleep(BEFORE_SEALS);
     let current = [scene.write(2).await?, written.older.clone()].concat();
-    // The master now tries to seal the chunks that were open, of which the third machine has more.
-    tokio::time::sleep(Duration::from_secs(scene.random.random_range(2..8))).await;
+    until_seals.await;
     let third = &scene.members[2];
     third.start()?;
     let stop = || async {
