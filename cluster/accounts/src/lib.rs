@@ -25,10 +25,10 @@ use std::sync::atomic::AtomicBool;
 use onefold_admin::{GetAccountUsage, SetAccountLimits};
 use onefold_files::LocalFiles;
 use onefold_membership::Membership;
+use onefold_records::WatchedCopy;
 use onefold_s3::{AccessKeys, AccountMeters};
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::tagged::Tagged;
-use tokio::sync::watch;
 
 pub use limits::enforce_loaded_quotas;
 pub use usage::AccountMetrics;
@@ -38,8 +38,7 @@ pub struct Accounts {
     member: Arc<Membership>,
     files: LocalFiles,
     meters: Arc<AccountMeters>,
-    /// Nothing until they have been read.
-    limits: watch::Sender<Option<Arc<limits::Limits>>>,
+    limits: WatchedCopy<limits::Limits>,
     /// The rates that this node divides.
     divided: rates::DividedRates,
     /// Whether the leader of another group has asked for a round over the ledgers.
@@ -52,8 +51,8 @@ impl Accounts {
         Self {
             member,
             files,
+            limits: limits::Limits::copy_for(meters.clone()),
             meters,
-            limits: watch::Sender::new(None),
             divided: rates::DividedRates::new(),
             is_round_wanted: AtomicBool::new(false),
         }

@@ -5,15 +5,15 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use onefold_admin::{AccountLimit, AccountLimitChanges, AccountLimits};
 use onefold_files::{LocalFiles, Quota};
 use onefold_kv::{
-    DeleteRangeRequest, Kv, KvError, Operation, PutRequest, RangeRequest, TxnRequest, WatchRequest,
+    DeleteRangeRequest, KeyValue, Kv, KvError, Operation, PutRequest, RangeRequest, TxnRequest,
 };
 use onefold_membership::Membership;
-use onefold_s3::{AccessKeys, Account, RateUnit, Rates};
+use onefold_records::{Consistency, View, WatchedCopy};
+use onefold_s3::{AccessKeys, Account, AccountMeters, RateUnit, Rates};
 use onefold_transport::{RemoteCode, RemoteError};
 use onefold_types::{Feature, Revision};
 use onefold_worker::Worker;
@@ -28,22 +28,20 @@ pub(crate) const LIMITED_ACCOUNTS_MAX: usize = 1000;
 /// How often a change of a quota is brought to the groups, where rounds of other nodes come between.
 const ROUNDS_MAX: usize = 16;
 
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
-
-/// The limits of all accounts that have any, at one revision.
+/// The limits of all accounts that have any.
+#[derive(Default)]
 pub(crate) struct Limits {
-    revision: Revision,
     pub(crate) by_account: BTreeMap<Account, AccountLimits>,
     /// By the account's name.
     pub(crate) quotas: BTreeMap<String, Quota>,
 }
 
-impl Limits {
-    async fn read(member: &Membership, serializable: bool) -> Result<Self, KvError> {
-        let request = RangeRequest { serializable, ..RangeRequest::prefix(PREFIX) };
-        let found = member.system.range(request).await?;
+impl View for Limits {
+    const CONSISTENCY: Consistency = Consistency::Serializable;
+
+    fn decode(_: Revision, records: &[KeyValue]) -> Self {
         let mut by_account = BTreeMap::<Account, AccountLimits>::new();
-        for record in &found.kvs {
+        for record in records {
             let Some((account, limit, value)) = parse(&record.key, &record.value) else {
                 let key = String::from_utf8_lossy(&record.key);
                 tracing::warn!(%key, "this limit of an account cannot be read, and does not hold");
@@ -51,17 +49,26 @@ impl Limits {
             };
             by_account.entry(account).or_default().set(limit, Some(value));
         }
-        Ok(Self::new(found.header.revision, by_account))
-    }
-
-    fn new(revision: Revision, by_account: BTreeMap<Account, AccountLimits>) -> Self {
         let mut quotas = BTreeMap::new();
         for (account, limits) in &by_account {
             if let Some(quota) = limits.quota() {
                 quotas.insert(account.name().to_owned(), quota);
             }
         }
-        Self { revision, by_account, quotas }
+        Self { by_account, quotas }
+    }
+}
+
+impl Limits {
+    /// A copy of the limits that keeps the rates of `meters` current.
+    pub(crate) fn copy_for(meters: Arc<AccountMeters>) -> WatchedCopy<Self> {
+        WatchedCopy::with_hook(PREFIX, move |_, next: &mut Self| meters.set_rates(&next.rates()))
+    }
+
+    /// Reads the limits with every change that was acknowledged.
+    async fn read(member: &Membership) -> Result<Self, KvError> {
+        let found = member.system.range(RangeRequest::prefix(PREFIX)).await?;
+        Ok(Self::decode(found.header.revision, &found.kvs))
     }
 
     fn rates(&self) -> BTreeMap<Account, Rates> {
@@ -85,7 +92,7 @@ pub async fn enforce_loaded_quotas(
     member: &Membership,
     files: &LocalFiles,
 ) -> Result<(), RemoteError> {
-    let limits = Limits::read(member, false).await.map_err(unavailable)?;
+    let limits = Limits::read(member).await.map_err(unavailable)?;
     if limits.quotas.is_empty() {
         return Ok(());
     }
@@ -96,7 +103,7 @@ pub async fn enforce_loaded_quotas(
 async fn enforce_quotas(member: &Membership, files: &LocalFiles) -> Result<(), RemoteError> {
     for _ in 0..ROUNDS_MAX {
         let known = files.all_ledgers().await.map_err(unavailable)?;
-        let quotas = Limits::read(member, false).await.map_err(unavailable)?.quotas;
+        let quotas = Limits::read(member).await.map_err(unavailable)?.quotas;
         files.update_ledgers(&known, &quotas).await.map_err(unavailable)?;
         let told = files.all_ledgers().await.map_err(unavailable)?;
         if told.is_complete && told.have(&quotas) {
@@ -109,40 +116,17 @@ async fn enforce_quotas(member: &Membership, files: &LocalFiles) -> Result<(), R
 impl Accounts {
     /// Keeps this node's copy of the limits current. Never ends.
     pub async fn follow_limits(&self, worker: &Worker) {
-        loop {
-            if let Err(error) = self.load_until_changed(worker).await {
-                worker.fail(&error);
-                tokio::time::sleep(RETRY_PAUSE).await;
-            }
-        }
-    }
-
-    async fn load_until_changed(&self, worker: &Worker) -> Result<(), KvError> {
-        let from_revision = self.load_limits(true).await?.revision.next();
-        let request = WatchRequest { from_revision, ..WatchRequest::prefix(PREFIX) };
-        let mut watcher = self.member.system.watch(request).await?;
-        worker.recover();
-        watcher.next().await.map(drop)
+        self.limits.follow(&self.member.system, worker).await;
     }
 
     /// This node's copy; nothing until it has been read.
     pub(crate) fn known_limits(&self) -> Option<Arc<Limits>> {
-        self.limits.borrow().clone()
+        self.limits.is_read().then(|| self.limits.get())
     }
 
-    /// Reads the limits: from the nearest replica, or with every change that was acknowledged. They become this
-    /// node's copy, unless that is newer.
-    pub(crate) async fn load_limits(&self, serializable: bool) -> Result<Arc<Limits>, KvError> {
-        let loaded = Arc::new(Limits::read(&self.member, serializable).await?);
-        self.limits.send_if_modified(|known| {
-            let is_newer = known.as_ref().is_none_or(|known| known.revision < loaded.revision);
-            if is_newer {
-                self.meters.set_rates(&loaded.rates());
-                *known = Some(loaded.clone());
-            }
-            is_newer
-        });
-        Ok(loaded)
+    /// Reads the limits into this node's copy, with every change that was acknowledged.
+    pub(crate) async fn load_limits(&self) -> Result<Arc<Limits>, KvError> {
+        self.limits.load(&self.member.system, Consistency::Linearizable).await
     }
 
     /// Changes some limits of an account, and answers all that it has then. Every group of the namespace has been
@@ -155,7 +139,7 @@ impl Accounts {
     ) -> Result<AccountLimits, RemoteError> {
         self.member.level.require(Feature::AccountLimits, "limiting an account").await?;
         let account = Account::named(name).map_err(|error| invalid(error.to_string()))?;
-        let before = self.load_limits(false).await.map_err(unavailable)?;
+        let before = self.load_limits().await.map_err(unavailable)?;
         let with_keys = keys.accounts().await.map_err(unavailable)?;
         let exists = with_keys.contains(&account) || self.owns_bucket(name).await?;
         check(&before, exists, &account, &changes)?;
@@ -164,7 +148,7 @@ impl Accounts {
         }
 
         self.member.system.txn(transaction(&account, changes)).await.map_err(unavailable)?;
-        let after = self.load_limits(false).await.map_err(unavailable)?;
+        let after = self.load_limits().await.map_err(unavailable)?;
         if after.quotas.contains_key(name) || before.quotas.contains_key(name) {
             enforce_quotas(&self.member, &self.files).await.map_err(|error| {
                 unavailable(format!(

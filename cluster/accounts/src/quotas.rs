@@ -12,7 +12,7 @@ use onefold_files::LedLedgers;
 use onefold_membership::fan_out::ask_each;
 use onefold_transport::{RemoteError, Router, methods};
 use onefold_types::Feature;
-use onefold_worker::Worker;
+use onefold_worker::{Routine, Worker};
 use tokio::time::{sleep, timeout};
 
 use crate::{Accounts, unavailable};
@@ -36,23 +36,34 @@ pub(crate) fn register(accounts: &Arc<Accounts>, router: &mut Router) {
     });
 }
 
+struct QuotaCount<'a> {
+    accounts: &'a Accounts,
+    shared: LedLedgers,
+}
+
+impl Routine for QuotaCount<'_> {
+    type Error = RemoteError;
+
+    async fn wait_for_work(&mut self) {
+        // Either way it is time for the next look.
+        let has_quotas = self.accounts.limits.until(|limits| !limits.quotas.is_empty());
+        let _ = timeout(IDLE_INTERVAL, has_quotas).await;
+        sleep(LOOK_INTERVAL).await;
+    }
+
+    async fn work(&mut self) -> Result<(), RemoteError> {
+        self.accounts.share_changes(&mut self.shared).await
+    }
+}
+
 impl Accounts {
     /// Keeps the quotas divided between the groups of the namespace. Never ends.
     pub async fn count_quotas(&self, worker: &Worker) {
-        let mut limits = self.limits.subscribe();
-        let mut shared = LedLedgers::default();
-        loop {
-            worker.record(&self.share_changes(&mut shared).await);
-            if !self.has_quotas() {
-                // Either way it is time for the next look.
-                let _ = timeout(IDLE_INTERVAL, limits.changed()).await;
-            }
-            sleep(LOOK_INTERVAL).await;
-        }
+        worker.run(QuotaCount { accounts: self, shared: LedLedgers::default() }).await;
     }
 
     pub(crate) fn has_quotas(&self) -> bool {
-        self.known_limits().is_some_and(|limits| !limits.quotas.is_empty())
+        self.limits.with(|limits| !limits.quotas.is_empty())
     }
 
     /// `shared` is what this node's groups had before the last round that it made or asked for.
@@ -79,7 +90,7 @@ impl Accounts {
     async fn make_round(&self) -> Result<(), RemoteError> {
         let known = self.files.all_ledgers().await.map_err(unavailable)?;
         // This node's copy could lack a quota that has just been acknowledged, and the round would lift it.
-        let limits = self.load_limits(false).await.map_err(unavailable)?;
+        let limits = self.load_limits().await.map_err(unavailable)?;
         self.files.update_ledgers(&known, &limits.quotas).await.map_err(unavailable)
     }
 

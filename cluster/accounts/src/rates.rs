@@ -4,6 +4,7 @@
 //! over the cluster, and nothing is written to a disk.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,6 +13,7 @@ use onefold_fair::{Allotment, SharedRate};
 use onefold_s3::{RateUnit, Spending};
 use onefold_transport::{Router, methods};
 use onefold_types::{Feature, NodeId};
+use onefold_worker::{Routine, Worker};
 use parking_lot::Mutex;
 use xxhash_rust::xxh64::xxh64;
 
@@ -73,24 +75,44 @@ impl DividedRates {
     }
 }
 
+struct Reporter<'a> {
+    accounts: &'a Accounts,
+    /// The homes that have not answered, and since when.
+    avoided: BTreeMap<NodeId, Instant>,
+    pause: Duration,
+}
+
+impl Routine for Reporter<'_> {
+    /// Another node stands in for a home that does not answer.
+    type Error = Infallible;
+
+    async fn wait_for_work(&mut self) {
+        tokio::time::sleep(self.pause).await;
+        self.accounts.meters.until_used().await;
+    }
+
+    async fn work(&mut self) -> Result<(), Infallible> {
+        self.avoided.retain(|_, since| since.elapsed() < AVOIDED_FOR);
+        let mut reports = Vec::new();
+        for (home, spendings) in self.accounts.spendings_by_home(&self.avoided) {
+            reports.push(self.accounts.report_to(home, spendings));
+        }
+        for outcome in join_all(reports).await {
+            if let Err(home) = outcome {
+                self.avoided.insert(home, Instant::now());
+            }
+        }
+        self.pause = REPORT_INTERVAL;
+        Ok(())
+    }
+}
+
 impl Accounts {
     /// Reports what this node spends of the accounts' rates, and takes its parts of them. Never ends.
-    pub async fn share_rates(&self) {
-        let mut avoided = BTreeMap::<NodeId, Instant>::new();
-        loop {
-            self.meters.until_used().await;
-            avoided.retain(|_, since| since.elapsed() < AVOIDED_FOR);
-            let mut reports = Vec::new();
-            for (home, spendings) in self.spendings_by_home(&avoided) {
-                reports.push(self.report_to(home, spendings));
-            }
-            for outcome in join_all(reports).await {
-                if let Err(home) = outcome {
-                    avoided.insert(home, Instant::now());
-                }
-            }
-            tokio::time::sleep(REPORT_INTERVAL).await;
-        }
+    pub async fn share_rates(&self, worker: &Worker) {
+        worker
+            .run(Reporter { accounts: self, avoided: BTreeMap::new(), pause: Duration::ZERO })
+            .await;
     }
 
     fn spendings_by_home(

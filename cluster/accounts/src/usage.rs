@@ -67,7 +67,7 @@ impl Accounts {
     pub(crate) async fn usage(&self, keys: &dyn AccessKeys) -> Result<UsageByAccount, RemoteError> {
         self.member.level.require(Feature::AccountLimits, "counting by account").await?;
         let with_keys = keys.accounts().await.map_err(unavailable)?;
-        let limits = self.load_limits(false).await.map_err(unavailable)?;
+        let limits = self.load_limits().await.map_err(unavailable)?;
         let buckets = self.files.buckets_with(Setting::Owner).await.map_err(unavailable)?;
         let ask = |node, left| self.member.peers.ask::<GetCounts>(node, &(), left);
         let answers = ask_each(self.member.others(), STATUS_TIMEOUT, ask).await;

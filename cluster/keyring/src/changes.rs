@@ -151,11 +151,11 @@ impl NodeKeyring {
     }
 
     async fn read_all(&self) -> Result<Keys, KeyError> {
-        Keys::read(&self.member.system, PREFIX.to_owned(), false).await
+        Keys::read(&self.member.system, PREFIX.to_owned()).await
     }
 
     async fn read_key(&self, name: &str) -> Result<StoredKey, KeyError> {
-        let mut keys = Keys::read(&self.member.system, prefix_of(name), false).await?;
+        let mut keys = Keys::read(&self.member.system, prefix_of(name)).await?;
         let key = keys.by_name.remove(name).ok_or_else(|| KeyError::NotFound(name.to_owned()))?;
         match key.damage {
             Some(damage) if key.record.current.is_empty() => Err(KeyError::Damaged(damage)),

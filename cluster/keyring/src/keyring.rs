@@ -9,16 +9,14 @@ use futures::{StreamExt, stream};
 use onefold_admin::KeyringStatus;
 use onefold_cipher::Key;
 use onefold_files::encryption::{DEFAULT_KEY, KeyError, Keyring};
-use onefold_kv::{Kv, WatchRequest};
 use onefold_membership::Membership;
+use onefold_records::WatchedCopy;
 use onefold_worker::Worker;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 
 use crate::cache::{Cache, Entry};
 use crate::records::{Keys, PREFIX, VersionRecord, prefix_of, unavailable};
 use crate::vault::VaultClient;
-
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// How often Vault is asked about the token, and about each version in use.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -28,8 +26,7 @@ const CHECKS_AT_ONCE: usize = 8;
 pub struct NodeKeyring {
     pub(crate) member: Arc<Membership>,
     vault: Option<Arc<VaultClient>>,
-    /// Empty while the node does not follow the system keyspace.
-    copy: RwLock<Arc<Keys>>,
+    copy: WatchedCopy<Keys>,
     cache: Cache,
     /// What the last check of Vault has found.
     vault_problem: Mutex<Option<String>>,
@@ -56,7 +53,7 @@ impl NodeKeyring {
         Self {
             member,
             vault,
-            copy: RwLock::default(),
+            copy: WatchedCopy::new(PREFIX),
             cache: Cache::default(),
             vault_problem: Mutex::default(),
             vault_token_s: Mutex::default(),
@@ -66,7 +63,7 @@ impl NodeKeyring {
 
     /// What this node knows of the keys. It asks nobody.
     pub fn status(&self) -> KeyringStatus {
-        let copy = self.copy.read().clone();
+        let copy = self.known_keys();
         let keys = || copy.by_name.values();
         let enabled = keys().filter(|key| !key.record.is_disabled);
         let mut status = KeyringStatus::default();
@@ -91,49 +88,35 @@ impl NodeKeyring {
 
     /// Keeps this node's copy current. Never ends.
     pub async fn follow(&self, worker: &Worker) {
-        loop {
-            if let Err(error) = self.copy_until_changed(worker).await {
-                *self.copy.write() = Arc::default();
-                worker.fail(&error);
-                tokio::time::sleep(RETRY_PAUSE).await;
-            }
-        }
+        self.copy.follow(&self.member.system, worker).await;
     }
 
-    async fn copy_until_changed(&self, worker: &Worker) -> Result<(), KeyError> {
-        let system = &self.member.system;
-        let mut keys = Keys::read(system, PREFIX.to_owned(), true).await?;
-        if !keys.by_name.is_empty() {
-            // A replica that lags must not enable a key again.
-            keys = Keys::read(system, PREFIX.to_owned(), false).await?;
-        }
-        let request =
-            WatchRequest { from_revision: keys.revision.next(), ..WatchRequest::prefix(PREFIX) };
-        *self.copy.write() = Arc::new(keys);
-        let mut watcher = system.watch(request).await.map_err(unavailable)?;
-        worker.recover();
-        watcher.next().await.map(drop).map_err(unavailable)
+    /// This node's copy. It is empty while it could miss that a key was disabled.
+    fn known_keys(&self) -> Arc<Keys> {
+        if self.copy.is_followed() { self.copy.get() } else { Arc::default() }
     }
 
     /// Renews the token, and has Vault confirm the versions in use. Never ends.
-    pub async fn check_vault(&self) {
+    pub async fn check_vault(&self, worker: &Worker) {
         let Some(vault) = &self.vault else { return std::future::pending().await };
-        loop {
-            let token = vault.keep_token_alive().await;
-            *self.vault_token_s.lock() = token.as_ref().ok().copied().flatten();
-            let mut problem = token.err();
-            let copy = self.copy.read().clone();
-            let is_usable = |entry: &Entry| copy.usable(&entry.name, Some(&entry.version)).is_ok();
-            // While the copy is being read anew, nothing is known to be unusable.
-            let entries = self.cache.retain(|entry| copy.by_name.is_empty() || is_usable(entry));
-            let confirm = |entry| confirm(vault, &copy, entry);
-            let mut outcomes = stream::iter(entries).map(confirm).buffer_unordered(CHECKS_AT_ONCE);
-            while let Some(outcome) = outcomes.next().await {
-                problem = problem.or(outcome.err());
-            }
-            self.note_problem(problem.map(|error| error.to_string()));
-            tokio::time::sleep(CHECK_INTERVAL).await;
+        worker.run_every(CHECK_INTERVAL, || self.confirm_versions(vault)).await;
+    }
+
+    async fn confirm_versions(&self, vault: &VaultClient) -> Result<(), KeyError> {
+        let token = vault.keep_token_alive().await;
+        *self.vault_token_s.lock() = token.as_ref().ok().copied().flatten();
+        let mut problem = token.err();
+        let copy = self.known_keys();
+        let is_usable = |entry: &Entry| copy.usable(&entry.name, Some(&entry.version)).is_ok();
+        // While the copy is being read anew, nothing is known to be unusable.
+        let entries = self.cache.retain(|entry| copy.by_name.is_empty() || is_usable(entry));
+        let confirm = |entry| confirm(vault, &copy, entry);
+        let mut outcomes = stream::iter(entries).map(confirm).buffer_unordered(CHECKS_AT_ONCE);
+        while let Some(outcome) = outcomes.next().await {
+            problem = problem.or(outcome.err());
         }
+        self.note_problem(problem.as_ref().map(KeyError::to_string));
+        problem.map_or(Ok(()), Err)
     }
 
     fn note_problem(&self, problem: Option<String>) {
@@ -153,7 +136,7 @@ impl NodeKeyring {
 
     /// The id and the secret of a version, or of the current one.
     async fn secret(&self, name: &str, version: Option<&str>) -> Result<(String, Key), KeyError> {
-        let mut keys = self.copy.read().clone();
+        let mut keys = self.known_keys();
         if keys.usable(name, version).is_err() {
             // It may have been created or enabled a moment ago, through another node.
             keys = Arc::new(Box::pin(self.read_or_create(name, version)).await?);
@@ -174,7 +157,7 @@ impl NodeKeyring {
 
     /// The default key is created when it is first wanted. Where there is a Vault, an administrator says where.
     async fn read_or_create(&self, name: &str, version: Option<&str>) -> Result<Keys, KeyError> {
-        let read = || Keys::read(&self.member.system, prefix_of(name), false);
+        let read = || Keys::read(&self.member.system, prefix_of(name));
         let keys = read().await?;
         if version.is_some() || !keys.by_name.is_empty() {
             return Ok(keys);

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use onefold_admin::{NamedKey, Secret};
 use onefold_files::encryption::KeyError;
 use onefold_kv::{KeyValue, Kv, RangeRequest};
+use onefold_records::{Consistency, View};
 use onefold_types::tagged::{self, Record};
 use onefold_types::{Feature, Revision, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -106,24 +107,19 @@ impl StoredKey {
     }
 }
 
-/// Keys by name, at one revision.
+/// Keys by name.
 #[derive(Debug, Default)]
 pub(crate) struct Keys {
     pub(crate) by_name: BTreeMap<String, StoredKey>,
-    pub(crate) revision: Revision,
 }
 
-impl Keys {
-    /// Those whose records begin with `prefix`.
-    pub(crate) async fn read(
-        system: &dyn Kv,
-        prefix: String,
-        serializable: bool,
-    ) -> Result<Self, KeyError> {
-        let request = RangeRequest { serializable, ..RangeRequest::prefix(prefix) };
-        let found = system.range(request).await.map_err(unavailable)?;
-        let mut keys = Self { by_name: BTreeMap::new(), revision: found.header.revision };
-        for stored in &found.kvs {
+impl View for Keys {
+    /// A replica that lags must not enable a key again.
+    const CONSISTENCY: Consistency = Consistency::Linearizable;
+
+    fn decode(_: Revision, records: &[KeyValue]) -> Self {
+        let mut keys = Self::default();
+        for stored in records {
             let path = String::from_utf8_lossy(&stored.key[PREFIX.len()..]);
             let Some((name, kind)) = path.split_once('/') else { continue };
             let key = keys.by_name.entry(name.to_owned()).or_default();
@@ -131,7 +127,15 @@ impl Keys {
                 key.damage = Some(format!("the key {name}: {error}"));
             }
         }
-        Ok(keys)
+        keys
+    }
+}
+
+impl Keys {
+    /// Reads the keys whose records begin with `prefix`, with every change that was acknowledged.
+    pub(crate) async fn read(system: &dyn Kv, prefix: String) -> Result<Self, KeyError> {
+        let found = system.range(RangeRequest::prefix(prefix)).await.map_err(unavailable)?;
+        Ok(Self::decode(found.header.revision, &found.kvs))
     }
 
     /// A version of an enabled key, or its current one, with its id.

@@ -12,15 +12,13 @@ use onefold_membership::Membership;
 use onefold_membership::placement::claims::LeaderClaims;
 use onefold_node_core::catalog::{change, service_log_shards};
 use onefold_node_core::grants::{is_reserved, service_log_name};
+use onefold_retry::RetryPolicy;
 use onefold_services::Journals;
 use onefold_transport::{CallError, RemoteCode};
 use onefold_types::{Feature, GroupId};
 
 /// How long finding or creating a keyspace may take.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// Pause before it is looked for again.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Revisions of it that are kept: what a log gave up is of no use.
 const REVISIONS: u64 = 1;
@@ -74,6 +72,7 @@ impl ServiceLogs {
             return Ok(group);
         }
         let give_up = Instant::now() + OPEN_TIMEOUT;
+        let mut backoff = RetryPolicy::ELECTION.backoff();
         loop {
             match peers.ask::<FindKeyspace>(*id, name, OPEN_TIMEOUT).await {
                 Ok(group) => return Ok(group),
@@ -84,7 +83,7 @@ impl ServiceLogs {
                 // Another node may be creating it.
                 Err(error) => tracing::debug!("looking for the logs of services: {error}"),
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(backoff.next_pause()).await;
         }
     }
 

@@ -9,12 +9,12 @@ use std::net::SocketAddr;
 
 use onefold_kv::{Event, EventKind, Kv, KvError, PutRequest, RangeRequest, WatchRequest};
 use onefold_node_core::registry::Registry;
-use onefold_types::{NodeId, address};
+use onefold_records::{Applied, Follower, follow};
+use onefold_types::{NodeId, Revision, address};
 use onefold_worker::Worker;
 use parking_lot::RwLock;
 
 use crate::member::Membership;
-use crate::records::RETRY_PAUSE;
 
 const PREFIX: &str = "nodes/etcd/";
 
@@ -63,43 +63,13 @@ impl ClientAddresses {
         port_offset: u16,
         worker: &Worker,
     ) {
-        let (key, own) =
-            (format!("{PREFIX}{}", member.id), ClientAddress { etcd, port_offset }.text());
-        loop {
-            if let Err(error) = self.watch_once(&member.system, &key, &own, worker).await {
-                worker.fail(&error);
-                tracing::debug!("watching the members' addresses: {error}");
-            }
-            tokio::time::sleep(RETRY_PAUSE).await;
-        }
-    }
-
-    async fn watch_once(
-        &self,
-        kv: &dyn Kv,
-        key: &str,
-        own: &str,
-        worker: &Worker,
-    ) -> Result<(), KvError> {
-        let known = kv.range(RangeRequest::key(key.to_owned())).await?;
-        if known.kvs.first().is_none_or(|record| record.value != own.as_bytes()) {
-            kv.put(PutRequest::new(key.to_owned(), own.to_owned())).await?;
-        }
-        let found = kv.range(RangeRequest::prefix(PREFIX)).await?;
-        for kv in found.kvs {
-            self.apply(&Event { kind: EventKind::Put, kv, prev_kv: None });
-        }
-        let from_revision = found.header.revision.next();
-        let request = WatchRequest { from_revision, ..WatchRequest::prefix(PREFIX) };
-        let mut watcher = kv.watch(request).await?;
-        worker.recover();
-        loop {
-            let batch = watcher.next().await?;
-            if batch.compacted.is_some() {
-                return Ok(());
-            }
-            batch.events.iter().for_each(|event| self.apply(event));
-        }
+        let follower = AddressFollower {
+            addresses: self,
+            system: &member.system,
+            own_key: format!("{PREFIX}{}", member.id),
+            own_address: ClientAddress { etcd, port_offset }.text(),
+        };
+        follow(&member.system, follower, worker).await;
     }
 
     fn apply(&self, event: &Event) {
@@ -129,6 +99,42 @@ impl ClientAddresses {
         let addresses = self.0.read();
         let present = addresses.iter().filter(|(node, _)| members.contains(node));
         present.map(|(_, address)| address.port_offset).max().unwrap_or_default()
+    }
+}
+
+struct AddressFollower<'a> {
+    addresses: &'a ClientAddresses,
+    system: &'a dyn Kv,
+    own_key: String,
+    own_address: String,
+}
+
+impl Follower for AddressFollower<'_> {
+    type Error = KvError;
+
+    fn watched(&self) -> WatchRequest {
+        WatchRequest::prefix(PREFIX)
+    }
+
+    async fn load(&mut self) -> Result<Revision, KvError> {
+        let known = self.system.range(RangeRequest::key(self.own_key.clone())).await?;
+        if known.kvs.first().is_none_or(|record| record.value != self.own_address.as_bytes()) {
+            self.system
+                .put(PutRequest::new(self.own_key.clone(), self.own_address.clone()))
+                .await?;
+        }
+        let found = self.system.range(RangeRequest::prefix(PREFIX)).await?;
+        for kv in found.kvs {
+            self.addresses.apply(&Event { kind: EventKind::Put, kv, prev_kv: None });
+        }
+        Ok(found.header.revision)
+    }
+
+    fn apply(&mut self, events: &[Event]) -> Result<Applied, KvError> {
+        for event in events {
+            self.addresses.apply(event);
+        }
+        Ok(Applied::Done)
     }
 }
 

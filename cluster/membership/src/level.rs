@@ -126,13 +126,10 @@ impl Level {
     pub async fn watch(&self, data_dir: &SharedDataDir, worker: &Worker) {
         let mut written = FIRST_LEVEL;
         loop {
-            match self.poll().await {
-                Ok(level) if level > written => {
-                    let outcome = data_dir.write(move |it| it.raise_format(level)).await;
-                    worker.record(&outcome);
-                    written = outcome.map_or(written, |()| level);
-                }
-                outcome => worker.record(&outcome),
+            let level = worker.until_done(|| self.poll()).await;
+            if level > written {
+                worker.until_done(|| data_dir.write(move |dir| dir.raise_format(level))).await;
+                written = level;
             }
             if written >= LEVEL {
                 return std::future::pending().await;

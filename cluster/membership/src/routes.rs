@@ -7,6 +7,7 @@ use onefold_node_core::placement::assignments::{Assignment, Assignments};
 use onefold_replica::{Group, Route, RoutedGroup};
 use onefold_transport::{Peers, Router};
 use onefold_types::{GroupId, NodeId};
+use onefold_worker::Worker;
 use parking_lot::Mutex;
 
 use crate::records::WatchedRecords;
@@ -64,12 +65,14 @@ impl OwnRoutes {
     }
 
     /// Follows the assignment and the route of the system group. Never ends.
-    pub async fn follow(&self, assignments: &WatchedRecords<Assignment>) {
+    pub async fn follow(&self, assignments: &WatchedRecords<Assignment>, worker: &Worker) {
         let (mut assigned, mut route) = (assignments.subscribe(), self.system.route());
         loop {
+            let busy = worker.busy();
             self.assign(&assigned.borrow_and_update());
             route.mark_unchanged();
             self.route_store();
+            drop(busy);
             tokio::select! {
                 _ = assigned.changed() => {}
                 _ = route.changed() => {}

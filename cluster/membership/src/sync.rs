@@ -306,20 +306,17 @@ async fn report_address(member: &Membership, other: NodeId, logged: &mut String)
 
 /// Records this node's zone and rack in the registry, whenever that has others. Never ends.
 pub async fn publish_location(member: &Membership, location: &Location, worker: &Worker) {
+    let publish = || async {
+        let registry = member.registry.get();
+        let own = registry.all.get(&member.id).filter(|_| registry.next > 0);
+        if own.is_none_or(|own| own.location == *location) {
+            return Ok(());
+        }
+        member.registry.change(|registry| change::place(registry, member.id, location)).await
+    };
     let mut changes = member.registry.subscribe();
     loop {
-        let registry = changes.borrow_and_update().clone();
-        let own = registry.all.get(&member.id).filter(|_| registry.next > 0);
-        if own.is_some_and(|own| own.location != *location) {
-            let decide = |registry: &_| change::place(registry, member.id, location);
-            if let Err(error) = member.registry.change(decide).await {
-                worker.fail(&error);
-                tracing::debug!("the cluster does not record this node's location: {error}");
-                tokio::time::sleep(EXCHANGE_INTERVAL).await;
-                continue;
-            }
-        }
-        worker.recover();
+        worker.until_done(publish).await;
         changes.changed().await.expect("the membership has the sender");
     }
 }

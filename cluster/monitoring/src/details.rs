@@ -47,10 +47,7 @@ impl Details {
 
     /// Keeps the services without an owner current. Never ends.
     pub async fn watch_owners(&self, worker: &Worker) {
-        loop {
-            worker.record(&self.read_owners().await);
-            tokio::time::sleep(OWNERS_INTERVAL).await;
-        }
+        worker.run_every(OWNERS_INTERVAL, || self.read_owners()).await;
     }
 
     pub(crate) fn forced(&self) -> Option<ForcedCluster> {

@@ -11,6 +11,7 @@ use onefold_membership::STATUS_TIMEOUT;
 use onefold_membership::placement::LocalNode;
 use onefold_standby::StandbyServer;
 use onefold_types::ClusterTime;
+use onefold_worker::Worker;
 use tokio::time::timeout;
 
 use crate::machine::{self, CertificateExpiry, DiskHistory, clock_ms};
@@ -34,8 +35,8 @@ pub struct Doctor {
 
 impl Doctor {
     /// Samples the disk every minute. Never ends.
-    pub async fn sample_disk(&self) {
-        machine::sample(&self.disk, &self.local.storage).await;
+    pub async fn sample_disk(&self, worker: &Worker) {
+        machine::sample(&self.disk, &self.local.storage, worker).await;
     }
 
     /// The time by which files expire and locks end, if a replica tells it soon.

@@ -12,6 +12,7 @@ use onefold_membership::STATUS_TIMEOUT;
 use onefold_membership::fan_out::ask_each;
 use onefold_s3::Traffic;
 use onefold_transport::{Router, TransportStatus};
+use onefold_worker::{Routine, Worker, try_blocking};
 use parking_lot::Mutex;
 
 use crate::recent::{Recent, age_max};
@@ -52,14 +53,28 @@ fn now() -> Duration {
 }
 
 /// Takes the samples. Never ends.
-pub async fn sample(sampler: Arc<Sampler>) {
-    loop {
-        // Into the second that is due, by the clock that the other nodes have, too.
-        tokio::time::sleep(Duration::from_secs(SAMPLE_SECONDS - now().as_secs() % SAMPLE_SECONDS))
-            .await;
-        let sampler = sampler.clone();
-        // It fails only when the runtime shuts down.
-        drop(tokio::task::spawn_blocking(move || take_sample(&sampler)).await);
+pub async fn sample(sampler: Arc<Sampler>, worker: &Worker) {
+    worker.run(ChartSampler(sampler)).await;
+}
+
+struct ChartSampler(Arc<Sampler>);
+
+impl Routine for ChartSampler {
+    type Error = String;
+
+    /// Sleeps into the second that is due, by the clock that the other nodes have, too.
+    async fn wait_for_work(&mut self) {
+        let seconds = SAMPLE_SECONDS - now().as_secs() % SAMPLE_SECONDS;
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+    }
+
+    async fn work(&mut self) -> Result<(), String> {
+        let sampler = self.0.clone();
+        let sampling = move || {
+            take_sample(&sampler);
+            Ok(())
+        };
+        try_blocking(|error| error.to_string(), sampling).await
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use onefold_admin::doctor::{Disk, Machine, OpenFiles, Syncs};
+use onefold_worker::{Worker, blocking};
 use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
 
@@ -57,15 +58,16 @@ impl DiskHistory {
 }
 
 /// Keeps the history. Never ends.
-pub(crate) async fn sample(history: &DiskHistory, storage: &Storage) {
-    loop {
+pub(crate) async fn sample(history: &DiskHistory, storage: &Storage, worker: &Worker) {
+    let take_sample = || async {
         let path = storage.data_dir.path().to_owned();
-        if let Ok(Some(disk)) = tokio::task::spawn_blocking(move || disk_of(&path)).await {
-            let (at, free_bytes) = (Instant::now(), disk.free_bytes);
-            history.add(Sample { at, free_bytes, syncs: syncs(storage) });
-        }
-        tokio::time::sleep(SAMPLE_INTERVAL).await;
-    }
+        let disk = blocking(move || disk_of(&path)).await;
+        let free_bytes =
+            disk.ok_or("the data directory's file system does not tell its size")?.free_bytes;
+        history.add(Sample { at: Instant::now(), free_bytes, syncs: syncs(storage) });
+        Ok::<(), &str>(())
+    };
+    worker.run_every(SAMPLE_INTERVAL, take_sample).await;
 }
 
 /// How the machine is; nothing while the runtime shuts down.

@@ -12,7 +12,7 @@ use onefold_membership::Membership;
 use onefold_s3::{LatestRequests, NEIGHBOUR_INTERVAL, Traffic};
 use onefold_transport::{Router, methods};
 use onefold_types::{Feature, NodeId};
-use onefold_worker::Demand;
+use onefold_worker::{Demand, Worker};
 
 const NEIGHBOURS_MAX: usize = 8;
 
@@ -32,10 +32,11 @@ pub fn register(traffic: &Arc<Traffic>, router: &mut Router) {
 }
 
 /// Gives this node's S3 port the answers of its neighbours. Never ends.
-pub async fn watch(member: &Membership, traffic: &Traffic, coordination: &Demand) {
+pub async fn watch(member: &Membership, traffic: &Traffic, coordination: &Demand, worker: &Worker) {
     loop {
         traffic.admission.until_busy().await;
         if member.level.has(Feature::NeighbourDelays) {
+            let _busy = worker.busy();
             let answers = ask_neighbours(member).await;
             traffic.admission.observe_neighbours(&answers);
             // This node may lead or follow in the keyspace that is written there.

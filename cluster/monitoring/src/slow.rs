@@ -18,6 +18,7 @@ use onefold_files::DiskLatency;
 use onefold_node_core::slow::{Detector, Verdict, Window, median};
 use onefold_transport::{Router, methods};
 use onefold_types::NodeId;
+use onefold_worker::Worker;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{MissedTickBehavior, interval};
@@ -108,8 +109,8 @@ impl SlowWatch {
     }
 
     /// Probes and judges. Never ends.
-    pub async fn run(&self) {
-        tokio::join!(self.watch_own(), self.watch_others());
+    pub async fn run(&self, worker: &Worker) {
+        tokio::join!(self.watch_own(), self.watch_others(worker));
     }
 
     /// What is slow on this node.
@@ -163,12 +164,13 @@ impl SlowWatch {
         }
     }
 
-    async fn watch_others(&self) {
+    async fn watch_others(&self, worker: &Worker) {
         let member = &self.local.member;
         let mut ticks = interval(INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             ticks.tick().await;
+            let _busy = worker.busy();
             let watched = member.next_by_number(WATCHED);
             let answers = join_all(watched.iter().map(|node| self.compare(*node))).await;
             let mut state = self.state.lock();

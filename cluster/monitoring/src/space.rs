@@ -144,7 +144,8 @@ impl Space {
     pub async fn watch(&self, worker: &Worker) {
         let mut told_at: Option<Instant> = None;
         loop {
-            worker.record(&self.look().await);
+            // After a failure the last look still holds.
+            drop(worker.attempt(self.look()).await);
             self.publish();
             let own = self.own();
             if let Some(shortage) = own.shortage

@@ -11,6 +11,7 @@ use onefold_files::LocalFiles;
 use onefold_kv::RoutedKv;
 use onefold_mapreduce::{JobId, MapReduceError};
 use onefold_node_core::catalog::DEFAULT_NAME;
+use onefold_records::Consistency;
 use onefold_services::ServicesNode;
 use onefold_transport::{Peers, RemoteCode, RemoteError};
 use onefold_types::{Feature, GroupId, NodeId};
@@ -95,9 +96,11 @@ impl AccessControl {
     pub async fn start(parts: Parts) -> Arc<Self> {
         let control = Arc::new(Self(parts));
         let Parts { security, system, keys, .. } = &control.0;
-        if system.is_local() && security.directory.load(system, true).await.is_ok() {
+        if system.is_local()
+            && security.directory.load(system, Consistency::Serializable).await.is_ok()
+        {
             // `follow_keys` tries again.
-            drop(keys.load(true).await);
+            drop(keys.load(Consistency::Serializable).await);
         } else {
             security.directory.set_unread();
         }

@@ -12,6 +12,7 @@ use onefold_authz::s3::{Policy, Requester};
 use onefold_kv::{
     Compare, DeleteRangeRequest, Kv, KvError, Operation, PutRequest, RangeRequest, TxnRequest,
 };
+use onefold_records::{Consistency, WatchedCopy};
 use onefold_s3::{Account, ObjectOwnership, Secret, check_key_policy};
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::Feature;
@@ -105,7 +106,7 @@ impl DeclaredKey {
     /// When the keyspace does not answer, or the stored key is damaged.
     pub async fn create(&self, control: &AccessControl) -> Result<(), RemoteError> {
         let (keys, key) = (&control.keys, self.0.clone());
-        keys.load(false).await.map_err(KeyError::from)?;
+        keys.load(Consistency::Linearizable).await.map_err(KeyError::from)?;
         let request = match keys.stored(&key.access_key).await? {
             None => put_request(&Account::default(), None, &key),
             Some(stored) if stored.secret_key == key.secret_key => return Ok(()),
@@ -158,18 +159,18 @@ impl StoredKey {
 #[derive(Clone)]
 pub struct S3Keys {
     kv: Arc<dyn Kv>,
-    cache: Arc<KeyCache>,
+    cache: Arc<WatchedCopy<KeyCache>>,
 }
 
 impl S3Keys {
     /// Keys kept in `kv`, the system keyspace.
     pub fn new(kv: Arc<dyn Kv>) -> Self {
-        Self { kv, cache: Arc::default() }
+        Self { kv, cache: Arc::new(WatchedCopy::new(KEY_PREFIX)) }
     }
 
-    /// Renews this node's copy: from the nearest replica, or with every change that was acknowledged.
-    pub(crate) async fn load(&self, serializable: bool) -> Result<(), KvError> {
-        self.cache.load(&*self.kv, serializable).await.map(drop)
+    /// Renews this node's copy.
+    pub(crate) async fn load(&self, consistency: Consistency) -> Result<(), KvError> {
+        self.cache.load(&*self.kv, consistency).await.map(drop)
     }
 
     /// Keeps that copy current. Never ends.
@@ -323,7 +324,7 @@ impl S3Keys {
         // Nearly every request names a key that this node's copy has; only for one that it lacks is it worth
         // asking whether there is a later state.
         let key = format!("{KEY_PREFIX}{access_key}");
-        let found = match self.cache.get(&key) {
+        let found = match self.cache.with(|cache| cache.0.get(key.as_bytes()).cloned()) {
             None => self.kv.range(RangeRequest::key(key)).await?.kvs.pop().map(|it| it.value),
             cached => cached,
         };
@@ -368,7 +369,7 @@ impl S3Keys {
             };
             Some(Requester { policy: policy.map(Arc::new), ..holder })
         };
-        self.cache.all().iter().filter_map(holder).collect()
+        self.cache.get().0.iter().filter_map(holder).collect()
     }
 
     /// What belongs to a key, and whose it is.

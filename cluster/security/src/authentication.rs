@@ -5,6 +5,7 @@ use std::sync::{Arc, Once};
 
 use futures::future::BoxFuture;
 use onefold_authz::{AuditEvent, AuditLog, Origin, Outcome, RequestContext, Subject};
+use onefold_records::Consistency;
 use onefold_s3::{
     AccessKeys, Account, KeyRefusal, KeyRequest, KeysUnavailable, ObjectOwnership, Secret,
     TemporaryKey,
@@ -101,7 +102,8 @@ pub(crate) async fn secret_of_user(
     if let Some(reason) = latest.with(|known| known.lapse_of(&known.find(name, *number)?.record)) {
         return Ok(Some(secret.suspended(reason)));
     }
-    let directory = latest.load(&control.system, false).await.map_err(unavailable)?;
+    let directory =
+        latest.load(&control.system, Consistency::Linearizable).await.map_err(unavailable)?;
     let Some(entry) = directory.find(name, *number) else { return Ok(None) };
     if let Some(reason) = directory.damage_against(&entry.record.subject()) {
         return Err(KeysUnavailable { reason });

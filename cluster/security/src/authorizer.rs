@@ -19,6 +19,7 @@ use onefold_kv::{
     TxnRequest,
 };
 use onefold_node_core::catalog::DEFAULT_NAME;
+use onefold_records::Consistency;
 use onefold_services::NetworkRights;
 use serde_json::json;
 
@@ -97,13 +98,17 @@ impl Authorizer for NodeAuthorizer {
 
     async fn authorize(&self, request: Request<'_>) -> Result<(), Denial> {
         if self.directory.is_unread() {
-            self.directory.load(&self.stores()?.system, true).await.map_err(unavailable)?;
+            self.directory
+                .load(&self.stores()?.system, Consistency::Serializable)
+                .await
+                .map_err(unavailable)?;
         }
         let owner = self.directory.with(|it| it.permissions_of_owner(request.principal));
         let mut decision = self.decide_for_owner(owner, request).await;
         if let Err(Denial::Denied(_)) = decision {
             // A denial is final for an order or a job, so it must not come from a replica that lags.
-            let current = self.directory.load(&self.stores()?.system, false).await;
+            let current =
+                self.directory.load(&self.stores()?.system, Consistency::Linearizable).await;
             let owner = current.map_err(unavailable)?.permissions_of_owner(request.principal);
             decision = self.decide_for_owner(owner, request).await;
         }
@@ -123,7 +128,10 @@ impl NetworkRights for NodeAuthorizer {
         needed: &NetworkGrant,
     ) -> Result<(), Denial> {
         if self.directory.is_unread() {
-            self.directory.load(&self.stores()?.system, true).await.map_err(unavailable)?;
+            self.directory
+                .load(&self.stores()?.system, Consistency::Serializable)
+                .await
+                .map_err(unavailable)?;
         }
         let decision = self.directory.with(|directory| {
             let user = directory

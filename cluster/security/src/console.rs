@@ -11,6 +11,7 @@ use onefold_authz::{AuditLog, Permissions, Role, Subject};
 use onefold_cipher::Key;
 use onefold_console::{AccessKey, Identity};
 use onefold_kv::{KeyValue, Kv, LeaseGrantRequest, PutRequest, RangeRequest};
+use onefold_records::Consistency;
 use onefold_s3::{AccessKeys, Secret};
 use onefold_tls::Token;
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
@@ -99,7 +100,12 @@ impl onefold_console::Authenticator for ConsoleAuthenticator {
         Box::pin(async move {
             // No session is valid without the secret, so none is judged before the users are known.
             if self.0.security.directory.is_unread() {
-                self.0.security.directory.load(&self.0.system, true).await.map_err(unavailable)?;
+                self.0
+                    .security
+                    .directory
+                    .load(&self.0.system, Consistency::Serializable)
+                    .await
+                    .map_err(unavailable)?;
             }
             let stored = match self.find(SECRET_KEY.to_owned()).await? {
                 None => {

@@ -4,22 +4,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use onefold_authz::{Permissions, Principal, Role, Subject};
 use onefold_image::admins::REMOVED;
-use onefold_kv::{KeyValue, Kv, KvError, RangeRequest, RoutedKv, WatchRequest};
+use onefold_kv::{KeyValue, KvError, RoutedKv};
+use onefold_records::{Consistency, View, WatchedCopy};
 use onefold_tls::Revocation;
 use onefold_types::Revision;
 use onefold_worker::Worker;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use serde::Deserialize;
 
 use crate::record::{GROUPS, GroupRecord, PROVIDERS, ProviderRecord, USERS, UserRecord};
 
 /// What the keys of users, groups, providers and removed administrators begin with.
 const ALL: &str = "security/user";
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// The login that each node keeps for itself, and whom a plain peer port takes everybody for.
 pub(crate) fn root() -> Subject {
@@ -58,8 +57,10 @@ pub(crate) struct Directory {
     root: OnceLock<Option<Arc<Permissions>>>,
 }
 
-impl Directory {
-    fn of(revision: Revision, records: &[KeyValue]) -> Self {
+impl View for Directory {
+    const CONSISTENCY: Consistency = Consistency::Serializable;
+
+    fn decode(revision: Revision, records: &[KeyValue]) -> Self {
         let mut directory = Self { revision, ..Self::default() };
         for stored in records {
             let key = String::from_utf8_lossy(&stored.key);
@@ -70,6 +71,12 @@ impl Directory {
         directory
     }
 
+    fn damage(&self) -> Option<String> {
+        self.check().err()
+    }
+}
+
+impl Directory {
     fn enter(&mut self, key: &str, stored: &KeyValue) -> serde_json::Result<()> {
         if let Some(name) = key.strip_prefix(USERS) {
             let record = serde_json::from_slice(&stored.value)?;
@@ -273,104 +280,90 @@ impl Directory {
     }
 }
 
+type Connections = Mutex<Vec<(Subject, Revocation)>>;
+
 /// The latest directory, and the connections that were let in by it.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Latest {
-    directory: RwLock<Arc<Directory>>,
+    directory: WatchedCopy<Directory>,
     /// Bounded by the connections that the ports allow: closed ones are dropped before the list grows.
-    connections: Mutex<Vec<(Subject, Revocation)>>,
-    /// Whether the node serves and has not read any replica yet, since it has none itself.
-    is_unread: AtomicBool,
+    connections: Arc<Connections>,
+    /// Whether the node began to serve before it had read a replica, since it has none itself.
+    began_unread: AtomicBool,
+}
+
+impl Default for Latest {
+    fn default() -> Self {
+        let connections = Arc::<Connections>::default();
+        let open = connections.clone();
+        let directory = WatchedCopy::with_hook(ALL, move |before, next| {
+            end_connections(&open, |subject| !Directory::keeps(next, subject, before));
+        });
+        Self { directory, connections, began_unread: AtomicBool::new(false) }
+    }
+}
+
+/// Ends the connections of the subjects that must go, and forgets those that are closed.
+fn end_connections(connections: &Connections, must_go: impl Fn(&Subject) -> bool) {
+    connections.lock().retain(|(subject, revocation)| {
+        let ends = revocation.is_unused() || must_go(subject);
+        if ends {
+            revocation.revoke();
+        }
+        !ends
+    });
 }
 
 impl Latest {
     pub(crate) fn with<T>(&self, look: impl FnOnce(&Directory) -> T) -> T {
-        look(&self.directory.read())
+        self.directory.with(look)
     }
 
     pub(crate) fn set_unread(&self) {
-        self.is_unread.store(true, Ordering::Release);
+        self.began_unread.store(true, Ordering::Release);
     }
 
     pub(crate) fn is_unread(&self) -> bool {
-        self.is_unread.load(Ordering::Acquire)
+        self.began_unread.load(Ordering::Acquire) && !self.directory.is_read()
     }
 
     /// Lets a connection in. No newer directory takes over meanwhile, so none misses this connection.
     pub(crate) fn admit(&self, subject: &Subject) -> Option<(Subject, Revocation)> {
-        let directory = self.directory.read();
-        let (current, revocation) = (directory.authenticate(subject)?, Revocation::default());
-        let mut connections = self.connections.lock();
-        if connections.len() == connections.capacity() {
-            connections.retain(|(_, revocation)| !revocation.is_unused());
-        }
-        connections.push((subject.clone(), revocation.clone()));
-        Some((current, revocation))
+        self.directory.with(|directory| {
+            let current = directory.authenticate(subject)?;
+            let revocation = Revocation::default();
+            let mut connections = self.connections.lock();
+            if connections.len() == connections.capacity() {
+                connections.retain(|(_, revocation)| !revocation.is_unused());
+            }
+            connections.push((subject.clone(), revocation.clone()));
+            Some((current, revocation))
+        })
     }
 
     /// Ends the connections of users whose sign-in has expired, which no change of the directory tells.
     pub(crate) fn end_lapsed_connections(&self) {
-        let directory = self.directory.read();
-        if directory.providers.is_empty() {
-            return;
-        }
-        self.connections.lock().retain(|(subject, revocation)| {
-            let has_lapsed = directory.lapse_against(subject).is_some();
-            if has_lapsed {
-                revocation.revoke();
+        self.directory.with(|directory| {
+            if !directory.providers.is_empty() {
+                end_connections(&self.connections, |subject| {
+                    directory.lapse_against(subject).is_some()
+                });
             }
-            !has_lapsed
         });
     }
 
-    /// Makes a directory the latest unless a newer one is known, and ends the connections that lose by it.
-    fn advance(&self, next: Directory) -> Arc<Directory> {
-        let mut latest = self.directory.write();
-        if next.revision > latest.revision {
-            self.connections.lock().retain(|(subject, revocation)| {
-                let stays = !revocation.is_unused() && next.keeps(subject, &latest);
-                if !stays {
-                    revocation.revoke();
-                }
-                stays
-            });
-            *latest = Arc::new(next);
-        }
-        latest.clone()
-    }
-
-    /// Reads the directory: from the nearest replica, or with every change that was acknowledged.
+    /// Reads the directory, and ends the connections that lose by it.
     pub(crate) async fn load(
         &self,
         system: &RoutedKv,
-        serializable: bool,
+        consistency: Consistency,
     ) -> Result<Arc<Directory>, KvError> {
-        let found =
-            system.range(RangeRequest { serializable, ..RangeRequest::prefix(ALL) }).await?;
-        let latest = self.advance(Directory::of(found.header.revision, &found.kvs));
-        self.is_unread.store(false, Ordering::Release);
-        Ok(latest)
+        self.directory.load(system, consistency).await
     }
 
     /// Reads the nearest replica after each change. Never ends.
     pub(crate) async fn follow(&self, system: &RoutedKv, worker: &Worker) {
-        loop {
-            if let Err(error) = self.load_until_changed(system, worker).await {
-                worker.fail(&error);
-                tracing::debug!("following the cluster's users: {error}");
-                tokio::time::sleep(RETRY_PAUSE).await;
-            }
-        }
-    }
-
-    async fn load_until_changed(&self, system: &RoutedKv, worker: &Worker) -> Result<(), KvError> {
-        let RangeRequest { key, range_end, .. } = RangeRequest::prefix(ALL);
-        let directory = self.load(system, true).await?;
-        let from_revision = directory.revision.next();
-        let request = WatchRequest { key, range_end, from_revision, ..WatchRequest::default() };
-        let mut watcher = system.watch(request).await?;
-        worker.record(&directory.check());
-        watcher.next().await.map(drop)
+        self.directory.follow(system, worker).await;
     }
 }
 
@@ -424,9 +417,9 @@ mod tests {
 
     #[test]
     fn a_damaged_note_of_a_removal_counts_and_is_reported() {
-        let sound = Directory::of(Revision(2), &[record(REMOVED, "ada", "7")]);
+        let sound = Directory::decode(Revision(2), &[record(REMOVED, "ada", "7")]);
         assert_eq!(sound.check(), Ok(()));
-        let damaged = Directory::of(Revision(2), &[record(REMOVED, "ada", "seven")]);
+        let damaged = Directory::decode(Revision(2), &[record(REMOVED, "ada", "seven")]);
         assert!(damaged.removed_admins.contains_key("ada"));
         assert!(damaged.check().unwrap_err().contains("security/user-removed/ada"));
     }
@@ -448,7 +441,7 @@ mod tests {
             value: value.into(),
             ..KeyValue::default()
         });
-        let directory = Directory::of(Revision(2), &records);
+        let directory = Directory::decode(Revision(2), &records);
         assert!(directory.check().unwrap_err().contains("security/user-groups/denied"));
 
         // Certificates of another CA name no number.
@@ -469,14 +462,14 @@ mod tests {
         ];
         let ada = Subject::new("ada", Role::Admin);
         let bob = Subject::new("bob", Role::Reader);
-        let damaged = Directory::of(Revision(2), &records);
+        let damaged = Directory::decode(Revision(2), &records);
         assert!(damaged.check().unwrap_err().contains("onefold group remove"));
         assert!(damaged.permissions_of(&bob).is_none());
         assert!(damaged.damage_against(&bob).unwrap().contains("the group denied"));
         assert!(damaged.permissions_of(&ada).is_some());
         assert!(damaged.permissions_of(&root()).is_some());
 
-        let repaired = Directory::of(Revision(3), &records[1..]);
+        let repaired = Directory::decode(Revision(3), &records[1..]);
         assert!(repaired.permissions_of(&bob).is_some());
         assert_eq!(repaired.damage_against(&bob), None);
     }
@@ -507,7 +500,7 @@ mod tests {
             (vec![corp, federated(3600)], false),
             (vec![federated(60)], false),
         ] {
-            let directory = Directory::of(Revision(2), &records);
+            let directory = Directory::decode(Revision(2), &records);
             assert_eq!(directory.authenticate(&ann).is_some(), has_rights);
             assert_eq!(directory.permissions_of(&ann).is_some(), has_rights);
             assert_eq!(directory.permissions_of_owner(&owner).is_some(), has_rights);

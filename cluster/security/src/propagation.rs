@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
+use onefold_records::Consistency;
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use onefold_worker::spawn;
 
@@ -27,7 +28,8 @@ pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
 }
 
 async fn catch_up(control: &AccessControl) -> Result<(), RemoteError> {
-    let (users, keys) = tokio::join!(current(control), control.keys.load(false));
+    let (users, keys) =
+        tokio::join!(current(control), control.keys.load(Consistency::Linearizable));
     users.and(keys.map_err(crate::unavailable))
 }
 

@@ -163,12 +163,7 @@ impl AccessControl {
     /// Keeps this node's copy of the providers' keys current, and ends the connections of users whose sign-in has
     /// expired. Never ends.
     pub async fn follow_providers(&self, worker: &Worker) {
-        let reading = async {
-            loop {
-                worker.record(&self.refresh_providers().await);
-                tokio::time::sleep(TICK).await;
-            }
-        };
+        let reading = worker.run_every(TICK, || self.refresh_providers());
         // Apart from the reading, which a provider can hold up.
         let ending = async {
             loop {

@@ -12,6 +12,7 @@ use onefold_kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, Kv, Operation, PutRequest,
     TxnRequest,
 };
+use onefold_records::Consistency;
 use onefold_tls::Role;
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::Feature;
@@ -65,7 +66,12 @@ pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
 }
 
 pub(crate) async fn current(control: &AccessControl) -> Result<Arc<Directory>, RemoteError> {
-    control.security.directory.load(&control.system, false).await.map_err(unavailable)
+    control
+        .security
+        .directory
+        .load(&control.system, Consistency::Linearizable)
+        .await
+        .map_err(unavailable)
 }
 
 pub(crate) fn absent(kind: &str, name: &str) -> RemoteError {

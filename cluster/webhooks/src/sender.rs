@@ -7,6 +7,7 @@ use std::time::Duration;
 use onefold_files::journal::{ChangeCursor, ChangesRequest, ReaderInfo, ReaderStep, WAIT_MAX};
 use onefold_files::{BucketSetting, FileSystem, FilesError, LocalFiles, VersionedFiles};
 use onefold_notifications::{Checkpoint, Delivery, GAP_EVENT, GapCause, Gaps, Rules, Step};
+use onefold_retry::RetryPolicy;
 use onefold_s3::{events_body, gap_body};
 use onefold_transport::RemoteError;
 use onefold_types::tagged::{self, TaggedError};
@@ -18,9 +19,6 @@ use crate::{invalid, now};
 
 /// A successor repeats the events of about this long. A node that is cut off cannot store, and so stops sending.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
-
-/// After an error of the cluster's own.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// What all senders of a node share.
 pub(crate) struct Shared {
@@ -96,12 +94,15 @@ impl Sender {
 
     /// Never ends. It may be dropped at any point, and so may each step: that repeats events, and loses none.
     pub(crate) async fn run(mut self, mut orders: mpsc::Receiver<SkipOrder>) {
+        let mut backoff = RetryPolicy::BACKGROUND.backoff();
         loop {
             tokio::select! {
                 outcome = self.step() => {
                     if let Err(error) = outcome {
                         self.note_failure(error.to_string());
-                        sleep(RETRY_PAUSE).await;
+                        sleep(backoff.next_pause()).await;
+                    } else {
+                        backoff.reset();
                     }
                 }
                 Some(order) = orders.recv() => {
@@ -122,7 +123,7 @@ impl Sender {
         }
         let owes_gap = self.delivery.checkpoint().gaps.owed.is_some();
         let may_announce = owes_gap && self.shared.files.check_open().await.is_ok();
-        let mut changed_targets = self.shared.targets.known.subscribe();
+        let changed_targets = self.shared.targets.known.changed();
         let target = self.shared.targets.find(&self.webhook, &self.bucket);
         let batch_max = target.as_ref().and_then(|target| target.webhook.batch).unwrap_or(1);
 
@@ -145,7 +146,7 @@ impl Sender {
         });
         drop(step);
         // A webhook that was added or repaired is tried at once.
-        let _ = timeout(self.delivery.fail(), changed_targets.changed()).await;
+        let _ = timeout(self.delivery.fail(), changed_targets).await;
         Ok(())
     }
 

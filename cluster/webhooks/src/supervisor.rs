@@ -104,15 +104,12 @@ impl Webhooks {
     /// Starts and ends senders. Never ends.
     pub async fn deliver(&self, worker: &Worker) {
         let _stop = StopSenders(self);
-        loop {
+        let scan = || async {
             let files = self.shared.files.clone();
             let readers = blocking(move || files.led_journal_readers()).await;
-            worker.record(&readers);
-            if let Ok(readers) = readers {
-                self.reconcile(readers);
-            }
-            tokio::time::sleep(SCAN_INTERVAL).await;
-        }
+            readers.map(|readers| self.reconcile(readers))
+        };
+        worker.run_every(SCAN_INTERVAL, scan).await;
     }
 
     fn reconcile(&self, readers: Vec<ReaderInfo>) {

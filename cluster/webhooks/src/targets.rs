@@ -6,22 +6,21 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::future::BoxFuture;
 use onefold_admin::{AddWebhook, ListWebhooks, RemoveWebhook, Webhook, WebhookList};
 use onefold_files::validate_bucket_name;
 use onefold_kv::{
-    Compare, DeleteRangeRequest, Kv, KvError, Operation, PutRequest, RangeRequest, TxnRequest,
-    WatchRequest,
+    Compare, DeleteRangeRequest, KeyValue, Kv, KvError, Operation, PutRequest, TxnRequest,
 };
 use onefold_membership::Membership;
+use onefold_records::{Consistency, View, WatchedCopy};
 use onefold_s3::{DestinationError, Destinations};
 use onefold_transport::{RemoteError, Router};
 use onefold_types::tagged::{self, Tagged};
 use onefold_types::{Feature, Revision};
 use onefold_worker::{Worker, blocking};
-use tokio::sync::{OnceCell, watch};
+use tokio::sync::OnceCell;
 
 use crate::endpoint::Endpoint;
 use crate::{invalid, unavailable};
@@ -31,8 +30,6 @@ const WEBHOOKS_MAX: usize = 100;
 const WEBHOOK_BYTES_MAX: usize = 32 << 10;
 const NAME_BYTES_MAX: usize = 80;
 pub(crate) const BATCH_RECORDS_MAX: usize = 250;
-
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// A webhook, and its connections once this node has sent to it.
 pub(crate) struct Target {
@@ -54,19 +51,57 @@ impl Target {
     }
 }
 
+/// The webhooks by name.
+#[derive(Default)]
+pub(crate) struct KnownTargets(BTreeMap<String, Arc<Target>>);
+
+impl View for KnownTargets {
+    /// A replica that lags must not bring a removed webhook back.
+    const CONSISTENCY: Consistency = Consistency::Linearizable;
+
+    fn decode(_: Revision, records: &[KeyValue]) -> Self {
+        let mut known = Self::default();
+        for record in records {
+            match tagged::decode::<Webhook>(&record.value) {
+                Ok(webhook) => {
+                    known.0.insert(webhook.name.clone(), Arc::new(Target::new(webhook)));
+                }
+                Err(error) => {
+                    let key = String::from_utf8_lossy(&record.key);
+                    tracing::warn!(%key, %error, "events wait until this webhook is replaced");
+                }
+            }
+        }
+        known
+    }
+}
+
+impl KnownTargets {
+    /// Lets each webhook that has not changed keep its connections.
+    fn hand_over(&self, next: &mut Self) {
+        for (name, target) in &mut next.0 {
+            if let Some(former) = self.0.get(name)
+                && former.webhook == target.webhook
+            {
+                *target = former.clone();
+            }
+        }
+    }
+}
+
 /// The webhooks of a cluster.
 pub struct Targets {
     member: Arc<Membership>,
     /// What the keys of this cluster's webhooks start with.
     prefix: String,
-    /// This node's copy, by name.
-    pub(crate) known: watch::Sender<BTreeMap<String, Arc<Target>>>,
+    pub(crate) known: WatchedCopy<KnownTargets>,
 }
 
 impl Targets {
     pub(crate) fn new(member: Arc<Membership>) -> Self {
         let prefix = format!("webhooks/{}/", member.cluster);
-        Self { member, prefix, known: watch::Sender::default() }
+        let known = WatchedCopy::with_hook(prefix.clone(), KnownTargets::hand_over);
+        Self { member, prefix, known }
     }
 
     pub(crate) fn register(self: &Arc<Self>, router: &mut Router) {
@@ -75,7 +110,7 @@ impl Targets {
         });
         router.answer(ListWebhooks, self, async |targets, ()| {
             let mut list = WebhookList::default();
-            list.webhooks = targets.read(false).await.map_err(unavailable)?.0;
+            list.webhooks = targets.read().await.map_err(unavailable)?;
             for token in list.webhooks.iter_mut().flat_map(|webhook| &mut webhook.token) {
                 token.0.clear();
             }
@@ -90,71 +125,31 @@ impl Targets {
 
     /// The webhook of this name, if the bucket may use it.
     pub(crate) fn find(&self, name: &str, bucket: &str) -> Option<Arc<Target>> {
-        self.known.borrow().get(name).filter(|target| target.webhook.allows(bucket)).cloned()
+        self.known.get().0.get(name).filter(|target| target.webhook.allows(bucket)).cloned()
     }
 
     /// Returns when the webhook has been replaced or removed.
     pub(crate) async fn outdated(&self, target: &Arc<Target>) {
-        let mut known = self.known.subscribe();
         let is_same = |present: &Arc<Target>| Arc::ptr_eq(present, target);
-        let _ = known.wait_for(|all| !all.get(&target.webhook.name).is_some_and(is_same)).await;
+        self.known.until(|known| !known.0.get(&target.webhook.name).is_some_and(is_same)).await;
     }
 
     /// Keeps this node's copy current. Never ends.
     pub async fn follow(&self, worker: &Worker) {
-        loop {
-            if let Err(error) = self.copy_until_changed(worker).await {
-                worker.fail(&error);
-                tokio::time::sleep(RETRY_PAUSE).await;
-            }
-        }
+        self.known.follow(&self.member.system, worker).await;
     }
 
-    async fn copy_until_changed(&self, worker: &Worker) -> Result<(), KvError> {
-        let (mut webhooks, mut revision) = self.read(true).await?;
-        if !webhooks.is_empty() {
-            // A replica that lags must not bring a removed webhook back.
-            (webhooks, revision) = self.read(false).await?;
-        }
-        let mut copy = BTreeMap::new();
-        for webhook in webhooks {
-            let former = self.known.borrow().get(&webhook.name).cloned();
-            let unchanged = former.filter(|target| target.webhook == webhook);
-            let target = unchanged.unwrap_or_else(|| Arc::new(Target::new(webhook)));
-            copy.insert(target.webhook.name.clone(), target);
-        }
-        self.known.send_replace(copy);
-
-        let request = WatchRequest {
-            from_revision: revision.next(),
-            ..WatchRequest::prefix(self.prefix.clone())
-        };
-        let mut watcher = self.member.system.watch(request).await?;
-        worker.recover();
-        watcher.next().await.map(drop)
-    }
-
-    async fn read(&self, serializable: bool) -> Result<(Vec<Webhook>, Revision), KvError> {
-        let request = RangeRequest { serializable, ..RangeRequest::prefix(self.prefix.clone()) };
-        let found = self.member.system.range(request).await?;
-        let mut webhooks = Vec::new();
-        for record in &found.kvs {
-            match tagged::decode(&record.value) {
-                Ok(webhook) => webhooks.push(webhook),
-                Err(error) => {
-                    let key = String::from_utf8_lossy(&record.key);
-                    tracing::warn!(%key, %error, "events wait until this webhook is replaced");
-                }
-            }
-        }
-        Ok((webhooks, found.header.revision))
+    /// The webhooks with every change that was acknowledged.
+    async fn read(&self) -> Result<Vec<Webhook>, KvError> {
+        let known = self.known.load(&self.member.system, Consistency::Linearizable).await?;
+        Ok(known.0.values().map(|target| target.webhook.clone()).collect())
     }
 
     async fn add(&self, webhook: Webhook, may_replace: bool) -> Result<(), RemoteError> {
         self.member.level.require(Feature::Notifications, "adding a webhook").await?;
         check(&webhook).map_err(invalid)?;
         Target::new(webhook.clone()).endpoint().await.map_err(invalid)?;
-        let (present, _) = self.read(false).await.map_err(unavailable)?;
+        let present = self.read().await.map_err(unavailable)?;
         // So a call may be repeated.
         if present.contains(&webhook) {
             return Ok(());
@@ -212,9 +207,8 @@ impl Destinations for Targets {
                 return Ok(());
             }
             // It may have been added a moment ago, through another node.
-            let read = self.read(false).await;
-            let (all, _) =
-                read.map_err(|error| DestinationError::Unavailable(error.to_string()))?;
+            let read = self.read().await;
+            let all = read.map_err(|error| DestinationError::Unavailable(error.to_string()))?;
             let exists = all.iter().any(|webhook| webhook.name == name && webhook.allows(bucket));
             if exists { Ok(()) } else { Err(DestinationError::Unknown) }
         })

@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use onefold_files_api::mount::{FILE_LOCKS_MAX, Lock, Operation, Outcome, Refusal};
+use onefold_retry::RetryPolicy;
 
 use crate::inode::Inode;
 use crate::sync::Turn;
@@ -23,9 +24,9 @@ const RECALL_TIME_MAX: Duration = Duration::from_secs(5);
 /// How long no delegation is asked for after another mount was met.
 const CONTENDED_TIME: Duration = Duration::from_secs(10);
 
-/// The pause between two attempts doubles from the first to the second.
-const PAUSE_MIN: Duration = Duration::from_millis(2);
-const PAUSE_MAX: Duration = Duration::from_millis(100);
+/// The pauses between two attempts at a lock that is taken.
+const RETRIES: RetryPolicy =
+    RetryPolicy::doubling(Duration::from_millis(2), Duration::from_millis(100));
 
 /// A lock and who has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -137,7 +138,7 @@ impl<H: Host> Mount<H> {
     /// Takes a lock; the file then has all that its last holder wrote.
     pub async fn lock(self: &Arc<Self>, wanted: OwnedLock, locker: Locker<'_>) -> Result<()> {
         let inode = self.handle(wanted.handle)?.inode.clone();
-        let mut pause = PAUSE_MIN;
+        let mut backoff = RETRIES.backoff();
         while self.attempt(&inode, wanted, Some(locker)).await?.is_some() {
             // As flock(2) says. Two that both want more would otherwise wait for each other.
             if wanted.lock.is_flock {
@@ -146,8 +147,7 @@ impl<H: Host> Mount<H> {
             if locker.is_interrupted.ok_or(Error::WouldBlock)?() || (locker.is_gone)() {
                 return Err(Error::Interrupted);
             }
-            self.host.sleep(pause).await;
-            pause = PAUSE_MAX.min(2 * pause);
+            self.host.sleep(backoff.next_pause()).await;
         }
         // The kernel is to hear of no size whose bytes a truncation could take away unseen. A read asks again.
         let _ = self.reload_if_needed(&inode).await;

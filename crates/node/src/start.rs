@@ -1,7 +1,6 @@
 //! Starts the ports and the background workers of a node. The systems start their own workers.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -12,7 +11,8 @@ use onefold_membership::joining::announce::announce;
 use onefold_membership::placement::controller::{self, ControllerConfig};
 use onefold_membership::placement::rebalancing;
 use onefold_membership::sync::{publish_location, watch_registry};
-use onefold_monitoring::history;
+use onefold_monitoring::{history, neighbours};
+use onefold_retry::RetryPolicy;
 use onefold_s3::Embedded;
 use onefold_services::front::{self, Front};
 use onefold_services::{Listening, ServicesNode};
@@ -28,7 +28,6 @@ use crate::tasks::Tasks;
 
 /// Of the files that go through the console, in memory at once.
 const CONSOLE_BODY_BYTES_MAX: usize = 128 << 20;
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Starts the workers. Their names are those of `onefold status --workers`, and of `docs/doctor.md`.
 pub(crate) fn workers(
@@ -53,8 +52,8 @@ pub(crate) fn workers(
     tasks.worker("assignment-watch", member, async |member, worker| {
         member.assignments.watch(None, &worker).await
     });
-    tasks.worker("route-update", member, async |member, _| {
-        member.routes.follow(&member.assignments).await
+    tasks.worker("route-update", member, async |member, worker| {
+        member.routes.follow(&member.assignments, &worker).await
     });
     tasks.worker("key-watch", &parts.access, async |access, worker| {
         access.follow_keys(&worker).await
@@ -82,8 +81,8 @@ pub(crate) fn workers(
         placement.addresses.watch(&placement.member, etcd, offset, &worker).await;
     });
     let state = (member.peers.clone(), parts.joined.responder.clone());
-    tasks.worker("address-announcement", &state, async |(peers, responder), _| {
-        announce(&peers, &responder).await
+    tasks.worker("address-announcement", &state, async |(peers, responder), worker| {
+        announce(&peers, &responder, &worker).await
     });
     let location = config.location.clone();
     tasks.worker("location-update", member, async move |member, worker| {
@@ -103,8 +102,9 @@ pub(crate) fn workers(
         follow_namespace_groups(&member, &groups, namespace_groups, &worker).await
     });
     let state = (member.clone(), systems.files.files());
-    tasks.worker("rebalancing-watch", &state, async |(member, files), _| {
-        rebalancing::watch(&member, &|is_paused| files.set_rebalancing_paused(is_paused)).await
+    tasks.worker("rebalancing-watch", &state, async |(member, files), worker| {
+        let on_read = |is_paused| files.set_rebalancing_paused(is_paused);
+        rebalancing::watch(&member, &on_read, &worker).await
     });
 
     runtimes.background.hosting(|| {
@@ -140,8 +140,8 @@ pub(crate) fn workers(
     tasks.worker("limit-watch", &monitoring.accounts, async |accounts, worker| {
         accounts.follow_limits(&worker).await
     });
-    tasks.worker("rate-sharing", &monitoring.accounts, async |accounts, _| {
-        accounts.share_rates().await
+    tasks.worker("rate-sharing", &monitoring.accounts, async |accounts, worker| {
+        accounts.share_rates(&worker).await
     });
     tasks.worker("quota-count", &monitoring.accounts, async |accounts, worker| {
         accounts.count_quotas(&worker).await
@@ -160,8 +160,8 @@ pub(crate) fn workers(
         keyring.follow(&worker).await
     });
     runtimes.data.hosting(|| {
-        tasks.worker("vault-check", &monitoring.keyring, async |keyring, _| {
-            keyring.check_vault().await
+        tasks.worker("vault-check", &monitoring.keyring, async |keyring, worker| {
+            keyring.check_vault(&worker).await
         });
         tasks.worker("access-log", &config.access_log, async |log, worker| match log {
             Some(log) => log.run(&worker).await,
@@ -174,13 +174,17 @@ pub(crate) fn workers(
     });
     tasks
         .worker("space-watch", &monitoring.space, async |space, worker| space.watch(&worker).await);
-    tasks.worker("disk-sampler", &monitoring.doctor, async |doctor, _| doctor.sample_disk().await);
-    tasks.worker("slow-watch", &monitoring.slow, async |slow, _| slow.run().await);
-    let state = (member.clone(), monitoring.sampler.clone());
-    tasks.worker("neighbour-watch", &state, async |(member, sampler), _| {
-        onefold_monitoring::neighbours::watch(&member, &sampler.s3, sampler.etcd.demand()).await
+    tasks.worker("disk-sampler", &monitoring.doctor, async |doctor, worker| {
+        doctor.sample_disk(&worker).await
     });
-    tasks.worker("chart-sampler", &monitoring.sampler, |sampler, _| history::sample(sampler));
+    tasks.worker("slow-watch", &monitoring.slow, async |slow, worker| slow.run(&worker).await);
+    let state = (member.clone(), monitoring.sampler.clone());
+    tasks.worker("neighbour-watch", &state, async |(member, sampler), worker| {
+        neighbours::watch(&member, &sampler.s3, sampler.etcd.demand(), &worker).await
+    });
+    tasks.worker("chart-sampler", &monitoring.sampler, async |sampler, worker| {
+        history::sample(sampler, &worker).await
+    });
 }
 
 /// Starts the ports of etcd clients: the default one, and those of keyspaces.
@@ -291,8 +295,9 @@ pub(crate) fn console(parts: &Parts, console: Console, router: Router, tasks: &m
         };
         // Now, since the first user may sign in because the majority is gone.
         let agree_on_secret = async {
+            let mut backoff = RetryPolicy::BACKGROUND.backoff();
             while access.for_console().secret().await.is_err() {
-                tokio::time::sleep(RETRY_PAUSE).await;
+                tokio::time::sleep(backoff.next_pause()).await;
             }
         };
         tokio::join!(console.serve(backend), until.run_until_cancelled(agree_on_secret));

@@ -86,8 +86,7 @@ impl AccessLog {
                 continue;
             }
             let log = self.clone();
-            let outcome = blocking(move || log.write_waiting()).await;
-            worker.record(&outcome);
+            let outcome = worker.attempt(blocking(move || log.write_waiting())).await;
             if let Err(error) = outcome
                 && complaint.is_due()
             {

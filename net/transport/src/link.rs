@@ -4,6 +4,7 @@ use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
+use onefold_retry::RetryPolicy;
 use onefold_types::NodeId;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
@@ -276,8 +277,8 @@ impl Link {
 
     fn back_off(&self, state: &mut State, error: ConnectError) {
         let limits = &self.context.limits;
-        let pause = limits.backoff_min.saturating_mul(1 << state.failures.min(16));
-        state.retry_at = Instant::now() + pause.min(limits.backoff_max);
+        let retries = RetryPolicy::doubling(limits.backoff_min, limits.backoff_max);
+        state.retry_at = Instant::now() + retries.pause(state.failures);
         state.failures = state.failures.saturating_add(1);
         state.error = Some(error);
     }

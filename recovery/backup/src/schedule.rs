@@ -5,7 +5,7 @@ use std::time::Duration;
 use onefold_types::Timestamp;
 
 /// After a failure, unless the interval is shorter.
-const RETRY_PAUSE: Duration = Duration::from_secs(300);
+const INTERVAL_AFTER_FAILURE: Duration = Duration::from_secs(300);
 
 /// Backups are due at `first` and each `interval` after it. Of those that were missed, also while one
 /// was being made, a single one is made up for. `succeeded` is when the last good run began.
@@ -19,7 +19,8 @@ pub fn next_run(
     let served = succeeded.and_then(|began| began.get().checked_sub(first.get()));
     let served = served.map_or(0, |since| since / ms(interval) + 1);
     let due = first.get().saturating_add(served.saturating_mul(ms(interval)));
-    let retry = failed.map_or(0, |at| at.get().saturating_add(ms(interval.min(RETRY_PAUSE))));
+    let retry =
+        failed.map_or(0, |at| at.get().saturating_add(ms(interval.min(INTERVAL_AFTER_FAILURE))));
     Timestamp(due.max(retry))
 }
 

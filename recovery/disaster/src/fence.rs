@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use onefold_admin::ForcedCluster;
 use onefold_membership::Membership;
-use onefold_membership::records::RETRY_PAUSE;
 use onefold_transport::IdentityCell;
 use onefold_worker::Worker;
 use parking_lot::Mutex;
@@ -46,16 +45,11 @@ impl Fence {
         // The node's own replica needs no majority, but may lag. The record is older than any node but the
         // survivor, so one linearizable read is enough.
         for serializable in [true, false] {
-            let recovery = loop {
-                let read = Recovery::read(&self.member, serializable).await;
-                worker.record(&read);
-                match read {
-                    Ok(recovery) => break recovery,
-                    Err(error) => tracing::debug!("reading which clusters were replaced: {error}"),
-                }
-                tokio::time::sleep(RETRY_PAUSE).await;
-            };
-            recovery.into_iter().for_each(|recovery| self.refuse_former(recovery));
+            if let Some(recovery) =
+                worker.until_done(|| Recovery::read(&self.member, serializable)).await
+            {
+                self.refuse_former(recovery);
+            }
         }
         std::future::pending().await
     }

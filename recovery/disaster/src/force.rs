@@ -12,10 +12,10 @@ use onefold_data_dir::{DataDir, DataDirError, Forcing, SharedDataDir, decrypted}
 use onefold_log::{Log, LogError};
 use onefold_membership::Membership;
 use onefold_membership::joining::PeerConfig;
-use onefold_membership::records::RETRY_PAUSE;
 use onefold_node_core::registry::{Formed, Member};
 use onefold_node_core::words::list;
 use onefold_replica::{Consistency, StoredReplica};
+use onefold_retry::RetryPolicy;
 use onefold_types::{ClusterId, Feature, GroupId, NodeId};
 use onefold_worker::blocking;
 
@@ -86,6 +86,7 @@ impl Survivors {
             lost.retain(|node| !answering.contains(node));
         }
         let until = Instant::now() + REVIVAL_TIMEOUT;
+        let mut backoff = RetryPolicy::BACKGROUND.backoff();
         let revival = loop {
             match reviver.revive(lost.clone()).await {
                 Ok(revival) => break revival,
@@ -95,7 +96,7 @@ impl Survivors {
                 }
                 Err(error) => return Err(RecoveryError::data(error.message)),
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(backoff.next_pause()).await;
         };
         data_dir.write(|data_dir| data_dir.set_force_flag_spent(true)).await?;
         Ok(revival)
@@ -109,6 +110,7 @@ impl Survivors {
             return Err(RecoveryError::UnknownSurvivor(*unknown));
         }
         let mut next_reminder = Instant::now();
+        let mut backoff = RetryPolicy::BACKGROUND.backoff();
         loop {
             let answering = member.answering().await;
             let silent =
@@ -123,7 +125,7 @@ impl Survivors {
                 );
                 next_reminder = Instant::now() + REMINDER_INTERVAL;
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(backoff.next_pause()).await;
         }
     }
 }

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use hyper::HeaderMap;
+use onefold_retry::RetryPolicy;
 
-/// Pauses begin at this and double, each with up to a quarter of jitter.
-const FIRST_PAUSE: Duration = Duration::from_millis(200);
-const PAUSE_MAX: Duration = Duration::from_secs(20);
+/// The pauses between two attempts. Each gets up to a quarter of jitter.
+const RETRIES: RetryPolicy =
+    RetryPolicy::doubling(Duration::from_millis(200), Duration::from_secs(20));
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
 /// About 12 seconds; for a store that asks to slow down, about a minute.
 const ATTEMPTS_MAX: u32 = 7;
@@ -129,12 +130,12 @@ pub struct Backoff(u32);
 impl Backoff {
     pub(crate) fn pause(&mut self, error: &Error) -> Option<Duration> {
         self.0 += 1;
-        let own = (FIRST_PAUSE * (1 << (self.0 - 1))).mul_f64(rand::random_range(0.75..1.25));
+        let own = RETRIES.pause(self.0 - 1).mul_f64(rand::random_range(0.75..1.25));
         let asked = match error {
             Error::Refused { retry_after: Some(asked), .. } => RETRY_AFTER_MAX.min(*asked),
             _ => Duration::ZERO,
         };
-        (self.0 < error.attempts_max()).then(|| own.min(PAUSE_MAX).max(asked))
+        (self.0 < error.attempts_max()).then(|| own.min(RETRIES.longest()).max(asked))
     }
 
     /// Waits until the next attempt is due.

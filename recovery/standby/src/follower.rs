@@ -12,6 +12,7 @@ use onefold_image::{
     Origin, Plan, Sink, Source, Step,
 };
 use onefold_kv::{DeleteRangeRequest, Operation, RangeRequest};
+use onefold_retry::RetryPolicy;
 use onefold_types::Revision;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -27,7 +28,7 @@ use crate::site::{
 };
 use crate::stage::{self, Stage};
 use crate::survey::{self, Surveyor};
-use crate::{POLL_INTERVAL, RETRY_PAUSE, Services};
+use crate::{POLL_INTERVAL, Services};
 
 /// The error that clients get.
 const REASON: &str = "the cluster is a standby; write to its primary";
@@ -35,8 +36,9 @@ const REASON: &str = "the cluster is a standby; write to its primary";
 /// How often the primary is asked where its nodes are.
 const MEMBERS_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Longest pause after rounds that have copied bytes and then failed. Each leaves its copies as garbage.
-const WASTE_PAUSE_MAX: Duration = Duration::from_secs(60);
+/// The pauses after rounds that have copied bytes and then failed. Each such round leaves its copies as garbage.
+const WASTE_RETRIES: RetryPolicy =
+    RetryPolicy::doubling(Duration::from_millis(500), Duration::from_secs(60));
 
 type Outcome<T = ()> = Result<T, ImageError>;
 
@@ -139,7 +141,7 @@ impl Follower {
     async fn follow(&mut self) -> Outcome {
         let (interval, mut asked) =
             (Duration::from_millis(self.order.following.interval_ms), Instant::now());
-        let mut waste_pause = Duration::ZERO;
+        let mut waste_backoff = WASTE_RETRIES.backoff();
         loop {
             let (began, copied) = (Instant::now(), self.copier.bytes());
             if let Some(findings) = self.surveyor.take_findings() {
@@ -150,15 +152,14 @@ impl Follower {
             }
             match self.ordinary_round().await {
                 Ok(()) => {
-                    waste_pause = Duration::ZERO;
+                    waste_backoff.reset();
                     sleep_until(began.checked_add(interval).unwrap_or(began)).await;
                 }
                 Err(error) => {
                     let has_copied = self.copier.bytes() > copied;
                     self.note(&error).await?;
                     if has_copied {
-                        sleep(waste_pause).await;
-                        waste_pause = (2 * waste_pause).clamp(RETRY_PAUSE, WASTE_PAUSE_MAX);
+                        sleep(waste_backoff.next_pause()).await;
                     }
                 }
             }
@@ -194,7 +195,7 @@ impl Follower {
         self.primary = self.order.following.primary.reach()?;
         (self.before, self.copier) = (None, Copier::new(self.cluster()));
         self.save(State { problem, ..state }, Vec::new()).await?;
-        sleep(RETRY_PAUSE).await;
+        sleep(RetryPolicy::BACKGROUND.longest()).await;
         Ok(())
     }
 

@@ -41,9 +41,6 @@ pub use site::{current_status, status};
 /// How often the records are read.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The pause after something has failed.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
-
 /// The services of this cluster.
 pub trait Services: Sync {
     /// Has those that keep their state in memory answer nobody, and waits until that state is in the cluster's files;

@@ -10,6 +10,7 @@ use onefold_image::server::{own_cluster, require_level};
 use onefold_image::{Cluster, ImageError};
 use onefold_membership::Membership;
 use onefold_membership::level::UpgradeGuard;
+use onefold_retry::RetryPolicy;
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::tagged::Tagged;
 use onefold_types::{ClusterId, GroupId};
@@ -20,7 +21,7 @@ use crate::api::{
     Follow, Forget, GetStandby, GetUncopied, GiveWay, Promote, Report, Status, Switch,
 };
 use crate::site::{Site, describe, status};
-use crate::{POLL_INTERVAL, RETRY_PAUSE, Services, bound, follower, mark, orders};
+use crate::{POLL_INTERVAL, Services, bound, follower, mark, orders};
 
 /// How often the status is read for the metrics.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
@@ -133,14 +134,9 @@ impl StandbyServer {
 
     async fn replicate_while_leading(&self, services: &dyn Services, worker: &Worker) {
         let member = &self.member;
-        let (cluster, mut leadership) =
-            (own_cluster(member), member.group(GroupId::SYSTEM).leadership());
-        while leadership.wait_for(|now| now.is_self).await.is_ok() {
-            tokio::select! {
-                () = Box::pin(replicate(&cluster, member, services, worker)) => {}
-                _ = leadership.wait_for(|now| !now.is_self) => worker.recover(),
-            }
-        }
+        let cluster = own_cluster(member);
+        let work = || Box::pin(replicate(&cluster, member, services, worker));
+        worker.while_leading(member.group(GroupId::SYSTEM).leadership(), work).await;
     }
 }
 
@@ -166,7 +162,7 @@ async fn replicate(
             Ok(()) => POLL_INTERVAL,
             Err(error) => {
                 tracing::warn!("the work for the other site begins anew: {error}");
-                RETRY_PAUSE
+                RetryPolicy::BACKGROUND.longest()
             }
         };
         tokio::time::sleep(pause).await;

@@ -1,8 +1,7 @@
 //! The log on a disk that is nearly full. Deletions have to be logged too, so it gets by with little.
 
-use std::time::Duration;
-
 use onefold_disk::{Reserve, Room};
+use onefold_retry::RetryPolicy;
 
 use crate::LogError;
 use crate::writer::Writer;
@@ -15,9 +14,6 @@ const SMALL_SEGMENT_BYTES: u64 = 4 << 20;
 
 /// What a new manifest takes, with the file system's own records.
 const MANIFEST_BYTES: u64 = 256 << 10;
-
-/// Time between two attempts at a segment for which there is no room.
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 impl Writer {
     /// The size of the next segment, unless an append needs more.
@@ -53,6 +49,7 @@ impl Writer {
     /// does not end: it hands over what it leads, and goes on by itself afterwards.
     pub(crate) fn await_room(&mut self, batch_bytes: u64) -> Result<(), LogError> {
         let mut has_waited = false;
+        let mut backoff = RetryPolicy::REQUEST.backoff();
         loop {
             match self.make_room(batch_bytes) {
                 Err(error @ LogError::DiskFull { .. })
@@ -63,7 +60,7 @@ impl Writer {
                         self.counters.note_writing(true);
                         has_waited = true;
                     }
-                    std::thread::sleep(RETRY_PAUSE);
+                    std::thread::sleep(backoff.next_pause());
                 }
                 outcome => {
                     if has_waited {

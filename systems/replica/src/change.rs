@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use onefold_raft::MembershipChange;
 use onefold_replica_core::consensus::ChangeStep;
+use onefold_retry::RetryPolicy;
 use onefold_transport::{CallError, Class};
 use onefold_types::NodeId;
 use tokio::sync::oneshot;
@@ -21,10 +22,6 @@ use crate::shared::cell::GroupCell;
 use crate::shared::inbox::Event;
 use crate::shared::{Shared, Unanswered};
 use crate::wire::{self, ChangeMembershipRequest, milliseconds};
-
-/// Pause before a leader looks again whether a change is done; doubled up to the longest.
-const PAUSE_MIN: Duration = Duration::from_millis(5);
-const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// Changes the members, wherever the leader is.
 ///
@@ -93,21 +90,18 @@ pub(crate) async fn as_leader(
     check(cell, change)?;
     let began = Instant::now();
     let mut is_begun = false;
-    let mut pause = PAUSE_MIN;
+    let mut backoff = RetryPolicy::ELECTION.backoff();
     loop {
         let step = ask(shared, cell, change, until).await?;
-        let wake = (Instant::now() + pause).min(until);
+        let wake = (Instant::now() + backoff.next_pause()).min(until);
         match step {
             ChangeStep::Done => return Ok(()),
             ChangeStep::Begun(index) => {
                 is_begun = true;
-                pause = PAUSE_MIN;
+                backoff.reset();
                 let _ = timeout_at(wake, cell.reach(index)).await;
             }
-            ChangeStep::Busy => {
-                tokio::time::sleep_until(wake).await;
-                pause = (2 * pause).min(PAUSE_MAX);
-            }
+            ChangeStep::Busy => tokio::time::sleep_until(wake).await,
         }
         if Instant::now() >= until {
             let waited_ms = milliseconds(began.elapsed());

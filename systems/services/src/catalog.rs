@@ -9,17 +9,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use onefold_kv::{EventKind, KvError};
+use onefold_kv::{Event, EventKind, KvError, WatchRequest};
 use onefold_pair::View;
+use onefold_records::{Applied, Follower, follow};
 use onefold_types::Revision;
 use onefold_worker::Worker;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::options::{Profile, decode_tagged};
-use crate::store::{Deployment, ENTRIES, FAIL_OVERS, LOG_SHARDS, PROFILES, Store, VIEWS, decode};
-
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
+use crate::store::{
+    Deployment, ENTRIES, FAIL_OVERS, LOG_SHARDS, PREFIX, PROFILES, Store, VIEWS, decode,
+};
 
 /// How long this node may take to learn of a service that another one has named.
 const LAG_MAX: Duration = Duration::from_secs(5);
@@ -193,13 +194,6 @@ impl Catalog {
         *self.damage.lock() = learned.damage();
     }
 
-    fn report_damage(&self, worker: &Worker) {
-        match self.damage().into_values().next() {
-            Some(error) => worker.fail(&error),
-            None => worker.recover(),
-        }
-    }
-
     /// Waits until the services are known. False if that takes too long.
     pub(crate) async fn is_read_within(&self, timeout: Duration) -> bool {
         let mut is_read = self.is_read.subscribe();
@@ -224,39 +218,54 @@ impl Catalog {
 
     /// Follows the services for as long as the future is polled.
     pub(crate) async fn follow(&self, store: &Store, worker: &Worker) {
-        loop {
-            if let Err(error) = self.follow_once(store, worker).await {
-                worker.fail(&error);
-                tracing::debug!("following the services: {error}");
-            }
-            tokio::time::sleep(RETRY_PAUSE).await;
-        }
+        let follower = CatalogFollower { catalog: self, store, learned: Learned::default() };
+        follow(store.kv(), follower, worker).await;
+    }
+}
+
+struct CatalogFollower<'a> {
+    catalog: &'a Catalog,
+    store: &'a Store,
+    learned: Learned,
+}
+
+impl CatalogFollower<'_> {
+    fn services(&self) -> Services {
+        self.catalog.note_damage(&self.learned);
+        self.learned.services(&self.catalog.get())
+    }
+}
+
+impl Follower for CatalogFollower<'_> {
+    type Error = KvError;
+
+    fn watched(&self) -> WatchRequest {
+        WatchRequest::prefix(PREFIX)
     }
 
-    async fn follow_once(&self, store: &Store, worker: &Worker) -> Result<(), KvError> {
-        let (mut learned, revision) = Learned::read(store).await?;
-        self.note_damage(&learned);
-        let services = learned.services(&self.get());
-        self.current.send_replace(Arc::new(services));
-        self.is_read.send_replace(true);
-        let mut watcher = store.watch(revision.next()).await?;
-        loop {
-            self.report_damage(worker);
-            let batch = watcher.next().await?;
-            if batch.compacted.is_some() {
-                return Ok(());
-            }
-            for event in &batch.events {
-                let is_put = event.kind == EventKind::Put;
-                learned.learn(&event.kv.key, is_put.then_some(&event.kv.value[..]));
-            }
-            self.note_damage(&learned);
-            // A view that is written unchanged is no news.
-            let services = learned.services(&self.get());
-            if services != *self.get() {
-                self.current.send_replace(Arc::new(services));
-            }
+    async fn load(&mut self) -> Result<Revision, KvError> {
+        let (learned, revision) = Learned::read(self.store).await?;
+        self.learned = learned;
+        self.catalog.current.send_replace(Arc::new(self.services()));
+        self.catalog.is_read.send_replace(true);
+        Ok(revision)
+    }
+
+    fn apply(&mut self, events: &[Event]) -> Result<Applied, KvError> {
+        for event in events {
+            let is_put = event.kind == EventKind::Put;
+            self.learned.learn(&event.kv.key, is_put.then_some(&event.kv.value[..]));
         }
+        // A view that is written unchanged is no news.
+        let services = self.services();
+        if services != *self.catalog.get() {
+            self.catalog.current.send_replace(Arc::new(services));
+        }
+        Ok(Applied::Done)
+    }
+
+    fn damage(&self) -> Option<String> {
+        self.catalog.damage().into_values().next().map(|error| error.to_string())
     }
 }
 

@@ -17,9 +17,10 @@ use futures::stream::FuturesUnordered;
 use onefold_authz::{Denial, Principal};
 use onefold_kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, KeyValue, Keyspaces, Kv, KvError,
-    Operation, OperationResponse, PutRequest, RangeRequest, TxnRequest, WatchRequest, Watcher,
+    Operation, OperationResponse, PutRequest, RangeRequest, TxnRequest,
 };
 use onefold_pair::{Mode, ModuleId, View};
+use onefold_retry::RetryPolicy;
 use onefold_transport::{Class, Peers, RemoteCode};
 use onefold_types::service::Protocol;
 use onefold_types::{GroupId, NodeId, Revision, Timestamp};
@@ -37,9 +38,6 @@ pub(crate) const FAIL_OVERS: &str = "services/fail-overs/";
 pub(crate) const LOG_SHARDS: &str = "services/log/";
 pub(crate) const PROFILES: &str = "services/profile/";
 pub(crate) const OPTIONS: &str = "services/options/";
-
-/// Pause before a change is tried again whose fate is not known.
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// How long the leader of the system group may take to call this node back.
 const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -87,12 +85,13 @@ impl Store {
     /// Replaces a view by the next one, if it is still the one. Tries until the fate is known, and says
     /// which view there is then; `None` when the service is gone.
     pub(crate) async fn replace(&self, service: &str, from: View, to: View) -> Option<View> {
+        let mut backoff = RetryPolicy::ELECTION.backoff();
         loop {
             match self.try_to_replace(service, from, to).await {
                 Ok(view) => return view,
                 Err(error) => tracing::debug!(service, "changing who serves it: {error}"),
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(backoff.next_pause()).await;
         }
     }
 
@@ -281,11 +280,6 @@ impl Store {
             }
         }
         Ok((pairs, answer.header.revision))
-    }
-
-    /// Follows them from a revision on.
-    pub(crate) async fn watch(&self, from_revision: Revision) -> Result<Box<dyn Watcher>, KvError> {
-        self.kv().watch(WatchRequest { from_revision, ..WatchRequest::prefix(PREFIX) }).await
     }
 }
 

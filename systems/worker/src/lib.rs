@@ -1,13 +1,14 @@
 //! Background work: spawning tasks, work that blocks, the priorities of threads, and the name and state of a worker
 //! for `onefold status --workers` and `onefold doctor`.
 //!
-//! A long-lived loop holds a [`Worker`] and reports to it when it has work and how each attempt ended. The
-//! handle only records: it never starts, stops or delays the loop.
+//! A [`Worker`] runs a [`Routine`] in rounds, and so its status is true without the routine's help. Work that has no
+//! rounds, such as the state machine of a core, reports to the handle by itself.
 //!
 //! Internal to Onefold: this crate has no stable API.
 
 mod blocking;
 mod priority;
+mod runner;
 mod task;
 mod yielding;
 
@@ -21,6 +22,7 @@ use parking_lot::Mutex;
 
 pub use self::blocking::{blocking, try_blocking};
 pub use self::priority::{Priority, PriorityRuntime};
+pub use self::runner::Routine;
 pub use self::task::{boxed, spawn};
 pub use self::yielding::{Demand, Yielding};
 
@@ -71,6 +73,7 @@ impl Worker {
 
     /// Records a failed attempt.
     pub fn fail(&self, error: &dyn Display) {
+        tracing::debug!(worker = self.name, "an attempt has failed: {error}");
         let message = error.to_string().chars().take(MESSAGE_CHARS_MAX).collect();
         let mut error = Some(WorkerError::new(time_before(Duration::ZERO), message));
         self.update(&mut |record| {

@@ -3,6 +3,7 @@
 //! A node that has moved has that noted in the registry, which takes a majority. When so many have
 //! moved at once that none is left, each of them announces its address to the others.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,6 +11,7 @@ use futures::future::join_all;
 use onefold_node_core::registry::Member;
 use onefold_transport::{Class, Peers, Router, methods};
 use onefold_types::NodeId;
+use onefold_worker::{Routine, Worker};
 
 use super::probe::{ProbeResponder, probe};
 
@@ -58,27 +60,53 @@ async fn accept(peers: &Peers, responder: &ProbeResponder, from: NodeId, address
 
 /// Announces this node's address for as long as the registry has another one, and once in any
 /// case: the others may have found it elsewhere before it came back to the recorded one. Never ends.
-pub async fn announce(peers: &Peers, responder: &ProbeResponder) {
-    let mut has_announced = false;
-    loop {
-        tokio::time::sleep(INTERVAL).await;
-        let own = responder.get();
-        let members = own.formed.map(|formed| formed.members).unwrap_or_default();
-        let is_noted = |member: &Member| {
-            member.incarnation == own.incarnation && member.address == own.address
-        };
-        if std::mem::replace(&mut has_announced, true) && members.iter().any(is_noted) {
-            continue;
+pub async fn announce(peers: &Peers, responder: &ProbeResponder, worker: &Worker) {
+    worker.run(Announcer { peers, responder, has_announced: false }).await;
+}
+
+struct Announcer<'a> {
+    peers: &'a Peers,
+    responder: &'a ProbeResponder,
+    has_announced: bool,
+}
+
+impl Announcer<'_> {
+    fn is_noted(&self) -> bool {
+        let own = self.responder.get();
+        let member = own.formed.as_ref().and_then(|formed| formed.member(own.incarnation));
+        member.is_some_and(|member| member.address == own.address)
+    }
+}
+
+impl Routine for Announcer<'_> {
+    /// A member that does not answer is told in the next round.
+    type Error = Infallible;
+
+    async fn wait_for_work(&mut self) {
+        loop {
+            tokio::time::sleep(INTERVAL).await;
+            if !self.has_announced || !self.is_noted() {
+                return;
+            }
         }
+    }
+
+    async fn work(&mut self) -> Result<(), Infallible> {
+        let Self { peers, responder, .. } = *self;
+        let own = responder.get();
         let address = &own.address;
         let named = own.founders.iter().filter(|named| *named != address);
         join_all(named.map(|named| discover(peers, responder, named))).await;
+
         let mut others = own.founders;
         others.extend(peers.addresses().into_values());
         // Another member may have taken this node's former address.
+        let members = own.formed.map(|formed| formed.members).unwrap_or_default();
         others.extend(members.into_iter().map(|member| member.address));
         others.remove(address);
         join_all(others.into_iter().map(|other| send(peers, other, address))).await;
+        self.has_announced = true;
+        Ok(())
     }
 }
 

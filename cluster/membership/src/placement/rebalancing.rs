@@ -11,6 +11,7 @@ use onefold_admin::PauseRebalancing;
 use onefold_kv::{Kv, KvError, PutRequest, RangeRequest};
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::{Feature, GroupId};
+use onefold_worker::Worker;
 
 use crate::damaged::DamagedRecord;
 use crate::member::Membership;
@@ -20,16 +21,14 @@ const KEY: &str = "rebalancing/paused";
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Tells `on_read` whether rebalancing is paused, while this node leads the namespace or could come to. Never ends.
-pub async fn watch(member: &Membership, on_read: &(dyn Fn(bool) + Sync)) {
-    loop {
+pub async fn watch(member: &Membership, on_read: &(dyn Fn(bool) + Sync), worker: &Worker) {
+    let look = || async {
         let leads = member.group(GroupId::NAMESPACE).leadership().borrow().is_self;
-        if !leads && !member.routes.system.is_local() {
-            on_read(false);
-        } else if let Ok(is_paused) = is_paused(member).await {
-            on_read(is_paused);
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+        let is_concerned = leads || member.routes.system.is_local();
+        on_read(is_concerned && is_paused(member).await?);
+        Ok::<(), KvError>(())
+    };
+    worker.run_every(POLL_INTERVAL, look).await;
 }
 
 /// Whether rebalancing is paused, by the nearest replica.

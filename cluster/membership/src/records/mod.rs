@@ -19,6 +19,7 @@ use onefold_kv::{
     PutRequest, RangeRequest, TxnRequest, WatchRequest,
 };
 use onefold_node_core::records::{Change, Record, Records};
+use onefold_records::{Applied, Follower, follow};
 use onefold_transport::{RemoteCode, RemoteError};
 use onefold_types::{Feature, Revision};
 use onefold_worker::Worker;
@@ -32,9 +33,6 @@ pub const LEVEL_KEY: &str = "cluster/level";
 
 /// How long a read waits for the watch to bring the latest change, before it fetches the whole set.
 const WATCH_LAG_MAX: Duration = Duration::from_millis(250);
-
-/// Pause before a watch that failed is started again.
-pub const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Attempts at a change that others keep overtaking.
 const ATTEMPTS_MAX: u32 = 32;
@@ -218,37 +216,7 @@ impl<R: Record> WatchedRecords<R> {
 
     /// Keeps the copy current. Writes `first` if nobody has written to the set. Never ends.
     pub async fn watch(&self, first: Option<Change<R>>, worker: &Worker) {
-        loop {
-            if let Err(error) = self.watch_once(first.as_ref(), worker).await {
-                worker.fail(&error);
-                tracing::debug!("watching the cluster's {}: {error}", R::SUBJECT);
-            }
-            tokio::time::sleep(RETRY_PAUSE).await;
-        }
-    }
-
-    async fn watch_once(&self, first: Option<&Change<R>>, worker: &Worker) -> Outcome<R, ()> {
-        let (records, mut read_at) = self.fetch().await?;
-        if let Some(first) = first.filter(|_| records.next == 0) {
-            self.write(&records, Compared::NextKey, first).await?;
-            (_, read_at) = self.fetch().await?;
-        }
-        self.current.send_if_modified(|_| !self.is_read.swap(true, Ordering::AcqRel));
-        let request = WatchRequest {
-            key: R::PREFIX.into(),
-            range_end: range_end::<R>().into(),
-            from_revision: read_at.next(),
-            ..WatchRequest::default()
-        };
-        let mut watcher = self.kv.watch(request).await.map_err(kv_error::<R>)?;
-        worker.recover();
-        loop {
-            let batch = watcher.next().await.map_err(kv_error::<R>)?;
-            if batch.compacted.is_some() {
-                return Ok(());
-            }
-            self.apply(&batch.events)?;
-        }
+        follow(&*self.kv, SetFollower { set: self, first }, worker).await;
     }
 
     /// Applies all of the events to the copy, or none.
@@ -331,6 +299,39 @@ impl<R: Record> WatchedRecords<R> {
         success.push(Operation::Put(PutRequest::new(R::NEXT_KEY, next.to_string())));
         let txn = TxnRequest { compare: vec![unchanged(read, compared)], success, failure: vec![] };
         Ok(self.kv.txn(txn).await.map_err(kv_error::<R>)?.succeeded)
+    }
+}
+
+struct SetFollower<'a, R: Record> {
+    set: &'a WatchedRecords<R>,
+    first: Option<Change<R>>,
+}
+
+impl<R: Record> Follower for SetFollower<'_, R> {
+    type Error = RecordsError<R::Refused>;
+
+    fn watched(&self) -> WatchRequest {
+        WatchRequest {
+            key: R::PREFIX.into(),
+            range_end: range_end::<R>().into(),
+            ..WatchRequest::default()
+        }
+    }
+
+    async fn load(&mut self) -> Outcome<R, Revision> {
+        let set = self.set;
+        let (records, mut read_at) = set.fetch().await?;
+        if let Some(first) = self.first.as_ref().filter(|_| records.next == 0) {
+            set.write(&records, Compared::NextKey, first).await?;
+            (_, read_at) = set.fetch().await?;
+        }
+        set.current.send_if_modified(|_| !set.is_read.swap(true, Ordering::AcqRel));
+        Ok(read_at)
+    }
+
+    fn apply(&mut self, events: &[Event]) -> Outcome<R, Applied> {
+        self.set.apply(events)?;
+        Ok(Applied::Done)
     }
 }
 

@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use onefold_files_api::journal::{ChangeCause, ChangeCursor, ChangePage, FileChange, Gap};
+use onefold_retry::RetryPolicy;
 use onefold_types::Timestamp;
 use onefold_types::tagged::Record;
 use serde::{Deserialize, Serialize};
@@ -18,8 +19,9 @@ use serde::{Deserialize, Serialize};
 use crate::events::Event;
 use crate::rules::Rules;
 
-const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(15);
+/// The pauses between two requests to a receiver that fails.
+const RETRIES: RetryPolicy =
+    RetryPolicy::doubling(Duration::from_millis(100), Duration::from_secs(15));
 
 /// Why events are missing. Gaps that follow each other are announced as one, with the greatest cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -185,9 +187,9 @@ impl Delivery {
             self.page_end = self.changes[0].cursor.clone();
             self.is_at_journal_end = false;
         }
-        let factor = 2_u32.saturating_pow(self.failures);
+        let pause = RETRIES.pause(self.failures);
         self.failures = self.failures.saturating_add(1);
-        RETRY_PAUSE_MIN.saturating_mul(factor).min(RETRY_PAUSE_MAX)
+        pause
     }
 
     /// Gives up the record whose request has failed, and says whether there was one. That may be the announcement of

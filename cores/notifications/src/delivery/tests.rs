@@ -73,7 +73,7 @@ impl World {
         match &step {
             Step::Read(from) => return self.delivery.receive(self.page(from.row as usize)),
             _ if !is_accepted => {
-                assert!(self.delivery.fail() <= RETRY_PAUSE_MAX);
+                assert!(self.delivery.fail() <= RETRIES.longest());
                 assert!(self.delivery.changes.len() <= 1);
                 return;
             }

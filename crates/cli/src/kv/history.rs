@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use onefold_kv::limits::WATCH_BATCH_BYTES;
 use onefold_kv::{Kv, RangeRequest, WatchPoll, WatchRequest};
+use onefold_retry::RetryPolicy;
 use onefold_types::Revision;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
@@ -20,7 +21,6 @@ const POLL_WAIT: Duration = Duration::from_secs(2);
 
 /// How long to go on while no node answers, and the rest between two tries.
 const TIMEOUT: Duration = Duration::from_secs(60);
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// One change.
 #[derive(Serialize)]
@@ -46,12 +46,13 @@ pub async fn run(
     let mut watch = WatchRequest { from_revision: watch.from_revision.max(Revision(1)), ..watch };
     let mut out = BufWriter::new(std::io::stdout().lock());
     let mut until = Instant::now() + TIMEOUT;
+    let mut backoff = RetryPolicy::REQUEST.backoff();
     while watch.from_revision <= last {
         let poll =
             WatchPoll { watch: watch.clone(), wait: POLL_WAIT, bytes_max: WATCH_BATCH_BYTES };
         let batch = match kv.watch_poll(poll).await {
             Err(error) if error.is_worth_another_try() && Instant::now() < until => {
-                sleep(RETRY_PAUSE).await;
+                sleep(backoff.next_pause()).await;
                 continue;
             }
             batch => batch?,

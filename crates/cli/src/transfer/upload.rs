@@ -14,6 +14,7 @@ use onefold_files::{
     Attributes, Condition, CreateOptions, ErrorKind, FileInfo, FilePath, FileSystem, FilesError,
     FinishOptions, ListRequest, content_types,
 };
+use onefold_retry::RetryPolicy;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::local::Archived;
@@ -21,7 +22,6 @@ use super::{BUFFER_BYTES, Failures, Fidelity, Found, Meter, PARALLEL, Pair, all,
 
 /// How long a file is tried again after it last got further than before.
 const TIMEOUT: Duration = Duration::from_secs(30);
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// The metadata that says when a file was changed before it was stored: seconds since 1970, as rclone
 /// writes and reads them.
@@ -153,6 +153,7 @@ async fn upload_file(
 ) -> anyhow::Result<()> {
     let (mut give_up, mut sent_max) = (Instant::now() + TIMEOUT, 0);
     let shown = pair.local.display();
+    let mut backoff = RetryPolicy::REQUEST.backoff();
     loop {
         let cannot_read = || format!("cannot read {shown}");
         let source = tokio::fs::File::open(&pair.local).await.with_context(cannot_read)?;
@@ -177,7 +178,7 @@ async fn upload_file(
             }
             Err(error) => return Err(error.context(format!("cannot store {shown}"))),
         }
-        tokio::time::sleep(RETRY_PAUSE).await;
+        tokio::time::sleep(backoff.next_pause()).await;
     }
 }
 

@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use onefold_kv::{Buffered, Event, EventRef, Header, KvError, WatchBatch, Watcher};
+use onefold_retry::RetryPolicy;
 use onefold_types::Revision;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::sleep;
@@ -20,9 +21,9 @@ use crate::wakers::{ItemWaker, WakerSet};
 /// Watches of a stream that read history at once, or hold what they have read.
 const CATCHING_UP_MAX: usize = 2;
 
-/// First and longest pause before a replica that lacks the target revision is asked again.
-const LAG_PAUSE_MIN: Duration = Duration::from_millis(1);
-const LAG_PAUSE_MAX: Duration = Duration::from_millis(100);
+/// The pauses before a replica that lacks the target revision is asked again.
+const LAG_RETRIES: RetryPolicy =
+    RetryPolicy::doubling(Duration::from_millis(1), Duration::from_millis(100));
 
 /// What a watch has to say.
 #[derive(Debug, PartialEq, Eq)]
@@ -311,7 +312,7 @@ impl Wait {
 /// Reads on until there are events or `revision` is passed. It polls, because a revision without events for a
 /// watcher does not wake it.
 async fn advance(watcher: &mut dyn Watcher, revision: Revision) -> Result<WatchBatch, KvError> {
-    let mut pause = LAG_PAUSE_MIN;
+    let mut backoff = LAG_RETRIES.backoff();
     loop {
         let from = watcher.next_revision();
         let batch = watcher.catch_up().await?;
@@ -320,8 +321,7 @@ async fn advance(watcher: &mut dyn Watcher, revision: Revision) -> Result<WatchB
             return Ok(batch);
         }
         if next == from {
-            sleep(pause).await;
-            pause = LAG_PAUSE_MAX.min(2 * pause);
+            sleep(backoff.next_pause()).await;
         }
     }
 }

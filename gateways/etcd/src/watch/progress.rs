@@ -22,6 +22,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use onefold_kv::{Header, Kv, KvError};
+use onefold_retry::RetryPolicy;
 use onefold_types::Revision;
 use tokio::time::{self, Instant, Interval, MissedTickBehavior, Sleep};
 
@@ -32,9 +33,6 @@ use crate::gateway::current_header;
 
 /// Longest time for which a barrier holds events back.
 const HOLD_TIME_MAX: Duration = Duration::from_secs(1);
-
-/// Pause before a request that could not be answered is tried again.
-const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// The progress requests and notifications of one stream, one round at a time.
 pub(super) struct Progress {
@@ -234,7 +232,7 @@ impl Progress {
 
     fn defer(&mut self) {
         self.wanted.request = true;
-        self.phase = Phase::Deferred(Box::pin(time::sleep(RETRY_PAUSE)));
+        self.phase = Phase::Deferred(Box::pin(time::sleep(RetryPolicy::BACKGROUND.pause(0))));
     }
 }
 

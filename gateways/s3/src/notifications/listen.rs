@@ -19,6 +19,7 @@ use hyper::{Method, Uri};
 use onefold_files::VersionedFiles;
 use onefold_files::journal::{ChangeCursor, ChangesRequest};
 use onefold_notifications::{Filter, InvalidRules, Support};
+use onefold_retry::RetryPolicy;
 use parking_lot::Mutex;
 use s3s::route::S3Route;
 use s3s::{Body, S3Request, S3Response, S3Result, s3_error};
@@ -42,7 +43,6 @@ const ACCOUNT_LISTENERS_MAX: usize = 256;
 const PAGE_CHANGES_MAX: usize = 100;
 const PING_LINE: &str = "{\"Records\":null}\n";
 const PING_DEFAULT: Duration = Duration::from_secs(10);
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The listeners of one port.
 pub(crate) struct Listeners {
@@ -244,6 +244,7 @@ impl Listener {
     /// Nothing ends the stream. The client then connects again, and is told why.
     async fn next_lines(mut self) -> Option<(Bytes, Self)> {
         let ping_due = Instant::now() + self.ping;
+        let mut backoff = RetryPolicy::REQUEST.backoff();
         while let Some(wait) = ping_due.checked_duration_since(Instant::now()) {
             match self.read(wait).await {
                 Ok(lines) if lines.is_empty() => {}
@@ -254,7 +255,7 @@ impl Listener {
                 // A new connection would miss what happens during a failover.
                 Err(error) => {
                     tracing::debug!(%error, "a listener waits for its bucket");
-                    sleep(RETRY_PAUSE).await;
+                    sleep(backoff.next_pause()).await;
                 }
             }
         }

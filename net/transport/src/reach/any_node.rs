@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
+use onefold_retry::{Backoff, Doubt, FailedAttempts, RetryPolicy};
 use onefold_tls::Connector;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
@@ -15,10 +16,6 @@ use crate::call::{Exchange, RawRequest, RawResponse, ResponseFuture};
 use crate::{
     CallError, Class, Identity, IdentityCell, Limits, Method, Peers, RemoteCode, RemoteError,
 };
-
-/// Pause after every node has failed; doubled each round up to the longest.
-const PAUSE_MIN: Duration = Duration::from_millis(20);
-const PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// How long one of several nodes may take to greet.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -180,8 +177,9 @@ struct Tour<'a> {
     place: usize,
     timeout: Duration,
     failures: usize,
-    pause: Duration,
-    error: Option<CallError>,
+    /// The pauses after every node has failed.
+    backoff: Backoff,
+    failed: FailedAttempts<CallError>,
 }
 
 impl<'a> Tour<'a> {
@@ -194,8 +192,16 @@ impl<'a> Tour<'a> {
             Persistence::Within(time) => attempts.timeout.min(time),
             Persistence::AtLeast { .. } => attempts.timeout,
         };
-        let (began, place, pause) = (Instant::now(), nodes.preferred.load(Relaxed), PAUSE_MIN);
-        Ok(Self { nodes, attempts, began, place, timeout, failures: 0, pause, error: None })
+        Ok(Self {
+            nodes,
+            attempts,
+            began: Instant::now(),
+            place: nodes.preferred.load(Relaxed),
+            timeout,
+            failures: 0,
+            backoff: RetryPolicy::REQUEST.backoff(),
+            failed: FailedAttempts::default(),
+        })
     }
 
     fn answered(&self) {
@@ -211,8 +217,6 @@ impl<'a> Tour<'a> {
         {
             return Err(error);
         }
-        let earlier = self.error.take().filter(|earlier| doubt(earlier) > doubt(&error));
-        let error = earlier.unwrap_or(error);
         let count = self.nodes.addresses.len();
         let next = (self.place + 1) % count;
         // Another call may have found a better one meanwhile.
@@ -223,7 +227,7 @@ impl<'a> Tour<'a> {
         let ends_round = self.failures.is_multiple_of(count);
         let is_over = match self.attempts.persistence {
             Persistence::Within(time) => {
-                let pause = if ends_round { self.pause } else { Duration::ZERO };
+                let pause = if ends_round { self.backoff.peek() } else { Duration::ZERO };
                 self.timeout = self.timeout.min(time.saturating_sub(self.began.elapsed() + pause));
                 self.timeout.is_zero()
             }
@@ -232,23 +236,14 @@ impl<'a> Tour<'a> {
             }
         };
         if is_over {
-            return Err(error);
+            return Err(self.failed.give_up(doubt(&error), error));
         }
-        self.error = Some(error);
+        self.failed.record(doubt(&error), error);
         if ends_round {
-            sleep(self.pause).await;
-            self.pause = (2 * self.pause).min(PAUSE_MAX);
+            sleep(self.backoff.next_pause()).await;
         }
         Ok(())
     }
-}
-
-/// How little an error says about what became of the request.
-#[derive(PartialEq, PartialOrd)]
-enum Doubt {
-    Refused,
-    Unfinished,
-    Unanswered,
 }
 
 fn doubt(error: &CallError) -> Doubt {

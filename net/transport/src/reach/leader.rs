@@ -2,13 +2,10 @@
 
 use std::time::Duration;
 
+use onefold_retry::{Backoff, RetryPolicy};
 use onefold_types::{Leadership, NodeId};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
-
-/// Pause before another attempt when nothing is heard of a new leader; doubled up to the longest.
-const PAUSE_MIN: Duration = Duration::from_millis(5);
-const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// One request's search for the leader of a group: whom to ask, when to ask again, when to give up.
 /// What is asked, and which errors are worth another attempt, only the caller knows.
@@ -33,13 +30,15 @@ pub struct LeaderSearch {
     /// Who leads according to the node that was asked last.
     hint: Option<NodeId>,
     attempts: usize,
-    pause: Duration,
+    /// The pauses before another attempt when nothing is heard of a new leader.
+    backoff: Backoff,
 }
 
 impl LeaderSearch {
     /// A search that follows what this node hears of the group, and ends at `until`.
     pub fn new(leadership: watch::Receiver<Leadership>, until: Instant) -> Self {
-        Self { leadership, until, known: None, hint: None, attempts: 0, pause: PAUSE_MIN }
+        let backoff = RetryPolicy::ELECTION.backoff();
+        Self { leadership, until, known: None, hint: None, attempts: 0, backoff }
     }
 
     /// Waits until another attempt is worth it: not at all for the first one or after a hint, else for
@@ -50,11 +49,11 @@ impl LeaderSearch {
             return true;
         }
         if self.hint.is_none() {
+            let pause = self.backoff.next_pause();
             tokio::select! {
                 Ok(()) = self.leadership.changed() => {}
-                () = sleep_until((Instant::now() + self.pause).min(self.until)) => {}
+                () = sleep_until((Instant::now() + pause).min(self.until)) => {}
             }
-            self.pause = (2 * self.pause).min(PAUSE_MAX);
         }
         Instant::now() < self.until
     }

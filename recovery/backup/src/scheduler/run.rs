@@ -7,21 +7,18 @@ use crate::{BackupName, CreateOptions, Error, Meter, Repository};
 use onefold_admin::{BackupFailure, BackupSchedule, BackupSuccess, Retention};
 use onefold_authz::{Action, Agent, Denial, Principal, Request, Resource};
 use onefold_image::server::own_cluster;
-use onefold_kv::{
-    Compare, CompareResult, CompareTarget, Kv, LeaseGrantRequest, LeaseId, Operation, PutRequest,
-    TxnRequest,
-};
+use onefold_kv::{Compare, CompareResult, CompareTarget, Kv, Operation, TxnRequest};
 use onefold_membership::Membership;
+use onefold_records::LeaseLock;
 use onefold_transport::RemoteError;
 use onefold_types::{GroupId, Revision};
 use onefold_worker::Worker;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::sleep;
 
 use super::packers::Members;
 use super::{Found, POLL_INTERVAL, RUNNING, Record, SCHEDULE, Scheduler, now, read, unavailable};
 
 const LEASE: Duration = Duration::from_secs(10);
-const RENEW_INTERVAL: Duration = Duration::from_secs(1);
 
 fn is_due(member: &Membership, schedule: &BackupSchedule) -> bool {
     schedule.running_on.is_none() && schedule.next <= now(member)
@@ -52,52 +49,35 @@ async fn claim_and_run(scheduler: &Scheduler, worker: &Worker) -> Result<(), Rem
     let found =
         read(member, false).await?.filter(|found| is_due(member, &found.schedule(now(member))));
     let Some(Found { mut record, revision, owner, .. }) = found else { return Ok(()) };
-    let granted = Instant::now();
-    let request = LeaseGrantRequest { id: LeaseId::NONE, ttl_seconds: LEASE.as_secs() as i64 };
-    let lease = member.system.lease_grant(request).await.map_err(unavailable)?.id;
-    let put_if_unchanged = async |put: PutRequest, also: Option<Compare>| {
-        let target = CompareTarget::ModRevision(revision.get() as i64);
-        let unchanged = Compare::new(SCHEDULE, CompareResult::Equal, target);
-        let compare = also.into_iter().chain([unchanged]).collect();
-        let txn = TxnRequest { compare, success: vec![Operation::Put(put)], failure: Vec::new() };
-        member.system.txn(txn).await.map(|answer| answer.succeeded).map_err(unavailable)
+    let target = CompareTarget::ModRevision(revision.get() as i64);
+    let unchanged = vec![Compare::new(SCHEDULE, CompareResult::Equal, target)];
+    let holder = member.id.to_string();
+    let lock = LeaseLock::try_acquire(&member.system, RUNNING, holder, LEASE, unchanged.clone());
+    let Some(lock) = lock.await.map_err(unavailable)? else { return Ok(()) };
+    let ended = tokio::select! {
+        () = run(scheduler, &mut record, owner.as_ref(), worker) => Ok(()),
+        () = lock.keep_until_lost() => Err("its lease was lost"),
+        () = until_changed(member, revision) => Err("the schedule was changed"),
     };
-    let claim = PutRequest { lease, ..PutRequest::new(RUNNING, member.id.to_string()) };
-    if put_if_unchanged(claim, Some(Compare::absent(RUNNING))).await? {
-        let ended = tokio::select! {
-            () = run(scheduler, &mut record, owner.as_ref(), worker) => Ok(()),
-            why = hold(member, lease, granted, revision) => Err(why),
-        };
-        match ended {
-            Ok(()) => drop(put_if_unchanged(record.put(), None).await?),
-            Err(why) => tracing::warn!("the scheduled backup is given up here: {why}"),
+    match ended {
+        Ok(()) => {
+            let success = vec![Operation::Put(record.put())];
+            let outcome = TxnRequest { compare: unchanged, success, failure: Vec::new() };
+            member.system.txn(outcome).await.map_err(unavailable)?;
         }
+        Err(why) => tracing::warn!("the scheduled backup is given up here: {why}"),
     }
-    member.system.lease_revoke(lease).await.map(drop).map_err(unavailable)
+    lock.release().await.map_err(unavailable)
 }
 
-/// Keeps the lease alive; returns when the run has to end, before the lease can have run out.
-async fn hold(
-    member: &Membership,
-    lease: LeaseId,
-    mut renewed: Instant,
-    revision: Revision,
-) -> &'static str {
+/// Returns when the schedule is no longer that of `revision`.
+async fn until_changed(member: &Membership, revision: Revision) {
     loop {
-        let renew = async {
-            sleep(RENEW_INTERVAL).await;
-            (Instant::now(), member.system.lease_keep_alive(lease).await)
-        };
-        match timeout_at(renewed + LEASE - RENEW_INTERVAL, renew).await {
-            Ok((asked, Ok(answer))) if answer.ttl_seconds > 0 => renewed = asked,
-            Ok((_, Err(_))) => {}
-            Ok(_) | Err(_) => return "its lease was lost",
-        }
-        if read(member, true)
-            .await
-            .is_ok_and(|found| found.is_none_or(|it| it.revision != revision))
+        sleep(POLL_INTERVAL).await;
+        if let Ok(found) = read(member, true).await
+            && found.is_none_or(|found| found.revision != revision)
         {
-            return "the schedule was changed";
+            return;
         }
     }
 }

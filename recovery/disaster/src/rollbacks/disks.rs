@@ -7,7 +7,7 @@ use std::time::Duration;
 use onefold_admin::Rollback;
 use onefold_replica::{Group, ReplicaError, Watermark};
 use onefold_types::{ClusterId, Feature, GroupId, LogIndex, NodeId};
-use onefold_worker::Worker;
+use onefold_worker::{Routine, Worker};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
@@ -38,16 +38,39 @@ struct Progress {
     written: Vec<LogIndex>,
 }
 
+struct DiskRounds<'a> {
+    detector: &'a RollbackDetector,
+    progress: Progress,
+    pause: Duration,
+}
+
+impl Routine for DiskRounds<'_> {
+    type Error = CheckError;
+
+    async fn wait_for_work(&mut self) {
+        sleep(self.pause).await;
+    }
+
+    async fn work(&mut self) -> Result<(), CheckError> {
+        let outcome = self.detector.advance_disks(&mut self.progress).await;
+        let is_writing =
+            self.detector.disks.keeps_watermarks() && self.progress.unaccepted.is_empty();
+        self.pause = if is_writing { ROUND_INTERVAL } else { IDLE_INTERVAL };
+        outcome
+    }
+}
+
 impl RollbackDetector {
     /// Checks the watermarks of each disk that comes into service, and then keeps them current. Never ends.
     pub async fn watch_disks(&self, worker: &Worker) {
         self.member.level.until_has(Feature::ForkDetection).await;
-        let mut progress = Progress::default();
-        loop {
-            worker.record(&self.advance_disks(&mut progress).await);
-            let is_writing = self.disks.keeps_watermarks() && progress.unaccepted.is_empty();
-            sleep(if is_writing { ROUND_INTERVAL } else { IDLE_INTERVAL }).await;
-        }
+        worker
+            .run(DiskRounds {
+                detector: self,
+                progress: Progress::default(),
+                pause: Duration::ZERO,
+            })
+            .await;
     }
 
     async fn advance_disks(&self, progress: &mut Progress) -> Result<(), CheckError> {

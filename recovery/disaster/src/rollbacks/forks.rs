@@ -10,7 +10,7 @@ use onefold_membership::Membership;
 use onefold_replica::{Group, LogSummary, ReplicaError};
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use onefold_types::{GroupId, NodeId};
-use onefold_worker::Worker;
+use onefold_worker::{Routine, Worker};
 use tokio::time::{Instant, sleep};
 
 use super::{CheckError, RollbackDetector, records};
@@ -52,13 +52,13 @@ impl RollbackDetector {
     pub async fn probe_silent_voters(&self, worker: &Worker) {
         let system = self.member.group(GroupId::SYSTEM);
         let lives = self.member.host.lives();
-        loop {
-            sleep(ROUND_INTERVAL).await;
+        let probe_all = || async {
             let mut silent = system.status().voters;
             silent.retain(|node| lives.borrow().get(node).is_some_and(|life| life.is_down));
             let probes = join_all(silent.into_iter().map(|node| self.probe(&system, node))).await;
-            worker.record(&Result::<(), _>::from_iter(probes));
-        }
+            Result::<(), _>::from_iter(probes)
+        };
+        worker.run_every(ROUND_INTERVAL, probe_all).await;
     }
 
     async fn probe(&self, system: &Group, node: NodeId) -> Result<(), ReplicaError> {
@@ -69,11 +69,7 @@ impl RollbackDetector {
 
     /// Records each node that turns out to hold another history, so that no restart forgets it. Never ends.
     pub async fn record_forks(&self, worker: &Worker) {
-        let mut progress = Progress::default();
-        loop {
-            sleep(ROUND_INTERVAL).await;
-            worker.record(&self.update_fork_records(&mut progress).await);
-        }
+        worker.run(ForkRounds { detector: self, progress: Progress::default() }).await;
     }
 
     async fn update_fork_records(&self, progress: &mut Progress) -> Result<(), CheckError> {
@@ -110,4 +106,21 @@ struct Progress {
     led_since: Option<Instant>,
     /// Whether this node has made sure that it is not on record itself.
     is_cleared: bool,
+}
+
+struct ForkRounds<'a> {
+    detector: &'a RollbackDetector,
+    progress: Progress,
+}
+
+impl Routine for ForkRounds<'_> {
+    type Error = CheckError;
+
+    async fn wait_for_work(&mut self) {
+        sleep(ROUND_INTERVAL).await;
+    }
+
+    async fn work(&mut self) -> Result<(), CheckError> {
+        self.detector.update_fork_records(&mut self.progress).await
+    }
 }

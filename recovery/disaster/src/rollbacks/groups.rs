@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use onefold_replica::Group;
 use onefold_types::{Feature, GroupId, LogIndex, Revision};
-use onefold_worker::Worker;
+use onefold_worker::{Routine, Worker};
 use tokio::time::sleep;
 
 use super::{CheckError, RollbackDetector, records};
@@ -25,15 +25,28 @@ struct Progress {
     swept: Revision,
 }
 
+struct GroupRounds<'a> {
+    detector: &'a RollbackDetector,
+    progress: Progress,
+}
+
+impl Routine for GroupRounds<'_> {
+    type Error = CheckError;
+
+    async fn wait_for_work(&mut self) {
+        sleep(ROUND_INTERVAL).await;
+    }
+
+    async fn work(&mut self) -> Result<(), CheckError> {
+        self.detector.advance_watermarks(&mut self.progress).await
+    }
+}
+
 impl RollbackDetector {
     /// Keeps the watermarks of the groups that this node leads. Never ends.
     pub async fn watch_groups(&self, worker: &Worker) {
         self.member.level.until_has(Feature::ForkDetection).await;
-        let mut progress = Progress::default();
-        loop {
-            sleep(ROUND_INTERVAL).await;
-            worker.record(&self.advance_watermarks(&mut progress).await);
-        }
+        worker.run(GroupRounds { detector: self, progress: Progress::default() }).await;
     }
 
     async fn advance_watermarks(&self, progress: &mut Progress) -> Result<(), CheckError> {

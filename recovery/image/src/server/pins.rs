@@ -165,22 +165,19 @@ pub(super) async fn hold(server: &ImageServer, id: u64, mut nodes: Vec<NodeId>, 
 
 /// Keeps the bytes of files that were removed since an image was taken. Never ends.
 pub(super) async fn retain_chunks(server: &ImageServer, worker: &Worker) {
-    loop {
-        tokio::time::sleep(RETAIN_INTERVAL).await;
+    let retain = || async {
         let namespace = |pinned: &Pinned| pinned.views.get(&GroupId::NAMESPACE).cloned();
         let views: Vec<_> = server.pins.all().values().filter_map(namespace).collect();
-        if views.is_empty() {
-            worker.recover();
-        }
+        let mut outcome = Ok(());
         for view in views {
-            let _busy = worker.busy();
-            let kept = server.files.keep_all_of(view).await;
-            worker.record(&kept);
-            if let Err(error) = kept {
+            if let Err(error) = server.files.keep_all_of(view).await {
                 tracing::warn!(
                     "an image may lose files that were removed since it was taken: {error}"
                 );
+                outcome = Err(error);
             }
         }
-    }
+        outcome
+    };
+    worker.run_every(RETAIN_INTERVAL, retain).await;
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use onefold_retry::RetryPolicy;
 use tokio::time::{Instant, sleep};
 
 use super::journal::{ChangeCursor, ChangePage, ChangesRequest, WAIT_MAX};
@@ -9,7 +10,6 @@ use super::{FileSystem, FilesError};
 
 /// How long one call goes on while no node can answer, and the pause between two attempts.
 const PATIENCE: Duration = Duration::from_secs(60);
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Reads the changes of a bucket in their order, a page at a time.
 #[derive(Clone, Debug)]
@@ -32,6 +32,7 @@ impl ChangeFollower {
     /// Those of [`FileSystem::changes`]; passing ones only when they have lasted for a minute.
     pub async fn next_page(&mut self, files: &dyn FileSystem) -> Result<ChangePage, FilesError> {
         let until = Instant::now() + PATIENCE;
+        let mut backoff = RetryPolicy::REQUEST.backoff();
         loop {
             match files.changes(self.request.clone()).await {
                 Ok(page) => {
@@ -39,7 +40,7 @@ impl ChangeFollower {
                     return Ok(page);
                 }
                 Err(error) if Self::may_pass(&error) && Instant::now() < until => {
-                    sleep(RETRY_PAUSE).await;
+                    sleep(backoff.next_pause()).await;
                 }
                 Err(error) => return Err(error),
             }

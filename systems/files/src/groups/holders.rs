@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use onefold_files_namespace::{Found, Lookup, ROOT};
 use onefold_replica::{Consistency, Route};
+use onefold_retry::RetryPolicy;
 use onefold_transport::{Batcher, CallError, Class, Method, Peers, RemoteCode, methods};
 use onefold_types::{GroupId, LogIndex, NodeId, SessionTag};
 use onefold_worker::spawn;
@@ -21,9 +22,6 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::api::limits::KEY_BYTES_MAX;
 use crate::api::{FilesError, Request};
 use crate::content::class;
-
-/// Pause after every holder has failed to answer.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// How long one holder is waited for before the next is asked. Nobody watches the holders of a further group for
 /// this node, so only a call finds out that one hangs.
@@ -215,6 +213,7 @@ impl Holders {
             let mut holders = holders.to_vec();
             holders.rotate_left(start.unwrap_or(0));
             holders.sort_by_cached_key(|holder| self.peers.is_slow(*holder));
+            let mut backoff = RetryPolicy::ELECTION.backoff();
             while Instant::now() < until {
                 for &holder in &holders {
                     let left = until.saturating_duration_since(Instant::now());
@@ -242,7 +241,7 @@ impl Holders {
                         }
                     }
                 }
-                sleep(RETRY_PAUSE).await;
+                sleep(backoff.next_pause()).await;
             }
             Err(FilesError::Unavailable { reason: format!("the group {}: {reason}", self.id) })
         };

@@ -9,7 +9,7 @@ use futures::future::join_all;
 use onefold_files_client::router::{Auditor, Balancer, Graces, Groups, Upkeep};
 use onefold_files_namespace::{Query, ROOT};
 use onefold_types::GroupId;
-use onefold_worker::Worker;
+use onefold_worker::{Routine, Worker};
 use tokio::time::sleep;
 
 use super::{NamespaceGroups, census, full, load};
@@ -32,10 +32,12 @@ pub(crate) struct Workers {
 
 /// Never ends.
 pub(crate) async fn run(groups: Arc<NamespaceGroups>, graces: Graces, workers: Workers) {
+    let balancing =
+        Balancing { groups: &groups, balancer: Balancer::default(), pause: Balancer::INTERVAL };
     tokio::join!(
-        end_transfers(&groups, &workers.transfers),
+        workers.transfers.run(TransferRecovery { groups: &groups, upkeeps: BTreeMap::new() }),
         tidy(&groups, graces, &workers.tidying),
-        balance(&groups, &workers.balancer),
+        workers.balancer.run(balancing),
         audit(&groups, graces, &workers.audit),
         census::run(&groups, &workers.census),
         load::report(&groups),
@@ -43,35 +45,48 @@ pub(crate) async fn run(groups: Arc<NamespaceGroups>, graces: Graces, workers: W
     );
 }
 
-async fn end_transfers(groups: &NamespaceGroups, worker: &Worker) {
-    let mut upkeeps = BTreeMap::<GroupId, Upkeep>::new();
-    loop {
-        sleep(if groups.has_several() { Upkeep::INTERVAL } else { TIDY_INTERVAL }).await;
-        let rounds = groups.led().into_iter().map(|(access, replica)| {
+/// Ends the transfers whose node has died, in each group that this node leads.
+struct TransferRecovery<'a> {
+    groups: &'a NamespaceGroups,
+    upkeeps: BTreeMap<GroupId, Upkeep>,
+}
+
+impl Routine for TransferRecovery<'_> {
+    type Error = FilesError;
+
+    async fn wait_for_work(&mut self) {
+        sleep(if self.groups.has_several() { Upkeep::INTERVAL } else { TIDY_INTERVAL }).await;
+    }
+
+    async fn work(&mut self) -> Result<(), FilesError> {
+        let groups = self.groups;
+        let mut rounds = Vec::new();
+        for (access, replica) in groups.led() {
             let group = access.id();
-            let mut upkeep = upkeeps.remove(&group).unwrap_or_else(|| Upkeep::new(group));
+            let mut upkeep = self.upkeeps.remove(&group).unwrap_or_else(|| Upkeep::new(group));
             let state = Query(&replica.view()).group_state();
-            async move {
+            rounds.push(async move {
                 let ended = async { upkeep.end_stalled(groups.router(), state?).await }.await;
                 ((group, upkeep), ended)
-            }
-        });
+            });
+        }
         let outcomes: Vec<_>;
-        (upkeeps, outcomes) = join_all(Vec::from_iter(rounds)).await.into_iter().unzip();
-        worker.record(&outcomes.into_iter().collect::<Result<(), FilesError>>());
+        (self.upkeeps, outcomes) = join_all(rounds).await.into_iter().unzip();
+        outcomes.into_iter().collect()
     }
 }
 
 async fn tidy(groups: &NamespaceGroups, graces: Graces, worker: &Worker) {
-    loop {
-        sleep(TIDY_INTERVAL).await;
+    let round = || async {
         let mut outcome = Ok(());
-        for (access, replica) in groups.led().into_iter().filter(|(it, _)| it.id() != ROOT) {
+        for (access, replica) in groups.led().into_iter().filter(|(access, _)| access.id() != ROOT)
+        {
             let view = || replica.view();
             outcome = outcome.and(Upkeep::tidy(groups.router(), access.id(), &view, graces).await);
         }
-        worker.record(&outcome);
-    }
+        outcome
+    };
+    worker.run_every(TIDY_INTERVAL, round).await;
 }
 
 /// The groups beside the root that are formed, and whether the operator wants buckets there.
@@ -80,25 +95,34 @@ fn formed(groups: &NamespaceGroups) -> Vec<(GroupId, bool)> {
     places.iter().filter_map(|place| Some((place.group, place.is_wanted?))).collect()
 }
 
-async fn balance(groups: &NamespaceGroups, worker: &Worker) {
-    let (mut balancer, mut pause) = (Balancer::default(), Balancer::INTERVAL);
-    loop {
-        sleep(std::mem::replace(&mut pause, Balancer::INTERVAL)).await;
+/// Moves buckets between groups while this node leads the root.
+struct Balancing<'a> {
+    groups: &'a NamespaceGroups,
+    balancer: Balancer,
+    pause: Duration,
+}
+
+impl Routine for Balancing<'_> {
+    type Error = FilesError;
+
+    async fn wait_for_work(&mut self) {
+        sleep(std::mem::replace(&mut self.pause, Balancer::INTERVAL)).await;
+    }
+
+    async fn work(&mut self) -> Result<(), FilesError> {
+        let groups = self.groups;
         let is_due = groups.has_several() && !groups.is_balancing_paused.load(Ordering::Relaxed);
-        let Some(root) = groups.root.led().filter(|_| is_due) else {
-            worker.recover();
-            continue;
-        };
-        let _busy = worker.busy();
+        let Some(root) = groups.root.led().filter(|_| is_due) else { return Ok(()) };
         // For the metrics, which cannot wait for an answer.
         groups.ask_voters().await;
-        let outcome = balancer
-            .round(groups.router(), root.view(), &formed(groups), &groups.load.rates())
-            .await;
-        if matches!(outcome, Ok((1.., _))) {
-            pause = BUSY_INTERVAL;
+        let formed = formed(groups);
+        let rates = groups.load.rates();
+        let (moved, failure) =
+            self.balancer.round(groups.router(), root.view(), &formed, &rates).await?;
+        if moved > 0 {
+            self.pause = BUSY_INTERVAL;
         }
-        worker.record(&outcome.and_then(|(_, failure)| failure.map_or(Ok(()), Err)));
+        failure.map_or(Ok(()), Err)
     }
 }
 
@@ -118,6 +142,7 @@ async fn audit(groups: &NamespaceGroups, graces: Graces, worker: &Worker) {
                 .await;
         if groups.now() >= next_round {
             next_round = groups.now() + Auditor::INTERVAL;
+            let _busy = worker.busy();
             outcome = outcome.and(auditor.round(groups.router(), root.view()).await);
             worker.record(&outcome);
         } else if let Err(error) = outcome {

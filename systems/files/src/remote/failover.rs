@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use onefold_retry::{Doubt, FailedAttempts, RetryPolicy};
 use onefold_transport::{AnyNode, Attempts, Class, Method, Persistence, RemoteCode};
 use tokio::time::Instant;
 
@@ -18,10 +19,7 @@ pub(super) const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Most attempts at one step that fail although a node answers.
-const ATTEMPTS_MAX: usize = 3;
-
-/// The pause after a failed attempt.
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
+const ATTEMPTS_MAX: u32 = 3;
 
 /// How a call of a transfer that is under way is tried.
 pub(super) const TRANSFER: Attempts = Attempts {
@@ -69,24 +67,22 @@ impl Failover {
         attempts: Attempts,
         make_former: fn(&mut M::Request) -> bool,
     ) -> Result<(T, Bytes), FilesError> {
-        let (mut retries, mut doubt) = (Retries::new(), None);
+        let mut retries = Retries::new();
+        let mut failed = FailedAttempts::default();
         loop {
             let nodes = self.nodes();
             let asked =
                 ask_any_release::<M>(&nodes, &mut request, body.clone(), attempts, make_former);
-            // That nobody carries it out now says nothing about the attempt before.
-            let reply = asked.await.map_err(|error| doubt.take().unwrap_or(error))?;
+            let reply = asked.await.map_err(|error| failed.give_up(doubt(&error), error))?;
             let error = match reply.response {
                 Err(error) if is_transient(&error) => error,
                 answer => return Ok((answer?, reply.body)),
             };
-            if error.kind() == ErrorKind::Unknown {
-                doubt = Some(error.clone());
-            }
             self.demote(&nodes.addresses()[reply.place]);
             if !retries.pause().await {
-                return Err(doubt.unwrap_or(error));
+                return Err(failed.give_up(doubt(&error), error));
             }
+            failed.record(doubt(&error), error);
         }
     }
 
@@ -107,10 +103,14 @@ pub(super) fn is_transient(error: &FilesError) -> bool {
     error.is_retryable() || error.kind() == ErrorKind::Unknown
 }
 
+fn doubt(error: &FilesError) -> Doubt {
+    if error.kind() == ErrorKind::Unknown { Doubt::Unfinished } else { Doubt::Refused }
+}
+
 /// Bounds the attempts at one step of a transfer.
 pub(super) struct Retries {
     began: Instant,
-    failures: usize,
+    failures: u32,
 }
 
 impl Retries {
@@ -125,7 +125,7 @@ impl Retries {
         let may_retry = self.failures == 1
             || self.failures < ATTEMPTS_MAX && self.began.elapsed() < RETRY_TIMEOUT;
         if may_retry {
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(RetryPolicy::BACKGROUND.pause(self.failures - 1)).await;
         }
         may_retry
     }

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
+use onefold_retry::RetryPolicy;
 use onefold_transport::Refusal::Untrusted;
 use onefold_transport::{Attempts, CallError, Class, Method, RemoteCode};
 use onefold_types::Timestamp;
@@ -24,8 +25,6 @@ use crate::mount::{
     MountCommand, MountId, Mounts, Nanos, Operation, Outcome, Question, Refusal, Token,
 };
 use crate::sessions::Once;
-
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Longer than most changes of a leader take.
 const HEDGE_DELAY: Duration = Duration::from_secs(3);
@@ -75,6 +74,7 @@ async fn persist<T, F: Future<Output = Result<T, MountError>>>(
     attempt: impl Fn() -> F,
 ) -> Result<T, MountError> {
     let attempts = async {
+        let mut backoff = RetryPolicy::ELECTION.backoff();
         loop {
             match attempt().await {
                 Err(MountError::Files(error)) if is_transient(&error) => {
@@ -82,7 +82,7 @@ async fn persist<T, F: Future<Output = Result<T, MountError>>>(
                 }
                 answer => return answer,
             }
-            sleep(RETRY_PAUSE).await;
+            sleep(backoff.next_pause()).await;
         }
     };
     timeout(time, attempts).await.unwrap_or(Err(MountError::Unanswered(time)))

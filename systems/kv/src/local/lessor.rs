@@ -11,6 +11,7 @@ use std::time::Duration;
 use onefold_kv_core::leader::{Inherited, LeaderCommand, TICK};
 use onefold_kv_core::store::Answer;
 use onefold_replica::Group;
+use onefold_retry::RetryPolicy;
 use onefold_types::Term;
 use onefold_worker::Worker;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -23,9 +24,6 @@ const EXPIRIES_PER_TICK_MAX: usize = 200;
 
 /// Leases whose time is noted in one tick at most, in one command.
 const NOTES_PER_TICK_MAX: usize = 1000;
-
-/// How long to wait after a proposal failed.
-const RETRY: Duration = Duration::from_millis(100);
 
 /// Runs until it is aborted. `note_interval` is the time after which what a lease has left is noted.
 pub(super) async fn run(
@@ -53,10 +51,11 @@ pub(super) async fn run(
 
 /// Keeps the book of a term. Dropped when leadership changes.
 async fn lead(group: &Group, shared: &Shared, term: Term, worker: &Worker) {
+    let mut backoff = RetryPolicy::ELECTION.backoff();
     while let Err(error) = propose(group, LeaderCommand::lead(term)).await {
         worker.fail(&error);
         tracing::debug!(group = %group.id(), %term, %error, "announcing the lessor failed");
-        sleep(RETRY).await;
+        sleep(backoff.next_pause()).await;
     }
     match Inherited::read(&group.view()) {
         Ok(leases) => shared.book().complete(leases, shared.now()),
@@ -130,7 +129,7 @@ async fn expire(group: &Group, shared: &Shared, id: LeaseId, term: Term, worker:
         Ok(_) => shared.book().ended(id),
         Err(error) => {
             tracing::debug!(group = %group.id(), lease = %id, %error, "expiring a lease failed");
-            sleep(RETRY).await;
+            sleep(RetryPolicy::ELECTION.longest()).await;
         }
     }
 }

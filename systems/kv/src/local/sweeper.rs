@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use onefold_kv_core::leader::LeaderCommand;
 use onefold_replica::Group;
+use onefold_retry::RetryPolicy;
 use onefold_worker::Worker;
 use tokio::time::sleep;
 
@@ -17,13 +18,11 @@ const EVENTS_PER_STEP: u32 = 512;
 /// Rest between two steps, which belongs to the clients' writes.
 const REST: Duration = Duration::from_millis(2);
 
-/// Rest after a failed step.
-const RETRY: Duration = Duration::from_millis(500);
-
 /// Runs until it is aborted.
 pub(super) async fn run(group: Group, shared: Arc<Shared>, worker: Worker) {
     let mut busy = None;
     let mut leadership = group.leadership();
+    let mut backoff = RetryPolicy::BACKGROUND.backoff();
     loop {
         let is_due = shared.position().sweep_is_due;
         if is_due && leadership.borrow_and_update().is_self {
@@ -32,10 +31,13 @@ pub(super) async fn run(group: Group, shared: Arc<Shared>, worker: Worker) {
             let outcome = group.propose(step.encode(), None, REQUEST_TIMEOUT).await;
             worker.record(&outcome);
             let rest = match outcome {
-                Ok(_) => REST,
+                Ok(_) => {
+                    backoff.reset();
+                    REST
+                }
                 Err(error) => {
                     tracing::debug!(group = %group.id(), %error, "a step of compaction failed");
-                    RETRY
+                    backoff.next_pause()
                 }
             };
             sleep(rest).await;

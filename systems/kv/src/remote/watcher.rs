@@ -3,15 +3,13 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use onefold_retry::RetryPolicy;
 use onefold_types::Revision;
 use tokio::time::{Instant, sleep};
 
 use super::client::RemoteKv;
 use crate::limits::{WATCH_BATCH_BYTES, WATCH_WAIT_MAX};
 use crate::{Header, KvError, WatchBatch, WatchPoll, WatchRequest, Watcher};
-
-/// Rest after a poll that no node answered.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// How long a watcher goes on without an answer of any node.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(600);
@@ -61,13 +59,14 @@ impl PollWatcher {
             return Ok(self.take(first));
         }
         let until = Instant::now() + RETRY_TIMEOUT;
+        let mut backoff = RetryPolicy::REQUEST.backoff();
         loop {
             match self.kv.poll(WatchPoll { wait, ..self.poll.clone() }).await {
                 Ok(batch) => return Ok(self.take(batch)),
                 // The next poll begins where the last answer ended: nothing is missed.
                 Err(error) if error.is_worth_another_try() && Instant::now() < until => {
                     tracing::debug!(%error, "a watch goes on with another node");
-                    sleep(RETRY_PAUSE).await;
+                    sleep(backoff.next_pause()).await;
                 }
                 Err(error) => return Err(error),
             }

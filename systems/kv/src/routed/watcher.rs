@@ -5,6 +5,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use onefold_retry::RetryPolicy;
 use onefold_types::Revision;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -15,8 +16,6 @@ use crate::{
     Buffered, EventSink, Header, KvError, LocalKv, WatchBatch, WatchPoll, WatchRequest, Watcher,
 };
 
-/// Pause before the new route is tried again, and for how long it is.
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl RoutedKv {
@@ -95,6 +94,7 @@ impl RoutedWatcher {
     /// succeeded, so the future may be dropped.
     async fn follow_route(&mut self) -> Result<(), KvError> {
         let until = Instant::now() + RETRY_TIMEOUT;
+        let mut backoff = RetryPolicy::REQUEST.backoff();
         while self.is_stale() {
             let (route, from_revision) = (self.kv.route(), self.current.next_revision());
             if self.subscribe() {
@@ -113,7 +113,7 @@ impl RoutedWatcher {
                     self.loads = loads;
                 }
                 Err(error) if error.is_worth_another_try() && Instant::now() < until => {
-                    sleep(RETRY_PAUSE).await;
+                    sleep(backoff.next_pause()).await;
                 }
                 Err(error) => return Err(error),
             }

@@ -12,11 +12,12 @@ use onefold_files::{
     Condition, CreateOptions, ErrorKind, FilePath, FileReader, FileSystem, FileWriter, FilesError,
     FinishOptions,
 };
+use onefold_retry::RetryPolicy;
 use onefold_worker::boxed;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
-use tokio::time::{Duration, Instant, sleep};
+use tokio::time::{Instant, sleep};
 
 use super::{InputFile, OutputFile, Pieces, TaskError, TaskFiles};
 use crate::api::limits::FILES_RETRY_TIMEOUT;
@@ -27,10 +28,6 @@ const PIECES_AHEAD: usize = 2;
 
 /// Files of a split that are opened at once.
 const OPENS_MAX: usize = 32;
-
-/// First pause before something is tried again; it doubles up to [`RETRY_PAUSE_MAX`].
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// The files of a cluster, and where one job's attempts write.
 pub(crate) struct ClusterFiles {
@@ -189,13 +186,12 @@ where
     F: Future<Output = Result<T, FilesError>>,
 {
     let deadline = Instant::now() + FILES_RETRY_TIMEOUT;
-    let mut pause = RETRY_PAUSE;
+    let mut backoff = RetryPolicy::BACKGROUND.backoff();
     loop {
         match attempt().await {
             Err(error) if error.is_retryable() && Instant::now() < deadline => {
                 tracing::debug!(%error, "trying again");
-                sleep(pause).await;
-                pause = (pause * 2).min(RETRY_PAUSE_MAX);
+                sleep(backoff.next_pause()).await;
             }
             result => return result,
         }
@@ -257,6 +253,7 @@ async fn pump(
     let end = range.end.min(reader.info().size);
     let mut position = range.start;
     let mut retry_until = Instant::now() + FILES_RETRY_TIMEOUT;
+    let mut backoff = RetryPolicy::REQUEST.backoff();
     while position < end {
         let mut stream = reader.read(position..end);
         let interruption = loop {
@@ -277,7 +274,7 @@ async fn pump(
             }
         };
         let retried = if interruption.is_retryable() && Instant::now() < retry_until {
-            sleep(RETRY_PAUSE).await;
+            sleep(backoff.next_pause()).await;
             open(&source.files, &source.path, &source.etag).await
         } else {
             Err(interruption)

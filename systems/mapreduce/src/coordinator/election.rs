@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use onefold_kv::{
-    Compare, CompareResult, CompareTarget, DeleteRangeRequest, Kv, KvError, LeaseGrantRequest,
-    LeaseId, Operation, PutRequest, TxnRequest,
+    Compare, CompareResult, CompareTarget, DeleteRangeRequest, Kv, KvError, Operation, TxnRequest,
 };
+use onefold_records::LeaseLock;
 use onefold_worker::{Worker, boxed};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -140,34 +140,16 @@ impl Candidate {
     }
 
     async fn campaign(&self) -> Result<(), KvError> {
-        let ttl_seconds = self.context.timing.lease_seconds;
-        let granted = Instant::now();
-        let request = LeaseGrantRequest { id: LeaseId::NONE, ttl_seconds };
-        let lease = self.kv().lease_grant(request).await?.id;
-        let elected = self.stand(lease).await;
-        if let Ok(Some(epoch)) = elected {
-            self.lead(epoch, lease, granted).await;
-        }
-        // Whether elected, beaten or stopped: the lease is of no more use.
-        self.kv().lease_revoke(lease).await?;
-        elected.map(|_| ())
+        let ttl = Duration::from_secs(self.context.timing.lease_seconds.unsigned_abs());
+        let record = encode(&CoordinatorRecord { node: self.context.node });
+        let lock = LeaseLock::try_acquire(self.kv(), COORDINATOR, record, ttl, Vec::new()).await?;
+        let Some(lock) = lock else { return Ok(()) };
+        self.lead(&lock).await;
+        lock.release().await
     }
 
-    /// The epoch, if this candidate is elected.
-    async fn stand(&self, lease: LeaseId) -> Result<Option<u64>, KvError> {
-        let record = CoordinatorRecord { node: self.context.node };
-        let mut put = PutRequest::new(COORDINATOR, encode(&record));
-        put.lease = lease;
-        let request = TxnRequest {
-            compare: vec![Compare::absent(COORDINATOR)],
-            success: vec![Operation::Put(put)],
-            failure: Vec::new(),
-        };
-        let response = self.kv().txn(request).await?;
-        Ok(response.succeeded.then(|| response.header.revision.get()))
-    }
-
-    async fn lead(&self, epoch: u64, lease: LeaseId, granted: Instant) {
+    async fn lead(&self, lock: &LeaseLock<'_>) {
+        let epoch = lock.revision().get();
         let node = self.context.node;
         tracing::info!(%node, epoch, "this node coordinates the jobs now");
         let _busy = self.worker.busy();
@@ -177,30 +159,11 @@ impl Candidate {
         let term = Term::new(self.context.clone(), epoch);
         let why = tokio::select! {
             () = self.stop.cancelled() => "it is stopping",
-            () = self.keep_lease_alive(lease, granted) => "its lease was lost",
+            () = lock.keep_until_lost() => "its lease was lost",
             () = term.run(inbox) => "another one was elected",
         };
         self.calls.send_replace(None);
         tracing::info!(%node, epoch, "this node does not coordinate the jobs any more: {why}");
-    }
-
-    /// Keeps the lease alive; returns when it may have run out.
-    async fn keep_lease_alive(&self, lease: LeaseId, granted: Instant) {
-        let ttl = Duration::from_secs(self.context.timing.lease_seconds.unsigned_abs());
-        let mut deadline = granted + ttl;
-        loop {
-            sleep(ttl / 4).await;
-            let asked = Instant::now();
-            match timeout(ttl / 4, self.kv().lease_keep_alive(lease)).await {
-                Ok(Ok(response)) if response.ttl_seconds <= 0 => return,
-                Ok(Ok(_)) => deadline = asked + ttl,
-                // Not answered: the lease may still be good.
-                Ok(Err(_)) | Err(_) => {}
-            }
-            if Instant::now() + ttl / 4 >= deadline {
-                return;
-            }
-        }
     }
 }
 

@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use onefold_files::{ErrorKind, FilesError};
+use onefold_retry::RetryPolicy;
 use tokio::time::Instant;
 
 use crate::api::JobId;
@@ -11,9 +12,6 @@ use crate::api::limits::FILES_RETRY_TIMEOUT;
 
 /// How long one step of a job is tried before the job fails.
 pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(600);
-
-/// Pause before something is tried again that the file system could not do.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Repeats the steps of one job.
 #[derive(Clone, Default)]
@@ -35,6 +33,7 @@ impl Retry {
         step: impl Fn() -> Step,
     ) -> Result<T, FilesError> {
         let own_deadline = Instant::now() + STEP_TIMEOUT;
+        let mut backoff = RetryPolicy::BACKGROUND.backoff();
         loop {
             let error = match step().await {
                 Err(error) if may_pass(&error) => error,
@@ -44,7 +43,7 @@ impl Retry {
                 return Err(error);
             }
             tracing::warn!(%job, %error, "the output of a job cannot be changed yet");
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(backoff.next_pause()).await;
         }
     }
 }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use onefold_cipher::{Vault, VaultFile};
 use onefold_disk::ScratchPacer;
+use onefold_retry::RetryPolicy;
 use onefold_transport::{CallError, Class, Peers, RemoteCode};
 use onefold_worker::try_blocking;
 use tokio::time::{Instant, sleep};
@@ -25,9 +26,6 @@ use crate::task::{ReduceInput, may_reduce_nothing};
 
 /// How long one piece may take.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Pause before a piece is asked for again.
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// The input of one reduce task on its way here.
 pub(super) struct Fetch {
@@ -283,6 +281,7 @@ impl Fetch {
 
     async fn piece(&self, request: FetchRequest) -> Result<(FetchResponse, Bytes), TaskError> {
         let deadline = Instant::now() + self.retry_timeout;
+        let mut backoff = RetryPolicy::REQUEST.backoff();
         loop {
             self.attempt.stop.check()?;
             let call = self.peers.call::<FetchMethod>(
@@ -300,7 +299,7 @@ impl Fetch {
                 Err(error) if is_permanent(&error) || Instant::now() >= deadline => {
                     return Err(TaskError::Fetch { map: request.map, reason: error.to_string() });
                 }
-                Err(_) => sleep(RETRY_PAUSE).await,
+                Err(_) => sleep(backoff.next_pause()).await,
             }
         }
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use onefold_pair::limits::INPUT_WINDOW_BYTES;
 use onefold_pair::{ChannelId, ChannelKind, Frame, Inbound, Reply};
+use onefold_retry::RetryPolicy;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Limits;
@@ -124,11 +125,12 @@ pub(super) async fn persist(
     patience: Duration,
 ) -> Answer {
     let until = Instant::now() + patience;
+    let mut backoff = RetryPolicy::ELECTION.backoff();
     loop {
         match route.upstream.exchange(inbound.clone(), wait).await {
             Err(error) if error.may_pass() && Instant::now() < until => {}
             answer => return answer,
         }
-        sleep(Limits::RETRY_PAUSE).await;
+        sleep(backoff.next_pause()).await;
     }
 }

@@ -73,9 +73,6 @@ impl Limits {
     /// How long a plain connection is silent until the service is asked whether it has more to say.
     pub(super) const QUESTION_PAUSE: Duration = Duration::from_millis(10);
 
-    /// Pause before a message is tried again that the service could not take.
-    pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
-
     /// How long a client that sends nothing more gets what the service still says, since it last did.
     pub(super) const LINGER_PAUSE: Duration = Duration::from_millis(50);
 

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use onefold_pair::{ChannelKind, Inbound, Reply};
+use onefold_retry::RetryPolicy;
 use onefold_tls::Stream as Connection;
 use onefold_types::share::Taken;
 use tokio::io::AsyncWrite;
@@ -329,7 +330,7 @@ impl<'a> Stream<'a> {
         let route = self.route;
         let again = message.clone().unwrap_or_else(|| self.channel.question());
         let answer = Box::pin(async move {
-            sleep(Limits::RETRY_PAUSE).await;
+            sleep(RetryPolicy::ELECTION.longest()).await;
             persist(route, again, Limits::QUESTION_WAIT, route.limits().upstream_timeout).await
         });
         self.exchange = Some(Exchange { message, answer, is_last_try: true });

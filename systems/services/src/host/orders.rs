@@ -15,6 +15,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use onefold_authz::Denial;
 use onefold_pair::{Guard, Ordered, Orders, Tried};
+use onefold_retry::RetryPolicy;
 use onefold_types::Feature;
 
 use super::effect::{Effect, Failure, GuardPlace};
@@ -24,9 +25,6 @@ use crate::owner;
 
 /// How often orders that wait are looked at when nothing changes.
 const LOOK_INTERVAL: Duration = Duration::from_secs(2);
-
-/// Pause before an order is tried again that the cluster could not carry out yet.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Most guards whose values a primary remembers.
 const GUARDS_MAX: usize = 1024;
@@ -109,6 +107,7 @@ impl<'a> Executor<'a> {
     /// does not lead.
     async fn finish_some(&mut self, due: &[Ordered]) {
         let Some(first) = due.first() else { return };
+        let mut backoff = RetryPolicy::ELECTION.backoff();
         while self.member.leads() {
             if let Some((number, problem)) = self.finished.clone()
                 && number >= first.number
@@ -120,7 +119,9 @@ impl<'a> Executor<'a> {
                 Ok(last) => self.finished = Some((last, None)),
                 Err(Failure::Final(problem)) => self.finished = Some((first.number, Some(problem))),
                 Err(Failure::GuardChanged) => {}
-                Err(Failure::NotYet | Failure::InDoubt) => tokio::time::sleep(RETRY_PAUSE).await,
+                Err(Failure::NotYet | Failure::InDoubt) => {
+                    tokio::time::sleep(backoff.next_pause()).await
+                }
             }
         }
     }

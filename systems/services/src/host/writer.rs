@@ -2,19 +2,16 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_pair::{Epoch, Position};
+use onefold_retry::RetryPolicy;
 
 use super::member::{Member, MemberEnd, Role};
 use crate::state::journal::Journal;
 
 /// Most bytes of one record.
 const RECORD_BYTES_MAX: usize = 1 << 20;
-
-/// Pause before a record is written again whose fate is not known.
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Works for as long as the replica is here; only a primary has something to write.
 pub(super) async fn write(member: Arc<Member>, journal: Journal) {
@@ -23,6 +20,7 @@ pub(super) async fn write(member: Arc<Member>, journal: Journal) {
             member.unwritten.notified().await;
             continue;
         };
+        let mut backoff = RetryPolicy::ELECTION.backoff();
         let is_written = loop {
             // The very same record again: a longer one could be overwritten by a first try that is late.
             match journal.write(epoch, behind, &entries).await {
@@ -30,7 +28,7 @@ pub(super) async fn write(member: Arc<Member>, journal: Journal) {
                 Err(_) if member.end().is_some() => return,
                 Err(error) => tracing::debug!("writing a service's log: {error}"),
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(backoff.next_pause()).await;
         };
         // The replica may have handed over meanwhile, and may even lead again.
         if !member.leads() || member.fenced.load(Ordering::Relaxed) != epoch.0 {

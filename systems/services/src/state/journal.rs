@@ -12,7 +12,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -21,6 +20,7 @@ use onefold_kv::{
     OperationResponse, PutRequest, RangeRequest, RangeResponse, TxnRequest,
 };
 use onefold_pair::{Epoch, Position};
+use onefold_retry::RetryPolicy;
 use onefold_transport::Peers;
 use onefold_types::GroupId;
 use parking_lot::Mutex;
@@ -35,9 +35,6 @@ const DELETE_RECORDS: u64 = 512;
 
 /// Most bytes of one write.
 const PART_BYTES: usize = 1280 << 10;
-
-/// Pause before the store is asked again that did not answer.
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Where durable logs are.
 pub trait Journals: Send + Sync {
@@ -120,6 +117,7 @@ impl Journal {
     /// the fate is known.
     pub(crate) async fn fence(&self, epoch: Epoch) -> bool {
         let (key, own) = (self.fence_key(), fence_value(epoch));
+        let mut backoff = RetryPolicy::ELECTION.backoff();
         loop {
             let absent = TxnRequest {
                 compare: vec![Compare::absent(key.clone())],
@@ -155,7 +153,7 @@ impl Journal {
                 }
                 Err(error) => tracing::debug!("fencing a service's log: {error}"),
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(backoff.next_pause()).await;
         }
     }
 
@@ -196,12 +194,13 @@ impl Journal {
 
     /// Tries until the store answers.
     async fn range(&self, request: RangeRequest) -> RangeResponse {
+        let mut backoff = RetryPolicy::ELECTION.backoff();
         loop {
             match self.kv().range(request.clone()).await {
                 Ok(found) => return found,
                 Err(error) => tracing::debug!("reading a service's log: {error}"),
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(backoff.next_pause()).await;
         }
     }
 

@@ -8,7 +8,7 @@ use onefold_files_api::check::CheckSummary;
 const PAUSE: Duration = Duration::from_secs(600);
 
 /// The least pause after a round that was not clean. A node may merely have been starting.
-const RETRY_PAUSE: Duration = Duration::from_secs(60);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A round of up to this length does not rest, and is repeated for whoever asks.
 const QUICK: Duration = Duration::from_secs(1);
@@ -43,7 +43,7 @@ impl Round {
         let rested = now.saturating_sub(self.ended);
         let is_wanted = self.began < wanted;
         if !self.summary.is_clean() {
-            return is_wanted || rested >= RETRY_PAUSE;
+            return is_wanted || rested >= RECHECK_INTERVAL;
         }
         let is_rested = took <= QUICK || rested >= took * REST_FACTOR;
         is_rested && (is_wanted || rested >= PAUSE)

@@ -19,6 +19,7 @@ use onefold_files_api::FilesError;
 use onefold_files_api::content::Extent;
 use onefold_files_chunkserver::read::request;
 use onefold_files_host::{Host, Shared};
+use onefold_retry::RetryPolicy;
 
 pub use self::open_files::{OpenFiles, keep_chunks};
 pub use self::replicas::Counts;
@@ -27,8 +28,9 @@ use self::replicas::State;
 /// Rounds over all replicas before a read fails.
 const ROUNDS_MAX: u32 = 6;
 
-/// The pause after the first failed round, doubled by each further one.
-const ROUND_PAUSE: Duration = Duration::from_millis(100);
+/// The pauses between two rounds.
+const ROUND_RETRIES: RetryPolicy =
+    RetryPolicy::doubling(Duration::from_millis(100), Duration::from_secs(2));
 
 /// Reads chunks on behalf of a node. Cheap to clone.
 #[derive(Clone)]
@@ -51,7 +53,6 @@ impl<H: Host> ChunkReader<H> {
         if piece.is_zeros() {
             return Ok(vec![0; piece.length as usize].into());
         }
-        let mut pause = ROUND_PAUSE;
         let mut problem = None;
         for round in 0..ROUNDS_MAX {
             // A record that lags is nearly always enough: where bytes are changes rarely, and no replica
@@ -76,8 +77,7 @@ impl<H: Host> ChunkReader<H> {
                 Err(error) => problem = Some(error),
             }
             if round + 1 < ROUNDS_MAX {
-                self.host.sleep(pause).await;
-                pause *= 2;
+                self.host.sleep(ROUND_RETRIES.pause(round)).await;
             }
         }
         Err(problem.expect("the last round found a record"))

@@ -42,6 +42,7 @@ use futures_util::future::{BoxFuture, Either, select};
 use onefold_files_api::FilesError;
 use onefold_files_namespace::{Command, Declined, Found, GroupCommand, Located, Lookup, Reply};
 use onefold_replica_core::Consistency;
+use onefold_retry::{Backoff, RetryPolicy};
 use onefold_types::{ClusterTime, Feature, GroupId, SessionTag, Timestamp};
 
 pub use self::audit::Auditor;
@@ -53,9 +54,9 @@ pub use self::upkeep::{Graces, Upkeep};
 /// How long a request waits for transfers that are in its way.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// The pause before a declined request is sent again doubles from the first to the second.
-const PAUSE_MIN: Duration = Duration::from_millis(2);
-const PAUSE_MAX: Duration = Duration::from_millis(50);
+/// The pauses before a declined request is sent again.
+const RETRIES: RetryPolicy =
+    RetryPolicy::doubling(Duration::from_millis(2), Duration::from_millis(50));
 
 /// How long a group is waited for where another one will do, or none.
 const GLANCE: Duration = Duration::from_secs(3);
@@ -162,18 +163,17 @@ impl From<Setback> for FilesError {
 /// Bounds and paces the attempts at one request.
 struct Patience {
     until: Duration,
-    pause: Duration,
+    backoff: Backoff,
 }
 
 impl Router<'_> {
     fn patience(self, time: Duration) -> Patience {
-        Patience { until: self.0.now() + time, pause: PAUSE_MIN }
+        Patience { until: self.0.now() + time, backoff: RETRIES.backoff() }
     }
 
     /// Pauses, and says whether there is time for another attempt.
     async fn wait(self, patience: &mut Patience) -> bool {
-        let pause = patience.pause;
-        patience.pause = PAUSE_MAX.min(2 * pause);
+        let pause = patience.backoff.next_pause();
         self.0.sleep(pause * (1 + (self.0.random() % 8) as u32) / 8).await;
         self.0.now() < patience.until
     }

@@ -15,6 +15,7 @@ use onefold_files_api::content::Extent;
 use onefold_files_api::limits::PIECE_BYTES_MAX;
 use onefold_files_chunkserver::{ChunkError, Request};
 use onefold_files_host::{Grant, Host};
+use onefold_retry::RetryPolicy;
 use onefold_types::ChunkId;
 use onefold_types::limits::CHUNK_BYTES_MAX;
 
@@ -30,8 +31,9 @@ const APPENDS_MAX: usize = 16;
 /// Chunks that are tried for one piece.
 const ATTEMPTS_MAX: u32 = 6;
 
-/// The pause after a failed attempt, doubled by each further one.
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// The pauses between two attempts.
+const RETRIES: RetryPolicy =
+    RetryPolicy::doubling(Duration::from_millis(20), Duration::from_secs(1));
 
 /// The open chunks of one node's writers. Cheap to clone.
 #[derive(Clone)]
@@ -180,7 +182,7 @@ impl<A: Allocator> ChunkPool<A> {
 
     /// Appends a small file's bytes to whichever shared chunk is free.
     pub(super) async fn append_shared(&self, bytes: Bytes) -> Result<Extent, FilesError> {
-        let mut pause = RETRY_PAUSE;
+        let mut backoff = RETRIES.backoff();
         let mut problem = None;
         for _ in 0..ATTEMPTS_MAX {
             let grant = self.pick_shared(bytes.len()).await?;
@@ -191,8 +193,7 @@ impl<A: Allocator> ChunkPool<A> {
             }
             drop(use_of);
             self.retire(grant.at.chunk);
-            self.0.master.host().sleep(pause).await;
-            pause *= 2;
+            self.0.master.host().sleep(backoff.next_pause()).await;
         }
         Err(problem.expect("at least one attempt is made").into())
     }
@@ -318,12 +319,11 @@ impl<A: Allocator> ChunkPool<A> {
     pub(super) async fn append_elsewhere(
         &self,
         bytes: Bytes,
-        problem: ChunkError,
+        mut problem: ChunkError,
     ) -> Result<(Extent, OwnedChunk<A>), FilesError> {
-        let (mut pause, mut problem) = (RETRY_PAUSE, problem);
+        let mut backoff = RETRIES.backoff();
         for _ in 1..ATTEMPTS_MAX {
-            self.0.master.host().sleep(pause).await;
-            pause *= 2;
+            self.0.master.host().sleep(backoff.next_pause()).await;
             let mut chunk = self.take().await?;
             let Some(grant) = chunk.reserve(bytes.len()) else { continue };
             match self.append_to(grant, bytes.clone()).await {

@@ -17,18 +17,15 @@ mod source;
 mod target;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
 use onefold_kv::Kv;
+use onefold_retry::RetryPolicy;
 
 use self::source::{Source, SourceError};
 use self::target::Target;
 use crate::kv::etcd::endpoint::TlsArgs;
-
-/// Rest before the source is asked again after it failed.
-const RETRY: Duration = Duration::from_secs(1);
 
 /// What is mirrored.
 #[derive(Args)]
@@ -71,6 +68,7 @@ pub async fn run(kv: &Arc<dyn Kv>, arguments: MirrorArgs) -> anyhow::Result<()> 
 
 async fn mirror(arguments: &MirrorArgs, prefix: &Bytes, target: &mut Target) -> anyhow::Result<()> {
     let mut has_worked = false;
+    let mut backoff = RetryPolicy::BACKGROUND.backoff();
     loop {
         let outcome = pass(arguments, prefix, target, &mut has_worked).await;
         match outcome {
@@ -78,7 +76,7 @@ async fn mirror(arguments: &MirrorArgs, prefix: &Bytes, target: &mut Target) -> 
             // What never worked is more likely a wrong address than a source that is away.
             Err(error) if has_worked && error.downcast_ref::<SourceError>().is_some() => {
                 eprintln!("the source does not answer, trying again: {error:#}");
-                tokio::time::sleep(RETRY).await;
+                tokio::time::sleep(backoff.next_pause()).await;
             }
             Err(error) => return Err(error),
         }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use onefold_retry::{Backoff, Doubt, FailedAttempts, RetryPolicy};
 use onefold_types::NodeId;
 use tokio::time::{Instant, sleep};
 
@@ -18,10 +19,6 @@ pub(crate) const LONG_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// How often a call that waits looks whether it should leave its holder.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
-
-/// Pause after every holder has failed; doubled each round up to the longest.
-const PAUSE_MIN: Duration = Duration::from_millis(20);
-const PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// How a call is made.
 #[derive(Clone, Copy)]
@@ -66,15 +63,24 @@ pub(super) struct Tour<'a> {
     until: Instant,
     /// The holders of this round so far.
     tried: Vec<NodeId>,
-    pause: Duration,
-    error: Option<KvError>,
+    /// The pauses after every holder has failed.
+    backoff: Backoff,
+    failed: FailedAttempts<KvError>,
 }
 
 impl<'a> Tour<'a> {
     pub(super) fn begin(relay: &'a Relay, way: Way, persistence: Persistence) -> Self {
         relay.prober().probe_if_due();
         let until = Instant::now() + REQUEST_TIMEOUT;
-        Self { relay, way, persistence, until, tried: Vec::new(), pause: PAUSE_MIN, error: None }
+        Self {
+            relay,
+            way,
+            persistence,
+            until,
+            tried: Vec::new(),
+            backoff: RetryPolicy::REQUEST.backoff(),
+            failed: FailedAttempts::default(),
+        }
     }
 
     /// The next attempt, after a pause if all holders have failed.
@@ -100,8 +106,7 @@ impl<'a> Tour<'a> {
                 return Err(self.give_up());
             }
             self.tried.clear();
-            sleep(self.pause.min(self.until - now)).await;
-            self.pause = (2 * self.pause).min(PAUSE_MAX);
+            sleep(self.backoff.next_pause().min(self.until - now)).await;
         }
     }
 
@@ -130,7 +135,7 @@ impl<'a> Tour<'a> {
     pub(super) fn note_left(&mut self, node: NodeId) {
         let reason = format!("node {node} of the keyspace has not answered");
         self.tried.push(node);
-        self.error = Some(KvError::TimedOut { reason });
+        self.failed.record(Doubt::Unanswered, KvError::TimedOut { reason });
     }
 
     /// The attempt at `node` has ended with an error that is worth another try.
@@ -139,14 +144,13 @@ impl<'a> Tour<'a> {
         prober.ranking().put_last(node);
         prober.probe_urgently();
         self.tried.push(node);
-        // A refusal says nothing about an earlier attempt that may have got through.
-        if !matches!(self.error, Some(KvError::TimedOut { .. })) {
-            self.error = Some(error);
-        }
+        let has_timed_out = matches!(error, KvError::TimedOut { .. });
+        let doubt = if has_timed_out { Doubt::Unfinished } else { Doubt::Refused };
+        self.failed.record(doubt, error);
     }
 
     fn give_up(&mut self) -> KvError {
         let nobody = || KvError::Unavailable { reason: "no node holds the keyspace".to_owned() };
-        self.error.take().unwrap_or_else(nobody)
+        self.failed.take().unwrap_or_else(nobody)
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_kv_core::watch::{Admission, AuthStamp, Backlog, Found, Holder, Pull, Pulled};
+use onefold_retry::RetryPolicy;
 use onefold_transport::{Router, methods};
 use onefold_types::{GroupId, Revision};
 use onefold_worker::boxed;
@@ -23,9 +24,6 @@ const ADMISSION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a watch that has begun goes on asking while no holder gives it what it needs.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Pause after all holders were asked in vain.
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Asks whether a caller may have a watch.
 #[derive(Clone, Serialize, Deserialize)]
@@ -146,6 +144,7 @@ impl Subscription {
     }
 
     async fn ask_for_admission(&self, request: AdmissionRequest) -> Result<Admission, KvError> {
+        let mut backoff = RetryPolicy::REQUEST.backoff();
         loop {
             let turn = self.admissions.acquire().await.expect("the semaphore is never closed");
             let mut without_leader = Vec::new();
@@ -164,13 +163,14 @@ impl Subscription {
                 return Ok(admission);
             }
             drop(turn);
-            sleep(RETRY_PAUSE).await;
+            sleep(backoff.next_pause()).await;
         }
     }
 
     async fn ask_for_history(&self, mut backlog: Backlog) -> Result<Backlog, KvError> {
         let _turn = self.history_reads.acquire().await.expect("the semaphore is never closed");
         let mut until = Instant::now() + RETRY_TIMEOUT;
+        let mut backoff = RetryPolicy::REQUEST.backoff();
         loop {
             if self.read_part(&mut backlog).await {
                 until = Instant::now() + RETRY_TIMEOUT;
@@ -179,7 +179,7 @@ impl Subscription {
             } else if Instant::now() >= until {
                 return Err(unanswered());
             } else {
-                sleep(RETRY_PAUSE).await;
+                sleep(backoff.next_pause()).await;
             }
             if backlog.is_whole() {
                 return Ok(backlog);

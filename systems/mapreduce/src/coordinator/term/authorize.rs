@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use onefold_authz::{Agent, Denial, Request, Resource};
 use onefold_files::FilePath;
+use onefold_retry::RetryPolicy;
 use onefold_worker::boxed;
 
-use super::{Done, RETRY_PAUSE, Term};
+use super::{Done, Term};
 use crate::api::{JobDefinition, JobId};
 use crate::coordinator::context::Context;
 
@@ -17,13 +18,14 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 impl Context {
     /// Says why a job may not go on. Waits for as long as that cannot be decided.
     pub(super) async fn denial(&self, job: JobId, spec: &JobDefinition) -> Option<String> {
+        let mut backoff = RetryPolicy::BACKGROUND.backoff();
         loop {
             match self.authorize(job, spec).await {
                 Ok(()) => return None,
                 Err(denial @ Denial::Denied(_)) => return Some(denial.to_string()),
                 Err(Denial::Unavailable(reason)) => {
                     tracing::debug!(%job, reason, "the rights of a job's owner are not known yet");
-                    tokio::time::sleep(RETRY_PAUSE).await;
+                    tokio::time::sleep(backoff.next_pause()).await;
                 }
             }
         }

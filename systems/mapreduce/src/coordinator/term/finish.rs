@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use onefold_retry::RetryPolicy;
 use onefold_worker::boxed;
 
-use super::{Done, RETRY_PAUSE, Term};
+use super::{Done, Term};
 use crate::api::{JobDefinition, JobId, JobState, Phase};
 use crate::coordinator::context::Context;
 use crate::coordinator::output::OutputFolder;
@@ -53,11 +54,12 @@ async fn submit_next_step(
     id: JobId,
     next: &JobDefinition,
 ) -> Result<JobId, Outcome> {
+    let mut backoff = RetryPolicy::BACKGROUND.backoff();
     loop {
         match context.store.submit_next_step(id, next, wall_clock()).await {
             Ok(job) => return job.ok_or(Outcome::Cancelled),
             // No end could be recorded meanwhile either.
-            Err(error) if error.is_retryable() => tokio::time::sleep(RETRY_PAUSE).await,
+            Err(error) if error.is_retryable() => tokio::time::sleep(backoff.next_pause()).await,
             Err(error) => {
                 let reason = format!("its next step cannot be submitted: {error}");
                 return Err(Outcome::Failed { reason });
@@ -164,13 +166,14 @@ impl Term {
                 let staged = spec.staged_folders().collect();
                 remove_staged(files.as_ref(), staged).await;
             }
+            let mut backoff = RetryPolicy::BACKGROUND.backoff();
             loop {
                 let Ok(form) = store.level().form().await else {
-                    tokio::time::sleep(RETRY_PAUSE).await;
+                    tokio::time::sleep(backoff.next_pause()).await;
                     continue;
                 };
                 let Ok(mut status) = store.status_to_end(id, wall_clock()).await else {
-                    tokio::time::sleep(RETRY_PAUSE).await;
+                    tokio::time::sleep(backoff.next_pause()).await;
                     continue;
                 };
                 status.summary.phase = if cancelled { Phase::Cancelled } else { Phase::Failed };
@@ -180,7 +183,9 @@ impl Term {
                 match store.fenced(epoch, operations).await {
                     Ok(_) => return Done::Nothing,
                     Err(FencedError::Deposed | FencedError::Refused(_)) => return Done::Deposed,
-                    Err(FencedError::Unavailable(_)) => tokio::time::sleep(RETRY_PAUSE).await,
+                    Err(FencedError::Unavailable(_)) => {
+                        tokio::time::sleep(backoff.next_pause()).await
+                    }
                 }
             }
         }));

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_kv::{KvError, WatchPoll, WatchRequest};
+use onefold_retry::RetryPolicy;
 use onefold_types::NodeId;
 use onefold_worker::boxed;
 use serde::{Deserialize, Serialize};
@@ -42,9 +43,6 @@ const COMMITS_MAX: usize = 16;
 
 /// How long one question for new jobs waits for an answer.
 const WATCH_WAIT: Duration = Duration::from_secs(5);
-
-/// Pause after kv did not answer.
-const RETRY_PAUSE: Duration = Duration::from_millis(300);
 
 /// What a worker is told, and by whom.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -259,15 +257,16 @@ impl Term {
                 watch.from_revision = onefold_types::Revision(revision + 1);
                 let poll = WatchPoll { watch, wait: WATCH_WAIT, bytes_max: 64 << 10 };
                 if store.kv().watch_poll(poll).await.is_err() {
-                    tokio::time::sleep(RETRY_PAUSE).await;
+                    tokio::time::sleep(RetryPolicy::BACKGROUND.pause(0)).await;
                 }
             }
+            let mut backoff = RetryPolicy::BACKGROUND.backoff();
             loop {
                 match store.active().await {
                     Ok((jobs, revision)) => return Done::Looked(Ok((jobs, revision.get()))),
                     Err(error) => {
                         tracing::debug!(%error, "the active jobs cannot be read");
-                        tokio::time::sleep(RETRY_PAUSE).await;
+                        tokio::time::sleep(backoff.next_pause()).await;
                     }
                 }
             }

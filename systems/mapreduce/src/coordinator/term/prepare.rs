@@ -2,9 +2,10 @@
 //! plan already is loaded instead.
 
 use onefold_kv::Operation;
+use onefold_retry::RetryPolicy;
 use tokio::time::Instant;
 
-use super::{Done, RETRY_PAUSE};
+use super::Done;
 use crate::api::limits::REDUCE_TASKS_MAX;
 use crate::api::{JobDefinition, JobId, JobState, MapReduceError};
 use crate::attempt::ClusterFiles;
@@ -84,6 +85,7 @@ impl From<FencedError> for Failure {
 impl Prepare {
     pub(super) async fn run(self) -> Done {
         let began = Instant::now();
+        let mut backoff = RetryPolicy::BACKGROUND.backoff();
         loop {
             match self.prepare_or_load().await {
                 Ok(prepared) => return Done::Prepared(self.job, Ok(Box::new(prepared))),
@@ -94,7 +96,7 @@ impl Prepare {
                 }
                 Err(Failure::Job(error)) => {
                     tracing::warn!(job = %self.job, %error, "a job cannot be prepared yet");
-                    tokio::time::sleep(RETRY_PAUSE).await;
+                    tokio::time::sleep(backoff.next_pause()).await;
                     if self.is_given_up(began).await {
                         let reason = format!("it could not be planned: {error}");
                         return Done::Prepared(self.job, Err(reason));

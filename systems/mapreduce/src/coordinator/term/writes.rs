@@ -4,10 +4,11 @@
 //! until the record is durable. So these records are written together with the jobs' progress.
 
 use onefold_kv::Operation;
+use onefold_retry::RetryPolicy;
 use onefold_worker::boxed;
 use tokio::time::Instant;
 
-use super::{Done, RETRY_PAUSE, Term};
+use super::{Done, Term};
 use crate::api::{JobId, JobState, TaskName};
 use crate::compat::Form;
 use crate::coordinator::store::{FencedError, put_done, put_end, put_status};
@@ -124,6 +125,7 @@ impl Term {
         self.writes.is_writing = true;
         let (store, epoch) = (self.context.store.clone(), self.epoch);
         self.background.spawn(boxed(async move {
+            let mut backoff = RetryPolicy::BACKGROUND.backoff();
             loop {
                 match store.fenced(epoch, operations.clone()).await {
                     Ok(_) => return Done::Written(notes),
@@ -134,7 +136,7 @@ impl Term {
                     }
                     Err(FencedError::Unavailable(error)) => {
                         tracing::debug!(%error, "job records cannot be written yet");
-                        tokio::time::sleep(RETRY_PAUSE).await;
+                        tokio::time::sleep(backoff.next_pause()).await;
                     }
                 }
             }
