@@ -127,6 +127,12 @@ pub enum Feature {
     PartialImages,
     /// A bucket that was removed with its files can be undeleted.
     RemovedBuckets,
+    /// The commands of the namespace name the level.
+    LevelledCommands,
+    /// What is removed can also be undeleted in a bucket with versions.
+    UndeleteBesideVersions,
+    /// After a disaster, a second copy of a bucket is kept under another name.
+    RecoveredBuckets,
 }
 
 impl Feature {
@@ -185,7 +191,10 @@ impl Feature {
             | Self::ChunkAdoption
             | Self::FileChecks
             | Self::PartialImages
-            | Self::RemovedBuckets => 5,
+            | Self::RemovedBuckets
+            | Self::LevelledCommands
+            | Self::UndeleteBesideVersions
+            | Self::RecoveredBuckets => 5,
         }
     }
 

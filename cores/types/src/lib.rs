@@ -50,3 +50,6 @@ pub use locations::{Distance, Locations, Spread};
 pub use seldom::Seldom;
 pub use serialized::serialize_after;
 pub use session::SessionTag;
+
+/// What the name of a bucket or keyspace begins with that a disaster has left without one of its own.
+pub const RECOVERED_PREFIX: &str = "onefold-recovered-";

@@ -18,7 +18,7 @@ use onefold_files_api::{
     HeaderChanges, Quota, Removal, RemoveTarget, Removed, Totals, Version, Versioning,
 };
 use onefold_files_layout::ChunkRecord;
-use onefold_types::{ChunkId, ChunkVersion, NodeId, Term, serialize_after};
+use onefold_types::{ChunkId, ChunkVersion, Feature, NodeId, Term, serialize_after};
 use serde::{Deserialize, Serialize};
 
 use super::groups::{Arrived, Declined, GroupCommand, SessionSummary};
@@ -29,6 +29,9 @@ use super::storage::StorageCommand;
 
 /// The format of commands and answers that this version writes.
 const COMMAND_FORMAT: u8 = 2;
+
+/// The first byte of a command from level 5 on. The cluster's level follows, and then the command as in the format before.
+const LEVELLED_FORMAT: u8 = 3;
 
 /// Most chunks that one command names.
 pub const COMMAND_CHUNKS_MAX: usize = 1000;
@@ -511,8 +514,22 @@ impl Command {
         encode(self)
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, FilesError> {
-        decode("command", bytes)
+    /// Its bytes in the log of a cluster of this level. From level 5 on they name the level, so that all replicas
+    /// change what a command does at the same entry.
+    pub fn encode_at(&self, level: u32) -> Bytes {
+        if !Feature::LevelledCommands.is_in(level) {
+            return self.encode();
+        }
+        let bytes = serialize_after(vec![LEVELLED_FORMAT], &(level, self));
+        bytes.expect("commands have no unserializable parts").into()
+    }
+
+    /// Reads a command, and the level that it names; 0 if it names none.
+    pub(crate) fn decode_with_level(bytes: &[u8]) -> Result<(u32, Self), FilesError> {
+        match bytes.split_first() {
+            Some((&LEVELLED_FORMAT, body)) => decode_body("command", body),
+            _ => Ok((0, decode("command", bytes)?)),
+        }
     }
 }
 
@@ -530,11 +547,16 @@ fn encode<T: Serialize>(value: &T) -> Bytes {
     bytes.expect("commands have no unserializable parts").into()
 }
 
+fn decode_body<T: for<'de> Deserialize<'de>>(what: &str, body: &[u8]) -> Result<T, FilesError> {
+    postcard::from_bytes(body).map_err(|error| FilesError::Invalid {
+        reason: format!("the namespace's {what} does not decode: {error}"),
+    })
+}
+
 fn decode<T: for<'de> Deserialize<'de>>(what: &str, bytes: &[u8]) -> Result<T, FilesError> {
     let invalid = |reason: String| FilesError::Invalid { reason };
     match bytes.split_first() {
-        Some((&COMMAND_FORMAT, body)) => postcard::from_bytes(body)
-            .map_err(|error| invalid(format!("the namespace's {what} does not decode: {error}"))),
+        Some((&COMMAND_FORMAT, body)) => decode_body(what, body),
         Some((format, _)) => Err(invalid(format!(
             "the namespace's {what} has format {format}, which this version does not know; \
              upgrade all nodes to one version"

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use onefold_files_api::{FilesError, Removal, RemovedInfo, Versioning, validate_key};
 use onefold_table_core::{KeyRange, Order, TableError, View};
-use onefold_types::Timestamp;
+use onefold_types::{Feature, Timestamp};
 
 use super::chores::grace_began_before;
 use super::command::Reply;
@@ -186,6 +186,8 @@ impl Change<'_> {
         match &what {
             // A file that has versions keeps them.
             RemovedEntry::File(_) => self.replaced = Removal::Undoable,
+            // With versions, no folder leaves as a whole.
+            RemovedEntry::Directory(_) if self.bucket(bucket)?.versioning != Versioning::Never => {}
             RemovedEntry::Directory(_) => {
                 if let Some(now) = self.take_directory(bucket, key)? {
                     self.keep_removed(bucket, key, RemovedEntry::Directory(now))?;
@@ -214,15 +216,34 @@ impl Change<'_> {
         match what {
             RemovedEntry::File(file) => drop(self.place(bucket, key, file)?),
             RemovedEntry::Directory(directory) => {
-                if self.bucket(bucket)?.versioning != Versioning::Never {
-                    let reason = "a folder does not come back to a bucket with versions";
-                    return Err(invalid(reason).into());
-                }
+                self.check_room_beside_versions(bucket, key)?;
                 self.enter_directory(bucket, key, directory)?;
                 self.renumber_at(bucket, key)?;
             }
         }
         Ok(Reply::Totals(totals))
+    }
+
+    /// A folder that was removed before its bucket got versions comes back with null versions, like all files that were
+    /// there then. They would pass for the latest ones, so no key in its place may have a version.
+    fn check_room_beside_versions(&self, bucket: &str, folder: &str) -> Applied<()> {
+        let record = self.bucket(bucket)?;
+        if record.versioning == Versioning::Never {
+            return Ok(());
+        }
+        if !self.has(Feature::UndeleteBesideVersions) {
+            return Err(invalid("a folder does not come back to a bucket with versions").into());
+        }
+        let versions = KeyRange::prefix(&keys::versions_under(record.id, folder));
+        let older = self.table.scan(versions, Order::Ascending).next().transpose()?;
+        let (names, _) = components(folder);
+        let present = find_directory(&self.table, &record.tree, &names)?;
+        if older.is_some() || present.is_some_and(|present| present.totals.files > 0) {
+            let reason =
+                "the folder has other files or versions now; undelete it to another one with --to";
+            return Err(precondition_failed(bucket, folder, reason).into());
+        }
+        Ok(())
     }
 
     /// Gives up what was removed longer ago than this, and before that whatever was removed from a bucket

@@ -11,7 +11,7 @@ use onefold_files_api::mount::{Outcome, Refusal};
 use onefold_files_api::{FilesError, Quota, Removal, Totals};
 use onefold_replica_core::{Apply, StateMachine};
 use onefold_table_core::{KEY_BYTES_MAX, Overlay, SpaceView, TableError, View};
-use onefold_types::{ClusterTime, GroupId, Term, Timestamp};
+use onefold_types::{ClusterTime, Feature, GroupId, Term, Timestamp};
 
 use super::accounts::Cause;
 use super::command::{Command, DECLINED, Reply, encode_answer};
@@ -81,12 +81,14 @@ pub(super) struct Change<'a> {
     pub(super) group: GroupId,
     pub(super) state: GroupState,
     term: Term,
+    /// The level that the command names; 0 below level 5.
+    level: u32,
     /// What records are dated with. What expires goes by the earliest of `cluster_time`.
     pub(super) time: Timestamp,
     pub(super) cluster_time: ClusterTime,
     pub(super) table: Overlay<'a>,
     pub(super) counters: Counters,
-    /// What becomes of a file that another one replaces in a bucket without versions.
+    /// What becomes of a file that another one replaces, unless it becomes an older version.
     pub(super) replaced: Removal,
     /// Set by a command that copies what another cluster has taken, or that adds no more than a directory's marker.
     pub(super) ignores_quota: bool,
@@ -101,6 +103,11 @@ pub(super) struct Change<'a> {
 }
 
 impl Change<'_> {
+    /// Whether the command was made at a level that has a feature of level 5 or later.
+    pub(super) fn has(&self, feature: Feature) -> bool {
+        feature.is_in(self.level)
+    }
+
     /// A number that was never given out before.
     pub(super) fn next_id(&mut self) -> u64 {
         self.counters.last_id += 1;
@@ -358,7 +365,8 @@ pub fn apply_in(
     command: &[u8],
 ) -> Result<Result<Reply, FilesError>, TableError> {
     // A replica that cannot read what the others can must stop, or it would drift from them.
-    let command = Command::decode(command).map_err(|error| corrupt("command", error))?;
+    let (level, command) =
+        Command::decode_with_level(command).map_err(|error| corrupt("command", error))?;
     let counters = match table.get(keys::COUNTERS)? {
         Some(bytes) => decode::<Counters>("counters", &bytes)?,
         None => Counters::default(),
@@ -369,6 +377,7 @@ pub fn apply_in(
         group,
         state,
         term,
+        level,
         time: cluster_time.latest(),
         cluster_time,
         table: Overlay::new(&*table),

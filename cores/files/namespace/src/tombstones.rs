@@ -33,6 +33,7 @@ pub struct Tombstone {
     totals: Totals,
     created: Timestamp,
     quota: Quota,
+    versioning: Versioning,
     /// The rows of its settings, by their numbers.
     settings: Vec<(u8, Bytes)>,
 }
@@ -61,9 +62,9 @@ impl Tombstone {
         bucket
     }
 
-    fn owner(&self) -> Option<Bytes> {
-        let row = self.settings.iter().find(|(number, _)| *number == BucketSetting::Owner.number());
-        row.map(|(_, owner)| owner.clone())
+    fn setting(&self, setting: BucketSetting) -> Option<Bytes> {
+        let row = self.settings.iter().find(|(number, _)| *number == setting.number());
+        row.map(|(_, value)| value.clone())
     }
 }
 
@@ -101,7 +102,7 @@ impl Change<'_> {
     /// Deletes an empty bucket, and keeps what was removed from it for the rest of its time.
     pub(super) fn remove_bucket(&mut self, bucket: &str) -> Applied<Reply> {
         let record = self.bucket(bucket)?;
-        if record.versioning != Versioning::Never || !has_removed_files(&self.table, record.id)? {
+        if !has_removed_files(&self.table, record.id)? {
             return self.delete_bucket_after_its_events(bucket);
         }
         let mut settings = Vec::new();
@@ -116,6 +117,7 @@ impl Change<'_> {
             totals: self.last_removed_content(record.id)?,
             created: record.created,
             quota: record.quota,
+            versioning: record.versioning,
             settings,
         };
         self.delete_bucket_after_its_events(bucket)?;
@@ -147,18 +149,13 @@ impl Change<'_> {
         let Some(tombstone) = tombstone.filter(|tombstone| tombstone.name == bucket) else {
             return Ok(Reply::Progress { more: false });
         };
-        if self.table.get(&keys::setting(heir, BucketSetting::Owner))? != tombstone.owner() {
-            let reason = format!(
-                "the removed bucket {bucket:?} belonged to another account than the one that has its name now; it \
-                 can come back only while that name is free"
-            );
-            return Err(invalid(reason).into());
-        }
+        self.check_heir(heir, &tombstone)?;
         if with_settings {
             self.load_settings(bucket, tombstone.settings)?;
             let record = self.change_bucket(bucket)?;
             record.created = tombstone.created;
             record.quota = tombstone.quota;
+            record.versioning = tombstone.versioning;
         }
         let names = KeyRange::prefix(&keys::removed_under(former, ""));
         // The whole content has the least key, and comes last: a bucket that has it has everything.
@@ -173,6 +170,28 @@ impl Change<'_> {
         }
         self.drop_spent_tombstone(former)?;
         Ok(Reply::Progress { more: self.table.get(&keys::tombstone(former))?.is_some() })
+    }
+
+    /// Refuses a bucket through which somebody could read files that the removed one kept from them.
+    fn check_heir(&self, heir: BucketId, tombstone: &Tombstone) -> Applied<()> {
+        let name = &tombstone.name;
+        let of_heir = |setting| self.table.get(&keys::setting(heir, setting));
+        if of_heir(BucketSetting::Owner)? != tombstone.setting(BucketSetting::Owner) {
+            let reason = format!(
+                "the removed bucket {name:?} belonged to another account than the one that has its name now; it \
+                 can come back only while that name is free"
+            );
+            return Err(invalid(reason).into());
+        }
+        let policy = tombstone.setting(BucketSetting::Policy);
+        if policy.is_some() && of_heir(BucketSetting::Policy)? != policy {
+            let reason = format!(
+                "the removed bucket {name:?} had a policy that the present one of that name lacks; move the present \
+                 one's files elsewhere, remove it with `onefold fs rm --for-good`, and undelete again"
+            );
+            return Err(invalid(reason).into());
+        }
+        Ok(())
     }
 
     /// Forgets a removed bucket once none of its files is kept.

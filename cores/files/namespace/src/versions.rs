@@ -18,7 +18,7 @@ use onefold_files_api::{
     VERSION_HEADER, Version, Versioning, limits, lock,
 };
 use onefold_table_core::{KeyRange, Order, TableError, View};
-use onefold_types::Timestamp;
+use onefold_types::{Feature, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::command::Reply;
@@ -335,10 +335,17 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Removes the null version, wherever it is.
+    /// Removes the null version, wherever it is. It is kept for a while like a replaced file of a bucket without versions.
     fn drop_null(&mut self, bucket: &str, key: &str) -> Applied<()> {
+        let is_kept =
+            self.replaced == Removal::Undoable && self.has(Feature::UndeleteBesideVersions);
         match find_version(&self.table, &self.bucket(bucket)?, key, Version::Null)? {
+            Some(Place::Tree(_)) if is_kept => self.drop_replaced(bucket, key),
             Some(Place::Tree(_)) => self.drop_file(bucket, key, Removal::Final).map(drop),
+            Some(Place::List(sequence, record)) if is_kept => {
+                let file = self.take_listed(bucket, key, sequence, record)?;
+                file.map_or(Ok(()), |file| self.dispose_replaced(bucket, key, file))
+            }
             Some(Place::List(sequence, record)) => self.drop_listed(bucket, key, sequence, record),
             None => Ok(()),
         }
@@ -351,9 +358,21 @@ impl Change<'_> {
         sequence: u64,
         record: VersionRecord,
     ) -> Applied<()> {
+        let file = self.take_listed(bucket, key, sequence, record)?;
+        file.map_or(Ok(()), |file| self.give_up_file(&file))
+    }
+
+    /// Takes a version out of the list, and answers its file unless it is a delete marker.
+    fn take_listed(
+        &mut self,
+        bucket: &str,
+        key: &str,
+        sequence: u64,
+        record: VersionRecord,
+    ) -> Applied<Option<FileRecord>> {
         self.note_version(bucket, key, ChangeKind::VersionDeleted, record.version);
         self.forget_listed(bucket, key, sequence, &record)?;
-        record.file.map_or(Ok(()), |file| self.give_up_file(&file))
+        Ok(record.file)
     }
 
     pub(super) fn forget_listed(
@@ -394,7 +413,10 @@ impl Change<'_> {
         if !existed && !always {
             return Ok(Removed { existed, version: None, is_marker: false });
         }
+        // The marker replaces the file.
+        let replaced = core::mem::replace(&mut self.replaced, removal);
         let version = self.make_room(bucket, key)?;
+        self.replaced = replaced;
         if let Some(version) = version {
             let record = VersionRecord { version, modified: self.time, file: None };
             self.enter_version(bucket, key, &record)?;

@@ -37,7 +37,7 @@ impl Record for NamedWebhooks {
 
 impl Change<'_> {
     /// Makes the readers match the rules. New ones begin at the journal's end.
-    pub(super) fn update_webhook_readers(&mut self, bucket: &str) -> Applied<()> {
+    pub(crate) fn update_webhook_readers(&mut self, bucket: &str) -> Applied<()> {
         if bucket.starts_with(HIDDEN) {
             return Ok(());
         }

@@ -293,7 +293,7 @@ impl NamespaceGroups {
         }
         match self.level().await? {
             1 => Ok(command.clone().into_former()?.encode()),
-            _ => Ok(command.encode()),
+            level => Ok(command.encode_at(level)),
         }
     }
 }

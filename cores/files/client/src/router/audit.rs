@@ -3,6 +3,7 @@
 
 use alloc::borrow::ToOwned;
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -15,7 +16,7 @@ use onefold_files_namespace::{
     Query, ROOT,
 };
 use onefold_table_core::SpaceView;
-use onefold_types::{ChunkId, GroupId};
+use onefold_types::{ChunkId, Feature, GroupId, RECOVERED_PREFIX};
 
 use super::Router;
 
@@ -150,9 +151,12 @@ async fn recover(router: Router<'_>, groups: &BTreeSet<GroupId>) -> Result<(), F
     }
     let routes: BTreeMap<_, _> =
         router.read::<Directory>(ROOT, Lookup::Directory(None)).await?.routes.into_iter().collect();
+    let mut names = BTreeSet::from_iter(places.keys().cloned());
     places.retain(|bucket, places| *places != [routes.get(bucket).map_or(ROOT, |it| it.group)]);
     for (bucket, places) in places {
-        recover_route(router, &bucket, &places).await?;
+        for group in recover_route(router, &bucket, &places).await? {
+            set_aside(router, group, &bucket, &mut names).await?;
+        }
     }
     for &group in groups {
         recover_pins(router, group).await?;
@@ -161,12 +165,12 @@ async fn recover(router: Router<'_>, groups: &BTreeSet<GroupId>) -> Result<(), F
     Ok(())
 }
 
-/// Has a bucket's route lead to one of the groups that have it, and the others give it up.
+/// Has a bucket's route lead to one of the groups that have it. Answers the others.
 async fn recover_route(
     router: Router<'_>,
     bucket: &str,
     places: &[GroupId],
-) -> Result<(), FilesError> {
+) -> Result<Vec<GroupId>, FilesError> {
     let route = router.locate(bucket).await?;
     // Users may have created or deleted it since the groups were asked.
     let kept = match router.read::<BucketInfo>(route.group, Lookup::Frozen(bucket.to_owned())).await
@@ -183,15 +187,44 @@ async fn recover_route(
         router.step(ROOT, point).await?;
     }
     if router.locate(bucket).await?.group != kept {
-        return Ok(());
+        return Ok(Vec::new());
     }
-    for &group in places.iter().filter(|group| **group != kept) {
+    Ok(places.iter().copied().filter(|group| *group != kept).collect())
+}
+
+/// Keeps a group's second copy of a bucket under a name that is not among `names`. It may be the newer one, since the
+/// route can be older than the bucket's last move.
+async fn set_aside(
+    router: Router<'_>,
+    group: GroupId,
+    bucket: &str,
+    names: &mut BTreeSet<String>,
+) -> Result<(), FilesError> {
+    if !router.0.has(Feature::RecoveredBuckets) {
         router.0.info(format_args!(
             "a second copy of a bucket is given up bucket={bucket} group={group}"
         ));
         router.step(group, GroupCommand::Discard(bucket.to_owned())).await?;
+        return Ok(());
     }
-    Ok(())
+    let mut candidates = (1..).map(|number| recovered_name(bucket, number));
+    let name =
+        candidates.find(|name| !names.contains(name)).expect("there are finitely many buckets");
+    names.insert(name.clone());
+    router.0.info(format_args!(
+        "a second copy of a bucket is kept bucket={bucket} group={group} name={name}"
+    ));
+    router
+        .step(group, GroupCommand::SetAside { bucket: bucket.to_owned(), name: name.clone() })
+        .await?;
+    recover_route(router, &name, &[group]).await.map(drop)
+}
+
+fn recovered_name(bucket: &str, number: u32) -> String {
+    const NAME_BYTES_MAX: usize = 63;
+    let name: String =
+        format!("{RECOVERED_PREFIX}{number}-{bucket}").chars().take(NAME_BYTES_MAX).collect();
+    name.trim_end_matches(['-', '.']).to_owned()
 }
 
 /// Pins again what a group refers to, as far as the root still has it.

@@ -44,6 +44,9 @@ impl Command {
             Self::RemoveBucket { .. } | Self::Inherit { .. } => {
                 Some((Feature::RemovedBuckets, "undeleting buckets"))
             }
+            Self::Group(GroupCommand::SetAside { .. }) => {
+                Some((Feature::RecoveredBuckets, "keeping a second copy of a bucket"))
+            }
             Self::SetFolderQuota { .. } => Some(QUOTAS),
             Self::Journal { .. } | Self::Requested { .. } | Self::CloseAbandoned { .. } => {
                 Some((Feature::ChangeJournal, "the journal of changes"))

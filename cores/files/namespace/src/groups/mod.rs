@@ -22,6 +22,7 @@ mod export;
 mod import;
 mod pins;
 mod routes;
+mod set_aside;
 mod summaries;
 mod transfers;
 
@@ -123,6 +124,9 @@ pub enum GroupCommand {
 
     /// Changes the ledgers of these accounts. Of format level 4.
     UpdateLedgers(Vec<(String, LedgerStep)>),
+
+    /// Gives another name to a bucket to which no route leads. Of format level 5.
+    SetAside { bucket: String, name: String },
 }
 
 /// Why a group has not carried out a command or a read. Sessions do not keep it, so the command may come again.
@@ -219,10 +223,11 @@ impl Change<'_> {
             C::Forget(number) => {
                 self.state.arrivals.retain(|it| it.number != number || it.arrived.is_none());
             }
-            C::Discard(_) if self.state.has_move() => {
+            C::Discard(_) | C::SetAside { .. } if self.state.has_move() => {
                 return Err(Declined::Busy("a bucket is moving".into()).into());
             }
             C::Discard(bucket) => self.discard(&bucket)?,
+            C::SetAside { bucket, name } => self.set_aside(&bucket, &name)?,
             C::Sweep { limit } => return self.sweep(limit).map(|more| Reply::Progress { more }),
             C::Probe => return Err(Declined::Busy(String::new()).into()),
             C::Refuse { error, .. } => return Err(error.into()),

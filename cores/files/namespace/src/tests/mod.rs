@@ -56,10 +56,15 @@ struct Store {
 
 impl Store {
     fn run(&mut self, command: Command) -> Result<Reply, FilesError> {
+        self.run_at(4, command)
+    }
+
+    fn run_at(&mut self, level: u32, command: Command) -> Result<Reply, FilesError> {
         self.time += 1;
         let mut overlay = Overlay::new(&self.table);
         let answer =
-            state::apply((TERM, Timestamp(self.time)), &mut overlay, &command.encode()).unwrap();
+            state::apply((TERM, Timestamp(self.time)), &mut overlay, &command.encode_at(level))
+                .unwrap();
         listener::check_journal(&self.query(), &Query(&overlay));
         let batch = overlay.into_batch(b"");
         assert!(answer.is_ok() || batch.is_empty(), "a refused command changes nothing");
