@@ -160,7 +160,7 @@ pub struct BackupCoverage {
     pub last_taken: Option<Timestamp>,
     /// How many files and versions it lacks, because they could not be read.
     pub missing_files: u64,
-    /// Whether it lies in a bucket of the cluster itself.
+    /// Whether it lies in a bucket of the cluster itself, or in a data directory.
     pub is_in_cluster: bool,
     /// Whether the schedule reaches its target with an access key that expires.
     pub has_temporary_key: bool,

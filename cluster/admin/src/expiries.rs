@@ -11,6 +11,8 @@ pub struct Expiries {
     pub logins: Vec<(String, u64)>,
     /// Work that runs with the rights of a person from an identity provider.
     pub owners: Vec<OwnerExpiry>,
+    /// The user who has set the schedule of backups, if that is no administrator any more.
+    pub former_schedule_owner: Option<String>,
 }
 
 impl Expiries {

@@ -13,6 +13,7 @@ use onefold_admin::{
     GetMemberReport, MemberReport, NodeInfo, NoteImport, ReportParts, ServiceInfo, WorkerState,
 };
 use onefold_disaster::RollbackDetector;
+use onefold_files::FileSystem;
 use onefold_files::check::CheckSummary;
 use onefold_keyring::NodeKeyring;
 use onefold_membership::STATUS_TIMEOUT;
@@ -23,8 +24,8 @@ use onefold_node_core::registry::Registry;
 use onefold_s3::Traffic;
 use onefold_security::AccessControl;
 use onefold_transport::{Peers, RemoteCode, RemoteError, Router};
-use onefold_types::NodeId;
 use onefold_types::tagged::Tagged;
+use onefold_types::{NodeId, RECOVERED_PREFIX};
 use onefold_webhooks::Webhooks;
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -165,6 +166,7 @@ impl Reporter {
 
         let mut report = ClusterReport::default();
         let mut being_restored = None;
+        let mut buckets = None;
         let mut standby = None;
         let mut standby_lags = None;
         let mut second_primary = None;
@@ -183,6 +185,7 @@ impl Reporter {
             fill(parts.health, &mut report.time, doctor.cluster_time()),
             fill(parts.health, &mut report.refusal, doctor.refusal()),
             fill(parts.health, &mut being_restored, in_time(local.files.buckets_being_restored())),
+            fill(parts.health, &mut buckets, in_time(local.files.list_buckets())),
             fill(parts.health, &mut standby, in_time(doctor.standby.progress())),
             fill(parts.health, &mut standby_lags, in_time(doctor.standby.lags())),
             fill(parts.health, &mut second_primary, in_time(doctor.standby.second_primary())),
@@ -209,6 +212,9 @@ impl Reporter {
             report.registry = self.describe_registry(&registry, &report);
             report.backups = doctor.backups.schedule();
             report.buckets_being_restored = being_restored.unwrap_or_default();
+            let names = buckets.iter().flatten().map(|bucket| &bucket.name);
+            report.recovered_buckets =
+                names.filter(|name| name.starts_with(RECOVERED_PREFIX)).count() as u64;
             report.standby = standby.flatten();
             report.standby_lags = standby_lags.unwrap_or_default();
             report.second_primary = second_primary.flatten();

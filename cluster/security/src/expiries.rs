@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use onefold_admin::{Expiries, OwnerExpiry};
-use onefold_authz::{Principal, Subject};
+use onefold_authz::{Principal, Role, Subject};
 use onefold_kv::{Kv, KvError, RangeRequest};
 
 use crate::directory::Directory;
@@ -29,6 +29,10 @@ impl AccessControl {
         let directory = &self.security.directory;
         let has_people = directory
             .with(|known| known.users.values().any(|user| user.record.federation.is_some()));
+        let former = schedule_owner
+            .as_ref()
+            .filter(|owner| directory.with(|known| is_former_admin(known, owner)));
+        expiries.former_schedule_owner = former.map(|owner| owner.name.clone());
         let mut owners = vec![(None, schedule_owner)];
         if let Some(services) = self.services.as_ref().filter(|_| has_people) {
             owners.extend(
@@ -97,6 +101,12 @@ fn is_in_force(directory: &Directory, name: &str, login: &Issued) -> bool {
         };
         !user.record.has_revoked(&subject)
     })
+}
+
+/// Whether an owner was removed or demoted. A sign-in that has ended is told of by itself.
+fn is_former_admin(directory: &Directory, owner: &Principal) -> bool {
+    let role = directory.permissions_of_owner(owner).map(|permissions| permissions.role);
+    directory.is_known() && role != Some(Role::Admin) && sign_in_left_s(directory, owner) != Some(0)
 }
 
 /// Nothing for an owner whose rights do not depend on a provider.

@@ -47,7 +47,7 @@ pub(super) fn judge_coverage(cluster: &ClusterReport) -> Vec<Finding> {
     };
     if coverage.is_in_cluster {
         warn(
-            "the last backup lies in a bucket of this cluster, and would be lost with it",
+            "the last backup lies in a bucket of this cluster or in a node's data directory, and would be lost with it",
             "back up to a folder or a store elsewhere",
         );
     }

@@ -16,6 +16,7 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
     if let Some(expiries) = &cluster.expiries {
         found.extend(expiries.logins.iter().map(|(user, left_s)| login(user, *left_s)));
         found.extend(expiries.owners.iter().map(owner));
+        found.extend(expiries.former_schedule_owner.as_deref().map(former_schedule_owner));
     }
     found
 }
@@ -67,6 +68,13 @@ fn owner(OwnerExpiry { service, user, left_s }: &OwnerExpiry) -> Finding {
         "have {user} sign in again, or run `onefold {command}` as a user of no identity provider"
     );
     Finding::new(Warning, check, problem, &remedy)
+}
+
+fn former_schedule_owner(user: &str) -> Finding {
+    let problem = format!(
+        "the next scheduled backup will fail, since {user} has set the schedule and is no administrator any more"
+    );
+    Finding::new(Warning, Check::Backups, problem, "run `onefold backup schedule set` again")
 }
 
 fn vault_token(member: &MemberReport) -> Option<Finding> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use onefold_types::{GroupId, NodeId};
+use onefold_types::{GroupId, NodeId, RECOVERED_PREFIX};
 
 use super::{Check, Finding, Severity};
 use crate::{ClusterReport, Rollback};
@@ -10,7 +10,7 @@ use crate::{ClusterReport, Rollback};
 const FORK_REMEDY: &str = "keep all data directories. If older disks were attached by mistake, attach the right ones. \
     Otherwise run `onefold backup create rescued --data-dir DIR --allow-missing` on the node that has stopped, restore \
     what you need from that backup, and only then run `onefold node repair --renew --data-dir DIR --join RUNNING_NODE` \
-    there. If that node is gone for good, `onefold node revive --accept-rollback` gives its writes up";
+    there. If no node has stopped and groups have no leader, run `onefold node revive`. If that node is gone for good, `onefold node revive --accept-rollback` gives its writes up";
 
 const ROLLBACK_REMEDY: &str = "start the nodes on their newest data directories, which brings the lost writes back, or \
     restore those from a backup or a standby. After that, or if no copy is left, run `onefold node revive \
@@ -47,6 +47,32 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
         let problem = "the disks with chunks are newer than the metadata of files, so nodes were started from older \
                        data directories; no chunk is deleted meanwhile";
         found.push(failure(problem.to_owned(), ROLLBACK_REMEDY));
+    }
+    found
+}
+
+/// Keyspaces and buckets that a rollback or a revival has left without a name of their own.
+pub(super) fn judge_recovered(cluster: &ClusterReport) -> Vec<Finding> {
+    let warning =
+        |problem, remedy| Finding::new(Severity::Warning, Check::Replicas, problem, remedy);
+    let mut found = Vec::new();
+    for name in cluster.keyspaces.values().filter(|name| name.starts_with(RECOVERED_PREFIX)) {
+        let problem = format!(
+            "the cluster's records had lost a keyspace that nodes still held; it is now called {name}"
+        );
+        found.push(warning(
+            problem,
+            "copy what you need into another keyspace, and only then delete this one",
+        ));
+    }
+    if cluster.recovered_buckets > 0 {
+        let problem = format!(
+            "two groups each had a copy of a bucket, and either may have files that the other lacks; the name of the \
+             second copy begins with {RECOVERED_PREFIX}"
+        );
+        let remedy =
+            "find it with `onefold fs ls /`, copy what you need from it, and only then remove it";
+        found.push(warning(problem, remedy));
     }
     found
 }

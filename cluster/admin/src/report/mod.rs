@@ -174,6 +174,8 @@ pub struct ClusterReport {
     pub refusal: Option<String>,
     /// Buckets whose restore has begun and not ended. Part `health`.
     pub buckets_being_restored: Vec<String>,
+    /// How many second copies of buckets a disaster has left. Part `health`.
+    pub recovered_buckets: u64,
     /// How the cluster follows its primary, if it is a standby. Part `health`.
     pub standby: Option<StandbyProgress>,
     /// How far each standby of this cluster is behind. Part `health`.

@@ -21,7 +21,7 @@ use onefold_worker::Worker;
 use super::events::{self, EventLog};
 use super::steps::{self, Outcome};
 pub use super::steps::{DrainClients, TRANSFER_TIMEOUT};
-use super::{Placement, counts, maintenance, namespace, rebalancing, wall_time};
+use super::{Placement, counts, forgotten, maintenance, namespace, rebalancing, wall_time};
 use crate::level::STATUS_TIMEOUT;
 
 /// Pause between two rounds.
@@ -99,7 +99,7 @@ async fn round(
     worker: &Worker,
 ) -> Vec<Outcome> {
     let member = &placement.member;
-    let (mut world, _) = placement.observe().await;
+    let (mut world, statuses) = placement.observe().await;
     // A damaged record is reported, and holds up no step.
     let mut damaged = Vec::new();
     let maintenance = match maintenance::read(member, &mut damaged).await {
@@ -151,9 +151,13 @@ async fn round(
         .extend(join_all(steps.into_iter().map(|step| steps::take(member, step, &world))).await);
     outcomes.push(steps::advance_keyspaces(member, &keyspaces).await);
     outcomes.push(steps::place(member, places, &world).await);
-    outcomes.push(
-        namespace::grow(member, &world, config.namespace_groups, observed.replicas.as_ref()).await,
-    );
+    outcomes.push(match forgotten::adopt(member, &world, &statuses).await {
+        Ok(()) => {
+            namespace::grow(member, &world, config.namespace_groups, observed.replicas.as_ref())
+                .await
+        }
+        Err(error) => Err(error.into()),
+    });
     for record in damaged {
         outcomes.push(Err(record.into()));
     }

@@ -15,7 +15,7 @@ use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::{GroupId, NodeId};
 use tokio::time::timeout;
 
-use super::Placement;
+use super::{Placement, forgotten};
 use crate::records::RecordsError;
 
 /// How long the answer waits for a new keyspace to serve.
@@ -44,6 +44,7 @@ pub(super) fn register(placement: &Arc<Placement>, router: &mut Router) {
 pub async fn create(placement: &Placement, new: NewKeyspace) -> Result<KeyspaceInfo, CatalogError> {
     change::check_name(&new.name).map_err(CatalogError::Refused)?;
     let (world, statuses) = placement.observe().await;
+    forgotten::adopt(&placement.member, &world, &statuses).await?;
     if let Some(port) = new.port {
         check_port(placement, port, &world, &statuses).map_err(CatalogError::Refused)?;
     }
@@ -217,6 +218,7 @@ impl From<CatalogError> for RemoteError {
                 RemoteCode::Conflict
             }
             Refused::NoNodes => RemoteCode::Unavailable,
+            Refused::Forgotten { .. } => RemoteCode::Conflict,
         })
     }
 }

@@ -9,6 +9,7 @@ pub mod controller;
 mod counts;
 mod deletion;
 pub mod events;
+mod forgotten;
 pub mod keyspaces;
 pub mod losses;
 pub mod maintenance;

@@ -102,6 +102,15 @@ pub enum Refused {
     /// No node can hold it.
     #[error("no active node answers that could hold a keyspace; see `onefold node list`")]
     NoNodes,
+    /// The catalog is older than some groups, and it is not known yet which.
+    #[error(
+        "nodes hold keyspaces that the cluster's records have lost, and node {node} may hold more; start that node, \
+         or remove it if it is gone for good"
+    )]
+    Forgotten {
+        /// A member that does not answer.
+        node: NodeId,
+    },
 }
 
 /// What is to be written, and what it means for who asked.

@@ -16,6 +16,7 @@
 //! the system group. A step that was lost is taken again; a keyspace is never half made for long.
 
 pub mod change;
+mod forgotten;
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
@@ -27,6 +28,7 @@ use crate::api::{KeyspaceLimits, KeyspaceState};
 use crate::records::{self, Records};
 
 pub use change::Refused;
+pub use forgotten::HeldGroups;
 
 /// The keyspaces at one revision.
 pub type Catalog = Records<KeyspaceRecord>;
