@@ -12,13 +12,13 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use onefold_admin::KeyspaceState;
 use onefold_files::image::{BucketEntry, Slot};
-use onefold_files::{Query, StoredChunks};
+use onefold_files::{Layout, Query, StoredChunks};
 use onefold_image::methods::ReadRequest;
 use onefold_image::records::Unfinished;
 use onefold_image::server::{self, Contents, Head, contents};
 use onefold_image::{Blob, ImageError, Lineage, Manifest, Missing, Part, Source, Watermarks};
 use onefold_node_core::catalog::KeyspaceRecord;
-use onefold_types::{GroupId, NodeId, Revision};
+use onefold_types::{ChunkId, GroupId, NodeId, Revision};
 use onefold_worker::try_blocking;
 use tokio::task::JoinError;
 
@@ -35,6 +35,8 @@ pub struct StoppedImage {
     keyspaces: BTreeMap<String, GroupId>,
     omitted: BTreeMap<String, Arc<Omitted>>,
     chunks: Arc<[StoredChunks]>,
+    /// The layouts of the chunks that the root has no record of.
+    orphans: BTreeMap<ChunkId, Layout>,
     nodes: StoppedNodes,
 }
 
@@ -48,10 +50,13 @@ impl StoppedImage {
         for (group, view) in &nodes.views {
             let mut head = server::head(*group, view, (0, 0)).map_err(RecoveryError::data)?;
             if let Head::System(_, catalog) | Head::LaterSystem(_, catalog, _) = &mut head {
-                catalog.retain(|record| {
-                    let record = serde_json::from_slice::<KeyspaceRecord>(record);
-                    record.is_ok_and(|record| nodes.views.contains_key(&record.group))
-                });
+                let held = nodes
+                    .catalog
+                    .all
+                    .values()
+                    .filter(|record| nodes.views.contains_key(&record.group));
+                let encode = |record| serde_json::to_vec(record).expect("it is plain data").into();
+                *catalog = held.map(encode).collect();
             }
             head.retain_buckets(&|bucket| nodes.namespace.buckets.get(bucket) == Some(group));
             heads.insert(*group, head);
@@ -65,8 +70,20 @@ impl StoppedImage {
             ));
         }
         let chunks = nodes.chunks();
-        let omitted = omit_incomplete(&nodes, &chunks, &mut manifest)?;
-        Ok(Self { manifest, keyspaces, omitted, chunks: chunks.into(), nodes })
+        let short = ShortChunks::find(&nodes.namespace, &chunks)?;
+        let omitted = omit_incomplete(&nodes, &short, &mut manifest)?;
+        if nodes.lacks_system {
+            // The level is not known, so the files may be of any.
+            manifest.format = onefold_image::FORMAT;
+        }
+        Ok(Self {
+            manifest,
+            keyspaces,
+            omitted,
+            chunks: chunks.into(),
+            orphans: short.orphans,
+            nodes,
+        })
     }
 }
 
@@ -74,11 +91,10 @@ impl StoppedImage {
 /// go with its latest one: none of them may pass for it.
 fn omit_incomplete(
     nodes: &StoppedNodes,
-    chunks: &[StoredChunks],
+    short: &ShortChunks,
     manifest: &mut Manifest,
 ) -> Result<BTreeMap<String, Arc<Omitted>>, RecoveryError> {
     let mut all: BTreeMap<String, Omitted> = BTreeMap::new();
-    let short = ShortChunks::find(&nodes.namespace, chunks)?;
     short.visit(&nodes.namespace, &mut |bucket, version, is_incomplete| {
         let Slot { key, sequence } = &version.slot;
         let lacks_latest = all.get(bucket).is_some_and(|it| it.contains(&(key.clone(), None)));
@@ -179,9 +195,11 @@ impl Source for StoppedImage {
         let data_dirs = Arc::clone(&self.chunks);
         let (root, piece) =
             (self.nodes.namespace.views[&GroupId::NAMESPACE].clone(), blob.extent());
+        let orphan = self.orphans.get(&piece.chunk).cloned();
         let read = move || -> Result<Bytes, String> {
             let layout = Query(&root).layout(piece.chunk).map_err(|error| error.to_string())?;
-            let layout = layout.ok_or_else(|| format!("there is no chunk {}", piece.chunk))?;
+            let layout =
+                layout.or(orphan).ok_or_else(|| format!("there is no chunk {}", piece.chunk))?;
             StoredChunks::read_among(&data_dirs, &layout, piece)
                 .map_err(|error| format!("{error}; another node's directory may have these bytes"))
         };

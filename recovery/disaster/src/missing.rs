@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use onefold_admin::KeyspaceState;
 use onefold_files::image::{BucketEntry, StoredVersion};
-use onefold_files::{Extent, Query, StoredChunks};
+use onefold_files::{Extent, Layout, Query, StoredChunks};
 use onefold_node_core::catalog::Catalog;
 use onefold_types::{ChunkId, GroupId};
 use serde::{Deserialize, Serialize};
@@ -51,7 +51,7 @@ impl Missing {
         let mut missing = Self {
             keyspaces: keyspaces.collect(),
             buckets: elsewhere.chain(unheld.map(|(bucket, _)| bucket)).cloned().collect(),
-            chunks: short.0.len() as u64,
+            chunks: short.lengths.len() as u64,
             ..Self::default()
         };
         short.visit(namespace, &mut |bucket, version, is_incomplete| {
@@ -65,8 +65,14 @@ impl Missing {
     }
 }
 
-/// The chunks of which bytes are missing, each with the bytes that are there.
-pub(crate) struct ShortChunks(BTreeMap<ChunkId, u64>);
+/// How the chunks on some disks compare with the namespace.
+#[derive(Default)]
+pub(crate) struct ShortChunks {
+    /// The chunks of which bytes are missing, each with the bytes that are there.
+    lengths: BTreeMap<ChunkId, u64>,
+    /// The chunks that the disks have although the root has no record of them, as when it is of another history.
+    pub(crate) orphans: BTreeMap<ChunkId, Layout>,
+}
 
 impl ShortChunks {
     /// Compares the namespace with the headers of the chunk files in some directories.
@@ -74,7 +80,7 @@ impl ShortChunks {
         namespace: &Namespaces,
         data_dirs: &[StoredChunks],
     ) -> Result<Self, RecoveryError> {
-        let mut short = Self(BTreeMap::new());
+        let mut short = Self::default();
         let root = Query(&namespace.views[&GroupId::NAMESPACE]);
         for view in namespace.views.values() {
             short.add(&Query(view), &root, data_dirs)?;
@@ -96,14 +102,22 @@ impl ShortChunks {
             after = Some(*last);
             for chunk in page {
                 let record = query.chunk(chunk).map_err(RecoveryError::data)?;
-                let needed = record.filter(|it| it.references > 0).map_or(0, |it| it.committed_end);
-                // Readers find no chunk that the root has not heard of.
-                let layout =
-                    root.layout(chunk).map_err(RecoveryError::data)?.filter(|_| needed > 0);
+                let Some(record) =
+                    record.filter(|record| record.references > 0 && record.committed_end > 0)
+                else {
+                    continue;
+                };
+                let needed = record.committed_end;
+                let mut layout = root.layout(chunk).map_err(RecoveryError::data)?;
+                if layout.is_none() {
+                    layout = StoredChunks::layout_among(data_dirs, chunk, record)
+                        .map_err(RecoveryError::data)?;
+                    self.orphans.extend(layout.clone().map(|layout| (chunk, layout)));
+                }
                 let length = layout.map_or(Ok(0), |it| StoredChunks::length_among(data_dirs, &it));
                 let length = length.map_err(RecoveryError::data)?;
                 if length < needed {
-                    self.0.insert(chunk, length);
+                    self.lengths.insert(chunk, length);
                 }
             }
         }
@@ -116,7 +130,7 @@ impl ShortChunks {
         namespace: &Namespaces,
         visitor: &mut dyn FnMut(&str, &StoredVersion, bool),
     ) -> Result<(), RecoveryError> {
-        if self.0.is_empty() {
+        if self.lengths.is_empty() {
             return Ok(());
         }
         for (bucket, group) in &namespace.buckets {
@@ -134,6 +148,6 @@ impl ShortChunks {
 
     fn lacks(&self, extent: &Extent) -> bool {
         let end = u64::from(extent.offset) + u64::from(extent.length);
-        !extent.is_zeros() && self.0.get(&extent.chunk).is_some_and(|length| *length < end)
+        !extent.is_zeros() && self.lengths.get(&extent.chunk).is_some_and(|length| *length < end)
     }
 }

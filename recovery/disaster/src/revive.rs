@@ -54,7 +54,13 @@ pub struct Reviver {
 impl Reviver {
     /// Enters the methods into the node's router.
     pub fn register(self: &Arc<Self>, router: &mut Router) {
-        router.answer(PlanRevival, self, async |reviver, ()| Ok(reviver.dry_run().await));
+        router.answer(PlanRevival, self, async |reviver, ()| {
+            let planned = reviver.dry_run().await;
+            if planned.groups.is_empty() {
+                reviver.check_one_history()?;
+            }
+            Ok(planned)
+        });
         router.answer(Revive, self, async |reviver, lost| reviver.revive(lost).await);
         router.answer_node(SurveyReplicas, self, async |reviver, _, lost| {
             Ok(reviver.survey_here(&lost).await)
@@ -80,6 +86,7 @@ impl Reviver {
         // Nobody is refused before the operator's word has been checked.
         let plan = self.checked_plan(&BTreeSet::new(), &lost).await?;
         if plan.groups.is_empty() {
+            self.check_one_history()?;
             return Ok(plan.outcome(BTreeSet::new()));
         }
         let mut plan = self.checked_plan(&lost, &lost).await?;
@@ -140,6 +147,21 @@ impl Reviver {
             outcome.without_survivor = Plan::of(&survey, &catalog).outcome(nobody).without_survivor;
         }
         outcome
+    }
+
+    /// Nodes with two histories answer like a majority, and elect no leader.
+    fn check_one_history(&self) -> Result<(), RemoteError> {
+        let forked = self.member.host.forked_nodes();
+        let Some(other) = forked.first().filter(|_| !self.member.leaderless().is_empty()) else {
+            return Ok(());
+        };
+        let reason = format!(
+            "node {} and node {other} hold two histories, and neither has a majority. Start the missing nodes if you \
+             can. Otherwise stop the nodes of the history that is to give way, save its data with `onefold backup create \
+             rescued --data-dir DIR --allow-missing`, and name them in --lost too",
+            self.member.id
+        );
+        Err(RemoteError::new(RemoteCode::Conflict, reason))
     }
 
     /// The catalog in the nearest replica of `system`, if this node lacks a copy: it gets none while that group has

@@ -9,14 +9,15 @@ use onefold_cipher::Key;
 use onefold_data_dir::ReadOnlyDataDir;
 use onefold_files::{Query, StoredChunks};
 use onefold_image::{DEFAULT_KEYSPACE, Part};
-use onefold_kv::{KeySpan, StoreImage};
+use onefold_kv::{KeySpan, KeyValue, StoreImage};
 use onefold_log::{Log, LogOptions};
-use onefold_node_core::catalog::{Catalog, KeyspaceRecord};
+use onefold_node_core::catalog::{Catalog, HeldGroups, KeyspaceRecord};
+use onefold_node_core::placement::COMMON_GROUPS;
 use onefold_node_core::records::Record;
 use onefold_node_core::recovery::{Positions, newest};
 use onefold_replica::History;
 use onefold_table::{MemoryTable, SpaceView};
-use onefold_types::{ClusterId, GroupId, Timestamp};
+use onefold_types::{ClusterId, GroupId, NodeId, Timestamp};
 use tempfile::TempDir;
 
 use crate::error::RecoveryError;
@@ -101,13 +102,15 @@ impl StoppedNode {
 /// wherever it is. No node starts on their directories while this lives.
 pub struct StoppedNodes {
     pub(crate) cluster: ClusterId,
-    /// The newest state of each group; the cluster's own three are there.
+    /// The newest state of each group. Those of the cluster's own three that no node has are empty.
     pub(crate) views: BTreeMap<GroupId, SpaceView>,
     /// The history that has led to each of these states.
     pub(crate) histories: BTreeMap<GroupId, History>,
     pub(crate) namespace: Namespaces,
     pub(crate) catalog: Catalog,
-    /// What damaged tables cost.
+    /// Whether no node has the system group.
+    pub(crate) lacks_system: bool,
+    /// What damaged tables and absent groups cost.
     pub(crate) unreadable: onefold_image::Missing,
     pub(crate) nodes: Vec<StoppedNode>,
 }
@@ -118,7 +121,7 @@ impl StoppedNodes {
     ///
     /// # Errors
     /// When a directory is in use, unreadable or of another cluster, or when all lack one of the cluster's
-    /// own groups.
+    /// own groups, and have no other one either.
     pub fn open(paths: &[PathBuf], key: Option<&Key>) -> Result<Self, RecoveryError> {
         let mut data_dirs: Vec<ReadOnlyDataDir> = Vec::new();
         for path in paths {
@@ -140,20 +143,30 @@ impl StoppedNodes {
             histories.insert(group, best.history.clone());
             damaged.extend(best.is_damaged.then_some(group));
         }
-        if let Some(group) = lacking_common_group(&views) {
+        if let Some(group) = lacking_common_group(&views)
+            && !views.keys().any(|group| group.is_in_catalog())
+        {
             let paths: Vec<_> = paths.iter().map(|path| path.display().to_string()).collect();
             return Err(RecoveryError::NoState { paths: paths.join(", "), group });
         }
-        let (cluster, catalog) =
-            (nodes[0].data_dir.formed.cluster, catalog(&views[&GroupId::SYSTEM])?);
+        let mut unreadable = lost_replicas(&nodes);
+        let lacks_system = !views.contains_key(&GroupId::SYSTEM);
+        for group in COMMON_GROUPS {
+            views.entry(group).or_insert_with(|| {
+                unreadable.add(contents_of(group), "other nodes hold that group".to_owned());
+                empty_view()
+            });
+        }
+        let cluster = nodes[0].data_dir.formed.cluster;
+        let catalog = catalog(&views, nodes[0].data_dir.node)?;
         views.retain(|group, _| {
             group.namespace_index().is_none() || catalog.of_group(*group).is_some()
         });
         let time = nodes.iter().map(|node| node.newest_entry).max().unwrap_or_default();
         let namespace = Namespaces::of(&views, time).map_err(RecoveryError::data)?;
         views.extend(namespace.views.clone());
-        let unreadable = lost_replicas(&nodes);
-        let mut stopped = Self { cluster, views, histories, namespace, catalog, unreadable, nodes };
+        let mut stopped =
+            Self { cluster, views, histories, namespace, catalog, lacks_system, unreadable, nodes };
         for group in damaged {
             if group.is_namespace() {
                 stopped.omit_unreadable_buckets(group);
@@ -188,7 +201,7 @@ impl StoppedNodes {
         self.views.remove(&group);
         // Every image has the default keyspace.
         if group == GroupId::KV {
-            self.views.insert(group, SpaceView::whole(Arc::new(MemoryTable::new())));
+            self.views.insert(group, empty_view());
         }
     }
 
@@ -266,14 +279,38 @@ fn check_pair(one: &ReadOnlyDataDir, other: &ReadOnlyDataDir) -> Result<(), Reco
     Err(RecoveryError::Mismatch { one: one.path.clone(), other: other.path.clone(), reason })
 }
 
-fn catalog(system: &SpaceView) -> Result<Catalog, RecoveryError> {
-    let prefix = KeyspaceRecord::PREFIX;
-    let span =
-        KeySpan::Between { start: prefix.into(), end: KeySpan::prefix_end(prefix.as_bytes()) };
+fn empty_view() -> SpaceView {
+    SpaceView::whole(Arc::new(MemoryTable::new()))
+}
+
+/// What an image lacks without one of the cluster's own groups.
+fn contents_of(group: GroupId) -> String {
+    match group {
+        GroupId::SYSTEM => Part::Records.to_string(),
+        GroupId::KV => Part::Keyspace(DEFAULT_KEYSPACE.to_owned()).to_string(),
+        _ => format!("the buckets of {}", group_name(group)),
+    }
+}
+
+/// The catalog in the system group's view, and the groups among `views` that it is too old to know.
+fn catalog(views: &BTreeMap<GroupId, SpaceView>, holder: NodeId) -> Result<Catalog, RecoveryError> {
+    let end = format!("{}\0", KeyspaceRecord::NEXT_KEY);
+    let span = KeySpan::Between { start: KeyspaceRecord::PREFIX.into(), end: end.into() };
     let mut catalog = Catalog::default();
-    for found in StoreImage(system).currents(&span) {
-        let value = found.map_err(RecoveryError::data)?.value;
-        let record: KeyspaceRecord = serde_json::from_slice(&value).map_err(RecoveryError::data)?;
+    for found in StoreImage(&views[&GroupId::SYSTEM]).currents(&span) {
+        let KeyValue { key, value, .. } = found.map_err(RecoveryError::data)?;
+        if key == KeyspaceRecord::NEXT_KEY {
+            catalog.next = serde_json::from_slice(&value).map_err(RecoveryError::data)?;
+        } else {
+            let record: KeyspaceRecord =
+                serde_json::from_slice(&value).map_err(RecoveryError::data)?;
+            catalog.all.insert(record.key(), record);
+        }
+    }
+    let voters = views.keys().map(|group| (*group, [holder].into())).collect();
+    let adoption =
+        HeldGroups { voters, silent: None }.adopt(&catalog).map_err(RecoveryError::data)?;
+    for record in adoption.put {
         catalog.all.insert(record.key(), record);
     }
     Ok(catalog)

@@ -7,11 +7,13 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use futures::future::{FutureExt, ready};
 use onefold_cipher::Vault;
+use onefold_files_api::storage::Code;
 use onefold_files_chunkserver::read::request;
 use onefold_files_chunkserver::{
     ChunkError, Fragments, Identity, Image, ReadRequest, around_damage,
 };
-use onefold_files_layout::Layout;
+use onefold_files_erasure::{CELL_BYTES, FragmentId};
+use onefold_files_layout::{ChunkRecord, ChunkState, Coding, Layout};
 use onefold_types::{ChunkId, ClusterId, NodeId};
 
 use super::StoreError;
@@ -102,6 +104,51 @@ impl StoredChunks {
         Err(problem)
     }
 
+    /// The layout of a chunk that the root has no record of, by the files that some nodes have. `record` is that of a
+    /// group which refers to the chunk.
+    ///
+    /// # Errors
+    /// When a file is there and cannot be judged.
+    pub fn layout_among(
+        nodes: &[Self],
+        chunk: ChunkId,
+        record: ChunkRecord,
+    ) -> Result<Option<Layout>, ChunkError> {
+        let Some(any) = nodes.first().map(|first| first.node) else { return Ok(None) };
+        let sealed = |length| ChunkRecord {
+            state: ChunkState::Sealed,
+            replicas: vec![any],
+            length,
+            ..record.clone()
+        };
+        let length = Self::longest_among(nodes, chunk)?;
+        if length > 0 {
+            return Ok(Some(Layout::of_copies(chunk, sealed(length))));
+        }
+        let shapes = (1..=Code::DATA_MAX)
+            .flat_map(|data| (1..=Code::PARITY_MAX).map(move |parity| (data, parity)));
+        let codes = shapes.filter_map(|(data, parity)| Code::new(data, parity));
+        for code in codes.filter(|_| chunk <= FragmentId::CHUNK_MAX) {
+            // Any K fragments include one of these.
+            for index in 0..=code.parity() {
+                let fragment_bytes =
+                    Self::longest_among(nodes, FragmentId { chunk, code, index }.file())?;
+                if fragment_bytes > 0 {
+                    // This length includes the padding of the last stripe, which moves no byte.
+                    let copies =
+                        Layout::of_copies(chunk, sealed(fragment_bytes * code.data() as u64));
+                    let coding = Coding::new(code, CELL_BYTES, &vec![any; code.width()]);
+                    return Ok(Some(Layout { coding: Some(coding), ..copies }));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    fn longest_among(nodes: &[Self], file: ChunkId) -> Result<u64, ChunkError> {
+        nodes.iter().try_fold(0, |longest, node| Ok(node.length(file)?.max(longest)))
+    }
+
     /// How many bytes of a chunk can be read from some nodes together.
     ///
     /// # Errors
@@ -109,8 +156,7 @@ impl StoredChunks {
     pub fn length_among(nodes: &[Self], layout: &Layout) -> Result<u64, ChunkError> {
         let mut lengths = Vec::new();
         for file in BTreeSet::from_iter(layout.files().into_iter().map(|(file, _)| file)) {
-            lengths
-                .push(nodes.iter().try_fold(0, |most, it| it.length(file).map(|it| it.max(most)))?);
+            lengths.push(Self::longest_among(nodes, file)?);
         }
         lengths.sort_unstable();
         Ok(layout.covered_by(lengths[lengths.len() - layout.files_needed()]))
@@ -159,7 +205,6 @@ impl StoredChunks {
 #[cfg(test)]
 mod tests {
     use onefold_files_chunkserver::{DATA_AT, Operation};
-    use onefold_files_layout::{ChunkRecord, ChunkState};
     use onefold_types::limits::CHUNK_BLOCK_BYTES;
     use onefold_types::{ChunkVersion, Timestamp};
 
