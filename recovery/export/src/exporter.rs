@@ -17,6 +17,7 @@ use tokio::sync::Semaphore;
 use crate::guard::{Counts, MARKER};
 use crate::listings::side_by_side;
 use crate::object::Difference;
+use crate::overwrites::Overwrite;
 use crate::target::Target;
 use crate::upload::BUFFER_BYTES_MAX;
 use crate::{Error, Report};
@@ -66,6 +67,10 @@ pub struct Exporter {
     pub(crate) opaque_etags: [AtomicBool; 2],
     /// What the target is known to make of some headers, so that uploading again would change nothing.
     pub(crate) rewritten: Mutex<BTreeSet<Difference>>,
+    /// The overwrites that wait.
+    pub(crate) overwrites: Mutex<Vec<Overwrite>>,
+    /// Held while overwrites are carried out, so that at most one batch is in memory beside those that wait.
+    pub(crate) overwriting: tokio::sync::Mutex<()>,
     /// Whether the guard has looked at the target.
     pub(crate) is_guard_armed: AtomicBool,
     /// Whether the target records that removals wait for a person.
@@ -96,6 +101,8 @@ impl Exporter {
             uploads: Mutex::default(),
             opaque_etags: Default::default(),
             rewritten: Mutex::default(),
+            overwrites: Mutex::default(),
+            overwriting: Default::default(),
             is_guard_armed: false.into(),
             has_marker: false.into(),
             failures_in_a_row: 0.into(),
@@ -171,9 +178,13 @@ impl Exporter {
             pairs
                 .try_for_each_concurrent(self.options.parallel, |pair| {
                     objects += u64::from(pair.object.is_some());
-                    async move { self.record(&pair.name, self.reconcile_pair(&pair, depth).await).await }
+                    async move {
+                        self.record(&pair.name, self.reconcile_pair(&pair, depth).await).await?;
+                        self.limit_overwrites().await
+                    }
                 })
                 .await?;
+            self.finish_overwrites().await?;
             let Report { surplus, files, .. } = self.report();
             if self.options.deletions == Deletions::Keep {
                 return Ok(());
@@ -270,13 +281,15 @@ impl Exporter {
         stream::iter(names.filter(|name| self.is_exported(name)))
             .map(Ok)
             .try_for_each_concurrent(self.options.parallel, |name| async move {
-                self.record(name, self.reconcile(name).await).await
+                self.record(name, self.reconcile(name).await).await?;
+                self.limit_overwrites().await
             })
-            .await
+            .await?;
+        self.finish_overwrites().await
     }
 
     /// Notes how one key has fared. Fails if the others would fare no better.
-    async fn record(&self, name: &str, outcome: Result<(), Error>) -> Result<(), Error> {
+    pub(crate) async fn record(&self, name: &str, outcome: Result<(), Error>) -> Result<(), Error> {
         let Err(error) = outcome else {
             self.failures_in_a_row.store(0, Ordering::Relaxed);
             self.report.lock().succeed(&self.key(name));

@@ -6,6 +6,7 @@
 //!   reconcile   makes one key in the target what it is here now
 //!     aliases     keys that the target takes for others
 //!     object      what a file looks like as an object
+//!     overwrites  which objects may be replaced, and when
 //!     upload      its bytes, whole or in parts, checked
 //! target      the other calls to the store
 //! ```
@@ -23,6 +24,7 @@ mod exporter;
 mod guard;
 mod listings;
 mod object;
+mod overwrites;
 mod reconcile;
 mod report;
 mod target;

@@ -26,7 +26,7 @@ impl Exporter {
         unless_missing(self.files.stat(self.source.bucket(), &self.key(name)).await)
     }
 
-    async fn open(&self, name: &str) -> Result<Option<FileReader>, Error> {
+    pub(crate) async fn open(&self, name: &str) -> Result<Option<FileReader>, Error> {
         unless_missing(self.files.open(self.source.bucket(), &self.key(name)).await)
     }
 
@@ -85,9 +85,11 @@ impl Exporter {
         depth: Depth,
     ) -> Result<(), Error> {
         let wanted = headers_of(&file.attributes, self.options.decrypts)?;
-        let Some(shown) = shown.filter(|shown| has_bytes_of(file, shown)) else {
-            return self.copy(name).await.map(drop);
-        };
+        let Some(shown) = shown else { return self.copy(name).await.map(drop) };
+        if !has_bytes_of(file, &shown) {
+            self.overwrite_later(name, file, shown);
+            return Ok(());
+        }
         if !differences(&wanted, &shown).iter().all(|found| self.rewritten.lock().contains(found)) {
             return self.replace_headers(name).await;
         }
@@ -101,7 +103,7 @@ impl Exporter {
     }
 
     /// Uploads the file as it is now, which may be later than its listing. Answers the headers, unless it is gone.
-    async fn copy(&self, name: &str) -> Result<Option<Headers>, Error> {
+    pub(crate) async fn copy(&self, name: &str) -> Result<Option<Headers>, Error> {
         let Some(reader) = self.open(name).await? else {
             // It may have been renamed to where this pass has already been.
             self.report.lock().differences += 1;

@@ -19,7 +19,7 @@ pub enum Error {
     /// The two do not fit.
     #[error("{0}")]
     Refused(String),
-    /// An object without a file is not removed yet.
+    /// An object is not removed or replaced yet.
     #[error(
         "its object stays, since it may be the last good copy of a file that cannot be read here; fetch it before you replace or remove that file"
     )]
@@ -120,6 +120,11 @@ impl Report {
     /// Whether some file is not exported because this cluster could not read it.
     pub(crate) fn has_unreadable(&self) -> bool {
         self.has_forgotten_unreadable || self.failures.iter().any(|finding| finding.is_unreadable)
+    }
+
+    pub(crate) fn unreadable_keys(&self) -> Vec<String> {
+        let unreadable = self.failures.iter().filter(|finding| finding.is_unreadable);
+        unreadable.map(|finding| finding.key.clone()).collect()
     }
 
     pub(crate) fn succeed(&mut self, key: &str) {

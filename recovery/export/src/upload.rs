@@ -138,6 +138,15 @@ impl Exporter {
         Ok((blocking(move || Body::new(bytes)).await, buffer.expect("it is never closed")))
     }
 
+    /// Reads a file only to learn whether that works.
+    pub(crate) async fn read_through(&self, name: &str) -> Result<(), Error> {
+        let Some(reader) = self.open(name).await? else { return Ok(()) };
+        for range in ranges(even_parts(reader.info().size)) {
+            drop(self.read(&reader, range).await?);
+        }
+        Ok(())
+    }
+
     /// Reads a file on both sides.
     pub(crate) async fn has_same_content(
         &self,
