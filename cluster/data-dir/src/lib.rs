@@ -534,3 +534,9 @@ fn write_identity(data_dir: &Path, identity: &IdentityFile) -> Result<(), DataDi
 mod power_loss;
 #[cfg(test)]
 mod tests;
+
+/// Whether a folder is a node's data directory or lies in one, wherever links lead.
+pub fn lies_in_data_dir(folder: &Path) -> bool {
+    let is_data_dir = |folder: &Path| folder.join(IDENTITY_FILE).exists();
+    folder.canonicalize().is_ok_and(|folder| folder.ancestors().any(is_data_dir))
+}

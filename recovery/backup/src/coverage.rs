@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use onefold_admin::BackupCoverage;
+use onefold_data_dir::lies_in_data_dir;
 use onefold_image::Cluster;
 use onefold_kv::{Kv, KvError, PutRequest, RangeRequest};
+use onefold_worker::blocking;
 use tokio::time::timeout;
 
 use crate::lock::Lock;
@@ -18,10 +20,13 @@ const LAST: &str = "backup/last";
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Repository {
-    /// Whether the target is a bucket of this very cluster, so that its backups are lost with it.
+    /// Whether the target is a bucket of this very cluster, or lies in a data directory, so that its backups are lost with it.
     ///
     /// Addresses cannot tell, because of proxies. A lock can: it has a new random name, which no copy of the target has.
     pub async fn lies_in(&self, cluster: &Cluster) -> bool {
+        if let Some(folder) = self.folder.clone() {
+            return blocking(move || lies_in_data_dir(&folder)).await;
+        }
         let Some((bucket, prefix)) = &self.bucket_and_prefix else { return false };
         let probe = async {
             if !cluster.has_file(bucket, &format!("{prefix}{MARKER}")).await {

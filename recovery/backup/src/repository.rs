@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -58,6 +59,8 @@ pub struct Repository {
     id: Option<String>,
     /// Where it lies, if that is in an S3 store.
     pub(crate) bucket_and_prefix: Option<(String, String)>,
+    /// Where it lies, if that is a folder.
+    pub(crate) folder: Option<PathBuf>,
     /// Whether a damaged piece is rebuilt from its [parity](crate::parity) or read from its [spare](crate::spares).
     pub(crate) recovers: bool,
     /// Has a receiver for each lock that is not removed yet.
@@ -93,6 +96,8 @@ impl Repository {
     fn at(mut self, target: &BackupTarget) -> Self {
         if let BackupTarget::S3(s3) = target {
             self.bucket_and_prefix = Some((s3.bucket.clone(), s3.prefix.clone()));
+        } else if let BackupTarget::Folder(folder) = target {
+            self.folder = Some(folder.into());
         }
         self
     }
@@ -113,6 +118,7 @@ impl Repository {
             blobs_of: onefold_image::blobs,
             id: None,
             bucket_and_prefix: None,
+            folder: None,
             recovers: false,
             locks: Default::default(),
         };

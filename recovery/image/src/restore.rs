@@ -130,11 +130,8 @@ pub async fn load(
     let mut missing = source.uncopied().await?;
     match &options.selection {
         Selection::Everything => {}
-        Selection::Keyspace { name, .. } => {
-            let part = Part::Keyspace(name.clone()).to_string();
-            missing.items.retain(|item| item.name == part);
-            missing.count = missing.items.len() as u64;
-        }
+        // It would have been refused.
+        Selection::Keyspace { .. } => missing = Missing::default(),
         Selection::Files { bucket, folder, .. } => {
             let path = format!("/{bucket}/{folder}");
             missing.retain(|name| is_within(name, &path));
@@ -204,6 +201,20 @@ impl Restore<'_> {
             page?;
         }
         Ok(true)
+    }
+
+    /// Refuses a keyspace that the image does not have whole, before anything is closed for it.
+    async fn check_whole(&self, part: Part) -> Result<(), ImageError> {
+        let name = part.to_string();
+        let mut lacking = self.source.uncopied().await?;
+        if !self.is_intact(part).await? {
+            lacking.append(self.damage.take_gaps().missing);
+        }
+        let Some(MissingItem { reason, .. }) = lacking.items.iter().find(|item| item.name == name)
+        else {
+            return Ok(());
+        };
+        refused(format!("the backup lacks {name}: {reason}; take an earlier one with --backup"))
     }
 
     async fn everything(&self, before: Image) -> Result<Loaded, ImageError> {
@@ -300,6 +311,7 @@ impl Restore<'_> {
             _ => Ok(()),
         };
         check(&before)?;
+        self.check_whole(Part::Keyspace(from.to_owned())).await?;
         let mut loader = Loader::claim(self.target).await?;
         let new = NewKeyspace {
             name: name.to_owned(),

@@ -28,7 +28,8 @@ use crate::methods::{
 };
 use crate::records::{REVIVAL, TAKEN, Unfinished, given_up_since, uncopied};
 use crate::{
-    Blob, Cluster, ImageError, Lineage, Manifest, Missing, Origin, Part, Source, Watermarks,
+    Blob, Cluster, ImageError, KeyspaceImage, Lineage, Manifest, Missing, Origin, Part, Source,
+    Watermarks,
 };
 
 /// How often the nodes hear that the image is still needed.
@@ -334,10 +335,17 @@ impl Source for Image {
     }
 
     async fn uncopied(&self) -> Result<Missing, ImageError> {
-        if !self.condition().is_standby {
-            return Ok(Missing::default());
+        if self.condition().is_standby {
+            return uncopied(self.cluster.system()).await;
         }
-        uncopied(self.cluster.system()).await
+        let mut missing = Missing::default();
+        for KeyspaceImage { name, head, .. } in &self.manifest().keyspaces {
+            if head.is_copy || head.is_filling {
+                let reason = "its restore or import had not ended".to_owned();
+                missing.add(Part::Keyspace(name.clone()).to_string(), reason);
+            }
+        }
+        Ok(missing)
     }
 
     async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError> {

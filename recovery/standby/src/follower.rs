@@ -527,12 +527,13 @@ impl Follower {
         if self.gaps.missing.is_empty() {
             return Ok(());
         }
+        // Operators see this text, and may not know the names of files.
+        let count = self.gaps.missing.count;
         Err(ImageError::Refused(format!(
-            "the standby lacks {}, which the primary cannot read; bring back the primary's nodes and disks. Otherwise \
-             first run `onefold backup create` here, since the standby may have the last good copies, also under \
-             former names, and only then replace or remove these files at the primary. \
-             `onefold standby promote` goes on without them",
-            self.gaps.missing
+            "the standby lacks {count} of the files, which the primary cannot read, and which `onefold standby status` \
+             names; bring back the primary's nodes and disks. Otherwise first run `onefold backup create` here, since \
+             the standby may have the last good copies, also under former names, and only then replace or remove these \
+             files at the primary. `onefold standby promote` goes on without them"
         )))
     }
 

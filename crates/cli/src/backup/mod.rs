@@ -149,8 +149,8 @@ pub(crate) fn list_missing(missing: &Missing) -> String {
 async fn warn_if_inside(repository: &Repository, cluster: &Cluster) {
     if repository.lies_in(cluster).await {
         eprintln!(
-            "warning: the target is a bucket of this cluster, so its backups would be lost with it, and each one \
-             stores the earlier ones again; use a folder or a store elsewhere"
+            "warning: the target is a bucket of this cluster or lies in a node's data directory, so its backups would \
+             be lost with the cluster; use a folder or a store elsewhere"
         );
     }
 }

@@ -4,11 +4,12 @@ use std::fs;
 use std::os::unix::fs::FileExt;
 
 use async_trait::async_trait;
-use onefold_client::Client;
 use onefold_client::files::image::{LoadStep, Slot};
+use onefold_client::{Client, kv};
 use onefold_image::{
-    Cluster, Copier, Damage, Image, ImageError, Plan, Sink, Source, Step, Watermarks,
+    Cluster, Copier, Damage, Image, ImageError, Loader, Plan, Sink, Source, Step, Watermarks,
 };
+use onefold_types::Revision;
 
 use crate::encrypted::site::Site;
 use crate::images::reach;
@@ -155,6 +156,71 @@ fn a_standby_keeps_a_damaged_log_that_was_rotated_and_its_backups_name_the_gap()
 }
 
 #[test]
+fn a_standby_keeps_the_last_good_copy_in_a_bucket_with_versions() {
+    let mut site = two_clusters();
+    let set_versioning = |status: &str| {
+        format!(
+            "/usr/bin/curl -sS --fail-with-body --aws-sigv4 aws:amz:us-east-1:s3 -u tester:tester-secret -X PUT \
+             -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' -H 'content-type: text/xml' \"http://$S31/docs?versioning=\" \
+             -d '<VersioningConfiguration><Status>{status}</Status></VersioningConfiguration>'"
+        )
+    };
+    site.must(&set_versioning("Suspended"));
+    site.must(&at(1, "onefold fs put a /docs/a"));
+    site.must(&at(2, "onefold standby follow --from $PEER1 --interval 200ms"));
+    site.until(&at(2, "onefold standby status | grep 'has all until'"));
+    site.kill(2);
+    site.must(&at(1, "onefold fs mv /docs/a /docs/moved"));
+    rot(&mut site, 1, "a");
+    start(&mut site, 2);
+    site.until(&at(2, "onefold standby status | grep 'missing: /docs/moved'"));
+
+    site.must(&set_versioning("Enabled"));
+    site.must(&at(1, "onefold fs put b /docs/later"));
+    site.until(&at(2, "onefold fs stat /docs/later"));
+    site.must(&at(2, "onefold fs cat /docs/a | cmp - a"));
+
+    site.must(&at(1, "onefold fs put a /docs/moved"));
+    site.until(&at(2, "onefold fs cat /docs/moved | cmp - a"));
+}
+
+#[test]
+fn a_keyspace_is_restored_only_from_a_backup_that_has_it_whole() {
+    let site = two_clusters();
+    site.must(&at(
+        1,
+        "for n in $(seq 12); do onefold kv put $n $(head -c 60000 /dev/urandom | base64 -w0); done",
+    ));
+    site.must(&at(1, "onefold backup create saved; cp -r saved damaged"));
+    site.must(
+        "pack=$(ls -S damaged/packs/* | sed -n 1p)
+         dd if=/dev/zero of=$pack bs=1000 count=30 seek=$(($(stat -c %s $pack) / 1500)) conv=notrunc",
+    );
+    site.refuses(
+        &at(2, "onefold backup restore damaged --keyspace default"),
+        "take an earlier one",
+    );
+    site.must(&at(2, "onefold kv put open yes"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_does_not_pass_off_a_keyspace_under_restore_as_empty() {
+    let site = two_clusters();
+    site.must(&at(1, "onefold kv keyspace create shop"));
+    let client = Client::new(vec![site.must("printf %s $PEER1")]).expect("an address");
+    let cluster = Cluster::new(client.any_node().clone());
+    let loader = Loader::claim(&cluster).await.expect("the cluster answers");
+    let closure = kv::Closure { reason: "a restore has begun".to_owned(), prefixes: Vec::new() };
+    let begin = kv::LoadStep::Begin { line: 7, revision: Revision(9), compacted: Revision(1) };
+    for step in [kv::LoadStep::Close(closure), begin] {
+        loader.apply(Step::Keys("shop".to_owned(), step)).await.expect("the load goes on");
+    }
+
+    site.refuses(&at(1, "onefold backup create saved"), "shop");
+    site.refuses(&at(1, "onefold backup restore saved --keyspace shop"), "had not ended");
+}
+
+#[test]
 fn neither_an_export_nor_a_partial_backup_displaces_the_last_good_copy() {
     let mut site = two_clusters();
     let export = at(
@@ -166,6 +232,13 @@ fn neither_an_export_nor_a_partial_backup_displaces_the_last_good_copy() {
     site.must(&export);
     rot(&mut site, 1, "a");
     site.must(&at(1, "onefold fs mv /docs/a /docs/moved; echo x | onefold fs put - /docs/new"));
+    site.refuses(&export, "last good copy");
+    site.must(&at(2, "onefold fs cat /copy/a | cmp - a"));
+
+    // A rotation gives the name to another file, also where the unreadable one replaces an object itself.
+    site.must(&at(1, "onefold fs put b /docs/a"));
+    site.refuses(&export, "last good copy");
+    site.must(&at(1, "onefold fs mv /docs/moved /docs/new"));
     site.refuses(&export, "last good copy");
     site.must(&at(2, "onefold fs cat /copy/a | cmp - a"));
 

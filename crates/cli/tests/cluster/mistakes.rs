@@ -118,3 +118,20 @@ fn an_empty_data_directory_beside_a_used_disk_is_refused_and_stays_empty() {
     site.refuses(&Site::start_command(1, "--tls --chunk-dir disk"), "Mount the data directory");
     site.must("rmdir n1");
 }
+
+#[test]
+fn a_sync_deletes_a_link_in_its_target_and_not_the_files_behind_it() {
+    let site = with_one_node("");
+    site.must("onefold fs mkdir /site; echo | onefold fs put - /site/index");
+    site.must("mkdir -p www home/deep; echo >home/deep/thesis; ln -s ../home www/uploads");
+    site.must(
+        "onefold fs sync --delete /site www; test -e home/deep/thesis; test ! -L www/uploads",
+    );
+}
+
+#[test]
+fn a_backup_into_a_data_directory_is_warned_of() {
+    let site = with_one_node("");
+    site.must("onefold kv put colour blue; onefold backup create n1/backups 2>&1 | grep 'warning.*data directory'");
+    site.until("(onefold doctor || :) | grep 'warning.*last backup.*data directory'");
+}

@@ -7,13 +7,13 @@ use bytes::Bytes;
 use onefold_files::image::{BucketEntry, BucketImage, HIDDEN, LoadStep, StoredVersion};
 use onefold_files::journal::ChangeCursor;
 use onefold_files::storage::Storage;
-use onefold_files::{BucketSetting, FileInfo, Versioning};
+use onefold_files::{BucketSetting, FileInfo};
 
 use super::Plan;
+use super::last_copies::LastCopies;
 use super::omissions::Planned;
 use super::steps::{Later, Steps};
 use crate::changes::{Journals, Scope, Scopes};
-use crate::damage::fingerprint;
 use crate::pages::{Entries, intact};
 use crate::{ImageError, Part, Sink, Source, Step};
 
@@ -107,6 +107,7 @@ impl Plan<'_> {
         // A file that was replaced is an older version now, with the same bytes.
         let mut latest: Option<StoredVersion> = None;
         let mut last_key = String::new();
+        let mut last_copies = LastCopies::new(self, bucket, name);
         while let Some((new, old)) = next_pair(&mut wanted, &mut has).await? {
             seen += u64::from(new.as_ref().is_some_and(|new| new.info.is_some()));
             if scopes.is_some() && old.as_ref().is_some_and(|old| old.info.is_some()) {
@@ -125,12 +126,13 @@ impl Plan<'_> {
                 }
             }
             let is_hole = new.is_some() && self.damage.holes.contains(&bucket.name, &last_key);
+            let is_unchanged =
+                new.as_ref().zip(old.as_ref()).is_some_and(|(new, old)| is_same(new, old));
+            if (is_unchanged && !is_hole) || last_copies.spares(new.as_ref(), old.as_ref()).await? {
+                continue;
+            }
             match (new, old) {
                 (None, None) => {}
-                (Some(new), Some(old)) if is_same(&new, &old) && !is_hole => {}
-                (new, Some(old)) if self.would_lose(bucket, new.as_ref(), &old) => {
-                    self.damage.note_spared(&bucket.name, &old, new.as_ref());
-                }
                 (None, Some(old)) => steps.push(LoadStep::Drop(name.to_owned(), old.slot)).await?,
                 (Some(new), old) => {
                     let slot = new.slot.clone();
@@ -188,18 +190,6 @@ impl Plan<'_> {
             return Err(ImageError::Damaged(format!("{name:?} has {seen} of its {files} files")));
         }
         Ok(())
-    }
-
-    /// Whether replacing `old` by `new` would cost the last copy of some bytes. With versions, they only change slots.
-    fn would_lose(
-        &self,
-        bucket: &BucketImage,
-        new: Option<&StoredVersion>,
-        old: &StoredVersion,
-    ) -> bool {
-        bucket.versioning == Versioning::Never
-            && self.damage.is_last_copy(old, new)
-            && new.is_none_or(|new| fingerprint(new) != fingerprint(old))
     }
 
     /// Of a bucket of the source and one of the target.

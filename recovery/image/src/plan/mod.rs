@@ -3,6 +3,7 @@
 mod buckets;
 mod deletions;
 mod keyspaces;
+mod last_copies;
 mod omissions;
 mod steps;
 

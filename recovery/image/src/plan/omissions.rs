@@ -4,6 +4,7 @@
 
 use onefold_files::image::{LoadStep, Slot, StoredVersion};
 use onefold_files::{Content, Version};
+use onefold_types::Timestamp;
 
 /// A step, or the news that one has fallen away.
 pub(super) enum Planned {
@@ -19,6 +20,8 @@ pub(super) enum Planned {
 pub(super) struct Omissions {
     /// A number that no version of the source has.
     unused_number: u64,
+    /// When the image was taken. A delete marker with an earlier date would make older versions expire sooner.
+    taken: Timestamp,
     /// The slot that was left out last.
     slot: Option<Slot>,
     /// The last key whose latest version was left out, and what becomes of its older ones.
@@ -36,8 +39,8 @@ enum OlderVersions {
 }
 
 impl Omissions {
-    pub(super) fn new(last_number: u64) -> Self {
-        Self { unused_number: last_number.saturating_add(1), slot: None, key: None }
+    pub(super) fn new(last_number: u64, taken: Timestamp) -> Self {
+        Self { unused_number: last_number.saturating_add(1), taken, slot: None, key: None }
     }
 
     /// The steps to take for what was planned next.
@@ -71,12 +74,12 @@ impl Omissions {
         };
         match (*older, &step) {
             (OlderVersions::Frozen, _) | (_, LoadStep::Drop(..)) => Vec::new(),
-            (OlderVersions::Exposed, LoadStep::Put(bucket, version)) => {
+            (OlderVersions::Exposed, LoadStep::Put(bucket, _)) => {
                 *older = OlderVersions::Covered;
                 let marker = StoredVersion {
                     slot: Slot { key: key.clone(), sequence: Some(self.unused_number) },
                     version: Version::Number(self.unused_number),
-                    modified: version.modified,
+                    modified: self.taken,
                     info: None,
                     content: Content::default(),
                     records: 0,
@@ -94,19 +97,23 @@ impl Omissions {
 
 #[cfg(test)]
 mod tests {
-    use onefold_types::Timestamp;
-
     use super::*;
+
+    const TAKEN: Timestamp = Timestamp(7000);
 
     fn slot(key: &str, sequence: Option<u64>) -> Slot {
         Slot { key: key.to_owned(), sequence }
     }
 
     fn put(key: &str, number: u64) -> LoadStep {
+        put_at(key, number, Timestamp::ZERO)
+    }
+
+    fn put_at(key: &str, number: u64, modified: Timestamp) -> LoadStep {
         let version = StoredVersion {
             slot: slot(key, Some(number)),
             version: Version::Number(number),
-            modified: Timestamp::ZERO,
+            modified,
             info: None,
             content: Content::default(),
             records: 0,
@@ -115,7 +122,7 @@ mod tests {
     }
 
     fn steps_without_the_latest(is_occupied: bool) -> Vec<LoadStep> {
-        let mut omissions = Omissions::new(8);
+        let mut omissions = Omissions::new(8, TAKEN);
         let mut taken = omissions.admit(Planned::Omitted { slot: slot("a", None), is_occupied });
         let removal = LoadStep::Drop("docs".to_owned(), slot("a", Some(1)));
         for step in [put("a", 3), put("a", 2), removal, put("b", 4)] {
@@ -130,8 +137,9 @@ mod tests {
     }
 
     #[test]
-    fn older_versions_come_back_below_one_delete_marker() {
-        let expected = [LoadStep::Numbers(9), put("a", 9), put("a", 3), put("a", 2), put("b", 4)];
+    fn older_versions_come_back_below_one_delete_marker_of_the_images_time() {
+        let expected =
+            [LoadStep::Numbers(9), put_at("a", 9, TAKEN), put("a", 3), put("a", 2), put("b", 4)];
         assert_eq!(steps_without_the_latest(false), expected);
     }
 }

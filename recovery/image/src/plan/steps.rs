@@ -28,7 +28,7 @@ pub(super) struct Steps<'a> {
 
 impl<'a> Steps<'a> {
     pub(super) fn new(sink: &'a mut dyn Sink, source: &dyn Source) -> Self {
-        let omissions = Omissions::new(source.manifest().last_number);
+        let omissions = Omissions::new(source.manifest().last_number, source.manifest().taken);
         Self {
             sink,
             omissions,

@@ -153,8 +153,11 @@ pub(super) async fn run(
         changed.dedup();
     }
     let unchanged = (from.files.len() - changed.len()) as u64;
-    let is_local = matches!(target, Side::Local(_));
-    let surplus = if delete { extraneous(&from, &to, is_local) } else { Vec::new() };
+    let surplus = match &target {
+        _ if !delete => Vec::new(),
+        Side::Local(folder) => stop_at_links(folder, extraneous(&from, &to, true)),
+        Side::Remote(_) => extraneous(&from, &to, false),
+    };
     let empties_target = delete && from.files.is_empty() && !to.files.is_empty();
     if empties_target {
         empty_source::warn(&source, &target, to.files.len());
@@ -222,6 +225,27 @@ fn extraneous(from: &Tree, to: &Tree, is_local: bool) -> Vec<String> {
     }
     surplus.extend(folders.into_iter().filter(|name| !name.is_empty() && !is_wanted(name)));
     surplus.into_iter().rev().collect()
+}
+
+/// Names a symbolic link to a folder in place of that folder and all in it, since those files lie outside the target.
+fn stop_at_links(target: &Path, surplus: Vec<String>) -> Vec<String> {
+    let mut kept = Vec::new();
+    let mut link: Option<String> = None;
+    // In ascending order, what is in a folder follows it.
+    for name in surplus.into_iter().rev() {
+        if link.as_ref().is_some_and(|link| name.starts_with(link)) {
+            continue;
+        }
+        match name.strip_suffix('/').filter(|folder| target.join(folder).is_symlink()) {
+            Some(folder) => {
+                kept.push(folder.to_owned());
+                link = Some(name);
+            }
+            None => kept.push(name),
+        }
+    }
+    kept.reverse();
+    kept
 }
 
 /// Names of files that the target lacks or has otherwise, and local files of the target that are the same but

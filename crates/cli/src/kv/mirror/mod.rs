@@ -106,7 +106,14 @@ async fn pass(
         let revision = match resumed {
             Some(revision) => revision,
             None => {
+                let before = target.revision().await?;
                 let copied = copy::run(&source, target).await?;
+                if copied.deleted > copied.keys {
+                    eprintln!(
+                        "warning: the source lacks most of the keys that were here, and they are deleted; until the \
+                         history is compacted, `onefold kv get --prefix --rev {before}` still reads them"
+                    );
+                }
                 println!(
                     "copied {} keys at revision {}: {} written, {} deleted",
                     copied.keys, copied.revision, copied.written, copied.deleted

@@ -142,6 +142,12 @@ impl Target {
         self.cursor.as_ref().and_then(|cursor| cursor.revision)
     }
 
+    /// The revision that the keyspace here is at.
+    pub async fn revision(&self) -> anyhow::Result<Revision> {
+        let nothing = RangeRequest { count_only: true, ..RangeRequest::key(&[0][..]) };
+        Ok(self.kv.range(nothing).await?.header.revision)
+    }
+
     /// Notes that the target is at no revision: it is copied.
     pub async fn clear_cursor(&mut self) -> anyhow::Result<()> {
         self.write(Changes::default(), Some(None)).await
