@@ -340,7 +340,9 @@ impl Source for Image {
         }
         let mut missing = Missing::default();
         for KeyspaceImage { name, head, .. } in &self.manifest().keyspaces {
-            if head.is_copy || head.is_filling {
+            // A restore closes its keyspace before it fills it.
+            let awaits_load = head.is_closed && is_blank(head) && !self.condition().is_closed;
+            if head.is_copy || head.is_filling || awaits_load {
                 let reason = "its restore or import had not ended".to_owned();
                 missing.add(Part::Keyspace(name.clone()).to_string(), reason);
             }

@@ -2,7 +2,9 @@
 
 use anyhow::{bail, ensure};
 use onefold_client::Client;
-use onefold_files::{CopyOptions, FilePath, FilesError, RemovedBucket, RemovedInfo, Totals};
+use onefold_files::{
+    CopyOptions, FilePath, FilesError, RemovedBucket, RemovedInfo, Totals, Versioning,
+};
 use serde::Serialize;
 
 use super::paths::{Target, as_folder};
@@ -127,6 +129,7 @@ pub(super) async fn undelete(
         );
         return print_totals(Totals::default(), format);
     }
+    let recursive = recursive || (to.is_none() && was_removed_singly(files, &path).await);
     let undeleted = if recursive {
         undelete_below(files, &as_folder(&path)?).await
     } else {
@@ -137,6 +140,23 @@ pub(super) async fn undelete(
         bail!("the whole bucket was removed; `onefold fs undelete /{bucket}` brings it back");
     }
     print_totals(undeleted?, format)
+}
+
+/// Whether a path names a folder of which only single files are kept, as after `rm -r` while versioning is suspended.
+async fn was_removed_singly(files: &Native, path: &FilePath) -> bool {
+    let look = async {
+        if files.head_bucket(path.bucket()).await?.versioning == Versioning::Never {
+            return anyhow::Ok(false);
+        }
+        let folder = as_folder(path)?;
+        let removed = removed_below(files, path).await?;
+        let is_named =
+            |removed: &RemovedInfo| [path.key(), folder.key()].contains(&removed.key.as_str());
+        let is_inside = |removed: &RemovedInfo| removed.key.starts_with(folder.key());
+        Ok(!removed.iter().any(is_named) && removed.iter().any(is_inside))
+    };
+    // The undeletion itself meets the same error, and explains it.
+    look.await.unwrap_or(false)
 }
 
 /// Brings back a removed bucket, unless the command can mean what was removed from the present one of that name.

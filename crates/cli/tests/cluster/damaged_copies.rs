@@ -355,11 +355,12 @@ async fn a_full_standby_deletes_what_was_deleted_and_not_what_was_renamed() {
     let run = |commands| must(&nodes, folder.path(), commands);
     let cluster = reach(&nodes);
     run(
-        "onefold fs mkdir /docs; for name in a b c; do echo $name | onefold fs put - /docs/$name; done",
+        "onefold fs mkdir /docs; for name in a b c; do echo $name | onefold fs put - /docs/$name; done
+         echo b | onefold fs put - /docs/b2",
     );
     let target = &Image::take(&cluster).await.expect("an image");
     run(
-        "onefold fs mv /docs/a /docs/z; onefold fs rm /docs/b; echo b | onefold fs put - /docs/new",
+        "onefold fs mv /docs/a /docs/z; onefold fs rm /docs/b /docs/b2; echo b | onefold fs put - /docs/new",
     );
     let source = &Image::take(&cluster).await.expect("an image");
 
@@ -372,6 +373,7 @@ async fn a_full_standby_deletes_what_was_deleted_and_not_what_was_renamed() {
     };
     let mut steps = Recorder(Vec::new());
     plan.deletions(&mut steps).await.expect("both images are held");
-    let deleted = LoadStep::Drop("docs".to_owned(), Slot { key: "b".to_owned(), sequence: None });
+    // The new file may be a copy of one of the two.
+    let deleted = LoadStep::Drop("docs".to_owned(), Slot { key: "b2".to_owned(), sequence: None });
     assert_eq!(steps.0, [Step::Files(vec![deleted])]);
 }

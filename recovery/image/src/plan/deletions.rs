@@ -18,6 +18,8 @@ const AWAITED_MAX: usize = 4_000_000;
 #[derive(Default)]
 struct Awaited {
     identities: BTreeSet<u64>,
+    /// Their fingerprints, as long as no file of the target stays for them.
+    contents: BTreeSet<u64>,
     /// The size of the largest one that has grown in place, but not from the target's file of its name.
     grown_bytes: u64,
 }
@@ -25,14 +27,21 @@ struct Awaited {
 impl Awaited {
     fn add(&mut self, new: &StoredVersion, old: Option<&StoredVersion>) {
         self.identities.extend(identity(new));
+        self.contents.extend(fingerprint(new));
         if is_edited(new) && old.is_none_or(|old| size(old) > size(new)) {
             self.grown_bytes = self.grown_bytes.max(size(new));
         }
     }
 
-    /// Whether one of them may be this file of the target, or begin with it as a rotated log does.
-    fn may_include(&self, file: &StoredVersion) -> bool {
-        size(file) <= self.grown_bytes
+    /// Whether a file of the target stays, since one of them may be that file, or begin with it as a rotated log does.
+    ///
+    /// S3 clients rename by copying, which looks like another upload of the same bytes. So one file with those bytes
+    /// stays. If all did, a bucket of equal files could never make room.
+    fn keeps(&mut self, file: &StoredVersion) -> bool {
+        let is_first_of_its_bytes =
+            fingerprint(file).is_some_and(|bytes| self.contents.remove(&bytes));
+        is_first_of_its_bytes
+            || size(file) <= self.grown_bytes
             || identity(file).is_none_or(|identity| self.identities.contains(&identity))
     }
 }
@@ -49,7 +58,7 @@ impl Plan<'_> {
                 sink.push(Step::DeleteKeyspace(keyspace.name.clone())).await?;
             }
         }
-        let Some(awaited) = self.awaited().await? else { return Ok(()) };
+        let Some(mut awaited) = self.awaited().await? else { return Ok(()) };
         for bucket in &self.target.manifest().buckets {
             // A first copy fills buckets under hidden names.
             let mut wanted = versions(self.source, bucket.name.trim_start_matches(HIDDEN)).await?;
@@ -57,7 +66,7 @@ impl Plan<'_> {
             let mut steps = Steps::new(sink, self.source);
             while let Some(pair) = next_pair(&mut wanted, &mut has).await? {
                 if let (None, Some(old)) = pair
-                    && !awaited.may_include(&old)
+                    && !awaited.keeps(&old)
                     && !self.damage.is_last_copy(&old, None)
                 {
                     steps.push(LoadStep::Drop(bucket.name.clone(), old.slot)).await?;

@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use futures_util::future::join_all;
+use onefold_files_api::journal::{ChangePage, ChangesRequest};
 use onefold_files_api::{BucketInfo, FilesError};
 use onefold_files_layout::{ChunkRecord, ChunkState};
 use onefold_files_namespace::{
@@ -176,7 +177,8 @@ async fn recover_route(
     let kept = match router.read::<BucketInfo>(route.group, Lookup::Frozen(bucket.to_owned())).await
     {
         Err(FilesError::NoSuchBucket { .. }) => places[0],
-        found => found.map(|_| route.group)?,
+        Ok(routed) => newest_copy(router, &routed, route.group, places).await?,
+        Err(error) => return Err(error),
     };
     if kept != route.group {
         let point = GroupCommand::Point {
@@ -192,8 +194,38 @@ async fn recover_route(
     Ok(places.iter().copied().filter(|group| *group != kept).collect())
 }
 
-/// Keeps a group's second copy of a bucket under a name that is not among `names`. It may be the newer one, since the
-/// route can be older than the bucket's last move.
+/// The group whose copy of a bucket keeps the name. The route can be older than the bucket's last move.
+async fn newest_copy(
+    router: Router<'_>,
+    routed: &BucketInfo,
+    routed_group: GroupId,
+    places: &[GroupId],
+) -> Result<GroupId, FilesError> {
+    if !router.0.has(Feature::RecoveredBuckets) {
+        return Ok(routed_group);
+    }
+    let journal_end = |group| async move {
+        let request = Lookup::Changes(ChangesRequest::new(&routed.name, "", None));
+        let page: Option<ChangePage> = router.read(group, request).await?;
+        Ok::<_, FilesError>(page.map_or(0, |page| page.next.row))
+    };
+    for &group in places.iter().filter(|group| **group != routed_group) {
+        let other: BucketInfo = router.read(group, Lookup::Frozen(routed.name.clone())).await?;
+        let is_newer = if other.created == routed.created {
+            // The journal moves with its bucket.
+            journal_end(group).await? > journal_end(routed_group).await?
+        } else {
+            // Clients create a bucket that they do not find, and the revived root may not have known it.
+            routed.used.files == 0 && other.used.files > 0
+        };
+        if is_newer {
+            return Ok(group);
+        }
+    }
+    Ok(routed_group)
+}
+
+/// Keeps a group's second copy of a bucket under a name that is not among `names`. Clients may have written to either.
 async fn set_aside(
     router: Router<'_>,
     group: GroupId,
