@@ -20,7 +20,7 @@ use crate::object::Difference;
 use crate::overwrites::Overwrite;
 use crate::target::Target;
 use crate::upload::BUFFER_BYTES_MAX;
-use crate::{Error, Report};
+use crate::{Error, LossWitness, Report};
 
 /// A verifying pass mends what it finds, and then another one has to find nothing.
 const VERIFYING_PASSES_MAX: usize = 3;
@@ -32,7 +32,7 @@ const FAILURES_IN_A_ROW_MAX: u32 = 20;
 pub enum Deletions {
     /// They stay.
     Keep,
-    /// They are removed, unless a comparison finds that they are more than a quarter of the target.
+    /// They are removed, unless a comparison finds that they are more than a quarter of the target, or the cluster was rolled back.
     UnlessMany,
     /// They are removed, however many they are.
     Always,
@@ -57,6 +57,7 @@ pub struct Exporter {
     pub(crate) source: FilePath,
     pub(crate) target: Target,
     pub(crate) options: Options,
+    pub(crate) witness: Box<dyn LossWitness>,
     pub(crate) report: Mutex<Report>,
     /// A permit for each byte.
     pub(crate) buffers: Semaphore,
@@ -89,6 +90,7 @@ impl Exporter {
         source: FilePath,
         target: Client,
         options: Options,
+        witness: Box<dyn LossWitness>,
     ) -> Self {
         assert!(source.is_directory(), "names follow a slash");
         Self {
@@ -96,6 +98,7 @@ impl Exporter {
             source,
             target: Target(target),
             options,
+            witness,
             report: Mutex::default(),
             buffers: Semaphore::new(BUFFER_BYTES_MAX as usize),
             uploads: Mutex::default(),

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use futures::TryStreamExt;
+use futures::future::BoxFuture;
 
 use crate::listings::side_by_side;
 use crate::object::Headers;
@@ -15,11 +16,17 @@ use crate::{Deletions, Error, Exporter};
 
 /// The name of the object that records a stop.
 pub(crate) const MARKER: &str = ".onefold-export-stopped";
-const MARKER_TEXT: &str = "`onefold fs export` has found many objects here that its source lacks, and deletes none of \
+const MARKER_TEXT: &str = "`onefold fs export` has found objects here that its source lacks, and deletes none of \
                            them until it is run with --force-delete.\n";
 
 /// Fewer surplus objects than this are no surprise, unless the source is empty.
 const SURPRISE_OBJECTS_MIN: u64 = 10;
+
+/// Knows whether the source has lost writes. What it lacks then may not have been deleted.
+pub trait LossWitness: Send + Sync {
+    /// Whether the cluster reports a rollback that no operator has accepted.
+    fn reports_rollback(&self) -> BoxFuture<'_, bool>;
+}
 
 /// What a comparison has counted.
 #[derive(Clone, Copy, Default)]
@@ -71,8 +78,9 @@ impl Exporter {
 
     pub(crate) async fn stop_if_surprising(&self, counts: Counts) -> Result<(), Error> {
         if self.options.deletions == Deletions::UnlessMany
-            && counts.is_surprising()
+            && counts.surplus > 0
             && !self.is_stopped()
+            && (counts.is_surprising() || self.witness.reports_rollback().await)
         {
             let text = Body::new(Bytes::from_static(MARKER_TEXT.as_bytes()));
             self.target.put(MARKER, &Headers::new(), text).await?;

@@ -31,5 +31,6 @@ mod target;
 mod upload;
 
 pub use exporter::{Deletions, Exporter, Options};
+pub use guard::LossWitness;
 pub use onefold_s3_client::Depth;
 pub use report::{Error, Finding, Report};

@@ -25,21 +25,30 @@ impl Overwrite {
     /// Whether the object may be a copy of a file that has another name now.
     fn may_destroy_copy_of(&self, name: &str, file: &FileInfo) -> bool {
         let is_copy = file.size == self.object_size && has_bytes_of(file, &self.object_headers);
-        // An append leaves no trace of the earlier ETag. A rotated log is followed by a shorter one.
-        let is_shortened = self.file.size < self.object_size;
-        let may_be_start =
-            is_shortened && file.size >= self.object_size && has_appended(&file.etag);
+        // An append leaves no trace of the earlier ETag.
+        let may_be_start = file.size >= self.object_size && has_appended(&file.etag);
         (is_copy || may_be_start) && name != self.name
     }
 }
 
 impl Exporter {
-    /// Notes an overwrite for [`finish_overwrites`](Self::finish_overwrites).
-    pub(crate) fn overwrite_later(&self, name: &str, file: &FileInfo, object_headers: HeaderMap) {
+    /// Replaces an object with other bytes: at once if its file has only grown, and otherwise in
+    /// [`finish_overwrites`](Self::finish_overwrites).
+    pub(crate) async fn overwrite(
+        &self,
+        name: &str,
+        file: &FileInfo,
+        object_headers: HeaderMap,
+    ) -> Result<(), Error> {
         let object_size = header(&object_headers, "content-length").parse().unwrap_or_default();
+        let may_have_grown = has_appended(&file.etag) && file.size > object_size;
+        if object_size == 0 || (may_have_grown && self.begins_alike(name, object_size).await?) {
+            return self.copy(name).await.map(drop);
+        }
         let overwrite =
             Overwrite { name: name.to_owned(), file: file.clone(), object_size, object_headers };
         self.overwrites.lock().push(overwrite);
+        Ok(())
     }
 
     /// Carries out the overwrites if no more may wait.

@@ -87,8 +87,7 @@ impl Exporter {
         let wanted = headers_of(&file.attributes, self.options.decrypts)?;
         let Some(shown) = shown else { return self.copy(name).await.map(drop) };
         if !has_bytes_of(file, &shown) {
-            self.overwrite_later(name, file, shown);
-            return Ok(());
+            return self.overwrite(name, file, shown).await;
         }
         if !differences(&wanted, &shown).iter().all(|found| self.rewritten.lock().contains(found)) {
             return self.replace_headers(name).await;

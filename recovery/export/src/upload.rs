@@ -147,6 +147,18 @@ impl Exporter {
         Ok(())
     }
 
+    /// Whether a file begins like its object, which has so many bytes and at least one.
+    pub(crate) async fn begins_alike(&self, name: &str, object_size: u64) -> Result<bool, Error> {
+        const COMPARED_BYTES_MAX: u64 = 64 << 10;
+        let Some(reader) = self.open(name).await? else { return Ok(false) };
+        let end = object_size.min(COMPARED_BYTES_MAX);
+        if reader.info().size < end {
+            return Ok(false);
+        }
+        let here = self.read(&reader, 0..end).await?.0.md5;
+        Ok(self.target.digest(name, 0, end).await? == here)
+    }
+
     /// Reads a file on both sides.
     pub(crate) async fn has_same_content(
         &self,

@@ -108,6 +108,11 @@ impl Damage {
         self.earlier.contents.len() >= ITEMS_MAX
     }
 
+    /// Whether any file that vanishes now may be an earlier state of one that cannot be read.
+    pub(crate) fn suspects_all(&self) -> bool {
+        self.suspects_all
+    }
+
     pub(crate) fn spares_any(&self) -> bool {
         !self.earlier.contents.is_empty()
     }

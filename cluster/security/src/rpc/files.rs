@@ -102,8 +102,13 @@ fn needs(request: &Request) -> Option<Vec<Needed<'_>>> {
     })
 }
 
+/// Whether a name from `ListUnavailable` has a version behind its path.
+fn names_older_version(name: &str) -> bool {
+    name.ends_with(')') && name.contains(" (version ")
+}
+
 impl UserCall<'_> {
-    pub(super) async fn on_files(&self, call: PendingCall) -> Answer {
+    pub(super) async fn on_files(&self, mut call: PendingCall) -> Answer {
         match call.method {
             Call::ID => return self.on_namespace(call).await,
             ReadChanges::ID => return self.on_changes(call).await,
@@ -111,15 +116,26 @@ impl UserCall<'_> {
             ListUnavailable::ID => {
                 let (bucket, _) = call.request::<ListUnavailable>()?;
                 self.require_files(Needed::OnBucket(s3::Action::LIST_BUCKET, &bucket, "")).await?;
+                if !self.may_list_versions(&bucket, "").await? {
+                    let latest = call.run_and_amend::<ListUnavailable>(|answer, _| {
+                        if let Ok(page) = answer {
+                            page.paths.retain(|name| !names_older_version(name));
+                        }
+                    });
+                    return latest.await;
+                }
             }
             CheckFiles::ID => {
-                let request = call.request::<CheckFiles>()?;
+                let mut request = call.request::<CheckFiles>()?;
                 let path = &request.path;
                 let listing = Needed::OnBucket(s3::Action::LIST_BUCKET, path.bucket(), path.key());
                 self.require_files(listing).await?;
                 if request.reads_bytes {
                     self.require_files(Needed::One(Read, at(path))).await?;
                 }
+                request.is_latest_only |=
+                    !self.may_list_versions(path.bucket(), path.key()).await?;
+                call.replace::<CheckFiles>(&request);
             }
             GetStorage::ID => {
                 let bucket = call.request::<GetStorage>()?;
@@ -194,6 +210,14 @@ impl UserCall<'_> {
         call.run().await
     }
 
+    async fn may_list_versions(&self, bucket: &str, prefix: &str) -> Result<bool, RemoteError> {
+        let action = s3::Action::named("ListBucketVersions").expect("S3 has that action");
+        match self.require_files(Needed::OnBucket(action, bucket, prefix)).await {
+            Err(error) if error.code == RemoteCode::Denied => Ok(false),
+            decision => decision.map(|()| true),
+        }
+    }
+
     /// The call waits, so it is decided again before it tells what has happened meanwhile.
     async fn on_changes(&self, call: PendingCall) -> Answer {
         let request = call.request::<ReadChanges>()?;
@@ -208,11 +232,8 @@ impl UserCall<'_> {
         };
         let later = UserCall { user: &user, ..*self };
         later.require_files(listing).await?;
-        let action = s3::Action::named("ListBucketVersions").expect("S3 has that action");
-        match later.require_files(Needed::OnBucket(action, &request.bucket, &request.prefix)).await
-        {
-            Err(error) if error.code == RemoteCode::Denied => {}
-            decision => return decision.map(|()| answer),
+        if later.may_list_versions(&request.bucket, &request.prefix).await? {
+            return Ok(answer);
         }
         let mut response = answer.response::<ReadChanges>()?;
         if let Ok(page) = &mut response {

@@ -13,18 +13,20 @@ use crate::{FilePath, Totals};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct CheckRequest {
-    /// A bucket, a folder with its closing slash, or one file. Older versions are included.
+    /// A bucket, a folder with its closing slash, or one file.
     pub path: FilePath,
     /// Whether all bytes are read. Otherwise only those are that have too few intact replicas or fragments.
     pub reads_bytes: bool,
     /// The `next` of the page before.
     pub from: CheckCursor,
+    /// Whether older versions are left out. The node sets it for a user who may not list versions.
+    pub is_latest_only: bool,
 }
 
 impl CheckRequest {
     /// Asks for the first page, without reading all bytes.
     pub fn new(path: FilePath) -> Self {
-        Self { path, reads_bytes: false, from: CheckCursor::default() }
+        Self { path, reads_bytes: false, from: CheckCursor::default(), is_latest_only: false }
     }
 }
 

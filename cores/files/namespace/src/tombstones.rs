@@ -183,10 +183,9 @@ impl Change<'_> {
             );
             return Err(invalid(reason).into());
         }
-        let policy = tombstone.setting(BucketSetting::Policy);
-        if policy.is_some() && of_heir(BucketSetting::Policy)? != policy {
+        if of_heir(BucketSetting::Policy)? != tombstone.setting(BucketSetting::Policy) {
             let reason = format!(
-                "the removed bucket {name:?} had a policy that the present one of that name lacks; move the present \
+                "the removed bucket {name:?} had another policy than the present one of that name; move the present \
                  one's files elsewhere, remove it with `onefold fs rm --for-good`, and undelete again"
             );
             return Err(invalid(reason).into());

@@ -4,8 +4,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use clap::Args;
+use futures::future::BoxFuture;
+use onefold_admin::ReportParts;
 use onefold_client::Client;
-use onefold_export::{Deletions, Depth, Error, Exporter, Finding, Options, Report};
+use onefold_export::{Deletions, Depth, Error, Exporter, Finding, LossWitness, Options, Report};
 use onefold_files::FilePath;
 use onefold_files::journal::{ChangeCursor, ChangesRequest, WAIT_MAX};
 use tokio::time::sleep;
@@ -89,7 +91,9 @@ pub async fn run(
 ) -> anyhow::Result<()> {
     let source = &arguments.source;
     let store = arguments.store.client(&arguments.target)?;
-    let exporter = Exporter::new(files.clone(), source.clone(), store, arguments.options());
+    let witness = Box::new(StatusWitness(client.clone()));
+    let exporter =
+        Exporter::new(files.clone(), source.clone(), store, arguments.options(), witness);
     let outcome = while_logged_in(client, export(&exporter, files, &arguments)).await;
     exporter.abort_uploads().await;
     let report = exporter.report();
@@ -103,6 +107,30 @@ pub async fn run(
     );
     ensure!(!report.is_removal_stopped, "{}", describe_stop(report.surplus));
     Ok(())
+}
+
+/// Finds rollbacks in the cluster's status.
+struct StatusWitness(Client);
+
+impl LossWitness for StatusWitness {
+    fn reports_rollback(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let mut parts = ReportParts::default();
+            parts.status = true;
+            match self.0.report(parts).await {
+                Ok(report) => {
+                    !report.rollbacks.is_empty()
+                        || report.nodes.iter().any(|member| member.has_seen_rollback)
+                }
+                Err(error) => {
+                    eprintln!(
+                        "warning: the export cannot tell whether the cluster was rolled back: {error}"
+                    );
+                    false
+                }
+            }
+        })
+    }
 }
 
 async fn export(exporter: &Exporter, files: &Files, arguments: &ExportArgs) -> anyhow::Result<()> {
@@ -237,8 +265,9 @@ async fn show<T>(exporter: &Exporter, what: &str, work: impl Future<Output = T>)
 
 fn describe_stop(surplus: u64) -> String {
     format!(
-        "{surplus} of the target's objects have no file here, so many that they may be other data or a last copy, \
-         and they are not removed; check both names, and give --force-delete if they are to go"
+        "{surplus} of the target's objects have no file here, and they are not removed: they are so many that they may be \
+         other data, or the cluster was rolled back and they may be a last copy; check both names and `onefold doctor`, \
+         and give --force-delete if they are to go"
     )
 }
 

@@ -131,13 +131,17 @@ fn a_standby_heals_itself_and_keeps_its_copy_of_what_the_primary_cannot_read() {
 #[test]
 fn a_standby_keeps_a_damaged_log_that_was_rotated_and_its_backups_name_the_gap() {
     let mut site = two_clusters();
-    site.must(&at(1, "onefold fs put a /docs/log; onefold fs put b /docs/other"));
+    site.must(&at(
+        1,
+        "onefold fs put a /docs/log; onefold fs put b /docs/other; onefold fs put c /docs/intact",
+    ));
     site.must(&at(2, "onefold standby follow --from $PEER1 --interval 200ms"));
     site.until(&at(2, "onefold standby status | grep 'has all until'"));
     site.kill(2);
     site.must(&at(
         1,
-        "echo line | onefold fs append /docs/log; onefold fs mv /docs/log /docs/log.1",
+        "echo line | onefold fs append /docs/log; onefold fs mv /docs/log /docs/log.1
+         cat b c | onefold fs put - /docs/log",
     ));
     rot(&mut site, 1, "a");
     start(&mut site, 2);
@@ -146,13 +150,13 @@ fn a_standby_keeps_a_damaged_log_that_was_rotated_and_its_backups_name_the_gap()
     site.until(&at(2, "fails onefold fs stat /docs/other"));
     site.must(&at(2, "onefold fs cat /docs/log | cmp - a"));
 
-    site.refuses(&at(2, "onefold backup create saved"), "lacks /docs/log.1");
+    site.refuses(&at(2, "onefold backup create saved"), "/docs/log.1");
     site.refuses("onefold backup verify saved", "missing: /docs/log.1");
-    site.refuses(&at(1, "onefold backup restore saved --path /docs --to all"), "but /docs/log.1");
-    site.must(&at(1, "onefold backup restore saved --path /docs/log --to one"));
+    site.refuses(&at(1, "onefold backup restore saved --path /docs --to all"), "/docs/log.1");
+    site.must(&at(1, "onefold backup restore saved --path /docs/intact --to one"));
 
     site.must(&at(1, "onefold fs rm /docs/log.1"));
-    site.until(&at(2, "fails onefold fs stat /docs/log"));
+    site.until(&at(2, "onefold fs cat /docs/log | cmp - <(cat b c)"));
 }
 
 #[test]
@@ -245,6 +249,29 @@ fn neither_an_export_nor_a_partial_backup_displaces_the_last_good_copy() {
     site.kill(1);
     site.must("rm n1/chunks/*.chunk; onefold backup create saved --data-dir n1 --allow-missing");
     site.must("onefold backup prune saved --keep-last 1 2>&1 | grep 'stays.*left out'");
+}
+
+#[test]
+fn an_export_deletes_nothing_that_a_rollback_has_taken() {
+    let mut site = two_clusters();
+    let export = at(
+        1,
+        "AWS_ACCESS_KEY_ID=tester AWS_SECRET_ACCESS_KEY=tester-secret AWS_SESSION_TOKEN= AWS_PROFILE= \
+        AWS_CA_BUNDLE= onefold fs export /docs s3://copy --s3-endpoint http://$S32 --delete",
+    );
+    site.must(&at(1, "onefold fs put a /docs/a"));
+    site.kill(1);
+    site.must("cp -a n1 old");
+    start(&mut site, 1);
+    site.must(&at(1, "onefold fs put b /docs/b"));
+    site.must(&export);
+
+    site.kill(1);
+    site.must("cp -an n1/chunks/*.chunk old/chunks || :; rm -r n1; mv old n1");
+    start(&mut site, 1);
+    site.until(&at(1, "(onefold doctor || :) | grep 'newer than the metadata'"));
+    site.refuses(&export, "rolled back");
+    site.must(&at(2, "onefold fs cat /copy/b | cmp - b"));
 }
 
 #[test]

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use onefold_files::Versioning;
+use bytes::Bytes;
 use onefold_files::image::{BucketEntry, BucketImage, StoredVersion};
+use onefold_files::{Content, Versioning};
 
 use super::Plan;
 use crate::changes::{Journals, Scope, Scopes};
 use crate::damage::fingerprint;
 use crate::pages::Entries;
-use crate::{ImageError, Source};
+use crate::{Blob, ImageError, Source};
 
 /// Judges the slots of one bucket that differ, in their order.
 pub(super) struct LastCopies<'a> {
@@ -35,14 +36,37 @@ impl<'a> LastCopies<'a> {
         let damage = &self.plan.damage;
         let Some(either) = old.or(new).filter(|_| damage.spares_any()) else { return Ok(false) };
         let last_copy = if self.bucket.versioning == Versioning::Never {
-            let is_replaced = |old: &&StoredVersion| new.and_then(fingerprint) != fingerprint(old);
-            old.filter(is_replaced).filter(|old| damage.is_last_copy(old, new)).cloned()
+            self.without_versions(new, old).await?
         } else {
             self.among_versions(&either.slot.key).await?
         };
         let Some(last_copy) = last_copy else { return Ok(false) };
         damage.note_spared(&self.bucket.name, &last_copy, new.filter(|new| new.info.is_some()));
         Ok(true)
+    }
+
+    /// The target's file, if it is a last copy that `new` would replace.
+    async fn without_versions(
+        &self,
+        new: Option<&StoredVersion>,
+        old: Option<&StoredVersion>,
+    ) -> Result<Option<StoredVersion>, ImageError> {
+        let Plan { source, target, damage, .. } = *self.plan;
+        let Some(old) = old.filter(|old| new.and_then(fingerprint) != fingerprint(old)) else {
+            return Ok(None);
+        };
+        if damage.is_last_copy(old, new) {
+            return Ok(Some(old.clone()));
+        }
+        let Some(new) = new.filter(|_| damage.suspects_all()) else { return Ok(None) };
+        // The successor of a rotated log may have outgrown it, but does not begin like it.
+        let (Some(before), Some(now)) =
+            (first_bytes(target, old).await?, first_bytes(source, new).await?)
+        else {
+            return Ok(None);
+        };
+        let has_grown = before.starts_with(&now) || now.starts_with(&before);
+        Ok((!has_grown).then(|| old.clone()))
     }
 
     /// Bytes change slots when a key gets a version, and no version can stay without the delete marker above it. So
@@ -83,5 +107,19 @@ impl<'a> LastCopies<'a> {
             }
         }
         Ok(None)
+    }
+}
+
+/// The beginning of a file; nothing if that cannot be read.
+async fn first_bytes(
+    image: &dyn Source,
+    file: &StoredVersion,
+) -> Result<Option<Bytes>, ImageError> {
+    let Content { inline, extents } = &file.content;
+    let first = extents.first().and_then(|extent| Blob::all_of(*extent).next());
+    let Some(blob) = first.filter(|_| inline.is_empty()) else { return Ok(Some(inline.clone())) };
+    match image.blob(blob).await {
+        Err(ImageError::Unreadable(_)) => Ok(None),
+        read => read.map(Some),
     }
 }

@@ -84,7 +84,10 @@ async fn check_once(
     request: &CheckRequest,
 ) -> Result<CheckPage, FilesError> {
     let lookup = Lookup::Extents(request.path.clone(), request.from.place.clone());
-    let listed: ExtentsPage = host.find(lookup).await?.try_into()?;
+    let mut listed: ExtentsPage = host.find(lookup).await?.try_into()?;
+    if request.is_latest_only {
+        listed.files.retain(|file| file.slot.sequence.is_none());
+    }
     let survey = Survey::take(host, &listed.files, request.reads_bytes).await?;
     let deadline = host.now() + READING_TIME;
     let mut page = CheckPage::default();

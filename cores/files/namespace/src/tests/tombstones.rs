@@ -101,10 +101,10 @@ fn a_bucket_without_the_former_policy_gets_none_of_the_files() {
     store.run(remove()).unwrap();
 
     create(&mut store, "ann");
-    assert!(inherit(&mut store).unwrap_err().to_string().contains("had a policy"));
+    assert!(inherit(&mut store).unwrap_err().to_string().contains("another policy"));
     store.run(remove()).unwrap();
     create_with(&mut store, "allow");
-    assert!(inherit(&mut store).unwrap_err().to_string().contains("had a policy"));
+    assert!(inherit(&mut store).unwrap_err().to_string().contains("another policy"));
     store.run(remove()).unwrap();
     create_with(&mut store, "deny");
     assert_eq!(inherit(&mut store), Ok(Reply::Progress { more: false }));
