@@ -12,9 +12,9 @@ use onefold_membership::Membership;
 use onefold_membership::placement::claims::LeaderClaims;
 use onefold_node_core::catalog::{change, service_log_shards};
 use onefold_node_core::grants::{is_reserved, service_log_name};
-use onefold_retry::RetryPolicy;
 use onefold_services::Journals;
 use onefold_transport::{CallError, RemoteCode};
+use onefold_types::retry::RetryPolicy;
 use onefold_types::{Feature, GroupId};
 
 /// How long finding or creating a keyspace may take.

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use onefold_files_api::mount::{FILE_LOCKS_MAX, Lock, Operation, Outcome, Refusal};
-use onefold_retry::RetryPolicy;
+use onefold_types::retry::RetryPolicy;
 
 use crate::inode::Inode;
 use crate::sync::Turn;

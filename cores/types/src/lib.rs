@@ -24,6 +24,9 @@ mod location;
 mod locations;
 #[doc(hidden)]
 pub mod packed;
+#[doc(hidden)]
+#[doc(hidden)]
+pub mod retry;
 #[cfg(feature = "std")]
 mod seldom;
 mod serialized;
@@ -31,7 +34,6 @@ pub mod service;
 pub mod service_options;
 mod session;
 pub mod share;
-#[doc(hidden)]
 pub mod tagged;
 pub mod worker;
 

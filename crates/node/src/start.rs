@@ -12,13 +12,13 @@ use onefold_membership::placement::controller::{self, ControllerConfig};
 use onefold_membership::placement::rebalancing;
 use onefold_membership::sync::{publish_location, watch_registry};
 use onefold_monitoring::{history, neighbours};
-use onefold_retry::RetryPolicy;
 use onefold_s3::Embedded;
 use onefold_services::front::{self, Front};
 use onefold_services::{Listening, ServicesNode};
 use onefold_tls::Listener;
 use onefold_transport::Router;
 use onefold_types::address;
+use onefold_types::retry::RetryPolicy;
 use onefold_worker::Yielding;
 
 use crate::client_calls::ClientCalls;

@@ -4,8 +4,8 @@ use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
-use onefold_retry::RetryPolicy;
 use onefold_types::NodeId;
+use onefold_types::retry::RetryPolicy;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, oneshot};

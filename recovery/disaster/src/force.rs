@@ -15,7 +15,7 @@ use onefold_membership::joining::PeerConfig;
 use onefold_node_core::registry::{Formed, Member};
 use onefold_node_core::words::list;
 use onefold_replica::{Consistency, StoredReplica};
-use onefold_retry::RetryPolicy;
+use onefold_types::retry::RetryPolicy;
 use onefold_types::{ClusterId, Feature, GroupId, NodeId};
 use onefold_worker::blocking;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hyper::HeaderMap;
-use onefold_retry::RetryPolicy;
+use onefold_types::retry::RetryPolicy;
 
 /// The pauses between two attempts. Each gets up to a quarter of jitter.
 const RETRIES: RetryPolicy =

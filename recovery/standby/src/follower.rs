@@ -12,8 +12,8 @@ use onefold_image::{
     Origin, Plan, Sink, Source, Step,
 };
 use onefold_kv::{DeleteRangeRequest, Operation, RangeRequest};
-use onefold_retry::RetryPolicy;
 use onefold_types::Revision;
+use onefold_types::retry::RetryPolicy;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::api::{Following, GetStandby, GiveWay, Link, Promotion, Report, Standby};

@@ -1,7 +1,7 @@
 //! The log on a disk that is nearly full. Deletions have to be logged too, so it gets by with little.
 
 use onefold_disk::{Reserve, Room};
-use onefold_retry::RetryPolicy;
+use onefold_types::retry::RetryPolicy;
 
 use crate::LogError;
 use crate::writer::Writer;

@@ -3,8 +3,8 @@
 use std::fmt::Display;
 
 use onefold_kv::{Event, Kv, WatchRequest};
-use onefold_retry::{Backoff, RetryPolicy};
 use onefold_types::Revision;
+use onefold_types::retry::{Backoff, RetryPolicy};
 use onefold_worker::Worker;
 use tokio::time::sleep;
 

@@ -10,9 +10,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use onefold_raft::MembershipChange;
 use onefold_replica_core::consensus::ChangeStep;
-use onefold_retry::RetryPolicy;
 use onefold_transport::{CallError, Class};
 use onefold_types::NodeId;
+use onefold_types::retry::RetryPolicy;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 

@@ -20,8 +20,8 @@ use onefold_kv::{
     Operation, OperationResponse, PutRequest, RangeRequest, TxnRequest,
 };
 use onefold_pair::{Mode, ModuleId, View};
-use onefold_retry::RetryPolicy;
 use onefold_transport::{Class, Peers, RemoteCode};
+use onefold_types::retry::RetryPolicy;
 use onefold_types::service::Protocol;
 use onefold_types::{GroupId, NodeId, Revision, Timestamp};
 use serde::{Deserialize, Serialize};

@@ -6,8 +6,8 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use onefold_retry::RetryPolicy;
 use onefold_types::Leadership;
+use onefold_types::retry::RetryPolicy;
 use tokio::sync::watch;
 use tokio::time::sleep;
 

@@ -11,8 +11,8 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use onefold_files_api::journal::{ChangeCause, ChangeCursor, ChangePage, FileChange, Gap};
-use onefold_retry::RetryPolicy;
 use onefold_types::Timestamp;
+use onefold_types::retry::RetryPolicy;
 use onefold_types::tagged::Record;
 use serde::{Deserialize, Serialize};
 

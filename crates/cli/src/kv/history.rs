@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use onefold_kv::limits::WATCH_BATCH_BYTES;
 use onefold_kv::{Kv, RangeRequest, WatchPoll, WatchRequest};
-use onefold_retry::RetryPolicy;
 use onefold_types::Revision;
+use onefold_types::retry::RetryPolicy;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 

@@ -14,7 +14,7 @@ use onefold_files::{
     Attributes, Condition, CreateOptions, ErrorKind, FileInfo, FilePath, FileSystem, FilesError,
     FinishOptions, ListRequest, content_types,
 };
-use onefold_retry::RetryPolicy;
+use onefold_types::retry::RetryPolicy;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::local::Archived;

@@ -11,8 +11,8 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use onefold_kv::{Buffered, Event, EventRef, Header, KvError, WatchBatch, Watcher};
-use onefold_retry::RetryPolicy;
 use onefold_types::Revision;
+use onefold_types::retry::RetryPolicy;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::sleep;
 

@@ -22,8 +22,8 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use onefold_kv::{Header, Kv, KvError};
-use onefold_retry::RetryPolicy;
 use onefold_types::Revision;
+use onefold_types::retry::RetryPolicy;
 use tokio::time::{self, Instant, Interval, MissedTickBehavior, Sleep};
 
 use super::answers::{Answers, NO_WATCH};

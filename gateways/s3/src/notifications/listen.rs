@@ -19,7 +19,7 @@ use hyper::{Method, Uri};
 use onefold_files::VersionedFiles;
 use onefold_files::journal::{ChangeCursor, ChangesRequest};
 use onefold_notifications::{Filter, InvalidRules, Support};
-use onefold_retry::RetryPolicy;
+use onefold_types::retry::RetryPolicy;
 use parking_lot::Mutex;
 use s3s::route::S3Route;
 use s3s::{Body, S3Request, S3Response, S3Result, s3_error};

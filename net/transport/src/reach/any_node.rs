@@ -7,8 +7,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
-use onefold_retry::{Backoff, Doubt, FailedAttempts, RetryPolicy};
 use onefold_tls::Connector;
+use onefold_types::retry::{Backoff, Doubt, FailedAttempts, RetryPolicy};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 

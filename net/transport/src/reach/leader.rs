@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use onefold_retry::{Backoff, RetryPolicy};
+use onefold_types::retry::{Backoff, RetryPolicy};
 use onefold_types::{Leadership, NodeId};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use onefold_retry::RetryPolicy;
+use onefold_types::retry::RetryPolicy;
 use tokio::time::{Instant, sleep};
 
 use super::journal::{ChangeCursor, ChangePage, ChangesRequest, WAIT_MAX};

@@ -4,8 +4,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use onefold_retry::{Doubt, FailedAttempts, RetryPolicy};
 use onefold_transport::{AnyNode, Attempts, Class, Method, Persistence, RemoteCode};
+use onefold_types::retry::{Doubt, FailedAttempts, RetryPolicy};
 use tokio::time::Instant;
 
 use super::client::ask_any_release;

@@ -7,10 +7,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
-use onefold_retry::RetryPolicy;
 use onefold_transport::Refusal::Untrusted;
 use onefold_transport::{Attempts, CallError, Class, Method, RemoteCode};
 use onefold_types::Timestamp;
+use onefold_types::retry::RetryPolicy;
 use tokio::time::{sleep, timeout};
 
 use super::client::{RemoteFiles, SMALL, files_error};

@@ -11,8 +11,8 @@ use std::time::Duration;
 use onefold_kv_core::leader::{Inherited, LeaderCommand, TICK};
 use onefold_kv_core::store::Answer;
 use onefold_replica::Group;
-use onefold_retry::RetryPolicy;
 use onefold_types::Term;
+use onefold_types::retry::RetryPolicy;
 use onefold_worker::Worker;
 use tokio::time::{Instant, sleep, sleep_until};
 

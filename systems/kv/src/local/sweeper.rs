@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use onefold_kv_core::leader::LeaderCommand;
 use onefold_replica::Group;
-use onefold_retry::RetryPolicy;
+use onefold_types::retry::RetryPolicy;
 use onefold_worker::Worker;
 use tokio::time::sleep;
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use onefold_retry::RetryPolicy;
 use onefold_types::Revision;
+use onefold_types::retry::RetryPolicy;
 use tokio::time::{Instant, sleep};
 
 use super::client::RemoteKv;

@@ -12,7 +12,7 @@ use onefold_files::{
     Condition, CreateOptions, ErrorKind, FilePath, FileReader, FileSystem, FileWriter, FilesError,
     FinishOptions,
 };
-use onefold_retry::RetryPolicy;
+use onefold_types::retry::RetryPolicy;
 use onefold_worker::boxed;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use onefold_files::{ErrorKind, FilesError};
-use onefold_retry::RetryPolicy;
+use onefold_types::retry::RetryPolicy;
 use tokio::time::Instant;
 
 use crate::api::JobId;

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use onefold_cipher::{Vault, VaultFile};
 use onefold_disk::ScratchPacer;
-use onefold_retry::RetryPolicy;
 use onefold_transport::{CallError, Class, Peers, RemoteCode};
+use onefold_types::retry::RetryPolicy;
 use onefold_worker::try_blocking;
 use tokio::time::{Instant, sleep};
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use onefold_pair::limits::INPUT_WINDOW_BYTES;
 use onefold_pair::{ChannelId, ChannelKind, Frame, Inbound, Reply};
-use onefold_retry::RetryPolicy;
+use onefold_types::retry::RetryPolicy;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Limits;

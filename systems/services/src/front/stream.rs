@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use onefold_pair::{ChannelKind, Inbound, Reply};
-use onefold_retry::RetryPolicy;
 use onefold_tls::Stream as Connection;
+use onefold_types::retry::RetryPolicy;
 use onefold_types::share::Taken;
 use tokio::io::AsyncWrite;
 use tokio::time::{Instant, Sleep, sleep};

@@ -15,8 +15,8 @@ use bytes::Bytes;
 use futures::future::join_all;
 use onefold_authz::Denial;
 use onefold_pair::{Guard, Ordered, Orders, Tried};
-use onefold_retry::RetryPolicy;
 use onefold_types::Feature;
+use onefold_types::retry::RetryPolicy;
 
 use super::effect::{Effect, Failure, GuardPlace};
 use super::member::Member;

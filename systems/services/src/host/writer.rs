@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use onefold_pair::{Epoch, Position};
-use onefold_retry::RetryPolicy;
+use onefold_types::retry::RetryPolicy;
 
 use super::member::{Member, MemberEnd, Role};
 use crate::state::journal::Journal;

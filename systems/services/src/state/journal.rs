@@ -20,9 +20,9 @@ use onefold_kv::{
     OperationResponse, PutRequest, RangeRequest, RangeResponse, TxnRequest,
 };
 use onefold_pair::{Epoch, Position};
-use onefold_retry::RetryPolicy;
 use onefold_transport::Peers;
 use onefold_types::GroupId;
+use onefold_types::retry::RetryPolicy;
 use parking_lot::Mutex;
 
 use crate::hedged::HedgedKv;

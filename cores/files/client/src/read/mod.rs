@@ -19,7 +19,7 @@ use onefold_files_api::FilesError;
 use onefold_files_api::content::Extent;
 use onefold_files_chunkserver::read::request;
 use onefold_files_host::{Host, Shared};
-use onefold_retry::RetryPolicy;
+use onefold_types::retry::RetryPolicy;
 
 pub use self::open_files::{OpenFiles, keep_chunks};
 pub use self::replicas::Counts;

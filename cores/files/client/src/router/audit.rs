@@ -14,7 +14,7 @@ use onefold_files_api::{BucketInfo, FilesError};
 use onefold_files_layout::{ChunkRecord, ChunkState};
 use onefold_files_namespace::{
     BucketSummary, COMMAND_CHUNKS_MAX, Directory, FORMER_MS, GroupCommand, GroupState, Lookup, Pin,
-    Query, ROOT,
+    Query, ROOT, StorageCommand,
 };
 use onefold_table_core::SpaceView;
 use onefold_types::{ChunkId, Feature, GroupId, RECOVERED_PREFIX};
@@ -23,6 +23,9 @@ use super::Router;
 
 /// The pause after all pins were looked at.
 const PASS_PAUSE: Duration = Duration::from_secs(600);
+
+/// The pause between two comparisons of the groups' buckets with the routes.
+const COMPARISON_PAUSE: Duration = Duration::from_secs(60);
 
 /// Most unknown pins that wait at once. Further ones stay, and begin to wait when these are gone.
 const UNKNOWN_PINS_MAX: usize = 100_000;
@@ -35,6 +38,7 @@ type UnknownPins = BTreeMap<(ChunkId, u64), Duration>;
 pub struct Auditor {
     after: Option<(ChunkId, GroupId)>,
     next_pass: Duration,
+    next_comparison: Duration,
     grace: Duration,
     unknown: UnknownPins,
     unknown_in_last_pass: UnknownPins,
@@ -58,6 +62,17 @@ impl Auditor {
         let groups: BTreeSet<GroupId> = Query(&root).groups()?.iter().map(|it| it.group).collect();
         if Query(&root).group_state()?.is_recovering {
             return recover(router, &groups).await;
+        }
+        if router.0.has(Feature::RecoveredBuckets) && router.0.now() >= self.next_comparison {
+            if has_lost_routes(router, &groups).await? {
+                router.0.info(format_args!(
+                    "groups have buckets that the root does not know, so it was rolled back"
+                ));
+                router.run_in(ROOT, &StorageCommand::HoldDeletions.into(), None).await?;
+                router.step(ROOT, GroupCommand::Recover).await?;
+                return recover(router, &groups).await;
+            }
+            self.next_comparison = router.0.now() + COMPARISON_PAUSE;
         }
         summarize_former_groups(router, &root).await?;
         let due = router.0.wall_time().0.saturating_sub(FORMER_MS);
@@ -118,6 +133,43 @@ impl Auditor {
         }
         now >= since + self.grace
     }
+}
+
+/// Whether a group has a bucket to which no route leads. Only a rollback leaves one, and no chunk shows that if the
+/// bucket's files are small. A group that does not answer is looked at the next time.
+async fn has_lost_routes(
+    router: Router<'_>,
+    groups: &BTreeSet<GroupId>,
+) -> Result<bool, FilesError> {
+    let suspects = unrouted_buckets(router, groups).await?;
+    if suspects.is_empty() {
+        return Ok(false);
+    }
+    // A bucket may have moved or gone between the reads.
+    Ok(!unrouted_buckets(router, groups).await?.is_disjoint(&suspects))
+}
+
+async fn unrouted_buckets(
+    router: Router<'_>,
+    groups: &BTreeSet<GroupId>,
+) -> Result<BTreeSet<(String, GroupId)>, FilesError> {
+    let settled_buckets = |group| async move {
+        let buckets: Vec<BucketSummary> = router.read(group, Lookup::Summaries).await?;
+        // The route is set before a move ends.
+        let state: GroupState = router.read(group, Lookup::State).await?;
+        let settled = buckets.into_iter().filter(|_| !state.has_move());
+        Ok::<_, FilesError>(Vec::from_iter(settled.map(|bucket| (bucket.name, group))))
+    };
+    let answers =
+        join_all(groups.iter().map(|group| router.glance(*group, settled_buckets(*group)))).await;
+    let mut found = BTreeSet::from_iter(answers.into_iter().flatten().flatten());
+    if !found.is_empty() {
+        let directory: Directory = router.read(ROOT, Lookup::Directory(None)).await?;
+        for (bucket, route) in directory.routes {
+            found.remove(&(bucket, route.group));
+        }
+    }
+    Ok(found)
 }
 
 /// Has the groups summarized that a bucket has left since their last summary.

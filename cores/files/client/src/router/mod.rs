@@ -42,7 +42,7 @@ use futures_util::future::{BoxFuture, Either, select};
 use onefold_files_api::FilesError;
 use onefold_files_namespace::{Command, Declined, Found, GroupCommand, Located, Lookup, Reply};
 use onefold_replica_core::Consistency;
-use onefold_retry::{Backoff, RetryPolicy};
+use onefold_types::retry::{Backoff, RetryPolicy};
 use onefold_types::{ClusterTime, Feature, GroupId, SessionTag, Timestamp};
 
 pub use self::audit::Auditor;

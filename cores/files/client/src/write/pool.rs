@@ -15,9 +15,9 @@ use onefold_files_api::content::Extent;
 use onefold_files_api::limits::PIECE_BYTES_MAX;
 use onefold_files_chunkserver::{ChunkError, Request};
 use onefold_files_host::{Grant, Host};
-use onefold_retry::RetryPolicy;
 use onefold_types::ChunkId;
 use onefold_types::limits::CHUNK_BYTES_MAX;
+use onefold_types::retry::RetryPolicy;
 
 use super::stripes;
 use super::{Allocator, Lock};

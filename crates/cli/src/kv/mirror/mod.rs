@@ -21,7 +21,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clap::Args;
 use onefold_kv::Kv;
-use onefold_retry::RetryPolicy;
+use onefold_types::retry::RetryPolicy;
 
 use self::source::{Source, SourceError};
 use self::target::Target;

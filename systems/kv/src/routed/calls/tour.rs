@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use onefold_retry::{Backoff, Doubt, FailedAttempts, RetryPolicy};
 use onefold_types::NodeId;
+use onefold_types::retry::{Backoff, Doubt, FailedAttempts, RetryPolicy};
 use tokio::time::{Instant, sleep};
 
 use super::Relay;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_kv_core::watch::{Admission, AuthStamp, Backlog, Found, Holder, Pull, Pulled};
-use onefold_retry::RetryPolicy;
 use onefold_transport::{Router, methods};
+use onefold_types::retry::RetryPolicy;
 use onefold_types::{GroupId, Revision};
 use onefold_worker::boxed;
 use serde::{Deserialize, Serialize};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use onefold_authz::{Agent, Denial, Request, Resource};
 use onefold_files::FilePath;
-use onefold_retry::RetryPolicy;
+use onefold_types::retry::RetryPolicy;
 use onefold_worker::boxed;
 
 use super::{Done, Term};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use onefold_retry::RetryPolicy;
+use onefold_types::retry::RetryPolicy;
 use onefold_worker::boxed;
 
 use super::{Done, Term};

@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_kv::{KvError, WatchPoll, WatchRequest};
-use onefold_retry::RetryPolicy;
 use onefold_types::NodeId;
+use onefold_types::retry::RetryPolicy;
 use onefold_worker::boxed;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, mpsc};

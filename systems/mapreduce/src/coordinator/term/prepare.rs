@@ -2,7 +2,7 @@
 //! plan already is loaded instead.
 
 use onefold_kv::Operation;
-use onefold_retry::RetryPolicy;
+use onefold_types::retry::RetryPolicy;
 use tokio::time::Instant;
 
 use super::Done;

@@ -4,7 +4,7 @@
 //! until the record is durable. So these records are written together with the jobs' progress.
 
 use onefold_kv::Operation;
-use onefold_retry::RetryPolicy;
+use onefold_types::retry::RetryPolicy;
 use onefold_worker::boxed;
 use tokio::time::Instant;
 

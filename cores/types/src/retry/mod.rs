@@ -1,10 +1,8 @@
 //! Retries: how long to pause after a failure, and which error to report when no attempt has succeeded.
 //!
-//! This crate only decides. The caller knows which errors are worth another attempt, has the deadline, and sleeps.
+//! This module only decides. The caller knows which errors are worth another attempt, has the deadline, and sleeps.
 //!
-//! Internal to Onefold: this crate has no stable API.
-
-#![no_std]
+//! Internal to Onefold: this module has no stable API.
 
 mod doubt;
 mod policy;
