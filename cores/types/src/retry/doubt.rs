@@ -5,6 +5,7 @@
 
 /// How little an error says about what became of a request, from the least doubt to the most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
 pub enum Doubt {
     /// This attempt was not carried out.
     Refused,
