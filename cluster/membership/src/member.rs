@@ -1,6 +1,7 @@
 //! A member's handle on its cluster.
 
 use std::collections::BTreeSet;
+use std::error::Error;
 use std::sync::Arc;
 
 use onefold_admin::GetLevel;
@@ -90,6 +91,18 @@ impl Membership {
     /// This node's replica of one of the cluster's own groups. It may be empty, or retired.
     pub fn group(&self, common: GroupId) -> Group {
         common_group(&self.host, common)
+    }
+
+    /// Has every node read the registry, the catalog and the assignments anew after the system group has lost its last
+    /// changes. No number is skipped: a keyspace whose number the catalog has passed counts as deleted.
+    ///
+    /// # Errors
+    /// When the system keyspace does not answer, or a record does not decode.
+    pub async fn supersede_copies(&self) -> Result<(), Box<dyn Error + Send + Sync>> {
+        self.registry.supersede_copies(0).await?;
+        self.catalog.supersede_copies(0).await?;
+        self.assignments.supersede_copies(0).await?;
+        Ok(())
     }
 
     /// Tells the host as soon as the cluster's level allows a time that goes back.

@@ -136,6 +136,9 @@ pub(crate) fn workers(
     tasks.worker("disk-watermarks", &recovery.rollbacks, async |rollbacks, worker| {
         rollbacks.watch_disks(&worker).await
     });
+    tasks.worker("system-watermark", &recovery.rollbacks, async |rollbacks, worker| {
+        rollbacks.watch_system(&worker).await
+    });
 
     tasks.worker("limit-watch", &monitoring.accounts, async |accounts, worker| {
         accounts.follow_limits(&worker).await

@@ -91,13 +91,14 @@ impl Reviver {
         }
         let mut plan = self.checked_plan(&lost, &lost).await?;
 
+        // No node's number that this node has seen is given again.
+        let numbers_seen = member.registry.get().next;
         if let Some(system) = plan.groups.get_mut(&GroupId::SYSTEM) {
             self.revive_group(GroupId::SYSTEM, system).await?;
         }
         // Also when an earlier attempt has revived `system`.
-        member.registry.supersede_copies().await.map_err(unavailable)?;
-        member.catalog.supersede_copies().await.map_err(unavailable)?;
-        member.assignments.supersede_copies().await.map_err(unavailable)?;
+        member.registry.supersede_copies(numbers_seen).await.map_err(unavailable)?;
+        member.supersede_copies().await.map_err(unavailable)?;
         member
             .registry
             .change(|registry| Ok(change::give_up(registry, &lost)))
@@ -299,6 +300,6 @@ fn recover() -> bytes::Bytes {
     Command::from(GroupCommand::Recover).encode()
 }
 
-fn unavailable(reason: impl ToString) -> RemoteError {
+pub(crate) fn unavailable(reason: impl ToString) -> RemoteError {
     RemoteError::new(RemoteCode::Unavailable, reason.to_string())
 }

@@ -30,6 +30,8 @@ use crate::{Error, Report};
 const BUFFER_BYTES_MAX: usize = 64 << 20;
 /// A verifying pass mends what it finds, and then another one has to find nothing.
 const VERIFYING_PASSES_MAX: usize = 3;
+const LAST_COPIES_WARNING: &str = "some versions that the source no longer has were kept, since they have the size of an \
+    object that could not be brought and may be its last copy; --force-delete removes them";
 
 /// How a bucket is imported.
 #[derive(Clone, Copy, Debug)]
@@ -203,7 +205,7 @@ impl Pass {
         if deletions == Deletions::Keep {
             return Ok(());
         }
-        let removals = std::mem::take(&mut *self.removals.lock());
+        let mut removals = std::mem::take(&mut *self.removals.lock());
         let Removals { present, missing, .. } = removals;
         // A source that loses everything during a pass seems to lack only what was not yet listed.
         let is_outdated = match first_file {
@@ -228,7 +230,12 @@ impl Pass {
         }
         // Those that did not fit need another pass.
         self.job.report.lock().differences += missing - removals.waiting.len() as u64;
-        for (key, step) in removals.waiting {
+        if let spared @ 1.. = removals.spare_last_copies() {
+            let mut report = self.job.report.lock();
+            report.surplus += spared;
+            report.warn(LAST_COPIES_WARNING.to_owned());
+        }
+        for ((key, step), _) in removals.waiting {
             self.submit(&key, step).await;
         }
         Ok(())

@@ -84,6 +84,9 @@ impl Pass {
                 }
                 None => {
                     let put = self.put(listed, latest.clone(), marker_ids.header(place)).await;
+                    if put.is_err() {
+                        self.removals.lock().note_unfetched(listed.size);
+                    }
                     self.judge(&key, listed.version.as_deref(), put).await?
                 }
             };
@@ -248,19 +251,22 @@ impl Pass {
             return Ok(());
         }
         let count = surplus.len() as u64;
-        let steps =
-            surplus.iter().map(|entry| ImportStep::Remove(entry.version, target_identity(entry)));
+        let removal =
+            |entry: &VersionEntry| ImportStep::Remove(entry.version, target_identity(entry));
         match self.job.options.deletions {
             Deletions::Keep => self.job.report.lock().surplus += count,
             Deletions::Always => {
-                for step in Vec::from_iter(steps) {
-                    self.submit(key, step).await;
+                for entry in surplus {
+                    self.submit(key, removal(entry)).await;
                 }
             }
             Deletions::UnlessMany | Deletions::UnlessSourceIsEmpty => {
                 let mut removals = self.removals.lock();
                 removals.missing += count;
-                removals.waiting.extend(steps.map(|step| (key.to_owned(), step)));
+                for entry in surplus {
+                    let size = entry.file.as_ref().map_or(0, |file| file.size);
+                    removals.waiting.push(((key.to_owned(), removal(entry)), size));
+                }
             }
         }
         Ok(())

@@ -3,6 +3,8 @@
 //! A store that comes back on an empty volume answers as one whose objects were deleted, and the bucket here is
 //! then the last copy. So removals wait for the end of their pass, when it is known how many they are.
 
+use std::collections::BTreeSet;
+
 use crate::commit::Pending;
 
 /// Removals that wait in memory. Further ones are left to the next pass.
@@ -31,10 +33,29 @@ pub(crate) struct Removals {
     pub(crate) present: u64,
     /// Those of them that the source lacks.
     pub(crate) missing: u64,
-    pub(crate) waiting: Vec<Pending>,
+    /// Each with the size of its version.
+    pub(crate) waiting: Vec<(Pending, u64)>,
+    /// The sizes of the versions that the source has listed, and that could not be brought.
+    unfetched_sizes: BTreeSet<u64>,
 }
 
 impl Removals {
+    pub(crate) fn note_unfetched(&mut self, size: u64) {
+        if self.unfetched_sizes.len() < WAITING_MAX {
+            self.unfetched_sizes.insert(size);
+        }
+    }
+
+    /// Takes back the removals of versions that may be the last copy of an unfetched one, and says how many they are.
+    /// A renamed object keeps its size, but not always its ETag.
+    pub(crate) fn spare_last_copies(&mut self) -> u64 {
+        let before = self.waiting.len();
+        let knows_all = self.unfetched_sizes.len() < WAITING_MAX;
+        let is_last_copy = |size: &u64| !knows_all || self.unfetched_sizes.contains(size);
+        self.waiting.retain(|(_, size)| *size == 0 || !is_last_copy(size));
+        (before - self.waiting.len()) as u64
+    }
+
     pub(crate) fn is_full(&self) -> bool {
         self.waiting.len() >= WAITING_MAX
     }
@@ -64,11 +85,30 @@ impl Removals {
 
 #[cfg(test)]
 mod tests {
+    use onefold_files::Version;
+    use onefold_files::import::{Identity, ImportStep};
+    use onefold_types::Timestamp;
+
     use super::*;
 
     fn stops(deletions: Deletions, missing: u64, present: u64, present_then: Option<u64>) -> bool {
-        let removals = Removals { present, missing, waiting: Vec::new() };
+        let removals = Removals { present, missing, ..Removals::default() };
         removals.need_confirmation(deletions, present - missing, present_then)
+    }
+
+    #[test]
+    fn the_former_name_of_an_object_that_cannot_be_fetched_stays() {
+        let removal = |key: &str, size| {
+            let identity = Identity::new(Timestamp(1), None, true);
+            ((key.to_owned(), ImportStep::Remove(Version::Null, identity)), size)
+        };
+        let waiting = vec![removal("renamed", 700), removal("deleted", 800), removal("empty", 0)];
+        let mut removals = Removals { waiting, ..Removals::default() };
+        removals.note_unfetched(700);
+        removals.note_unfetched(0);
+        assert_eq!(removals.spare_last_copies(), 1);
+        let keys = Vec::from_iter(removals.waiting.iter().map(|((key, _), _)| key.as_str()));
+        assert_eq!(keys, ["deleted", "empty"]);
     }
 
     #[test]

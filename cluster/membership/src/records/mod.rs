@@ -267,15 +267,14 @@ impl<R: Record> WatchedRecords<R> {
     }
 
     /// Has every node read the set anew after the keyspace has lost its last changes, which some copies may have.
-    /// No number that this node's copy has seen is given again.
+    /// No number below `next_min` is given from then on.
     ///
     /// # Errors
     /// When the keyspace does not answer, or a record does not decode.
-    pub async fn supersede_copies(&self) -> Outcome<R, ()> {
-        let seen = self.get().next;
+    pub async fn supersede_copies(&self, next_min: u64) -> Outcome<R, ()> {
         for _ in 0..ATTEMPTS_MAX {
             let (records, _) = self.fetch().await?;
-            let next = records.next.max(seen);
+            let next = records.next.max(next_min);
             let change = Change { next: Some(next), ..Change::none(()) };
             if next == 0 || self.write(&records, Compared::NextKey, &change).await? {
                 return self.fetch().await.map(drop);

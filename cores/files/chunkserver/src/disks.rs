@@ -200,7 +200,7 @@ impl<W> Replicas<W> {
         best.map(|(disk, _)| disk)
     }
 
-    /// Removes the other files of a chunk, once the one that counts is sealed, whole and durable. A damaged one
+    /// Removes the other files of a chunk, once the one that counts is sealed, whole and durable. A damaged or open one
     /// replaces only its like on a disk that drains.
     pub(super) fn drop_duplicates(&mut self, chunk: ChunkId, outputs: &mut Vec<Output<W>>) {
         let mut holders = self.disks.values().filter(|disk| disk.has(chunk));
@@ -209,10 +209,11 @@ impl<W> Replicas<W> {
             return;
         }
         let Some(holder) = self.holder(chunk) else { return };
-        let Some(kept) = holder.stat(chunk).filter(|replica| replica.sealed) else { return };
+        let Some(kept) = holder.stat(chunk) else { return };
         let mut others = self.disks.values().filter(|disk| disk.id != holder.id && disk.has(chunk));
         let has_moved = others.all(|disk| disk.drain.is_some() && disk.stat(chunk) == Some(kept));
-        if !kept.damaged || has_moved {
+        let is_whole = kept.sealed && !kept.damaged;
+        if is_whole || has_moved {
             self.delete_except(chunk, holder.id, outputs);
         }
     }

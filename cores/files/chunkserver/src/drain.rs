@@ -40,20 +40,18 @@ impl<W> Replicas<W> {
             {
                 continue;
             }
-            // A damaged one moves too, once the leader has sealed it: its intact blocks may exist nowhere else.
-            let Some(replica) =
-                self.disk(source).stat(chunk).filter(|found| found.sealed || !found.damaged)
-            else {
-                continue;
-            };
-            if replica.sealed
-                && let Ok(target) = self.place(chunk, replica.length)
-            {
+            // A damaged one moves too: its intact blocks may exist nowhere else.
+            let Some(replica) = self.disk(source).stat(chunk) else { continue };
+            // So does an open one that has no writer. If it is an orphan, no leader will ever seal it.
+            let may_grow = !replica.sealed && self.disk(source).active.contains_key(&chunk);
+            if !may_grow && let Ok(target) = self.place(chunk, replica.length) {
                 let purpose = Purpose::Move { source, is_deleted: false };
                 self.copying.insert(chunk, Copying { target, purpose });
                 return outputs.push(Output::Move(replica));
             }
-            self.evict(source, chunk);
+            if replica.sealed || !replica.damaged {
+                self.evict(source, chunk);
+            }
         }
     }
 

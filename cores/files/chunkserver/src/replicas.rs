@@ -107,7 +107,7 @@ pub enum Output<W> {
     Copy(CopyRequest),
     /// The same for a file that is computed from others.
     Build(Box<BuildRequest>),
-    /// The same from the node's own replica, which is on a disk that drains. A damaged one keeps its damage and its checksums.
+    /// The same from the node's own replica, which is on a disk that drains. A damaged or open one stays as it is.
     Move(ReplicaReport),
     /// Read the headers of these files, and step them as [`DiskEvent::Loaded`].
     Load {

@@ -21,15 +21,15 @@ pub use options::{
 };
 pub use upkeep::REVISIONS_KEPT_MIN;
 
-/// More revisions than a replica can be behind.
-const FORK_REVISIONS_SKIPPED: u64 = 1_000_000_000;
-
 /// A command that only a leader gives. It is no [`Change`](crate::store::Change) and cannot be
 /// deserialized, so that no client's request can carry it.
 #[derive(Debug)]
 pub struct LeaderCommand(Command);
 
 impl LeaderCommand {
+    /// What a [`fork`](Self::fork) skips: more revisions than a replica can be behind.
+    pub const FORK_REVISIONS_SKIPPED: u64 = 1_000_000_000;
+
     /// The leader of this term counts the time of leases from now on, and no earlier one does.
     pub fn lead(term: Term) -> Self {
         Self(Command::Lead(term))
@@ -52,7 +52,7 @@ impl LeaderCommand {
 
     /// Has a store that may have lost its newest revisions go on as the history `line`, after all of those.
     pub fn fork(line: Line) -> Self {
-        Self(Command::Fork { skipped: FORK_REVISIONS_SKIPPED, line })
+        Self(Command::Fork { skipped: Self::FORK_REVISIONS_SKIPPED, line })
     }
 
     /// Sets the quota or gives up history, if that is due at this tick. A tick is a second.

@@ -60,6 +60,7 @@ mod python_jobs;
 mod readme;
 mod recovery;
 mod released;
+mod rollbacks;
 mod s3_clients;
 mod services;
 mod services_compiling;

@@ -36,6 +36,20 @@ fn a_removed_bucket_comes_back_from_any_group_also_if_its_name_was_taken() {
 }
 
 #[test]
+fn each_content_of_a_bucket_that_was_removed_several_times_comes_back() {
+    let site = with_one_node("");
+    site.must(
+        "for run in 1 2 3; do
+             onefold fs mkdir /photos; echo $run | onefold fs put - /photos/cat; onefold fs rm -r /photos/
+         done
+         onefold fs mkdir /photos
+         for run in 3 2 1; do
+             onefold fs undelete /photos --to run$run/; onefold fs cat /photos/run$run/cat | grep $run
+         done",
+    );
+}
+
+#[test]
 fn the_files_and_the_log_of_a_service_go_only_with_the_service() {
     let site = with_one_node("--s3-key key:the-secret");
     let module = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/counter.wat");

@@ -4,6 +4,7 @@
 //! forks     a node that was rolled back to before another one joined cannot send to it, so the newer one calls
 //! groups    all replicas of one group were rolled back, and the system keyspace has a watermark of it
 //! disks     all data directories were rolled back, and the disks with chunks have watermarks
+//! system    all nodes of the system group were rolled back, and a node outside it has a watermark in memory
 //! records   the watermarks and the findings in the system keyspace
 //! ```
 
@@ -11,6 +12,7 @@ mod disks;
 mod forks;
 mod groups;
 mod records;
+mod system;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,6 +63,7 @@ impl RollbackDetector {
     /// Enters the methods into the node's router.
     pub fn register(self: &Arc<Self>, router: &mut Router) {
         forks::register(&self.member, router);
+        system::register(self, router);
         router.answer(AcceptRollback, self, async |detector, ()| {
             detector.member.level.require(Feature::UniqueChunkIds, "accepting a rollback").await?;
             Ok(detector.accept().await?)
@@ -84,15 +87,14 @@ impl RollbackDetector {
 
     /// Records a rollback if the group has lost entries up to a watermark, and answers whether it has.
     async fn check(&self, group: &Group, watermark: Watermark) -> Result<bool, CheckError> {
-        if !group.history()?.has_lost(watermark) {
-            return Ok(false);
+        let is_rolled_back = has_lost(group, watermark).await?;
+        if is_rolled_back {
+            self.report(group).await?;
         }
-        group.read(Consistency::Linearizable, CATCH_UP_TIMEOUT).await?;
-        let history = group.history()?;
-        // A replica that has just given up its state has no history.
-        if history.watermark().is_none() || !history.has_lost(watermark) {
-            return Ok(false);
-        }
+        Ok(is_rolled_back)
+    }
+
+    async fn report(&self, group: &Group) -> Result<(), CheckError> {
         tracing::error!(
             group = %group.id(),
             "the group has lost writes, since its nodes were started from older data directories; `onefold doctor` says \
@@ -101,7 +103,17 @@ impl RollbackDetector {
         if group.id().is_namespace() {
             self.files.hold_deletions().await?;
         }
-        records::add_finding(&self.member, Rollback::OfGroup(group.id())).await?;
-        Ok(true)
+        Ok(records::add_finding(&self.member, Rollback::OfGroup(group.id())).await?)
     }
+}
+
+/// Whether the group, and not only this replica of it, lacks entries up to a watermark.
+async fn has_lost(group: &Group, watermark: Watermark) -> Result<bool, CheckError> {
+    if !group.history()?.has_lost(watermark) {
+        return Ok(false);
+    }
+    group.read(Consistency::Linearizable, CATCH_UP_TIMEOUT).await?;
+    let history = group.history()?;
+    // A replica that has just given up its state has no history.
+    Ok(history.watermark().is_some() && history.has_lost(watermark))
 }

@@ -289,8 +289,8 @@ impl Files {
         self.check_present(chunk).map(|()| copy)
     }
 
-    /// Makes the unverified copy of a damaged replica durable, and checks that its header says the same.
-    pub(super) fn finish_damaged_copy(
+    /// Makes the unverified copy of a replica durable, and checks that its header says the same.
+    pub(super) fn finish_verbatim_copy(
         &self,
         copy: &ChunkFile,
         replica: ReplicaReport,
@@ -298,10 +298,11 @@ impl Files {
         let ReplicaReport { chunk, version, length, sealed, damaged } = replica;
         copy.sync()?;
         let copy = ChunkFile::open(&self.vault, self.identity(chunk), &self.path(chunk, "copy"))?;
-        // The failing disk may not have taken the mark.
-        if self.change(&copy, &Operation::MarkDamaged)?
-            == (Summary { version, length, sealed, damaged })
-        {
+        if damaged {
+            // The failing disk may not have taken the mark.
+            self.change(&copy, &Operation::MarkDamaged)?;
+        }
+        if copy.summary() == (Summary { version, length, sealed, damaged }) {
             return Ok(());
         }
         Err(ChunkError::Corrupt {

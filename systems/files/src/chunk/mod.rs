@@ -1,7 +1,6 @@
 //! A node's chunkserver: carries out what [`onefold_files_chunkserver`] decides, on its `disks` (`store`) and
 //! at other nodes (`server`).
 
-mod damaged_move;
 mod disk;
 mod disks;
 mod error;
@@ -24,6 +23,7 @@ mod store;
 mod stored;
 #[cfg(test)]
 mod tests;
+mod verbatim_move;
 mod watermarks;
 
 pub(crate) use disks::DisksConfig;

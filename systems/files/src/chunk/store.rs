@@ -18,11 +18,11 @@ use onefold_worker::spawn;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use tokio::sync::oneshot;
 
-use super::damaged_move;
 use super::disk::Disk;
 use super::file::ChunkFile;
 use super::queue::Progress;
 use super::read_only::ReadOnlyDisks;
+use super::verbatim_move;
 use crate::commands::Commands;
 use crate::durations::DiskHistograms;
 
@@ -435,8 +435,8 @@ impl ChunkStore {
     /// Copies one of the node's replicas to another of its disks.
     async fn copy_own(&self, replica: ReplicaReport) -> Result<(), ChunkError> {
         let ReplicaReport { chunk, version, length, .. } = replica;
-        if replica.damaged {
-            return damaged_move::copy(&self.disk_of(chunk)?, &self.disk_of_copy(chunk)?, replica)
+        if replica.damaged || !replica.sealed {
+            return verbatim_move::copy(&self.disk_of(chunk)?, &self.disk_of_copy(chunk)?, replica)
                 .await;
         }
         let copy = self.start_copy(chunk, version).await?;

@@ -18,20 +18,28 @@ const STRIPE: u64 = 0x8000_0000_0005_3200;
 const ORDER: Order = Order { term: 0, number: 1 };
 const SEALED: Summary =
     Summary { version: ChunkVersion(2), length: 100, sealed: true, damaged: false };
+const OPEN: Summary = Summary { version: ChunkVersion(1), length: 150, sealed: false, ..SEALED };
 
 /// A chunkserver whose disks do what they were asked when the test says so.
 struct Node {
     replicas: Replicas<()>,
     /// By disk and chunk.
     files: BTreeMap<(u64, u64), Summary>,
+    /// The copies that moves have made, by chunk.
+    moved: BTreeMap<ChunkId, Summary>,
     work: VecDeque<Output<()>>,
     answers: Vec<Result<Answer, ChunkError>>,
 }
 
 impl Node {
     fn with_disks(count: u64) -> Self {
-        let (files, work, answers) = Default::default();
-        let mut node = Self { replicas: Replicas::without_disks(NodeId(1)), files, work, answers };
+        let mut node = Self {
+            replicas: Replicas::without_disks(NodeId(1)),
+            files: BTreeMap::new(),
+            moved: BTreeMap::new(),
+            work: VecDeque::new(),
+            answers: Vec::new(),
+        };
         (0..count).for_each(|disk| node.list(disk, []));
         node
     }
@@ -94,6 +102,7 @@ impl Node {
                     Operation::Create { .. } => Summary { length: 0, sealed: false, ..SEALED },
                     Operation::MarkDamaged => Summary { damaged: true, ..SEALED },
                     Operation::Delete => Summary::GONE,
+                    Operation::Install => self.moved.remove(&chunk).unwrap_or(SEALED),
                     _ => SEALED,
                 };
                 self.files.insert((disk.0, chunk.0), summary);
@@ -105,7 +114,10 @@ impl Node {
                 Input::Disk(disk, DiskEvent::Loaded(found.collect()))
             }
             Some(Output::Copy(it)) => Input::Copied { chunk: it.at.chunk, result: Ok(()) },
-            Some(Output::Move(it)) => Input::Copied { chunk: it.chunk, result: Ok(()) },
+            Some(Output::Move(ReplicaReport { chunk, version, length, sealed, damaged })) => {
+                self.moved.insert(chunk, Summary { version, length, sealed, damaged });
+                Input::Copied { chunk, result: Ok(()) }
+            }
             _ => return false,
         };
         self.step(input);
@@ -342,6 +354,44 @@ fn what_cannot_move_within_the_node_is_left_to_the_leader_and_stays_readable() {
     node.event(0, DiskEvent::Free(GIB));
     node.work();
     assert_eq!((node.on(0), node.on(1)), (vec![], vec![7, STRIPE + 1]));
+}
+
+/// A node whose disk 1 begins to drain, and has an open replica from before the node's start.
+fn draining_an_open_replica() -> Node {
+    let mut node = Node::with_disks(1);
+    node.list(1, [(7, OPEN)]);
+    node.work();
+    node.event(1, DiskEvent::Draining(true));
+    node
+}
+
+fn finish_drain(node: &mut Node) {
+    for _ in 0..3 {
+        node.work();
+        node.event(1, DiskEvent::Free(GIB));
+    }
+    node.work();
+}
+
+#[test]
+fn an_open_replica_without_a_writer_moves_as_it_is() {
+    let mut node = draining_an_open_replica();
+    finish_drain(&mut node);
+    assert_eq!(node.files, [((0, 7), OPEN)].into());
+    assert!(node.damaged().is_empty());
+}
+
+#[test]
+fn a_replica_that_is_sealed_while_it_moves_arrives_sealed() {
+    for steps in 0..4 {
+        let mut node = draining_an_open_replica();
+        for _ in 0..steps {
+            node.work_once();
+        }
+        node.ask(Request::Seal(SealRequest { order: ORDER, at: at(7), length: SEALED.length }));
+        finish_drain(&mut node);
+        assert_eq!(node.files, [((0, 7), SEALED)].into(), "after {steps} steps");
+    }
 }
 
 #[test]

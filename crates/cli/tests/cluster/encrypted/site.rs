@@ -78,7 +78,7 @@ impl Site {
     }
 
     /// Waits until just these nodes have a replica of any group. They are named by their numbers in the cluster.
-    fn until_holders_are(&self, expected: &[u64]) {
+    pub fn until_holders_are(&self, expected: &[u64]) {
         let give_up = Instant::now() + TIMEOUT;
         loop {
             let said = self.must("onefold status --output json || true");

@@ -1,5 +1,5 @@
-//! Moving a damaged replica off a disk that drains. Its header and checksums are copied as they are, so the blocks that
-//! fail on the old disk fail on the new one, and all others can still be read.
+//! Moving a damaged or open replica off a disk that drains. Its header and checksums are copied as they are, so the
+//! blocks that fail on the old disk fail on the new one, and all others can still be read.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -22,10 +22,12 @@ pub(super) async fn copy(
     target: &Arc<Disk>,
     replica: ReplicaReport,
 ) -> Result<(), ChunkError> {
-    let ReplicaReport { chunk, version, length, .. } = replica;
+    let ReplicaReport { chunk, version, length, sealed, damaged } = replica;
     let original = source.run(chunk, move |files| files.file(chunk)).await?;
     let sized = original.clone();
-    let end = source.run(chunk, move |_| sized.size()).await?.min(DATA_AT + length);
+    let size = source.run(chunk, move |_| sized.size()).await?;
+    // Behind the end of an open replica may lie an append that only a seal can judge.
+    let end = if sealed { size.min(DATA_AT + length) } else { size };
     let copy = Arc::new(target.run(chunk, move |files| files.start_copy(chunk, version)).await?);
     let starts = (DATA_AT..end).step_by(CHUNK_BLOCK_BYTES as usize);
     let blocks = starts.map(|start| start..end.min(start + CHUNK_BLOCK_BYTES));
@@ -35,7 +37,7 @@ pub(super) async fn copy(
         let Range { start, end } = range;
         let original = original.clone();
         let bytes = match source.run(chunk, move |_| read(&original, &range)).await {
-            Err(ChunkError::Corrupt { .. }) if unreadable < UNREADABLE_BLOCKS_MAX => {
+            Err(ChunkError::Corrupt { .. }) if damaged && unreadable < UNREADABLE_BLOCKS_MAX => {
                 unreadable += 1;
                 vec![0; (end - start) as usize]
             }
@@ -44,7 +46,7 @@ pub(super) async fn copy(
         let copy = copy.clone();
         target.run(chunk, move |_| copy.write_unverified(start, &bytes)).await?;
     }
-    target.run(chunk, move |files| files.finish_damaged_copy(&copy, replica)).await
+    target.run(chunk, move |files| files.finish_verbatim_copy(&copy, replica)).await
 }
 
 fn read(file: &ChunkFile, range: &Range<u64>) -> Result<Vec<u8>, ChunkError> {
