@@ -64,6 +64,32 @@ impl Repository {
         self.put(&format!("{SPARES}/{}", name_of(&piece.digest)), stored).await
     }
 
+    /// Writes the damaged spares of an intact backup anew. `checked` has the digests of those that were read before.
+    pub(crate) async fn repair_spares(
+        &self,
+        backup: &Backup,
+        index: &Index,
+        checked: &mut BTreeSet<Digest>,
+    ) -> Result<(), Error> {
+        let name = backup.name;
+        if let Err(Error::Damaged { .. } | Error::Newer(_)) = self.head(SPARES, name).await {
+            tracing::error!("{SPARES}/{name} is damaged, and is written anew");
+            self.write_head(SPARES, backup).await?;
+        }
+        let mut pieces = vital_pages(index);
+        pieces.extend(&backup.index);
+        pieces.retain(|piece| checked.insert(piece.digest));
+        for piece in pieces {
+            let object = format!("{SPARES}/{}", name_of(&piece.digest));
+            // Backups of releases up to 0.4.0 have no spares.
+            if self.read_spare(piece).await?.is_none() && self.get(&object).await?.is_some() {
+                tracing::error!("{object} is damaged, and is written anew");
+                self.write_spare(piece).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// The bytes of a piece from its spare, if it has one that is intact.
     pub(crate) async fn read_spare(&self, piece: Piece) -> Result<Option<Bytes>, Error> {
         let stored = self.get(&format!("{SPARES}/{}", name_of(&piece.digest))).await?;

@@ -11,7 +11,7 @@ use onefold_image::{Blob, ImageError, Missing, Part};
 use crate::index::{Index, Number, cover};
 use crate::listing::Listings;
 use crate::lock::Lock;
-use crate::piece::{PackId, Piece};
+use crate::piece::{Digest, PackId, Piece};
 use crate::repository::{BACKUPS, DAMAGED, Packs, SPARES};
 use crate::restore::NEVER_STORED;
 use crate::{Backup, BackupName, Error, Meter, Repository};
@@ -51,6 +51,8 @@ struct Verifier<'a> {
     damaged: BTreeMap<(PackId, u32), &'static str>,
     /// The damaged pieces that a restore reads all the same.
     recoverable: BTreeSet<(PackId, u32)>,
+    /// The pieces whose spares were read.
+    spares_read: BTreeSet<Digest>,
 }
 
 impl Repository {
@@ -70,10 +72,18 @@ impl Repository {
         names.retain(|name| only.is_none_or(|only| only == *name));
         // After the heads, so that the packs of each are among them.
         let packs = self.readable_packs().await?;
-        let (read, damaged, recoverable) = Default::default();
         let newest = names.last().copied();
-        let mut verifier =
-            Verifier { repository: self, meter, depth, packs, newest, read, damaged, recoverable };
+        let mut verifier = Verifier {
+            repository: self,
+            meter,
+            depth,
+            packs,
+            newest,
+            read: BTreeSet::new(),
+            damaged: BTreeMap::new(),
+            recoverable: BTreeSet::new(),
+            spares_read: BTreeSet::new(),
+        };
         let mut verdicts = Vec::new();
         for name in names {
             let judged = async {
@@ -132,6 +142,15 @@ impl Verifier<'_> {
         }
         for piece in index.pieces.all() {
             self.check(piece)?;
+        }
+        if self.depth == Depth::Bytes
+            && let Err(error) =
+                self.repository.repair_spares(backup, &index, &mut self.spares_read).await
+        {
+            tracing::error!(
+                "the second copies of backup {} are not repaired: {error}",
+                backup.name
+            );
         }
         if !backup.missing.is_empty() {
             return Err(Error::damaged(

@@ -143,7 +143,8 @@ impl Change<'_> {
         with_settings: bool,
     ) -> Applied<Reply> {
         let former = BucketId(former);
-        let heir = self.bucket(bucket)?.id;
+        let present = self.bucket(bucket)?;
+        let heir = present.id;
         let row = self.table.get(&keys::tombstone(former))?;
         let tombstone = row.map(|row| decode::<Tombstone>("tombstone", &row)).transpose()?;
         let Some(tombstone) = tombstone.filter(|tombstone| tombstone.name == bucket) else {
@@ -152,8 +153,14 @@ impl Change<'_> {
         self.check_heir(heir, &tombstone)?;
         if with_settings {
             self.load_settings(bucket, tombstone.settings)?;
+            self.change_bucket(bucket)?.created = tombstone.created;
+        }
+        // An attempt that failed after it had created the bucket has left it so.
+        let is_blank = present.used().files == 0
+            && present.quota == Quota::default()
+            && present.versioning == Versioning::Never;
+        if with_settings || is_blank {
             let record = self.change_bucket(bucket)?;
-            record.created = tombstone.created;
             record.quota = tombstone.quota;
             record.versioning = tombstone.versioning;
         }

@@ -199,13 +199,13 @@ impl Record {
     async fn open(&self) -> Result<Repository, String> {
         let repository = Repository::open(&self.plan.target, None, key(&self.plan)?.as_ref()).await;
         let repository = repository.map_err(|error| error.to_string())?;
-        match repository.id() == self.repository.as_deref() {
-            true => Ok(repository),
-            false => {
-                Err("it holds other backups than when the schedule was set, or has lost its marker"
-                    .into())
-            }
+        // Backups open without their marker, and refuse to go on with those of another cluster.
+        if repository.id().is_some_and(|id| Some(id) != self.repository.as_deref()) {
+            let reason = "it holds other backups than when the schedule was set, or has got a new marker; if it is \
+                          the right place, run `onefold backup schedule set` again";
+            return Err(reason.to_owned());
         }
+        Ok(repository)
     }
 
     async fn list(&self) -> Result<BackupList, String> {

@@ -156,6 +156,24 @@ async fn damage_anywhere_is_found_and_the_next_backup_does_without_it() {
 }
 
 #[tokio::test]
+async fn verifying_writes_a_damaged_spare_anew() {
+    let (memory, repository) = repository().await;
+    let files = Files::new(0..10, 40);
+    create(&repository, &files).await.expect("a backup");
+    let spares = memory.objects().names("spares/");
+    assert!(spares.len() > 1, "{spares:?}");
+    for name in &spares {
+        memory.objects().change(name, |bytes| bytes.truncate(3));
+    }
+    assert_eq!(whole(&repository).await, [true]);
+
+    let heads = memory.objects().names("backups/");
+    memory.objects().change(&heads[0], |head| head.truncate(3));
+    compare(&repository, Choice::Newest, &files).await.expect("the head's spare is whole");
+    assert!(spares.iter().all(|name| memory.objects().all[name].0.len() > 3));
+}
+
+#[tokio::test]
 async fn a_bad_sector_among_small_files_costs_none_of_them() {
     let (memory, repository) = repository().await;
     let files = Files::new(0..100, 5000);

@@ -58,6 +58,16 @@ fn a_removed_bucket_comes_back_in_steps_with_its_settings() {
 }
 
 #[test]
+fn a_second_attempt_brings_the_quota_to_the_bucket_that_the_first_has_left() {
+    let mut store = after_removal(0);
+    create(&mut store, "ann");
+    let former = store.query().tombstone(BUCKET).unwrap().unwrap().id;
+    let step = Command::Inherit { bucket: BUCKET.to_owned(), former, with_settings: false };
+    store.run(step).unwrap();
+    assert_eq!(store.query().bucket(BUCKET).unwrap().quota.files, Some(7));
+}
+
+#[test]
 fn another_account_that_takes_the_name_gets_none_of_the_files() {
     let mut store = after_removal(0);
     create(&mut store, "bob");
