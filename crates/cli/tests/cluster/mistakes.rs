@@ -149,3 +149,38 @@ fn a_backup_into_a_data_directory_is_warned_of() {
     site.must("onefold kv put colour blue; onefold backup create n1/backups 2>&1 | grep 'warning.*data directory'");
     site.until("(onefold doctor || :) | grep 'warning.*last backup.*data directory'");
 }
+
+#[test]
+fn a_schedule_goes_on_without_its_marker_and_doctor_misses_its_owner() {
+    let site = with_one_node("");
+    site.must(
+        "onefold user add boss --role admin | onefold --login boss login; onefold kv put colour blue
+         onefold --login boss backup schedule set $PWD/saved --every 2s",
+    );
+    site.until("ls saved/backups/*");
+    site.must("echo damaged >saved/onefold-backups.json; ls saved/backups >before");
+    site.until("[ $(ls saved/backups | grep -cvxFf before) -ge 2 ]");
+
+    site.must("onefold --login boss backup schedule set $PWD/daily --every 24h");
+    site.until("ls daily/backups/*");
+    site.must("onefold user remove boss");
+    site.until("(onefold doctor || true) | grep boss");
+}
+
+#[test]
+fn a_check_shows_older_versions_only_to_who_may_list_them() {
+    let site = with_one_node("--s3-key tester:tester-secret");
+    site.must(
+        r#"onefold fs mkdir /staff
+        /usr/bin/curl -sSf --cacert n1/tls/ca.pem --aws-sigv4 aws:amz:us-east-1:s3 -u tester:tester-secret -X PUT \
+            -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' -H 'content-type: text/xml' "https://$S31/staff?versioning=" \
+            -d '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
+        seq 60000 | onefold fs put - /staff/dismissal; onefold fs rm /staff/dismissal
+        onefold user add ann | onefold --login ann login
+        echo '{"Statement": {"Effect": "Allow", "Action": ["s3:ListBucket", "s3:GetObject"],
+            "Resource": ["arn:aws:s3:::staff", "arn:aws:s3:::staff/*"]}}' >policy
+        onefold user policy ann policy"#,
+    );
+    site.must("onefold fs check /staff 2>&1 | grep 'checked 1 file'");
+    site.until("onefold --login ann fs check /staff 2>&1 | grep 'checked 0 files'");
+}

@@ -1,21 +1,51 @@
 //! Machines that are rolled back to older copies of their disks.
 
+use serde_json::Value;
+
 use crate::encrypted::site::Site;
 
 const SYSTEM_NODES: [u16; 5] = [1, 2, 3, 4, 5];
+const SEVEN_NODES: [u16; 7] = [1, 2, 3, 4, 5, 6, 7];
 
 /// Further groups of the namespace would be spread over all nodes.
 const ONE_GROUP: &str = "--namespace-groups 0";
 
-/// Kills the nodes of the system group, runs the commands once for each as `$n`, and starts the nodes again.
-fn while_system_is_down(site: &mut Site, commands: &str) {
-    for node in SYSTEM_NODES {
+const SAVE: &str = "cp -a n$n older$n";
+const ROLL_BACK: &str = "rm -r n$n; mv older$n n$n";
+
+/// Kills the nodes, and runs the commands once for each as `$n`.
+fn kill_and(site: &mut Site, nodes: &[u16], commands: &str) {
+    for &node in nodes {
         site.kill(node);
     }
-    site.must(&format!("for n in 1 2 3 4 5; do {commands}; done"));
-    for node in SYSTEM_NODES {
-        site.start(node, ONE_GROUP);
+    for node in nodes {
+        site.must(&format!("n={node}; {commands}"));
     }
+}
+
+fn start(site: &mut Site, nodes: &[u16], flags: &str) {
+    for &node in nodes {
+        site.start(node, flags);
+    }
+}
+
+/// Seven nodes whose three groups of the namespace have five nodes each.
+fn seven_nodes() -> Site {
+    let mut site = Site::new();
+    site.found(1, "");
+    site.add(&SEVEN_NODES[1..], "");
+    site.until("[ $(onefold fs groups --output json | tr -d ' \\n' | grep -oE 'nodes\":.([0-9],){4}[0-9].' | wc -l) = 3 ]");
+    site.until("onefold status");
+    site.must("onefold rebalance pause");
+    site
+}
+
+/// The nodes of the first group of the namespace that meets a condition.
+fn nodes_of_group(site: &Site, is_meant: impl Fn(&Value) -> bool) -> Vec<u16> {
+    let listed = site.must("onefold fs groups --output json");
+    let groups: Vec<Value> = serde_json::from_str(&listed).expect("a list");
+    let group = groups.into_iter().find(is_meant).expect(&listed);
+    serde_json::from_value(group["nodes"].clone()).expect("numbers")
 }
 
 #[test]
@@ -32,21 +62,97 @@ fn a_running_node_outside_system_follows_that_group_back() {
     let list_as = |user| format!("onefold --login {user} --endpoint $PEER6 fs ls /");
     site.must(&add("ann"));
 
-    while_system_is_down(&mut site, "cp -a n$n older$n");
+    kill_and(&mut site, &SYSTEM_NODES, SAVE);
+    start(&mut site, &SYSTEM_NODES, ONE_GROUP);
     site.until("onefold status");
     site.must(&add("bob"));
     site.until(&list_as("bob"));
+    site.must("onefold kv keyspace create payroll; onefold kv --keyspace payroll put salary 7");
     // Node 6 renews its watermark once a second.
     site.must("for n in $(seq 20); do onefold s3 key create; sleep 0.2; done");
-    while_system_is_down(&mut site, "rm -r n$n; mv older$n n$n");
+    kill_and(&mut site, &SYSTEM_NODES, ROLL_BACK);
+    start(&mut site, &SYSTEM_NODES, ONE_GROUP);
 
     site.until("(onefold doctor || true) | grep 'system has lost writes'");
     site.until(&format!("({} 2>&1 || true) | grep bob", list_as("bob")));
     site.until(&list_as("ann"));
     site.must("onefold user remove ann");
     site.until(&format!("({} 2>&1 || true) | grep ann", list_as("ann")));
-    site.must("onefold node revive --accept-rollback");
+
+    site.until("onefold kv keyspace list | grep onefold-recovered");
+    site.until("onefold kv keyspace create notes");
+    site.until("onefold --endpoint $PEER6 kv --keyspace notes put own 1");
+    let keys = site.must("onefold --endpoint $PEER6 kv --keyspace notes get --prefix ''");
+    assert!(keys.contains("own") && !keys.contains("salary"), "{keys}");
+}
+
+#[test]
+fn two_survivors_with_two_histories_are_told_how_to_choose_one() {
+    let mut site = Site::of_three("");
+    kill_and(&mut site, &[1, 2], SAVE);
+    start(&mut site, &[1, 2], "");
+    site.until("onefold status; onefold --endpoint $PEER3 kv put history first");
+    site.must("for n in 1 2 3; do onefold --endpoint $PEER3 s3 key create; done");
+    site.kill(3);
+    kill_and(&mut site, &[1, 2], ROLL_BACK);
+    start(&mut site, &[1, 2], "");
+    site.until("onefold kv put history second; onefold s3 key create; onefold s3 key create");
+    site.kill(2);
+    site.start(3, "");
+    site.until("(onefold node revive 2>&1 || true) | grep 'two histories'");
+}
+
+#[test]
+#[ignore = "starts seven nodes three times"]
+fn buckets_that_a_rolled_back_root_does_not_know_are_found_again() {
+    let mut site = seven_nodes();
+    let root = nodes_of_group(&site, |group| group["name"] == "files");
+    kill_and(&mut site, &SEVEN_NODES, SAVE);
+    start(&mut site, &SEVEN_NODES, "");
     site.until("onefold status");
+    site.must(
+        "for b in aaa bbb; do onefold fs mkdir /$b; echo $b | onefold fs put - /$b/note; done",
+    );
+    site.until("onefold status");
+    kill_and(&mut site, &SEVEN_NODES, ":");
+    kill_and(&mut site, &root, ROLL_BACK);
+    // The newer nodes have to run first, or the others of their groups would serve alone.
+    let mut order = SEVEN_NODES;
+    order.sort_by_key(|node| root.contains(node));
+    start(&mut site, &order, "");
+
+    site.until("(onefold doctor || true) | grep 'older data directories'");
+    site.until("for b in aaa bbb; do onefold fs cat /$b/note | grep $b; done");
+}
+
+#[test]
+#[ignore = "starts seven nodes three times"]
+fn a_forked_node_outside_system_gives_its_files_as_it_advises() {
+    let mut site = seven_nodes();
+    site.must("onefold fs mkdir /docs; onefold fs storage /docs copies; seq 60000 >numbers");
+    let root = nodes_of_group(&site, |group| group["name"] == "files");
+    let holders = nodes_of_group(&site, |group| group["buckets"][0]["name"] == "docs");
+    let kept = holders.into_iter().find(|node| !root.contains(node)).expect("the groups differ");
+    let others = Vec::from_iter(SEVEN_NODES.into_iter().filter(|node| *node != kept));
+    kill_and(&mut site, &SEVEN_NODES, SAVE);
+    start(&mut site, &SEVEN_NODES, "");
+    site.until("onefold status");
+    site.must(&format!(
+        "echo tiny | onefold fs put - /docs/tiny; onefold --endpoint $PEER{kept} fs put numbers /docs/numbers"
+    ));
+    site.until("onefold status");
+    site.stop(kept);
+    kill_and(&mut site, &others, ROLL_BACK);
+    start(&mut site, &others, "");
+    site.until("echo other | onefold fs put - /docs/other");
+    site.start(kept, "");
+    site.until(&format!("grep '^error.*another history' n{kept}.log"));
+
+    site.must(&format!(
+        "onefold backup create rescued --data-dir n{kept} --allow-missing
+         onefold backup restore rescued --path /docs --to docs-rescued
+         onefold fs cat /docs-rescued/tiny | grep tiny; onefold fs cat /docs-rescued/numbers | cmp - numbers"
+    ));
 }
 
 #[test]
