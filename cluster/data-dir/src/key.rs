@@ -26,6 +26,11 @@ pub enum UnlockError {
         "this key does not open {0}; give the right one, or, to change keys, the former one with --old-encryption-key-file"
     )]
     WrongKey(PathBuf),
+    /// A tool that only reads the directory was given other keys.
+    #[error(
+        "the given key does not open {0}; give the one with which its node last ran. For several directories, repeat the flag for each key"
+    )]
+    OtherKey(PathBuf),
     /// The directory's own key is gone.
     #[error(
         "{0} is encrypted, and its data.key is gone; put it back, or run `onefold node remove` for the node, \
@@ -45,11 +50,14 @@ fn unwrap(data_dir: &Path, name: &str, master: &Key) -> Option<Key> {
     master.unwrap_key(&fs::read_to_string(data_dir.join(name)).ok()?)
 }
 
-/// What opens the data of an encrypted directory. Writes nothing.
-pub(crate) fn read_vault(data_dir: &Path, master: Option<&Key>) -> Result<Vault, UnlockError> {
-    let master = master.ok_or_else(|| UnlockError::Locked(data_dir.to_owned()))?;
-    let key = FILES.iter().find_map(|name| unwrap(data_dir, name, master));
-    key.map(Vault::new).ok_or_else(|| UnlockError::WrongKey(data_dir.to_owned()))
+/// What opens the data of an encrypted directory, given keys of the operator. Writes nothing.
+pub(crate) fn read_vault(data_dir: &Path, masters: &[Key]) -> Result<Vault, UnlockError> {
+    if masters.is_empty() {
+        return Err(UnlockError::Locked(data_dir.to_owned()));
+    }
+    let open = |master| FILES.iter().find_map(|name| unwrap(data_dir, name, master));
+    let key = masters.iter().find_map(open);
+    key.map(Vault::new).ok_or_else(|| UnlockError::OtherKey(data_dir.to_owned()))
 }
 
 impl DataDir {
@@ -65,7 +73,7 @@ impl DataDir {
         if !self.is_encrypted() {
             return Ok(Vault::default());
         }
-        Ok(read_vault(&self.path, key)?)
+        Ok(read_vault(&self.path, key.map(std::slice::from_ref).unwrap_or_default())?)
     }
 
     /// Finds the directory's key, or makes one for a directory without data. `current` is the operator's key;

@@ -36,8 +36,8 @@ pub struct ReadOnlyDataDir {
 }
 
 impl ReadOnlyDataDir {
-    /// `key` is the operator's; only an encrypted directory needs it.
-    pub fn open(path: &Path, key: Option<&Key>) -> Result<Self, DataDirError> {
+    /// `keys` are the operator's; an encrypted directory needs one of them.
+    pub fn open(path: &Path, keys: &[Key]) -> Result<Self, DataDirError> {
         let lock = share_lock(path)?;
         let (owner, mut identity, mut problem) = (log_owner(path), None, None);
         for name in [IDENTITY_FILE, IDENTITY_COPY] {
@@ -52,10 +52,8 @@ impl ReadOnlyDataDir {
         let no_data = || DataDirError::NoData(path.to_owned());
         let identity = identity.ok_or_else(|| problem.unwrap_or_else(no_data))?;
         let formed = identity.formed.ok_or_else(no_data)?;
-        let vault = match identity.encrypted {
-            true => key::read_vault(path, key)?,
-            false => Vault::default(),
-        };
+        let vault =
+            if identity.encrypted { key::read_vault(path, keys)? } else { Vault::default() };
         Ok(Self {
             path: path.to_owned(),
             node: formed.member(identity.incarnation).ok_or_else(no_data)?.id,

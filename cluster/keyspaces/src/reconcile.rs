@@ -237,6 +237,10 @@ impl Reconciler {
     /// Has calls find a keyspace where it is now, and serves it to etcd clients.
     fn serve(&mut self, record: &KeyspaceRecord) {
         let KeyspaceRecord { ref name, group, ref members, port, .. } = *record;
+        // A catalog that was rolled back has given the group another name.
+        if self.served.get(&group).is_some_and(|(former, _)| former != name) {
+            self.stop_serving(group);
+        }
         self.routes.update(&self.frontend, group, Some(members), self.replicas.get(&group));
         if self.served.contains_key(&group) {
             return;

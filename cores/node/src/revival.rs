@@ -91,7 +91,8 @@ impl Plan {
             let name = record.map_or_else(|| group_name(group), |record| record.name.clone());
             let replicas =
                 survey.iter().filter_map(|(node, replicas)| Some((*node, replicas.get(&group)?)));
-            match stopped(name, &replicas.collect(), &survey.keys().copied().collect()) {
+            let placed = record.map(|record| &record.members);
+            match stopped(name, &replicas.collect(), &survey.keys().copied().collect(), placed) {
                 Some(stopped) if stopped.candidates.is_empty() => {
                     plan.without_survivor.push(stopped.name)
                 }
@@ -140,15 +141,20 @@ impl Plan {
     }
 }
 
-/// Nothing if the nodes that answer can elect a leader by themselves.
+/// Nothing if the nodes that answer can elect a leader by themselves. `placed` are the nodes that the catalog has for the group.
 fn stopped(
     name: String,
     replicas: &BTreeMap<NodeId, &Replica>,
     answering: &BTreeSet<NodeId>,
+    placed: Option<&BTreeSet<NodeId>>,
 ) -> Option<Stopped> {
     let positions = || replicas.values().map(|replica| &replica.position);
     let newest = positions().max_by_key(|position| position.last).cloned().unwrap_or_default();
-    if newest.membership.is_quorum(answering) {
+    // A voter that was rolled back to before the group existed has no replica, and is not told to make one.
+    let can_vote = |node: &NodeId| {
+        replicas.contains_key(node) || placed.is_none_or(|nodes| nodes.contains(node))
+    };
+    if newest.membership.is_quorum(&answering.iter().copied().filter(can_vote).collect()) {
         return None;
     }
     let term = positions().map(|position| position.term).max().unwrap_or_default().next();
@@ -176,6 +182,7 @@ mod tests {
     use onefold_types::{LogIndex, Term};
 
     use super::*;
+    use crate::catalog::HeldGroups;
 
     fn nodes(numbers: &[u64]) -> BTreeSet<NodeId> {
         numbers.iter().copied().map(NodeId).collect()
@@ -219,6 +226,21 @@ mod tests {
             Err(Refused::Answering(nodes(&[2])))
         );
         assert_eq!(plan.check(&survey, &nodes(&[3, 4, 5])), Ok(()));
+    }
+
+    #[test]
+    fn a_group_is_revived_whose_other_voters_answer_and_have_forgotten_it() {
+        let mut survey = survey(&[(1, 1, 9), (2, 1, 9), (3, 1, 9), (4, 1, 9), (5, 1, 9)]);
+        let (group, holder) = (GroupId(16), NodeId(5));
+        let replicas = survey.get_mut(&holder).unwrap();
+        replicas.insert(group, replicas[&GroupId::KV].clone());
+        let mut catalog = Catalog::default();
+        let held = HeldGroups { voters: [(group, [holder].into())].into(), silent: None };
+        catalog.apply(held.adopt(&catalog).unwrap());
+
+        let plan = Plan::of(&survey, &catalog);
+        assert_eq!(plan.groups[&group].candidates[0].order.voters, [holder].into());
+        assert_eq!(plan.check(&survey, &BTreeSet::new()), Ok(()));
     }
 
     #[test]

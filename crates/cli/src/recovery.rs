@@ -7,7 +7,7 @@ use clap::Args;
 use onefold_disaster::{Candidate, Inspection, Missing, Recovery, StoppedNodes};
 
 use crate::output::{Format, plain, print_json, print_outcome, print_rows, time};
-use crate::security::keys::KeyArgs;
+use crate::security::keys;
 
 /// The folders to compare.
 #[derive(Args)]
@@ -18,14 +18,26 @@ pub struct InspectArgs {
     /// Name up to so many of the files that lack chunks.
     #[arg(long, default_value_t = 10, value_name = "N")]
     files: usize,
-    #[command(flatten)]
-    key: KeyArgs,
+    /// The file with the key that the data is encrypted with; repeat it if the nodes' keys differ.
+    #[arg(long, env = "ONEFOLD_ENCRYPTION_KEY_FILE", value_name = "FILE")]
+    encryption_key_file: Vec<PathBuf>,
+    /// The same with the key that this shell command prints.
+    #[arg(
+        long,
+        env = "ONEFOLD_ENCRYPTION_KEY_COMMAND",
+        hide_env_values = true,
+        value_name = "COMMAND",
+        conflicts_with = "encryption_key_file"
+    )]
+    encryption_key_command: Vec<String>,
 }
 
 /// Runs the verb.
 pub async fn inspect(arguments: InspectArgs, format: Format) -> anyhow::Result<()> {
     let inspecting = tokio::task::spawn_blocking(move || {
-        let nodes = StoppedNodes::open(&arguments.data_dirs, arguments.key.key()?.as_ref())?;
+        let keys =
+            keys::fetch_all(&arguments.encryption_key_file, &arguments.encryption_key_command)?;
+        let nodes = StoppedNodes::open(&arguments.data_dirs, &keys)?;
         anyhow::Ok(nodes.inspect(arguments.files)?)
     });
     let Inspection { cluster, nodes, missing } = inspecting.await??;

@@ -16,6 +16,9 @@ pub struct ReviveArgs {
     /// The numbers of the nodes that will never come back. They are removed for good, with what only they hold.
     #[arg(long, value_name = "NODE,…", value_delimiter = ',')]
     lost: Vec<u64>,
+    /// Revive groups whose other nodes all run, but have lost their replicas in a rollback. No node is removed.
+    #[arg(long, conflicts_with_all = ["lost", "accept_rollback"])]
+    lost_replicas: bool,
     /// Give up the files that were lost when nodes started from older data directories. Their chunks are deleted
     /// after the undelete period.
     #[arg(long, conflicts_with = "lost")]
@@ -28,10 +31,16 @@ pub async fn run(arguments: ReviveArgs, client: &Client, format: Format) -> anyh
         return accept_rollback(client, format).await;
     }
     let lost: BTreeSet<NodeId> = arguments.lost.into_iter().map(NodeId).collect();
-    if lost.is_empty() {
+    if lost.is_empty() && !arguments.lost_replicas {
         let plan = client.plan_revival().await?;
         print_outcome(format, &plan, &group_lines(&plan, "would go on").join("\n"))?;
         if !plan.groups.is_empty() {
+            ensure!(
+                !plan.lost.is_empty(),
+                "nothing was changed. The other nodes of these groups run, but were rolled back to before they had them. \
+                 Start them on their newest data directories if you can: that loses nothing. Otherwise run `onefold node \
+                 revive --lost-replicas`"
+            );
             let numbers = Vec::from_iter(plan.lost.iter().map(ToString::to_string)).join(",");
             bail!(
                 "nothing was changed. Start the unreachable nodes if you can: that loses nothing. If they are gone for \
@@ -63,7 +72,7 @@ async fn accept_rollback(client: &Client, format: Format) -> anyhow::Result<()> 
 /// What was done, and what may be missing.
 pub fn describe(revival: &Revival) -> String {
     let mut lines = group_lines(revival, "goes on");
-    if !revival.groups.is_empty() {
+    if !revival.groups.is_empty() && !revival.lost.is_empty() {
         let lost = Vec::from_iter(revival.lost.iter().map(ToString::to_string)).join(", ");
         lines.push(format!("removed for good: node {lost}"));
         lines.push(

@@ -107,7 +107,8 @@ impl Reviver {
 
         // Before the other groups serve again: until then no standby gets an image.
         let numbers = Vec::from_iter(lost.iter().map(ToString::to_string));
-        let notice = PutRequest::new(REVIVAL, numbers.join(", "));
+        let numbers = if lost.is_empty() { "none".to_owned() } else { numbers.join(", ") };
+        let notice = PutRequest::new(REVIVAL, numbers);
         member.system.put(notice).await.map_err(unavailable)?;
         for &group in plan.groups.keys() {
             forget_watermark(member, group).await.map_err(unavailable)?;

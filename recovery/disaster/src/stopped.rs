@@ -116,16 +116,16 @@ pub struct StoppedNodes {
 }
 
 impl StoppedNodes {
-    /// Reads these data directories; `key` opens those that are encrypted. Needs room for their logs and tables
+    /// Reads these data directories; one of the `keys` opens each of those that are encrypted. Needs room for their logs and tables
     /// in the system's temporary directory.
     ///
     /// # Errors
     /// When a directory is in use, unreadable or of another cluster, or when all lack one of the cluster's
     /// own groups, and have no other one either.
-    pub fn open(paths: &[PathBuf], key: Option<&Key>) -> Result<Self, RecoveryError> {
+    pub fn open(paths: &[PathBuf], keys: &[Key]) -> Result<Self, RecoveryError> {
         let mut data_dirs: Vec<ReadOnlyDataDir> = Vec::new();
         for path in paths {
-            let data_dir = ReadOnlyDataDir::open(path, key)?;
+            let data_dir = ReadOnlyDataDir::open(path, keys)?;
             data_dirs.iter().try_for_each(|earlier| check_pair(earlier, &data_dir))?;
             data_dirs.push(data_dir);
         }

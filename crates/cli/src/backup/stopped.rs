@@ -26,9 +26,9 @@ pub struct StoppedArgs {
     /// Leave out the keyspaces and files that these folders lack, instead of failing.
     #[arg(long, requires = "data_dir")]
     pub(super) allow_missing: bool,
-    /// The key that these nodes were started with. The backup's own is --key-file.
+    /// The key that these nodes were started with; repeat it if their keys differ. The backup's own is --key-file.
     #[arg(long, value_name = "FILE", requires = "data_dir")]
-    encryption_key_file: Option<PathBuf>,
+    encryption_key_file: Vec<PathBuf>,
     /// A shell command that prints that key.
     #[arg(
         long,
@@ -37,7 +37,7 @@ pub struct StoppedArgs {
         requires = "data_dir",
         conflicts_with = "encryption_key_file"
     )]
-    encryption_key_command: Option<String>,
+    encryption_key_command: Vec<String>,
 }
 
 impl StoppedArgs {
@@ -50,9 +50,8 @@ impl StoppedArgs {
     }
 
     fn read(&self) -> anyhow::Result<StoppedImage> {
-        let (file, command) = (&self.encryption_key_file, &self.encryption_key_command);
-        let key = keys::fetch(file.as_deref(), command.as_deref())?;
-        let nodes = StoppedNodes::open(&self.data_dir, key.as_ref())?;
+        let keys = keys::fetch_all(&self.encryption_key_file, &self.encryption_key_command)?;
+        let nodes = StoppedNodes::open(&self.data_dir, &keys)?;
         let losses = nodes.losses();
         if !losses.is_empty() {
             eprintln!("{}", losses.join("\n"));

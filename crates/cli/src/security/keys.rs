@@ -88,6 +88,18 @@ pub fn fetch(file: Option<&Path>, command: Option<&str>) -> anyhow::Result<Optio
     })
 }
 
+/// The keys in these files, and those that these commands print.
+pub fn fetch_all(files: &[PathBuf], commands: &[String]) -> anyhow::Result<Vec<Key>> {
+    let mut keys = Vec::new();
+    for file in files {
+        keys.extend(fetch(Some(file), None)?);
+    }
+    for command in commands {
+        keys.extend(fetch(None, Some(command))?);
+    }
+    Ok(keys)
+}
+
 /// The command is not quoted in errors: it may hold a password.
 fn output_of(command: &str) -> anyhow::Result<Vec<u8>> {
     tracing::info!("waiting for the command that prints the key");

@@ -187,6 +187,23 @@ fn an_encrypted_survivor_is_read_and_forced_with_its_key() {
 }
 
 #[test]
+fn stopped_nodes_with_keys_of_their_own_are_read_together() {
+    let mut site = Site::new();
+    site.must("umask 077; for n in 1 2; do head -c 32 /dev/urandom | base64 >key$n; done");
+    site.found(1, "--encryption-key-file key1");
+    site.add(&[2], "--encryption-key-file key2");
+    site.must(FILL);
+    lose_all(&mut site, "");
+
+    site.refuses("onefold node inspect n1 n2 --encryption-key-file key1", "repeat the flag");
+    let keys = "--encryption-key-file key1 --encryption-key-file key2";
+    site.must(&format!(
+        "onefold node inspect n1 n2 {keys}; onefold backup create saved --data-dir n1 --data-dir n2 {keys}
+         onefold backup ls saved /data | grep numbers"
+    ));
+}
+
+#[test]
 fn a_learner_says_what_it_lacks_and_the_other_folders_bring_that_back() {
     let mut site = plain_three();
     site.must(&at(1, FILL));

@@ -23,6 +23,11 @@ fn kill_and(site: &mut Site, nodes: &[u16], commands: &str) {
     }
 }
 
+/// An administrator's command that goes through one node.
+fn through(node: u16, command: &str) -> String {
+    format!("onefold --login n1/tls/admin.pem --endpoint $PEER{node} {command}")
+}
+
 fn start(site: &mut Site, nodes: &[u16], flags: &str) {
     for &node in nodes {
         site.start(node, flags);
@@ -74,15 +79,19 @@ fn a_running_node_outside_system_follows_that_group_back() {
     start(&mut site, &SYSTEM_NODES, ONE_GROUP);
 
     site.until("(onefold doctor || true) | grep 'system has lost writes'");
-    site.until(&format!("({} 2>&1 || true) | grep bob", list_as("bob")));
+    let is_refused = |user| format!("({} 2>&1 || true) | grep 'removed or revoked'", list_as(user));
+    site.until(&is_refused("bob"));
     site.until(&list_as("ann"));
     site.must("onefold user remove ann");
-    site.until(&format!("({} 2>&1 || true) | grep ann", list_as("ann")));
+    site.until(&is_refused("ann"));
 
     site.until("onefold kv keyspace list | grep onefold-recovered");
+    site.refuses("onefold node revive", "--lost-replicas");
+    site.must("onefold node revive --lost-replicas");
+    site.until(&through(6, "kv --keyspace onefold-recovered-16 get salary | grep 7"));
     site.until("onefold kv keyspace create notes");
-    site.until("onefold --endpoint $PEER6 kv --keyspace notes put own 1");
-    let keys = site.must("onefold --endpoint $PEER6 kv --keyspace notes get --prefix ''");
+    site.until(&through(6, "kv --keyspace notes put own 1"));
+    let keys = site.must(&through(6, "kv --keyspace notes get --prefix ''"));
     assert!(keys.contains("own") && !keys.contains("salary"), "{keys}");
 }
 
@@ -91,8 +100,10 @@ fn two_survivors_with_two_histories_are_told_how_to_choose_one() {
     let mut site = Site::of_three("");
     kill_and(&mut site, &[1, 2], SAVE);
     start(&mut site, &[1, 2], "");
-    site.until("onefold status; onefold --endpoint $PEER3 kv put history first");
-    site.must("for n in 1 2 3; do onefold --endpoint $PEER3 s3 key create; done");
+    site.until("onefold status");
+    site.until(&through(3, "kv put history first"));
+    site.must(&through(3, "s3 key create"));
+    site.must(&through(3, "s3 key list"));
     site.kill(3);
     kill_and(&mut site, &[1, 2], ROLL_BACK);
     start(&mut site, &[1, 2], "");
@@ -137,9 +148,8 @@ fn a_forked_node_outside_system_gives_its_files_as_it_advises() {
     kill_and(&mut site, &SEVEN_NODES, SAVE);
     start(&mut site, &SEVEN_NODES, "");
     site.until("onefold status");
-    site.must(&format!(
-        "echo tiny | onefold fs put - /docs/tiny; onefold --endpoint $PEER{kept} fs put numbers /docs/numbers"
-    ));
+    site.must("echo tiny | onefold fs put - /docs/tiny");
+    site.must(&through(kept, "fs put numbers /docs/numbers"));
     site.until("onefold status");
     site.stop(kept);
     kill_and(&mut site, &others, ROLL_BACK);

@@ -7,6 +7,8 @@ use onefold_files_chunkserver::Watchdog;
 use onefold_types::{ClusterId, NodeId};
 use thiserror::Error;
 
+use super::folder::FOLDER_FORMAT;
+
 /// Why a folder of chunks is not served, or a change of a node's disks is refused.
 #[derive(Debug, Error)]
 #[non_exhaustive]
@@ -50,8 +52,8 @@ pub enum StoreError {
     },
     /// The folder belongs to another node of the cluster.
     #[error(
-        "the chunk folder {0} is a disk of node {1}; put it back there, take it over with \
-         `onefold disk add --take-over`, or empty it and add it anew"
+        "the chunk folder {0} is a disk of node {1}; put it back there, or mount it outside the data directory and \
+         take it over with `onefold disk add --take-over`. Empty it only if no file needs its chunks"
     )]
     OtherNode(PathBuf, NodeId),
     /// A new data directory was given the disk of a node that has run.
@@ -74,7 +76,8 @@ pub enum StoreError {
     /// A newer version wrote the folder.
     #[error(
         "the chunk folder {path} has format {found}; start the newer version that wrote it. If none \
-         ever ran here, its file chunks.format is damaged: delete that file, and start the node again"
+         ever ran here, the first line of its file chunks.format is damaged: change it back to `onefold chunks \
+         {FOLDER_FORMAT}`. Keep the other lines, which have the keys of an encrypted disk"
     )]
     Newer {
         /// The folder.
@@ -105,6 +108,12 @@ pub enum StoreError {
     /// What an operator asked for cannot be done to this folder; with the reason and the remedy.
     #[error("the chunk folder {0} {1}")]
     Refused(PathBuf, &'static str),
+    /// A disk that is to be taken over cannot be given this node's label.
+    #[error(
+        "the chunk folder {0} takes no new label ({1}); make it writable and free a little room, or copy all its files \
+         to another disk and take that one over"
+    )]
+    Unlabelled(PathBuf, io::Error),
     /// The disk can be read, and not written.
     #[error(
         "the disk of the chunk folder {0} takes no writes ({1}), and only serves reads; make it writable, or \

@@ -29,7 +29,7 @@ const PROBE: &str = "probe";
 const ASIDE: &str = "set-aside";
 
 /// The format of the folder.
-const FOLDER_FORMAT: u32 = 1;
+pub(super) const FOLDER_FORMAT: u32 = 1;
 
 /// Which disk a folder is, and whose. Releases up to 0.2.0 neither write nor read it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -182,6 +182,8 @@ pub(super) fn names(folder: &Path) -> io::Result<impl Iterator<Item = io::Result
 pub(super) fn set_aside(folder: &Path, owner: NodeId, progress: Progress<'_>) -> io::Result<()> {
     let aside = folder.join(ASIDE).join(format!("node-{owner}"));
     onefold_disk::create_folders(&aside)?;
+    // The marker may have the only copy of their key.
+    onefold_disk::replace(&aside.join(MARKER), &fs::read(folder.join(MARKER))?)?;
     for name in names(folder)? {
         let name = name?;
         if named(&name).is_some() {

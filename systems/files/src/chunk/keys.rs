@@ -61,11 +61,25 @@ impl WrappedKeys {
         Self { node, disk: self.disk }
     }
 
+    /// Whether the node's key is not that of this data directory. An earlier key of the operator looks the same.
+    pub(super) fn names_other_node(&self, data_dir: &Path) -> bool {
+        self.node.is_some() && self.node != Self::default().with_key_of(data_dir).node
+    }
+
+    /// Only the key of the files, and only if this node can unwrap it.
+    pub(super) fn opened_by(self, node_vault: &Vault) -> Self {
+        let opens = |wrapped: &String| {
+            node_vault.key().is_some_and(|node_key| node_key.unwrap_key(wrapped).is_some())
+        };
+        Self { node: None, disk: self.disk.filter(opens) }
+    }
+
     /// What opens the files for the disk's own node.
     pub(super) fn vault(&self, folder: &Path, node_vault: &Vault) -> Result<Vault, StoreError> {
         let Some(wrapped) = &self.disk else { return Ok(node_vault.clone()) };
-        let reason = "has a key in chunks.format that this node cannot open; remove the disk, empty it, \
-                      and add it anew";
+        let reason = "has a key in chunks.format that this node cannot open; if you have a copy of that file, put it \
+                      back. Otherwise give the disk up with `onefold disk remove --force`, and keep its files \
+                      until `onefold fs unavailable` names none";
         let key = node_vault.key().and_then(|node_key| node_key.unwrap_key(wrapped));
         key.map(Vault::new).ok_or_else(|| StoreError::Refused(folder.to_owned(), reason))
     }

@@ -11,6 +11,10 @@ use crate::GroupStatus;
 /// over the holders when one of those was away.
 const ANSWERS_PER_HOLDER: usize = 30;
 
+/// If the holders have not named the known leader or a later one in so many rounds, and one of them has an earlier
+/// leader, then the group was rolled back.
+const ROUNDS_BEFORE_ROLLBACK: usize = 3;
+
 /// Who leads a group and who belongs to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Location {
@@ -153,6 +157,13 @@ impl Search {
             }
             answer => answer,
         };
+        if let Some(Answer::Member(location, _)) = &answer
+            && location.leader.is_some()
+            && self.holders.contains(&from)
+            && self.misses >= ROUNDS_BEFORE_ROLLBACK * self.holders.len()
+        {
+            self.known = None;
+        }
         match answer {
             Some(Answer::Member(location, commit)) if !self.is_stale(&location, commit) => {
                 self.set_holders(location.voters.iter().copied());
@@ -250,6 +261,18 @@ mod tests {
         search.heard(NodeId(2), member(2, Some(1), &[1, 2, 3], 30));
         assert_eq!(search.holders(), [4, 5, 6].map(NodeId));
         assert_eq!(search.leader(), Some(NodeId(4)));
+    }
+
+    #[test]
+    fn a_group_that_was_rolled_back_to_an_earlier_term_is_found_again() {
+        let mut search = Search::new(NodeId(9), &nodes(1..=3));
+        ask(&mut search, 1, |_| member(7, Some(1), &[1, 2, 3], 90));
+        let rolled_back = |node| member(4, Some(2), &[1, 2, 3], 50).filter(|_| node <= 3);
+        ask(&mut search, 3, rolled_back);
+        assert_eq!(search.leader(), None);
+        ask(&mut search, 10, rolled_back);
+        assert_eq!(search.leader(), Some(NodeId(2)));
+        assert_eq!(search.commit(), LogIndex(50));
     }
 
     #[test]

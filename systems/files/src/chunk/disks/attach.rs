@@ -56,9 +56,7 @@ impl Disks {
         let files_vault = if found == Some(label) {
             self.refresh_keys(path, label)?.vault(path, vault)?
         } else {
-            let keys = taken_keys.unwrap_or_default().with_key_of(data_dir(&self.config.default));
-            folder::write_label(path, cluster, label, &keys).map_err(io)?;
-            keys.vault(path, vault)?
+            self.relabel(path, label, taken_keys)?.vault(path, vault)?
         };
         let folder = Folder::open(path, cluster, label)?;
         let write_error = match folder.probe() {
@@ -78,6 +76,23 @@ impl Disks {
         let room = folder.room()?;
         let files = Files::new(files_vault, folder, cluster, node, self.store.histograms().clone());
         Ok((files, Listing { chunks, room, write_error }))
+    }
+
+    /// Makes a folder this node's disk, and answers its keys.
+    fn relabel(
+        &self,
+        path: &Path,
+        label: Label,
+        taken_keys: Option<WrappedKeys>,
+    ) -> Result<WrappedKeys, StoreError> {
+        let is_taken_over = taken_keys.is_some();
+        let own_keys = WrappedKeys::read(path)?.opened_by(&self.config.vault);
+        let keys = taken_keys.unwrap_or(own_keys).with_key_of(data_dir(&self.config.default));
+        match folder::write_label(path, self.config.cluster, label, &keys) {
+            Ok(()) => Ok(keys),
+            Err(error) if is_taken_over => Err(StoreError::Unlabelled(path.to_owned(), error)),
+            Err(error) => Err(StoreError::io(path)(error)),
+        }
     }
 
     /// The keys of one of the node's disks. Its marker follows the operator's key, or an old one would open it.
@@ -117,8 +132,10 @@ impl Disks {
             Ok(Some(label)) if self.state.lock().incarnations.contains(&label.incarnation) => {
                 Ok(Some(label))
             }
-            // It is the node's by where it lies.
-            Ok(Some(_)) if is_new && is_default => Ok(None),
+            // It is the node's by where it lies, unless a new label would drop the key of its files.
+            Ok(Some(_)) if is_new && is_default && !self.has_foreign_key(path, progress)? => {
+                Ok(None)
+            }
             Ok(Some(label)) => Err(StoreError::OtherNode(path.to_owned(), label.node)),
             Ok(None) | Err(StoreError::Foreign { .. }) if !is_new => {
                 Err(StoreError::Missing(path.to_owned()))
@@ -128,8 +145,15 @@ impl Disks {
                 if is_new =>
             {
                 let is_unmarked = matches!(problem, StoreError::Foreign { .. });
-                match self.sample(&self.config.vault, path, progress) {
+                match self.sample(&self.own_vault(path)?, path, progress) {
                     Some((0, 0)) if is_unmarked => Ok(None),
+                    Some((0, _)) if is_unmarked && self.has_foreign_key(path, progress)? => {
+                        Err(StoreError::Refused(
+                            path.to_owned(),
+                            "has the key of another node, and its label is damaged; mount it outside \
+                         the data directory, and run `onefold disk add --take-over --former-key-file`",
+                        ))
+                    }
                     Some((own, _)) if own > 0 || is_unmarked && is_default => {
                         tracing::warn!(
                             "chunks.format of {} was lost or damaged, and is written anew",
@@ -144,6 +168,25 @@ impl Disks {
         }
     }
 
+    /// What this node opens a folder's files with. A disk that it once took over has a key of its own.
+    fn own_vault(&self, path: &Path) -> Result<Vault, StoreError> {
+        let node_vault = &self.config.vault;
+        WrappedKeys::read(path)?.opened_by(node_vault).vault(path, node_vault)
+    }
+
+    /// Whether a folder's files are under a key that this node lacks, and that may exist only in its marker.
+    fn has_foreign_key(&self, path: &Path, progress: Progress<'_>) -> Result<bool, StoreError> {
+        if !WrappedKeys::read(path)?.names_other_node(data_dir(&self.config.default)) {
+            return Ok(false);
+        }
+        Ok(!self.is_readable(&self.own_vault(path)?, path, progress))
+    }
+
+    /// Files under another key look damaged, and would be replaced or removed.
+    fn is_readable(&self, vault: &Vault, path: &Path, progress: Progress<'_>) -> bool {
+        self.sample(vault, path, progress).is_some_and(|(whole, damaged)| whole >= damaged)
+    }
+
     /// The keys with which the disk of another node becomes this node's. Nothing if nobody has asked for that, or
     /// it is no such disk.
     fn check_take_over(
@@ -154,14 +197,21 @@ impl Disks {
     ) -> Result<Option<WrappedKeys>, StoreError> {
         let order = self.state.lock().slots.get(&id).and_then(|slot| slot.take_over.clone());
         let Some(TakeOver { in_service, key_file }) = order else { return Ok(None) };
-        let Ok(Some(label)) = folder::read_label(path, self.config.cluster) else {
-            return Ok(None);
+        let label = match folder::read_label(path, self.config.cluster) {
+            Ok(Some(label)) => Some(label),
+            // The key and the headers of the files say enough about a disk whose label is damaged.
+            Err(StoreError::Foreign { .. } | StoreError::OtherCluster { .. })
+                if key_file.is_some() =>
+            {
+                None
+            }
+            _ => return Ok(None),
         };
-        if self.state.lock().incarnations.contains(&label.incarnation) {
+        if label.is_some_and(|label| self.state.lock().incarnations.contains(&label.incarnation)) {
             return Ok(None);
         }
         let refused = |reason| Err(StoreError::Refused(path.to_owned(), reason));
-        if in_service.contains(&label.disk) {
+        if label.is_some_and(|label| in_service.contains(&label.disk)) {
             return refused("is in service at another node; run `onefold disk remove` there first");
         }
         let node_vault = &self.config.vault;
@@ -169,16 +219,13 @@ impl Disks {
             Some(key_file) => WrappedKeys::read(path)?.handed_over(path, &key_file, node_vault)?,
             None => WrappedKeys::default(),
         };
-        // Files under another key look damaged, and would be replaced or removed.
-        let sample = self.sample(&keys.vault(path, node_vault)?, path, progress);
-        let is_readable = sample.is_some_and(|(whole, damaged)| whole >= damaged);
-        if !is_readable {
+        if !self.is_readable(&keys.vault(path, node_vault)?, path, progress) {
             return refused(
                 "has files that this node cannot read; if they are encrypted, give their node's key with \
                  --former-key-file, and if they are plain, add the disk to a node without a key",
             );
         }
-        tracing::warn!("the disk {} of node {} becomes this node's", path.display(), label.node);
+        tracing::warn!("the disk {} of another node becomes this node's", path.display());
         Ok(Some(keys))
     }
 

@@ -329,6 +329,61 @@ async fn an_encrypted_disk_goes_from_node_to_node_with_the_key_of_the_last_one()
     }
 }
 
+/// An encrypted node that has stopped with two chunks on this disk, and the file of its operator's key.
+async fn with_two_chunks(root: &Path, disk: &PathBuf) -> (Node, PathBuf) {
+    let (node, key_file) = encrypted(root, 1);
+    let disks = node.start(&[disk]).await.unwrap();
+    put(&disks, &[1, 2]).await;
+    stop(&disks).await;
+    (node, key_file)
+}
+
+fn damage_label(disk: &Path) {
+    let marker = disk.join("chunks.format");
+    let text = fs::read_to_string(&marker).unwrap();
+    fs::write(&marker, text.replace("\nincarnation ", "\nincarnatiom ")).unwrap();
+}
+
+#[tokio::test]
+async fn an_encrypted_disk_keeps_its_key_in_the_place_of_another_nodes_default_folder() {
+    for is_label_damaged in [false, true] {
+        let root = scratch_folder();
+        let disk = root.path().join("disk");
+        let (_, key_file) = with_two_chunks(root.path(), &disk).await;
+        if is_label_damaged {
+            damage_label(&disk);
+        }
+        let (other, _) = encrypted(root.path(), 2);
+        fs::rename(&disk, &other.default).unwrap();
+        let refusal = other.start(&[]).await.err().unwrap().to_string();
+        assert!(refusal.contains("--take-over"), "{refusal}");
+
+        fs::rename(&other.default, &disk).unwrap();
+        let disks = other.start(&[]).await.unwrap();
+        disks.take_over(disk, BTreeSet::new(), Some(key_file)).await.unwrap();
+        until(&disks, |all| all.iter().all(|disk| disk.replicas_unread == 0)).await;
+        assert_eq!(readable(&disks).await, 2);
+    }
+}
+
+#[tokio::test]
+async fn a_disk_that_was_taken_over_keeps_its_key_when_its_label_is_written_anew() {
+    let root = scratch_folder();
+    let disk = root.path().join("disk");
+    let (_, key_file) = with_two_chunks(root.path(), &disk).await;
+    let (heir, _) = encrypted(root.path(), 2);
+    let disks = heir.start(&[]).await.unwrap();
+    disks.take_over(disk.clone(), BTreeSet::new(), Some(key_file)).await.unwrap();
+    stop(&disks).await;
+    damage_label(&disk);
+
+    let disks = heir.start(&[]).await.unwrap();
+    disks.remove(disk.clone(), true).await.unwrap();
+    disks.add(disk).await.unwrap();
+    stop(&disks).await;
+    assert_eq!(readable(&heir.start(&[]).await.unwrap()).await, 2);
+}
+
 #[tokio::test]
 async fn a_disk_that_takes_no_writes_serves_reads_until_it_takes_them_again() {
     let (_root, node, [a, ..]) = site();
