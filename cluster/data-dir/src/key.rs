@@ -33,7 +33,8 @@ pub enum UnlockError {
     OtherKey(PathBuf),
     /// The directory's own key is gone.
     #[error(
-        "{0} is encrypted, and its data.key is gone; put it back, or run `onefold node remove` for the node, \
+        "{0} is encrypted, and its data.key is gone; put it back. The line `node-key` in chunks.format of each of its \
+         disks has a copy: write what follows that word into data.key. Without any, run `onefold node remove` for the node, \
          keep this directory, and start on another, empty --data-dir"
     )]
     Lost(PathBuf),

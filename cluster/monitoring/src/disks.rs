@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_admin::{AddDisk, DrainDisk, GetDisks, RemoveDisk, TakeOverDisk};
-use onefold_files::{DiskInfo, StoreError};
+use onefold_disaster::Recovery;
+use onefold_files::{ClusterIds, DiskInfo, StoreError, TakeOver};
 use onefold_membership::STATUS_TIMEOUT;
 use onefold_membership::fan_out::ask_each;
 use onefold_transport::{CallError, Method, RemoteCode, RemoteError, Router};
@@ -51,12 +52,12 @@ pub fn register(local: &Arc<LocalStatus>, router: &mut Router) {
             .flatten()
             .filter(|disk| !disk.state.is_out_of_service());
         let in_service = in_service.filter_map(|disk| u64::from_str_radix(&disk.id?, 16).ok());
-        let key_file = key_file.map(PathBuf::from);
-        local
-            .disks
-            .take_over(disk.path.into(), in_service.collect(), key_file)
-            .await
-            .map_err(refused)
+        let order = TakeOver {
+            in_service: in_service.collect(),
+            key_file: key_file.map(PathBuf::from),
+            forced: cluster_ids(&local).await,
+        };
+        local.disks.take_over(disk.path.into(), order).await.map_err(refused)
     });
     router.answer(DrainDisk, local, async |local, (disk, undo)| {
         if disk.node != local.member.id {
@@ -70,6 +71,12 @@ pub fn register(local: &Arc<LocalStatus>, router: &mut Router) {
         }
         local.disks.remove(disk.path.into(), force).await.map_err(refused)
     });
+}
+
+/// Nothing unless the cluster was forced. If that cannot be read, a disk with another id is refused and stays as it is.
+async fn cluster_ids(local: &LocalStatus) -> Option<ClusterIds> {
+    let Recovery { former, survivor, .. } = Recovery::read(&local.member, true).await.ok()??;
+    Some(ClusterIds { current: local.member.cluster, former, survivor })
 }
 
 /// The disks of all nodes that answer.

@@ -48,7 +48,10 @@ pub struct Recovery {
 
 impl Recovery {
     /// The latest one of the node's cluster, if that was ever forced.
-    pub(crate) async fn read(
+    ///
+    /// # Errors
+    /// When the system keyspace does not answer, or the record is damaged.
+    pub async fn read(
         member: &Membership,
         serializable: bool,
     ) -> Result<Option<Self>, RecoveryError> {

@@ -238,12 +238,17 @@ impl Follower {
             ));
         }
         source.manifest().check_target(own.manifest())?;
-        let mark = Mark::read(&self.primary, own.manifest().cluster).await?;
+        let own_id = own.manifest().cluster;
+        let marked_as = self.state.seen.marked_as.unwrap_or(own_id);
+        let mut mark = Mark::read(&self.primary, marked_as).await?;
         let lineage = source.lineage(&self.state.seen.watermarks).await?;
         if let Some(loss) = self.accepted_loss(&mark, &lineage, &source, &own).await? {
             own.forget_histories(&loss.keyspaces);
         }
         let revision = mark.read;
+        if marked_as != own_id {
+            mark = Mark::read(&self.primary, own_id).await?;
+        }
         let marked = mark.renew(&self.primary, own.manifest().format).await?;
         if self.before.is_none_or(|before| before.records != condition.records) {
             self.choose_own_records(&source, &own).await?;
@@ -253,6 +258,7 @@ impl Follower {
             State { holds: Some(moment), problem: None, loss: None, ..self.state.clone() };
         done.seen.revision = revision;
         done.seen.marked = marked;
+        done.seen.marked_as = Some(own_id);
         done.seen.watermarks = lineage.watermarks;
         if let Some(baseline) = &baseline {
             done.seen.groups = baseline.stamps.values().map(|(group, _)| *group).collect();

@@ -9,7 +9,7 @@ use onefold_image::pages::Entries;
 use onefold_image::records::{REVIVAL, given_up_since};
 use onefold_image::{Cluster, Image, ImageError, KeyspaceImage, Lineage, Part, Source, Watermarks};
 use onefold_kv::{KeyValue, RangeRequest, StoreEntry, StoreHead};
-use onefold_types::{GroupId, Revision};
+use onefold_types::{ClusterId, GroupId, Revision};
 use serde::{Deserialize, Serialize};
 
 use crate::mark::Mark;
@@ -26,6 +26,9 @@ pub(crate) struct Seen {
     /// When the standby wrote its [`Mark`]; zero if it wrote none.
     #[serde(default)]
     pub(crate) marked: Revision,
+    /// The standby's id at that time. `--force-new-cluster` gives it another one.
+    #[serde(default)]
+    pub(crate) marked_as: Option<ClusterId>,
     /// The groups of its namespace that had buckets.
     pub(crate) groups: BTreeSet<GroupId>,
     /// How far the logs of its groups were.

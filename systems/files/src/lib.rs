@@ -92,7 +92,7 @@ pub use api::{
     validate_bucket_name, validate_key,
 };
 #[cfg(feature = "node")]
-pub use chunk::{ChunkError, DiskLatency, Disks, StoreError, StoredChunks};
+pub use chunk::{ChunkError, ClusterIds, DiskLatency, Disks, StoreError, StoredChunks, TakeOver};
 #[cfg(feature = "node")]
 #[allow(deprecated)]
 pub use compat::core;

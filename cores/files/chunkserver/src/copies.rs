@@ -6,7 +6,6 @@ use onefold_files_erasure::FragmentId;
 use onefold_types::ChunkId;
 
 use super::free_space::Filling;
-use super::replica::Replica;
 use super::{
     Answer, ChunkError, CopyRequest, DiskId, Operation, Order, Output, ReplicaReport, Replicas,
 };
@@ -47,8 +46,8 @@ pub(super) fn filling_of_build(request: &BuildRequest) -> Filling {
 impl<W> Replicas<W> {
     /// Whether a copy is being made or installed. A second one would write into its file.
     pub(super) fn is_copying(&self, chunk: ChunkId) -> bool {
-        let mut active = self.disks.values().filter_map(|disk| disk.active.get(&chunk));
-        self.copying.contains_key(&chunk) || active.any(Replica::is_being_installed)
+        self.copying.contains_key(&chunk)
+            || self.disks.values().any(|disk| disk.is_being_installed(chunk))
     }
 
     /// Whether the copy is to be made now; if not, the leader has its answer.

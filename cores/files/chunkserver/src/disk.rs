@@ -172,6 +172,10 @@ impl<W> Disk<W> {
         self.active.get(&chunk).is_some_and(Replica::is_busy)
     }
 
+    pub(super) fn is_being_installed(&self, chunk: ChunkId) -> bool {
+        self.active.get(&chunk).is_some_and(Replica::is_being_installed)
+    }
+
     /// What it has of a chunk, if that could be counted.
     pub(super) fn stat(&self, chunk: ChunkId) -> Option<ReplicaReport> {
         match self.active.get(&chunk) {

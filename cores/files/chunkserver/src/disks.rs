@@ -14,7 +14,7 @@ use onefold_types::ChunkId;
 
 use super::disk::{Disk, DiskId, DiskUsage, reply};
 use super::free_space::{Filling, FreeSpace};
-use super::{Answer, ChunkError, Operation, Output, ReplicaReport, Replicas, Summary};
+use super::{Answer, ChunkError, Output, ReplicaReport, Replicas, Summary};
 
 /// What happens to one disk.
 #[derive(Debug)]
@@ -69,7 +69,9 @@ impl<W> Replicas<W> {
                     disk.record(chunk, summary, false);
                 }
                 disk.load_next(outputs);
-                found.iter().for_each(|(chunk, _)| self.drop_duplicates(*chunk, outputs));
+                for (chunk, _) in found {
+                    self.drop_duplicates(chunk, None, outputs);
+                }
                 self.answer_stats(outputs);
             }
             (DiskEvent::Free(bytes), Some(disk)) => {
@@ -198,35 +200,6 @@ impl<W> Replicas<W> {
             (content, disk.drain.is_none(), disk.is_fresh(chunk))
         });
         best.map(|(disk, _)| disk)
-    }
-
-    /// Removes the other files of a chunk, once the one that counts is sealed, whole and durable. A damaged or open one
-    /// replaces only its like on a disk that drains.
-    pub(super) fn drop_duplicates(&mut self, chunk: ChunkId, outputs: &mut Vec<Output<W>>) {
-        let mut holders = self.disks.values().filter(|disk| disk.has(chunk));
-        if holders.clone().count() < 2 || holders.any(|it| it.is_busy(chunk) || it.is_unread(chunk))
-        {
-            return;
-        }
-        let Some(holder) = self.holder(chunk) else { return };
-        let Some(kept) = holder.stat(chunk) else { return };
-        let mut others = self.disks.values().filter(|disk| disk.id != holder.id && disk.has(chunk));
-        let has_moved = others.all(|disk| disk.drain.is_some() && disk.stat(chunk) == Some(kept));
-        let is_whole = kept.sealed && !kept.damaged;
-        if is_whole || has_moved {
-            self.delete_except(chunk, holder.id, outputs);
-        }
-    }
-
-    pub(super) fn delete_except(
-        &mut self,
-        chunk: ChunkId,
-        kept: DiskId,
-        outputs: &mut Vec<Output<W>>,
-    ) {
-        for disk in self.disks.values_mut().filter(|disk| disk.id != kept && disk.has(chunk)) {
-            disk.ask(chunk, Operation::Delete, None, outputs);
-        }
     }
 
     /// Whether a header of the chunk has yet to be read. Requests are refused until then, but for a

@@ -33,7 +33,7 @@ impl<W> Replicas<W> {
         }
         for _ in 0..SEARCHED_MAX {
             let Some(chunk) = self.next_to_drain(source) else { return };
-            self.drop_duplicates(chunk, outputs);
+            self.drop_duplicates(chunk, None, outputs);
             if self.is_unread(chunk)
                 || self.is_copying(chunk)
                 || self.disk_of(chunk) != Some(source)

@@ -25,6 +25,7 @@ mod demand;
 mod disk;
 mod disks;
 mod drain;
+mod duplicates;
 mod error;
 mod fetch;
 mod format;

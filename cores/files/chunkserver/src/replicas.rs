@@ -21,6 +21,7 @@ use onefold_types::{ChunkId, NodeId};
 use super::copies::{Copying, Purpose, filling_of_build};
 use super::disk::{Disk, DiskId, reply};
 use super::disks::DiskEvent;
+use super::duplicates::Duplicates;
 use super::error::ChunkError;
 use super::free_space::Filling;
 use super::primary::Lease;
@@ -69,6 +70,13 @@ pub enum Input<W> {
         /// What the replica has then.
         result: Result<Summary, ChunkError>,
     },
+    /// An [`Output::Verify`] has ended.
+    Verified {
+        /// The chunk.
+        chunk: ChunkId,
+        /// Its disk, if all blocks of the file are intact.
+        intact: Option<DiskId>,
+    },
     /// A read found a checksum that does not match.
     Damaged(ChunkId),
     /// Something has happened to a disk.
@@ -109,6 +117,14 @@ pub enum Output<W> {
     Build(Box<BuildRequest>),
     /// The same from the node's own replica, which is on a disk that drains. A damaged or open one stays as it is.
     Move(ReplicaReport),
+    /// Read all blocks of a file, since its duplicates are to be removed. Step [`Input::Damaged`] if one fails, and
+    /// [`Input::Verified`] in any case.
+    Verify {
+        /// Where the file is.
+        disk: DiskId,
+        /// What its header says.
+        replica: ReplicaReport,
+    },
     /// Read the headers of these files, and step them as [`DiskEvent::Loaded`].
     Load {
         /// Where they are.
@@ -133,6 +149,7 @@ pub struct Replicas<W> {
     /// Rises when earlier reports become wrong about a whole disk.
     pub(super) disk_changes: u64,
     pub(super) copying: BTreeMap<ChunkId, Copying<W>>,
+    pub(super) duplicates: Duplicates,
     /// Who waits for a header to be read.
     pub(super) stats: Vec<(ChunkId, W)>,
     /// The number of the latest order of this term about each replica.
@@ -153,6 +170,7 @@ impl<W> Replicas<W> {
             expected: BTreeSet::new(),
             disk_changes: 0,
             copying: BTreeMap::new(),
+            duplicates: Duplicates::default(),
             stats: Vec::new(),
             last_orders: BTreeMap::new(),
             overtaken: BTreeSet::new(),
@@ -181,6 +199,7 @@ impl<W> Replicas<W> {
             Input::Persisted { disk, chunk, result } => {
                 self.persisted(disk, chunk, result, &mut outputs)
             }
+            Input::Verified { chunk, intact } => self.verified(chunk, intact, &mut outputs),
             Input::Damaged(chunk) => {
                 if let Some(disk) = self.disk_of(chunk) {
                     self.disk(disk).damage(chunk, &mut outputs);
@@ -421,11 +440,13 @@ impl<W> Replicas<W> {
     ) {
         let Some(disk) = self.disks.get_mut(&disk) else { return };
         let is_sealed = result.as_ref().is_ok_and(|summary| summary.sealed);
+        let was_awaited = disk.is_being_installed(chunk);
         disk.persisted(chunk, result, outputs);
+        let installed = (was_awaited && !disk.is_being_installed(chunk)).then_some(disk.id);
         if !disk.has(chunk) && !self.has(chunk) {
             self.last_orders.remove(&chunk);
         } else if is_sealed {
-            self.drop_duplicates(chunk, outputs);
+            self.drop_duplicates(chunk, installed, outputs);
         }
     }
 

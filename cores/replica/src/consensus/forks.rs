@@ -22,6 +22,9 @@ const STARTUP_ELECTION_TIMEOUTS: u64 = 10;
 /// A node that was silent for so many beats is compared anew, since it may have taken part in another history.
 const ABSENCE_BEATS: u32 = 50;
 
+/// A node that sends messages for so many election timeouts, and no summary, is reported.
+const UNANSWERED_ELECTION_TIMEOUTS: u64 = 20;
+
 /// The comparisons of all groups of a node.
 #[derive(Default)]
 pub(super) struct Comparisons {
@@ -34,6 +37,8 @@ pub(super) struct Comparisons {
     first_contact: Option<u64>,
     /// For how many beats each silent node has been so.
     absences: BTreeMap<NodeId, u32>,
+    /// Since which tick the messages of each node are dropped for want of its summary.
+    unanswered: BTreeMap<NodeId, u64>,
 }
 
 impl Comparisons {
@@ -138,6 +143,14 @@ impl<O: Outputs> Consensus<O> {
         if !is_admitted || is_stranger {
             self.comparisons.ask(out, driven, from);
         }
+        if !is_admitted && is_stranger {
+            let since = self.comparisons.unanswered.entry(from).or_insert(self.ticks);
+            let patience = UNANSWERED_ELECTION_TIMEOUTS * u64::from(self.config.election_ticks);
+            if self.ticks >= *since + patience {
+                *since = self.ticks;
+                out.log(Notice::Uncompared(from));
+            }
+        }
         let is_pre_vote = matches!(body, Body::PreVoteResponse { granted: true });
         is_admitted && (!is_pre_vote || self.may_be_elected(driven))
     }
@@ -165,6 +178,7 @@ impl<O: Outputs> Consensus<O> {
     ) -> Result<(), ReplicaError> {
         let Comparison { group, kind, summary: ref theirs } = *comparison;
         let Some(driven) = self.groups.get_mut(&group) else { return Ok(()) };
+        self.comparisons.unanswered.remove(&from);
         self.comparisons.first_contact.get_or_insert(self.ticks);
         self.comparisons.schedule(group);
 

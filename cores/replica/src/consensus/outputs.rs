@@ -132,6 +132,8 @@ pub enum Notice<'a> {
     Found(GroupId, &'a Finding),
     /// A node's replica of a group has another history than this one.
     Forked(GroupId, NodeId),
+    /// A node sends messages, and has not told its history for a long time.
+    Uncompared(NodeId),
     /// A frame of a node does not decode, for this reason.
     Undecodable(NodeId, &'a str),
     /// A message of a node to a group was dropped.

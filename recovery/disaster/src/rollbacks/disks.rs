@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use onefold_admin::Rollback;
 use onefold_replica::{Group, ReplicaError, Watermark};
-use onefold_types::{ClusterId, Feature, GroupId, LogIndex, NodeId};
+use onefold_types::{Feature, GroupId, LogIndex, NodeId};
 use onefold_worker::{Routine, Worker};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
@@ -19,10 +19,9 @@ const ROUND_INTERVAL: Duration = Duration::from_millis(50);
 /// The pause between two rounds while there is no disk to write to, or a loss waits to be accepted.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What a disk holds, as JSON.
+/// What a disk holds, as JSON. It names no cluster, since it also counts after its node was forced into a new one.
 #[derive(Serialize, Deserialize)]
 struct DiskWatermarks {
-    cluster: ClusterId,
     node: NodeId,
     groups: Vec<(GroupId, Watermark)>,
 }
@@ -106,7 +105,6 @@ impl RollbackDetector {
         let mut own = Vec::new();
         for content in self.disks.take_watermarks() {
             if let Ok(found) = serde_json::from_slice::<DiskWatermarks>(&content)
-                && found.cluster == self.member.cluster
                 && found.node == self.member.id
             {
                 own.extend(found.groups);
@@ -126,7 +124,7 @@ impl RollbackDetector {
         for group in replicas {
             groups.extend(group.history()?.watermark().map(|watermark| (group.id(), watermark)));
         }
-        Ok(DiskWatermarks { cluster: self.member.cluster, node: self.member.id, groups })
+        Ok(DiskWatermarks { node: self.member.id, groups })
     }
 
     fn replica(&self, id: GroupId) -> Option<Group> {

@@ -38,8 +38,8 @@ pub enum StoreError {
     /// The folder belongs to another cluster.
     #[error(
         "the chunk folder {path} belongs to cluster {found}, and this node to {expected}; give it back \
-         to its own cluster. If --force-new-cluster made this cluster out of that one, take the disk over \
-         at the node that was forced. If the two differ in one digit, its label is damaged: `onefold disk remove \
+         to its own cluster. If --force-new-cluster made this cluster out of that one, take the disk over: \
+         that of a node which was left out, at the node that was forced. If the two differ in one digit, its label is damaged: `onefold disk remove \
          --force` and `onefold disk add` write it anew. Empty it only if no cluster needs its chunks"
     )]
     OtherCluster {
@@ -71,7 +71,10 @@ pub enum StoreError {
         node: NodeId,
     },
     /// Two paths lead to one disk.
-    #[error("the chunk folders {0} and {1} are the same disk; name each disk once")]
+    #[error(
+        "the chunk folders {0} and {1} are the same disk; name each disk once. If one is a copy that has other files, \
+         add it with `onefold disk add --take-over`"
+    )]
     Twice(PathBuf, PathBuf),
     /// A newer version wrote the folder.
     #[error(

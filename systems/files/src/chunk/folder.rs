@@ -61,6 +61,10 @@ impl Folder {
         &self.path
     }
 
+    pub(super) fn place(&self) -> (u64, u64) {
+        self.place
+    }
+
     pub(super) fn device(&self) -> u64 {
         self.place.0
     }
@@ -223,8 +227,17 @@ pub(super) fn write_label(
 
 /// The node that the label of a folder names, whatever its cluster.
 pub(super) fn owner(folder: &Path) -> Option<NodeId> {
+    marker_field(folder, "node ")?.parse().ok().map(NodeId)
+}
+
+/// The cluster that the marker of a folder names.
+pub(super) fn cluster(folder: &Path) -> Option<ClusterId> {
+    u64::from_str_radix(&marker_field(folder, "cluster ")?, 16).ok().map(ClusterId)
+}
+
+fn marker_field(folder: &Path, name: &str) -> Option<String> {
     let text = fs::read_to_string(folder.join(MARKER)).ok()?;
-    text.lines().find_map(|line| line.strip_prefix("node "))?.parse().ok().map(NodeId)
+    text.lines().find_map(|line| line.strip_prefix(name)).map(str::to_owned)
 }
 
 /// The label of a folder of this cluster; none if an earlier release made it.

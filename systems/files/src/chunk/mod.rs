@@ -3,6 +3,7 @@
 
 mod disk;
 mod disks;
+mod duplicates;
 mod error;
 mod file;
 mod files;
@@ -27,7 +28,7 @@ mod verbatim_move;
 mod watermarks;
 
 pub(crate) use disks::DisksConfig;
-pub use disks::{DiskLatency, Disks};
+pub use disks::{ClusterIds, DiskLatency, Disks, TakeOver};
 pub use error::StoreError;
 pub use onefold_files_chunkserver::ChunkError;
 pub(crate) use scrub::{Scrubber, wall_time};

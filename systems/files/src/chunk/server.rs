@@ -147,6 +147,7 @@ impl ChunkServer {
                 Output::Persist { .. }
                 | Output::Load { .. }
                 | Output::Move(_)
+                | Output::Verify { .. }
                 | Output::Reply(..) => {
                     unreachable!("the store carries these out")
                 }

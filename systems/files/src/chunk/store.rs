@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use onefold_files_chunkserver::{
-    Answer, ChunkError, DiskEvent, DiskId, Input, Operation, Output, ReplicaReport, Replicas,
+    Answer, At, ChunkError, DiskEvent, DiskId, Input, Operation, Output, ReplicaReport, Replicas,
     Request, Summary,
 };
 use onefold_files_erasure::FragmentId;
@@ -120,7 +120,7 @@ impl ChunkStore {
         &self.0.read_only
     }
 
-    fn disk(&self, id: DiskId) -> Option<Arc<Disk>> {
+    pub(super) fn disk(&self, id: DiskId) -> Option<Arc<Disk>> {
         self.0.disks.read().get(&id).cloned()
     }
 
@@ -166,6 +166,10 @@ impl ChunkStore {
             }
             Output::Move(replica) => drop(spawn(async move {
                 store.end_copy(replica.chunk, store.copy_own(replica).await).await;
+            })),
+            Output::Verify { disk, replica } => drop(spawn(async move {
+                let intact = store.verify_whole(disk, replica).await.is_ok().then_some(disk);
+                store.step(Input::Verified { chunk: replica.chunk, intact });
             })),
             // Who waited may have gone away.
             Output::Reply(to, answer) => drop(to.send(answer)),
@@ -299,7 +303,13 @@ impl ChunkStore {
             let read = read.await;
             // Else it has just moved to another disk, or is gone.
             if read.is_ok() || self.is_on(&disk, chunk) {
-                return self.watch_damage(&disk, chunk, read);
+                return match self.watch_damage(&disk, chunk, read) {
+                    Err(damage @ ChunkError::Corrupt { .. }) => {
+                        let at = At { chunk, version };
+                        self.read_duplicate(at, offset, length, disk.id).await.ok_or(damage)
+                    }
+                    read => read,
+                };
             }
         }
     }
@@ -379,7 +389,7 @@ impl ChunkStore {
 
     /// Notes when a checksum did not match or the file is another chunk's, so that the replica is
     /// reported and replaced.
-    fn watch_damage<T>(
+    pub(super) fn watch_damage<T>(
         &self,
         disk: &Disk,
         chunk: ChunkId,

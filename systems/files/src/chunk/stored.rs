@@ -26,10 +26,17 @@ use crate::content::Extent;
 /// One node's folders of chunks.
 #[derive(Clone)]
 pub struct StoredChunks {
-    /// Each with what opens its files.
-    folders: Vec<(PathBuf, Vault)>,
-    cluster: ClusterId,
+    folders: Vec<StoredFolder>,
     node: NodeId,
+}
+
+#[derive(Clone)]
+struct StoredFolder {
+    path: PathBuf,
+    /// What opens its files.
+    vault: Vault,
+    /// The cluster that they name.
+    cluster: ClusterId,
 }
 
 impl StoredChunks {
@@ -44,9 +51,9 @@ impl StoredChunks {
         cluster: ClusterId,
         node: NodeId,
     ) -> Result<Self, StoreError> {
-        let mut folders = DiskList::folders(default)?;
-        folders.retain(|folder| {
-            let problem = match read_label(folder, cluster) {
+        let mut folders = DiskList::folders(default, cluster)?;
+        folders.retain(|(folder, cluster)| {
+            let problem = match read_label(folder, *cluster) {
                 _ if folder == default => return true,
                 Ok(_) => return true,
                 Err(StoreError::Foreign { .. }) => StoreError::Missing(folder.clone()),
@@ -57,15 +64,15 @@ impl StoredChunks {
             matches!(problem, StoreError::Missing(_))
         });
         let mut with_vaults = Vec::new();
-        for folder in folders {
+        for (folder, cluster) in folders {
             // Its replicas may have outlived its marker here too.
             let keys = WrappedKeys::read(&folder).unwrap_or_default();
             match keys.vault(&folder, &vault) {
-                Ok(files_vault) => with_vaults.push((folder, files_vault)),
+                Ok(vault) => with_vaults.push(StoredFolder { path: folder, vault, cluster }),
                 Err(problem) => tracing::error!("{problem}"),
             }
         }
-        Ok(Self { folders: with_vaults, cluster, node })
+        Ok(Self { folders: with_vaults, node })
     }
 
     /// The durable bytes of a chunk here; zero without a replica whose header verifies. Every replica
@@ -187,7 +194,7 @@ impl StoredChunks {
 
     fn with_replica<T>(
         &self,
-        (folder, vault): &(PathBuf, Vault),
+        StoredFolder { path: folder, vault, cluster }: &StoredFolder,
         chunk: ChunkId,
         read: impl FnOnce(&OnDisk<'_>, Image) -> Result<T, ChunkError>,
     ) -> Result<T, ChunkError> {
@@ -195,7 +202,7 @@ impl StoredChunks {
         let failed = |error: io::Error| io_error(chunk, self.node, &path, &error);
         let file = vault.open_file(&path).map_err(failed)?;
         let file_bytes = file.size().map_err(failed)?;
-        let identity = Identity { chunk, cluster: self.cluster, node: self.node };
+        let identity = Identity { chunk, cluster: *cluster, node: self.node };
         let mut medium = OnDisk { identity, path: &path, file: &file, access: Access::ReadOnly };
         let image = Image::open(&mut medium, file_bytes)?;
         read(&medium, image)
@@ -230,8 +237,12 @@ mod tests {
                 file.change(&operation, &Default::default()).unwrap();
             }
             file.write_unverified(DATA_AT + block * CHUNK_BLOCK_BYTES, b"junk").unwrap();
-            let folders = vec![(folder.path().to_owned(), Vault::default())];
-            nodes.push(StoredChunks { folders, cluster, node });
+            let folders = vec![StoredFolder {
+                path: folder.path().to_owned(),
+                vault: Vault::default(),
+                cluster,
+            }];
+            nodes.push(StoredChunks { folders, node });
         }
         let record = ChunkRecord {
             version,

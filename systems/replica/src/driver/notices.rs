@@ -38,6 +38,16 @@ impl Notices {
                 "a replica has another history than this one, and is ignored: some machines were started from older \
                  disks or snapshots; keep all data directories, and run `onefold doctor`"
             ),
+            Notice::Uncompared(node) => {
+                if self.is_news(node, "history") {
+                    tracing::error!(
+                        %node,
+                        "a node does not tell its history, and is ignored. If it runs release 0.4.0 or an earlier one, it was \
+                         rolled back to before the upgrade: keep this node's data directory, which has the later writes, and \
+                         start that node with this release"
+                    );
+                }
+            }
             Notice::Undecodable(from, reason) => {
                 if self.is_news(from, "frame") {
                     tracing::warn!(%from, reason, "dropped a frame that does not decode");

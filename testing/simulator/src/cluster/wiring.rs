@@ -165,6 +165,7 @@ impl Outputs for World {
             Notice::Role(..)
             | Notice::SnapshotOvertaken(..)
             | Notice::Found(..)
+            | Notice::Uncompared(..)
             | Notice::Dropped(..) => {}
         }
     }

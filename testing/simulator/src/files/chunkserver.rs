@@ -116,7 +116,7 @@ impl Process {
                     Output::Load { disk, chunks } => {
                         world.begin(self.owner(), Box::pin(process.load(disk, chunks)))
                     }
-                    Output::Move(_) => unreachable!("no disk is drained"),
+                    Output::Move(_) | Output::Verify { .. } => unreachable!("a node has one disk"),
                     Output::Reply(waiter, answer) => {
                         if let (Some(append), Ok(Answer::Appended(offset))) =
                             (&waiter.append, &answer)

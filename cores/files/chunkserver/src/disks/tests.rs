@@ -10,7 +10,7 @@ use super::*;
 use crate::drain::EVICTED_MAX;
 use crate::{
     At, BuildRequest, CopyRequest, CreateRequest, DeleteRequest, HeartbeatAnswer, Input,
-    InventoryRequest, Order, Reporter, Request, SealRequest, WriteRequest,
+    InventoryRequest, Operation, Order, Reporter, Request, SealRequest, WriteRequest,
 };
 
 const GIB: u64 = 1 << 30;
@@ -27,6 +27,8 @@ struct Node {
     files: BTreeMap<(u64, u64), Summary>,
     /// The copies that moves have made, by chunk.
     moved: BTreeMap<ChunkId, Summary>,
+    /// The disks on which each file has a block that fails its checksum.
+    rotten: Vec<u64>,
     work: VecDeque<Output<()>>,
     answers: Vec<Result<Answer, ChunkError>>,
 }
@@ -37,6 +39,7 @@ impl Node {
             replicas: Replicas::without_disks(NodeId(1)),
             files: BTreeMap::new(),
             moved: BTreeMap::new(),
+            rotten: Vec::new(),
             work: VecDeque::new(),
             answers: Vec::new(),
         };
@@ -117,6 +120,13 @@ impl Node {
             Some(Output::Move(ReplicaReport { chunk, version, length, sealed, damaged })) => {
                 self.moved.insert(chunk, Summary { version, length, sealed, damaged });
                 Input::Copied { chunk, result: Ok(()) }
+            }
+            Some(Output::Verify { disk, replica: ReplicaReport { chunk, .. } }) => {
+                let is_intact = !self.rotten.contains(&disk.0);
+                if !is_intact {
+                    self.step(Input::Damaged(chunk));
+                }
+                Input::Verified { chunk, intact: is_intact.then_some(disk) }
             }
             _ => return false,
         };
@@ -293,6 +303,19 @@ fn of_two_files_the_better_one_counts_and_the_other_goes_only_for_a_whole_one() 
             node.delete(7);
             node.work();
             assert!(node.files.is_empty());
+        }
+    }
+}
+
+#[test]
+fn no_file_goes_for_a_duplicate_with_damage_that_nobody_has_met() {
+    for (rotten, left) in [(vec![0], vec![1]), (vec![1], vec![0]), (vec![0, 1], vec![0, 1])] {
+        let mut node = Node { rotten, ..Node::with_disks(0) };
+        node.list(0, sealed(1..=3));
+        node.list(1, sealed(1..=3));
+        node.work();
+        for disk in [0, 1] {
+            assert_eq!(node.on(disk).len(), if left.contains(&disk) { 3 } else { 0 }, "{left:?}");
         }
     }
 }

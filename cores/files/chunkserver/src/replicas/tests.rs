@@ -48,7 +48,9 @@ impl Node {
             }
             Output::Copy(request) => format!("copy {}", request.length),
             Output::Build(request) => format!("build {}", request.copy.length),
-            Output::Move(_) | Output::Load { .. } => unreachable!("its one disk is read"),
+            Output::Move(_) | Output::Verify { .. } | Output::Load { .. } => {
+                unreachable!("its one disk is read")
+            }
             Output::Reply(to, Ok(answer)) => format!("{to} {answer:?}"),
             Output::Reply(to, Err(error)) => format!("{to} fails: {error}"),
         });

@@ -8,7 +8,7 @@ use onefold_files_chunkserver::{ChunkError, Identity};
 use onefold_types::ChunkId;
 
 use super::list::{Entry, data_dir};
-use super::{Disks, DisksConfig, SlotId, State, TakeOver, overlap};
+use super::{Disks, DisksConfig, SlotId, State, overlap};
 use crate::chunk::StoreError;
 use crate::chunk::file::ChunkFile;
 use crate::chunk::files::Files;
@@ -35,7 +35,7 @@ impl Disks {
         path: &Path,
         progress: Progress<'_>,
     ) -> Result<(Files, Listing), StoreError> {
-        let DisksConfig { ref vault, cluster, node, incarnation, .. } = self.config;
+        let DisksConfig { ref vault, node, incarnation, .. } = self.config;
         let io = StoreError::io(path);
         let is_new = self.may_label(id, path);
         if is_new {
@@ -58,6 +58,7 @@ impl Disks {
         } else {
             self.relabel(path, label, taken_keys)?.vault(path, vault)?
         };
+        let cluster = self.cluster_of(path);
         let folder = Folder::open(path, cluster, label)?;
         let write_error = match folder.probe() {
             Ok(()) => None,
@@ -88,7 +89,7 @@ impl Disks {
         let is_taken_over = taken_keys.is_some();
         let own_keys = WrappedKeys::read(path)?.opened_by(&self.config.vault);
         let keys = taken_keys.unwrap_or(own_keys).with_key_of(data_dir(&self.config.default));
-        match folder::write_label(path, self.config.cluster, label, &keys) {
+        match folder::write_label(path, self.cluster_of(path), label, &keys) {
             Ok(()) => Ok(keys),
             Err(error) if is_taken_over => Err(StoreError::Unlabelled(path.to_owned(), error)),
             Err(error) => Err(StoreError::io(path)(error)),
@@ -101,7 +102,7 @@ impl Disks {
         let current = stored.clone().with_key_of(data_dir(&self.config.default));
         // A full disk has to serve all the same.
         if current != stored
-            && let Err(error) = folder::write_label(path, self.config.cluster, label, &current)
+            && let Err(error) = folder::write_label(path, self.cluster_of(path), label, &current)
         {
             tracing::warn!(
                 "the disk {} gets the node's current key at a later start: {error}",
@@ -128,7 +129,7 @@ impl Disks {
         progress: Progress<'_>,
     ) -> Result<Option<Label>, StoreError> {
         let is_default = path == self.config.default;
-        match folder::read_label(path, self.config.cluster) {
+        match folder::read_label(path, self.cluster_of(path)) {
             Ok(Some(label)) if self.state.lock().incarnations.contains(&label.incarnation) => {
                 Ok(Some(label))
             }
@@ -183,56 +184,15 @@ impl Disks {
     }
 
     /// Files under another key look damaged, and would be replaced or removed.
-    fn is_readable(&self, vault: &Vault, path: &Path, progress: Progress<'_>) -> bool {
+    pub(super) fn is_readable(&self, vault: &Vault, path: &Path, progress: Progress<'_>) -> bool {
         self.sample(vault, path, progress).is_some_and(|(whole, damaged)| whole >= damaged)
-    }
-
-    /// The keys with which the disk of another node becomes this node's. Nothing if nobody has asked for that, or
-    /// it is no such disk.
-    fn check_take_over(
-        &self,
-        id: SlotId,
-        path: &Path,
-        progress: Progress<'_>,
-    ) -> Result<Option<WrappedKeys>, StoreError> {
-        let order = self.state.lock().slots.get(&id).and_then(|slot| slot.take_over.clone());
-        let Some(TakeOver { in_service, key_file }) = order else { return Ok(None) };
-        let label = match folder::read_label(path, self.config.cluster) {
-            Ok(Some(label)) => Some(label),
-            // The key and the headers of the files say enough about a disk whose label is damaged.
-            Err(StoreError::Foreign { .. } | StoreError::OtherCluster { .. })
-                if key_file.is_some() =>
-            {
-                None
-            }
-            _ => return Ok(None),
-        };
-        if label.is_some_and(|label| self.state.lock().incarnations.contains(&label.incarnation)) {
-            return Ok(None);
-        }
-        let refused = |reason| Err(StoreError::Refused(path.to_owned(), reason));
-        if label.is_some_and(|label| in_service.contains(&label.disk)) {
-            return refused("is in service at another node; run `onefold disk remove` there first");
-        }
-        let node_vault = &self.config.vault;
-        let keys = match key_file {
-            Some(key_file) => WrappedKeys::read(path)?.handed_over(path, &key_file, node_vault)?,
-            None => WrappedKeys::default(),
-        };
-        if !self.is_readable(&keys.vault(path, node_vault)?, path, progress) {
-            return refused(
-                "has files that this node cannot read; if they are encrypted, give their node's key with \
-                 --former-key-file, and if they are plain, add the disk to a node without a key",
-            );
-        }
-        tracing::warn!("the disk {} of another node becomes this node's", path.display());
-        Ok(Some(keys))
     }
 
     /// How many of the first files are whole replicas of this cluster, and how many are damaged; nothing
     /// if there are others.
     fn sample(&self, vault: &Vault, path: &Path, progress: Progress<'_>) -> Option<(usize, usize)> {
-        let DisksConfig { cluster, node, .. } = self.config;
+        let cluster = self.cluster_of(path);
+        let node = self.config.node;
         let (mut own, mut damaged) = (0, 0);
         for name in folder::names(path).ok()?.take(SAMPLED_MAX) {
             let name = name.ok()?;

@@ -1,7 +1,6 @@
 //! Adding, draining and removing disks. Each change is durable when it returns, and goes on if its caller
 //! goes away.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,18 +25,15 @@ impl Disks {
     }
 
     /// As [`add`](Self::add), and the disk of another node of the cluster becomes this node's, with its replicas.
-    /// `in_service` has the identities of the disks that other nodes serve. An encrypted disk needs a
-    /// `key_file` with the operator's key of its former node.
     ///
     /// # Errors
-    /// As for that; and when it is one of those, or this node cannot read its replicas.
+    /// As for that; and when it is in service, or this node cannot read its replicas.
     pub async fn take_over(
         self: &Arc<Self>,
         path: PathBuf,
-        in_service: BTreeSet<u64>,
-        key_file: Option<PathBuf>,
+        order: TakeOver,
     ) -> Result<(), StoreError> {
-        self.bring_in(path, Some(TakeOver { in_service, key_file })).await
+        self.bring_in(path, Some(order)).await
     }
 
     async fn bring_in(

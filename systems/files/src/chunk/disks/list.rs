@@ -7,9 +7,10 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use onefold_disk::Reserve;
+use onefold_types::ClusterId;
 use serde::{Deserialize, Serialize};
 
-use crate::chunk::StoreError;
+use crate::chunk::{StoreError, folder};
 
 const FILE: &str = "disks.json";
 
@@ -24,6 +25,9 @@ pub(in crate::chunk) struct DiskList {
     pub(super) disks: Vec<Entry>,
     /// Folders that were removed, and that a `--chunk-dir` which is left in place shall not bring back.
     pub(super) removed: BTreeSet<PathBuf>,
+    /// Further ids of the node's cluster, from before or after it was forced, that disks name which were taken over.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) other_clusters: BTreeSet<ClusterId>,
 }
 
 /// What is remembered of one disk.
@@ -64,10 +68,18 @@ impl DiskList {
         write().map_err(|error| StoreError::List(path.clone(), error))
     }
 
-    /// Every folder in which the node with this default folder may have replicas.
-    pub(in crate::chunk) fn folders(default: &Path) -> Result<Vec<PathBuf>, StoreError> {
-        let listed = Self::read(default)?.unwrap_or_default().disks.into_iter().map(|it| it.path);
-        Ok(listed.filter(|path| path != default).chain([default.to_owned()]).collect())
+    /// Every folder in which the node with this default folder may have replicas, and the cluster that those name.
+    pub(in crate::chunk) fn folders(
+        default: &Path,
+        own: ClusterId,
+    ) -> Result<Vec<(PathBuf, ClusterId)>, StoreError> {
+        let Self { disks, other_clusters, .. } = Self::read(default)?.unwrap_or_default();
+        let listed = disks.into_iter().map(|disk| disk.path).filter(|path| path != default);
+        let with_cluster = |path: PathBuf| {
+            let cluster = folder::cluster(&path).filter(|named| other_clusters.contains(named));
+            (path, cluster.unwrap_or(own))
+        };
+        Ok(listed.chain([default.to_owned()]).map(with_cluster).collect())
     }
 
     fn map_paths(mut self, map: impl Fn(&Path) -> PathBuf) -> Self {

@@ -14,6 +14,7 @@ mod change;
 mod latency;
 mod list;
 mod start;
+mod take_over;
 #[cfg(test)]
 pub(super) mod tests;
 mod watch;
@@ -37,6 +38,7 @@ use tokio_util::task::TaskTracker;
 pub use self::latency::DiskLatency;
 pub(super) use self::list::DiskList;
 use self::list::{Entry, data_dir};
+pub use self::take_over::{ClusterIds, TakeOver};
 use super::disk::Disk;
 use super::probe::Probe;
 use super::queue::Queue;
@@ -92,6 +94,8 @@ struct State {
     /// Whether the node remembers its disks.
     is_listed: bool,
     incarnations: BTreeSet<u64>,
+    /// See [`DiskList::other_clusters`].
+    other_clusters: BTreeSet<ClusterId>,
     removed: BTreeSet<PathBuf>,
     /// Removed disks on which something may still run.
     retired: Vec<(Option<u64>, Arc<Queue>)>,
@@ -119,15 +123,6 @@ struct Slot {
     /// Where it was last.
     device: Option<u64>,
     room: Room,
-}
-
-/// An operator's order to accept the disk of another node.
-#[derive(Clone)]
-struct TakeOver {
-    /// The disks that other nodes have in service, which are refused.
-    in_service: BTreeSet<u64>,
-    /// Has the operator's key of the former node.
-    key_file: Option<PathBuf>,
 }
 
 impl Disks {
@@ -209,8 +204,12 @@ impl Disks {
 impl State {
     fn list(&self) -> Option<DiskList> {
         let disks = self.slots.values().map(|slot| slot.entry.clone()).filter(|it| it.id.is_some());
-        let (incarnations, removed) = (self.incarnations.clone(), self.removed.clone());
-        self.is_listed.then(|| DiskList { incarnations, disks: disks.collect(), removed })
+        self.is_listed.then(|| DiskList {
+            incarnations: self.incarnations.clone(),
+            disks: disks.collect(),
+            removed: self.removed.clone(),
+            other_clusters: self.other_clusters.clone(),
+        })
     }
 
     fn insert(&mut self, entry: Entry, shutdown: &CancellationToken) -> SlotId {

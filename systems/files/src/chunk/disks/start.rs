@@ -90,9 +90,10 @@ impl Disks {
             list.disks.push(Entry::new(config.default.clone()));
         }
         list.incarnations.insert(config.incarnation);
-        let DiskList { incarnations, disks, removed } = list;
+        let DiskList { incarnations, disks, removed, other_clusters } = list;
         let device = folder::place_of(data_dir(&config.default)).ok().map(|(device, _)| device);
-        let mut state = State { device, is_listed, incarnations, removed, ..State::default() };
+        let mut state =
+            State { device, is_listed, incarnations, other_clusters, removed, ..State::default() };
         for entry in disks {
             state.insert(entry, &config.shutdown);
         }
@@ -114,7 +115,7 @@ fn absolute(path: &Path) -> Result<PathBuf, StoreError> {
 
 /// Adds the named folders to the remembered ones. No disk is dropped because a flag is missing.
 fn merge(list: &mut DiskList, config: &DisksConfig, named: &[PathBuf]) -> Result<(), StoreError> {
-    let DiskList { incarnations, disks, removed } = list;
+    let DiskList { incarnations, disks, removed, .. } = list;
     let default = &config.default;
     if !incarnations.contains(&config.incarnation) {
         // `node repair` has moved it away.

@@ -2,12 +2,13 @@
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{FileExt, symlink};
 use std::time::{Duration, Instant};
 
 use onefold_cipher::Key;
 use onefold_crash::{Recording, scratch_folder};
-use onefold_files_chunkserver::{At, ChunkError, Order, Request, SealRequest};
+use onefold_files_chunkserver::{At, ChunkError, DATA_AT, Order, Request, SealRequest};
+use onefold_types::limits::CHUNK_BLOCK_BYTES;
 use onefold_types::{ChunkId, ChunkVersion};
 
 use super::*;
@@ -288,6 +289,86 @@ async fn the_file_of_another_chunk_is_damage() {
     assert!(matches!(store.read(ChunkId(2), V1, 0, 1).await, Err(ChunkError::Foreign { .. })));
 }
 
+#[tokio::test]
+async fn a_copy_of_a_disk_is_taken_over_beside_it_and_a_second_path_to_it_is_not() {
+    let (_root, node, [disk, copy, link]) = site();
+    let disks = node.start(&[&disk]).await.unwrap();
+    put(&disks, &[1, 2]).await;
+    stop(&disks).await;
+    fs::create_dir(&copy).unwrap();
+    for entry in fs::read_dir(&disk).unwrap() {
+        let name = entry.unwrap().file_name();
+        fs::copy(disk.join(&name), copy.join(&name)).unwrap();
+    }
+    fs::remove_file(path_of(&disk, ChunkId(2), "chunk")).unwrap();
+    symlink(&disk, &link).unwrap();
+
+    let disks = node.start(&[]).await.unwrap();
+    let refusal = disks.take_over(link, TakeOver::default()).await.unwrap_err();
+    assert!(matches!(refusal, StoreError::Twice(..)), "{refusal}");
+    disks.take_over(copy, TakeOver::default()).await.unwrap();
+    until(&disks, |all| all.iter().map(|disk| disk.replicas).sum::<u64>() == 2).await;
+    assert_eq!(readable(&disks).await, 2);
+}
+
+#[tokio::test]
+async fn two_files_of_a_chunk_that_have_rotted_in_different_blocks_both_stay_and_are_read() {
+    let (root, node, [own, other, _]) = site();
+    let chunk = ChunkId(1);
+    let block = CHUNK_BLOCK_BYTES as usize;
+    let content = bytes(3 * block, 1);
+    let former = Node::within(root.path(), 2);
+    for (owner, folder, rotten) in [(&node, &own, 0), (&former, &other, 1)] {
+        let disks = owner.start(&[folder]).await.unwrap();
+        create(&disks.store, chunk).await;
+        append_to(&disks.store, chunk, content.clone()).await.unwrap();
+        let at = At { chunk, version: V1 };
+        let seal =
+            SealRequest { order: Order { term: 1, number: 1 }, at, length: content.len() as u64 };
+        ask(&disks.store, Request::Seal(seal)).await.unwrap();
+        stop(&disks).await;
+        let file = fs::File::options().write(true).open(path_of(folder, chunk, "chunk")).unwrap();
+        file.write_all_at(b"junk", DATA_AT + rotten * CHUNK_BLOCK_BYTES).unwrap();
+    }
+
+    let disks = node.start(&[]).await.unwrap();
+    disks.take_over(other, TakeOver::default()).await.unwrap();
+    until(&disks, |all| all.iter().all(|disk| disk.replicas_damaged == 1)).await;
+    for start in [0, block, 2 * block] {
+        let read = disks.store.read(chunk, V1, start as u64, block).await.unwrap();
+        assert!(read == content[start..start + block], "the block at {start}");
+    }
+}
+
+fn with_key(key_file: Option<PathBuf>) -> TakeOver {
+    TakeOver { key_file, ..TakeOver::default() }
+}
+
+#[tokio::test]
+async fn the_disk_of_a_forced_node_goes_to_a_node_that_joined_it_later() {
+    let (root, survivor, [disk, ..]) = site();
+    let disks = survivor.start(&[&disk]).await.unwrap();
+    put(&disks, &[1, 2]).await;
+    stop(&disks).await;
+
+    let heir = Node { cluster: ClusterId(43), ..Node::within(root.path(), 4) };
+    let order = |forced_node| {
+        let former = vec![survivor.cluster];
+        let forced = ClusterIds { current: heir.cluster, former, survivor: NodeId(forced_node) };
+        TakeOver { forced: Some(forced), ..TakeOver::default() }
+    };
+    let disks = heir.start(&[]).await.unwrap();
+    let refusal = disks.take_over(disk.clone(), order(2)).await.unwrap_err();
+    assert!(matches!(refusal, StoreError::OtherCluster { .. }), "{refusal}");
+    disks.take_over(disk, order(1)).await.unwrap();
+    stop(&disks).await;
+
+    let stored = StoredChunks::open(Vault::default(), &heir.default, heir.cluster, NodeId(4));
+    assert_eq!(stored.unwrap().length(ChunkId(1)).unwrap(), LENGTH as u64);
+    let disks = heir.start(&[]).await.unwrap();
+    assert_eq!(readable(&disks).await, 2);
+}
+
 /// A node with a key of its own, and the file of its operator's key.
 fn encrypted(root: &Path, number: u64) -> (Node, PathBuf) {
     let (operator_key, node_key) = (Key::random(), Key::random());
@@ -313,10 +394,10 @@ async fn an_encrypted_disk_goes_from_node_to_node_with_the_key_of_the_last_one()
         let disks = node.start(&[]).await.unwrap();
         let wrong_keys = [(None, "--former-key-file"), (Some(key_file.clone()), "does not open")];
         for (given, words) in wrong_keys {
-            let refusal = disks.take_over(disk.clone(), BTreeSet::new(), given).await.unwrap_err();
+            let refusal = disks.take_over(disk.clone(), with_key(given)).await.unwrap_err();
             assert!(refusal.to_string().contains(words), "{refusal}");
         }
-        disks.take_over(disk.clone(), BTreeSet::new(), Some(former_key_file)).await.unwrap();
+        disks.take_over(disk.clone(), with_key(Some(former_key_file))).await.unwrap();
         stop(&disks).await;
 
         let disks = node.start(&[]).await.unwrap();
@@ -360,7 +441,7 @@ async fn an_encrypted_disk_keeps_its_key_in_the_place_of_another_nodes_default_f
 
         fs::rename(&other.default, &disk).unwrap();
         let disks = other.start(&[]).await.unwrap();
-        disks.take_over(disk, BTreeSet::new(), Some(key_file)).await.unwrap();
+        disks.take_over(disk, with_key(Some(key_file))).await.unwrap();
         until(&disks, |all| all.iter().all(|disk| disk.replicas_unread == 0)).await;
         assert_eq!(readable(&disks).await, 2);
     }
@@ -373,7 +454,7 @@ async fn a_disk_that_was_taken_over_keeps_its_key_when_its_label_is_written_anew
     let (_, key_file) = with_two_chunks(root.path(), &disk).await;
     let (heir, _) = encrypted(root.path(), 2);
     let disks = heir.start(&[]).await.unwrap();
-    disks.take_over(disk.clone(), BTreeSet::new(), Some(key_file)).await.unwrap();
+    disks.take_over(disk.clone(), with_key(Some(key_file))).await.unwrap();
     stop(&disks).await;
     damage_label(&disk);
 

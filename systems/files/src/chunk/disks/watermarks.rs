@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::Disks;
+use super::{Disks, Slot};
 use crate::chunk::disk::Disk;
 use crate::chunk::watermarks;
 
@@ -38,7 +38,10 @@ impl Disks {
 
     fn outside_data_dir(&self) -> Vec<Arc<Disk>> {
         let state = self.state.lock();
-        let outside = state.slots.values().filter(|slot| slot.entry.path != self.config.default);
+        // Another file system may be mounted at the default folder.
+        let is_outside =
+            |slot: &&Slot| slot.entry.path != self.config.default || slot.device != state.device;
+        let outside = state.slots.values().filter(is_outside);
         outside.filter_map(|slot| slot.disk.clone()).collect()
     }
 }

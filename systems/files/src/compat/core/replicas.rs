@@ -183,7 +183,9 @@ impl<W> Output<W> {
             Today::Forward { to, request, bytes } => Self::Forward { to, request, bytes },
             Today::Copy(request) => Self::Copy(request),
             Today::Build(_) => unreachable!("no input of this interface is a `Build`"),
-            Today::Move(_) | Today::Load { .. } => unreachable!("this interface has one disk"),
+            Today::Move(_) | Today::Verify { .. } | Today::Load { .. } => {
+                unreachable!("this interface has one disk")
+            }
             Today::Reply(waiter, result) => Self::Reply(waiter, result.map(answer)),
         }
     }
