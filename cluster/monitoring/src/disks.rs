@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_admin::{AddDisk, DrainDisk, GetDisks, RemoveDisk, TakeOverDisk};
-use onefold_disaster::Recovery;
+use onefold_disaster::{Recovery, forked_nodes};
 use onefold_files::{ClusterIds, DiskInfo, StoreError, TakeOver};
 use onefold_membership::STATUS_TIMEOUT;
 use onefold_membership::fan_out::ask_each;
@@ -54,6 +54,7 @@ pub fn register(local: &Arc<LocalStatus>, router: &mut Router) {
         let in_service = in_service.filter_map(|disk| u64::from_str_radix(&disk.id?, 16).ok());
         let order = TakeOver {
             in_service: in_service.collect(),
+            forked: forked_nodes(&local.member).await.unwrap_or_else(|_| local.member.host.forked_nodes()),
             key_file: key_file.map(PathBuf::from),
             forced: cluster_ids(&local).await,
         };

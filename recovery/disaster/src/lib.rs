@@ -48,6 +48,6 @@ pub use self::image::StoppedImage;
 pub use self::inspect::{Candidate, Inspection, Position};
 pub use self::missing::Missing;
 pub use self::revive::Reviver;
-pub use self::rollbacks::RollbackDetector;
+pub use self::rollbacks::{RollbackDetector, forked_nodes};
 pub use self::salvage::{DamagedLog, SalvagedLog, is_uncompacted};
 pub use self::stopped::StoppedNodes;

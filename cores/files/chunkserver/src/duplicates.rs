@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 
 use onefold_types::ChunkId;
 
+use super::disk::Disk;
 use super::{DiskId, Operation, Output, ReplicaReport, Replicas};
 
 /// The chunks whose duplicates wait for a verification.
@@ -27,9 +28,14 @@ impl<W> Replicas<W> {
         outputs: &mut Vec<Output<W>>,
     ) {
         let Some((holder, kept)) = self.holder_among_duplicates(chunk) else { return };
+        let mut others = self.disks.values().filter(|disk| disk.id != holder && disk.has(chunk));
+        // The further bytes of a longer file may have been acknowledged in another history.
+        let is_longer =
+            |disk: &Disk<W>| disk.stat(chunk).is_some_and(|other| other.length > kept.length);
+        if others.clone().any(|disk| disk.drain.is_none() && is_longer(disk)) {
+            return;
+        }
         if !kept.sealed || kept.damaged {
-            let mut others =
-                self.disks.values().filter(|disk| disk.id != holder && disk.has(chunk));
             if others.all(|disk| disk.drain.is_some() && disk.stat(chunk) == Some(kept)) {
                 self.delete_except(chunk, holder, outputs);
             }

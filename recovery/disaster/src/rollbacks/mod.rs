@@ -26,6 +26,7 @@ use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::Feature;
 
 pub(crate) use self::records::forget_watermark;
+pub use self::records::forked_nodes;
 
 /// How long a replica may take to catch up with its group.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);

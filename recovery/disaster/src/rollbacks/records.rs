@@ -2,12 +2,14 @@
 //!
 //! The keys name the cluster, since one that is forced inherits the keyspace and has accepted all losses.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use onefold_admin::Rollback;
 use onefold_kv::{DeleteRangeRequest, Kv, KvError, PutRequest, RangeRequest};
 use onefold_membership::Membership;
 use onefold_replica::Watermark;
-use onefold_types::GroupId;
+use onefold_types::{GroupId, NodeId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -71,6 +73,20 @@ pub(crate) async fn forget_watermark(member: &Membership, group: GroupId) -> Res
 pub(super) async fn findings(member: &Membership) -> Result<Vec<Rollback>, KvError> {
     let all = RangeRequest::prefix(findings_prefix(member));
     read(member, RangeRequest { serializable: true, ..all }).await
+}
+
+/// The nodes that are on record with another history, by the nearest replica.
+///
+/// # Errors
+/// When no replica of the system keyspace answers.
+pub async fn forked_nodes(member: &Membership) -> Result<BTreeSet<NodeId>, KvError> {
+    let mut nodes = BTreeSet::new();
+    for finding in findings(member).await? {
+        if let Rollback::ForkOf(node) = finding {
+            nodes.insert(node);
+        }
+    }
+    Ok(nodes)
 }
 
 pub(super) async fn has_finding(member: &Membership, finding: Rollback) -> Result<bool, KvError> {

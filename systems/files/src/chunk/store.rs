@@ -14,8 +14,9 @@ use onefold_files_chunkserver::{
 use onefold_files_erasure::FragmentId;
 use onefold_files_layout::FragmentChecksum;
 use onefold_types::{ChunkId, ChunkVersion, NodeId};
-use onefold_worker::spawn;
+use onefold_worker::{boxed, spawn};
 use parking_lot::{Mutex, MutexGuard, RwLock};
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use super::disk::Disk;
@@ -55,6 +56,8 @@ struct Inner {
     next_disk: AtomicU64,
     histograms: Arc<DiskHistograms>,
     records: OnceLock<Commands>,
+    /// Runs the tasks that the threads of disks ask for, which cannot run any.
+    runtime: OnceLock<Handle>,
     /// What the clock of the replicas counts from.
     began: Instant,
 }
@@ -87,6 +90,7 @@ impl ChunkStore {
             next_disk,
             histograms,
             records,
+            runtime: OnceLock::new(),
             began,
         }))
     }
@@ -124,8 +128,13 @@ impl ChunkStore {
         self.0.disks.read().get(&id).cloned()
     }
 
+    fn runtime(&self) -> &Handle {
+        self.0.runtime.get().expect("it is set with the first disk")
+    }
+
     /// Brings a disk into service.
     pub(super) fn attach(&self, disk: Arc<Disk>, listed: DiskEvent) {
+        self.0.runtime.get_or_init(Handle::current);
         self.0.disks.write().insert(disk.id, disk.clone());
         let all = self.disks();
         all.iter().for_each(|disk| disk.files.share_open_files(all.len()));
@@ -167,10 +176,10 @@ impl ChunkStore {
             Output::Move(replica) => drop(spawn(async move {
                 store.end_copy(replica.chunk, store.copy_own(replica).await).await;
             })),
-            Output::Verify { disk, replica } => drop(spawn(async move {
+            Output::Verify { disk, replica } => drop(self.runtime().spawn(boxed(async move {
                 let intact = store.verify_whole(disk, replica).await.is_ok().then_some(disk);
                 store.step(Input::Verified { chunk: replica.chunk, intact });
-            })),
+            }))),
             // Who waited may have gone away.
             Output::Reply(to, answer) => drop(to.send(answer)),
             elsewhere => return Some(elsewhere),

@@ -19,7 +19,7 @@ use onefold_types::{ChunkId, ClusterId, NodeId};
 use super::StoreError;
 use super::disks::DiskList;
 use super::file::{Access, OnDisk, io_error};
-use super::folder::{path_of, read_label};
+use super::folder::{self, path_of, read_label};
 use super::keys::WrappedKeys;
 use crate::content::Extent;
 
@@ -69,7 +69,13 @@ impl StoredChunks {
             let keys = WrappedKeys::read(&folder).unwrap_or_default();
             match keys.vault(&folder, &vault) {
                 Ok(vault) => with_vaults.push(StoredFolder { path: folder, vault, cluster }),
-                Err(problem) => tracing::error!("{problem}"),
+                Err(problem) => match folder::owner(&folder).filter(|owner| *owner != node) {
+                    Some(owner) => tracing::error!(
+                        "node {owner} has taken over the disk {}; give that node's data directory too",
+                        folder.display()
+                    ),
+                    None => tracing::error!("{problem}"),
+                },
             }
         }
         Ok(Self { folders: with_vaults, node })

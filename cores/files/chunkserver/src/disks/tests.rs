@@ -288,7 +288,7 @@ fn of_two_files_the_better_one_counts_and_the_other_goes_only_for_a_whole_one() 
     for (better, worse, left) in [
         (SEALED, SEALED, 1),
         (SEALED, stale, 1),
-        (SEALED, overlong, 1),
+        (SEALED, overlong, 2),
         (SEALED, damaged, 1),
         (damaged, stale, 2),
         (overlong, damaged, 2),

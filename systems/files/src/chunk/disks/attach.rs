@@ -1,5 +1,6 @@
 //! Finding out which disk is at a path, and opening it if it is the node's. Runs on the disk's threads.
 
+use std::io;
 use std::path::{Path, PathBuf};
 
 use onefold_cipher::Vault;
@@ -146,7 +147,9 @@ impl Disks {
                 if is_new =>
             {
                 let is_unmarked = matches!(problem, StoreError::Foreign { .. });
-                match self.sample(&self.own_vault(path)?, path, progress) {
+                let names = folder::names(path).ok();
+                let vault = self.own_vault(path)?;
+                match names.and_then(|names| self.sample(&vault, path, names, progress)) {
                     Some((0, 0)) if is_unmarked => Ok(None),
                     Some((0, _)) if is_unmarked && self.has_foreign_key(path, progress)? => {
                         Err(StoreError::Refused(
@@ -185,16 +188,26 @@ impl Disks {
 
     /// Files under another key look damaged, and would be replaced or removed.
     pub(super) fn is_readable(&self, vault: &Vault, path: &Path, progress: Progress<'_>) -> bool {
-        self.sample(vault, path, progress).is_some_and(|(whole, damaged)| whole >= damaged)
+        let Ok(names) = folder::names(path) else { return false };
+        // The label vouches for the folder, so other files in it do no harm.
+        let replicas = names.flatten().filter(|name| folder::named(name).is_some());
+        self.sample(vault, path, replicas.map(Ok), progress)
+            .is_some_and(|(whole, damaged)| whole >= damaged)
     }
 
     /// How many of the first files are whole replicas of this cluster, and how many are damaged; nothing
     /// if there are others.
-    fn sample(&self, vault: &Vault, path: &Path, progress: Progress<'_>) -> Option<(usize, usize)> {
+    fn sample(
+        &self,
+        vault: &Vault,
+        path: &Path,
+        names: impl Iterator<Item = io::Result<String>>,
+        progress: Progress<'_>,
+    ) -> Option<(usize, usize)> {
         let cluster = self.cluster_of(path);
         let node = self.config.node;
         let (mut own, mut damaged) = (0, 0);
-        for name in folder::names(path).ok()?.take(SAMPLED_MAX) {
+        for name in names.take(SAMPLED_MAX) {
             let name = name.ok()?;
             let identity = Identity { chunk: folder::named(&name)?.0, cluster, node };
             match ChunkFile::open(vault, identity, &path.join(name)) {

@@ -16,6 +16,8 @@ use crate::chunk::{StoreError, folder};
 pub struct TakeOver {
     /// The identities of the disks that other nodes have in service, which are refused.
     pub in_service: BTreeSet<u64>,
+    /// The nodes that hold another history. Their disks are refused, since the leader would cut their files.
+    pub forked: BTreeSet<NodeId>,
     /// Has the operator's key of the former node. An encrypted disk needs it.
     pub key_file: Option<PathBuf>,
     /// Set if `--force-new-cluster` has made the cluster.
@@ -60,7 +62,9 @@ impl Disks {
         progress: Progress<'_>,
     ) -> Result<Option<WrappedKeys>, StoreError> {
         let order = self.state.lock().slots.get(&id).and_then(|slot| slot.take_over.clone());
-        let Some(TakeOver { in_service, key_file, forced }) = order else { return Ok(None) };
+        let Some(TakeOver { in_service, forked, key_file, forced }) = order else {
+            return Ok(None);
+        };
         if let Some(cluster) = forced.and_then(|forced| forced.id_on(path)) {
             self.state.lock().other_clusters.insert(cluster);
         }
@@ -84,6 +88,12 @@ impl Disks {
         let refused = |reason| Err(StoreError::Refused(path.to_owned(), reason));
         if label.is_some_and(|label| in_service.contains(&label.disk)) {
             return refused("is in service at another node; run `onefold disk remove` there first");
+        }
+        if label.is_some_and(|label| forked.contains(&label.node)) {
+            return refused(
+                "is a disk of a node with another history; first save its files with `onefold backup create rescued \
+                 --data-dir DIR --allow-missing`, and then run `onefold node revive --accept-rollback`",
+            );
         }
         let node_vault = &self.config.vault;
         let keys = match key_file {

@@ -360,6 +360,10 @@ async fn the_disk_of_a_forced_node_goes_to_a_node_that_joined_it_later() {
     let disks = heir.start(&[]).await.unwrap();
     let refusal = disks.take_over(disk.clone(), order(2)).await.unwrap_err();
     assert!(matches!(refusal, StoreError::OtherCluster { .. }), "{refusal}");
+    let of_fork = TakeOver { forked: [NodeId(1)].into(), ..order(1) };
+    let refusal = disks.take_over(disk.clone(), of_fork).await.unwrap_err();
+    assert!(refusal.to_string().contains("another history"), "{refusal}");
+    fs::write(disk.join("aquota.user"), "").unwrap();
     disks.take_over(disk, order(1)).await.unwrap();
     stop(&disks).await;
 
