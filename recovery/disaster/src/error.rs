@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use onefold_transport::{RemoteCode, RemoteError};
 use onefold_types::{ClusterId, NodeId};
 
 /// Why a cluster is not forced, or the directories of stopped nodes are not read.
@@ -110,4 +111,9 @@ impl RecoveryError {
     pub(crate) fn data(error: impl ToString) -> Self {
         Self::Data(error.to_string())
     }
+}
+
+/// The answer to a call that is worth making again.
+pub(crate) fn unavailable(reason: impl ToString) -> RemoteError {
+    RemoteError::new(RemoteCode::Unavailable, reason.to_string())
 }

@@ -28,6 +28,7 @@ use onefold_replica::{AnswerSize, Consistency, NotRevived};
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use onefold_types::{Feature, GroupId, NodeId};
 
+use crate::error::unavailable;
 use crate::rollbacks::forget_watermark;
 
 /// A node that takes longer to describe its replicas counts as silent.
@@ -299,8 +300,4 @@ fn first_command(group: GroupId) -> bytes::Bytes {
 
 fn recover() -> bytes::Bytes {
     Command::from(GroupCommand::Recover).encode()
-}
-
-pub(crate) fn unavailable(reason: impl ToString) -> RemoteError {
-    RemoteError::new(RemoteCode::Unavailable, reason.to_string())
 }

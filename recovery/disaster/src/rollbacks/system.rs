@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use super::{CATCH_UP_TIMEOUT, CheckError, RollbackDetector, has_lost};
-use crate::revive::unavailable;
+use crate::error::unavailable;
 
 /// The pause between two rounds. A rollback by less may go unnoticed.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);

@@ -155,7 +155,7 @@ impl Disks {
                         Err(StoreError::Refused(
                             path.to_owned(),
                             "has the key of another node, and its label is damaged; mount it outside \
-                         the data directory, and run `onefold disk add --take-over --former-key-file`",
+                             the data directory, and run `onefold disk add --take-over --former-key-file`",
                         ))
                     }
                     Some((own, _)) if own > 0 || is_unmarked && is_default => {
