@@ -231,7 +231,8 @@ mod tests {
     #[test]
     fn a_group_is_revived_whose_other_voters_answer_and_have_forgotten_it() {
         let mut survey = survey(&[(1, 1, 9), (2, 1, 9), (3, 1, 9), (4, 1, 9), (5, 1, 9)]);
-        let (group, holder) = (GroupId(16), NodeId(5));
+        let group = GroupId(16);
+        let holder = NodeId(5);
         let replicas = survey.get_mut(&holder).unwrap();
         replicas.insert(group, replicas[&GroupId::KV].clone());
         let mut catalog = Catalog::default();

@@ -69,13 +69,7 @@ impl StoredChunks {
             let keys = WrappedKeys::read(&folder).unwrap_or_default();
             match keys.vault(&folder, &vault) {
                 Ok(vault) => with_vaults.push(StoredFolder { path: folder, vault, cluster }),
-                Err(problem) => match folder::owner(&folder).filter(|owner| *owner != node) {
-                    Some(owner) => tracing::error!(
-                        "node {owner} has taken over the disk {}; give that node's data directory too",
-                        folder.display()
-                    ),
-                    None => tracing::error!("{problem}"),
-                },
+                Err(problem) => log_unopened(&folder, node, &problem),
             }
         }
         Ok(Self { folders: with_vaults, node })
@@ -212,6 +206,18 @@ impl StoredChunks {
         let mut medium = OnDisk { identity, path: &path, file: &file, access: Access::ReadOnly };
         let image = Image::open(&mut medium, file_bytes)?;
         read(&medium, image)
+    }
+}
+
+/// Says why a disk of `node` does not open with that node's key.
+fn log_unopened(disk: &Path, node: NodeId, problem: &StoreError) {
+    if let Some(owner) = folder::owner(disk).filter(|owner| *owner != node) {
+        let disk = disk.display();
+        tracing::error!(
+            "node {owner} has taken over the disk {disk}; give that node's data directory too"
+        );
+    } else {
+        tracing::error!("{problem}");
     }
 }
 
