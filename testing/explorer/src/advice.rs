@@ -1,0 +1,203 @@
+//! The operator who does what the program advises, and nothing else, until `onefold doctor` is content.
+//!
+//! This operator knows which machines are gone for good, and starts nodes again as a service manager would.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use anyhow::{bail, ensure};
+use serde::Deserialize;
+
+use crate::ledger::Name;
+use crate::node::KEY_FILE;
+use crate::run::{Run, note};
+
+/// The cluster has to heal within this time after the last fault.
+const HEALING_TIME_MAX: Duration = Duration::from_mins(12);
+
+/// A finding may pass by itself, so it is acted on after this time, and then no more often.
+const PATIENCE: Duration = Duration::from_secs(20);
+
+/// The pause between two looks doubles up to the longer one.
+const LOOK_PAUSE_MIN: Duration = Duration::from_secs(1);
+const LOOK_PAUSE_MAX: Duration = Duration::from_secs(10);
+
+/// `doctor` has to be content at so many looks in a row.
+const CONTENT_LOOKS: u32 = 2;
+
+/// Most commands that follow from each other's errors.
+const CHAIN_MAX: usize = 3;
+
+#[derive(Deserialize)]
+struct Diagnosis {
+    findings: Vec<Finding>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Finding {
+    severity: String,
+    check: String,
+    problem: String,
+    remedy: String,
+}
+
+impl Finding {
+    /// Some warnings tell of what has happened, and only time ends them.
+    fn needs_healing(&self) -> bool {
+        let is_past = self.check == "disk" && self.problem.contains("syncs");
+        self.severity != "note" && !is_past
+    }
+}
+
+pub(crate) async fn heal(run: &mut Run) -> anyhow::Result<()> {
+    follow_doctor(run, Finding::needs_healing).await
+}
+
+/// Heals only until every group has a leader.
+pub(crate) async fn until_led(run: &mut Run) -> anyhow::Result<()> {
+    tokio::time::sleep(PATIENCE).await;
+    follow_doctor(run, |finding| finding.check == "leaders").await
+}
+
+async fn follow_doctor(run: &mut Run, matters: fn(&Finding) -> bool) -> anyhow::Result<()> {
+    let give_up = Instant::now() + HEALING_TIME_MAX;
+    let mut due_at = BTreeMap::<String, Instant>::new();
+    let mut pause = LOOK_PAUSE_MIN;
+    let mut content_looks = 0;
+    while content_looks < CONTENT_LOOKS {
+        let were_all_running = restart_nodes(run).await?;
+        tokio::time::sleep(pause).await;
+        let Diagnosis { mut findings } = run.site.ask("doctor --output json").await?.json()?;
+        findings.retain(matters);
+        let is_content = were_all_running && findings.is_empty();
+        content_looks = if is_content { content_looks + 1 } else { 0 };
+        pause = if is_content { LOOK_PAUSE_MIN } else { LOOK_PAUSE_MAX.min(pause * 2) };
+        ensure!(is_content || Instant::now() < give_up, "the cluster does not heal: {findings:#?}");
+
+        due_at.retain(|remedy, _| findings.iter().any(|finding| finding.remedy == *remedy));
+        for Finding { problem, remedy, .. } in &findings {
+            let due = due_at.entry(remedy.clone()).or_insert(Instant::now() + PATIENCE);
+            if *due <= Instant::now() {
+                *due = Instant::now() + PATIENCE;
+                note(format_args!("doctor: {problem}; {remedy}"));
+                follow(run, remedy).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Starts the nodes that do not run, after doing what their last words advise. Says whether all were running.
+async fn restart_nodes(run: &mut Run) -> anyhow::Result<bool> {
+    let mut were_all_running = true;
+    for position in (0..run.site.nodes.len()).rev() {
+        let node = &mut run.site.nodes[position];
+        let machine = node.machine.0;
+        if let Some(last_words) = node.take_ending()? {
+            note(format_args!("machine {machine} has stopped: {last_words}"));
+            ensure!(run.harm.may_stop_nodes, "machine {machine} has stopped: {last_words}");
+            if last_words.contains("was removed") {
+                run.site.retire(position).await?;
+                run.direct_clients()?;
+                were_all_running = false;
+                continue;
+            }
+            repair(run, position, &last_words).await?;
+        }
+        if !run.site.nodes[position].is_started() {
+            run.site.start(position)?;
+            were_all_running = false;
+        }
+    }
+    Ok(were_all_running)
+}
+
+/// Runs the `node repair` that a node has advised, on its machine.
+async fn repair(run: &Run, position: usize, last_words: &str) -> anyhow::Result<()> {
+    let Some(advised) = commands_in(last_words).find(|line| line.starts_with("node repair")) else {
+        return Ok(());
+    };
+    let mut line = format!("node repair --data-dir {}", run.site.nodes[position].path("data"));
+    if advised.contains("--renew") {
+        line = format!("{line} --renew --join {}", run.site.addresses());
+    }
+    if run.site.plan.is_encrypted_at_rest {
+        line = format!("{line} --encryption-key-file {KEY_FILE}");
+    }
+    let said = run.ask(&line).await?;
+    if !said.has_succeeded() && said.errors.contains("--force") && run.harm.may_lose_files {
+        run.ask(&format!("{line} --force")).await?;
+    }
+    Ok(())
+}
+
+/// The command lines that a message quotes, without the program's name.
+fn commands_in(message: &str) -> impl Iterator<Item = &str> {
+    message.split('`').skip(1).step_by(2).filter_map(|quoted| quoted.strip_prefix("onefold "))
+}
+
+/// Runs the commands of a remedy whose conditions hold, and then those that their errors advise.
+async fn follow(run: &mut Run, remedy: &str) -> anyhow::Result<()> {
+    let mut advice = remedy.to_owned();
+    for _ in 0..CHAIN_MAX {
+        let mut errors = String::new();
+        for line in commands_in(&advice) {
+            if line == "fs unavailable" || line == "fs check" {
+                give_up_lost_files(run).await?;
+            } else if applies(run, line)? {
+                errors.push_str(&run.ask(line).await?.errors);
+            }
+        }
+        advice = errors;
+    }
+    Ok(())
+}
+
+fn applies(run: &Run, line: &str) -> anyhow::Result<bool> {
+    let is_gone = |id: &str| id.parse().is_ok_and(|id| run.site.gone.contains(&id));
+    let is_placeholder =
+        |word: &&str| word.chars().any(char::is_uppercase) && !word.contains("/tmp");
+    Ok(match Vec::from_iter(line.split_whitespace()).as_slice() {
+        ["node", "revive", "--accept-rollback" | "--lost-replicas"]
+            if !run.harm.has_rolled_back =>
+        {
+            bail!("the cluster advises `onefold {line}`, although nothing was rolled back")
+        }
+        ["node", "remove", id, "--force"] => is_gone(id) && run.harm.may_lose_files,
+        ["node", "remove", id] => is_gone(id),
+        ["node", "revive", "--lost", ids] => ids.split(',').all(is_gone),
+        // These name a command without being one.
+        ["node" | "disk", "remove" | "drain" | "repair"] | ["backup", ..] => false,
+        words => !words.iter().any(is_placeholder),
+    })
+}
+
+/// Removes the files that the cluster names as lost. That is a violation unless all their copies were destroyed.
+async fn give_up_lost_files(run: &mut Run) -> anyhow::Result<()> {
+    let said = run.ask("fs unavailable --output json").await?;
+    let paths: Vec<String> = said.json().unwrap_or_default();
+    if !run.harm.may_lose_files {
+        return Ok(());
+    }
+    for path in paths {
+        let names = run.load.ledger.borrow().names();
+        let is_meant = |name: &&Name| name.to_string() == path;
+        if let Some(name) = names.iter().find(is_meant) {
+            run.load.ledger.borrow_mut().give_up(name, Instant::now());
+        }
+        run.ask(&format!("fs rm {path}")).await?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_quoted_lines_of_the_program_are_commands() {
+        let remedy =
+            "onefold says `ulimit -n`; run `onefold node remove 3`, or `onefold node revive`";
+        assert_eq!(Vec::from_iter(commands_in(remedy)), ["node remove 3", "node revive"]);
+    }
+}

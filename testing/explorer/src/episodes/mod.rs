@@ -1,0 +1,159 @@
+//! What happens to a healthy cluster. An episode may leave nodes stopped, and ends all faults of links and disks.
+
+mod access;
+mod backups;
+mod damage;
+mod disasters;
+mod disks;
+mod faults;
+mod nodes;
+mod rollbacks;
+mod standby;
+
+use std::fmt;
+
+use clap::ValueEnum;
+use rand::seq::IndexedRandom;
+
+use crate::run::Run;
+
+/// A cluster grows no further, to keep seeds quick.
+const NODES_MAX: usize = 8;
+
+/// One kind of trouble, or of work for an operator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Episode {
+    /// Only clients work, for a minute
+    Calm,
+    /// Crashes, power losses, pauses, broken links, slow disks and failed syncs, several at once
+    Faults,
+    /// Every machine loses power at once
+    Blackout,
+    /// Some wall clocks are wrong for a while
+    WrongClocks,
+    /// The nodes are restarted one by one
+    RollingRestart,
+    /// Nodes join
+    Grow,
+    /// A running node is removed
+    Shrink,
+    /// A node is drained, and made active again
+    Drain,
+    /// A machine is lost, and a new one comes
+    Replace,
+    /// A machine comes back with empty disks
+    Wipe,
+    /// A machine comes back without its data directory, and then with it
+    Unmounted,
+    /// A bucket gets another erasure code
+    Recode,
+    /// A node gets a new disk, and gives up an old one
+    SwapDisk,
+    /// A machine is lost, and another one takes over its disks
+    TakeOver,
+    /// A node's files of chunks are damaged or deleted
+    DamageChunks,
+    /// A part of a data directory is damaged or deleted
+    DamageDirectory,
+    /// A minority of the machines goes back to snapshots
+    RollBackMinority,
+    /// A majority of the machines goes back to snapshots
+    RollBackMajority,
+    /// Every data directory goes back to a snapshot
+    RollBackAll,
+    /// A majority of the machines is lost, and the groups are revived
+    LoseMajority,
+    /// All machines but one are lost, and that one is forced to be a new cluster
+    Force,
+    /// A backup is made and verified, and a bucket is restored from it
+    Backup,
+    /// The site is lost, and a backup is restored into a new cluster
+    Restore,
+    /// A standby follows, and is switched to
+    Switch,
+    /// A standby follows, the site is lost, and the standby is promoted
+    Promote,
+    /// An access key and a user are removed while a node is away
+    Revoke,
+}
+
+impl fmt::Display for Episode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.to_possible_value().expect("none is hidden").get_name())
+    }
+}
+
+impl Episode {
+    pub(crate) fn draw(run: &mut Run) -> Self {
+        let size = run.site.nodes.len();
+        let drawn =
+            Self::value_variants().choose_weighted(&mut run.random, |kind| kind.weight(size));
+        *drawn.expect("some suit every size")
+    }
+
+    /// How often it is drawn for a cluster of this size; 0 if it cannot happen there.
+    fn weight(self, size: usize) -> u32 {
+        match self {
+            Self::Calm => 0,
+            Self::Faults => 3,
+            Self::Grow => u32::from(size < NODES_MAX) * if size < 3 { 6 } else { 1 },
+            Self::Shrink => u32::from(size > 3),
+            Self::Drain
+            | Self::Replace
+            | Self::Wipe
+            | Self::Unmounted
+            | Self::TakeOver
+            | Self::DamageChunks
+            | Self::DamageDirectory
+            | Self::RollBackMinority
+            | Self::RollBackMajority
+            | Self::LoseMajority => u32::from(size >= 3),
+            // A larger cluster has groups that the survivor lacks.
+            Self::Force => u32::from(size == 3),
+            Self::Blackout
+            | Self::WrongClocks
+            | Self::RollingRestart
+            | Self::Recode
+            | Self::SwapDisk
+            | Self::RollBackAll
+            | Self::Backup
+            | Self::Restore
+            | Self::Switch
+            | Self::Promote
+            | Self::Revoke => 1,
+        }
+    }
+
+    pub(crate) async fn play(self, run: &mut Run) -> anyhow::Result<()> {
+        // Each episode meets writes that are new.
+        tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+        match self {
+            Self::Calm => faults::calm().await,
+            Self::Faults => faults::storm(run).await,
+            Self::Blackout => faults::blackout(run).await,
+            Self::WrongClocks => faults::wrong_clocks(run).await,
+            Self::RollingRestart => nodes::rolling_restart(run).await,
+            Self::Grow => nodes::grow(run).await,
+            Self::Shrink => nodes::shrink(run).await,
+            Self::Drain => nodes::drain(run).await,
+            Self::Replace => nodes::replace(run).await,
+            Self::Wipe => nodes::wipe(run).await,
+            Self::Unmounted => nodes::unmounted(run).await,
+            Self::Recode => disks::recode(run).await,
+            Self::SwapDisk => disks::swap(run).await,
+            Self::TakeOver => disks::take_over(run).await,
+            Self::DamageChunks => damage::chunks(run).await,
+            Self::DamageDirectory => damage::data_directory(run).await,
+            Self::RollBackMinority => rollbacks::minority(run).await,
+            Self::RollBackMajority => rollbacks::majority(run).await,
+            Self::RollBackAll => rollbacks::all(run).await,
+            Self::LoseMajority => disasters::lose_majority(run).await,
+            Self::Force => disasters::force(run).await,
+            Self::Backup => backups::back_up(run).await,
+            Self::Restore => backups::restore(run).await,
+            Self::Switch => standby::switch(run).await,
+            Self::Promote => standby::promote(run).await,
+            Self::Revoke => access::revoke(run).await,
+        }
+    }
+}

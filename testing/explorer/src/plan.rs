@@ -1,0 +1,68 @@
+//! The cluster that a seed begins with.
+
+use std::time::Duration;
+
+use chacha20::ChaCha8Rng;
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+
+use crate::episodes::Episode;
+
+const SIZES: [usize; 8] = [1, 3, 3, 3, 3, 4, 5, 7];
+
+/// What the caller decides in place of the seed.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Choices {
+    /// The number of nodes to begin with [default: 1 to 7, by the seed]
+    #[arg(long)]
+    pub nodes: Option<usize>,
+    /// Episodes to play first
+    #[arg(long = "episode", value_delimiter = ',')]
+    pub episodes: Vec<Episode>,
+    /// How many further episodes the seed draws
+    #[arg(long, default_value_t = 5)]
+    pub drawn: usize,
+}
+
+impl Choices {
+    pub(crate) fn count(&self) -> usize {
+        self.episodes.len() + self.drawn
+    }
+
+    /// The flags that make these choices.
+    pub fn to_flags(&self) -> Vec<String> {
+        let mut flags = Vec::from_iter(self.nodes.map(|nodes| format!("--nodes={nodes}")));
+        flags.extend(self.episodes.iter().map(|episode| format!("--episode={episode}")));
+        flags.push(format!("--drawn={}", self.drawn));
+        flags
+    }
+}
+
+/// What all nodes of a run have in common.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Plan {
+    pub(crate) nodes: usize,
+    pub(crate) has_tls: bool,
+    pub(crate) is_encrypted_at_rest: bool,
+    /// Whether chunks are on a disk beside the data directory.
+    pub(crate) has_chunk_disks: bool,
+    /// The latency between the three zones, if the nodes have zones.
+    pub(crate) zone_distance: Option<Duration>,
+    /// Whether packing and the replacement of dead nodes come within seconds.
+    pub(crate) is_impatient: bool,
+}
+
+impl Plan {
+    pub(crate) fn draw(random: &mut ChaCha8Rng, choices: &Choices) -> Self {
+        let nodes = *SIZES.choose(random).expect("there are sizes");
+        let zone_distance = Duration::from_millis(random.random_range(1..40));
+        Self {
+            nodes: choices.nodes.unwrap_or(nodes),
+            has_tls: random.random_ratio(1, 3),
+            is_encrypted_at_rest: random.random_ratio(1, 4),
+            has_chunk_disks: random.random_ratio(1, 3),
+            zone_distance: random.random_ratio(1, 4).then_some(zone_distance),
+            is_impatient: random.random(),
+        }
+    }
+}
