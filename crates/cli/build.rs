@@ -1,16 +1,21 @@
-//! Has the linker keep identical functions once in the release program, if it can: GNU ld cannot.
+//! Gives the linker an option that suits the profile, if the linker takes it.
 
 use std::path::Path;
 use std::process::Command;
 use std::{env, fs};
 
+/// Keeps identical functions once in the release program. GNU ld cannot do that.
 const FOLD_IDENTICAL_CODE: &str = "-Wl,--icf=all";
+
+/// Spares the unoptimised program its relocations, which are half of what a command costs in a test.
+const FIXED_ADDRESSES: &str = "-no-pie";
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     let is_release = env::var("PROFILE").is_ok_and(|profile| profile == "release");
-    if is_release && links_with(FOLD_IDENTICAL_CODE) == Some(true) {
-        println!("cargo::rustc-link-arg-bins={FOLD_IDENTICAL_CODE}");
+    let option = if is_release { FOLD_IDENTICAL_CODE } else { FIXED_ADDRESSES };
+    if links_with(option) == Some(true) {
+        println!("cargo::rustc-link-arg-bins={option}");
     }
 }
 

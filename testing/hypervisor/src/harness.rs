@@ -73,6 +73,9 @@ pub fn run_test(test: &str, seed: u64) -> Option<String> {
     assert!(output.status.success(), "{report}\n\nTo replay it: {replay}");
     // The harness would also end well if it knew no such test.
     assert!(report.contains("trace"), "{test} is not a simulated test");
+    for skipped in report.lines().filter(|line| line.starts_with("SKIPPED")) {
+        onefold_untested::skip(skipped.split_once("needs ").map_or(skipped, |(_, needed)| needed));
+    }
     println!("{report}");
     report.lines().last().map(str::to_owned)
 }
@@ -106,6 +109,8 @@ pub fn host(name: &str, seed: u64, mut guest: Command) -> Result<bool, Simulatio
     let _claim = claim_empty(&folder)?;
     let output_path = folder.join("output");
     let output = File::create(&output_path)?;
+    // Finding the names of a backtrace would make the trace depend on the caller's habits.
+    guest.env_remove("RUST_BACKTRACE").env_remove(TRACE_VARIABLE);
     guest.stdin(Stdio::null()).stdout(Stdio::null()).stderr(output);
     let mut simulation = Simulation::new(seed, folder.clone());
     simulation.trace_file = env::var_os(TRACE_VARIABLE).map(Into::into);

@@ -24,6 +24,9 @@ const COMPUTING_TIME: Duration = Duration::from_micros(5);
 /// A thread loses its turn at one in so many calls that do not wait.
 const PREEMPTION_ODDS: u32 = 8;
 
+/// While threads are ready, files and deadlines are looked at before one in so many turns.
+const LOOK_ODDS: u32 = 8;
+
 /// A thread that has made no call for so long is looked at.
 const SILENCE_MS: i32 = 1000;
 
@@ -72,8 +75,11 @@ impl<'a> Turns<'a> {
             if let Some(status) = world.status {
                 return Ok(status);
             }
-            world.network.advance(world.now, &mut world.trace)?;
-            world.scheduler.wake_due(world.now)?;
+            // Looking at the files costs more than a turn, so it waits for some of the threads that are ready.
+            if !world.scheduler.has_ready() || world.random.random_ratio(1, LOOK_ODDS) {
+                world.network.advance(world.now, &mut world.trace)?;
+                world.scheduler.wake_due(world.now)?;
+            }
             if let Some(thread) = world.scheduler.pick(&mut world.random) {
                 self.take_turn(thread)?;
             } else {

@@ -152,6 +152,7 @@ impl World {
         for thread in self.threads_of(id) {
             self.remove_thread(thread);
         }
+        self.scheduler.unwatch_epolls(id);
         let Process { guest, parent, .. } = self.processes.remove(&id).expect("it has lived");
         self.trace.note(self.now, format_args!("process {} has ended", id.0));
         self.ended_pids.insert(guest.pid.as_raw_pid());

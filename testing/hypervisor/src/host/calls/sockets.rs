@@ -7,6 +7,7 @@ use rustix::io::Errno;
 
 use super::caller::{Answer, Caller, Step};
 use super::streams::{await_file, is_blocking, pass_when_readable};
+use crate::host::kernel::UNTRAPPED_SOCKETS;
 use crate::host::network::SocketId;
 
 const IPV4_ADDRESS_BYTES: usize = size_of::<libc::sockaddr_in>();
@@ -27,9 +28,16 @@ pub(super) fn socket(caller: &mut Caller<'_>) -> Answer {
 }
 
 fn install(caller: &Caller<'_>, guest_end: &OwnedFd, flags: i32) -> Answer {
-    rustix::io::ioctl_fionbio(guest_end, flags & libc::SOCK_NONBLOCK != 0)?;
+    let never_waits = flags & libc::SOCK_NONBLOCK != 0;
+    rustix::io::ioctl_fionbio(guest_end, never_waits)?;
+    let is_free =
+        |number: &i32| caller.guest().file(*number).is_err_and(|errno| errno == Errno::BADF);
+    let mut candidates = UNTRAPPED_SOCKETS.filter(|_| never_waits);
     let closes_on_exec = flags & libc::SOCK_CLOEXEC != 0;
-    let number = caller.world.trap.install(&caller.call, guest_end.as_fd(), closes_on_exec)?;
+    let install =
+        |number| caller.world.trap.install(&caller.call, guest_end.as_fd(), number, closes_on_exec);
+    // A guest may have lowered its limit of open files.
+    let number = install(candidates.find(is_free)).or_else(|_| install(None))?;
     Ok(Step::Return(number.into()))
 }
 

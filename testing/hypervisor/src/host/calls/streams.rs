@@ -19,11 +19,19 @@ const WRITABLE_BYTES: u64 = libc::PIPE_BUF as u64;
 
 pub(super) fn read(caller: &mut Caller<'_>) -> Answer {
     let file = caller.file()?;
-    if RANDOM_DEVICES.contains(&rustix::fs::fstat(&file)?.st_rdev) {
+    let about = rustix::fs::fstat(&file)?;
+    if RANDOM_DEVICES.contains(&about.st_rdev) {
         let [_, address, length, ..] = caller.call.arguments;
         return system::fill_randomly(caller, address, length);
     }
-    pass_when_readable(caller, file)
+    if FileType::from_raw_mode(about.st_mode) != FileType::RegularFile {
+        return pass_when_readable(caller, file);
+    }
+    // The files of `/proc` have no size.
+    if about.st_size == 0 {
+        system::replace_measurements(caller, &file)?;
+    }
+    Ok(Step::Pass)
 }
 
 pub(super) fn read_vectored(caller: &mut Caller<'_>) -> Answer {
@@ -32,6 +40,13 @@ pub(super) fn read_vectored(caller: &mut Caller<'_>) -> Answer {
 
 pub(super) fn receive(caller: &mut Caller<'_>) -> Answer {
     if caller.call.int(3) & libc::MSG_DONTWAIT != 0 {
+        return Ok(Step::Pass);
+    }
+    pass_when_readable(caller, caller.file()?)
+}
+
+pub(super) fn receive_message(caller: &mut Caller<'_>) -> Answer {
+    if caller.call.int(2) & libc::MSG_DONTWAIT != 0 {
         return Ok(Step::Pass);
     }
     pass_when_readable(caller, caller.file()?)

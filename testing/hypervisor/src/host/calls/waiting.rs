@@ -7,7 +7,7 @@ use rustix::io::Errno;
 
 use super::caller::{Answer, Caller, Step, wait};
 use crate::host::kernel::is_ready;
-use crate::host::scheduler::Event;
+use crate::host::scheduler::{EpollId, Event};
 use crate::host::world::MONOTONIC_START;
 
 /// A thread that yields waits so long, so that the thread that it waits for gets a turn.
@@ -79,8 +79,22 @@ pub(super) fn epoll_wait(caller: &mut Caller<'_>) -> Answer {
     if timeout == Some(Duration::ZERO) {
         return Ok(Step::Pass);
     }
-    let files = vec![(caller.file()?, libc::POLLIN)];
-    await_files(caller, files, timeout)
+    let id = EpollId::new(caller.process, caller.call.int(0));
+    let Some(has_events) = caller.world.scheduler.has_events(id)? else {
+        let file = caller.file()?;
+        caller.world.scheduler.watch_epoll(id, file)?;
+        return epoll_wait(caller);
+    };
+    if has_events {
+        return Ok(Step::Pass);
+    }
+    wait_at_most(caller, Event::Epoll(id), timeout)
+}
+
+/// The new instance may get the descriptor of one that was closed.
+pub(super) fn epoll_create(caller: &mut Caller<'_>) -> Answer {
+    caller.world.scheduler.unwatch_epolls(caller.process);
+    Ok(Step::Pass)
 }
 
 pub(super) fn poll(caller: &mut Caller<'_>) -> Answer {
@@ -113,7 +127,7 @@ fn timeout_of_ms(milliseconds: i32) -> Option<Duration> {
     u64::try_from(milliseconds).ok().map(Duration::from_millis)
 }
 
-/// Passes the call once one of the files is ready, and returns 0 after the timeout.
+/// Passes the call once one of the files is ready.
 fn await_files(
     caller: &Caller<'_>,
     files: Vec<(OwnedFd, i16)>,
@@ -124,9 +138,14 @@ fn await_files(
             return Ok(Step::Pass);
         }
     }
+    wait_at_most(caller, Event::Files(files), timeout)
+}
+
+/// Returns 0 after the timeout.
+fn wait_at_most(caller: &Caller<'_>, event: Event, timeout: Option<Duration>) -> Answer {
     let deadline = timeout.map(|timeout| caller.began + timeout);
     if caller.has_passed(deadline) {
         return Ok(Step::Return(0));
     }
-    wait(Event::Files(files), deadline)
+    wait(event, deadline)
 }

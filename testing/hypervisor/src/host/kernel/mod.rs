@@ -12,7 +12,7 @@ use rustix::io::Errno;
 pub(super) use self::clock::GuestClock;
 pub(super) use self::guest::Guest;
 pub(super) use self::poll::{Poller, is_ready};
-pub(super) use self::seccomp::{Call, Trap, start_trapped};
+pub(super) use self::seccomp::{Call, Trap, UNTRAPPED_SOCKETS, start_trapped};
 
 /// Turns the C library's way of failing into Rust's.
 fn checked<T: PartialOrd + Default>(result: T) -> Result<T, Errno> {

@@ -1,7 +1,7 @@
 //! Stops chosen system calls of the guests in the kernel until they are answered; see `seccomp_unotify(2)`.
 
 use std::io::{self, IoSlice, IoSliceMut};
-use std::mem::MaybeUninit;
+use std::mem::{MaybeUninit, offset_of};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
@@ -19,6 +19,12 @@ use super::checked;
 
 /// `SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP`: guest and hypervisor take turns on one processor.
 const SYNC_WAKE_UP: u64 = 1;
+
+/// The descriptors of sockets that never wait. They end where the usual limit of open files does.
+pub(crate) const UNTRAPPED_SOCKETS: std::ops::Range<i32> = 768..1024;
+
+/// These calls are not trapped from the first of those descriptors on. They would be a third of all calls.
+const TRANSFERS: [c_long; 3] = [libc::SYS_recvfrom, libc::SYS_sendto, libc::SYS_writev];
 
 /// A system call that waits for its answer.
 #[derive(Clone, Copy, Debug)]
@@ -78,18 +84,19 @@ impl Trap {
         checked(sent).map(drop)
     }
 
-    /// Gives the caller's process a descriptor of `file`, and returns its number there.
+    /// Gives the caller's process a descriptor of `file`, and returns its number there: `number`, or the lowest free one.
     pub(crate) fn install(
         &self,
         call: &Call,
         file: BorrowedFd<'_>,
+        number: Option<i32>,
         closes_on_exec: bool,
     ) -> Result<i32, Errno> {
         let request = libc::seccomp_notif_addfd {
             id: call.id,
-            flags: 0,
+            flags: if number.is_some() { libc::SECCOMP_ADDFD_FLAG_SETFD as u32 } else { 0 },
             srcfd: file.as_raw_fd().cast_unsigned(),
-            newfd: 0,
+            newfd: number.unwrap_or(0).cast_unsigned(),
             newfd_flags: if closes_on_exec { libc::O_CLOEXEC.cast_unsigned() } else { 0 },
         };
         // SAFETY: this request reads one such struct.
@@ -124,15 +131,25 @@ pub(crate) fn start_trapped(mut command: Command, trapped: &[c_long]) -> io::Res
 
 /// A BPF program that compares the call's number with each of `trapped`.
 fn filter_of(trapped: &[c_long]) -> Vec<sock_filter> {
-    let instruction =
-        |code: u32, k: u32, skipped: u8| sock_filter { code: code as u16, jt: skipped, jf: 0, k };
-    let mut filter = vec![instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0)];
-    for (position, &number) in trapped.iter().enumerate() {
-        let to_last = u8::try_from(trapped.len() - position).expect("few calls are trapped");
-        filter.push(instruction(libc::BPF_JMP | libc::BPF_JEQ, number as u32, to_last));
+    let statement = |code: u32, k: u32| sock_filter { code: code as u16, jt: 0, jf: 0, k };
+    let load = |offset: usize| statement(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32);
+    let skip_if = |test: u32, k: u32, count: usize| {
+        let jt = u8::try_from(count).expect("few calls are trapped");
+        sock_filter { jt, ..statement(libc::BPF_JMP | test, k) }
+    };
+    let allow = statement(libc::BPF_RET, libc::SECCOMP_RET_ALLOW);
+    let trap = statement(libc::BPF_RET, libc::SECCOMP_RET_USER_NOTIF);
+
+    let mut filter = vec![load(offset_of!(libc::seccomp_data, nr))];
+    for (position, number) in trapped.iter().enumerate() {
+        let to_trap = trapped.len() - position;
+        let count = if TRANSFERS.contains(number) { to_trap + 1 } else { to_trap };
+        filter.push(skip_if(libc::BPF_JEQ, *number as u32, count));
     }
-    filter.push(instruction(libc::BPF_RET, libc::SECCOMP_RET_ALLOW, 0));
-    filter.push(instruction(libc::BPF_RET, libc::SECCOMP_RET_USER_NOTIF, 0));
+    filter.extend([allow, trap]);
+    filter.push(load(offset_of!(libc::seccomp_data, args)));
+    filter.push(skip_if(libc::BPF_JGE, UNTRAPPED_SOCKETS.start.cast_unsigned(), 1));
+    filter.extend([trap, allow]);
     filter
 }
 
