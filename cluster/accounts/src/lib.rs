@@ -5,6 +5,7 @@
 //! rates    takes what this node has spent of a rate to the node that divides it
 //! quotas   has the room of an account divided between the groups of the namespace
 //! usage    what each account stores and has asked for
+//! metrics  the same for Prometheus
 //! ```
 //!
 //! The S3 gateway refuses what is beyond a rate, and the namespace what is beyond a quota. Only a write that lacks an
@@ -14,6 +15,7 @@
 //! Internal to Onefold: this crate has no stable API.
 
 mod limits;
+pub mod metrics;
 mod quotas;
 mod rates;
 mod usage;
@@ -25,6 +27,8 @@ use std::sync::atomic::AtomicBool;
 use onefold_admin::{GetAccountUsage, SetAccountLimits};
 use onefold_files::LocalFiles;
 use onefold_membership::Membership;
+use onefold_metrics::Scope;
+use onefold_part::{Part, Workers};
 use onefold_records::WatchedCopy;
 use onefold_s3::{AccessKeys, AccountMeters};
 use onefold_transport::{RemoteCode, RemoteError, Router};
@@ -38,6 +42,7 @@ pub struct Accounts {
     member: Arc<Membership>,
     files: LocalFiles,
     meters: Arc<AccountMeters>,
+    keys: Arc<dyn AccessKeys>,
     limits: WatchedCopy<limits::Limits>,
     /// The rates that this node divides.
     divided: rates::DividedRates,
@@ -46,40 +51,55 @@ pub struct Accounts {
 }
 
 impl Accounts {
-    /// `meters` are those of this node's S3 gateway.
-    pub fn new(member: Arc<Membership>, files: LocalFiles, meters: Arc<AccountMeters>) -> Self {
+    /// `meters` are those of this node's S3 gateway. `keys` says which accounts there are.
+    pub fn new(
+        member: Arc<Membership>,
+        files: LocalFiles,
+        meters: Arc<AccountMeters>,
+        keys: Arc<dyn AccessKeys>,
+    ) -> Self {
         Self {
             member,
             files,
             limits: limits::Limits::copy_for(meters.clone()),
             meters,
+            keys,
             divided: rates::DividedRates::new(),
             is_round_wanted: AtomicBool::new(false),
         }
     }
-
-    /// Enters the methods into the node's router. `keys` says which accounts there are.
-    pub fn register(self: &Arc<Self>, keys: Arc<dyn AccessKeys>, router: &mut Router) {
-        let service = Service { accounts: self.clone(), keys };
-        router.answer(SetAccountLimits, &service, async |service, (name, changes)| {
-            let limits = service.accounts.change_limits(&*service.keys, &name, changes).await?;
-            Ok(Tagged::new(&limits))
-        });
-        router.answer(GetAccountUsage, &service, async |service, ()| {
-            let usage = service.accounts.usage(&*service.keys).await?;
-            Ok(Tagged::new(&usage))
-        });
-        quotas::register(self, router);
-        rates::register(self, router);
-        usage::register(self, router);
-    }
 }
 
-/// What the calls of users need.
-#[derive(Clone)]
-struct Service {
-    accounts: Arc<Accounts>,
-    keys: Arc<dyn AccessKeys>,
+impl Part for Accounts {
+    fn register(self: Arc<Self>, router: &mut Router) {
+        router.answer(SetAccountLimits, &self, async |accounts, (name, changes)| {
+            let limits = accounts.change_limits(&*accounts.keys, &name, changes).await?;
+            Ok(Tagged::new(&limits))
+        });
+        router.answer(GetAccountUsage, &self, async |accounts, ()| {
+            let usage = accounts.usage(&*accounts.keys).await?;
+            Ok(Tagged::new(&usage))
+        });
+        quotas::register(&self, router);
+        rates::register(&self, router);
+        usage::register(&self, router);
+    }
+
+    fn plan_workers(self: Arc<Self>, workers: &mut Workers) {
+        workers.add("limit-watch", &self, async |accounts, worker| {
+            accounts.follow_limits(&worker).await
+        });
+        workers.add("rate-sharing", &self, async |accounts, worker| {
+            accounts.share_rates(&worker).await
+        });
+        workers.add("quota-count", &self, async |accounts, worker| {
+            accounts.count_quotas(&worker).await
+        });
+    }
+
+    fn collect_metrics(&self, scope: &mut Scope) {
+        metrics::collect(scope, &self.metrics());
+    }
 }
 
 fn unavailable(error: impl Display) -> RemoteError {

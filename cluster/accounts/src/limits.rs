@@ -12,6 +12,7 @@ use onefold_kv::{
     DeleteRangeRequest, KeyValue, Kv, KvError, Operation, PutRequest, RangeRequest, TxnRequest,
 };
 use onefold_membership::Membership;
+use onefold_records::schema;
 use onefold_records::{Consistency, View, WatchedCopy};
 use onefold_s3::{AccessKeys, Account, AccountMeters, RateUnit, Rates};
 use onefold_transport::{RemoteCode, RemoteError};
@@ -20,7 +21,7 @@ use onefold_worker::Worker;
 
 use crate::{Accounts, unavailable};
 
-const PREFIX: &str = "s3/limits/";
+const PREFIX: &str = schema::ACCOUNT_LIMITS.prefix;
 
 /// Every node has the limits of all accounts in memory, and every group of the namespace their quotas.
 pub(crate) const LIMITED_ACCOUNTS_MAX: usize = 1000;
@@ -115,7 +116,7 @@ async fn enforce_quotas(member: &Membership, files: &LocalFiles) -> Result<(), R
 
 impl Accounts {
     /// Keeps this node's copy of the limits current. Never ends.
-    pub async fn follow_limits(&self, worker: &Worker) {
+    pub(crate) async fn follow_limits(&self, worker: &Worker) {
         self.limits.follow(&self.member.system, worker).await;
     }
 

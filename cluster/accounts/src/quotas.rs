@@ -58,7 +58,7 @@ impl Routine for QuotaCount<'_> {
 
 impl Accounts {
     /// Keeps the quotas divided between the groups of the namespace. Never ends.
-    pub async fn count_quotas(&self, worker: &Worker) {
+    pub(crate) async fn count_quotas(&self, worker: &Worker) {
         worker.run(QuotaCount { accounts: self, shared: LedLedgers::default() }).await;
     }
 

@@ -109,7 +109,7 @@ impl Routine for Reporter<'_> {
 
 impl Accounts {
     /// Reports what this node spends of the accounts' rates, and takes its parts of them. Never ends.
-    pub async fn share_rates(&self, worker: &Worker) {
+    pub(crate) async fn share_rates(&self, worker: &Worker) {
         worker
             .run(Reporter { accounts: self, avoided: BTreeMap::new(), pause: Duration::ZERO })
             .await;

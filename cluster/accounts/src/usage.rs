@@ -125,7 +125,7 @@ impl Accounts {
     }
 
     /// What this node knows without asking another one.
-    pub fn metrics(&self) -> AccountMetrics {
+    pub(crate) fn metrics(&self) -> AccountMetrics {
         let mut metrics = AccountMetrics::default();
         let Some(limits) = self.known_limits() else { return metrics };
         metrics.counts = self.meters.counts();

@@ -28,7 +28,7 @@ const VERSIONS_MAX: usize = 5000;
 
 impl NodeKeyring {
     /// Answers `onefold s3 kms`.
-    pub fn register(self: &Arc<Self>, router: &mut Router) {
+    pub(crate) fn answer_changes(self: &Arc<Self>, router: &mut Router) {
         router.answer(CreateNamedKey, self, async |keyring, new| {
             let invalid = |error| RemoteError::new(RemoteCode::Invalid, format!("{error}"));
             keyring.create(new.decode().map_err(invalid)?).await.map_err(to_remote)

@@ -7,14 +7,19 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::{StreamExt, stream};
 use onefold_admin::KeyringStatus;
+use onefold_admin::{MemberReport, ReportParts};
 use onefold_cipher::Key;
 use onefold_files::encryption::{DEFAULT_KEY, KeyError, Keyring};
 use onefold_membership::Membership;
+use onefold_metrics::Scope;
+use onefold_part::{Part, Workers};
 use onefold_records::WatchedCopy;
-use onefold_worker::Worker;
+use onefold_transport::Router;
+use onefold_worker::{Priority, Worker};
 use parking_lot::Mutex;
 
 use crate::cache::{Cache, Entry};
+use crate::metrics;
 use crate::records::{Keys, PREFIX, VersionRecord, prefix_of, unavailable};
 use crate::vault::VaultClient;
 
@@ -48,7 +53,7 @@ pub struct KeyringMetrics {
 }
 
 impl NodeKeyring {
-    /// One that asks the system keyspace for each key until it [follows](Self::follow) it.
+    /// One that asks the system keyspace for each key until its workers run.
     pub fn new(member: Arc<Membership>, vault: Option<Arc<VaultClient>>) -> Self {
         Self {
             member,
@@ -79,7 +84,7 @@ impl NodeKeyring {
     }
 
     /// The numbers for one scrape.
-    pub fn metrics(&self) -> KeyringMetrics {
+    pub(crate) fn metrics(&self) -> KeyringMetrics {
         let (vault_requests, vault_failures) =
             self.vault.as_ref().map(|vault| vault.counts()).unwrap_or_default();
         let failed_uses = self.failed_uses.load(Ordering::Relaxed);
@@ -175,6 +180,29 @@ impl NodeKeyring {
             self.failed_uses.fetch_add(1, Ordering::Relaxed);
         }
         outcome
+    }
+}
+
+impl Part for NodeKeyring {
+    fn register(self: Arc<Self>, router: &mut Router) {
+        self.answer_changes(router);
+    }
+
+    fn plan_workers(self: Arc<Self>, workers: &mut Workers) {
+        workers.add("kms-watch", &self, async |keyring, worker| keyring.follow(&worker).await);
+        workers.add_with(Priority::Data, "vault-check", &self, async |keyring, worker| {
+            keyring.check_vault(&worker).await
+        });
+    }
+
+    fn collect_metrics(&self, scope: &mut Scope) {
+        metrics::collect(scope, &self.metrics());
+    }
+
+    fn report(&self, wanted: ReportParts, report: &mut MemberReport) {
+        if wanted.details {
+            report.keyring = Some(self.status());
+        }
     }
 }
 

@@ -8,6 +8,7 @@
 //! changes   what administrators do to keys
 //! records   the keys as the system keyspace has them
 //! cache     the versions that Vault has unwrapped
+//! metrics   the keys, and the calls of Vault
 //! vault     the HTTP client of the transit engine
 //! ```
 //!
@@ -19,9 +20,10 @@
 mod cache;
 mod changes;
 mod keyring;
+pub mod metrics;
 mod records;
 mod vault;
 
 pub use keyring::{KeyringMetrics, NodeKeyring};
-pub use records::{PREFIX as RECORDS_PREFIX, current_version, key_record, version_record};
+pub use records::{current_version, key_record, version_record};
 pub use vault::{VaultClient, VaultConfig};

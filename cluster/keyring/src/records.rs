@@ -1,4 +1,4 @@
-//! The keys as the system keyspace has them. Images carry all below `s3/`.
+//! The keys as the system keyspace has them.
 //!
 //! Each version is a record with a random id, so a restore can add versions to a key of the same name.
 
@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use onefold_admin::{NamedKey, Secret};
 use onefold_files::encryption::KeyError;
 use onefold_kv::{KeyValue, Kv, RangeRequest};
+use onefold_records::schema;
 use onefold_records::{Consistency, View};
 use onefold_types::tagged::{self, Record};
 use onefold_types::{Feature, Revision, Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// What the records of all keys begin with.
-pub const PREFIX: &str = "s3/kms/";
+pub(crate) const PREFIX: &str = schema::NAMED_KEYS.prefix;
 const KEY: &str = "key";
 const VERSIONS: &str = "versions/";
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use onefold_admin::{NewNode, NodeRemoval, NodeState};
 use onefold_etcd::{ClusterControl, ControlError};
-use onefold_kv::{DeleteRangeRequest, Kv, KvError, PutRequest, RangeRequest};
+use onefold_kv::KvError;
 use onefold_membership::error::MembershipError;
 use onefold_membership::pinned::PinnedLeaders;
 use onefold_membership::placement::controller::TRANSFER_TIMEOUT;
@@ -16,6 +16,8 @@ use onefold_membership::placement::{Placement, nodes};
 use onefold_membership::records::RecordsError;
 use onefold_node_core::placement::CAUGHT_UP_ENTRIES;
 use onefold_node_core::registry::{ChangeRefused, NodeRecord, Registry, change};
+use onefold_records::Consistency::Linearizable;
+use onefold_records::{Record, schema};
 use onefold_replica::{Group, TransferError};
 use onefold_types::{GroupId, NodeId};
 use tokio::time::{Instant, sleep};
@@ -23,8 +25,7 @@ use tokio::time::{Instant, sleep};
 use crate::view::is_newcomer;
 use crate::votes::{Votes, is_active_voter, unhealthy};
 
-/// Where the noted downgrade is, in the system keyspace.
-const DOWNGRADE_KEY: &str = "etcd/downgrade";
+const DOWNGRADE: Record<String> = schema::ETCD_DOWNGRADE.of();
 
 /// How long the controller may take to give a promoted learner its vote.
 const PROMOTION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -127,19 +128,10 @@ impl ClusterControl for Control {
     fn set_downgrade(&self, target: Option<String>) -> BoxFuture<'_, Result<(), ControlError>> {
         Box::pin(async move {
             self.may_change_cluster()?;
+            let system = &self.placement.member.system;
             let written = match target {
-                Some(target) => self
-                    .placement
-                    .member
-                    .system
-                    .put(PutRequest::new(DOWNGRADE_KEY, target))
-                    .await
-                    .map(drop),
-                None => {
-                    let deletion =
-                        DeleteRangeRequest { key: DOWNGRADE_KEY.into(), ..Default::default() };
-                    self.placement.member.system.delete_range(deletion).await.map(drop)
-                }
+                Some(target) => DOWNGRADE.set(system, &target).await,
+                None => DOWNGRADE.remove(system).await.map(drop),
             };
             written.map_err(from_kv)
         })
@@ -147,15 +139,7 @@ impl ClusterControl for Control {
 
     fn downgrade(&self) -> BoxFuture<'_, Result<Option<String>, ControlError>> {
         Box::pin(async move {
-            let found = self
-                .placement
-                .member
-                .system
-                .range(RangeRequest::key(DOWNGRADE_KEY))
-                .await
-                .map_err(from_kv)?;
-            let text = |value: &[u8]| String::from_utf8_lossy(value).into_owned();
-            Ok(found.kvs.first().map(|record| text(&record.value)))
+            DOWNGRADE.value(&self.placement.member.system, Linearizable).await.map_err(from_kv)
         })
     }
 }

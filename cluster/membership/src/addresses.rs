@@ -9,14 +9,14 @@ use std::net::SocketAddr;
 
 use onefold_kv::{Event, EventKind, Kv, KvError, PutRequest, RangeRequest, WatchRequest};
 use onefold_node_core::registry::Registry;
-use onefold_records::{Applied, Follower, follow};
+use onefold_records::{Applied, Follower, follow, schema};
 use onefold_types::{NodeId, Revision, address};
 use onefold_worker::Worker;
 use parking_lot::RwLock;
 
 use crate::member::Membership;
 
-const PREFIX: &str = "nodes/etcd/";
+const PREFIX: &str = schema::CLIENT_ADDRESSES.prefix;
 
 /// Where a node's etcd clients connect.
 #[derive(Clone, Debug, PartialEq, Eq)]

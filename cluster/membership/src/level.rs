@@ -9,15 +9,17 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join_all};
 use onefold_admin::{FinishUpgrade, GetLevel, GetUpgrade, LEVEL, LEVEL_2, Upgrade};
 use onefold_data_dir::SharedDataDir;
-use onefold_kv::{Kv, KvError, PutRequest, RangeRequest, RoutedKv};
+use onefold_kv::{Kv, KvError, RangeRequest, RoutedKv};
 use onefold_node_core::registry::NodeRecord;
+use onefold_records::encoding::{Encoding, Text};
+use onefold_records::schema;
 use onefold_transport::{CallError, Peers, RemoteCode, RemoteError, Router};
 use onefold_types::{Feature, NodeId};
 use onefold_worker::Worker;
 use tokio::sync::watch;
 
-use crate::damaged::{DamagedRecord, number};
-use crate::records::{LEVEL_KEY, WatchedRecords};
+use crate::damaged::DamagedRecord;
+use crate::records::WatchedRecords;
 
 /// How long another node may take to report its status or its level.
 pub const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -99,7 +101,7 @@ impl Level {
     /// When the system keyspace does not answer; `Corrupt` when the record of the level is damaged.
     pub async fn current(&self, serializable: bool) -> Result<u32, RemoteError> {
         if self.seen.load(Ordering::Relaxed) < LEVEL {
-            let request = RangeRequest { serializable, ..RangeRequest::key(LEVEL_KEY) };
+            let request = RangeRequest { serializable, ..RangeRequest::key(schema::LEVEL.key) };
             let found = self.system.range(request).await.map_err(unavailable)?;
             if let Some(record) = found.kvs.first() {
                 self.seen.fetch_max(parse_level(&record.value)?, Ordering::Relaxed);
@@ -202,19 +204,16 @@ impl Level {
         if let Some(guard) = guard {
             guard.check().await?;
         }
-        self.system
-            .put(PutRequest::new(LEVEL_KEY, LEVEL.to_string()))
-            .await
-            .map_err(unavailable)?;
+        schema::LEVEL.of().set(&self.system, &LEVEL).await.map_err(unavailable)?;
         Ok(Upgrade { level: LEVEL, ..status })
     }
 }
 
 /// Were a damaged record taken for the first level, older builds could join, and stop at what they cannot read.
 fn parse_level(value: &[u8]) -> Result<u32, RemoteError> {
-    number(value).ok_or_else(|| {
+    Text::decode(value).ok_or_else(|| {
         let remedy = "run `onefold upgrade finish` with this node as the endpoint";
-        let damaged = DamagedRecord::new(LEVEL_KEY.as_bytes(), remedy);
+        let damaged = DamagedRecord::new(schema::LEVEL.key, remedy);
         RemoteError::new(RemoteCode::Corrupt, damaged.to_string())
     })
 }
@@ -240,6 +239,6 @@ mod tests {
         assert_eq!(parse_level(b"3").unwrap(), 3);
         let error = parse_level(b"three").unwrap_err();
         assert_eq!(error.code, RemoteCode::Corrupt);
-        assert!(error.message.contains(LEVEL_KEY), "{}", error.message);
+        assert!(error.message.contains(schema::LEVEL.key), "{}", error.message);
     }
 }

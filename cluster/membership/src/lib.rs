@@ -25,6 +25,7 @@ pub mod groups;
 pub mod joining;
 pub mod level;
 pub mod member;
+mod part;
 pub mod pinned;
 pub mod placement;
 pub mod records;

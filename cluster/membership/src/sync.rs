@@ -13,6 +13,7 @@ use onefold_data_dir::{DataDir, DataDirError, SharedDataDir};
 use onefold_kv::{Kv, RangeRequest};
 use onefold_node_core::records::Record;
 use onefold_node_core::registry::{Formed, NodeRecord, Registry, change};
+use onefold_part::Part;
 use onefold_transport::{CallError, IdentityCell, Refusal, Router, methods};
 use onefold_types::{GroupId, Location, NodeId, Revision};
 use onefold_worker::Worker;
@@ -75,15 +76,6 @@ impl RegistrySync {
             refuses_clients: false.into(),
             lost: Mutex::default(),
         }
-    }
-
-    /// Gives this node's registry to other nodes.
-    pub fn register(&self, router: &mut Router) {
-        router.answer(Exchange, &self.member, async |member, revision| {
-            let registry = member.registry.get();
-            let is_later = registry.next > 0 && registry.revision > revision;
-            Ok(is_later.then(|| (*registry).clone()))
-        });
     }
 
     /// Keeps the node in line with the registry, and calls `on_change` with each version of it. Returns when
@@ -174,6 +166,16 @@ impl RegistrySync {
             Ok(())
         };
         self.data_dir.write(write).await
+    }
+}
+
+impl Part for RegistrySync {
+    fn register(self: Arc<Self>, router: &mut Router) {
+        router.answer(Exchange, &self.member, async |member, revision| {
+            let registry = member.registry.get();
+            let is_later = registry.next > 0 && registry.revision > revision;
+            Ok(is_later.then(|| (*registry).clone()))
+        });
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use onefold_admin::{BucketLoad, GetBusiestBuckets};
 use onefold_membership::fan_out::ask_each;
 use onefold_membership::{Membership, STATUS_TIMEOUT};
+use onefold_part::Part;
 use onefold_s3::{BucketRates, Traffic};
 use onefold_transport::{Router, methods};
 
@@ -35,15 +36,6 @@ impl Buckets {
         Self { member, traffic, recent: Recent::default() }
     }
 
-    /// Enters the methods into the node's router.
-    pub fn register(self: &Arc<Self>, router: &mut Router) {
-        router.answer_node(GetBucketRates, &self.traffic, async |traffic, _, ()| {
-            Ok(traffic.buckets.busiest(BUCKETS_REPORTED_MAX))
-        });
-        router
-            .answer(GetBusiestBuckets, self, async |buckets, ()| Ok(Some(buckets.busiest().await)));
-    }
-
     /// The busiest first. Callers share a recent answer.
     pub(crate) async fn busiest(&self) -> Vec<BucketLoad> {
         self.recent.get((), age_max(&self.member), Box::pin(self.gather())).await
@@ -58,6 +50,17 @@ impl Buckets {
             *sums.entry(name).or_default() += rates;
         }
         BucketRates::busiest(sums, BUCKETS_NAMED_MAX).into_iter().map(load).collect()
+    }
+}
+
+impl Part for Buckets {
+    fn register(self: Arc<Self>, router: &mut Router) {
+        router.answer_node(GetBucketRates, &self.traffic, async |traffic, _, ()| {
+            Ok(traffic.buckets.busiest(BUCKETS_REPORTED_MAX))
+        });
+        router.answer(GetBusiestBuckets, &self, async |buckets, ()| {
+            Ok(Some(buckets.busiest().await))
+        });
     }
 }
 

@@ -8,6 +8,7 @@ use onefold_admin::{ForcedCluster, Ownerless, group_name};
 use onefold_backup::scheduler::Scheduler;
 use onefold_disaster::Fence;
 use onefold_membership::STATUS_TIMEOUT;
+use onefold_part::{Part, Workers};
 use onefold_worker::{Worker, WorkerStatus};
 use parking_lot::Mutex;
 
@@ -100,5 +101,12 @@ impl Details {
             by_name.insert(merged.name.clone(), merged);
         }
         by_name.into_values().collect()
+    }
+}
+
+impl Part for Details {
+    fn plan_workers(self: Arc<Self>, workers: &mut Workers) {
+        workers
+            .add("owner-check", &self, async |details, worker| details.watch_owners(&worker).await);
     }
 }

@@ -10,6 +10,7 @@ use onefold_disaster::{Recovery, forked_nodes};
 use onefold_files::{ClusterIds, DiskInfo, StoreError, TakeOver};
 use onefold_membership::STATUS_TIMEOUT;
 use onefold_membership::fan_out::ask_each;
+use onefold_records::Consistency::Serializable;
 use onefold_transport::{CallError, Method, RemoteCode, RemoteError, Router};
 use onefold_types::{Feature, NodeId};
 
@@ -76,7 +77,8 @@ pub fn register(local: &Arc<LocalStatus>, router: &mut Router) {
 
 /// Nothing unless the cluster was forced. If that cannot be read, a disk with another id is refused and stays as it is.
 async fn cluster_ids(local: &LocalStatus) -> Option<ClusterIds> {
-    let Recovery { former, survivor, .. } = Recovery::read(&local.member, true).await.ok()??;
+    let Recovery { former, survivor, .. } =
+        Recovery::read(&local.member, Serializable).await.ok()??;
     Some(ClusterIds { current: local.member.cluster, former, survivor })
 }
 

@@ -9,6 +9,7 @@ use onefold_admin::doctor::{Certificate, Health};
 use onefold_backup::scheduler::Scheduler;
 use onefold_membership::STATUS_TIMEOUT;
 use onefold_membership::placement::LocalNode;
+use onefold_part::{Part, Workers};
 use onefold_standby::StandbyServer;
 use onefold_types::ClusterTime;
 use onefold_worker::Worker;
@@ -76,5 +77,12 @@ impl Doctor {
             keyspaces,
             keyspaces_closed: closed.map(|kv| kv.group()).filter(|group| leads(*group)).collect(),
         })
+    }
+}
+
+impl Part for Doctor {
+    fn plan_workers(self: Arc<Self>, workers: &mut Workers) {
+        workers
+            .add("disk-sampler", &self, async |doctor, worker| doctor.sample_disk(&worker).await);
     }
 }

@@ -15,18 +15,17 @@ use onefold_admin::{
 use onefold_disaster::RollbackDetector;
 use onefold_files::FileSystem;
 use onefold_files::check::CheckSummary;
-use onefold_keyring::NodeKeyring;
 use onefold_membership::STATUS_TIMEOUT;
 use onefold_membership::fan_out::ask_each;
 use onefold_membership::placement::{LocalNode, Placement, events, nodes, rebalancing};
 use onefold_node_core::placement::World;
 use onefold_node_core::registry::Registry;
+use onefold_part::Part;
 use onefold_s3::Traffic;
 use onefold_security::AccessControl;
 use onefold_transport::{Peers, RemoteCode, RemoteError, Router};
 use onefold_types::tagged::Tagged;
 use onefold_types::{NodeId, RECOVERED_PREFIX};
-use onefold_webhooks::Webhooks;
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -75,14 +74,12 @@ pub struct Reporter {
     pub buckets: Arc<Buckets>,
     /// The quotas of accounts.
     pub accounts: Arc<Accounts>,
-    /// What this node sends to webhooks.
-    pub webhooks: Arc<Webhooks>,
     /// What imports have told this node.
     pub imports: Arc<Imports>,
     /// Its certificates, and the logins of users.
     pub access: Arc<AccessControl>,
-    /// Its named keys.
-    pub keyring: Arc<NodeKeyring>,
+    /// The parts that fill in fields of this node's report.
+    pub parts: Vec<Arc<dyn Part>>,
     /// Which rollbacks were found.
     pub rollbacks: Arc<RollbackDetector>,
     /// What callers may share.
@@ -94,27 +91,6 @@ pub struct Reporter {
 pub struct RecentReports(Recent<ReportParts, ClusterReport>);
 
 impl Reporter {
-    /// Enters the methods into the node's router.
-    pub fn register(self: &Arc<Self>, router: &mut Router) {
-        router.answer(GetClusterReport, self, async |reporter, request| {
-            let parts = ReportParts::of_request(&request)?;
-            let report = reporter.cluster_report(parts).await;
-            Ok(Tagged::new(&report))
-        });
-        router.answer(NoteImport, self, async |reporter, note| {
-            let progress = note.decode();
-            let progress = progress
-                .map_err(|error| RemoteError::new(RemoteCode::Invalid, error.to_string()))?;
-            reporter.imports.note(progress, Instant::now().into_std());
-            Ok(())
-        });
-        router.answer_node(GetMemberReport, self, async |reporter, _, request| {
-            let parts = ReportParts::of_request(&request)?;
-            let report = reporter.own_report(parts).await;
-            Ok(Tagged::new(&report))
-        });
-    }
-
     /// The report of the cluster. The caller's right to the restricted parts has been checked.
     pub(crate) async fn cluster_report(&self, parts: ReportParts) -> ClusterReport {
         // The restricted parts are gathered for each caller, so that users with other rights can share the rest.
@@ -257,14 +233,15 @@ impl Reporter {
             workers.retain(|worker| parts.all_workers || worker.state == WorkerState::Failing);
             report.workers = Some(workers);
             report.disks = Some(self.local.disks.list());
-            report.keyring = Some(self.keyring.status());
         }
         if parts.delays {
             report.slow = self.slow.slow_parts();
             report.s3_contention = contention::of_s3_port(report.node, &self.s3);
             report.waiting = waiting.unwrap_or_default();
-            report.deliveries = Some(self.webhooks.deliveries());
             report.imports = self.imports.list(Instant::now().into_std());
+        }
+        for part in &self.parts {
+            part.report(parts, &mut report);
         }
         report
     }
@@ -334,6 +311,28 @@ impl Reporter {
             Default::default(),
         );
         nodes::infos(&world)
+    }
+}
+
+impl Part for Reporter {
+    fn register(self: Arc<Self>, router: &mut Router) {
+        router.answer(GetClusterReport, &self, async |reporter, request| {
+            let parts = ReportParts::of_request(&request)?;
+            let report = reporter.cluster_report(parts).await;
+            Ok(Tagged::new(&report))
+        });
+        router.answer(NoteImport, &self, async |reporter, note| {
+            let progress = note.decode();
+            let progress = progress
+                .map_err(|error| RemoteError::new(RemoteCode::Invalid, error.to_string()))?;
+            reporter.imports.note(progress, Instant::now().into_std());
+            Ok(())
+        });
+        router.answer_node(GetMemberReport, &self, async |reporter, _, request| {
+            let parts = ReportParts::of_request(&request)?;
+            let report = reporter.own_report(parts).await;
+            Ok(Tagged::new(&report))
+        });
     }
 }
 

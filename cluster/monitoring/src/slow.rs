@@ -16,6 +16,7 @@ use futures::future::join_all;
 use onefold_admin::{SlowCause, SlowPart};
 use onefold_files::DiskLatency;
 use onefold_node_core::slow::{Detector, Verdict, Window, median};
+use onefold_part::{Part, Workers};
 use onefold_transport::{Router, methods};
 use onefold_types::NodeId;
 use onefold_worker::Worker;
@@ -96,20 +97,8 @@ impl SlowWatch {
         Self { local, state: Mutex::default() }
     }
 
-    /// Enters the method into the node's router.
-    pub fn register(self: &Arc<Self>, router: &mut Router) {
-        router.answer_node(Compare, self, async |watch, from, complaint| {
-            let mut state = watch.state.lock();
-            state.complaints.remove(&from);
-            if let Some((latency, usual)) = complaint {
-                state.complaints.insert(from, (Verdict { latency, usual }, Instant::now()));
-            }
-            Ok(state.latencies())
-        });
-    }
-
     /// Probes and judges. Never ends.
-    pub async fn run(&self, worker: &Worker) {
+    async fn run(&self, worker: &Worker) {
         tokio::join!(self.watch_own(), self.watch_others(worker));
     }
 
@@ -186,6 +175,23 @@ impl SlowWatch {
         let began = Instant::now();
         let own = self.local.member.peers.ask::<Compare>(node, &complaint, CALL_TIMEOUT).await;
         Some((began.elapsed(), own.ok()?))
+    }
+}
+
+impl Part for SlowWatch {
+    fn register(self: Arc<Self>, router: &mut Router) {
+        router.answer_node(Compare, &self, async |watch, from, complaint| {
+            let mut state = watch.state.lock();
+            state.complaints.remove(&from);
+            if let Some((latency, usual)) = complaint {
+                state.complaints.insert(from, (Verdict { latency, usual }, Instant::now()));
+            }
+            Ok(state.latencies())
+        });
+    }
+
+    fn plan_workers(self: Arc<Self>, workers: &mut Workers) {
+        workers.add("slow-watch", &self, async |slow, worker| slow.run(&worker).await);
     }
 }
 

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use onefold_admin::{FullNodes, Shortage};
 use onefold_disk::{Reserve, Room};
+use onefold_part::{Part, Workers};
 use onefold_transport::{MethodId, Router};
 use onefold_types::NodeId;
 use onefold_worker::{Worker, blocking};
@@ -114,17 +115,6 @@ impl Space {
         Self { local, own: Mutex::default(), told: Mutex::default() }
     }
 
-    /// Enters the message of full nodes into the node's router.
-    pub fn register(self: &Arc<Self>, router: &mut Router) {
-        let space = self.clone();
-        router.one_way(FULL, move |from, message| {
-            if let Ok(shortage) = serde_json::from_slice(&message) {
-                space.told.lock().insert(from, (Instant::now(), shortage));
-                space.publish();
-            }
-        });
-    }
-
     pub(crate) fn own(&self) -> DataDirSpace {
         *self.own.lock()
     }
@@ -141,7 +131,7 @@ impl Space {
     }
 
     /// Keeps all this current. Never ends.
-    pub async fn watch(&self, worker: &Worker) {
+    async fn watch(&self, worker: &Worker) {
         let mut told_at: Option<Instant> = None;
         loop {
             // After a failure the last look still holds.
@@ -182,6 +172,22 @@ impl Space {
         for node in member.others() {
             member.peers.send(node, FULL, message.clone().into());
         }
+    }
+}
+
+impl Part for Space {
+    fn register(self: Arc<Self>, router: &mut Router) {
+        let space = self.clone();
+        router.one_way(FULL, move |from, message| {
+            if let Ok(shortage) = serde_json::from_slice(&message) {
+                space.told.lock().insert(from, (Instant::now(), shortage));
+                space.publish();
+            }
+        });
+    }
+
+    fn plan_workers(self: Arc<Self>, workers: &mut Workers) {
+        workers.add("space-watch", &self, async |space, worker| space.watch(&worker).await);
     }
 }
 

@@ -108,12 +108,12 @@ impl AccessControl {
     }
 
     /// Keeps this node's view of the users current. Never ends.
-    pub async fn follow_users(&self, worker: &onefold_worker::Worker) {
+    pub(crate) async fn follow_users(&self, worker: &onefold_worker::Worker) {
         self.security.directory.follow(&self.system, worker).await;
     }
 
     /// Keeps this node's copy of the access keys current. Never ends.
-    pub async fn follow_keys(&self, worker: &onefold_worker::Worker) {
+    pub(crate) async fn follow_keys(&self, worker: &onefold_worker::Worker) {
         self.keys.follow(worker).await;
     }
 

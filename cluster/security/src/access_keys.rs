@@ -12,6 +12,7 @@ use onefold_authz::s3::{Policy, Requester};
 use onefold_kv::{
     Compare, DeleteRangeRequest, Kv, KvError, Operation, PutRequest, RangeRequest, TxnRequest,
 };
+use onefold_records::schema;
 use onefold_records::{Consistency, WatchedCopy};
 use onefold_s3::{Account, ObjectOwnership, Secret, check_key_policy};
 use onefold_transport::{RemoteCode, RemoteError, Router};
@@ -23,11 +24,7 @@ use crate::directory::Directory;
 use crate::key_cache::{KEY_PREFIX, KeyCache};
 use crate::{AccessControl, propagated};
 
-/// Written together with the first key, so that there is only ever one first key.
-const FIRST_KEY_MARK: &str = "s3/first-key";
-
-/// The object ownership of buckets that are created without one, by its name in S3.
-const OWNERSHIP_KEY: &str = "s3/object-ownership";
+const OWNERSHIP_KEY: &str = schema::OBJECT_OWNERSHIP.key;
 
 const ACCESS_KEY_CHARS: std::ops::RangeInclusive<usize> = 3..=128;
 const SECRET_KEY_CHARS: std::ops::RangeInclusive<usize> = 8..=128;
@@ -238,9 +235,9 @@ impl S3Keys {
         let answer = self
             .kv
             .txn(TxnRequest {
-                compare: vec![Compare::absent(FIRST_KEY_MARK)],
+                compare: vec![Compare::absent(schema::FIRST_ACCESS_KEY.key)],
                 success: vec![
-                    Operation::Put(PutRequest::new(FIRST_KEY_MARK, key.access_key.clone())),
+                    Operation::Put(schema::FIRST_ACCESS_KEY.of().put(&key.access_key)),
                     Operation::Put(put_request(&Account::default(), None, &key)),
                 ],
                 failure: Vec::new(),

@@ -10,8 +10,8 @@ use onefold_admin::{ConsoleLink, OpenConsole};
 use onefold_authz::{AuditLog, Permissions, Role, Subject};
 use onefold_cipher::Key;
 use onefold_console::{AccessKey, Identity};
-use onefold_kv::{KeyValue, Kv, LeaseGrantRequest, PutRequest, RangeRequest};
-use onefold_records::Consistency;
+use onefold_kv::{Kv, LeaseGrantRequest, PutRequest};
+use onefold_records::{Consistency, Table, schema};
 use onefold_s3::{AccessKeys, Secret};
 use onefold_tls::Token;
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
@@ -21,10 +21,9 @@ use parking_lot::{Mutex, MutexGuard};
 use crate::authentication::S3Authenticator;
 use crate::directory::{Directory, root};
 use crate::tokens::put_first;
-use crate::{AccessControl, PEER_TIMEOUT, sign_in, unavailable};
+use crate::{AccessControl, PEER_TIMEOUT, secrets, sign_in, unavailable};
 
-const SECRET_KEY: &str = "security/console-secret";
-const ENDED_PREFIX: &str = "security/console-ended/";
+const ENDED: Table<String> = schema::ENDED_SESSIONS.of();
 const LINK_LIFETIME: Duration = Duration::from_secs(300);
 /// Links of one node that are not used yet; the oldest gives way.
 const LINKS_MAX: usize = 1024;
@@ -87,14 +86,6 @@ pub(crate) fn link(control: &AccessControl, subject: Subject) -> ConsoleLink {
 /// Looks up sessions, users and access keys for the console.
 pub(crate) struct ConsoleAuthenticator(pub(crate) Arc<AccessControl>);
 
-impl ConsoleAuthenticator {
-    /// What the nearest replica has.
-    async fn find(&self, key: String) -> Result<Option<KeyValue>, RemoteError> {
-        let request = RangeRequest { serializable: true, ..RangeRequest::key(key) };
-        Ok(self.0.system.range(request).await.map_err(unavailable)?.kvs.pop())
-    }
-}
-
 impl onefold_console::Authenticator for ConsoleAuthenticator {
     fn secret(&self) -> BoxFuture<'_, Result<Key, RemoteError>> {
         Box::pin(async move {
@@ -107,15 +98,7 @@ impl onefold_console::Authenticator for ConsoleAuthenticator {
                     .await
                     .map_err(unavailable)?;
             }
-            let stored = match self.find(SECRET_KEY.to_owned()).await? {
-                None => {
-                    put_first(&self.0, PutRequest::new(SECRET_KEY, Key::random().reveal())).await?
-                }
-                stored => stored,
-            };
-            let damaged =
-                || RemoteError::new(RemoteCode::Internal, "the console's secret is damaged");
-            stored.and_then(|it| Key::parse(&it.value)).ok_or_else(damaged)
+            secrets::obtain(&self.0.system, &schema::CONSOLE_SECRET.of()).await
         })
     }
 
@@ -223,16 +206,18 @@ impl onefold_console::Authenticator for ConsoleAuthenticator {
                 ttl_seconds: remaining.as_secs().cast_signed(),
             };
             let lease = self.0.system.lease_grant(lease).await.map_err(unavailable)?.id;
-            let put =
-                PutRequest { lease, ..PutRequest::new(format!("{ENDED_PREFIX}{session:x}"), "") };
+            let record = ENDED.record(format_args!("{session:x}"));
+            let put = PutRequest { lease, ..record.put(&String::new()) };
             put_first(&self.0, put).await.map(drop)
         })
     }
 
     fn has_ended(&self, session: u64) -> BoxFuture<'_, Result<bool, RemoteError>> {
-        Box::pin(
-            async move { Ok(self.find(format!("{ENDED_PREFIX}{session:x}")).await?.is_some()) },
-        )
+        Box::pin(async move {
+            let record = ENDED.record(format_args!("{session:x}"));
+            let stored = record.get(&self.0.system, Consistency::Serializable).await;
+            Ok(stored.map_err(unavailable)?.is_some())
+        })
     }
 
     fn audit_log(&self) -> &dyn AuditLog {

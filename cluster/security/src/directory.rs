@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use onefold_authz::{Permissions, Principal, Role, Subject};
-use onefold_image::admins::REMOVED;
 use onefold_kv::{KeyValue, KvError, RoutedKv};
+use onefold_records::schema;
 use onefold_records::{Consistency, View, WatchedCopy};
 use onefold_tls::Revocation;
 use onefold_types::Revision;
@@ -15,10 +15,9 @@ use onefold_worker::Worker;
 use parking_lot::Mutex;
 use serde::Deserialize;
 
-use crate::record::{GROUPS, GroupRecord, PROVIDERS, ProviderRecord, USERS, UserRecord};
+use crate::record::{GROUPS, GroupRecord, PROVIDERS, ProviderRecord, REMOVED, USERS, UserRecord};
 
-/// What the keys of users, groups, providers and removed administrators begin with.
-const ALL: &str = "security/user";
+const ALL: &str = schema::DIRECTORY.prefix;
 
 /// The login that each node keeps for itself, and whom a plain peer port takes everybody for.
 pub(crate) fn root() -> Subject {

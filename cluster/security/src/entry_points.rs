@@ -2,29 +2,13 @@
 
 use std::sync::Arc;
 
+use onefold_part::{Part, Workers};
 use onefold_transport::Router;
 
 use crate::{AccessControl, access_keys, audit, authentication, console, explain, logins, rpc};
 use crate::{network, owners, propagation, providers, sign_in, tokens, users};
 
 impl AccessControl {
-    /// Enters its methods into the node's router, and has every call of that router authorized.
-    pub fn register(self: &Arc<Self>, router: &mut Router) {
-        router.set_interceptor(Arc::new(rpc::Authorizing::new(self)));
-        access_keys::register(self, router);
-        audit::register(self, router);
-        console::register(self, router);
-        explain::register(self, router);
-        logins::register(self, router);
-        network::register(self, router);
-        owners::register(self, router);
-        propagation::register(self, router);
-        providers::register(self, router);
-        sign_in::register(self, router);
-        tokens::register(self, router);
-        users::register(self, router);
-    }
-
     /// Looks up access keys for the S3 gateway.
     pub fn for_s3(self: &Arc<Self>) -> Arc<dyn onefold_s3::AccessKeys> {
         Arc::new(authentication::S3Authenticator(self.clone()))
@@ -33,5 +17,31 @@ impl AccessControl {
     /// Looks up sessions and their users for the console.
     pub fn for_console(self: &Arc<Self>) -> Box<dyn onefold_console::Authenticator> {
         Box::new(console::ConsoleAuthenticator(self.clone()))
+    }
+}
+
+impl Part for AccessControl {
+    fn register(self: Arc<Self>, router: &mut Router) {
+        router.set_interceptor(Arc::new(rpc::Authorizing::new(&self)));
+        access_keys::register(&self, router);
+        audit::register(&self, router);
+        console::register(&self, router);
+        explain::register(&self, router);
+        logins::register(&self, router);
+        network::register(&self, router);
+        owners::register(&self, router);
+        propagation::register(&self, router);
+        providers::register(&self, router);
+        sign_in::register(&self, router);
+        tokens::register(&self, router);
+        users::register(&self, router);
+    }
+
+    fn plan_workers(self: Arc<Self>, workers: &mut Workers) {
+        workers.add("key-watch", &self, async |access, worker| access.follow_keys(&worker).await);
+        workers.add("user-watch", &self, async |access, worker| access.follow_users(&worker).await);
+        workers.add("provider-check", &self, async |access, worker| {
+            access.follow_providers(&worker).await
+        });
     }
 }

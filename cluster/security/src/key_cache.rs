@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use onefold_kv::KeyValue;
+use onefold_records::schema;
 use onefold_records::{Consistency, View};
 use onefold_types::Revision;
 
-/// Where the system keyspace has the keys.
-pub(crate) const KEY_PREFIX: &str = "s3/keys/";
+pub(crate) const KEY_PREFIX: &str = schema::ACCESS_KEYS.prefix;
 
 /// The stored records of all access keys, by their keys in the system keyspace.
 #[derive(Default)]

@@ -44,6 +44,7 @@ mod providers;
 mod record;
 mod rpc;
 mod seal;
+mod secrets;
 mod sign_in;
 mod temporary_keys;
 mod tokens;

@@ -10,6 +10,7 @@ use futures::future::join_all;
 use onefold_admin::{ListLogins, LoginInfo, Logins, RevokeLogins, SetRole, User};
 use onefold_authz::{LoginId, Role, Subject};
 use onefold_kv::{DeleteRangeRequest, Kv, Operation, PutRequest, RangeRequest, TxnRequest};
+use onefold_records::schema;
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use serde::{Deserialize, Serialize};
 
@@ -35,8 +36,7 @@ pub(crate) struct Issued {
     pub(crate) expires_s: u64,
 }
 
-/// What the keys of all logins begin with.
-pub(crate) const LOGINS: &str = "security/logins/";
+pub(crate) const LOGINS: &str = schema::LOGINS.prefix;
 
 /// What the keys of a user's logins begin with.
 pub(crate) fn prefix(user: u64) -> String {

@@ -162,7 +162,7 @@ fn describe(
 impl AccessControl {
     /// Keeps this node's copy of the providers' keys current, and ends the connections of users whose sign-in has
     /// expired. Never ends.
-    pub async fn follow_providers(&self, worker: &Worker) {
+    pub(crate) async fn follow_providers(&self, worker: &Worker) {
         let reading = worker.run_every(TICK, || self.refresh_providers());
         // Apart from the reading, which a provider can hold up.
         let ending = async {

@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use onefold_admin::{NetworkGrant, Provider, Rights, User};
 use onefold_authz::{Revocations, Role, Subject};
+use onefold_records::schema;
 use serde::{Deserialize, Serialize};
 
-pub(crate) const USERS: &str = "security/users/";
-pub(crate) const GROUPS: &str = "security/user-groups/";
-pub(crate) const PROVIDERS: &str = "security/user-providers/";
+pub(crate) const USERS: &str = schema::USERS.prefix;
+pub(crate) const REMOVED: &str = schema::REMOVED_ADMINS.prefix;
+pub(crate) const GROUPS: &str = schema::USER_GROUPS.prefix;
+pub(crate) const PROVIDERS: &str = schema::PROVIDERS.prefix;
 
 /// Logins, access keys and groups name a user by its random number, so none comes back with the name.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -5,13 +5,13 @@
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
 use onefold_cipher::Key;
-use onefold_kv::{KeyValue, Kv, PutRequest, RangeRequest};
-use onefold_transport::{RemoteCode, RemoteError};
+use onefold_records::schema;
+use onefold_transport::RemoteError;
 use onefold_types::tagged::{self, Record};
 
-use crate::{AccessControl, tokens, unavailable};
+use crate::{AccessControl, secrets};
 
-const SECRET_KEY: &str = "security/session-secret";
+const SECRET: onefold_records::Record<String> = schema::SESSION_SECRET.of();
 
 /// The cluster's secret, which never changes.
 pub(crate) struct Seal(Key);
@@ -22,29 +22,21 @@ impl Seal {
         if let Some(seal) = control.security.seal.get() {
             return Ok(Some(seal));
         }
-        let nearest = RangeRequest { serializable: true, ..RangeRequest::key(SECRET_KEY) };
-        let mut stored = control.system.range(nearest).await.map_err(unavailable)?.kvs.pop();
-        if stored.is_none() {
-            stored = tokens::get(control, SECRET_KEY).await?;
-        }
-        stored.map(|stored| Self::keep(control, Some(stored))).transpose()
+        let key = secrets::find(&control.system, &SECRET).await?;
+        Ok(key.map(|key| Self::keep(control, key)))
     }
 
     /// The seal, which the first call in a cluster's life makes.
     pub(crate) async fn obtain(control: &AccessControl) -> Result<&Self, RemoteError> {
-        if let Some(seal) = Self::find(control).await? {
+        if let Some(seal) = control.security.seal.get() {
             return Ok(seal);
         }
-        let put = PutRequest::new(SECRET_KEY, Key::random().reveal());
-        Self::keep(control, tokens::put_first(control, put).await?)
+        let key = secrets::obtain(&control.system, &SECRET).await?;
+        Ok(Self::keep(control, key))
     }
 
-    fn keep(control: &AccessControl, stored: Option<KeyValue>) -> Result<&Self, RemoteError> {
-        let damaged = || {
-            RemoteError::new(RemoteCode::Corrupt, format!("the record {SECRET_KEY:?} is damaged"))
-        };
-        let key = stored.and_then(|stored| Key::parse(&stored.value)).ok_or_else(damaged)?;
-        Ok(control.security.seal.get_or_init(|| Self(key)))
+    fn keep(control: &AccessControl, key: Key) -> &Self {
+        control.security.seal.get_or_init(|| Self(key))
     }
 
     /// A value as text. `purpose` keeps one kind of value from passing for another.

@@ -10,6 +10,7 @@ use onefold_admin::{Claim, Claimant, InviteNode, Redeem, TOKEN_LIFETIME_MAX};
 use onefold_kv::{
     Compare, KeyValue, Kv, LeaseGrantRequest, Operation, PutRequest, RangeRequest, TxnRequest,
 };
+use onefold_records::schema;
 use onefold_tls::{Token, subject_of_pem};
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use serde::{Deserialize, Serialize};
@@ -20,7 +21,7 @@ use crate::record::UserRecord;
 use crate::users;
 use crate::{json, unavailable};
 
-const PREFIX: &str = "security/tokens/";
+const PREFIX: &str = schema::TOKENS.prefix;
 /// Nodes that a token names.
 const ADDRESSES_MAX: usize = 3;
 

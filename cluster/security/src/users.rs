@@ -7,7 +7,6 @@ use onefold_admin::{
     AddUser, ChangeRights, CreateUserKey, Holder, HolderInfo, ListRights, ListUsers, NewS3Key,
     RemoveGroup, RemoveUser, Rights, RightsChange, S3Key, User,
 };
-use onefold_image::admins::REMOVED;
 use onefold_kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, Kv, Operation, PutRequest,
     TxnRequest,
@@ -21,7 +20,7 @@ use serde::de::DeserializeOwned;
 
 use crate::AccessControl;
 use crate::directory::Directory;
-use crate::record::{Federation, GROUPS, GroupRecord, USERS, UserRecord};
+use crate::record::{Federation, GROUPS, GroupRecord, REMOVED, USERS, UserRecord};
 use crate::tokens::{self, Invited};
 use crate::{invalid, json, logins, propagated, unavailable};
 

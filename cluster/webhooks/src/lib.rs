@@ -4,6 +4,7 @@
 //! supervisor   one sender for each bucket that this node leads and each webhook that the bucket names
 //! sender       drives `onefold_notifications::Delivery`: reads the journal, posts, stores the cursor
 //! targets      the webhooks in the system keyspace, and this node's copy of them
+//! metrics      what this node has sent, and what waits
 //! endpoint     the HTTP client of one webhook
 //! ```
 //!
@@ -13,6 +14,7 @@
 //! Internal to Onefold: this crate has no stable API.
 
 mod endpoint;
+pub mod metrics;
 mod sender;
 mod supervisor;
 mod targets;

@@ -6,22 +6,25 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use onefold_admin::{Deliveries, DeliveryStatus, EventSkip, SkipEvents};
+use onefold_admin::{MemberReport, ReportParts};
 use onefold_files::LocalFiles;
 use onefold_files::journal::{ReaderInfo, WEBHOOK_READER};
 use onefold_membership::Membership;
 use onefold_membership::fan_out::ask_each;
+use onefold_metrics::Scope;
 use onefold_notifications::GapCause;
+use onefold_part::{Part, Workers};
 use onefold_transport::{RemoteError, Router, methods};
 use onefold_types::tagged::Tagged;
 use onefold_types::{NodeId, Timestamp};
-use onefold_worker::{Worker, blocking};
+use onefold_worker::{Priority, Worker, blocking};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::sender::{Failure, Sender, Shared, SkipOrder, checkpoint_of};
 use crate::targets::Targets;
-use crate::{invalid, now};
+use crate::{invalid, metrics, now};
 
 /// How soon a new rule or leadership is noticed. A running sender is woken by the journal itself.
 const SCAN_INTERVAL: Duration = Duration::from_millis(500);
@@ -74,7 +77,7 @@ impl Drop for StopSenders<'_> {
 }
 
 impl Webhooks {
-    /// Sends nothing until [`deliver`](Self::deliver) and [`Targets::follow`] run.
+    /// Sends nothing until its workers run.
     pub fn new(member: Arc<Membership>, files: LocalFiles) -> Self {
         let shared = Shared {
             files,
@@ -88,17 +91,6 @@ impl Webhooks {
     /// The webhooks of the cluster.
     pub fn targets(&self) -> Arc<Targets> {
         self.shared.targets.clone()
-    }
-
-    /// Enters the methods into the node's router.
-    pub fn register(self: &Arc<Self>, router: &mut Router) {
-        self.shared.targets.register(router);
-        router.answer(SkipEvents, self, async |webhooks, request| {
-            webhooks.skip(&request.decode().map_err(invalid)?).await
-        });
-        router.answer_node(SkipHere, self, async |webhooks, _, request| {
-            Ok(webhooks.skip_here(&request.decode().map_err(invalid)?).await)
-        });
     }
 
     /// Starts and ends senders. Never ends.
@@ -162,13 +154,8 @@ impl Webhooks {
         outcome.await.ok()
     }
 
-    /// This node's deliveries, for its report.
-    pub fn deliveries(&self) -> Deliveries {
-        Deliveries::new(self.statuses())
-    }
-
     /// This node's numbers.
-    pub fn metrics(&self) -> WebhookMetrics {
+    pub(crate) fn metrics(&self) -> WebhookMetrics {
         WebhookMetrics {
             sent_events: self.shared.sent_events.load(Ordering::Relaxed),
             failed_requests: self.shared.failed_requests.load(Ordering::Relaxed),
@@ -194,6 +181,37 @@ impl Webhooks {
             statuses.push(status);
         }
         statuses
+    }
+}
+
+impl Part for Webhooks {
+    fn register(self: Arc<Self>, router: &mut Router) {
+        self.shared.targets.register(router);
+        router.answer(SkipEvents, &self, async |webhooks, request| {
+            webhooks.skip(&request.decode().map_err(invalid)?).await
+        });
+        router.answer_node(SkipHere, &self, async |webhooks, _, request| {
+            Ok(webhooks.skip_here(&request.decode().map_err(invalid)?).await)
+        });
+    }
+
+    fn plan_workers(self: Arc<Self>, workers: &mut Workers) {
+        workers.add("webhook-watch", &self, async |webhooks, worker| {
+            webhooks.shared.targets.follow(&worker).await
+        });
+        workers.add_with(Priority::Data, "event-delivery", &self, async |webhooks, worker| {
+            webhooks.deliver(&worker).await
+        });
+    }
+
+    fn collect_metrics(&self, scope: &mut Scope) {
+        metrics::collect(scope, &self.metrics());
+    }
+
+    fn report(&self, wanted: ReportParts, report: &mut MemberReport) {
+        if wanted.delays {
+            report.deliveries = Some(Deliveries::new(self.statuses()));
+        }
     }
 }
 

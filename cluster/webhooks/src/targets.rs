@@ -10,11 +10,9 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use onefold_admin::{AddWebhook, ListWebhooks, RemoveWebhook, Webhook, WebhookList};
 use onefold_files::validate_bucket_name;
-use onefold_kv::{
-    Compare, DeleteRangeRequest, KeyValue, Kv, KvError, Operation, PutRequest, TxnRequest,
-};
+use onefold_kv::{KeyValue, KvError};
 use onefold_membership::Membership;
-use onefold_records::{Consistency, View, WatchedCopy};
+use onefold_records::{Consistency, Table, View, WatchedCopy, schema};
 use onefold_s3::{DestinationError, Destinations};
 use onefold_transport::{RemoteError, Router};
 use onefold_types::tagged::{self, Tagged};
@@ -92,16 +90,15 @@ impl KnownTargets {
 /// The webhooks of a cluster.
 pub struct Targets {
     member: Arc<Membership>,
-    /// What the keys of this cluster's webhooks start with.
-    prefix: String,
+    table: Table<Webhook>,
     pub(crate) known: WatchedCopy<KnownTargets>,
 }
 
 impl Targets {
     pub(crate) fn new(member: Arc<Membership>) -> Self {
-        let prefix = format!("webhooks/{}/", member.cluster);
-        let known = WatchedCopy::with_hook(prefix.clone(), KnownTargets::hand_over);
-        Self { member, prefix, known }
+        let table = schema::WEBHOOKS.of().within(member.cluster);
+        let known = WatchedCopy::with_hook(table.prefix().to_owned(), KnownTargets::hand_over);
+        Self { member, table, known }
     }
 
     pub(crate) fn register(self: &Arc<Self>, router: &mut Router) {
@@ -117,9 +114,7 @@ impl Targets {
             Ok(Tagged::new(&list))
         });
         router.answer(RemoveWebhook, self, async |targets, name| {
-            let request = DeleteRangeRequest::key(format!("{}{name}", targets.prefix));
-            let response = targets.member.system.delete_range(request).await;
-            Ok(response.map_err(unavailable)?.deleted > 0)
+            targets.table.record(name).remove(&targets.member.system).await.map_err(unavailable)
         });
     }
 
@@ -135,7 +130,7 @@ impl Targets {
     }
 
     /// Keeps this node's copy current. Never ends.
-    pub async fn follow(&self, worker: &Worker) {
+    pub(crate) async fn follow(&self, worker: &Worker) {
         self.known.follow(&self.member.system, worker).await;
     }
 
@@ -158,13 +153,11 @@ impl Targets {
         if present.iter().filter(|other| other.name != *name).count() >= WEBHOOKS_MAX {
             return Err(invalid(format!("a cluster can have {WEBHOOKS_MAX} webhooks; remove one")));
         }
-        let key = format!("{}{name}", self.prefix);
-        let mut request = TxnRequest::default();
-        if !may_replace {
-            request.compare.push(Compare::absent(key.clone()));
+        let record = self.table.record(name);
+        if may_replace {
+            return record.set(&self.member.system, &webhook).await.map_err(unavailable);
         }
-        request.success.push(Operation::Put(PutRequest::new(key, tagged::encode(&webhook))));
-        if !self.member.system.txn(request).await.map_err(unavailable)?.succeeded {
+        if !record.create(&self.member.system, &webhook).await.map_err(unavailable)? {
             return Err(invalid(format!("there is a webhook {name} already; add --replace")));
         }
         Ok(())

@@ -5,10 +5,10 @@
 //! | --- | --- |
 //! | `run` | the life of the process: join, open, serve, stop |
 //! | `open` | opening storage, groups and systems, the lowest first |
-//! | `parts` | giving each further part what it needs, and the peer port its router |
+//! | `parts` | building each further part, the list of them, and the router of the peer port |
 //! | `service_calls` | the part of that router which operators' calls on services take |
 //! | `client_calls` | when clients' calls on files run |
-//! | `start` | the list of all ports and background workers |
+//! | `start` | starting the ports and the background workers |
 //! | `tasks`, `stop` | running those, and graceful shutdown |
 //! | `security`, `repair`, `settings` | what these need of the configuration |
 //! | `listening`, `open_files`, `memory` | binding ports; dividing the limit of open files, and the memory |

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use onefold_accounts::Accounts;
 use onefold_backup::scheduler::Scheduler;
 use onefold_disaster::{Fence, Reviver, RollbackDetector};
@@ -10,7 +11,7 @@ use onefold_image::server::ImageServer;
 use onefold_keyring::NodeKeyring;
 use onefold_keyspaces::{EtcdFrontend, NodeStatistics};
 use onefold_membership::Membership;
-use onefold_membership::joining::{Joined, admission, announce};
+use onefold_membership::joining::{Joined, announce};
 use onefold_membership::placement::Placement;
 use onefold_membership::sync::RegistrySync;
 use onefold_monitoring::buckets::Buckets;
@@ -23,11 +24,13 @@ use onefold_monitoring::report::Reporter;
 use onefold_monitoring::slow::SlowWatch;
 use onefold_monitoring::space::Space;
 use onefold_monitoring::status::{self, ListenAddresses, LocalStatus};
+use onefold_part::Part;
 use onefold_s3::Traffic;
 use onefold_security::{AccessControl, Security};
+use onefold_services::ServicesNode;
 use onefold_standby::StandbyServer;
 use onefold_transport::{Router, TransportStatus};
-use onefold_webhooks::Webhooks;
+use onefold_webhooks::{Targets, Webhooks};
 
 use crate::config::NodeConfig;
 use crate::open::{Opened, Systems};
@@ -44,31 +47,43 @@ pub(crate) struct Parts {
     pub(crate) systems: Systems,
     pub(crate) etcd: Arc<EtcdFrontend>,
     pub(crate) access: Arc<AccessControl>,
-    pub(crate) recovery: RecoveryParts,
+    pub(crate) standby: Arc<StandbyServer>,
+    pub(crate) reviver: Arc<Reviver>,
+    pub(crate) webhooks: Arc<Targets>,
     pub(crate) monitoring: MonitoringParts,
+    pub(crate) all: PartList,
 }
 
-pub(crate) struct RecoveryParts {
-    pub(crate) images: Arc<ImageServer>,
-    pub(crate) backups: Arc<Scheduler>,
-    pub(crate) standby: Arc<StandbyServer>,
-    pub(crate) fence: Arc<Fence>,
-    pub(crate) reviver: Arc<Reviver>,
-    pub(crate) rollbacks: Arc<RollbackDetector>,
+/// Those parts of recovery that others ask.
+struct RecoveryParts {
+    backups: Arc<Scheduler>,
+    standby: Arc<StandbyServer>,
+    fence: Arc<Fence>,
+    reviver: Arc<Reviver>,
+    rollbacks: Arc<RollbackDetector>,
 }
 
 pub(crate) struct MonitoringParts {
     pub(crate) local: Arc<LocalStatus>,
     pub(crate) details: Arc<Details>,
-    pub(crate) doctor: Arc<Doctor>,
-    pub(crate) space: Arc<Space>,
-    pub(crate) slow: Arc<SlowWatch>,
     pub(crate) reporter: Arc<Reporter>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) sampler: Arc<Sampler>,
-    pub(crate) accounts: Arc<Accounts>,
-    pub(crate) webhooks: Arc<Webhooks>,
-    pub(crate) keyring: Arc<NodeKeyring>,
+}
+
+/// Every [`Part`] of the node. Being here gives it its calls, workers, metrics and share of the report.
+#[derive(Default)]
+pub(crate) struct PartList(pub(crate) Vec<Arc<dyn Part>>);
+
+impl PartList {
+    fn add<P: Part>(&mut self, part: P) -> Arc<P> {
+        self.share(Arc::new(part))
+    }
+
+    fn share<P: Part>(&mut self, part: Arc<P>) -> Arc<P> {
+        self.0.push(part.clone());
+        part
+    }
 }
 
 /// What a process has before it joins its cluster.
@@ -87,12 +102,13 @@ impl Parts {
         fence: Arc<Fence>,
         inbound: Arc<TransportStatus>,
     ) -> Self {
-        let Process { config, security, .. } = process;
-        let (identity, responder) = (joined.identity.clone(), joined.responder.clone());
-        let registry_sync = Arc::new(RegistrySync::new(
+        let Process { config, open_files, security, .. } = process;
+        let mut all = PartList::default();
+        all.share(member.clone());
+        let registry_sync = all.add(RegistrySync::new(
             member.clone(),
-            identity,
-            responder,
+            joined.identity.clone(),
+            joined.responder.clone(),
             storage.data_dir.clone(),
         ));
         let local = Arc::new(LocalStatus {
@@ -111,15 +127,28 @@ impl Parts {
             services: systems.services.clone(),
             storage,
         });
-        let placement = Arc::new(Placement {
+        let placement = all.add(Placement {
             member: member.clone(),
             addresses: Default::default(),
             local: local.clone(),
             last_round: Default::default(),
         });
-        let recovery = recovery(security, &placement, &systems, fence, &registry_sync);
-        let access = security::access_control(config, security, &member, &systems).await;
-        let monitoring = monitoring(process, local, &placement, &access, &recovery, inbound);
+        let recovery = recovery(security, &placement, &systems, fence, &registry_sync, &mut all);
+        let access = all.share(security::access_control(config, security, &member, &systems).await);
+        let sampler = Arc::new(Sampler {
+            local: local.clone(),
+            etcd: Capacity::new(open_files.etcd).with_request_bytes(config.memory.etcd_requests),
+            s3: Arc::new(Traffic::new(config.access_log.clone())),
+            inbound,
+            history: Default::default(),
+        });
+
+        let webhooks = all.add(Webhooks::new(member.clone(), local.files.clone())).targets();
+        let keyring = all.add(NodeKeyring::new(member.clone(), config.vault.clone()));
+        local.files.set_keyring(keyring);
+
+        // Last, since it asks the parts before it.
+        let monitoring = monitoring(process, sampler, &placement, &access, &recovery, &mut all);
         let etcd = Arc::new(etcd_frontend(process, &placement, &monitoring));
         Self {
             member,
@@ -129,19 +158,22 @@ impl Parts {
             systems,
             etcd,
             access,
-            recovery,
+            standby: recovery.standby,
+            reviver: recovery.reviver,
+            webhooks,
             monitoring,
+            all,
         }
     }
 
     /// All that the peer port answers.
     pub(crate) fn router(&self, Process { config, open_files, security, .. }: &Process) -> Router {
-        let Self { member, joined, systems, recovery, monitoring, .. } = self;
+        let Self { member, joined, systems, monitoring, .. } = self;
         let mut router = Router::default();
-        self.access.register(&mut router);
+        for part in &self.all.0 {
+            part.clone().register(&mut router);
+        }
 
-        member.host.register(&mut router);
-        member.routes.register(&mut router);
         onefold_kv::register(&systems.stores, &member.peers, &mut router);
         systems.files.register(&mut router);
         systems.mapreduce.register(&mut router);
@@ -151,28 +183,13 @@ impl Parts {
         }
 
         joined.responder.register(&mut router);
-        admission::register(member, &mut router);
         announce::register(&member.peers, &joined.responder, &mut router);
-        self.registry_sync.register(&mut router);
-        self.placement.register(&mut router);
-        member.level.register(recovery.standby.clone(), &mut router);
+        member.level.register(self.standby.clone(), &mut router);
 
-        recovery.images.register(&mut router);
-        recovery.backups.register(&mut router);
-        recovery.standby.register(&mut router);
-        recovery.reviver.register(&mut router);
-        recovery.rollbacks.register(&mut router);
         onefold_import::server::register(systems.files.files(), self.access.for_s3(), &mut router);
 
         status::register(&monitoring.local, &mut router);
         onefold_monitoring::disks::register(&monitoring.local, &mut router);
-        monitoring.accounts.register(self.access.for_s3(), &mut router);
-        monitoring.webhooks.register(&mut router);
-        monitoring.keyring.register(&mut router);
-        monitoring.space.register(&mut router);
-        monitoring.slow.register(&mut router);
-        monitoring.reporter.buckets.register(&mut router);
-        monitoring.reporter.register(&mut router);
         onefold_monitoring::compat::register(&monitoring.reporter, &mut router);
         onefold_monitoring::neighbours::register(&monitoring.sampler.s3, &mut router);
         history::register(&monitoring.sampler, &mut router);
@@ -188,9 +205,11 @@ fn recovery(
     systems: &Systems,
     fence: Arc<Fence>,
     sync: &Arc<RegistrySync>,
+    all: &mut PartList,
 ) -> RecoveryParts {
-    let (member, Systems { kv, stores, files, .. }) = (&placement.member, systems);
-    let images = ImageServer::new(placement.clone(), stores.clone(), files.files());
+    let member = &placement.member;
+    let Systems { kv, stores, files, services, .. } = systems;
+    all.add(ImageServer::new(placement.clone(), stores.clone(), files.files()));
     let authorizer = security.authorizer(&member.system, kv, files);
     let security = security.clone();
     let backups = Scheduler::new(
@@ -198,36 +217,36 @@ fn recovery(
         authorizer,
         Box::new(move |request, error| security.audit(request, error)),
     );
-    let standby = StandbyServer::new(member.clone());
-    let reviver = Arc::new(Reviver { member: member.clone(), sync: sync.clone() });
+    let standby = StandbyServer::new(member.clone(), Box::new(AllServices(services.clone())));
+    let reviver = all.add(Reviver { member: member.clone(), sync: sync.clone() });
     let rollbacks = RollbackDetector {
         member: member.clone(),
         files: files.files(),
         disks: files.disks().clone(),
     };
     RecoveryParts {
+        rollbacks: all.add(rollbacks),
+        backups: all.add(backups),
+        standby: all.add(standby),
+        fence: all.share(fence),
         reviver,
-        rollbacks: rollbacks.into(),
-        images: images.into(),
-        backups: backups.into(),
-        standby: standby.into(),
-        fence,
     }
 }
 
 fn monitoring(
-    Process { config, open_files, security, .. }: &Process,
-    local: Arc<LocalStatus>,
+    Process { config, security, .. }: &Process,
+    sampler: Arc<Sampler>,
     placement: &Arc<Placement>,
     access: &Arc<AccessControl>,
-    RecoveryParts { images, backups, standby, fence, rollbacks, .. }: &RecoveryParts,
-    inbound: Arc<TransportStatus>,
+    RecoveryParts { backups, standby, fence, rollbacks, .. }: &RecoveryParts,
+    all: &mut PartList,
 ) -> MonitoringParts {
+    let local = sampler.local.clone();
     let ports = security.ports.clone();
     let has_logins = ports.peer.is_some();
     let certificate_expiry: CertificateExpiry = Arc::new(move || ports.expiry());
-    let details = Arc::new(Details::new(local.clone(), fence.clone(), backups.clone(), has_logins));
-    let doctor = Arc::new(Doctor {
+    let details = all.add(Details::new(local.clone(), fence.clone(), backups.clone(), has_logins));
+    let doctor = all.add(Doctor {
         local: local.clone(),
         backups: backups.clone(),
         standby: standby.clone(),
@@ -235,68 +254,43 @@ fn monitoring(
         certificate_lifetime: config.security.certificate_lifetime,
         disk: Default::default(),
     });
-    let sampler = Arc::new(Sampler {
-        local: local.clone(),
-        etcd: Capacity::new(open_files.etcd).with_request_bytes(config.memory.etcd_requests),
-        s3: Arc::new(Traffic::new(config.access_log.clone())),
-        inbound: inbound.clone(),
-        history: Default::default(),
-    });
     let meters = sampler.s3.accounts.clone();
-    let accounts = Arc::new(Accounts::new(local.member.clone(), local.files.clone(), meters));
-    let webhooks = Arc::new(Webhooks::new(local.member.clone(), local.files.clone()));
-    let keyring = Arc::new(NodeKeyring::new(local.member.clone(), config.vault.clone()));
-    local.files.set_keyring(keyring.clone());
-    let space = Arc::new(Space::new(local.clone()));
-    let slow = Arc::new(SlowWatch::new(local.clone()));
-    let reporter = Arc::new(Reporter {
+    let accounts =
+        all.add(Accounts::new(local.member.clone(), local.files.clone(), meters, access.for_s3()));
+    let space = all.add(Space::new(local.clone()));
+    let slow = all.add(SlowWatch::new(local.clone()));
+    let buckets = all.add(Buckets::new(local.member.clone(), sampler.s3.clone()));
+    let parts = all.0.clone();
+    let reporter = all.add(Reporter {
         local: local.clone(),
         placement: placement.clone(),
         details: details.clone(),
-        doctor: doctor.clone(),
+        doctor,
         s3: sampler.s3.clone(),
         space: space.clone(),
         slow: slow.clone(),
-        buckets: Arc::new(Buckets::new(local.member.clone(), sampler.s3.clone())),
-        accounts: accounts.clone(),
-        webhooks: webhooks.clone(),
+        buckets,
+        accounts,
         access: access.clone(),
         imports: Default::default(),
-        keyring: keyring.clone(),
+        parts: parts.clone(),
         rollbacks: rollbacks.clone(),
         recent: Default::default(),
     });
     let metrics = Arc::new(Metrics {
         local: local.clone(),
-        space: space.clone(),
-        slow: slow.clone(),
-        details: details.clone(),
-        placement: placement.clone(),
-        backups: backups.clone(),
-        images: images.clone(),
-        standby: standby.clone(),
-        certificate_expiry,
-        s3: sampler.s3.clone(),
-        accounts: accounts.clone(),
-        webhooks: webhooks.clone(),
-        keyring: keyring.clone(),
-        imports: reporter.imports.clone(),
-        providers: security.providers.clone(),
-        inbound,
-    });
-    MonitoringParts {
-        local,
-        details,
-        doctor,
         space,
         slow,
-        reporter,
-        metrics,
-        sampler,
-        accounts,
-        webhooks,
-        keyring,
-    }
+        details: details.clone(),
+        placement: placement.clone(),
+        certificate_expiry,
+        s3: sampler.s3.clone(),
+        parts,
+        imports: reporter.imports.clone(),
+        providers: security.providers.clone(),
+        inbound: sampler.inbound.clone(),
+    });
+    MonitoringParts { local, details, reporter, metrics, sampler }
 }
 
 fn etcd_frontend(
@@ -327,5 +321,19 @@ fn etcd_frontend(
         served: local.served.clone(),
         stores: local.stores.clone(),
         reports: Default::default(),
+    }
+}
+
+/// The services, as a switch between sites halts them.
+struct AllServices(Option<ServicesNode>);
+
+impl onefold_standby::Services for AllServices {
+    fn halt(&self, halts: bool) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move {
+            match &self.0 {
+                Some(services) => services.halt(halts).await,
+                None => Ok(()),
+            }
+        })
     }
 }

@@ -275,7 +275,7 @@ async fn join_and_open(
 async fn take_along(survivors: Option<Survivors>, parts: &Parts, notify: Notify<'_>) -> NodeError {
     if let Some(survivors) = survivors {
         let data_dir = &parts.monitoring.local.storage.data_dir;
-        match survivors.revive(&parts.recovery.reviver, data_dir).await {
+        match survivors.revive(&parts.reviver, data_dir).await {
             Ok(revival) => notify(NodeEvent::Revived(Box::new(revival))),
             Err(error) => return error.into(),
         }

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
-use futures::future::BoxFuture;
 use onefold_console::{Backend, Console};
 use onefold_keyspaces::{ReconcileConfig, follow_namespace_groups, reconcile};
 use onefold_membership::addresses::client_address;
 use onefold_membership::joining::announce::announce;
 use onefold_membership::placement::controller::{self, ControllerConfig};
 use onefold_membership::placement::rebalancing;
-use onefold_membership::sync::{publish_location, watch_registry};
+use onefold_membership::sync::publish_location;
 use onefold_monitoring::{history, neighbours};
+use onefold_part::{PlannedWorker, Workers};
 use onefold_s3::Embedded;
 use onefold_services::front::{self, Front};
 use onefold_services::{Listening, ServicesNode};
@@ -19,7 +19,7 @@ use onefold_tls::Listener;
 use onefold_transport::Router;
 use onefold_types::address;
 use onefold_types::retry::RetryPolicy;
-use onefold_worker::Yielding;
+use onefold_worker::{Priority, Yielding};
 
 use crate::client_calls::ClientCalls;
 use crate::config::NodeConfig;
@@ -30,12 +30,8 @@ use crate::tasks::Tasks;
 const CONSOLE_BODY_BYTES_MAX: usize = 128 << 20;
 
 /// Starts the workers. Their names are those of `onefold status --workers`, and of `docs/doctor.md`.
-pub(crate) fn workers(
-    Process { config, runtimes, .. }: &Process,
-    parts: &Parts,
-    tasks: &mut Tasks,
-) {
-    let Parts { member, placement, systems, recovery, monitoring, .. } = parts;
+pub(crate) fn workers(process: &Process, parts: &Parts, tasks: &mut Tasks) {
+    let Parts { systems, monitoring, .. } = parts;
     let of_services = systems.services.iter().flat_map(ServicesNode::workers);
     for worker in
         systems.files.workers().iter().chain(systems.mapreduce.workers()).chain(of_services)
@@ -43,29 +39,27 @@ pub(crate) fn workers(
         monitoring.details.add_worker(worker.clone());
     }
 
-    tasks.worker("registry-watch", member, async |member, worker| {
-        watch_registry(&member, &worker).await
-    });
-    tasks.worker("catalog-watch", member, async |member, worker| {
-        member.catalog.watch(None, &worker).await
-    });
-    tasks.worker("assignment-watch", member, async |member, worker| {
-        member.assignments.watch(None, &worker).await
-    });
-    tasks.worker("route-update", member, async |member, worker| {
-        member.routes.follow(&member.assignments, &worker).await
-    });
-    tasks.worker("key-watch", &parts.access, async |access, worker| {
-        access.follow_keys(&worker).await
-    });
-    tasks.worker("user-watch", &parts.access, async |access, worker| {
-        access.follow_users(&worker).await
-    });
-    tasks.worker("provider-check", &parts.access, async |access, worker| {
-        access.follow_providers(&worker).await
-    });
+    let mut workers = Workers::default();
+    for part in &parts.all.0 {
+        part.clone().plan_workers(&mut workers);
+    }
+    plan_own_workers(&process.config, parts, &mut workers);
+    for PlannedWorker { name, priority, worker, work } in workers.into_planned() {
+        monitoring.details.add_worker(worker);
+        let start = || tasks.until_stop(name, work);
+        match priority {
+            Priority::Coordination => start(),
+            Priority::Data => process.runtimes.data.hosting(start),
+            Priority::Background => process.runtimes.background.hosting(start),
+        }
+    }
+}
+
+/// The workers that join several parts, or a part and the node's flags.
+fn plan_own_workers(config: &NodeConfig, parts: &Parts, workers: &mut Workers) {
+    let Parts { member, placement, systems, monitoring, .. } = parts;
     let state = (member.clone(), monitoring.local.storage.data_dir.clone());
-    tasks.worker("level-watch", &state, async |(member, data_dir), worker| {
+    workers.add("level-watch", &state, async |(member, data_dir), worker| {
         tokio::join!(
             member.level.watch(&data_dir, &worker),
             member.await_reversible_time(),
@@ -77,19 +71,19 @@ pub(crate) fn workers(
     let etcd = config.etcd_advertise.clone();
     let etcd = etcd.unwrap_or_else(|| client_address(&config.advertise, &config.etcd_listen));
     let offset = config.keyspace_port_offset;
-    tasks.worker("address-watch", placement, async move |placement, worker| {
+    workers.add("address-watch", placement, async move |placement, worker| {
         placement.addresses.watch(&placement.member, etcd, offset, &worker).await;
     });
     let state = (member.peers.clone(), parts.joined.responder.clone());
-    tasks.worker("address-announcement", &state, async |(peers, responder), worker| {
+    workers.add("address-announcement", &state, async |(peers, responder), worker| {
         announce(&peers, &responder, &worker).await
     });
     let location = config.location.clone();
-    tasks.worker("location-update", member, async move |member, worker| {
+    workers.add("location-update", member, async move |member, worker| {
         publish_location(&member, &location, &worker).await
     });
     let NodeConfig { replace_dead_after, namespace_groups, namespace_replicas, .. } = *config;
-    tasks.worker("placement-controller", placement, async move |placement, worker| {
+    workers.add("placement-controller", placement, async move |placement, worker| {
         controller::run(
             &placement,
             ControllerConfig { replace_dead_after, namespace_groups, namespace_replicas },
@@ -98,94 +92,29 @@ pub(crate) fn workers(
         .await
     });
     let state = (member.clone(), systems.files.files().groups().clone());
-    tasks.worker("namespace-reconciler", &state, async move |(member, groups), worker| {
+    workers.add("namespace-reconciler", &state, async move |(member, groups), worker| {
         follow_namespace_groups(&member, &groups, namespace_groups, &worker).await
     });
     let state = (member.clone(), systems.files.files());
-    tasks.worker("rebalancing-watch", &state, async |(member, files), worker| {
+    workers.add("rebalancing-watch", &state, async |(member, files), worker| {
         let on_read = |is_paused| files.set_rebalancing_paused(is_paused);
         rebalancing::watch(&member, &on_read, &worker).await
     });
 
-    runtimes.background.hosting(|| {
-        tasks.worker("backup-schedule", &recovery.backups, async |backups, worker| {
-            backups.run(&worker).await
-        });
-    });
-    tasks.worker("image-retention", &recovery.images, async |images, worker| {
-        images.retain_chunks(&worker).await
-    });
-    let services = AllServices(systems.services.clone());
-    runtimes.data.hosting(|| {
-        tasks.worker("standby-replication", &recovery.standby, async move |standby, worker| {
-            standby.run(&services, &worker).await
-        });
-    });
-    tasks.worker("former-cluster-fence", &recovery.fence, async |fence, worker| {
-        fence.run(&worker).await
-    });
-    tasks.worker("fork-probe", &recovery.rollbacks, async |rollbacks, worker| {
-        rollbacks.probe_silent_voters(&worker).await
-    });
-    tasks.worker("fork-record", &recovery.rollbacks, async |rollbacks, worker| {
-        rollbacks.record_forks(&worker).await
-    });
-    tasks.worker("group-watermarks", &recovery.rollbacks, async |rollbacks, worker| {
-        rollbacks.watch_groups(&worker).await
-    });
-    tasks.worker("disk-watermarks", &recovery.rollbacks, async |rollbacks, worker| {
-        rollbacks.watch_disks(&worker).await
-    });
-    tasks.worker("system-watermark", &recovery.rollbacks, async |rollbacks, worker| {
-        rollbacks.watch_system(&worker).await
-    });
-
-    tasks.worker("limit-watch", &monitoring.accounts, async |accounts, worker| {
-        accounts.follow_limits(&worker).await
-    });
-    tasks.worker("rate-sharing", &monitoring.accounts, async |accounts, worker| {
-        accounts.share_rates(&worker).await
-    });
-    tasks.worker("quota-count", &monitoring.accounts, async |accounts, worker| {
-        accounts.count_quotas(&worker).await
-    });
-
-    tasks.worker("webhook-watch", &monitoring.webhooks.targets(), async |targets, worker| {
-        targets.follow(&worker).await
-    });
-    runtimes.data.hosting(|| {
-        tasks.worker("event-delivery", &monitoring.webhooks, async |webhooks, worker| {
-            webhooks.deliver(&worker).await
-        });
-    });
-
-    tasks.worker("kms-watch", &monitoring.keyring, async |keyring, worker| {
-        keyring.follow(&worker).await
-    });
-    runtimes.data.hosting(|| {
-        tasks.worker("vault-check", &monitoring.keyring, async |keyring, worker| {
-            keyring.check_vault(&worker).await
-        });
-        tasks.worker("access-log", &config.access_log, async |log, worker| match log {
+    workers.add_with(
+        Priority::Data,
+        "access-log",
+        &config.access_log,
+        async |log, worker| match log {
             Some(log) => log.run(&worker).await,
             None => std::future::pending().await,
-        });
-    });
-
-    tasks.worker("owner-check", &monitoring.details, async |details, worker| {
-        details.watch_owners(&worker).await
-    });
-    tasks
-        .worker("space-watch", &monitoring.space, async |space, worker| space.watch(&worker).await);
-    tasks.worker("disk-sampler", &monitoring.doctor, async |doctor, worker| {
-        doctor.sample_disk(&worker).await
-    });
-    tasks.worker("slow-watch", &monitoring.slow, async |slow, worker| slow.run(&worker).await);
+        },
+    );
     let state = (member.clone(), monitoring.sampler.clone());
-    tasks.worker("neighbour-watch", &state, async |(member, sampler), worker| {
+    workers.add("neighbour-watch", &state, async |(member, sampler), worker| {
         neighbours::watch(&member, &sampler.s3, sampler.etcd.demand(), &worker).await
     });
-    tasks.worker("chart-sampler", &monitoring.sampler, async |sampler, worker| {
+    workers.add("chart-sampler", &monitoring.sampler, async |sampler, worker| {
         history::sample(sampler, &worker).await
     });
 }
@@ -233,7 +162,7 @@ pub(crate) fn s3(process: &Process, parts: &Parts, listener: Listener, tasks: &m
         trusted_proxies: process.config.trusted_proxies.clone(),
         connections_max: process.open_files.s3,
         body_bytes_max: process.config.memory.s3_bodies,
-        destinations: Some(parts.monitoring.webhooks.targets()),
+        destinations: Some(parts.webhooks.clone()),
         traffic: parts.monitoring.sampler.s3.clone(),
         ..Default::default()
     };
@@ -306,18 +235,4 @@ pub(crate) fn console(parts: &Parts, console: Console, router: Router, tasks: &m
         tokio::join!(console.serve(backend), until.run_until_cancelled(agree_on_secret));
         Ok(())
     });
-}
-
-/// The services, as a switch between sites halts them.
-struct AllServices(Option<ServicesNode>);
-
-impl onefold_standby::Services for AllServices {
-    fn halt(&self, halts: bool) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async move {
-            match &self.0 {
-                Some(services) => services.halt(halts).await,
-                None => Ok(()),
-            }
-        })
-    }
 }

@@ -47,19 +47,8 @@ impl Tasks {
         worker
     }
 
-    /// Starts a background worker with a clone of `state`. It is dropped when the node stops.
-    pub(crate) fn worker<S: Clone, F>(
-        &mut self,
-        name: &'static str,
-        state: &S,
-        task: impl FnOnce(S, Worker) -> F,
-    ) where
-        F: Future<Output = ()> + Send + 'static,
-    {
-        self.spawn_until_stop(name, task(state.clone(), self.new_worker(name)).boxed());
-    }
-
-    fn spawn_until_stop(&mut self, name: &'static str, task: BoxFuture<'static, ()>) {
+    /// Starts a task that is dropped when the node stops.
+    pub(crate) fn until_stop(&mut self, name: &'static str, task: BoxFuture<'static, ()>) {
         self.stopping_itself(name, |stop| stop.run_until_cancelled_owned(task).map(|_| Ok(())));
     }
 

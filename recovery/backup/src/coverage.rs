@@ -5,7 +5,9 @@ use std::time::Duration;
 use onefold_admin::BackupCoverage;
 use onefold_data_dir::lies_in_data_dir;
 use onefold_image::Cluster;
-use onefold_kv::{Kv, KvError, PutRequest, RangeRequest};
+use onefold_kv::{Kv, KvError};
+use onefold_records::Consistency::Serializable;
+use onefold_records::{Record, schema};
 use onefold_worker::blocking;
 use tokio::time::timeout;
 
@@ -13,8 +15,7 @@ use crate::lock::Lock;
 use crate::repository::MARKER;
 use crate::{Backup, Repository};
 
-/// The record in the system keyspace, as JSON.
-const LAST: &str = "backup/last";
+const LAST: Record<BackupCoverage> = schema::LAST_BACKUP.of();
 
 /// How long the cluster may take to say whether it has the target's objects.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -46,8 +47,7 @@ impl Repository {
         coverage.last_taken = Some(backup.image.taken);
         coverage.missing_files = backup.missing.count;
         coverage.is_in_cluster = self.lies_in(cluster).await;
-        let record = serde_json::to_vec(&coverage).expect("it has only numbers");
-        if let Err(error) = cluster.system().put(PutRequest::new(LAST, record)).await {
+        if let Err(error) = LAST.set(cluster.system(), &coverage).await {
             tracing::warn!("`onefold doctor` does not learn of this backup: {error}");
         }
     }
@@ -55,8 +55,5 @@ impl Repository {
 
 /// The record as the nearest replica has it. A damaged one vouches for no backup.
 pub(crate) async fn read(system: &dyn Kv) -> Result<BackupCoverage, KvError> {
-    let found =
-        system.range(RangeRequest { serializable: true, ..RangeRequest::key(LAST) }).await?;
-    let record = found.kvs.first().and_then(|record| serde_json::from_slice(&record.value).ok());
-    Ok(record.unwrap_or_default())
+    Ok(LAST.value(system, Serializable).await?.unwrap_or_default())
 }

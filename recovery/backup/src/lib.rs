@@ -25,6 +25,7 @@ mod layers;
 mod listing;
 mod lock;
 mod meter;
+pub mod metrics;
 mod name;
 mod outline;
 mod pack;

@@ -8,6 +8,8 @@ use std::sync::Arc;
 
 use onefold_admin::ForcedCluster;
 use onefold_membership::Membership;
+use onefold_part::{Part, Workers};
+use onefold_records::Consistency::{Linearizable, Serializable};
 use onefold_transport::IdentityCell;
 use onefold_worker::Worker;
 use parking_lot::Mutex;
@@ -41,16 +43,22 @@ impl Fence {
     }
 
     /// Learns which clusters this one has replaced. Never ends.
-    pub async fn run(&self, worker: &Worker) {
+    async fn run(&self, worker: &Worker) {
         // The node's own replica needs no majority, but may lag. The record is older than any node but the
         // survivor, so one linearizable read is enough.
-        for serializable in [true, false] {
+        for consistency in [Serializable, Linearizable] {
             if let Some(recovery) =
-                worker.until_done(|| Recovery::read(&self.member, serializable)).await
+                worker.until_done(|| Recovery::read(&self.member, consistency)).await
             {
                 self.refuse_former(recovery);
             }
         }
         std::future::pending().await
+    }
+}
+
+impl Part for Fence {
+    fn plan_workers(self: Arc<Self>, workers: &mut Workers) {
+        workers.add("former-cluster-fence", &self, async |fence, worker| fence.run(&worker).await);
     }
 }

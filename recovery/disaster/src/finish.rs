@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use onefold_data_dir::{DataDir, Forcing, SharedDataDir};
 use onefold_files::{Command, GroupCommand, Query, StoredChunks};
-use onefold_kv::{Kv, PutRequest, RangeRequest, StoreImage};
+use onefold_kv::StoreImage;
 use onefold_membership::Membership;
 use onefold_node_core::catalog::{Catalog, DEFAULT_NAME};
 use onefold_node_core::placement::assignments;
 use onefold_node_core::recovery::{keep_held, keep_only};
 use onefold_node_core::registry::Member;
+use onefold_records::Consistency::Linearizable;
+use onefold_records::{Record, schema};
 use onefold_replica::{Consistency, Group, ReadError};
 use onefold_table::SpaceView;
 use onefold_types::{ClusterId, Feature, GroupId, NodeId, Revision, Timestamp};
@@ -21,8 +23,7 @@ use crate::error::RecoveryError;
 use crate::missing::{FILES_NAMED, Missing};
 use crate::namespace::Namespaces;
 
-/// Where the system keyspace has the latest [`Recovery`], as JSON.
-const KEY: &str = "cluster/recovery";
+const RECOVERY: Record<Recovery> = schema::RECOVERY.of();
 
 /// How long a group may take to apply its log.
 const REPLAY_TIMEOUT: Duration = Duration::from_secs(600);
@@ -53,12 +54,12 @@ impl Recovery {
     /// When the system keyspace does not answer, or the record is damaged.
     pub async fn read(
         member: &Membership,
-        serializable: bool,
+        consistency: onefold_records::Consistency,
     ) -> Result<Option<Self>, RecoveryError> {
-        let request = RangeRequest { serializable, ..RangeRequest::key(KEY) };
-        let found = member.system.range(request).await.map_err(RecoveryError::data)?;
-        let record = found.kvs.first().map(|record| serde_json::from_slice(&record.value));
-        record.transpose().map_err(|error| RecoveryError::data(format!("{KEY}: {error}")))
+        let stored =
+            RECOVERY.get(&member.system, consistency).await.map_err(RecoveryError::data)?;
+        let damaged = || RecoveryError::data(format!("the record {:?} is damaged", RECOVERY.key()));
+        stored.map(|stored| stored.value.ok_or_else(damaged)).transpose()
     }
 }
 
@@ -92,12 +93,11 @@ pub async fn finish_forcing(
         }
     }
     // The report is stored first: once the catalog has changed, nothing tells which keyspaces were lost.
-    let recovery = match Recovery::read(member, false).await? {
+    let recovery = match Recovery::read(member, Linearizable).await? {
         Some(stored) if stored.cluster == member.cluster => stored,
         earlier => {
             let recovery = assess(member, data_dir, forcing, earlier, views).await?;
-            let record = serde_json::to_vec(&recovery).expect("plain data always serializes");
-            member.system.put(PutRequest::new(KEY, record)).await.map_err(RecoveryError::data)?;
+            RECOVERY.set(&member.system, &recovery).await.map_err(RecoveryError::data)?;
             recovery
         }
     };

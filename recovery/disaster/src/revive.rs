@@ -14,8 +14,7 @@ use std::time::Duration;
 use futures::future::{join_all, try_join_all};
 use onefold_admin::{PlanRevival, Revival, Revive};
 use onefold_files::{Command, GroupCommand};
-use onefold_image::records::REVIVAL;
-use onefold_kv::{Kv, LeaderCommand, PutRequest, RangeRequest};
+use onefold_kv::{Kv, LeaderCommand, RangeRequest};
 use onefold_membership::Membership;
 use onefold_membership::error::MembershipError;
 use onefold_membership::fan_out::ask_each;
@@ -24,6 +23,8 @@ use onefold_node_core::catalog::{Catalog, KeyspaceRecord};
 use onefold_node_core::records::Record;
 use onefold_node_core::registry::{ChangeRefused, change};
 use onefold_node_core::revival::{Plan, Replica, Stopped, Survey};
+use onefold_part::Part;
+use onefold_records::schema;
 use onefold_replica::{AnswerSize, Consistency, NotRevived};
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use onefold_types::{Feature, GroupId, NodeId};
@@ -53,24 +54,6 @@ pub struct Reviver {
 }
 
 impl Reviver {
-    /// Enters the methods into the node's router.
-    pub fn register(self: &Arc<Self>, router: &mut Router) {
-        router.answer(PlanRevival, self, async |reviver, ()| {
-            let planned = reviver.dry_run().await;
-            if planned.groups.is_empty() {
-                reviver.check_one_history()?;
-            }
-            Ok(planned)
-        });
-        router.answer(Revive, self, async |reviver, lost| reviver.revive(lost).await);
-        router.answer_node(SurveyReplicas, self, async |reviver, _, lost| {
-            Ok(reviver.survey_here(&lost).await)
-        });
-        router.answer_node(ReviveReplica, self, async |reviver, _, (group, order)| {
-            reviver.revive_here(group, order).await
-        });
-    }
-
     /// Removes the `lost` nodes for good, and revives the groups that have no majority without them. Changes nothing
     /// if there is no such group.
     ///
@@ -109,7 +92,7 @@ impl Reviver {
         // Before the other groups serve again: until then no standby gets an image.
         let numbers = Vec::from_iter(lost.iter().map(ToString::to_string));
         let numbers = if lost.is_empty() { "none".to_owned() } else { numbers.join(", ") };
-        let notice = PutRequest::new(REVIVAL, numbers);
+        let notice = schema::REVIVAL.of().put(&numbers);
         member.system.put(notice).await.map_err(unavailable)?;
         for &group in plan.groups.keys() {
             forget_watermark(member, group).await.map_err(unavailable)?;
@@ -282,6 +265,25 @@ impl Reviver {
         tracing::warn!(group = %id, "the group goes on from this node's replica, without its majority");
         group.read(Consistency::Linearizable, ELECTION_TIMEOUT).await.map_err(unavailable)?;
         Ok(Ok(()))
+    }
+}
+
+impl Part for Reviver {
+    fn register(self: Arc<Self>, router: &mut Router) {
+        router.answer(PlanRevival, &self, async |reviver, ()| {
+            let planned = reviver.dry_run().await;
+            if planned.groups.is_empty() {
+                reviver.check_one_history()?;
+            }
+            Ok(planned)
+        });
+        router.answer(Revive, &self, async |reviver, lost| reviver.revive(lost).await);
+        router.answer_node(SurveyReplicas, &self, async |reviver, _, lost| {
+            Ok(reviver.survey_here(&lost).await)
+        });
+        router.answer_node(ReviveReplica, &self, async |reviver, _, (group, order)| {
+            reviver.revive_here(group, order).await
+        });
     }
 }
 

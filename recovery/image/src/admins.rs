@@ -7,13 +7,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use onefold_records::schema;
 use serde_json::Value;
 
-use crate::records::{self, USERS};
+use crate::records::{self};
 use crate::{ImageError, Source};
 
-/// In front of the name of an administrator who was removed, or given another role. The value is the number of that user's record.
-pub const REMOVED: &str = "security/user-removed/";
+const USERS: &str = schema::USERS.prefix;
+const REMOVED: &str = schema::REMOVED_ADMINS.prefix;
 
 type Records = BTreeMap<Bytes, Bytes>;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use onefold_files::{FileSystem, RemoteFiles};
 use onefold_kv::{Kv, RangeRequest, RemoteKv};
-use onefold_membership::records::LEVEL_KEY;
+use onefold_records::schema;
 use onefold_transport::{AnyNode, Attempts, CallError, Class, Method, Persistence, RemoteCode};
 use onefold_types::{Feature, GroupId};
 
@@ -89,7 +89,7 @@ impl Cluster {
     /// # Errors
     /// When the system keyspace does not answer.
     pub async fn has(&self, feature: Feature) -> Result<bool, ImageError> {
-        let found = self.system.range(RangeRequest::key(LEVEL_KEY)).await?;
+        let found = self.system.range(RangeRequest::key(schema::LEVEL.key)).await?;
         let level =
             found.kvs.first().and_then(|record| str::from_utf8(&record.value).ok()?.parse().ok());
         Ok(level.is_some_and(|level| feature.is_in(level)))

@@ -29,6 +29,7 @@ mod lineage;
 mod loader;
 mod manifest;
 pub mod methods;
+pub mod metrics;
 mod missing;
 mod named_keys;
 mod origin;

@@ -9,14 +9,13 @@ use onefold_kv::{
     Closure, DeleteRangeRequest, KeyValue, KvError, LoadStep, Operation, PutRequest, RangeRequest,
     TxnRequest,
 };
+use onefold_records::schema;
 use onefold_transport::{Class, Sessions};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::methods::{Apply, Claim};
-use crate::records::{
-    CARRIED, COORDINATOR, HELD, LIVE, UNFINISHED, Unfinished, VIEWS, held, is_among,
-};
+use crate::records::{Unfinished, held, is_among};
 use crate::{Cluster, Image, ImageError, Source};
 
 /// A step is full with so many bytes, or so many things; a single larger one is a step of its own.
@@ -92,8 +91,8 @@ impl Unfinished {
     /// Notes what is left to do, or that nothing is.
     pub fn note(left: Option<Self>) -> Operation {
         match left {
-            Some(left) => Operation::Put(PutRequest::new(UNFINISHED, json!(left).to_string())),
-            None => Operation::DeleteRange(DeleteRangeRequest::key(UNFINISHED)),
+            Some(left) => Operation::Put(schema::UNFINISHED_LOAD.of().put(&left)),
+            None => Operation::DeleteRange(DeleteRangeRequest::key(schema::UNFINISHED_LOAD.key)),
         }
     }
 }
@@ -160,7 +159,7 @@ impl Loader {
     /// # Errors
     /// As [`apply`](Self::apply).
     pub async fn close_data(&self, reason: &str) -> Result<(), ImageError> {
-        self.close_with(reason, &[HELD]).await
+        self.close_with(reason, &[schema::HELD.prefix]).await
     }
 
     /// The same for everything that an image has; jobs and services stop.
@@ -169,16 +168,16 @@ impl Loader {
     /// As [`apply`](Self::apply).
     pub fn close<'a>(&'a self, reason: &'a str) -> BoxFuture<'a, Result<(), ImageError>> {
         Box::pin(async move {
-            self.close_with(reason, &CARRIED).await?;
+            self.close_with(reason, &schema::carried()).await?;
             let mut moves = Vec::new();
-            for prefix in LIVE {
+            for prefix in schema::live() {
                 let live = self.records(RangeRequest::prefix(prefix)).await?;
                 moves.extend(live.into_iter().map(|it| moved(held(&it.key), it.value, it.key)));
             }
             let was_working = !moves.is_empty();
             self.apply_all(Step::of_records(moves)).await?;
             // The coordinator has the jobs in its memory; the next one finds none.
-            let elected = self.records(RangeRequest::key(COORDINATOR)).await?;
+            let elected = self.records(RangeRequest::key(schema::JOB_COORDINATOR.key)).await?;
             match elected.first().filter(|_| was_working) {
                 Some(elected) => match self.cluster.system().lease_revoke(elected.lease).await {
                     Ok(_) | Err(KvError::LeaseNotFound { .. }) => Ok(()),
@@ -194,7 +193,7 @@ impl Loader {
     /// # Errors
     /// As [`apply`](Self::apply).
     pub async fn close_records(&self, reason: &str) -> Result<(), ImageError> {
-        self.apply(Step::close_system(reason, &CARRIED)).await
+        self.apply(Step::close_system(reason, &schema::carried())).await
     }
 
     async fn close_with(&self, reason: &str, records: &[&'static str]) -> Result<(), ImageError> {
@@ -220,11 +219,11 @@ impl Loader {
                 nodes.iter().map(|node| node.node).collect::<Vec<_>>().into_iter().cycle();
             let mut moves = Vec::new();
             for KeyValue { key: from, mut value, .. } in
-                self.records(RangeRequest::prefix(HELD)).await?
+                self.records(RangeRequest::prefix(schema::HELD.prefix)).await?
             {
-                let key = from.slice(HELD.len()..);
+                let key = from.slice(schema::HELD.prefix.len()..);
                 // A damaged view stays as it is, and the nodes report it.
-                if is_among(&key, &[VIEWS])
+                if is_among(&key, &[schema::SERVICE_VIEWS.prefix])
                     && let Some(epoch) = next_epoch(&value)
                 {
                     let none =

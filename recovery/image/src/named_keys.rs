@@ -7,8 +7,9 @@ use bytes::Bytes;
 use onefold_files::BucketSetting;
 use onefold_files::encryption::{DefaultKey, WrappedKey, key_name};
 use onefold_files::image::{BucketEntry, StoredVersion};
-use onefold_keyring::{RECORDS_PREFIX, current_version, key_record, version_record};
+use onefold_keyring::{current_version, key_record, version_record};
 use onefold_kv::{Compare, Operation, PutRequest, TxnRequest};
+use onefold_records::schema;
 
 use crate::pages::{Entries, intact};
 use crate::{Cluster, ImageError, Manifest, Part, Source, is_within, records};
@@ -30,7 +31,7 @@ pub(crate) async fn restore_for_files(
         }
         Err(error) => return Err(error),
     };
-    carried.retain(|key, _| records::is_among(key, &[RECORDS_PREFIX]));
+    carried.retain(|key, _| records::is_among(key, &[schema::NAMED_KEYS.prefix]));
     if carried.is_empty() {
         return Ok(());
     }

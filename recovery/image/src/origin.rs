@@ -1,13 +1,14 @@
 //! The cluster that this one was filled from, by a restore or as its standby.
 
-use onefold_kv::{DeleteRangeRequest, Kv, Operation, PutRequest, RangeRequest};
+use onefold_kv::{Kv, Operation};
+use onefold_records::Consistency::Linearizable;
+use onefold_records::{Record, schema};
 use onefold_types::{ClusterId, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::{ImageError, Manifest};
 
-/// The record in the system keyspace, as JSON.
-const KEY: &str = "image/origin";
+const ORIGIN: Record<Origin> = schema::ORIGIN.of();
 
 /// The image of another cluster that this one began with.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -25,15 +26,14 @@ impl Origin {
     /// The change that records an origin, or that the cluster has none.
     pub fn note(origin: Option<Self>) -> Operation {
         let Some(origin) = origin else {
-            return Operation::DeleteRange(DeleteRangeRequest::key(KEY));
+            return Operation::DeleteRange(ORIGIN.delete());
         };
-        Operation::Put(PutRequest::new(KEY, serde_json::json!(origin).to_string()))
+        Operation::Put(ORIGIN.put(&origin))
     }
 
     /// A damaged record vouches for no origin.
     pub(crate) async fn read(system: &dyn Kv) -> Result<Option<Self>, ImageError> {
-        let found = system.range(RangeRequest::key(KEY)).await?;
-        Ok(found.kvs.first().and_then(|record| serde_json::from_slice(&record.value).ok()))
+        Ok(ORIGIN.value(system, Linearizable).await?)
     }
 
     /// Whether it is this image, or a later one of the same cluster.

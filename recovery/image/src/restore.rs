@@ -6,12 +6,13 @@ use futures::StreamExt;
 use onefold_admin::{KeyspaceLimits, NewKeyspace};
 use onefold_files::image::{HIDDEN, LoadStep as FilesStep};
 use onefold_kv::{Compare, LoadStep, Operation, PutRequest, TxnRequest};
+use onefold_records::schema;
 use onefold_types::{Revision, Timestamp};
 use serde::Serialize;
 
 use crate::admins::kept_records;
 use crate::plan::Wanted;
-use crate::records::{self, REPLICAS, Unfinished};
+use crate::records::{self, Unfinished};
 use crate::take::is_blank;
 use crate::{
     Alike, Cluster, Copier, DEFAULT_KEYSPACE, Damage, Image, ImageError, Loader, Manifest, Missing,
@@ -348,9 +349,9 @@ impl Restore<'_> {
                 return Ok(());
             }
         };
-        let chosen = carried.remove(format!("{REPLICAS}{from}").as_bytes());
+        let chosen = carried.remove(format!("{}{from}", schema::REPLICA_COUNTS.prefix).as_bytes());
         let Some(count) = chosen else { return Ok(()) };
-        let key = format!("{REPLICAS}{name}");
+        let key = format!("{}{name}", schema::REPLICA_COUNTS.prefix);
         let compare = vec![Compare::absent(key.clone())];
         let success = vec![Operation::Put(PutRequest::new(key, count))];
         self.target.system().txn(TxnRequest { compare, success, failure: Vec::new() }).await?;

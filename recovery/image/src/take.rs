@@ -11,6 +11,7 @@ use futures::{StreamExt, TryStreamExt};
 use onefold_files::image::{BucketImage, BucketPlace, HIDDEN};
 use onefold_files::journal::ChangeCursor;
 use onefold_kv::{DeleteRangeRequest, Operation, PutRequest, RangeRequest, TxnRequest};
+use onefold_records::schema;
 use onefold_transport::{Class, Method};
 use onefold_types::{Feature, GroupId, NodeId, Revision, Timestamp};
 use onefold_worker::spawn;
@@ -26,7 +27,7 @@ use crate::methods::{
     CHANGED_ROWS_MAX, Condition, Cursor, GetChanged, GetLineage, GetPositions, GetStamps,
     HeldBucket, Hold, Pages, Read, ReadRequest, ReadScopes, Stamps, Take, Taken,
 };
-use crate::records::{REVIVAL, TAKEN, Unfinished, given_up_since, uncopied};
+use crate::records::{Unfinished, given_up_since, uncopied};
 use crate::{
     Blob, Cluster, ImageError, KeyspaceImage, Lineage, Manifest, Missing, Origin, Part, Source,
     Watermarks,
@@ -142,7 +143,7 @@ impl Image {
         let oldest = Timestamp(taken.get().saturating_sub(MARK_KEPT_MS));
         let outdated = DeleteRangeRequest {
             range_end: mark_key(oldest).into(),
-            ..DeleteRangeRequest::key(TAKEN)
+            ..DeleteRangeRequest::key(schema::TAKEN_IMAGES.prefix)
         };
         let success = vec![
             Operation::DeleteRange(outdated),
@@ -258,7 +259,7 @@ impl Image {
 }
 
 fn mark_key(taken: Timestamp) -> String {
-    format!("{TAKEN}{:020}", taken.get())
+    format!("{}{:020}", schema::TAKEN_IMAGES.prefix, taken.get())
 }
 
 /// Whether nothing was ever written to a keyspace.
@@ -306,7 +307,7 @@ impl Source for Image {
         let mark = system.range(RangeRequest::key(mark_key(earlier.taken))).await?;
         let found = mark.kvs.first().map(|record| record.mod_revision);
         let Some(marked) = found.or(marked) else { return Ok(None) };
-        let revival = system.range(RangeRequest::key(REVIVAL)).await?;
+        let revival = system.range(RangeRequest::key(schema::REVIVAL.key)).await?;
         if revival.kvs.iter().any(|notice| notice.mod_revision > marked) {
             return Ok(Some("groups were revived without their majority".to_owned()));
         }

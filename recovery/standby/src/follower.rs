@@ -6,12 +6,13 @@ use onefold_admin::GetMembers;
 use onefold_image::admins::kept_records;
 use onefold_image::changes::Journals;
 use onefold_image::methods::Condition;
-use onefold_image::records::{ORDER, Unfinished};
+use onefold_image::records::Unfinished;
 use onefold_image::{
     Alike, BucketImage, Cluster, Copier, Damage, Gaps, Image, ImageError, Keys, Lineage, Loader,
     Origin, Plan, Sink, Source, Step,
 };
 use onefold_kv::{DeleteRangeRequest, Operation, RangeRequest};
+use onefold_records::schema;
 use onefold_types::Revision;
 use onefold_types::retry::RetryPolicy;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -128,7 +129,10 @@ impl Follower {
                     problem: Some(format!("it did not give way: {reason}")),
                     ..State::default()
                 };
-                return self.change(vec![delete(ORDER), put(STATE, &state)]).await.map(|()| false);
+                return self
+                    .change(vec![delete(schema::STANDBY_ORDER.key), put(STATE, &state)])
+                    .await
+                    .map(|()| false);
             }
         }
         self.loader.close(REASON).await?;
@@ -181,7 +185,7 @@ impl Follower {
             return Ok(false);
         }
         known.extend(new);
-        self.change(vec![put(ORDER, &order)]).await.map(|()| true)
+        self.change(vec![put(schema::STANDBY_ORDER.key, &order)]).await.map(|()| true)
     }
 
     async fn note(&mut self, error: &ImageError) -> Outcome {
@@ -498,7 +502,7 @@ impl Follower {
             self.note(&error).await?;
         }
         self.change(vec![put(
-            ORDER,
+            schema::STANDBY_ORDER.key,
             &Order { wish: Wish::Promote { is_planned: true }, ..self.order.clone() },
         )])
         .await
@@ -587,6 +591,6 @@ impl Follower {
         tracing::info!("the cluster is a standby no more, and takes writes");
         let link = &self.order.following.primary;
         let former = put(format!("{FORMER}{}", link.cluster), link);
-        self.change(vec![delete(ORDER), former, Unfinished::note(None)]).await
+        self.change(vec![delete(schema::STANDBY_ORDER.key), former, Unfinished::note(None)]).await
     }
 }

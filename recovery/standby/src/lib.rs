@@ -23,6 +23,7 @@ mod deadlock;
 mod follower;
 mod loss;
 mod mark;
+pub mod metrics;
 pub mod missing;
 pub mod orders;
 mod server;
@@ -42,7 +43,7 @@ pub use site::{current_status, status};
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The services of this cluster.
-pub trait Services: Sync {
+pub trait Services: Send + Sync {
     /// Has those that keep their state in memory answer nobody, and waits until that state is in the cluster's files;
     /// with `false`, has them answer again.
     fn halt(&self, halts: bool) -> BoxFuture<'_, Result<(), String>>;

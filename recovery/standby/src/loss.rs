@@ -6,9 +6,10 @@ use std::collections::BTreeSet;
 use onefold_files::image::HIDDEN;
 use onefold_files::methods::ListGroups;
 use onefold_image::pages::Entries;
-use onefold_image::records::{REVIVAL, given_up_since};
+use onefold_image::records::given_up_since;
 use onefold_image::{Cluster, Image, ImageError, KeyspaceImage, Lineage, Part, Source, Watermarks};
 use onefold_kv::{KeyValue, RangeRequest, StoreEntry, StoreHead};
+use onefold_records::schema;
 use onefold_types::{ClusterId, GroupId, Revision};
 use serde::{Deserialize, Serialize};
 
@@ -58,7 +59,7 @@ impl Loss {
         is_resumed: bool,
     ) -> Result<Option<Self>, ImageError> {
         let own = own_image.manifest();
-        let notice = primary.system().range(RangeRequest::key(REVIVAL)).await?;
+        let notice = primary.system().range(RangeRequest::key(schema::REVIVAL.key)).await?;
         let noticed = notice.kvs.first().map(|record| record.mod_revision);
         let is_revived = was_revived(seen.revision, mark.read, noticed);
         let lacks_mark = mark.written < seen.marked && !is_revived;

@@ -4,15 +4,19 @@
 //! so the key stays behind whatever else is written. Its value is the latest format of images that the standby loads.
 
 use onefold_image::{Cluster, FORMAT, ImageError};
-use onefold_kv::{Compare, CompareResult, CompareTarget, RangeRequest, TxnRequest};
+use onefold_kv::{Compare, CompareResult, CompareTarget, Operation, RangeRequest, TxnRequest};
+use onefold_records::Consistency::Linearizable;
+use onefold_records::{Record, Table, schema};
 use onefold_types::{ClusterId, Revision};
 
 use crate::api::Standby;
-use crate::site::{Site, put};
+use crate::site::Site;
+
+const MARKS: Table<u32> = schema::STANDBY_MARKS.of();
 
 /// One standby's key, as the primary has it.
 pub(crate) struct Mark {
-    key: String,
+    record: Record<u32>,
     /// When it was written last; zero if never.
     pub(crate) written: Revision,
     /// The revision of the primary's system keyspace when it was read.
@@ -21,10 +25,10 @@ pub(crate) struct Mark {
 
 impl Mark {
     pub(crate) async fn read(primary: &Cluster, standby: ClusterId) -> Result<Self, ImageError> {
-        let key = key_of(standby);
-        let found = primary.system().range(RangeRequest::key(key.clone())).await?;
-        let written = found.kvs.first().map_or(Revision::ZERO, |record| record.mod_revision);
-        Ok(Self { key, written, read: found.header.revision })
+        let record = MARKS.record(standby);
+        let found = primary.system().range(RangeRequest::key(record.key().to_owned())).await?;
+        let written = record.among(&found.kvs).map_or(Revision::ZERO, |stored| stored.revision);
+        Ok(Self { record, written, read: found.header.revision })
     }
 
     /// Writes it anew and says at which revision, unless the primary was set back since it was read.
@@ -35,8 +39,12 @@ impl Mark {
     ) -> Result<Revision, ImageError> {
         let as_read = CompareTarget::ModRevision(self.written.get().cast_signed());
         let request = TxnRequest {
-            compare: vec![Compare::new(self.key.clone(), CompareResult::Equal, as_read)],
-            success: vec![put(self.key, &format)],
+            compare: vec![Compare::new(
+                self.record.key().to_owned(),
+                CompareResult::Equal,
+                as_read,
+            )],
+            success: vec![Operation::Put(self.record.put(&format))],
             failure: Vec::new(),
         };
         let response = primary.system().txn(request).await?;
@@ -48,10 +56,6 @@ impl Mark {
     }
 }
 
-fn key_of(standby: ClusterId) -> String {
-    format!("standby/mark/{standby}")
-}
-
 /// The standbys that cannot follow a primary whose upgrade is finished, as of their last rounds.
 ///
 /// # Errors
@@ -60,10 +64,8 @@ pub async fn standbys_not_upgraded(primary: &Cluster) -> Result<Vec<Standby>, Im
     let site = Site::read(primary.system()).await?;
     let mut not_upgraded = Vec::new();
     for standby in site.standbys {
-        let found = primary.system().range(RangeRequest::key(key_of(standby.cluster))).await?;
         // A standby of release 0.3.0 writes no mark.
-        let mark = found.kvs.first();
-        let format = mark.and_then(|record| serde_json::from_slice::<u32>(&record.value).ok());
+        let format = MARKS.record(standby.cluster).value(primary.system(), Linearizable).await?;
         if format < Some(FORMAT) {
             not_upgraded.push(standby);
         }

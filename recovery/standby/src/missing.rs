@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use onefold_files::image::{BucketEntry, StoredVersion};
-use onefold_image::admins::REMOVED;
 use onefold_image::pages::Entries;
-use onefold_image::records::{self, VIEWS, is_among};
+use onefold_image::records::{self, is_among};
 use onefold_image::{Image, ImageError, KeyspaceImage, Part, Source};
 use onefold_kv::StoreEntry;
+use onefold_records::schema;
 use onefold_types::{Revision, Timestamp};
 use serde::Serialize;
 
@@ -89,7 +89,9 @@ pub async fn compare(
     }
     let (there, here) = (records::read(old).await?, records::read(new).await?);
     for key in there.keys().chain(here.keys()).collect::<BTreeSet<_>>() {
-        if there.get(key) != here.get(key) && !is_among(key, &[VIEWS, REMOVED]) {
+        if there.get(key) != here.get(key)
+            && !is_among(key, &[schema::SERVICE_VIEWS.prefix, schema::REMOVED_ADMINS.prefix])
+        {
             tell(difference(Kind::RecordOther, "", key))?;
         }
     }

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use onefold_admin::ListUsers;
-use onefold_image::records::{ORDER, Unfinished};
+use onefold_image::records::Unfinished;
 use onefold_image::{Cluster, Image, ImageError, Source};
 use onefold_kv::{Kv, Operation, PutRequest};
-use onefold_membership::placement::losses::LOSS_KEY;
+use onefold_records::schema;
 use onefold_types::ClusterId;
 use tokio::time::timeout;
 
@@ -91,11 +91,13 @@ pub async fn follow(cluster: &Cluster, mut following: Following) -> Outcome {
     let accepts_loss = following.overwrites && site.state.loss.is_some();
     let gives_up = site.state.holds.filter(|_| accepts_loss).map(|moment| moment.there);
     let order = Order { since, following, gives_way, wish: Wish::Follow, gives_up };
-    let mut writes = vec![put(ORDER, &order)];
+    let mut writes = vec![put(schema::STANDBY_ORDER.key, &order)];
     // The backups of this site may have the last copy of what it is about to delete.
     if accepts_loss || replaces_data {
-        let notice =
-            PutRequest::new(LOSS_KEY, "the cluster was overwritten with the data of a primary");
+        let notice = PutRequest::new(
+            schema::LOSS.key,
+            "the cluster was overwritten with the data of a primary",
+        );
         writes.push(Operation::Put(notice));
     }
     change(cluster.system(), site.ordered, writes).await
@@ -135,7 +137,8 @@ pub async fn give_way(cluster: &Cluster, following: Following) -> Outcome {
                 wish: Wish::Follow,
                 gives_up: None,
             };
-            change(cluster.system(), site.ordered, vec![put(ORDER, &order)]).await
+            change(cluster.system(), site.ordered, vec![put(schema::STANDBY_ORDER.key, &order)])
+                .await
         }
     }
 }
@@ -165,7 +168,7 @@ pub async fn switch(cluster: &Cluster, back: Link) -> Outcome {
     change(
         cluster.system(),
         ordered,
-        vec![put(ORDER, &Order { wish: Wish::Switch(back), ..order })],
+        vec![put(schema::STANDBY_ORDER.key, &Order { wish: Wish::Switch(back), ..order })],
     )
     .await
 }
@@ -188,7 +191,7 @@ pub async fn promote(cluster: &Cluster, is_forced: bool) -> Outcome {
         check_other_site(image.manifest().cluster, &order, &state).await?;
     }
     let order = Order { wish: Wish::Promote { is_planned: false }, ..order };
-    change(cluster.system(), ordered, vec![put(ORDER, &order)]).await
+    change(cluster.system(), ordered, vec![put(schema::STANDBY_ORDER.key, &order)]).await
 }
 
 /// Refuses a promotion for which the other site, if it answers, shows a way that loses less.
@@ -256,5 +259,8 @@ pub async fn forget(system: &dyn Kv, standby: ClusterId) -> Outcome {
 /// The changes that take back a wish which cannot be met.
 pub(crate) fn withdrawn(order: &Order, state: &State, why: &ImageError) -> Vec<Operation> {
     let state = State { problem: Some(why.to_string()), ..state.clone() };
-    vec![put(ORDER, &Order { wish: Wish::Follow, ..order.clone() }), put(STATE, &state)]
+    vec![
+        put(schema::STANDBY_ORDER.key, &Order { wish: Wish::Follow, ..order.clone() }),
+        put(STATE, &state),
+    ]
 }

@@ -10,18 +10,20 @@ use onefold_image::server::{own_cluster, require_level};
 use onefold_image::{Cluster, ImageError};
 use onefold_membership::Membership;
 use onefold_membership::level::UpgradeGuard;
+use onefold_metrics::Scope;
+use onefold_part::{Part, Workers};
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::retry::RetryPolicy;
 use onefold_types::tagged::Tagged;
 use onefold_types::{ClusterId, GroupId};
-use onefold_worker::Worker;
+use onefold_worker::{Priority, Worker};
 use parking_lot::Mutex;
 
 use crate::api::{
     Follow, Forget, GetStandby, GetUncopied, GiveWay, Promote, Report, Status, Switch,
 };
 use crate::site::{Site, describe, status};
-use crate::{POLL_INTERVAL, Services, bound, follower, mark, orders};
+use crate::{POLL_INTERVAL, Services, bound, follower, mark, metrics, orders};
 
 /// How often the status is read for the metrics.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
@@ -32,53 +34,14 @@ const FORMER_PRIMARY_TIMEOUT: Duration = Duration::from_millis(1500);
 /// A node's part in replication between two sites.
 pub struct StandbyServer {
     member: Arc<Membership>,
+    services: Box<dyn Services>,
     latest: Mutex<Option<Status>>,
 }
 
 impl StandbyServer {
-    /// A server that does nothing until it is [run](Self::run).
-    pub fn new(member: Arc<Membership>) -> Self {
-        Self { member, latest: Mutex::default() }
-    }
-
-    /// Enters the methods into the node's router.
-    pub fn register(&self, router: &mut Router) {
-        let member = &self.member;
-        router.answer(GetStandby, member, async |member, ()| {
-            status(member.cluster, &member.system).await.map_err(to_remote)
-        });
-        router.answer(GetUncopied, member, async |member, ()| {
-            let site = Site::read_here(&member.system).await.map_err(to_remote)?;
-            Ok(Tagged::new(&site.state.uncopied))
-        });
-        router.answer(Follow, member, async |member, following| {
-            require_level(&member).await?;
-            orders::follow(&own_cluster(&member), following).await.map_err(to_remote)
-        });
-        router.answer(GiveWay, member, async |member, following| {
-            require_level(&member).await?;
-            orders::give_way(&own_cluster(&member), following).await.map_err(to_remote)
-        });
-        router.answer(Report, member, async |member, standby| {
-            if standby.lag_max_ms.is_some() {
-                require_level(&member).await?;
-            }
-            orders::report(&member.system, standby).await.map_err(to_remote)
-        });
-        router.answer(Switch, member, async |member, back| {
-            orders::switch(&own_cluster(&member), back).await.map_err(to_remote)
-        });
-        router.answer(Promote, member, async |member, is_forced| {
-            orders::promote(&own_cluster(&member), is_forced).await.map_err(to_remote)
-        });
-        router.answer(Forget, member, async |member, standby| {
-            orders::forget(&member.system, standby).await.map_err(to_remote)
-        });
-    }
-
-    /// The status as it was last read.
-    pub fn status(&self) -> Option<Status> {
-        self.latest.lock().clone()
+    /// A server that does nothing until its worker runs.
+    pub fn new(member: Arc<Membership>, services: Box<dyn Services>) -> Self {
+        Self { member, services, latest: Mutex::default() }
     }
 
     /// How the cluster follows its primary, if it is a standby, by the nearest replica.
@@ -117,10 +80,10 @@ impl StandbyServer {
         Ok((status.cluster == link.cluster && status.following.is_none()).then_some(link.cluster))
     }
 
-    /// Keeps the [status](Self::status) current, and does the cluster's part, as a standby or as the primary of
+    /// Keeps the status for the metrics current, and does the cluster's part, as a standby or as the primary of
     /// one, whenever this node leads the system group. Never ends.
-    pub async fn run(&self, services: &dyn Services, worker: &Worker) {
-        tokio::join!(self.poll_status(), self.replicate_while_leading(services, worker));
+    async fn run(&self, worker: &Worker) {
+        tokio::join!(self.poll_status(), self.replicate_while_leading(&*self.services, worker));
     }
 
     async fn poll_status(&self) {
@@ -137,6 +100,54 @@ impl StandbyServer {
         let cluster = own_cluster(member);
         let work = || Box::pin(replicate(&cluster, member, services, worker));
         worker.while_leading(member.group(GroupId::SYSTEM).leadership(), work).await;
+    }
+}
+
+impl Part for StandbyServer {
+    fn register(self: Arc<Self>, router: &mut Router) {
+        let member = &self.member;
+        router.answer(GetStandby, member, async |member, ()| {
+            status(member.cluster, &member.system).await.map_err(to_remote)
+        });
+        router.answer(GetUncopied, member, async |member, ()| {
+            let site = Site::read_here(&member.system).await.map_err(to_remote)?;
+            Ok(Tagged::new(&site.state.uncopied))
+        });
+        router.answer(Follow, member, async |member, following| {
+            require_level(&member).await?;
+            orders::follow(&own_cluster(&member), following).await.map_err(to_remote)
+        });
+        router.answer(GiveWay, member, async |member, following| {
+            require_level(&member).await?;
+            orders::give_way(&own_cluster(&member), following).await.map_err(to_remote)
+        });
+        router.answer(Report, member, async |member, standby| {
+            if standby.lag_max_ms.is_some() {
+                require_level(&member).await?;
+            }
+            orders::report(&member.system, standby).await.map_err(to_remote)
+        });
+        router.answer(Switch, member, async |member, back| {
+            orders::switch(&own_cluster(&member), back).await.map_err(to_remote)
+        });
+        router.answer(Promote, member, async |member, is_forced| {
+            orders::promote(&own_cluster(&member), is_forced).await.map_err(to_remote)
+        });
+        router.answer(Forget, member, async |member, standby| {
+            orders::forget(&member.system, standby).await.map_err(to_remote)
+        });
+    }
+
+    fn plan_workers(self: Arc<Self>, workers: &mut Workers) {
+        workers.add_with(Priority::Data, "standby-replication", &self, async |standby, worker| {
+            standby.run(&worker).await
+        });
+    }
+
+    fn collect_metrics(&self, scope: &mut Scope) {
+        if let Some(status) = &*self.latest.lock() {
+            metrics::collect(scope, status);
+        }
     }
 }
 

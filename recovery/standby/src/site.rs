@@ -1,27 +1,15 @@
 //! What the system keyspace holds about the other site, as JSON.
-//!
-//! ```text
-//! standby/order            whom to follow, and what an operator wishes; only in a standby
-//! standby/state            how far the follower is; written under its epoch
-//! standby/by/CLUSTER       in a primary: how far a standby is
-//! standby/mark/CLUSTER     in a primary: written by a standby in each round
-//! standby/stopped/CLUSTER  in a primary: exists from when a standby stops over lost data until its next report
-//! standby/login/CLUSTER    in a primary: when the login of a standby expires
-//! standby/former/CLUSTER   in a primary: the link to the cluster whose place it has taken
-//! standby/halted           in a primary: exists while it may be closed for a standby's sake
-//! ```
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use onefold_admin::{GetMembers, StandbyLag, StandbyProgress};
-use onefold_image::records::ORDER;
-pub(crate) use onefold_image::records::STATE;
 use onefold_image::{Cluster, ImageError, Missing};
 use onefold_kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, Kv, Operation, PutRequest,
     RangeRequest, TxnRequest,
 };
+use onefold_records::schema;
 use onefold_types::{ClusterId, Revision, Timestamp};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -29,12 +17,14 @@ use serde::{Deserialize, Serialize};
 use crate::api::{Following, Link, Phase, Progress, Promotion, Standby, Status};
 use crate::loss::{Loss, Seen};
 
-const PREFIX: &str = "standby/";
-pub(crate) const STANDBYS: &str = "standby/by/";
-pub(crate) const FORMER: &str = "standby/former/";
-const STOPPED: &str = "standby/stopped/";
-const LOGINS: &str = "standby/login/";
-pub(crate) const HALTED: &str = "standby/halted";
+const PREFIX: &str = schema::STANDBY.prefix;
+const ORDER: &str = schema::STANDBY_ORDER.key;
+pub(crate) const STATE: &str = schema::STANDBY_STATE.key;
+pub(crate) const STANDBYS: &str = schema::STANDBYS.prefix;
+pub(crate) const FORMER: &str = schema::FORMER_PRIMARY.prefix;
+const STOPPED: &str = schema::STOPPED_STANDBYS.prefix;
+const LOGINS: &str = schema::STANDBY_LOGINS.prefix;
+pub(crate) const HALTED: &str = schema::HALTED.key;
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Order {

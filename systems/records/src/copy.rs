@@ -11,15 +11,7 @@ use onefold_worker::Worker;
 use tokio::sync::watch;
 
 use crate::follow::{Applied, Follower, follow};
-
-/// Which state of the system keyspace a read sees.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Consistency {
-    /// That of the nearest replica. It needs no majority, and may lag.
-    Serializable,
-    /// One with every change that was acknowledged. It needs a majority.
-    Linearizable,
-}
+use crate::table::Consistency;
 
 /// The decoded records of a [`WatchedCopy`]. The default stands for them until they are first read.
 pub trait View: Default + Send + Sync + 'static {
@@ -130,8 +122,7 @@ impl<V: View> WatchedCopy<V> {
         system: &dyn Kv,
         consistency: Consistency,
     ) -> Result<(Revision, Vec<KeyValue>), KvError> {
-        let serializable = consistency == Consistency::Serializable;
-        let request = RangeRequest { serializable, ..RangeRequest::prefix(self.prefix.clone()) };
+        let request = consistency.of(RangeRequest::prefix(self.prefix.clone()));
         let found = system.range(request).await?;
         Ok((found.header.revision, found.kvs))
     }

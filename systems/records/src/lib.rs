@@ -1,19 +1,24 @@
 //! How the parts of a node use the system keyspace.
 //!
 //! ```text
-//! follow   the one loop that reads a range of records and watches it
-//! copy     a node's copy of all records under a prefix, which never goes back
-//! lock     a key that one node holds under a lease
+//! schema     every record: its key, its encoding, and its fate in images
+//! encoding   how values are stored
+//! table      reading and writing records as values of their type
+//! follow     the one loop that reads a range of records and watches it
+//! copy       a node's copy of all records under a prefix, which never goes back
+//! lock       a key that one node holds under a lease
 //! ```
-//!
-//! This crate knows no record. Each part has its own keys and encodings.
 //!
 //! Internal to Onefold: this crate has no stable API.
 
 mod copy;
+pub mod encoding;
 mod follow;
 mod lock;
+pub mod schema;
+mod table;
 
-pub use copy::{Consistency, View, WatchedCopy};
+pub use copy::{View, WatchedCopy};
 pub use follow::{Applied, Follower, follow};
 pub use lock::LeaseLock;
+pub use table::{Consistency, Record, Stored, Table};

@@ -1,4 +1,4 @@
-//! Copies and locks over a real store of one replica.
+//! Tables, copies and locks over a real store of one replica.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use onefold_kv::testing::Replica;
 use onefold_kv::{Compare, DeleteRangeRequest, KeyValue, Kv, PutRequest, RangeRequest};
-use onefold_records::{Consistency, LeaseLock, View, WatchedCopy};
+use onefold_records::{Consistency, LeaseLock, Table, View, WatchedCopy, schema};
 use onefold_types::Revision;
 use onefold_worker::{Worker, WorkerState};
 
@@ -41,6 +41,30 @@ async fn until_state(worker: &Worker, state: WorkerState) {
     while worker.status().state != state {
         tokio::task::yield_now().await;
     }
+}
+
+#[tokio::test]
+async fn a_table_stores_values_in_its_encoding_and_tells_a_damaged_record_from_an_absent_one() {
+    const COUNTS: Table<u8> = schema::REPLICA_COUNTS.of();
+    let folder = tempfile::tempdir().unwrap();
+    let replica = Replica::alone(folder.path()).await;
+    let kv = &replica.kv;
+    let sound = COUNTS.record("sound");
+    assert!(sound.create(kv, &5).await.unwrap());
+    assert!(!sound.create(kv, &7).await.unwrap());
+    let stored = kv.range(RangeRequest::key("replicas/sound")).await.unwrap();
+    assert_eq!(stored.kvs[0].value, "5");
+
+    put(kv, "replicas/damaged", "five").await;
+    let all = COUNTS.list(kv, Consistency::Linearizable).await.unwrap();
+    let found = Vec::from_iter(all.iter().map(|stored| (COUNTS.name_of(stored), stored.value)));
+    assert_eq!(found, [("damaged", None), ("sound", Some(5))]);
+
+    assert!(sound.remove(kv).await.unwrap());
+    assert!(!sound.remove(kv).await.unwrap());
+    assert_eq!(sound.get(kv, Consistency::Linearizable).await.unwrap(), None);
+    assert!(!COUNTS.within("other").clear(kv).await.unwrap());
+    assert!(COUNTS.clear(kv).await.unwrap());
 }
 
 #[tokio::test]

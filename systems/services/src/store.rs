@@ -1,12 +1,4 @@
-//! The services in the system keyspace.
-//!
-//! ```text
-//! services/entry/<name>   what was deployed, as JSON
-//! services/view/<name>    who serves it, as JSON; changed by test-and-set only
-//! services/fail-overs/<name>   how often a backup took over
-//! services/log/<name>     the shard of its durable log, unless that is the first; never changed
-//! services/profile/<name>, services/options/<name>/<token>   see `options`
-//! ```
+//! The services in the system keyspace. A view is changed by test-and-set only, and the shard of a log never.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +12,7 @@ use onefold_kv::{
     Operation, OperationResponse, PutRequest, RangeRequest, TxnRequest,
 };
 use onefold_pair::{Mode, ModuleId, View};
+use onefold_records::schema;
 use onefold_transport::{Class, Peers, RemoteCode};
 use onefold_types::retry::RetryPolicy;
 use onefold_types::service::Protocol;
@@ -29,15 +22,13 @@ use serde::{Deserialize, Serialize};
 use crate::hedged::HedgedKv;
 use crate::methods::{CallBack, NOTHING};
 
-/// What the keys of services begin with.
-pub(crate) const PREFIX: &str = "services/";
-pub(crate) const ENTRIES: &str = "services/entry/";
-pub(crate) const VIEWS: &str = "services/view/";
-pub(crate) const FAIL_OVERS: &str = "services/fail-overs/";
-/// Beside the entry, which earlier releases send to each other.
-pub(crate) const LOG_SHARDS: &str = "services/log/";
-pub(crate) const PROFILES: &str = "services/profile/";
-pub(crate) const OPTIONS: &str = "services/options/";
+pub(crate) const PREFIX: &str = schema::SERVICES.prefix;
+pub(crate) const ENTRIES: &str = schema::SERVICE_ENTRIES.prefix;
+pub(crate) const VIEWS: &str = schema::SERVICE_VIEWS.prefix;
+pub(crate) const FAIL_OVERS: &str = schema::SERVICE_FAIL_OVERS.prefix;
+pub(crate) const LOG_SHARDS: &str = schema::SERVICE_LOG_SHARDS.prefix;
+pub(crate) const PROFILES: &str = schema::SERVICE_PROFILES.prefix;
+pub(crate) const OPTIONS: &str = schema::SERVICE_OPTIONS.prefix;
 
 /// How long the leader of the system group may take to call this node back.
 const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -312,8 +303,7 @@ fn view_in(found: &[KeyValue]) -> Result<Option<View>, KvError> {
     found.first().map(|record| decode(&record.key, &record.value)).transpose()
 }
 
-/// What the keys of owners begin with.
-pub(crate) const OWNERS: &str = "services/owner/";
+pub(crate) const OWNERS: &str = schema::SERVICE_OWNERS.prefix;
 
 /// The key of the user who deployed a service.
 pub(crate) fn deployer_key(Deployment { name, token, .. }: &Deployment) -> String {

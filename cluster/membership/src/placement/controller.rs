@@ -14,6 +14,7 @@ use onefold_admin::{GetPlacement, PlacementStatus};
 use onefold_node_core::placement::{
     ChosenReplicas, Contents, Controller, Observation, Plan, World,
 };
+use onefold_records::schema;
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use onefold_types::{GroupId, NodeId};
 use onefold_worker::Worker;
@@ -122,7 +123,7 @@ async fn round(
     };
     let is_sizing = term.rounds.is_multiple_of(SIZE_ROUNDS);
     let contents = if is_sizing { contents(placement, &world).await } else { Contents::default() };
-    let is_parity_damaged = damaged.iter().any(|record| record.key == counts::PARITY_KEY);
+    let is_parity_damaged = damaged.iter().any(|record| record.key == schema::PARITY.key);
     if let Some(parity) = contents.parity
         && (is_parity_damaged || replicas.as_ref().is_some_and(|chosen| chosen.parity != parity))
         && let Err(error) = counts::write_parity(member, parity).await

@@ -1,10 +1,5 @@
 //! The numbers of replicas that operators have chosen for keyspaces, or by the codes of buckets.
 //!
-//! ```text
-//! replicas/<keyspace>   the number, as text
-//! parity                the most parity fragments of any bucket's code, as the controller has last found it
-//! ```
-//!
 //! The former stand beside the catalog because they belong to the keyspace and not to its nodes: backups and a
 //! standby carry them along.
 //!
@@ -14,21 +9,23 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use onefold_admin::{REPLICA_COUNTS, SetKeyspaceReplicas};
-use onefold_kv::{DeleteRangeRequest, KeyValue, Kv, KvError, PutRequest, RangeRequest};
+use onefold_kv::KvError;
 use onefold_node_core::catalog::{DEFAULT_NAME, change};
 use onefold_node_core::grants::is_reserved;
 use onefold_node_core::placement::{ChosenReplicas, World};
+use onefold_records::Consistency::Serializable;
+use onefold_records::{Record, Stored, Table, schema};
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::Feature;
 
 use super::Placement;
 use super::keyspaces::CatalogError;
-use crate::damaged::{DamagedRecord, number};
+use crate::damaged::DamagedRecord;
 use crate::level::unavailable;
 use crate::member::Membership;
 
-const PREFIX: &str = "replicas/";
-pub(super) const PARITY_KEY: &str = "parity";
+const COUNTS: Table<u8> = schema::REPLICA_COUNTS.of();
+const PARITY: Record<usize> = schema::PARITY.of();
 
 /// What was chosen, by this node's replica; nothing while the cluster's level fixes the numbers.
 ///
@@ -44,10 +41,8 @@ pub(super) async fn read(
     if !member.level.has(Feature::ReplicaCounts) {
         return Ok(None);
     }
-    let request = RangeRequest { serializable: true, ..RangeRequest::prefix(PREFIX) };
-    let counts = member.system.range(request).await?;
-    let request = RangeRequest { serializable: true, ..RangeRequest::key(PARITY_KEY) };
-    let parity = member.system.range(request).await?;
+    let counts = COUNTS.list(&member.system, Serializable).await?;
+    let parity = PARITY.get(&member.system, Serializable).await?;
 
     let catalog = member.catalog.get();
     let present = |name: &str| {
@@ -56,13 +51,13 @@ pub(super) async fn read(
         let holders = world.placed.get(&keyspace.group).unwrap_or(&keyspace.members);
         Some(chosen.unwrap_or_else(|| count_for(holders.len())))
     };
-    let keyspaces = of_keyspaces(&counts.kvs, present, damaged);
-    let parity = match parity.kvs.first().map(|record| number::<usize>(&record.value)) {
+    let keyspaces = of_keyspaces(&counts, present, damaged);
+    let parity = match parity.map(|record| record.value) {
         None => 0,
         Some(Some(parity)) => parity,
         Some(None) => {
             let remedy = "it is written anew when all groups of the namespace have answered";
-            damaged.push(DamagedRecord::new(PARITY_KEY.as_bytes(), remedy));
+            damaged.push(DamagedRecord::new(schema::PARITY.key, remedy));
             before.map_or_else(|| parity_survived(world), |before| before.parity)
         }
     };
@@ -71,14 +66,14 @@ pub(super) async fn read(
 
 /// `present` gives the number that stands in for a damaged one, unless there is no such keyspace.
 fn of_keyspaces(
-    records: &[KeyValue],
+    records: &[Stored<u8>],
     present: impl Fn(&str) -> Option<u8>,
     damaged: &mut Vec<DamagedRecord>,
 ) -> BTreeMap<String, u8> {
     let mut counts = BTreeMap::new();
     for record in records {
-        let name = String::from_utf8_lossy(&record.key[PREFIX.len()..]).into_owned();
-        let stored = number::<u8>(&record.value).filter(|count| REPLICA_COUNTS.contains(count));
+        let name = COUNTS.name_of(record).to_owned();
+        let stored = record.value.filter(|count| REPLICA_COUNTS.contains(count));
         if let Some(count) = stored {
             counts.insert(name, count);
         } else if let Some(count) = present(&name) {
@@ -105,13 +100,12 @@ fn parity_survived(world: &World) -> usize {
 
 /// Records it, so that a new controller gives up no replica while a group cannot be asked.
 pub(super) async fn write_parity(member: &Membership, parity: usize) -> Result<(), KvError> {
-    member.system.put(PutRequest::new(PARITY_KEY, parity.to_string())).await.map(drop)
+    PARITY.set(&member.system, &parity).await
 }
 
 /// Forgets the number of a keyspace that is deleted, so that the next one of its name does not inherit it.
 pub(super) async fn forget(member: &Membership, name: &str) -> Result<(), RemoteError> {
-    let request = DeleteRangeRequest::key(format!("{PREFIX}{name}"));
-    member.system.delete_range(request).await.map(drop).map_err(unavailable)
+    COUNTS.record(name).remove(&member.system).await.map(drop).map_err(unavailable)
 }
 
 pub(super) fn register(placement: &Arc<Placement>, router: &mut Router) {
@@ -134,8 +128,7 @@ async fn set(member: &Membership, name: &str, count: u8) -> Result<(), RemoteErr
     member.level.require(Feature::ReplicaCounts, "choosing the number of replicas").await?;
     let catalog = member.catalog.read().await?;
     change::serving(&catalog, name).map_err(CatalogError::Refused)?;
-    let request = PutRequest::new(format!("{PREFIX}{name}"), count.to_string());
-    member.system.put(request).await.map(drop).map_err(unavailable)
+    COUNTS.record(name).set(&member.system, &count).await.map_err(unavailable)
 }
 
 #[cfg(test)]
@@ -144,11 +137,11 @@ mod tests {
 
     #[test]
     fn a_keyspace_whose_number_is_damaged_keeps_its_replicas() {
-        let stored = [("sound", "5"), ("text", "five"), ("zero", "0"), ("deleted", "")];
-        let records = stored.map(|(name, value)| KeyValue {
-            key: format!("{PREFIX}{name}").into(),
-            value: value.into(),
-            ..KeyValue::default()
+        let stored = [("sound", Some(5)), ("text", None), ("zero", Some(0)), ("deleted", None)];
+        let records = stored.map(|(name, value)| Stored {
+            key: COUNTS.record(name).key().to_owned(),
+            revision: Default::default(),
+            value,
         });
         let mut damaged = Vec::new();
         let present = |name: &str| (name != "deleted").then_some(7_u8);

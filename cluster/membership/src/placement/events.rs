@@ -1,19 +1,18 @@
 //! The log of events: a ring of records in the system keyspace, which the controller writes.
-//!
-//! ```text
-//! events/<slot>   the event's number and the event, as JSON; the slot is that number modulo EVENTS_MAX
-//! ```
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use onefold_admin::{ClusterEvent, GetEvents};
-use onefold_kv::{Kv, KvError, Operation, PutRequest, RangeRequest, TxnRequest};
+use onefold_kv::{Kv, KvError, Operation, TxnRequest};
+use onefold_records::Consistency::{self, Linearizable, Serializable};
+use onefold_records::{Table, schema};
 use onefold_transport::{RemoteCode, RemoteError, Router};
 
 use crate::member::Membership;
 
-const PREFIX: &str = "events/";
+/// Each event with its number. The name of its record is that number modulo [`EVENTS_MAX`].
+const EVENTS: Table<(u64, ClusterEvent)> = schema::EVENTS.of();
 
 /// Events that are kept.
 const EVENTS_MAX: usize = 1_000;
@@ -41,15 +40,14 @@ impl EventLog {
         while !self.unwritten.is_empty() {
             let next = match self.next {
                 Some(next) => next,
-                None => read(member, false).await?.last().map_or(0, |(number, _)| number + 1),
+                None => {
+                    read(member, Linearizable).await?.last().map_or(0, |(number, _)| number + 1)
+                }
             };
             self.next = Some(next);
-            let put = |record: (u64, &ClusterEvent)| {
-                let value = serde_json::to_vec(&record).expect("plain data always serializes");
-                Operation::Put(PutRequest::new(
-                    format!("{PREFIX}{}", record.0 % EVENTS_MAX as u64),
-                    value,
-                ))
+            let put = |(number, event): (u64, &ClusterEvent)| {
+                let slot = EVENTS.record(number % EVENTS_MAX as u64);
+                Operation::Put(slot.put(&(number, event.clone())))
             };
             let success: Vec<_> =
                 (next..).zip(&self.unwritten).take(EVENTS_AT_ONCE).map(put).collect();
@@ -65,21 +63,19 @@ impl EventLog {
 /// The events with their numbers, the oldest first. One that does not decode is left out.
 async fn read(
     member: &Membership,
-    serializable: bool,
+    consistency: Consistency,
 ) -> Result<Vec<(u64, ClusterEvent)>, KvError> {
-    let found =
-        member.system.range(RangeRequest { serializable, ..RangeRequest::prefix(PREFIX) }).await?;
-    let mut events: Vec<(u64, _)> =
-        found.kvs.iter().filter_map(|it| serde_json::from_slice(&it.value).ok()).collect();
+    let mut events = EVENTS.values(&member.system, consistency).await?;
     events.sort_by_key(|(number, _)| *number);
     Ok(events)
 }
 
 /// The events by the nearest replica, the oldest first.
 pub(super) async fn logged(member: &Membership) -> Result<Vec<ClusterEvent>, KvError> {
-    let mut events = Vec::from_iter(read(member, true).await?.into_iter().map(|(_, event)| event));
+    let mut events =
+        Vec::from_iter(read(member, Serializable).await?.into_iter().map(|(_, event)| event));
     // Moves of buckets are logged some seconds late.
-    events.sort_by_key(|it| it.time);
+    events.sort_by_key(|event| event.time);
     Ok(events)
 }
 

@@ -1,25 +1,24 @@
 //! Announced maintenance: a node keeps its seats and its chunks until it ends, however long it is silent.
-//!
-//! ```text
-//! maintenance/<node>   when it ends, in milliseconds since 1970
-//! ```
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_admin::{Maintenance, NodeState, SetMaintenance};
-use onefold_kv::{Kv, KvError, PutRequest, RangeRequest};
+use onefold_kv::KvError;
 use onefold_node_core::registry::ChangeRefused;
+use onefold_records::Consistency::Serializable;
+use onefold_records::{Table, schema};
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::{GroupId, NodeId, Timestamp};
 
 use super::wall_time;
-use crate::damaged::{DamagedRecord, number};
+use crate::damaged::DamagedRecord;
 use crate::error::MembershipError;
+use crate::level::unavailable;
 use crate::member::Membership;
 
-const PREFIX: &str = "maintenance/";
+const ENDS: Table<u64> = schema::MAINTENANCE.of();
 
 /// Well below the 5 s for which a node has to be silent before its chunks are copied.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -47,13 +46,12 @@ pub(super) async fn read(
     member: &Membership,
     damaged: &mut Vec<DamagedRecord>,
 ) -> Result<BTreeMap<NodeId, Timestamp>, KvError> {
-    let request = RangeRequest { serializable: true, ..RangeRequest::prefix(PREFIX) };
-    let found = member.system.range(request).await?;
+    let records = ENDS.list(&member.system, Serializable).await?;
     let registry = member.registry.get();
     let mut ends = BTreeMap::new();
-    for record in &found.kvs {
-        let Some(node) = number(&record.key[PREFIX.len()..]).map(NodeId) else { continue };
-        if let Some(until) = number(&record.value) {
+    for record in &records {
+        let Ok(node) = ENDS.name_of(record).parse().map(NodeId) else { continue };
+        if let Some(until) = record.value {
             ends.insert(node, Timestamp(until));
         } else if registry.state(node).is_some_and(NodeState::is_member) {
             let remedy = "announce or end it anew with `onefold node maintenance`";
@@ -76,10 +74,7 @@ pub(super) fn register(member: &Arc<Membership>, router: &mut Router) {
         let until = Timestamp(wall_time().get() + 1000 * seconds);
         // An end is stored as long past, since the controller's clock may be behind this one.
         let stored = if seconds == 0 { 0 } else { until.get() };
-        let written =
-            member.system.put(PutRequest::new(format!("{PREFIX}{node}"), stored.to_string())).await;
-        written
-            .map(|_| until)
-            .map_err(|error| RemoteError::new(RemoteCode::Unavailable, error.to_string()))
+        ENDS.record(node).set(&member.system, &stored).await.map_err(unavailable)?;
+        Ok(until)
     });
 }

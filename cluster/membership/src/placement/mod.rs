@@ -29,6 +29,7 @@ use onefold_admin::{
 };
 use onefold_node_core::placement::{Contents, World};
 use onefold_node_core::registry::Registry;
+use onefold_part::Part;
 use onefold_transport::{CallError, RemoteCode, RemoteError, Router};
 use onefold_types::{Feature, GroupId, NodeId, Timestamp};
 use parking_lot::Mutex;
@@ -85,19 +86,6 @@ pub struct Placement {
 }
 
 impl Placement {
-    /// Answers operators, and the controller on another node.
-    pub fn register(self: &Arc<Self>, router: &mut Router) {
-        nodes::register(self, router);
-        keyspaces::register(self, router);
-        deletion::register(self, router);
-        counts::register(self, router);
-        controller::register(self, router);
-        steps::register(self, router);
-        events::register(&self.member, router);
-        maintenance::register(&self.member, router);
-        rebalancing::register(&self.member, router);
-    }
-
     /// The status of one node. A node of 0.2.0 gives all of it, whatever the scope.
     ///
     /// # Errors
@@ -163,6 +151,20 @@ impl Placement {
             return self.local.keyspace_usage();
         }
         self.member.peers.ask::<GetKeyspaceUsage>(id, &(), STATUS_TIMEOUT).await.unwrap_or_default()
+    }
+}
+
+impl Part for Placement {
+    fn register(self: Arc<Self>, router: &mut Router) {
+        nodes::register(&self, router);
+        keyspaces::register(&self, router);
+        deletion::register(&self, router);
+        counts::register(&self, router);
+        controller::register(&self, router);
+        steps::register(&self, router);
+        events::register(&self.member, router);
+        maintenance::register(&self.member, router);
+        rebalancing::register(&self.member, router);
     }
 }
 

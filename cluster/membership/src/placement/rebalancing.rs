@@ -1,22 +1,21 @@
 //! The operator's switch for moves that make no data safer: of chunks, buckets and replicas of groups.
-//!
-//! ```text
-//! rebalancing/paused   1 while they are paused, else 0 or absent
-//! ```
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_admin::PauseRebalancing;
-use onefold_kv::{Kv, KvError, PutRequest, RangeRequest};
-use onefold_transport::{RemoteCode, RemoteError, Router};
+use onefold_kv::KvError;
+use onefold_records::Consistency::Serializable;
+use onefold_records::{Record, schema};
+use onefold_transport::Router;
 use onefold_types::{Feature, GroupId};
 use onefold_worker::Worker;
 
 use crate::damaged::DamagedRecord;
+use crate::level::unavailable;
 use crate::member::Membership;
 
-const KEY: &str = "rebalancing/paused";
+const PAUSED: Record<u8> = schema::REBALANCING_PAUSED.of();
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -45,14 +44,12 @@ pub(super) async fn read(
     member: &Membership,
     damaged: &mut Vec<DamagedRecord>,
 ) -> Result<bool, KvError> {
-    let request = RangeRequest { serializable: true, ..RangeRequest::key(KEY) };
-    let found = member.system.range(request).await?;
-    let Some(record) = found.kvs.first() else { return Ok(false) };
-    if record.value != "0" && record.value != "1" {
+    let Some(record) = PAUSED.get(&member.system, Serializable).await? else { return Ok(false) };
+    if !matches!(record.value, Some(0 | 1)) {
         let remedy = "run `onefold rebalance resume` or `onefold rebalance pause`";
         damaged.push(DamagedRecord::new(&record.key, remedy));
     }
-    Ok(record.value != "0")
+    Ok(record.value != Some(0))
 }
 
 pub(super) fn register(member: &Arc<Membership>, router: &mut Router) {
@@ -60,10 +57,6 @@ pub(super) fn register(member: &Arc<Membership>, router: &mut Router) {
         if is_paused {
             member.level.require(Feature::RebalancingPause, "pausing of rebalancing").await?;
         }
-        let written =
-            member.system.put(PutRequest::new(KEY, u8::from(is_paused).to_string())).await;
-        written
-            .map(drop)
-            .map_err(|error| RemoteError::new(RemoteCode::Unavailable, error.to_string()))
+        PAUSED.set(&member.system, &u8::from(is_paused)).await.map_err(unavailable)
     });
 }

@@ -19,6 +19,7 @@ use onefold_kv::{
     PutRequest, RangeRequest, TxnRequest, WatchRequest,
 };
 use onefold_node_core::records::{Change, Record, Records};
+use onefold_records::schema;
 use onefold_records::{Applied, Follower, follow};
 use onefold_transport::{RemoteCode, RemoteError};
 use onefold_types::{Feature, Revision};
@@ -27,9 +28,6 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use self::copy::{Journal, apply_events, apply_put};
-
-/// Where the system keyspace has the cluster's level.
-pub const LEVEL_KEY: &str = "cluster/level";
 
 /// How long a read waits for the watch to bring the latest change, before it fetches the whole set.
 const WATCH_LAG_MAX: Duration = Duration::from_millis(250);
@@ -179,7 +177,8 @@ impl<R: Record> WatchedRecords<R> {
             return Ok((records, Compared::NextKey));
         }
         // The level is read first, so the set has all that older nodes wrote before it was raised.
-        let found = self.kv.range(RangeRequest::key(LEVEL_KEY)).await.map_err(kv_error::<R>)?;
+        let found =
+            self.kv.range(RangeRequest::key(schema::LEVEL.key)).await.map_err(kv_error::<R>)?;
         let level = found.kvs.first().and_then(|it| str::from_utf8(&it.value).ok()?.parse().ok());
         let (records, _) = self.fetch().await?;
         if level < Some(Feature::GuardedRecords.level()) {

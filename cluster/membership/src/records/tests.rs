@@ -67,7 +67,9 @@ async fn add(pets: &WatchedRecords<Pet>, name: &str) {
 }
 
 async fn raise_level(kv: &dyn Kv) {
-    kv.put(PutRequest::new(LEVEL_KEY, Feature::GuardedRecords.level().to_string())).await.unwrap();
+    kv.put(PutRequest::new(schema::LEVEL.key, Feature::GuardedRecords.level().to_string()))
+        .await
+        .unwrap();
 }
 
 #[test]
@@ -154,4 +156,19 @@ async fn no_change_is_made_on_a_state_that_another_node_has_changed() {
     add(&theirs, "b").await;
     add(&ours, "c").await;
     assert_eq!(theirs.read().await.unwrap().all["c"].tag, 18);
+}
+
+/// The cores name these keys themselves, since they cannot depend on the schema.
+#[test]
+fn the_schema_has_the_keys_of_the_cores() {
+    use onefold_node_core::catalog::KeyspaceRecord;
+    use onefold_node_core::placement::assignments::Assignment;
+    use onefold_node_core::registry::NodeRecord;
+
+    fn keys<R: Record>() -> [&'static str; 2] {
+        [R::PREFIX, R::NEXT_KEY]
+    }
+    assert_eq!(keys::<NodeRecord>(), [schema::NODES.prefix, schema::NEXT_NODE.key]);
+    assert_eq!(keys::<KeyspaceRecord>(), [schema::KEYSPACES.prefix, schema::NEXT_KEYSPACE.key]);
+    assert_eq!(keys::<Assignment>(), [schema::ASSIGNMENTS.prefix, schema::NEXT_ASSIGNMENT.key]);
 }

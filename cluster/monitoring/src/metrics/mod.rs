@@ -1,31 +1,26 @@
-//! A node's metrics. Each file collects those of one subject, from that subject's status alone.
+//! A node's metrics. Each file collects those of one subject, from that subject's status alone. A
+//! [`Part`] collects its own.
 //!
 //! A name ends in its unit; only counters end in `_total`. Released names, types and labels never
 //! change. `docs/metrics.md` lists them all, and a test keeps that list true.
 
-mod accounts;
-mod backup;
 mod delays;
 mod disks;
 mod file_check;
 mod files;
 mod identity;
-mod images;
 mod imports;
 mod journals;
-mod kms;
 mod kv;
 mod log;
 mod mounts;
 mod node;
-mod notifications;
 mod packing;
 mod placement;
 mod redundancy;
 mod replica;
 mod s3;
 mod services;
-mod standby;
 #[cfg(test)]
 mod tests;
 mod transport;
@@ -34,30 +29,25 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use onefold_accounts::{AccountMetrics, Accounts};
 use onefold_admin::doctor::Disk;
 use onefold_admin::{
-    AllServiceDetails, BackupSchedule, ImportProgress, KeyspaceUsage, Ownerless, PlacementStatus,
-    ServiceReport, SlowPart,
+    AllServiceDetails, ImportProgress, KeyspaceUsage, Ownerless, PlacementStatus, ServiceReport,
+    SlowPart,
 };
-use onefold_backup::scheduler::Scheduler;
 use onefold_files::repairs::PatrolMetrics;
 use onefold_files::storage::Redundancy;
 use onefold_files::{DiskInfo, FilesDurations, FilesMetrics, JournalMetrics, MountMetrics};
-use onefold_image::server::ImageServer;
-use onefold_keyring::{KeyringMetrics, NodeKeyring};
 use onefold_kv::RelayStatus;
 use onefold_log::LogStatus;
 use onefold_membership::placement::{LocalNode, Placement};
-use onefold_metrics::{Scrape, process};
+use onefold_metrics::{Scope, Scrape, process};
 use onefold_oidc::IdentityMetrics;
+use onefold_part::Part;
 use onefold_replica::{GroupStatus, HostMetrics};
 use onefold_s3::Traffic;
 use onefold_services::ServicesNode;
-use onefold_standby::StandbyServer;
 use onefold_transport::TransportStatus;
 use onefold_types::{ClusterTime, DurationCounts, GroupId, NodeId};
-use onefold_webhooks::{WebhookMetrics, Webhooks};
 
 use crate::details::Details;
 use crate::imports::Imports;
@@ -78,24 +68,14 @@ pub struct Metrics {
     pub slow: Arc<SlowWatch>,
     /// What the controller sees.
     pub placement: Arc<Placement>,
-    /// The schedule of backups.
-    pub backups: Arc<Scheduler>,
-    /// The replication from or to another site.
-    pub standby: Arc<StandbyServer>,
-    /// What backups and standbys read.
-    pub images: Arc<ImageServer>,
     /// When its certificates expire.
     pub certificate_expiry: CertificateExpiry,
     /// Its S3 requests.
     pub s3: Arc<Traffic>,
-    /// What accounts use, and may use.
-    pub accounts: Arc<Accounts>,
-    /// What it sends to webhooks.
-    pub webhooks: Arc<Webhooks>,
     /// What imports have told it.
     pub imports: Arc<Imports>,
-    /// Its named keys.
-    pub keyring: Arc<NodeKeyring>,
+    /// The parts that collect metrics of their own.
+    pub parts: Vec<Arc<dyn Part>>,
     /// Its clients of identity providers.
     pub providers: Arc<onefold_oidc::Clients>,
     /// Its peer port.
@@ -105,12 +85,22 @@ pub struct Metrics {
 impl Metrics {
     /// The `onefold_` metrics, for the etcd port, which adds those of the process itself.
     pub fn render(&self) -> String {
-        render(&self.read())
+        self.scrape().encode()
     }
 
     /// The `onefold_` and `process_` metrics, for the HTTP port and the support bundle.
     pub fn render_with_process(&self) -> String {
-        render_with_process(&self.read())
+        let mut scrape = self.scrape();
+        process::collect(&mut scrape.root());
+        scrape.encode()
+    }
+
+    fn scrape(&self) -> Scrape {
+        collect(&self.read(), &|scope| {
+            for part in &self.parts {
+                part.collect_metrics(scope);
+            }
+        })
     }
 
     fn read(&self) -> Reading {
@@ -148,10 +138,7 @@ impl Metrics {
             mounts: files.mount_metrics(),
             file_durations: files.durations(),
             s3: Arc::clone(&self.s3),
-            accounts: self.accounts.metrics(),
-            webhooks: self.webhooks.metrics(),
             imports: self.imports.list(Instant::now()),
-            keyring: self.keyring.metrics(),
             identity: self.providers.metrics(),
             services: services.as_ref().map(ServicesNode::running).unwrap_or_default(),
             service_details: services.as_ref().map(ServicesNode::own_details).unwrap_or_default(),
@@ -160,9 +147,6 @@ impl Metrics {
                 .map(ServicesNode::request_durations)
                 .unwrap_or_default(),
             compilations: services.as_ref().map_or(0, ServicesNode::compilations_total),
-            backups: self.backups.schedule(),
-            standby: self.standby.status(),
-            image_entries_read: self.images.entries_read(),
             is_forced: self.details.forced().is_some(),
             ownerless: self.details.ownerless(),
             placement: self.placement.last_round.lock().clone(),
@@ -210,10 +194,7 @@ struct Reading {
     mounts: MountMetrics,
     file_durations: FilesDurations,
     s3: Arc<Traffic>,
-    accounts: AccountMetrics,
-    webhooks: WebhookMetrics,
     imports: Vec<ImportProgress>,
-    keyring: KeyringMetrics,
     identity: IdentityMetrics,
     /// The services that this node is the primary of.
     services: Vec<(String, ServiceReport)>,
@@ -221,10 +202,6 @@ struct Reading {
     /// The services whose port is open on this node.
     service_durations: Vec<(String, DurationCounts)>,
     compilations: u64,
-    backups: Option<BackupSchedule>,
-    /// The cluster's role as a primary or a standby.
-    standby: Option<onefold_standby::api::Status>,
-    image_entries_read: u64,
     /// Whether the cluster came from `--force-new-cluster`.
     is_forced: bool,
     ownerless: Ownerless,
@@ -236,17 +213,7 @@ struct Reading {
     outbound: Arc<TransportStatus>,
 }
 
-fn render(reading: &Reading) -> String {
-    collect(reading).encode()
-}
-
-fn render_with_process(reading: &Reading) -> String {
-    let mut scrape = collect(reading);
-    process::collect(&mut scrape.root());
-    scrape.encode()
-}
-
-fn collect(reading: &Reading) -> Scrape {
+fn collect(reading: &Reading, collect_parts: &dyn Fn(&mut Scope)) -> Scrape {
     let mut scrape = Scrape::default();
     let mut root = scrape.root();
     let mut onefold = root.prefixed("onefold");
@@ -282,20 +249,11 @@ fn collect(reading: &Reading) -> Scrape {
     disks::collect(scope, &reading.chunk_disks);
     delays::collect(scope, &reading.slow, &reading.probes, reading.is_rebalancing_paused);
     s3::collect(scope, &reading.s3);
-    accounts::collect(scope, &reading.accounts);
-    notifications::collect(scope, &reading.webhooks);
     imports::collect(scope, &reading.imports);
-    kms::collect(scope, &reading.keyring);
     identity::collect(scope, &reading.identity);
     services::collect(scope, &reading.services, reading.compilations);
     services::collect_programs(scope, &reading.service_details);
     services::collect_requests(scope, &reading.service_durations);
-    if let Some(schedule) = &reading.backups {
-        backup::collect(scope, schedule, reading.node);
-    }
-    images::collect(scope, reading.image_entries_read);
-    if let Some(status) = &reading.standby {
-        standby::collect(scope, status);
-    }
+    collect_parts(scope);
     scrape
 }

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use onefold_accounts::AccountMetrics;
 use onefold_replica::{GroupMetrics, MemberProgress, ProgressMode, Role};
 use onefold_types::{GroupId, LogIndex, Term};
+use onefold_webhooks::WebhookMetrics;
 
 use super::*;
 
@@ -33,6 +35,27 @@ fn accounts_with_all_limits() -> AccountMetrics {
         limits: vec![(anna.clone(), limits)],
         stored: vec![(anna, Default::default())],
     }
+}
+
+/// The page of a node whose parts have every number too.
+fn render(reading: &Reading) -> String {
+    let webhooks = WebhookMetrics { deliveries: vec![Default::default()], ..Default::default() };
+    let standby = serde_json::from_value(serde_json::json!({
+            "cluster": 1, "now": 9, "is_halted": false, "standbys": [{ "cluster": 3, "holds": 8 }],
+            "following": {
+                "primary": 2, "addresses": [], "phase": "following", "lag_ms": 1, "interval_ms": 1, "lag_max_ms": 3
+            },
+        }))
+        .expect("a status");
+    let collect_parts = |scope: &mut Scope| {
+        onefold_accounts::metrics::collect(scope, &accounts_with_all_limits());
+        onefold_webhooks::metrics::collect(scope, &webhooks);
+        onefold_keyring::metrics::collect(scope, &Default::default());
+        onefold_backup::metrics::collect(scope, &Default::default(), reading.node);
+        onefold_image::metrics::collect(scope, 0);
+        onefold_standby::metrics::collect(scope, &standby);
+    };
+    collect(reading, &collect_parts).encode()
 }
 
 /// A node on which every number exists.
@@ -95,7 +118,8 @@ fn reading() -> Reading {
             "classes": [{ "storage": "auto", "code": "2+2", "target": "4+2", "bytes": 1 }],
             "unavailable_chunks": 0,
             "problems": [],
-        })).unwrap(),
+        }))
+        .unwrap(),
         degraded_reads: 0,
         journals: Default::default(),
         direct_read_bytes: 0,
@@ -113,25 +137,16 @@ fn reading() -> Reading {
         subscriptions: vec![(GroupId(78), RelayStatus { watches: 9, ..RelayStatus::default() })],
         files: FilesMetrics { chunks_short: 4, ..FilesMetrics::default() },
         services: vec![("bank".to_owned(), ServiceReport::default())],
-file_durations: FilesDurations::default(),
-s3: Arc::default(),
-        accounts: accounts_with_all_limits(),
+        file_durations: FilesDurations::default(),
+        s3: Arc::default(),
         imports: Vec::new(),
-        webhooks: WebhookMetrics { deliveries: vec![Default::default()], ..Default::default() },
-        keyring: KeyringMetrics::default(),
-        identity: IdentityMetrics { providers: vec![("corp".to_owned(), true)], ..Default::default() },
+        identity: IdentityMetrics {
+            providers: vec![("corp".to_owned(), true)],
+            ..Default::default()
+        },
         service_details,
         service_durations: vec![("bank".to_owned(), DurationCounts::default())],
         compilations: 1,
-        backups: Some(BackupSchedule::default()),
-image_entries_read: 0,
-        standby: serde_json::from_value(serde_json::json!({
-            "cluster": 1, "now": 9, "is_halted": false, "standbys": [{ "cluster": 3, "holds": 8 }],
-            "following": {
-                "primary": 2, "addresses": [], "phase": "following", "lag_ms": 1, "interval_ms": 1, "lag_max_ms": 3
-            },
-        }))
-        .expect("a status"),
         placement: Some(Arc::default()),
         is_forced: true,
         ownerless,
@@ -206,14 +221,15 @@ fn names_follow_the_conventions_of_prometheus() {
 fn the_document_lists_every_metric_as_the_page_shows_it() {
     let page = render(&reading());
     let row = |(name, kind, help)| format!("| `{name}` | {kind} | {help} |");
-    let expected = families(&page).into_iter().map(row).collect::<Vec<_>>().join("\n");
+    let expected = BTreeSet::from_iter(families(&page).into_iter().map(row));
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/metrics.md");
     let document = std::fs::read_to_string(path).expect("the document exists");
     // The etcd port has a page of its own.
     let is_listed =
         |line: &&str| line.starts_with("| `onefold_") && !line.starts_with("| `onefold_etcd_");
-    let found = document.lines().filter(is_listed).collect::<Vec<_>>().join("\n");
-    assert!(found == expected, "docs/metrics.md should hold these rows:\n{expected}");
+    let found = BTreeSet::from_iter(document.lines().filter(is_listed).map(str::to_owned));
+    let differing = Vec::from_iter(found.symmetric_difference(&expected));
+    assert!(differing.is_empty(), "only the page or only docs/metrics.md has: {differing:#?}");
 }
 
 #[test]

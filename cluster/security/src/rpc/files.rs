@@ -4,19 +4,15 @@ use std::collections::BTreeMap;
 
 use onefold_authz::Action::{Delete, Read, Write};
 use onefold_authz::{Action, Actor, Resource, s3};
-use onefold_cipher::Key;
 use onefold_files::methods::*;
 use onefold_files::vouchers::Issuer;
 use onefold_files::{FilePath, Request, Response, WriteTarget};
-use onefold_kv::PutRequest;
+use onefold_records::schema;
 use onefold_transport::{EncodedAnswer, Method, PendingCall, RemoteCode, RemoteError};
 
 use super::{Answer, UserCall};
 use crate::authorizer::BucketRules;
-use crate::to_remote;
-use crate::tokens::put_first;
-
-const SECRET_KEY: &str = "security/voucher-secret";
+use crate::{secrets, to_remote};
 
 /// One thing that a request has to be allowed.
 #[derive(Clone, Copy)]
@@ -322,18 +318,8 @@ impl UserCall<'_> {
 
     /// Issues and checks this user's capability tokens.
     pub(super) async fn issuer(&self) -> Result<Issuer, RemoteError> {
-        let agree = async || {
-            let stored =
-                put_first(self.control, PutRequest::new(SECRET_KEY, Key::random().reveal()))
-                    .await?;
-            let damaged = || {
-                RemoteError::new(
-                    RemoteCode::Internal,
-                    "the secret for capability tokens is damaged",
-                )
-            };
-            stored.and_then(|it| Key::parse(&it.value)).ok_or_else(damaged)
-        };
+        let record = schema::VOUCHER_SECRET.of();
+        let agree = || secrets::obtain(&self.control.system, &record);
         Ok(Issuer::new(self.capability_secret.get_or_try_init(agree).await?, &self.user.name))
     }
 }

@@ -17,8 +17,9 @@ use onefold_admin::{ClusterReport, PlacementStatus, ReportParts, ServiceState, W
 use onefold_client::{CallError, Client, ClientError};
 use onefold_files::mount::MountInfo;
 use onefold_image::Cluster;
-use onefold_image::records::{UNFINISHED, Unfinished};
+use onefold_image::records::Unfinished;
 use onefold_kv::RangeRequest;
+use onefold_records::schema;
 use onefold_transport::RemoteError;
 use tokio::time::timeout;
 
@@ -96,7 +97,8 @@ fn missing(error: &RemoteError) -> anyhow::Error {
 /// False where that cannot be found out at once.
 async fn has_unfinished_restore(client: &Client) -> bool {
     let cluster = Cluster::new(client.any_node().clone());
-    let note = RangeRequest { serializable: true, ..RangeRequest::key(UNFINISHED) };
+    let note =
+        RangeRequest { serializable: true, ..RangeRequest::key(schema::UNFINISHED_LOAD.key) };
     let Ok(Ok(found)) = timeout(Duration::from_secs(2), cluster.system().range(note)).await else {
         return false;
     };

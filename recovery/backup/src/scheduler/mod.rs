@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::{Error, Repository, coverage, next_run};
+use crate::{Error, Repository, coverage, metrics, next_run};
 use futures::future::join_all;
 use onefold_admin::{
     BackupCoverage, BackupFailure, BackupList, BackupPlan, BackupSchedule, BackupSuccess,
@@ -18,27 +18,25 @@ use onefold_admin::{
 };
 use onefold_authz::{Authorizer, Principal, Request};
 use onefold_cipher::Key;
-use onefold_kv::{
-    DeleteRangeRequest, Kv, KvError, Operation, PutRequest, RangeRequest, TxnRequest,
-};
+use onefold_kv::{Kv, KvError, Operation, RangeRequest, TxnRequest};
 use onefold_membership::Membership;
+use onefold_metrics::Scope;
+use onefold_part::{Part, Workers};
+use onefold_records::Consistency::{self, Linearizable, Serializable};
+use onefold_records::{Record, schema};
 use onefold_transport::{CallError, RemoteCode, RemoteError, Router, methods};
 use onefold_types::tagged::Tagged;
 use onefold_types::{ClusterTime, Feature, NodeId, Revision, Timestamp};
-use onefold_worker::Worker;
+use onefold_worker::{Priority, Worker};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use self::packers::LocalPacker;
 
-const PREFIX: &str = "backup/";
-const SCHEDULE: &str = "backup/schedule";
-/// Who set the schedule. Beside its record, which earlier releases rewrite and send to each other.
-const OWNER: &str = "backup/owner";
-/// The number of the node that makes a backup, under a lease.
-const RUNNING: &str = "backup/running";
-/// Exists while the newest backup in the target is damaged.
-const DAMAGED: &str = "backup/damaged";
+const SCHEDULE: Record<StoredSchedule> = schema::BACKUP_SCHEDULE.of();
+const OWNER: Record<Owner> = schema::BACKUP_OWNER.of();
+const RUNNING: Record<u64> = schema::BACKUP_RUNNING.of();
+const DAMAGED: Record<String> = schema::BACKUP_DAMAGED.of();
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
@@ -49,12 +47,12 @@ const BACKUPS_LISTED_MAX: usize = 30;
 
 methods! {
     /// Has a node open the target of a schedule; answers why it cannot.
-    443 TryTarget "backup.try_target" Record => Option<String>, Peer on Cluster;
+    443 TryTarget "backup.try_target" StoredSchedule => Option<String>, Peer on Cluster;
 }
 
 /// What is stored, as JSON.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Record {
+struct StoredSchedule {
     plan: BackupPlan,
     /// The repository that was in the target when the schedule was set.
     repository: Option<String>,
@@ -73,7 +71,7 @@ struct Owner {
 
 /// The schedule at one revision.
 struct Found {
-    record: Record,
+    record: StoredSchedule,
     /// Of the record's last change.
     revision: Revision,
     running_on: Option<NodeId>,
@@ -99,7 +97,7 @@ pub struct Scheduler {
 }
 
 impl Scheduler {
-    /// A scheduler that does nothing until it is [run](Self::run).
+    /// A scheduler that does nothing until its worker runs.
     pub fn new(
         member: Arc<Membership>,
         authorizer: Option<Arc<dyn Authorizer>>,
@@ -114,34 +112,6 @@ impl Scheduler {
             is_target_lost: false.into(),
             packer,
         }
-    }
-
-    /// Answers `onefold backup schedule`.
-    pub fn register(&self, router: &mut Router) {
-        let member = &self.member;
-        router.answer(GetBackupSchedule, member, async |member, ()| {
-            Ok(read(&member, false).await?.map(|found| found.schedule(now(&member))))
-        });
-        router
-            .answer(SetBackupSchedule, member, async |member, plan| set(&member, plan, None).await);
-        router.answer(RemoveBackupSchedule, member, async |member, ()| {
-            let removed = member.system.delete_range(DeleteRangeRequest::key(SCHEDULE)).await;
-            Ok(removed.map_err(unavailable)?.deleted > 0)
-        });
-        router.answer(ListBackups, member, async |member, ()| {
-            let Some(found) = read(&member, false).await? else {
-                return Ok(Tagged::new(&BackupList::default()));
-            };
-            let listed = tokio::time::timeout(TRY_TIMEOUT, found.record.list()).await;
-            let list =
-                listed.unwrap_or_else(|_| Err("it does not answer".into())).map_err(|why| {
-                    let reason = format!("cannot list {}: {why}", found.record.plan.target);
-                    RemoteError::new(RemoteCode::Unavailable, reason)
-                })?;
-            Ok(Tagged::new(&list))
-        });
-        router.answer_node(TryTarget, &(), async |(), _, record| Ok(record.open().await.err()));
-        self.packer.register(router);
     }
 
     /// The schedule as this node saw it last.
@@ -175,10 +145,10 @@ impl Scheduler {
     }
 
     /// Keeps up with the schedule, and makes its backups while this node leads. Never ends.
-    pub async fn run(&self, worker: &Worker) {
+    async fn run(&self, worker: &Worker) {
         let poll = async {
             loop {
-                if let Ok(found) = read(&self.member, true).await {
+                if let Ok(found) = read(&self.member, Serializable).await {
                     let runs =
                         |it: &Option<Found>| it.as_ref().is_some_and(|it| it.running_on.is_some());
                     let mut latest = self.latest.lock();
@@ -194,7 +164,50 @@ impl Scheduler {
     }
 }
 
-impl Record {
+impl Part for Scheduler {
+    fn register(self: Arc<Self>, router: &mut Router) {
+        let member = &self.member;
+        router.answer(GetBackupSchedule, member, async |member, ()| {
+            Ok(read(&member, Linearizable).await?.map(|found| found.schedule(now(&member))))
+        });
+        router
+            .answer(SetBackupSchedule, member, async |member, plan| set(&member, plan, None).await);
+        router.answer(RemoveBackupSchedule, member, async |member, ()| {
+            SCHEDULE.remove(&member.system).await.map_err(unavailable)
+        });
+        router.answer(ListBackups, member, async |member, ()| {
+            let Some(found) = read(&member, Linearizable).await? else {
+                return Ok(Tagged::new(&BackupList::default()));
+            };
+            let listed = tokio::time::timeout(TRY_TIMEOUT, found.record.list()).await;
+            let list =
+                listed.unwrap_or_else(|_| Err("it does not answer".into())).map_err(|why| {
+                    let reason = format!("cannot list {}: {why}", found.record.plan.target);
+                    RemoteError::new(RemoteCode::Unavailable, reason)
+                })?;
+            Ok(Tagged::new(&list))
+        });
+        router.answer_node(TryTarget, &(), async |(), _, record| Ok(record.open().await.err()));
+        self.packer.register(router);
+    }
+
+    fn plan_workers(self: Arc<Self>, workers: &mut Workers) {
+        workers.add_with(
+            Priority::Background,
+            "backup-schedule",
+            &self,
+            async |scheduler, worker| scheduler.run(&worker).await,
+        );
+    }
+
+    fn collect_metrics(&self, scope: &mut Scope) {
+        if let Some(schedule) = self.schedule() {
+            metrics::collect(scope, &schedule, self.member.id);
+        }
+    }
+}
+
+impl StoredSchedule {
     /// Never makes a repository: a folder that is not mounted must fail, not fill the node's disk.
     async fn open(&self) -> Result<Repository, String> {
         let repository = Repository::open(&self.plan.target, None, key(&self.plan)?.as_ref()).await;
@@ -233,15 +246,11 @@ impl Record {
         }
         Ok(list)
     }
-
-    fn put(&self) -> PutRequest {
-        PutRequest::new(SCHEDULE, serde_json::to_vec(self).expect("it has only text and numbers"))
-    }
 }
 
 impl Found {
     fn schedule(&self, now: Timestamp) -> BackupSchedule {
-        let Record { plan, since, last_success, last_failure, .. } = self.record.clone();
+        let StoredSchedule { plan, since, last_success, last_failure, .. } = self.record.clone();
         // What wrong clocks have dated in the future must not put off the next backup until then.
         let is_past = |time: &Timestamp| time.get() <= now.get() + ClusterTime::TOLERANCE_MS;
         let succeeded = last_success.as_ref().map(|success| success.began).filter(is_past);
@@ -274,21 +283,19 @@ fn unavailable(error: KvError) -> RemoteError {
     RemoteError::new(RemoteCode::Unavailable, error.to_string())
 }
 
-async fn read(member: &Membership, serializable: bool) -> Result<Option<Found>, RemoteError> {
-    let request = RangeRequest { serializable, ..RangeRequest::prefix(PREFIX) };
-    let found = member.system.range(request).await.map_err(unavailable)?.kvs;
-    let find = |key: &str| found.iter().find(|it| it.key == key.as_bytes());
-    let Some(stored) = find(SCHEDULE) else { return Ok(None) };
-    let corrupt = |_| {
+async fn read(member: &Membership, consistency: Consistency) -> Result<Option<Found>, RemoteError> {
+    let request = consistency.of(RangeRequest::prefix(schema::BACKUP.prefix));
+    let records = member.system.range(request).await.map_err(unavailable)?.kvs;
+    let Some(stored) = SCHEDULE.among(&records) else { return Ok(None) };
+    let corrupt = || {
         RemoteError::new(RemoteCode::Corrupt, "the schedule of backups cannot be read; set it anew")
     };
-    let record: Record = serde_json::from_slice(&stored.value).map_err(corrupt)?;
-    let owner = find(OWNER).map(|it| serde_json::from_slice::<Owner>(&it.value)).transpose();
-    let owner =
-        owner.map_err(corrupt)?.filter(|it| it.since == record.since).map(|it| it.principal);
-    let running_on = find(RUNNING).and_then(|it| serde_json::from_slice(&it.value).ok());
-    let is_damaged = find(DAMAGED).is_some();
-    Ok(Some(Found { record, revision: stored.mod_revision, running_on, owner, is_damaged }))
+    let record = stored.value.ok_or_else(corrupt)?;
+    let owner = OWNER.among(&records).map(|owner| owner.value.ok_or_else(corrupt)).transpose()?;
+    let owner = owner.filter(|owner| owner.since == record.since).map(|owner| owner.principal);
+    let running_on = RUNNING.among(&records).and_then(|holder| holder.value).map(NodeId);
+    let is_damaged = DAMAGED.among(&records).is_some();
+    Ok(Some(Found { record, revision: stored.revision, running_on, owner, is_damaged }))
 }
 
 /// Sets the schedule, which makes backups for as long as its owner is an administrator.
@@ -322,10 +329,11 @@ pub async fn set(
     });
     let opened = opened.await.map_err(|_| unusable(member.id, &"it does not answer"))?;
     let repository = opened.map_err(|error| unusable(member.id, &error))?.id().map(Into::into);
-    let before = read(member, false).await.ok().flatten().map(|found| found.record);
+    let before = read(member, Linearizable).await.ok().flatten().map(|found| found.record);
     let last_success =
         before.filter(|it| it.repository == repository).and_then(|it| it.last_success);
-    let record = Record { plan, repository, since: now(member), last_success, last_failure: None };
+    let record =
+        StoredSchedule { plan, repository, since: now(member), last_success, last_failure: None };
 
     let others = member.others();
     let tries = others.iter().map(|id| member.peers.ask::<TryTarget>(*id, &record, TRY_TIMEOUT));
@@ -339,11 +347,8 @@ pub async fn set(
             Ok(None) | Err(_) => {}
         }
     }
-    let owner = owner.map(|principal| {
-        let owner = serde_json::to_vec(&Owner { since: record.since, principal });
-        PutRequest::new(OWNER, owner.expect("it has only text and numbers"))
-    });
-    let success = owner.into_iter().chain([record.put()]).map(Operation::Put).collect();
+    let owner = owner.map(|principal| OWNER.put(&Owner { since: record.since, principal }));
+    let success = owner.into_iter().chain([SCHEDULE.put(&record)]).map(Operation::Put).collect();
     member
         .system
         .txn(TxnRequest { success, ..TxnRequest::default() })

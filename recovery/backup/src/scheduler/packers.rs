@@ -10,7 +10,7 @@ use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use onefold_types::NodeId;
 use parking_lot::Mutex;
 
-use super::Record;
+use super::StoredSchedule;
 use crate::batch::{BATCH_BYTES, Batch, Packers, ReadBatch};
 use crate::piece::{Digest, Piece};
 
@@ -22,7 +22,7 @@ const SHARED_BYTES_PER_SECOND_MIN: u64 = 4 * BATCH_BYTES;
 
 methods! {
     /// Has a node read a batch for the target of a schedule.
-    444 Read "backup.read_batch" (Record, Batch) => Vec<Digest>, Peer on Cluster;
+    444 Read "backup.read_batch" (StoredSchedule, Batch) => Vec<Digest>, Peer on Cluster;
     /// Has it store pieces of the batch that it read last for the caller.
     445 Store "backup.store_batch" Vec<Digest> => Vec<Piece>, Peer on Cluster;
 }
@@ -69,12 +69,12 @@ fn failed(reason: impl ToString) -> RemoteError {
 /// All members, for the one that runs the schedule.
 pub(super) struct Members<'a> {
     member: &'a Membership,
-    record: Record,
+    record: StoredSchedule,
     nodes: Vec<NodeId>,
 }
 
 impl<'a> Members<'a> {
-    pub(super) fn new(member: &'a Membership, record: Record) -> Self {
+    pub(super) fn new(member: &'a Membership, record: StoredSchedule) -> Self {
         let is_slow = (1..SHARED_BYTES_PER_SECOND_MIN).contains(&record.plan.bytes_per_second);
         let mut nodes = if is_slow { Vec::new() } else { member.others() };
         // Last, since it reads the pages and has the index.

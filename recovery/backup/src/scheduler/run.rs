@@ -9,14 +9,16 @@ use onefold_authz::{Action, Agent, Denial, Principal, Request, Resource};
 use onefold_image::server::own_cluster;
 use onefold_kv::{Compare, CompareResult, CompareTarget, Kv, Operation, TxnRequest};
 use onefold_membership::Membership;
+use onefold_records::Consistency::{Linearizable, Serializable};
 use onefold_records::LeaseLock;
+use onefold_records::schema;
 use onefold_transport::RemoteError;
 use onefold_types::{GroupId, Revision};
 use onefold_worker::Worker;
 use tokio::time::sleep;
 
 use super::packers::Members;
-use super::{Found, POLL_INTERVAL, RUNNING, Record, SCHEDULE, Scheduler, now, read, unavailable};
+use super::{Found, POLL_INTERVAL, SCHEDULE, Scheduler, StoredSchedule, now, read, unavailable};
 
 const LEASE: Duration = Duration::from_secs(10);
 
@@ -45,14 +47,22 @@ pub(super) async fn when_due(scheduler: &Scheduler, worker: &Worker) {
 }
 
 async fn claim_and_run(scheduler: &Scheduler, worker: &Worker) -> Result<(), RemoteError> {
-    let (member, _busy) = (&*scheduler.member, worker.busy());
-    let found =
-        read(member, false).await?.filter(|found| is_due(member, &found.schedule(now(member))));
+    let member = &*scheduler.member;
+    let _busy = worker.busy();
+    let found = read(member, Linearizable)
+        .await?
+        .filter(|found| is_due(member, &found.schedule(now(member))));
     let Some(Found { mut record, revision, owner, .. }) = found else { return Ok(()) };
     let target = CompareTarget::ModRevision(revision.get() as i64);
-    let unchanged = vec![Compare::new(SCHEDULE, CompareResult::Equal, target)];
+    let unchanged = vec![Compare::new(schema::BACKUP_SCHEDULE.key, CompareResult::Equal, target)];
     let holder = member.id.to_string();
-    let lock = LeaseLock::try_acquire(&member.system, RUNNING, holder, LEASE, unchanged.clone());
+    let lock = LeaseLock::try_acquire(
+        &member.system,
+        schema::BACKUP_RUNNING.key,
+        holder,
+        LEASE,
+        unchanged.clone(),
+    );
     let Some(lock) = lock.await.map_err(unavailable)? else { return Ok(()) };
     let ended = tokio::select! {
         () = run(scheduler, &mut record, owner.as_ref(), worker) => Ok(()),
@@ -61,7 +71,7 @@ async fn claim_and_run(scheduler: &Scheduler, worker: &Worker) -> Result<(), Rem
     };
     match ended {
         Ok(()) => {
-            let success = vec![Operation::Put(record.put())];
+            let success = vec![Operation::Put(SCHEDULE.put(&record))];
             let outcome = TxnRequest { compare: unchanged, success, failure: Vec::new() };
             member.system.txn(outcome).await.map_err(unavailable)?;
         }
@@ -74,7 +84,7 @@ async fn claim_and_run(scheduler: &Scheduler, worker: &Worker) -> Result<(), Rem
 async fn until_changed(member: &Membership, revision: Revision) {
     loop {
         sleep(POLL_INTERVAL).await;
-        if let Ok(found) = read(member, true).await
+        if let Ok(found) = read(member, Serializable).await
             && found.is_none_or(|found| found.revision != revision)
         {
             return;
@@ -85,7 +95,7 @@ async fn until_changed(member: &Membership, revision: Revision) {
 /// Makes one backup, and enters the outcome into the record.
 async fn run(
     scheduler: &Scheduler,
-    record: &mut Record,
+    record: &mut StoredSchedule,
     owner: Option<&Principal>,
     worker: &Worker,
 ) {
@@ -104,7 +114,7 @@ async fn run(
 /// Begins only if the owner may read the whole cluster, and ends early if the owner loses that right.
 async fn back_up_as(
     scheduler: &Scheduler,
-    record: &mut Record,
+    record: &mut StoredSchedule,
     owner: &Principal,
 ) -> Result<(), String> {
     let member = &*scheduler.member;
@@ -138,7 +148,7 @@ async fn back_up_as(
     outcome
 }
 
-async fn back_up_and_prune(member: &Membership, record: &mut Record) -> Result<(), String> {
+async fn back_up_and_prune(member: &Membership, record: &mut StoredSchedule) -> Result<(), String> {
     let began = now(member);
     let (repository, plan) = (record.open().await?, &record.plan);
     let (cluster, meter) = (own_cluster(member), Meter::new(plan.bytes_per_second));

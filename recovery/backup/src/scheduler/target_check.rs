@@ -6,11 +6,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use onefold_admin::BackupTarget;
-use onefold_kv::{DeleteRangeRequest, Kv, KvError, PutRequest};
+use onefold_kv::KvError;
 use onefold_types::GroupId;
 use tokio::time::{Instant, sleep};
 
-use super::{DAMAGED, Record, Scheduler};
+use super::{DAMAGED, Scheduler, StoredSchedule};
 use crate::{BackupName, Error, Repository};
 
 /// The pause between two looks at a folder, or at a target that was lost.
@@ -64,7 +64,7 @@ pub(super) async fn run(scheduler: &Scheduler) {
     }
 }
 
-async fn newest_backup(record: &Record) -> Option<(Repository, BackupName)> {
+async fn newest_backup(record: &StoredSchedule) -> Option<(Repository, BackupName)> {
     let repository = record.open().await.ok()?;
     let name = repository.backup_names().await.ok()?.into_iter().max()?;
     Some((repository, name))
@@ -82,9 +82,9 @@ async fn is_damaged(repository: &Repository, name: BackupName) -> Result<bool, E
 async fn record_damage(scheduler: &Scheduler, is_damaged: bool) -> Result<(), KvError> {
     let system = &scheduler.member.system;
     if is_damaged {
-        system.put(PutRequest::new(DAMAGED, "")).await?;
+        DAMAGED.set(system, &String::new()).await?;
     } else {
-        system.delete_range(DeleteRangeRequest::key(DAMAGED)).await?;
+        DAMAGED.remove(system).await?;
     }
     Ok(())
 }

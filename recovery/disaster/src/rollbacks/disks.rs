@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use onefold_admin::Rollback;
+use onefold_records::encoding::{Encoding, Json};
 use onefold_replica::{Group, ReplicaError, Watermark};
 use onefold_types::{Feature, GroupId, LogIndex, NodeId};
 use onefold_worker::{Routine, Worker};
@@ -61,7 +62,7 @@ impl Routine for DiskRounds<'_> {
 
 impl RollbackDetector {
     /// Checks the watermarks of each disk that comes into service, and then keeps them current. Never ends.
-    pub async fn watch_disks(&self, worker: &Worker) {
+    pub(crate) async fn watch_disks(&self, worker: &Worker) {
         self.member.level.until_has(Feature::ForkDetection).await;
         worker
             .run(DiskRounds {
@@ -94,7 +95,7 @@ impl RollbackDetector {
         let replicas = self.namespace_replicas();
         let applied = Vec::from_iter(replicas.iter().map(Group::applied));
         if applied != progress.written {
-            self.disks.write_watermarks(&records::encode(&self.watermarks_of(&replicas)?));
+            self.disks.write_watermarks(&Json::encode(&self.watermarks_of(&replicas)?));
             progress.written = applied;
         }
         Ok(())

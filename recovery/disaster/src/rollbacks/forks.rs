@@ -49,7 +49,7 @@ impl RollbackDetector {
     ///
     /// It does not wait for the cluster's level, which a node without a majority never learns. An older release
     /// refuses the call.
-    pub async fn probe_silent_voters(&self, worker: &Worker) {
+    pub(crate) async fn probe_silent_voters(&self, worker: &Worker) {
         let system = self.member.group(GroupId::SYSTEM);
         let lives = self.member.host.lives();
         let probe_all = || async {
@@ -68,7 +68,7 @@ impl RollbackDetector {
     }
 
     /// Records each node that turns out to hold another history, so that no restart forgets it. Never ends.
-    pub async fn record_forks(&self, worker: &Worker) {
+    pub(crate) async fn record_forks(&self, worker: &Worker) {
         worker.run(ForkRounds { detector: self, progress: Progress::default() }).await;
     }
 

@@ -44,7 +44,7 @@ impl Routine for GroupRounds<'_> {
 
 impl RollbackDetector {
     /// Keeps the watermarks of the groups that this node leads. Never ends.
-    pub async fn watch_groups(&self, worker: &Worker) {
+    pub(crate) async fn watch_groups(&self, worker: &Worker) {
         self.member.level.until_has(Feature::ForkDetection).await;
         worker.run(GroupRounds { detector: self, progress: Progress::default() }).await;
     }

@@ -21,6 +21,7 @@ use onefold_admin::{AcceptRollback, Rollback};
 use onefold_files::{Disks, FilesError, LocalFiles};
 use onefold_kv::KvError;
 use onefold_membership::Membership;
+use onefold_part::{Part, Workers};
 use onefold_replica::{Consistency, Group, ReadError, ReplicaError, Watermark};
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::Feature;
@@ -61,16 +62,6 @@ pub struct RollbackDetector {
 }
 
 impl RollbackDetector {
-    /// Enters the methods into the node's router.
-    pub fn register(self: &Arc<Self>, router: &mut Router) {
-        forks::register(&self.member, router);
-        system::register(self, router);
-        router.answer(AcceptRollback, self, async |detector, ()| {
-            detector.member.level.require(Feature::UniqueChunkIds, "accepting a rollback").await?;
-            Ok(detector.accept().await?)
-        });
-    }
-
     /// The rollbacks that were found, and that no operator has accepted.
     ///
     /// # Errors
@@ -105,6 +96,35 @@ impl RollbackDetector {
             self.files.hold_deletions().await?;
         }
         Ok(records::add_finding(&self.member, Rollback::OfGroup(group.id())).await?)
+    }
+}
+
+impl Part for RollbackDetector {
+    fn register(self: Arc<Self>, router: &mut Router) {
+        forks::register(&self.member, router);
+        system::register(&self, router);
+        router.answer(AcceptRollback, &self, async |detector, ()| {
+            detector.member.level.require(Feature::UniqueChunkIds, "accepting a rollback").await?;
+            Ok(detector.accept().await?)
+        });
+    }
+
+    fn plan_workers(self: Arc<Self>, workers: &mut Workers) {
+        workers.add("fork-probe", &self, async |detector, worker| {
+            detector.probe_silent_voters(&worker).await
+        });
+        workers.add("fork-record", &self, async |detector, worker| {
+            detector.record_forks(&worker).await
+        });
+        workers.add("group-watermarks", &self, async |detector, worker| {
+            detector.watch_groups(&worker).await
+        });
+        workers.add("disk-watermarks", &self, async |detector, worker| {
+            detector.watch_disks(&worker).await
+        });
+        workers.add("system-watermark", &self, async |detector, worker| {
+            detector.watch_system(&worker).await
+        });
     }
 }
 

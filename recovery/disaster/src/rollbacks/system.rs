@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_kv::{Kv, LeaderCommand, RangeRequest};
-use onefold_membership::records::LEVEL_KEY;
+use onefold_records::schema;
 use onefold_replica::{Group, Route, Watermark};
 use onefold_transport::{CallError, RemoteError, Router, methods};
 use onefold_types::{Feature, GroupId, Revision};
@@ -79,7 +79,7 @@ impl Routine for SystemRounds<'_> {
 
 impl RollbackDetector {
     /// Has the system group checked against this node's mark, while this node has no replica of it. Never ends.
-    pub async fn watch_system(&self, worker: &Worker) {
+    pub(crate) async fn watch_system(&self, worker: &Worker) {
         self.member.level.until_has(Feature::ForkDetection).await;
         let turn = self.member.id.get() as usize;
         worker.run(SystemRounds { detector: self, mark: None, turn }).await;
@@ -121,7 +121,7 @@ impl RollbackDetector {
     }
 
     async fn system_revision(&self) -> Result<Revision, CheckError> {
-        let request = RangeRequest { serializable: true, ..RangeRequest::key(LEVEL_KEY) };
+        let request = RangeRequest { serializable: true, ..RangeRequest::key(schema::LEVEL.key) };
         Ok(self.member.system.range(request).await?.header.revision)
     }
 }

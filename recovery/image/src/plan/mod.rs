@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 use futures::future::BoxFuture;
 use onefold_files::image::{BucketImage, HIDDEN, LoadStep};
 use onefold_kv::{DeleteRangeRequest, Operation, PutRequest};
+use onefold_records::schema;
 
 pub use self::buckets::{has_same_bytes, is_within};
 pub(crate) use self::keyspaces::Wanted;
@@ -138,7 +139,8 @@ impl Plan<'_> {
                 (records::read(self.source).await?, records::read(self.target).await?);
             let is_own = |key: &[u8]| str::from_utf8(key).is_ok_and(|key| own.contains(key));
             // Not in a restore, which would end the login of the administrator who runs it.
-            let is_merged = |key: &[u8]| is_exact && key.starts_with(records::USERS.as_bytes());
+            let is_merged =
+                |key: &[u8]| is_exact && key.starts_with(schema::USERS.prefix.as_bytes());
             wanted.retain(|key, value| match has.get(key) {
                 Some(present) if is_merged(key) => {
                     *value = revocations::merged(value, present, is_own(key));

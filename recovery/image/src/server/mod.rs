@@ -26,6 +26,9 @@ use onefold_files::{FilesError, LocalFiles};
 use onefold_kv::{Keyspaces, Kv, KvError, PutRequest};
 use onefold_membership::Membership;
 use onefold_membership::placement::Placement;
+use onefold_metrics::Scope;
+use onefold_part::{Part, Workers};
+use onefold_records::schema;
 use onefold_transport::{AnyNode, CallError, RemoteCode, RemoteError, Router};
 use onefold_types::Feature;
 use onefold_worker::Worker;
@@ -33,8 +36,8 @@ use onefold_worker::Worker;
 pub use self::cut::{Contents, Head, contents, describe};
 use self::pins::Pins;
 pub use self::read::{head, pages};
+use crate::Cluster;
 use crate::methods::{Claim, Keep, ReadBlob, Store, StoreAs};
-use crate::{Cluster, records};
 
 /// Takes images of the cluster, serves their pages, and applies the steps of loads.
 pub struct ImageServer {
@@ -69,14 +72,25 @@ impl ImageServer {
         self.entries_read.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Enters the methods into the node's router.
-    pub fn register(self: &Arc<Self>, router: &mut Router) {
-        register(self, router);
-    }
-
     /// Keeps the chunks of files that were removed since an image was taken. Never ends.
     pub async fn retain_chunks(&self, worker: &Worker) {
         pins::retain_chunks(self, worker).await;
+    }
+}
+
+impl Part for ImageServer {
+    fn register(self: Arc<Self>, router: &mut Router) {
+        register(&self, router);
+    }
+
+    fn plan_workers(self: Arc<Self>, workers: &mut Workers) {
+        workers.add("image-retention", &self, async |images, worker| {
+            images.retain_chunks(&worker).await
+        });
+    }
+
+    fn collect_metrics(&self, scope: &mut Scope) {
+        crate::metrics::collect(scope, self.entries_read());
     }
 }
 
@@ -104,8 +118,12 @@ fn register(server: &Arc<ImageServer>, router: &mut Router) {
     apply::register(server, router);
     router.answer(Claim, server, async |server, ()| {
         require_level(&server.member).await?;
-        let claimed =
-            server.member.system.put(PutRequest::new(records::EPOCH, "")).await.map_err(from_kv)?;
+        let claimed = server
+            .member
+            .system
+            .put(PutRequest::new(schema::LOAD_EPOCH.key, ""))
+            .await
+            .map_err(from_kv)?;
         Ok(claimed.header.revision.get())
     });
     router.answer(Keep, server, async |server, chunks| {

@@ -7,15 +7,15 @@ use crate::Part;
 use crate::manifest::{FIRST_FORMAT, format_at};
 use crate::methods::{Condition, Cursor, GetStamps, Holder, Pages, Read, ReadRequest, Stamps};
 use crate::pages::Pager;
-use crate::records::{CARRIED, HELD, ORDER, UNFINISHED, WORK, is_among};
+use crate::records::{WORK, is_among};
 use bytes::Bytes;
 use futures::future::try_join_all;
 use onefold_files::image::BucketEntry;
 use onefold_files::{FilesError, LocalFiles, Query};
 use onefold_kv::{KeySpan, KeyValue, KvError, StoreImage};
-use onefold_membership::records::LEVEL_KEY;
 use onefold_node_core::catalog::KeyspaceRecord;
 use onefold_node_core::records::Record;
+use onefold_records::schema;
 use onefold_table::SpaceView;
 use onefold_transport::{Class, Method, RemoteCode, RemoteError, Router};
 use onefold_types::{GroupId, NodeId};
@@ -25,6 +25,8 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use super::cut::Head;
 use super::listing::BucketPager;
 use super::{ImageServer, from_call, from_files, from_kv, unavailable};
+
+const HELD: &str = schema::HELD.prefix;
 
 /// How long the node that holds a view may take for some pages.
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
@@ -106,12 +108,14 @@ fn files(query: &Query<'_>, between: (u64, u64)) -> Result<Head, FilesError> {
 
 fn system(store: &StoreImage<'_>) -> Result<Head, KvError> {
     let value = |key: &'static str| store.currents(&KeySpan::One(key.into())).next().transpose();
-    let unfinished = value(UNFINISHED)?.map(|it| serde_json::from_slice(&it.value)).transpose();
+    let unfinished =
+        value(schema::UNFINISHED_LOAD.key)?.map(|it| serde_json::from_slice(&it.value)).transpose();
     let mut condition = Condition {
-        is_standby: value(ORDER)?.is_some(),
+        is_standby: value(schema::STANDBY_ORDER.key)?.is_some(),
         is_closed: store.head()?.is_closed,
-        unfinished: unfinished
-            .map_err(|error| KvError::Internal { reason: format!("{UNFINISHED}: {error}") })?,
+        unfinished: unfinished.map_err(|error| KvError::Internal {
+            reason: format!("{}: {error}", schema::UNFINISHED_LOAD.key),
+        })?,
         ..Condition::default()
     };
     for record in records(store, Bytes::new()) {
@@ -125,7 +129,7 @@ fn system(store: &StoreImage<'_>) -> Result<Head, KvError> {
         store.currents(&span(KeyspaceRecord::PREFIX, &Bytes::new())).map(|it| Ok(it?.value));
     let catalog = catalog.collect::<Result<Vec<Bytes>, KvError>>()?;
     // From the same view as the records, so that none of them is of a later level.
-    let level = value(LEVEL_KEY)?.map(|record| record.value);
+    let level = value(schema::LEVEL.key)?.map(|record| record.value);
     let format = format_at(level.as_deref());
     if format == FIRST_FORMAT {
         return Ok(Head::System(condition, catalog));
@@ -146,7 +150,10 @@ fn records<'a>(
     store: &'a StoreImage<'_>,
     from: Bytes,
 ) -> impl Iterator<Item = Result<KeyValue, KvError>> + 'a {
-    [HELD].into_iter().chain(CARRIED).flat_map(move |prefix| store.currents(&span(prefix, &from)))
+    [HELD]
+        .into_iter()
+        .chain(schema::carried())
+        .flat_map(move |prefix| store.currents(&span(prefix, &from)))
 }
 
 fn carried_key(record: &KeyValue) -> Bytes {

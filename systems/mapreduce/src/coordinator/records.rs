@@ -17,6 +17,7 @@
 //! state and the results of its tasks are tagged values instead: `docs/formats/job.md`.
 
 use bytes::Bytes;
+use onefold_records::schema;
 use onefold_types::tagged::{self, Record};
 use onefold_types::{Feature, NodeId, Timestamp, serialize_after};
 use serde::de::DeserializeOwned;
@@ -190,22 +191,22 @@ pub(super) fn decode<T: DeserializeOwned>(key: &[u8], value: &[u8]) -> Result<T,
     })
 }
 
-pub(super) const COORDINATOR: &str = "mapreduce/coordinator";
-pub(super) const NEXT: &str = "mapreduce/next";
-pub(super) const ACTIVE: &str = "mapreduce/active/";
-pub(super) const STATE: &str = "mapreduce/state/";
-pub(super) const GARBAGE: &str = "mapreduce/garbage/";
+pub(super) const COORDINATOR: &str = schema::JOB_COORDINATOR.key;
+pub(super) const NEXT: &str = schema::NEXT_JOB.key;
+pub(super) const ACTIVE: &str = schema::ACTIVE_JOBS.prefix;
+pub(super) const STATE: &str = schema::JOB_STATES.prefix;
+pub(super) const GARBAGE: &str = schema::JOB_GARBAGE.prefix;
 
 /// The first key and the end of the range that every node watches: the active jobs and the coordinator.
 /// No other record may sort into it.
 pub(super) const OBSERVED: (&str, &str) = (ACTIVE, "mapreduce/coordinator\0");
 
 pub(super) fn token_key(token: u64) -> String {
-    format!("mapreduce/token/{token:016x}")
+    format!("{}{token:016x}", schema::JOB_TOKENS.prefix)
 }
 
 pub(super) fn spec_key(job: JobId) -> String {
-    format!("mapreduce/spec/{:016x}", job.0)
+    format!("{}{:016x}", schema::JOB_SPECS.prefix, job.0)
 }
 
 pub(super) fn state_key(job: JobId) -> String {
@@ -221,11 +222,11 @@ pub(super) fn garbage_key(job: JobId) -> String {
 }
 
 pub(super) fn plan_key(job: JobId) -> String {
-    format!("mapreduce/plan/{:016x}", job.0)
+    format!("{}{:016x}", schema::JOB_PLANS.prefix, job.0)
 }
 
 pub(super) fn splits_prefix(job: JobId) -> String {
-    format!("mapreduce/split/{:016x}/", job.0)
+    format!("{}{:016x}/", schema::JOB_SPLITS.prefix, job.0)
 }
 
 pub(super) fn split_key(job: JobId, index: u32) -> String {
@@ -233,7 +234,7 @@ pub(super) fn split_key(job: JobId, index: u32) -> String {
 }
 
 pub(super) fn done_prefix(job: JobId) -> String {
-    format!("mapreduce/done/{:016x}/", job.0)
+    format!("{}{:016x}/", schema::DONE_TASKS.prefix, job.0)
 }
 
 pub(super) fn done_key(job: JobId, task: TaskName) -> String {

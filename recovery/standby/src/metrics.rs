@@ -1,9 +1,11 @@
 //! `onefold_standby_*`: replication to a second site.
 
 use onefold_metrics::Scope;
-use onefold_standby::api::Status;
 
-pub(super) fn collect(scope: &mut Scope, status: &Status) {
+use crate::api::Status;
+
+/// Adds them to a scrape.
+pub fn collect(scope: &mut Scope, status: &Status) {
     let mut scope = scope.prefixed("standby");
     if let Some(following) = &status.following {
         let help = "On a standby: the age of its copy of the primary (the current RPO).";

@@ -4,7 +4,8 @@ use onefold_admin::BackupSchedule;
 use onefold_metrics::Scope;
 use onefold_types::NodeId;
 
-pub(super) fn collect(scope: &mut Scope, schedule: &BackupSchedule, node: NodeId) {
+/// Adds them to a scrape.
+pub fn collect(scope: &mut Scope, schedule: &BackupSchedule, node: NodeId) {
     let (success, failure) = (schedule.last_success.as_ref(), schedule.last_failure.as_ref());
     scope.prefixed("backup").table(&[
         ("interval_seconds", "The interval between scheduled backups.", schedule.interval_seconds),

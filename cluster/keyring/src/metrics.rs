@@ -1,9 +1,11 @@
 //! `onefold_kms_*`: the named keys of SSE-KMS.
 
-use onefold_keyring::KeyringMetrics;
 use onefold_metrics::Scope;
 
-pub(super) fn collect(scope: &mut Scope, metrics: &KeyringMetrics) {
+use crate::KeyringMetrics;
+
+/// Adds them to a scrape.
+pub fn collect(scope: &mut Scope, metrics: &KeyringMetrics) {
     let mut scope = scope.prefixed("kms");
     scope.gauge("keys", "Named keys.", metrics.status.keys);
     let help = "Reads and writes that have failed because their named key could not be used.";

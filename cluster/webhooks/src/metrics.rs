@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 
 use onefold_admin::DeliveryStatus;
 use onefold_metrics::Scope;
-use onefold_webhooks::WebhookMetrics;
 
-pub(super) fn collect(scope: &mut Scope, metrics: &WebhookMetrics) {
+use crate::WebhookMetrics;
+
+/// Adds them to a scrape.
+pub fn collect(scope: &mut Scope, metrics: &WebhookMetrics) {
     let mut scope = scope.prefixed("notifications");
     scope.counter("sent_total", "Events that webhooks have acknowledged.", metrics.sent_events);
     let help = "Requests to webhooks that have failed.";

@@ -2,10 +2,12 @@
 //!
 //! Anybody who reaches the HTTP port can read the metrics, so the label is an account's canonical id and not its name.
 
-use onefold_accounts::AccountMetrics;
 use onefold_metrics::Scope;
 
-pub(super) fn collect(scope: &mut Scope, metrics: &AccountMetrics) {
+use crate::AccountMetrics;
+
+/// Adds them to a scrape.
+pub fn collect(scope: &mut Scope, metrics: &AccountMetrics) {
     let mut scope = scope.prefixed("account");
     for (account, counts) in &metrics.counts {
         let mut scope = scope.labelled(&[("account", &account.canonical_id())]);
