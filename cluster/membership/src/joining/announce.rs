@@ -52,7 +52,8 @@ async fn accept(peers: &Peers, responder: &ProbeResponder, from: NodeId, address
         Some(former) => is_at(former).await,
         None => false,
     };
-    if !is_copy && is_at(&address).await {
+    // Another announcement may have been accepted during the probes.
+    if !is_copy && is_at(&address).await && peers.address(from) == known {
         tracing::info!("node {from} is found at {address} now");
         peers.set_address(from, address);
     }
