@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use hyper::{Request, Response, StatusCode};
 use onefold_client::files::{CreateOptions, FilesError, FinishOptions};
@@ -12,7 +12,7 @@ use onefold_etcd::proto::etcdserverpb as etcd;
 use onefold_etcd::proto::etcdserverpb::kv_client::KvClient;
 use onefold_tls::{Connector, Protocol};
 use onefold_torture::http::{Connection, Endpoint};
-use rusty_s3::actions::{DeleteObject, GetObject, PutObject};
+use rusty_s3::actions::{CreateBucket, DeleteObject, GetObject, PutObject};
 use rusty_s3::{Bucket, Credentials, S3Action, UrlStyle};
 use tokio::time::timeout;
 
@@ -26,7 +26,7 @@ pub(crate) const DEFAULT_KEYSPACE: &str = "default";
 pub(crate) const ACCESS_KEY: &str = "explorer";
 pub(crate) const SECRET_KEY: &str = "explorer-secret";
 
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 const SIGNATURE_LIFETIME: Duration = Duration::from_hours(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -154,7 +154,7 @@ impl Access {
         Ok(())
     }
 
-    async fn read_file(&self, bucket: &str, key: &str) -> anyhow::Result<Option<Bytes>> {
+    pub(crate) async fn read_file(&self, bucket: &str, key: &str) -> anyhow::Result<Option<Bytes>> {
         match self.client.files().open(bucket, key).await {
             Ok(file) => Ok(Some(file.read_bytes(0..u64::MAX).await?)),
             Err(FilesError::NoSuchKey { .. }) => Ok(None),
@@ -178,10 +178,7 @@ impl Access {
                 self.send(DeleteObject::new(&bucket, Some(&credentials), key), Bytes::new()).await?
             }
         };
-        if !answer.status().is_success() {
-            bail!("S3 answers {}", String::from_utf8_lossy(answer.body()));
-        }
-        Ok(())
+        require_success(&answer)
     }
 
     pub(crate) async fn read_by_s3(
@@ -204,6 +201,34 @@ impl Access {
         Ok(None)
     }
 
+    pub(crate) async fn delete_version(
+        &self,
+        bucket: &str,
+        key: &str,
+        version: &str,
+    ) -> anyhow::Result<()> {
+        let bucket = self.bucket(bucket)?;
+        let credentials = Credentials::new(ACCESS_KEY, SECRET_KEY);
+        let mut action = DeleteObject::new(&bucket, Some(&credentials), key);
+        action.query_mut().insert("versionId", version.to_owned());
+        require_success(&self.send(action, Bytes::new()).await?)
+    }
+
+    /// Puts a setting of a bucket, such as `versioning`.
+    pub(crate) async fn configure(
+        &self,
+        bucket: &str,
+        setting: &str,
+        xml: &str,
+    ) -> anyhow::Result<()> {
+        let bucket = self.bucket(bucket)?;
+        let credentials = Credentials::new(ACCESS_KEY, SECRET_KEY);
+        let mut action = CreateBucket::new(&bucket, &credentials);
+        action.query_mut().insert(setting.to_owned(), "");
+        let answer = self.send(action, xml.to_owned().into()).await?;
+        require_success(&answer)
+    }
+
     fn bucket(&self, name: &str) -> anyhow::Result<Bucket> {
         let url = format!("http://{}", self.s3.address).parse()?;
         Ok(Bucket::new(url, UrlStyle::Path, name.to_owned(), "us-east-1")?)
@@ -219,4 +244,9 @@ impl Access {
         let request = Request::builder().method(A::METHOD.to_str()).uri(target);
         Connection::default().send(&self.s3, request, body, ANSWER_TIMEOUT).await
     }
+}
+
+fn require_success(answer: &Response<Bytes>) -> anyhow::Result<()> {
+    ensure!(answer.status().is_success(), "S3 answers {}", String::from_utf8_lossy(answer.body()));
+    Ok(())
 }

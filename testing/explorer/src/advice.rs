@@ -5,10 +5,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use anyhow::{bail, ensure};
+use anyhow::{Context, bail, ensure};
 use serde::Deserialize;
 
-use crate::ledger::Name;
 use crate::node::KEY_FILE;
 use crate::run::{Run, note};
 
@@ -39,6 +38,18 @@ struct Finding {
     check: String,
     problem: String,
     remedy: String,
+}
+
+#[derive(Deserialize)]
+struct FileCheck {
+    unreadable: Vec<Unreadable>,
+}
+
+#[derive(Deserialize)]
+struct Unreadable {
+    path: String,
+    /// None for the latest one.
+    version: Option<String>,
 }
 
 impl Finding {
@@ -173,21 +184,36 @@ fn applies(run: &Run, line: &str) -> anyhow::Result<bool> {
 }
 
 /// Removes the files that the cluster names as lost. That is a violation unless all their copies were destroyed.
-async fn give_up_lost_files(run: &mut Run) -> anyhow::Result<()> {
-    let said = run.ask("fs unavailable --output json").await?;
-    let paths: Vec<String> = said.json().unwrap_or_default();
+pub(crate) async fn give_up_lost_files(run: &mut Run) -> anyhow::Result<()> {
     if !run.harm.may_lose_files {
-        return Ok(());
+        return run.ask("fs unavailable").await.map(drop);
     }
-    for path in paths {
-        let names = run.load.ledger.borrow().names();
-        let is_meant = |name: &&Name| name.to_string() == path;
-        if let Some(name) = names.iter().find(is_meant) {
-            run.load.ledger.borrow_mut().give_up(name, Instant::now());
+    // In a bucket with versions, the first round leaves each file as an older version.
+    for _ in 0..2 {
+        let said = run.ask("fs check --output json").await?;
+        if said.output.is_empty() {
+            break;
         }
-        run.ask(&format!("fs rm {path}")).await?;
+        for file in said.json::<FileCheck>()?.unreadable {
+            give_up(run, file).await?;
+        }
     }
     Ok(())
+}
+
+async fn give_up(run: &Run, Unreadable { path, version }: Unreadable) -> anyhow::Result<()> {
+    if let Some(version) = version {
+        note(format_args!("version {version} of {path} is deleted"));
+        let (bucket, key) = path[1..].split_once('/').context("a path has a bucket")?;
+        // If this fails, the file is named again.
+        drop(run.site.accesses()?[0].delete_version(bucket, key, &version).await);
+        return Ok(());
+    }
+    let names = run.load.ledger.borrow().names();
+    if let Some(name) = names.iter().find(|name| name.to_string() == path) {
+        run.load.ledger.borrow_mut().give_up(name, Instant::now());
+    }
+    run.ask(&format!("fs rm {path}")).await.map(drop)
 }
 
 #[cfg(test)]

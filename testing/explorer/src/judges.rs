@@ -38,7 +38,9 @@ pub(crate) async fn judge(run: &mut Run) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn patiently<T>(request: impl AsyncFn() -> anyhow::Result<T>) -> anyhow::Result<T> {
+pub(crate) async fn patiently<T>(
+    request: impl AsyncFn() -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
     let give_up = Instant::now() + GRACE_TIME;
     loop {
         match request().await {
@@ -49,10 +51,7 @@ async fn patiently<T>(request: impl AsyncFn() -> anyhow::Result<T>) -> anyhow::R
 }
 
 /// Reads every name at one of the nodes, and judges it.
-pub(crate) async fn read_all(
-    run: &Run,
-    nodes: &[Access],
-) -> anyhow::Result<Vec<(Name, Option<Version>)>> {
+async fn read_all(run: &Run, nodes: &[Access]) -> anyhow::Result<Vec<(Name, Option<Version>)>> {
     let names = run.load.ledger.borrow().names();
     let mut versions = Vec::new();
     for (name, node) in names.into_iter().zip(nodes.iter().cycle()) {

@@ -93,6 +93,20 @@ impl Ledger {
         self.lost_since = Some(self.lost_since.map_or(moment, |earlier| earlier.min(moment)));
     }
 
+    /// The cluster is replaced by a copy that has all that was acknowledged before `moment`, whatever it had lost itself.
+    pub(crate) fn fall_back_to(&mut self, moment: Instant) {
+        self.lost_since = Some(moment);
+    }
+
+    /// The names that have got new bytes by a write that began after `moment`, and was acknowledged.
+    pub(crate) fn written_since(&self, moment: Instant) -> Vec<Name> {
+        let is_meant = |write: &Write| {
+            write.began > moment && write.version.is_some() && write.acknowledged.is_some()
+        };
+        let written = self.writes.iter().filter(|(_, writes)| writes.iter().any(is_meant));
+        written.map(|(name, _)| name.clone()).collect()
+    }
+
     /// Judges what a read has found, and returns its version.
     pub(crate) fn check(
         &self,

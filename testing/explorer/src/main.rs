@@ -35,6 +35,9 @@ struct Arguments {
 fn main() -> anyhow::Result<ExitCode> {
     let mut arguments = Arguments::parse();
     arguments.program = arguments.program.canonicalize().context("--program")?;
+    if let Some(older) = &mut arguments.choices.older_program {
+        *older = older.canonicalize().context("--older-program")?;
+    }
     let has_passed = match arguments.seed {
         Some(seed) if is_guest() => {
             explore(&arguments.program, seed, &arguments.choices)?;

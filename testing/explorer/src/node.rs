@@ -1,7 +1,7 @@
 //! One machine with its node. All its files are in one folder, so that a copy of that is a snapshot of the machine.
 
 use std::fs::{self, File};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
@@ -28,6 +28,8 @@ pub(crate) enum Port {
 
 pub(crate) struct Node {
     pub(crate) machine: Machine,
+    /// What it starts.
+    pub(crate) program: PathBuf,
     /// Its number in the cluster, as last seen.
     pub(crate) id: Option<u64>,
     /// The flags by which it finds its cluster.
@@ -40,9 +42,14 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    pub(crate) fn new(machine: Machine, plan: &Plan, joining: String) -> anyhow::Result<Self> {
+    pub(crate) fn new(
+        machine: Machine,
+        program: PathBuf,
+        plan: &Plan,
+        joining: String,
+    ) -> anyhow::Result<Self> {
         let disks = Vec::from_iter(plan.has_chunk_disks.then(|| "disk0".to_owned()));
-        let node = Self { machine, id: None, joining, disks, process: None, log_start: 0 };
+        let node = Self { machine, program, id: None, joining, disks, process: None, log_start: 0 };
         for disk in &node.disks {
             fs::create_dir_all(node.path(disk))?;
         }
@@ -77,11 +84,11 @@ impl Node {
     }
 
     /// Starts the node with its usual flags and these.
-    pub(crate) fn start(&mut self, program: &Path, plan: &Plan, flags: &str) -> anyhow::Result<()> {
+    pub(crate) fn start(&mut self, plan: &Plan, flags: &str) -> anyhow::Result<()> {
         assert!(self.process.is_none(), "a machine runs one node");
         let log = File::options().create(true).append(true).open(self.log_path())?;
         self.log_start = log.metadata()?.len() as usize;
-        let mut command = onefold(program);
+        let mut command = onefold(&self.program);
         command
             .arg("start")
             .args(self.flags(plan).split_whitespace())

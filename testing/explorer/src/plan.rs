@@ -1,5 +1,6 @@
 //! The cluster that a seed begins with.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use chacha20::ChaCha8Rng;
@@ -22,6 +23,9 @@ pub struct Choices {
     /// How many further episodes the seed draws
     #[arg(long, default_value_t = 5)]
     pub drawn: usize,
+    /// The program of an earlier release, with which the cluster begins. The episode `upgrade` replaces it
+    #[arg(long)]
+    pub older_program: Option<PathBuf>,
 }
 
 impl Choices {
@@ -34,6 +38,9 @@ impl Choices {
         let mut flags = Vec::from_iter(self.nodes.map(|nodes| format!("--nodes={nodes}")));
         flags.extend(self.episodes.iter().map(|episode| format!("--episode={episode}")));
         flags.push(format!("--drawn={}", self.drawn));
+        flags.extend(
+            self.older_program.iter().map(|path| format!("--older-program={}", path.display())),
+        );
         flags
     }
 }

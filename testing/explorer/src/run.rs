@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::fs::File;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ use chacha20::ChaCha8Rng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 
-use crate::access::{ACCESS_KEY, SECRET_KEY};
+use crate::access::{ACCESS_KEY, ANSWER_TIMEOUT, SECRET_KEY};
 use crate::command::Said;
 use crate::load::{BUCKETS, KEYSPACES, Load};
 use crate::node::KEY_FILE;
@@ -27,6 +27,8 @@ pub(crate) struct Run {
     /// Draws the episodes and their details. It is apart from the guests' randomness, so that a seed tells the
     /// same story with another build of the program.
     pub(crate) random: ChaCha8Rng,
+    /// The program under test. The site may still run an older one.
+    pub(crate) program: PathBuf,
     /// The cluster that clients use.
     pub(crate) site: Site,
     pub(crate) load: Load,
@@ -70,9 +72,11 @@ impl Run {
         let plan = Plan::draw(&mut random, choices);
         note(format_args!("{plan:?}"));
         write_key(&mut random)?;
-        let site = Site::form(program.to_owned(), plan, 0, plan.nodes).await?;
+        let first_program = choices.older_program.as_deref().unwrap_or(program);
+        let site = Site::form(first_program.to_owned(), plan, 0, plan.nodes).await?;
         let mut run = Self {
             random,
+            program: program.to_owned(),
             site,
             load: Load::default(),
             harm: Harm::default(),
@@ -106,6 +110,12 @@ impl Run {
     pub(crate) fn direct_clients(&self) -> anyhow::Result<()> {
         self.load.nodes.replace(self.site.accesses()?);
         Ok(())
+    }
+
+    /// Has the clients rest until they are [directed](Self::direct_clients) again.
+    pub(crate) async fn pause_clients(&self) {
+        self.load.nodes.take();
+        tokio::time::sleep(ANSWER_TIMEOUT).await;
     }
 
     pub(crate) fn allow_loss_since(&self, moment: Instant) {

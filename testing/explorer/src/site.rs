@@ -22,6 +22,7 @@ const READY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const MACHINES_OF_SITE: u16 = 50;
 
 pub(crate) struct Site {
+    /// What commands and new nodes run.
     pub(crate) program: PathBuf,
     pub(crate) plan: Plan,
     pub(crate) nodes: Vec<Node>,
@@ -83,7 +84,7 @@ impl Site {
 
     fn add_machine(&mut self, joining: String) -> anyhow::Result<usize> {
         self.last_machine.0 += 1;
-        let new = Node::new(self.last_machine, &self.plan, joining)?;
+        let new = Node::new(self.last_machine, self.program.clone(), &self.plan, joining)?;
         if let Some(distance) = self.plan.zone_distance {
             for other in self.nodes.iter().filter(|other| other.zone() != new.zone()) {
                 Order::SetLatency(new.machine, other.machine, distance).give();
@@ -117,7 +118,7 @@ impl Site {
     }
 
     pub(crate) fn start_with(&mut self, position: usize, flags: &str) -> anyhow::Result<()> {
-        self.nodes[position].start(&self.program, &self.plan, flags)
+        self.nodes[position].start(&self.plan, flags)
     }
 
     pub(crate) async fn until_ready(&mut self, position: usize) -> anyhow::Result<()> {

@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use onefold_hypervisor::simulated;
 use serde_json::Value;
 
 use crate::local_cluster::{LocalCluster, onefold};
@@ -71,6 +72,7 @@ fn usage(cluster: &LocalCluster) -> Value {
     serde_json::from_str::<Value>(&printed).expect("it is JSON")[0].take()
 }
 
+#[simulated]
 #[test]
 fn a_restored_quota_holds_for_the_first_write() {
     let Some(curl) = onefold_untested::program("/usr/bin/curl") else { return };
@@ -94,6 +96,7 @@ fn a_restored_quota_holds_for_the_first_write() {
     assert!(anna.is_full(0));
 }
 
+#[simulated]
 #[test]
 fn limits_hold_over_nodes_groups_and_a_restart() {
     let Some(curl) = onefold_untested::program("/usr/bin/curl") else { return };
@@ -154,6 +157,7 @@ fn limits_hold_over_nodes_groups_and_a_restart() {
     limit(&cluster, &["--bytes", "1M"]);
 }
 
+#[simulated]
 #[tokio::test(flavor = "multi_thread")]
 async fn below_level_4_limits_and_usage_name_the_upgrade() {
     let folder = tempfile::tempdir().expect("a temporary folder");

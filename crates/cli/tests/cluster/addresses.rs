@@ -1,6 +1,7 @@
 //! Nodes that start at other addresses than they had. A site's addresses go with its folders, so these are renamed.
 
 use crate::encrypted::site::Site;
+use onefold_hypervisor::simulated;
 
 /// Waits until the registry has these addresses, and then makes a backup through each.
 fn works_at(site: &Site, places: &[u16]) {
@@ -12,6 +13,7 @@ fn works_at(site: &Site, places: &[u16]) {
     }
 }
 
+#[simulated]
 #[test]
 fn a_single_node_notes_its_new_address() {
     let mut site = Site::new();

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use onefold_hypervisor::simulated;
 use serde_json::Value;
 
 use crate::encrypted::site::Site;
@@ -38,6 +39,7 @@ fn vault(cluster: &LocalCluster) -> String {
     )
 }
 
+#[simulated]
 #[test]
 fn three_nodes_under_load_are_backed_up_to_s3_wiped_and_restored_as_two() {
     if !has(&["curl"]) {
@@ -114,6 +116,7 @@ fn three_nodes_under_load_are_backed_up_to_s3_wiped_and_restored_as_two() {
     site.must(&sh("onefold backup verify s3://vault/site"));
 }
 
+#[simulated]
 #[test]
 fn parts_come_back_beside_what_is_there_and_bad_backups_are_refused() {
     let mut site = Site::new();
@@ -168,6 +171,7 @@ fn parts_come_back_beside_what_is_there_and_bad_backups_are_refused() {
     site.refuses("onefold --login ann backup schedule set stolen --every 1h", "does not allow");
 }
 
+#[simulated]
 #[test]
 fn the_schedule_outlives_the_node_that_runs_it_and_tells_of_failures() {
     let folder = tempfile::tempdir().expect("a folder");
@@ -211,6 +215,7 @@ fn the_schedule_outlives_the_node_that_runs_it_and_tells_of_failures() {
     assert_eq!(shown(&cluster), Value::Null);
 }
 
+#[simulated]
 #[test]
 fn a_backup_names_the_keyspace_that_has_lost_its_majority_and_status_shows_the_failing_worker() {
     let folder = tempfile::tempdir().expect("a folder");
@@ -250,6 +255,7 @@ fn a_backup_names_the_keyspace_that_has_lost_its_majority_and_status_shows_the_f
     assert!(pruned.contains("was deleted while it had no leader"), "{pruned}");
 }
 
+#[simulated]
 #[test]
 fn a_cluster_that_was_set_back_stores_the_new_bytes_of_chunk_numbers_that_it_gives_again() {
     let mut site = Site::new();
@@ -277,6 +283,7 @@ fn a_cluster_that_was_set_back_stores_the_new_bytes_of_chunk_numbers_that_it_giv
     site.must("export ONEFOLD_ENDPOINT=$PEER2; onefold backup restore $PWD/target; onefold fs cat /data/new | cmp - new");
 }
 
+#[simulated]
 #[test]
 fn a_bucket_that_is_restored_under_another_name_keeps_the_meaning_of_its_policy() {
     if !has(&["curl"]) {

@@ -1,5 +1,6 @@
 //! What a person can do wrong gets one clear line and a fitting exit code.
 
+use onefold_hypervisor::simulated;
 use std::process::Output;
 
 use crate::local_cluster::{LocalCluster, free_base_port, onefold};
@@ -16,6 +17,7 @@ fn run(arguments: &[&str]) -> Output {
     onefold().args(arguments).output().expect("the program starts")
 }
 
+#[simulated]
 #[test]
 fn wrong_usage_ends_with_code_2() {
     for arguments in [
@@ -32,12 +34,14 @@ fn wrong_usage_ends_with_code_2() {
     }
 }
 
+#[simulated]
 #[test]
 fn a_cluster_that_is_not_there_is_said_so() {
     let line = error_line(&run(&["--endpoint", "127.0.0.1:1", "kv", "get", "k"]), 1);
     assert!(line.contains("127.0.0.1:1"), "{line}");
 }
 
+#[simulated]
 #[test]
 fn founders_of_an_encrypted_cluster_are_told_of_tokens() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -52,6 +56,7 @@ fn founders_of_an_encrypted_cluster_are_told_of_tokens() {
     assert!(line.contains("--allow-plaintext"), "{line}");
 }
 
+#[simulated]
 #[test]
 fn a_folder_or_port_that_belongs_to_something_else_is_left_alone() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -76,6 +81,7 @@ fn a_folder_or_port_that_belongs_to_something_else_is_left_alone() {
     assert!(line.contains("cannot be used") && line.contains("S3"), "{line}");
 }
 
+#[simulated]
 #[test]
 fn damaged_data_is_refused_or_repaired_and_never_served() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -107,6 +113,7 @@ fn damaged_data_is_refused_or_repaired_and_never_served() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn files_and_buckets_that_are_not_there_or_not_allowed_are_named() {
     let folder = tempfile::tempdir().expect("a temporary folder");

@@ -5,6 +5,7 @@ use std::process::Command;
 use bytes::Bytes;
 use onefold_client::Client;
 use onefold_files::{CreateOptions, FinishOptions};
+use onefold_hypervisor::simulated;
 
 use crate::local_cluster::LocalCluster;
 use crate::planned::ask;
@@ -32,6 +33,7 @@ fn signed(curl: &str, method: &str, url: &str, body: &str) -> String {
     answer
 }
 
+#[simulated]
 #[test]
 fn the_next_request_at_any_node_heeds_a_setting() {
     let Some(curl) = onefold_untested::program("/usr/bin/curl") else { return };

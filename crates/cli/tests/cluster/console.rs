@@ -3,6 +3,7 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
+use onefold_hypervisor::simulated;
 use serde_json::{Value, json};
 
 use crate::local_cluster::{LocalCluster, TIMEOUT};
@@ -111,6 +112,7 @@ fn run(cluster: &LocalCluster, commands: &[&str]) {
     }
 }
 
+#[simulated]
 #[test]
 fn a_session_holds_at_every_node_until_it_ends_and_needs_no_majority() {
     let folder = tempfile::tempdir().expect("a folder");
@@ -166,6 +168,7 @@ fn a_session_holds_at_every_node_until_it_ends_and_needs_no_majority() {
     }
 }
 
+#[simulated]
 #[test]
 fn users_get_what_their_commands_would_and_their_files_run_nowhere() {
     let folder = tempfile::tempdir().expect("a folder");

@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt;
 use async_trait::async_trait;
 use onefold_client::files::image::{LoadStep, Slot};
 use onefold_client::{Client, kv};
+use onefold_hypervisor::simulated;
 use onefold_image::{
     Cluster, Copier, Damage, Image, ImageError, Loader, Plan, Sink, Source, Step, Watermarks,
 };
@@ -58,6 +59,7 @@ fn rot(site: &mut Site, node: u16, file: &str) {
     start(site, node);
 }
 
+#[simulated]
 #[test]
 fn a_backup_and_a_restore_name_what_is_damaged_and_bring_the_rest() {
     let mut site = two_clusters();
@@ -83,6 +85,7 @@ fn a_backup_and_a_restore_name_what_is_damaged_and_bring_the_rest() {
     site.until(&at(2, "(onefold doctor || :) | grep 'warning.*bucket of this cluster'"));
 }
 
+#[simulated]
 #[test]
 fn sync_replaces_an_unreadable_file_and_doctor_finds_a_backup_without_its_packs() {
     let mut site = Site::new();
@@ -102,6 +105,7 @@ fn sync_replaces_an_unreadable_file_and_doctor_finds_a_backup_without_its_packs(
     site.until(&at(1, "(onefold doctor || :) | grep '^ok.*backups'"));
 }
 
+#[simulated]
 #[test]
 fn a_standby_heals_itself_and_keeps_its_copy_of_what_the_primary_cannot_read() {
     let mut site = two_clusters();
@@ -128,6 +132,7 @@ fn a_standby_heals_itself_and_keeps_its_copy_of_what_the_primary_cannot_read() {
     site.must(&at(2, "onefold standby switch; onefold fs cat /docs/moved | cmp - a"));
 }
 
+#[simulated]
 #[test]
 fn a_standby_keeps_a_damaged_log_that_was_rotated_and_its_backups_name_the_gap() {
     let mut site = two_clusters();
@@ -159,6 +164,7 @@ fn a_standby_keeps_a_damaged_log_that_was_rotated_and_its_backups_name_the_gap()
     site.until(&at(2, "onefold fs cat /docs/log | cmp - <(cat b c)"));
 }
 
+#[simulated]
 #[test]
 fn a_standby_keeps_the_last_good_copy_in_a_bucket_with_versions() {
     let mut site = two_clusters();
@@ -188,6 +194,7 @@ fn a_standby_keeps_the_last_good_copy_in_a_bucket_with_versions() {
     site.until(&at(2, "onefold fs cat /docs/moved | cmp - a"));
 }
 
+#[simulated]
 #[test]
 fn a_keyspace_is_restored_only_from_a_backup_that_has_it_whole() {
     let site = two_clusters();
@@ -207,6 +214,7 @@ fn a_keyspace_is_restored_only_from_a_backup_that_has_it_whole() {
     site.must(&at(2, "onefold kv put open yes"));
 }
 
+#[simulated]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_does_not_pass_off_a_keyspace_under_restore_as_empty() {
     let site = two_clusters();
@@ -224,6 +232,7 @@ async fn a_backup_does_not_pass_off_a_keyspace_under_restore_as_empty() {
     site.refuses(&at(1, "onefold backup restore saved --keyspace shop"), "had not ended");
 }
 
+#[simulated]
 #[test]
 fn neither_an_export_nor_a_partial_backup_displaces_the_last_good_copy() {
     let mut site = two_clusters();
@@ -251,6 +260,7 @@ fn neither_an_export_nor_a_partial_backup_displaces_the_last_good_copy() {
     site.must("onefold backup prune saved --keep-last 1 2>&1 | grep 'stays.*left out'");
 }
 
+#[simulated]
 #[test]
 fn an_export_deletes_nothing_that_a_rollback_has_taken() {
     let mut site = two_clusters();
@@ -274,6 +284,7 @@ fn an_export_deletes_nothing_that_a_rollback_has_taken() {
     site.must(&at(2, "onefold fs cat /copy/b | cmp - b"));
 }
 
+#[simulated]
 #[test]
 fn a_take_over_holds_the_newest_backup_unless_the_cluster_was_restored_from_it() {
     let site = two_clusters();
@@ -287,6 +298,7 @@ fn a_take_over_holds_the_newest_backup_unless_the_cluster_was_restored_from_it()
     }
 }
 
+#[simulated]
 #[test]
 fn a_primary_that_is_set_back_to_before_its_switch_sends_the_operator_to_the_other_site() {
     let mut site = two_clusters();
@@ -316,6 +328,7 @@ fn a_primary_that_is_set_back_to_before_its_switch_sends_the_operator_to_the_oth
     site.must(&at(2, "(onefold doctor || :) >found; absent 'takes writes too' found"));
 }
 
+#[simulated]
 #[tokio::test(flavor = "multi_thread")]
 async fn each_group_that_was_set_back_is_found_although_it_has_more_entries_by_now() {
     let mut site = Site::new();
@@ -375,6 +388,7 @@ impl Sink for Recorder {
     }
 }
 
+#[simulated]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_standby_deletes_what_was_deleted_and_not_what_was_renamed() {
     let folder = tempfile::tempdir().expect("a folder");

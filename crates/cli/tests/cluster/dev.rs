@@ -5,10 +5,12 @@ use std::net::TcpStream;
 use std::path::Path;
 
 use onefold_client::Client;
+use onefold_hypervisor::simulated;
 
 use crate::first_steps::first_steps;
 use crate::local_cluster::{LocalCluster, onefold};
 
+#[simulated]
 #[test]
 fn a_stopped_cluster_goes_on_with_everything_that_it_held() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -59,6 +61,7 @@ fn a_cluster_of_more_nodes_than_can_found_one_starts_and_goes_on() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn every_node_answers_files_and_keys_alike() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -100,6 +103,7 @@ fn every_node_answers_files_and_keys_alike() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn commands_and_programs_go_on_without_the_node_that_they_were_told_of() {
     let folder = tempfile::tempdir().expect("a temporary folder");

@@ -3,6 +3,7 @@
 use crate::disk::Disk;
 use crate::encrypted::site::Site;
 use crate::surface::try_send;
+use onefold_hypervisor::simulated;
 
 /// `is NODE FOLDER STATE`; `put NAME` stores the file `numbers`, and `has NAME` compares with it.
 const SHELL: &str = r#"export ONEFOLD_ENDPOINT=$PEER1
@@ -19,6 +20,7 @@ fn start(site: &mut Site, flags: &str) {
     site.until("grep 'is ready' n1.log");
 }
 
+#[simulated]
 #[test]
 fn a_lost_disk_is_shown_everywhere_costs_no_file_and_is_replaced_through_another_node() {
     let (mut site, join) = (Site::new(), "--join $PEER1,$PEER2,$PEER3");
@@ -53,6 +55,7 @@ fn a_lost_disk_is_shown_everywhere_costs_no_file_and_is_replaced_through_another
     site.until(&sh("onefold status | grep '5 disks: 5 active'"));
 }
 
+#[simulated]
 #[test]
 fn an_encrypted_node_moves_to_its_disks_hides_them_from_jobs_and_is_read_when_stopped() {
     let (mut site, key) = (Site::new(), "--encryption-key-file key");

@@ -4,12 +4,14 @@ use std::net::TcpListener;
 
 use onefold_admin::{MemberReport, ReportParts};
 use onefold_client::Client;
+use onefold_hypervisor::simulated;
 use onefold_types::NodeId;
 use serde_json::Value;
 
 use crate::encrypted::site::Site;
 use crate::local_cluster::LocalCluster;
 
+#[simulated]
 #[test]
 fn troubles_are_named_with_their_remedies_until_no_node_is_left() {
     let mut site = Site::of_three("--memory 2G");
@@ -47,6 +49,7 @@ fn troubles_are_named_with_their_remedies_until_no_node_is_left() {
     site.refuses("onefold doctor --output json", "\"problem\": \"no cluster answers");
 }
 
+#[simulated]
 #[test]
 fn a_report_has_the_wanted_parts_and_the_released_calls_tell_the_same() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -87,6 +90,7 @@ fn a_report_has_the_wanted_parts_and_the_released_calls_tell_the_same() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn a_machine_is_checked_without_a_cluster() {
     let site = Site::new();
@@ -95,6 +99,7 @@ fn a_machine_is_checked_without_a_cluster() {
     assert_eq!(site.must("ls -A"), "");
 }
 
+#[simulated]
 #[test]
 fn a_bundle_has_none_of_the_secrets_that_went_through_the_nodes() {
     let mut site = Site::new();

@@ -1,7 +1,9 @@
 //! Erasure codes, as those see them who run the cluster.
 
 use crate::local_cluster::LocalCluster;
+use onefold_hypervisor::simulated;
 
+#[simulated]
 #[test]
 fn files_beyond_their_code_are_named_and_come_back_with_their_fragments() {
     let folder = tempfile::tempdir().expect("a temporary folder");

@@ -1,5 +1,6 @@
 //! Nodes die; users notice nothing.
 
+use onefold_hypervisor::simulated;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::disk::Disk;
@@ -11,6 +12,7 @@ const KV: u64 = 2;
 /// The group of the file system's namespace.
 const FILES: u64 = 3;
 
+#[simulated]
 #[test]
 fn acknowledged_writes_survive_the_death_of_each_leader() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -38,6 +40,7 @@ fn acknowledged_writes_survive_the_death_of_each_leader() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn a_leader_that_is_told_to_stop_answers_what_it_was_asked() {
     let folder = tempfile::tempdir().expect("a temporary folder");

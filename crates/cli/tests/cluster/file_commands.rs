@@ -1,5 +1,6 @@
 //! `onefold fs` as users of `cp`, `aws s3` and `hdfs dfs` expect it.
 
+use onefold_hypervisor::simulated;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::os::unix::net::UnixListener;
@@ -66,6 +67,7 @@ fn read(path: &Path) -> String {
     fs::read_to_string(path).expect("readable")
 }
 
+#[simulated]
 #[test]
 fn file_commands_do_what_their_users_expect() {
     let (folder, data) = (tempfile::tempdir(), tempfile::tempdir());

@@ -1,5 +1,6 @@
 //! Disks that are full, of bytes or of inodes, and the disks of dead nodes.
 
+use onefold_hypervisor::simulated;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -112,6 +113,7 @@ fn a_full_disk_for_chunks_is_compacted_in_the_room_that_new_data_leaves() {
     site.until(&sh("(onefold doctor || true) | grep 'chunks is out of inodes'"));
 }
 
+#[simulated]
 #[test]
 fn the_only_disk_with_a_file_serves_it_from_another_node() {
     let mut site = Site::new();

@@ -1,5 +1,6 @@
 //! Files that grow, folders that are copied at once, removals that are taken back: through the program.
 
+use onefold_hypervisor::simulated;
 use std::fmt::Write;
 use std::process::Stdio;
 
@@ -19,6 +20,7 @@ fn json(cluster: &LocalCluster, arguments: &[&str]) -> serde_json::Value {
     serde_json::from_str(&printed).expect("JSON")
 }
 
+#[simulated]
 #[test]
 fn lines_of_many_writers_are_there_once_and_whoever_follows_sees_them() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -78,6 +80,7 @@ fn lines_of_many_writers_are_there_once_and_whoever_follows_sees_them() {
     assert_eq!(cluster.must(&["fs", "tail", "-n", "1", "/logs/all.1"]).trim_end(), all[79_999]);
 }
 
+#[simulated]
 #[test]
 fn folders_are_copied_at_once_bounded_and_brought_back() {
     let folder = tempfile::tempdir().expect("a temporary folder");

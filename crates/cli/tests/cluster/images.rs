@@ -10,6 +10,7 @@ use onefold_client::Client;
 use onefold_client::files::image::BucketEntry;
 use onefold_client::files::{Content, CreateOptions, FinishOptions};
 use onefold_client::kv::{PutRequest, StoreEntry};
+use onefold_hypervisor::simulated;
 use onefold_image::pages::Entries;
 use onefold_image::{
     At, Blob, Cluster, Image, ImageError, LoadOptions, Manifest, Part, Selection, Source, load,
@@ -138,6 +139,7 @@ pub fn refuses(cluster: &LocalCluster, folder: &Path, commands: &str, words: &st
     assert!(!output.status.success() && said.contains(words), "{commands}: {said}");
 }
 
+#[simulated]
 #[tokio::test(flavor = "multi_thread")]
 async fn an_image_is_one_moment_across_all_groups() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -173,6 +175,7 @@ async fn an_image_is_one_moment_across_all_groups() {
     tokio::join!(writing, taking);
 }
 
+#[simulated]
 #[tokio::test(flavor = "multi_thread")]
 async fn an_image_is_loaded_whole_or_in_part_and_never_shown_half() {
     let folders = [(); 2].map(|()| tempfile::tempdir().expect("a temporary folder"));

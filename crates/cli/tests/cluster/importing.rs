@@ -1,5 +1,6 @@
 //! `onefold fs import`: from a real MinIO, and from a store that misbehaves.
 
+use onefold_hypervisor::simulated;
 use std::process::Command;
 
 use crate::encrypted::has;
@@ -24,6 +25,7 @@ fn minio_is_imported_under_writes_and_boto3_finds_no_difference() {
     }
 }
 
+#[simulated]
 #[test]
 fn a_faulty_source_loses_nothing_and_only_administrators_import() {
     if !has(&["curl", "openssl", "python3"]) {
@@ -44,6 +46,7 @@ fn a_faulty_source_loses_nothing_and_only_administrators_import() {
     ));
 }
 
+#[simulated]
 #[test]
 fn an_import_outlasts_an_outage_shows_in_the_status_and_keeps_version_ids() {
     let Some(python) = python() else { return };

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use onefold_hypervisor::simulated;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
@@ -57,6 +58,7 @@ fn random_changes(random: &mut SmallRng) -> String {
     commands
 }
 
+#[simulated]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_and_backups_read_only_the_changes_and_miss_none() {
     let folders = [(); 3].map(|()| tempfile::tempdir().expect("a temporary folder"));

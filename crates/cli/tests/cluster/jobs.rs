@@ -1,5 +1,6 @@
 //! MapReduce over the cluster's files, compared with counts made here.
 
+use onefold_hypervisor::simulated;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -45,6 +46,7 @@ pub fn output(cluster: &LocalCluster, folder: &str) -> BTreeMap<String, u64> {
     counts
 }
 
+#[simulated]
 #[test]
 fn counts_are_right_whoever_counts_and_whoever_dies() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -104,6 +106,7 @@ fn counts_are_right_whoever_counts_and_whoever_dies() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn what_is_wrong_with_a_job_is_said_in_one_line() {
     let folder = tempfile::tempdir().expect("a temporary folder");

@@ -2,10 +2,12 @@
 
 use std::os::unix::fs::FileExt;
 
+use onefold_hypervisor::simulated;
 use serde_json::Value;
 
 use crate::local_cluster::{LocalCluster, free_base_port};
 
+#[simulated]
 #[test]
 fn a_flipped_bit_is_found_and_repaired_without_a_read() {
     let folder = tempfile::tempdir().expect("a temporary folder");

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 
+use onefold_hypervisor::simulated;
 use onefold_kv::{PutRequest, RangeRequest, WatchRequest};
 use onefold_types::Revision;
 use serde_json::Value;
@@ -50,6 +51,7 @@ fn header(etcdctl: &Etcdctl) -> Value {
     answer["header"].clone()
 }
 
+#[simulated]
 #[test]
 fn keyspaces_know_nothing_of_each_other_and_are_chosen_by_their_port() {
     let Some(etcdctl) = Etcdctl::find("") else { return };
@@ -124,6 +126,7 @@ fn keyspaces_know_nothing_of_each_other_and_are_chosen_by_their_port() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn a_node_that_starts_denies_no_keyspace_before_it_knows_them() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -216,6 +219,7 @@ fn count(address: &str, keyspace: &str) -> u64 {
     runtime.expect("a runtime starts").block_on(read)
 }
 
+#[simulated]
 #[test]
 fn keyspaces_survive_the_loss_of_nodes_and_move_when_nodes_go() {
     let folder = tempfile::tempdir().expect("a temporary folder");

@@ -3,6 +3,7 @@
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
+use onefold_hypervisor::simulated;
 use rustix::process::Signal;
 
 use crate::local_cluster::{LocalCluster, onefold};
@@ -29,6 +30,7 @@ fn is_there(cluster: &LocalCluster) -> bool {
     cluster.run(&["kv", "get", "leased"]).status.success()
 }
 
+#[simulated]
 #[test]
 fn time_in_which_nobody_could_renew_a_lease_does_not_count() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -46,6 +48,7 @@ fn time_in_which_nobody_could_renew_a_lease_does_not_count() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn a_leader_that_wakes_up_ends_no_lease_that_was_renewed_elsewhere() {
     let folder = tempfile::tempdir().expect("a temporary folder");

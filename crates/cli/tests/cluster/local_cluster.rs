@@ -5,6 +5,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
+use onefold_hypervisor::is_guest;
 use onefold_kv::testing::is_through_relay;
 
 /// How long anything may take before the test gives up. Never a measure of speed.
@@ -260,8 +261,9 @@ pub fn onefold() -> Command {
             command.env_remove(name);
         }
     }
-    // What it remembers is not for the person who runs the tests.
-    command.env("NO_COLOR", "1").env("XDG_CACHE_HOME", env!("CARGO_TARGET_TMPDIR"));
+    // What it remembers is neither for the person who runs the tests, nor for the next run of a seed.
+    let cache = if is_guest() { std::env::temp_dir() } else { env!("CARGO_TARGET_TMPDIR").into() };
+    command.env("NO_COLOR", "1").env("XDG_CACHE_HOME", cache);
     command.env("XDG_CONFIG_HOME", "/dev/null");
     command
 }
@@ -269,6 +271,10 @@ pub fn onefold() -> Command {
 /// A base port such that no other test of this process takes it.
 pub fn free_base_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
+    if is_guest() {
+        // A simulated test has its network to itself.
+        return 10_000 + 100 * NEXT.fetch_add(1, Ordering::Relaxed);
+    }
     loop {
         // Processes that run at the same time start at different places.
         let start = u16::try_from(std::process::id() % 200).expect("small");

@@ -1,5 +1,6 @@
 //! The access log, and a node's messages as JSON.
 
+use onefold_hypervisor::simulated;
 use serde_json::{Value, json};
 
 use crate::encrypted::site::Site;
@@ -10,6 +11,7 @@ fn lines_of(site: &Site, file: &str) -> Vec<Value> {
     text.lines().map(|line| line.parse().expect(line)).collect()
 }
 
+#[simulated]
 #[test]
 fn each_request_has_a_line_with_its_user_and_without_its_secrets() {
     if !has(&["curl"]) {

@@ -22,6 +22,7 @@ mod etcd_clients;
 mod etcd_programs;
 mod etcdctl;
 mod etcdctl_same;
+mod explored;
 mod exporting;
 mod faults;
 mod file_commands;

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use onefold_hypervisor::simulated;
 use onefold_kv::{PutRequest, RangeRequest};
 use serde_json::Value;
 
@@ -160,6 +161,7 @@ fn three_nodes_become_five_and_three_again_under_load() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn a_member_that_lost_its_folder_comes_back_as_another_node() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -181,6 +183,7 @@ fn a_member_that_lost_its_folder_comes_back_as_another_node() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn nodes_that_start_without_their_mounts_come_back_with_their_data() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -227,6 +230,7 @@ fn nodes_that_start_without_their_mounts_come_back_with_their_data() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn a_member_that_lost_its_folder_founds_no_cluster_of_its_own() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -269,6 +273,7 @@ fn start_at(data_dir: &Path, base: u16, flags: &[&str]) -> Child {
         .expect("the program starts")
 }
 
+#[simulated]
 #[test]
 fn nodes_that_all_moved_find_each_other_once() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -300,6 +305,7 @@ fn nodes_that_all_moved_find_each_other_once() {
     }
 }
 
+#[simulated]
 #[test]
 fn a_node_that_moved_is_found_at_its_new_address() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -324,6 +330,7 @@ fn a_node_that_moved_is_found_at_its_new_address() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn a_drained_node_leads_nothing_and_holds_no_files() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -351,6 +358,7 @@ fn a_drained_node_leads_nothing_and_holds_no_files() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn leaders_are_spread_over_the_nodes() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -366,6 +374,7 @@ fn leaders_are_spread_over_the_nodes() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn what_cannot_be_done_to_nodes_is_said() {
     let folder = tempfile::tempdir().expect("a temporary folder");

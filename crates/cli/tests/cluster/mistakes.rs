@@ -1,6 +1,7 @@
 //! Commands that were not meant: each can be undone, or is refused.
 
 use crate::encrypted::site::Site;
+use onefold_hypervisor::simulated;
 
 fn with_one_node(flags: &str) -> Site {
     let mut site = Site::new();
@@ -9,6 +10,7 @@ fn with_one_node(flags: &str) -> Site {
     site
 }
 
+#[simulated]
 #[test]
 fn a_removed_bucket_comes_back_from_any_group_also_if_its_name_was_taken() {
     let site = with_one_node("--namespace-groups 1");
@@ -35,6 +37,7 @@ fn a_removed_bucket_comes_back_from_any_group_also_if_its_name_was_taken() {
     site.refuses("onefold fs undelete /photos", "no bucket");
 }
 
+#[simulated]
 #[test]
 fn each_content_of_a_bucket_that_was_removed_several_times_comes_back() {
     let site = with_one_node("");
@@ -49,6 +52,7 @@ fn each_content_of_a_bucket_that_was_removed_several_times_comes_back() {
     );
 }
 
+#[simulated]
 #[test]
 fn the_files_and_the_log_of_a_service_go_only_with_the_service() {
     let site = with_one_node("--s3-key key:the-secret");
@@ -91,6 +95,7 @@ fn the_files_and_the_log_of_a_service_go_only_with_the_service() {
     );
 }
 
+#[simulated]
 #[test]
 fn deleting_all_keys_names_a_command_that_still_reads_them() {
     let site = with_one_node("");
@@ -101,6 +106,7 @@ fn deleting_all_keys_names_a_command_that_still_reads_them() {
     assert_eq!(site.must(command), "colour\nblue\n");
 }
 
+#[simulated]
 #[test]
 fn a_token_neither_converts_the_directory_of_another_cluster_nor_is_used_up_by_it() {
     let mut site = with_one_node("");
@@ -114,6 +120,7 @@ fn a_token_neither_converts_the_directory_of_another_cluster_nor_is_used_up_by_i
     site.until("grep 'is ready' n3.log");
 }
 
+#[simulated]
 #[test]
 fn a_sync_from_an_empty_source_can_be_undone_in_both_directions() {
     let site = with_one_node("");
@@ -124,6 +131,7 @@ fn a_sync_from_an_empty_source_can_be_undone_in_both_directions() {
     site.must("onefold fs cat /box/2026/a | cmp - full.removed-*/2026/a");
 }
 
+#[simulated]
 #[test]
 fn an_empty_data_directory_beside_a_used_disk_is_refused_and_stays_empty() {
     let mut site = with_one_node("--chunk-dir disk");
@@ -133,6 +141,7 @@ fn an_empty_data_directory_beside_a_used_disk_is_refused_and_stays_empty() {
     site.must("rmdir n1");
 }
 
+#[simulated]
 #[test]
 fn a_sync_deletes_a_link_in_its_target_and_not_the_files_behind_it() {
     let site = with_one_node("");
@@ -143,6 +152,7 @@ fn a_sync_deletes_a_link_in_its_target_and_not_the_files_behind_it() {
     );
 }
 
+#[simulated]
 #[test]
 fn a_backup_into_a_data_directory_is_warned_of() {
     let site = with_one_node("");
@@ -150,6 +160,7 @@ fn a_backup_into_a_data_directory_is_warned_of() {
     site.until("(onefold doctor || :) | grep 'warning.*last backup.*data directory'");
 }
 
+#[simulated]
 #[test]
 fn a_schedule_goes_on_without_its_marker_and_doctor_misses_its_owner() {
     let site = with_one_node("");
@@ -167,6 +178,7 @@ fn a_schedule_goes_on_without_its_marker_and_doctor_misses_its_owner() {
     site.until("(onefold doctor || true) | grep boss");
 }
 
+#[simulated]
 #[test]
 fn a_check_shows_older_versions_only_to_who_may_list_them() {
     let site = with_one_node("--s3-key tester:tester-secret");

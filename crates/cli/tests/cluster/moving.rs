@@ -1,5 +1,6 @@
 //! Moving a store from an etcd and back, by file and by mirror, with real programs.
 
+use onefold_hypervisor::simulated;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
@@ -17,6 +18,7 @@ fn json(cluster: &LocalCluster, arguments: &[&str]) -> serde_json::Value {
     serde_json::from_str(&cluster.must(&arguments)).expect("JSON")
 }
 
+#[simulated]
 #[test]
 fn a_file_is_checked_without_a_cluster() {
     let mut command = onefold();
@@ -28,6 +30,7 @@ fn a_file_is_checked_without_a_cluster() {
     assert_eq!(status["revision"], 115);
 }
 
+#[simulated]
 #[test]
 fn a_file_of_a_real_etcd_fills_an_empty_store_once() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -73,6 +76,7 @@ fn a_file_of_a_real_etcd_fills_an_empty_store_once() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn a_killed_member_is_imported_with_the_last_writes_of_its_log() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -118,6 +122,7 @@ fn a_killed_member_is_imported_with_the_last_writes_of_its_log() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn a_saved_store_is_restored_by_a_real_etcd() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -161,6 +166,7 @@ fn a_saved_store_is_restored_by_a_real_etcd() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn a_mirror_follows_a_real_etcd_and_goes_on_after_a_stop() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -200,6 +206,7 @@ fn a_mirror_follows_a_real_etcd_and_goes_on_after_a_stop() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn a_mirror_notices_that_the_etcd_was_restored() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -239,6 +246,7 @@ fn restore(etcdctl: &Etcdctl, saved: &str, data_dir: &Path, base: u16) -> Option
     Etcd::start(data_dir, base)
 }
 
+#[simulated]
 #[test]
 fn etcdctl_mirrors_in_both_directions() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -277,6 +285,7 @@ fn start_mirror(cluster: &LocalCluster, arguments: &[&str]) -> Child {
         .expect("the program starts")
 }
 
+#[simulated]
 #[test]
 fn users_of_an_etcd_log_in_with_the_passwords_that_they_had() {
     let folder = tempfile::tempdir().expect("a temporary folder");

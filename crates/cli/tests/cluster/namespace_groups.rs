@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use onefold_client::files::{AppendRequest, Condition, FilePath};
+use onefold_hypervisor::simulated;
 use onefold_image::{Image, Source};
 use serde_json::Value;
 
@@ -39,6 +40,7 @@ fn path(text: &str) -> FilePath {
     text.parse().expect("a valid path")
 }
 
+#[simulated]
 #[tokio::test(flavor = "multi_thread")]
 async fn buckets_spread_as_the_cluster_grows_and_a_lost_group_is_restored() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -138,6 +140,7 @@ async fn buckets_spread_as_the_cluster_grows_and_a_lost_group_is_restored() {
     cluster.stop();
 }
 
+#[simulated]
 #[tokio::test(flavor = "multi_thread")]
 async fn what_works_across_buckets_works_across_groups() {
     let folder = tempfile::tempdir().expect("a temporary folder");

@@ -5,6 +5,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use onefold_hypervisor::simulated;
 use serde_json::Value;
 
 use crate::encrypted::has;
@@ -99,6 +100,7 @@ fn move_bucket(cluster: &mut LocalCluster) {
     });
 }
 
+#[simulated]
 #[test]
 fn a_bucket_is_deleted_only_after_its_last_event() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -115,6 +117,7 @@ fn a_bucket_is_deleted_only_after_its_last_event() {
     assert_eq!(receiver.got("down")[..2], ["a", "ObjectRemoved:Delete a"]);
 }
 
+#[simulated]
 #[test]
 fn events_outlast_an_outage_a_move_of_their_bucket_and_the_death_of_its_leader() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -149,6 +152,7 @@ fn events_outlast_an_outage_a_move_of_their_bucket_and_the_death_of_its_leader()
     receiver.expect(&mut cluster, "repaired", &["onefold:Gap skipped", "ObjectRemoved:Delete b"]);
 }
 
+#[simulated]
 #[test]
 fn a_refused_record_holds_up_its_webhook_until_it_is_skipped() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -190,6 +194,7 @@ fn a_refused_record_holds_up_its_webhook_until_it_is_skipped() {
     }
 }
 
+#[simulated]
 #[test]
 fn copies_of_a_cluster_send_nothing_of_what_they_have_loaded() {
     let folders = [(); 3].map(|()| tempfile::tempdir().expect("a temporary folder"));
@@ -220,6 +225,7 @@ fn copies_of_a_cluster_send_nothing_of_what_they_have_loaded() {
     receiver.expect(&mut standby, "standby", &["onefold:Gap restored", "promoted"]);
 }
 
+#[simulated]
 #[test]
 fn a_forced_cluster_calls_nobody_until_its_webhooks_are_added_again() {
     let mut site = Site::new();
@@ -293,6 +299,7 @@ fn a_user_with_one_bucket_gets_events_over_tls_and_no_token_is_shown() {
     }
 }
 
+#[simulated]
 #[tokio::test(flavor = "multi_thread")]
 async fn below_level_4_only_the_empty_configuration_is_taken() {
     let folder = tempfile::tempdir().expect("a temporary folder");

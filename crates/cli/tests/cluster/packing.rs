@@ -1,5 +1,6 @@
 //! Packing changes nothing that users, listeners, backups or a standby can see.
 
+use onefold_hypervisor::simulated;
 use std::path::Path;
 
 use crate::images::{content, reach, s3};
@@ -19,6 +20,7 @@ fn has_metric(cluster: &LocalCluster, name: &str, value: u64) -> String {
     format!("/usr/bin/curl -sSf http://{address}/metrics | grep '^onefold_files_{name}.* {value}$'")
 }
 
+#[simulated]
 #[tokio::test(flavor = "multi_thread")]
 async fn packed_files_cause_no_events_and_are_not_copied_again() {
     let folders = [(); 3].map(|()| tempfile::tempdir().expect("a temporary folder"));

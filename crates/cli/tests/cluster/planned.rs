@@ -1,5 +1,6 @@
 //! Nodes that go in order, under load: nobody who asks is answered with an error.
 
+use onefold_hypervisor::simulated;
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
@@ -109,6 +110,7 @@ fn nobody_notices_nodes_that_are_removed_or_restarted_in_order() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn a_node_that_waits_for_others_lives_and_refuses_clients_at_once() {
     let folder = tempfile::tempdir().expect("a temporary folder");

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use onefold_hypervisor::simulated;
 use serde_json::{Value, json};
 
 use crate::encrypted::site::Site;
@@ -90,6 +91,7 @@ fn lost_nodes_return(site: &mut Site, flags: &str) {
     }
 }
 
+#[simulated]
 #[test]
 fn one_survivor_serves_everything_grows_again_and_ignores_a_flag_that_is_left_in_place() {
     let mut site = plain_three();
@@ -153,6 +155,7 @@ fn one_survivor_serves_everything_grows_again_and_ignores_a_flag_that_is_left_in
     site.must(&at(4, "onefold kv get colour | grep blue; onefold kv --keyspace team put size 8"));
 }
 
+#[simulated]
 #[test]
 fn an_encrypted_survivor_is_read_and_forced_with_its_key() {
     let (key, mut site) = ("--encryption-key-file key", Site::new());
@@ -186,6 +189,7 @@ fn an_encrypted_survivor_is_read_and_forced_with_its_key() {
     site.until("[ $(onefold node list | grep -c active) = 2 ]");
 }
 
+#[simulated]
 #[test]
 fn stopped_nodes_with_keys_of_their_own_are_read_together() {
     let mut site = Site::new();
@@ -203,6 +207,7 @@ fn stopped_nodes_with_keys_of_their_own_are_read_together() {
     ));
 }
 
+#[simulated]
 #[test]
 fn a_learner_says_what_it_lacks_and_the_other_folders_bring_that_back() {
     let mut site = plain_three();
@@ -249,6 +254,7 @@ fn a_learner_says_what_it_lacks_and_the_other_folders_bring_that_back() {
     site.must(&at(4, IS_FILLED));
 }
 
+#[simulated]
 #[test]
 fn survivors_that_run_are_taken_along_with_their_chunks() {
     let (founders, mut site) = ("--join $PEER1,$PEER2,$PEER3,$PEER4", Site::new());
@@ -282,6 +288,7 @@ fn survivors_that_run_are_taken_along_with_their_chunks() {
     site.until("grep '^error.*node 3.* was removed' n3.log");
 }
 
+#[simulated]
 #[test]
 fn a_keyspace_that_is_restored_alone_keeps_its_number_of_replicas() {
     let (founders, mut site) = ("--join $PEER1,$PEER2,$PEER3,$PEER4", Site::new());
@@ -299,6 +306,7 @@ fn a_keyspace_that_is_restored_alone_keeps_its_number_of_replicas() {
     ));
 }
 
+#[simulated]
 #[test]
 fn survivors_that_are_named_are_waited_for() {
     let (founders, mut site) = ("--join $PEER1,$PEER2,$PEER3,$PEER4", Site::new());
@@ -318,6 +326,7 @@ fn survivors_that_are_named_are_waited_for() {
     site.until(&at(2, &format!("{IS_FILLED}; onefold fs cat /data/coded | cmp - coded")));
 }
 
+#[simulated]
 #[test]
 fn a_survivor_that_was_left_out_gives_its_chunks_to_the_forced_node() {
     let (founders, mut site) = ("--join $PEER1,$PEER2,$PEER3,$PEER4", Site::new());
@@ -347,6 +356,7 @@ fn a_survivor_that_was_left_out_gives_its_chunks_to_the_forced_node() {
     site.until(&at(1, "timeout 5 onefold fs cat /data/coded | cmp - coded"));
 }
 
+#[simulated]
 #[test]
 fn a_dry_run_names_keyspaces_although_system_has_no_majority() {
     let mut site = plain_three();

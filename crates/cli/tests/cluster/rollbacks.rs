@@ -1,5 +1,6 @@
 //! Machines that are rolled back to older copies of their disks.
 
+use onefold_hypervisor::simulated;
 use serde_json::Value;
 
 use crate::encrypted::site::Site;
@@ -53,6 +54,7 @@ fn nodes_of_group(site: &Site, is_meant: impl Fn(&Value) -> bool) -> Vec<u16> {
     serde_json::from_value(group["nodes"].clone()).expect("numbers")
 }
 
+#[simulated]
 #[test]
 fn a_running_node_outside_system_follows_that_group_back() {
     let mut site = Site::new();
@@ -95,6 +97,7 @@ fn a_running_node_outside_system_follows_that_group_back() {
     assert!(keys.contains("own") && !keys.contains("salary"), "{keys}");
 }
 
+#[simulated]
 #[test]
 fn two_survivors_with_two_histories_are_told_how_to_choose_one() {
     let mut site = Site::of_three("");
@@ -165,6 +168,7 @@ fn a_forked_node_outside_system_gives_its_files_as_it_advises() {
     ));
 }
 
+#[simulated]
 #[test]
 fn a_disk_is_removed_although_a_rollback_took_the_record_of_its_open_chunk() {
     let mut site = Site::new();

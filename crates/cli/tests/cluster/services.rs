@@ -4,6 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
+use onefold_hypervisor::simulated;
 use serde_json::Value;
 
 use crate::local_cluster::{LocalCluster, TIMEOUT};
@@ -90,6 +91,7 @@ pub fn node(status: &Value, role: &str) -> u64 {
     status[role].as_u64().unwrap_or_else(|| panic!("no {role}: {status}"))
 }
 
+#[simulated]
 #[test]
 fn a_service_goes_on_where_it_was_when_its_primary_is_killed() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -116,6 +118,7 @@ fn a_service_goes_on_where_it_was_when_its_primary_is_killed() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn a_stopped_cluster_goes_on_with_its_services_and_a_durable_one_survives_the_loss_of_power() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -138,6 +141,7 @@ fn a_stopped_cluster_goes_on_with_its_services_and_a_durable_one_survives_the_lo
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn what_a_program_read_of_the_cluster_comes_back_from_an_increment_and_a_large_record() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -166,6 +170,7 @@ fn what_a_program_read_of_the_cluster_comes_back_from_an_increment_and_a_large_r
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn ports_do_not_overlap_and_without_a_majority_nobody_is_said_to_serve() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -181,6 +186,7 @@ fn ports_do_not_overlap_and_without_a_majority_nobody_is_said_to_serve() {
     assert_eq!(status.status.code(), Some(1));
 }
 
+#[simulated]
 #[test]
 fn what_cannot_be_deployed_is_refused_with_the_reason() {
     let folder = tempfile::tempdir().expect("a temporary folder");

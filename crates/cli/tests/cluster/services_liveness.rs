@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
+use onefold_hypervisor::simulated;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
@@ -231,6 +232,7 @@ pub struct Counter {
     count: u64,
 }
 
+#[simulated]
 #[test]
 fn durable_services_run_away_from_their_log_and_nodes_stop_while_it_has_no_majority() {
     let mut nodes = Nodes::start(7, &[]);
@@ -277,6 +279,7 @@ fn durable_services_run_away_from_their_log_and_nodes_stop_while_it_has_no_major
     assert!(nodes.end(backup, Signal::TERM).success(), "{}", nodes.logs());
 }
 
+#[simulated]
 #[test]
 fn a_durable_service_goes_on_with_whichever_of_its_nodes_returns() {
     let mut nodes = Nodes::start(3, &[]);
@@ -297,6 +300,7 @@ fn a_durable_service_goes_on_with_whichever_of_its_nodes_returns() {
     }
 }
 
+#[simulated]
 #[test]
 fn a_pair_goes_on_from_the_state_that_its_backup_kept() {
     let mut nodes = Nodes::start(3, &[]);
@@ -313,6 +317,7 @@ fn a_pair_goes_on_from_the_state_that_its_backup_kept() {
     assert!(!nodes.logs().contains("nobody runs the service"), "it waited for the primary");
 }
 
+#[simulated]
 #[test]
 fn services_leave_a_node_that_lets_nothing_in() {
     let mut nodes = Nodes::start(3, &[]);

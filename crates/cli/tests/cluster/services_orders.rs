@@ -1,5 +1,6 @@
 //! What a service writes is written once, and what it draws is drawn once, wherever its data comes from.
 
+use onefold_hypervisor::simulated;
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -36,6 +37,7 @@ fn wait_for_count(cluster: &mut LocalCluster, count: &str) {
     });
 }
 
+#[simulated]
 #[test]
 fn orders_happen_once_beside_a_foreign_guard_and_a_primary_that_wakes() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -65,6 +67,7 @@ fn orders_happen_once_beside_a_foreign_guard_and_a_primary_that_wakes() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn each_order_of_a_batch_happens_once_and_has_its_own_outcome_through_a_failover() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -92,6 +95,7 @@ fn each_order_of_a_batch_happens_once_and_has_its_own_outcome_through_a_failover
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn a_restored_service_draws_other_random_bytes() {
     let folder = tempfile::tempdir().expect("a temporary folder");

@@ -1,5 +1,6 @@
 //! Damage on the disks of a cluster's only node, where no peer can make up for it.
 
+use onefold_hypervisor::simulated;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 
@@ -35,6 +36,7 @@ fn offset_in_log(site: &Site, text: &str) -> u64 {
     found.split(':').next().and_then(|offset| offset.parse().ok()).expect(&found)
 }
 
+#[simulated]
 #[test]
 fn flipped_bits_in_the_log_the_identity_and_the_table_cost_nothing() {
     let mut site = filled(KEY);
@@ -53,6 +55,7 @@ fn flipped_bits_in_the_log_the_identity_and_the_table_cost_nothing() {
     site.until(READ_ALL);
 }
 
+#[simulated]
 #[test]
 fn a_lost_batch_costs_only_what_the_table_lacks_and_that_needs_consent() {
     let mut site = filled("");
@@ -76,6 +79,7 @@ fn a_lost_batch_costs_only_what_the_table_lacks_and_that_needs_consent() {
     assert_eq!(site.must("onefold kv get --prefix ''"), "b\nbanana\n");
 }
 
+#[simulated]
 #[test]
 fn the_intact_files_of_a_damaged_chunk_leave_a_disk_that_is_removed() {
     let site = filled(&format!("--chunk-dir old {KEY}"));

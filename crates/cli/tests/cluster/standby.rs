@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use onefold_client::kv::PutRequest;
+use onefold_hypervisor::simulated;
 use onefold_standby::api::{Forget, Report, Standby};
 use onefold_standby::standbys_not_upgraded;
 use onefold_types::ClusterId;
@@ -43,6 +44,7 @@ fn count(cluster: &mut LocalCluster, folder: &Path) -> String {
     must(cluster, folder, ask)
 }
 
+#[simulated]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_is_switched_to_and_back_and_promoted() {
     let folders = [(); 2].map(|()| tempfile::tempdir().expect("a temporary folder"));
@@ -153,6 +155,7 @@ async fn a_standby_is_switched_to_and_back_and_promoted() {
     until(&mut second, here, "onefold kv put a 1");
 }
 
+#[simulated]
 #[test]
 fn a_standby_keeps_what_its_primary_has_lost_until_it_is_told() {
     let mut site = Site::new();
@@ -198,6 +201,7 @@ fn a_standby_keeps_what_its_primary_has_lost_until_it_is_told() {
     );
 }
 
+#[simulated]
 #[test]
 fn a_primary_that_was_set_back_is_noticed_although_it_has_more_revisions_by_now() {
     let mut site = Site::new();
@@ -229,6 +233,7 @@ fn a_primary_that_was_set_back_is_noticed_although_it_has_more_revisions_by_now(
     site.must("onefold --endpoint $PEER2 fs cat /data/only");
 }
 
+#[simulated]
 #[test]
 fn encrypted_sites_keep_their_own_administrators_and_share_the_other_users() {
     let (mut first, mut second) = (Site::new(), Site::new());
@@ -268,6 +273,7 @@ pub(crate) async fn record_level(cluster: &LocalCluster, level: &'static str) {
     reach(cluster).system().put(request).await.expect("the system keyspace answers");
 }
 
+#[simulated]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_below_level_4_takes_no_records_of_that_level() {
     let folders = [(); 2].map(|()| tempfile::tempdir().expect("a temporary folder"));

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 use std::time::Instant;
 
+use onefold_hypervisor::simulated;
 use serde_json::{Value, json};
 
 use crate::encrypted::site::Site;
@@ -49,6 +50,7 @@ fn post(address: &str, path: &str, body: &Value) -> Value {
     serde_json::from_str(&body).unwrap_or_else(|_| panic!("no JSON from {path}: {body}"))
 }
 
+#[simulated]
 #[test]
 fn every_node_answers_plain_http_and_tells_the_same_hash() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -129,6 +131,7 @@ impl Drop for Newcomer {
     }
 }
 
+#[simulated]
 #[test]
 fn etcdctl_moves_the_leader_and_adds_promotes_and_removes_members() {
     let Some(etcdctl) = Etcdctl::find("") else { return };
@@ -190,6 +193,7 @@ fn until(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
+#[simulated]
 #[test]
 fn another_port_of_a_node_as_the_endpoint_is_named() {
     for (flags, login) in [("", "none"), ("--tls", "n1/tls/admin.pem")] {
@@ -207,6 +211,7 @@ fn another_port_of_a_node_as_the_endpoint_is_named() {
     }
 }
 
+#[simulated]
 #[test]
 fn a_node_that_joins_creates_no_first_s3_key() {
     let mut site = Site::new();

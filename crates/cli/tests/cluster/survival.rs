@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use onefold_hypervisor::simulated;
 use serde_json::Value;
 
 use crate::images::refuses;
@@ -106,6 +107,7 @@ fn a_moved_bucket_serves_without_its_former_group() {
     cluster.stop();
 }
 
+#[simulated]
 #[test]
 fn groups_without_a_majority_are_revived_while_the_rest_serves() {
     let folder = tempfile::tempdir().expect("a temporary folder");

@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::process::Child;
 
+use onefold_hypervisor::simulated;
 use serde_json::Value;
 
 use crate::images::refuses;
@@ -20,6 +21,7 @@ impl Drop for Watch {
     }
 }
 
+#[simulated]
 #[test]
 fn a_watch_goes_on_when_its_bucket_moves_and_its_node_dies() {
     let folder = tempfile::tempdir().expect("a temporary folder");

@@ -1,19 +1,27 @@
 //! Backups, and restores from them.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use rand::RngExt;
+use serde_json::Value;
 
+use super::buckets::any_bucket;
+use super::damage;
 use super::faults::Fault;
 use super::nodes::restart_stopped;
-use crate::access::Api;
+use super::rollbacks::Snapshot;
+use crate::advice::give_up_lost_files;
+use crate::command::{Said, tool};
+use crate::judges::patiently;
 use crate::ledger::Name;
-use crate::load::BUCKETS;
 use crate::run::{Run, must_at, note};
 
 /// All backups of a run go there, so that later ones build on earlier ones.
 const TARGET: &str = "backups";
+
+/// Long enough for a schedule to make some backups.
+const SCHEDULE_TIME: Duration = Duration::from_secs(35);
 
 /// Makes a backup, perhaps after one that met a fault. It has all that was acknowledged before the returned moment.
 async fn create(run: &mut Run) -> anyhow::Result<Instant> {
@@ -34,24 +42,87 @@ async fn create(run: &mut Run) -> anyhow::Result<Instant> {
     Ok(began)
 }
 
-/// Restores one bucket beside itself, and reads the copy.
 pub(super) async fn back_up(run: &mut Run) -> anyhow::Result<()> {
-    const COPY: &str = "restored";
     let began = create(run).await?;
-    run.must(&format!("backup restore {TARGET} --path /{} --to {COPY}", BUCKETS[0])).await?;
+    let missing = restore_bucket(run, began, "").await?;
+    ensure!(missing.is_empty(), "the restore of a sound backup fails: {missing}");
+    Ok(())
+}
+
+/// One damaged thing costs that thing, and it is named.
+pub(super) async fn damaged(run: &mut Run) -> anyhow::Result<()> {
+    // Only what this backup refers to is to be there.
+    tool(&format!("rm -rf {TARGET}")).await?;
+    let began = create(run).await?;
+    damage::flip_bit_below(run, TARGET)?;
+    restore_bucket(run, began, "").await?;
+    tool(&format!("rm -r {TARGET}")).await
+}
+
+/// A backup goes on beside files that cannot be read, and names them.
+pub(super) async fn beside_lost_chunk(run: &mut Run) -> anyhow::Result<()> {
+    damage::every_copy_of_a_chunk(run).await?;
+    let began = Instant::now();
+    let Said { output, errors, .. } =
+        run.ask(&format!("backup create {TARGET} --take-over")).await?;
+    restore_bucket(run, began, &(output + &errors)).await?;
+    // `doctor` warns of a backup that lacks files until the next one is whole.
+    give_up_lost_files(run).await?;
+    create(run).await.map(drop)
+}
+
+/// Restores one bucket beside itself from a backup that `began` then, and reads the copy. It may lack the files
+/// that `named` or the restore names. Returns what a restore has said that failed.
+async fn restore_bucket(run: &mut Run, began: Instant, named: &str) -> anyhow::Result<String> {
+    let original = any_bucket(run);
+    let copy = run.new_name("restored");
+    let said = run.ask(&format!("backup restore {TARGET} --path /{original} --to {copy}")).await?;
+    let complaint = if said.has_succeeded() { String::new() } else { said.output + &said.errors };
     let node = &run.site.accesses()?[0];
     let names = run.load.ledger.borrow().names();
     for name in names {
         let Name::File { bucket, key } = &name else { continue };
-        if *bucket == BUCKETS[0] {
-            let copy = Name::File { bucket: COPY, key: key.clone() };
-            let Ok(found) = node.read(Api::Native, &copy).await else { continue };
+        let is_named = named.contains(key) || complaint.contains(key);
+        if *bucket == original && !is_named {
+            let found = patiently(async || node.read_file(&copy, key).await).await;
+            let found = found.with_context(|| format!("/{copy}/{key} after {complaint:?}"))?;
             let checked = run.load.ledger.borrow().check(&name, began, found.as_deref());
-            checked.context("in the restored bucket")?;
+            checked.with_context(|| format!("in the restored bucket, after {complaint:?}"))?;
         }
     }
-    run.must(&format!("fs rm --recursive /{COPY}")).await?;
-    Ok(())
+    // A bucket with versions stays.
+    run.ask(&format!("fs rm --recursive /{copy}")).await?;
+    Ok(complaint)
+}
+
+/// The last backup before a rollback outlives the retention.
+pub(super) async fn retain(run: &mut Run) -> anyhow::Result<()> {
+    let target = format!("{}/{}", std::env::temp_dir().display(), run.new_name("scheduled"));
+    run.must(&format!("backup schedule set {target} --every 10s --keep-last 1")).await?;
+    let positions = run.any_nodes(usize::MAX);
+    let snapshot = Snapshot::take(run, positions).await?;
+    tokio::time::sleep(SCHEDULE_TIME).await;
+    snapshot.power_off(run).await?;
+    let before = list(run, &target).await?;
+    let last = before.last().context("the schedule has made no backup")?;
+    run.allow_loss_since(snapshot.taken);
+    snapshot.roll_back(run).await?;
+
+    tokio::time::sleep(SCHEDULE_TIME).await;
+    let after = list(run, &target).await?;
+    ensure!(after.contains(last), "{last} had what was rolled back, and only {after:?} are left");
+    run.must("backup schedule remove").await.map(drop)
+}
+
+/// The names of the backups in a target, the oldest first.
+async fn list(run: &Run, target: &str) -> anyhow::Result<Vec<String>> {
+    let listed: Vec<Value> =
+        run.ask(&format!("backup list {target} --output json")).await?.json()?;
+    let mut names = Vec::from_iter(
+        listed.iter().filter_map(|backup| backup["name"].as_str()).map(str::to_owned),
+    );
+    names.sort();
+    Ok(names)
 }
 
 pub(super) async fn restore(run: &mut Run) -> anyhow::Result<()> {
@@ -65,7 +136,7 @@ pub(super) async fn restore(run: &mut Run) -> anyhow::Result<()> {
     run.site = run.form_site().await?;
     let line = format!("backup restore {TARGET} --bump-revision 1000000000 --mark-compacted");
     if run.random.random() {
-        let time = std::time::Duration::from_millis(run.random.random_range(20..400));
+        let time = Duration::from_millis(run.random.random_range(20..400));
         note(format_args!("onefold {line} (killed after {time:?})"));
         if run.site.ask_within(&line, time).await?.has_succeeded() {
             return run.direct_clients();

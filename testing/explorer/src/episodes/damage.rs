@@ -1,4 +1,4 @@
-//! Damage to the files of one node, which the others can make up for.
+//! Damage to files: mostly to those of one node, which the others can make up for.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 
+use crate::node::Node;
 use crate::run::{Run, note};
 
 /// A file is damaged within its first bytes, since a segment of the log is mostly empty.
@@ -20,12 +21,7 @@ pub(super) async fn chunks(run: &mut Run) -> anyhow::Result<()> {
     if is_stopped {
         run.site.nodes[position].stop().await?;
     }
-    let mut files = Vec::new();
-    for folder in run.site.nodes[position].chunk_folders() {
-        list_files(Path::new(&folder), &mut files)?;
-    }
-    files.retain(|file| file.extension().is_some_and(|extension| extension == "chunk"));
-    for file in files {
+    for file in chunk_files(&run.site.nodes[position])? {
         if run.random.random() {
             damage(run, &file)?;
         }
@@ -37,6 +33,47 @@ pub(super) async fn chunks(run: &mut Run) -> anyhow::Result<()> {
     // Damage that nobody finds would add up over the episodes, until a chunk has no intact copy.
     run.must("fs scrub").await?;
     Ok(())
+}
+
+/// Damages one chunk on every node, while all are stopped.
+pub(super) async fn every_copy_of_a_chunk(run: &mut Run) -> anyhow::Result<()> {
+    let mut files = Vec::new();
+    for node in &mut run.site.nodes {
+        node.stop().await?;
+        files.extend(chunk_files(node)?);
+    }
+    run.harm.may_lose_files = true;
+    let name = files.choose(&mut run.random).and_then(|file| file.file_name());
+    for file in files.iter().filter(|file| file.file_name() == name) {
+        damage(run, file)?;
+    }
+    for position in 0..run.site.nodes.len() {
+        run.site.start(position)?;
+    }
+    for position in 0..run.site.nodes.len() {
+        run.site.until_ready(position).await?;
+    }
+    // It fails if it finds a file that is lost.
+    run.ask("fs scrub").await?;
+    Ok(())
+}
+
+fn chunk_files(node: &Node) -> anyhow::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for folder in node.chunk_folders() {
+        list_files(Path::new(&folder), &mut files)?;
+    }
+    files.retain(|file| file.extension().is_some_and(|extension| extension == "chunk"));
+    Ok(files)
+}
+
+/// Flips any bit of any file below a folder.
+pub(super) fn flip_bit_below(run: &mut Run, folder: &str) -> anyhow::Result<()> {
+    let mut files = Vec::new();
+    list_files(Path::new(folder), &mut files)?;
+    let path = files.choose(&mut run.random).expect("the folder has files");
+    let length = path.metadata()?.len();
+    flip_bit(path, run.random.random_range(0..length.max(1)))
 }
 
 pub(super) async fn data_directory(run: &mut Run) -> anyhow::Result<()> {
@@ -83,12 +120,16 @@ fn damage(run: &mut Run, path: &Path) -> anyhow::Result<()> {
             note(format_args!("{shown} is cut from {length} to {offset} bytes"));
             file.set_len(offset)?;
         }
-        _ => {
-            note(format_args!("{shown} has a wrong bit at {offset} of {length}"));
-            let mut byte = [0];
-            file.read_at(&mut byte, offset)?;
-            file.write_all_at(&[byte[0] ^ 1], offset)?;
-        }
+        _ => flip_bit(path, offset)?,
     }
     Ok(())
+}
+
+fn flip_bit(path: &Path, offset: u64) -> anyhow::Result<()> {
+    let file = File::options().read(true).write(true).open(path)?;
+    let length = file.metadata()?.len();
+    note(format_args!("{} has a wrong bit at {offset} of {length}", path.display()));
+    let mut byte = [0];
+    file.read_at(&mut byte, offset)?;
+    Ok(file.write_all_at(&[byte[0] ^ 1], offset)?)
 }

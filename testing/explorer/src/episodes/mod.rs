@@ -2,11 +2,13 @@
 
 mod access;
 mod backups;
+mod buckets;
 mod damage;
 mod disasters;
 mod disks;
 mod faults;
 mod nodes;
+mod notifications;
 mod rollbacks;
 mod standby;
 
@@ -33,6 +35,8 @@ pub enum Episode {
     WrongClocks,
     /// The nodes are restarted one by one
     RollingRestart,
+    /// The nodes get the program under test one by one, and the upgrade is finished
+    Upgrade,
     /// Nodes join
     Grow,
     /// A running node is removed
@@ -47,12 +51,20 @@ pub enum Episode {
     Unmounted,
     /// A bucket gets another erasure code
     Recode,
+    /// A bucket gets versions, or a named key
+    Configure,
+    /// A bucket is removed by mistake, and brought back
+    Undelete,
+    /// A bucket's events go to a webhook, under faults
+    Notify,
     /// A node gets a new disk, and gives up an old one
     SwapDisk,
     /// A machine is lost, and another one takes over its disks
     TakeOver,
     /// A node's files of chunks are damaged or deleted
     DamageChunks,
+    /// Every copy of a chunk is damaged, and a backup is made beside that
+    LoseChunk,
     /// A part of a data directory is damaged or deleted
     DamageDirectory,
     /// A minority of the machines goes back to snapshots
@@ -61,18 +73,26 @@ pub enum Episode {
     RollBackMajority,
     /// Every data directory goes back to a snapshot
     RollBackAll,
+    /// The nodes run on older data directories for a while, and then on the newer ones again
+    RollForward,
     /// A majority of the machines is lost, and the groups are revived
     LoseMajority,
     /// All machines but one are lost, and that one is forced to be a new cluster
     Force,
     /// A backup is made and verified, and a bucket is restored from it
     Backup,
+    /// A bit flips in a backup, and a bucket is restored from it
+    DamageBackup,
+    /// Backups are made and pruned by a schedule while the cluster is rolled back
+    Retain,
     /// The site is lost, and a backup is restored into a new cluster
     Restore,
     /// A standby follows, and is switched to
     Switch,
     /// A standby follows, the site is lost, and the standby is promoted
     Promote,
+    /// A standby follows, its primary is rolled back, and the standby is promoted
+    FallBack,
     /// An access key and a user are removed while a node is away
     Revoke,
 }
@@ -94,7 +114,7 @@ impl Episode {
     /// How often it is drawn for a cluster of this size; 0 if it cannot happen there.
     fn weight(self, size: usize) -> u32 {
         match self {
-            Self::Calm => 0,
+            Self::Calm | Self::Upgrade => 0,
             Self::Faults => 3,
             Self::Grow => u32::from(size < NODES_MAX) * if size < 3 { 6 } else { 1 },
             Self::Shrink => u32::from(size > 3),
@@ -116,10 +136,18 @@ impl Episode {
             | Self::Recode
             | Self::SwapDisk
             | Self::RollBackAll
+            | Self::RollForward
             | Self::Backup
             | Self::Restore
             | Self::Switch
             | Self::Promote
+            | Self::Configure
+            | Self::Undelete
+            | Self::Notify
+            | Self::LoseChunk
+            | Self::DamageBackup
+            | Self::Retain
+            | Self::FallBack
             | Self::Revoke => 1,
         }
     }
@@ -133,6 +161,7 @@ impl Episode {
             Self::Blackout => faults::blackout(run).await,
             Self::WrongClocks => faults::wrong_clocks(run).await,
             Self::RollingRestart => nodes::rolling_restart(run).await,
+            Self::Upgrade => nodes::upgrade(run).await,
             Self::Grow => nodes::grow(run).await,
             Self::Shrink => nodes::shrink(run).await,
             Self::Drain => nodes::drain(run).await,
@@ -140,19 +169,27 @@ impl Episode {
             Self::Wipe => nodes::wipe(run).await,
             Self::Unmounted => nodes::unmounted(run).await,
             Self::Recode => disks::recode(run).await,
+            Self::Configure => buckets::configure(run).await,
+            Self::Undelete => buckets::undelete(run).await,
+            Self::Notify => notifications::notify(run).await,
             Self::SwapDisk => disks::swap(run).await,
             Self::TakeOver => disks::take_over(run).await,
             Self::DamageChunks => damage::chunks(run).await,
+            Self::LoseChunk => backups::beside_lost_chunk(run).await,
             Self::DamageDirectory => damage::data_directory(run).await,
             Self::RollBackMinority => rollbacks::minority(run).await,
             Self::RollBackMajority => rollbacks::majority(run).await,
             Self::RollBackAll => rollbacks::all(run).await,
+            Self::RollForward => rollbacks::back_and_forward(run).await,
             Self::LoseMajority => disasters::lose_majority(run).await,
             Self::Force => disasters::force(run).await,
             Self::Backup => backups::back_up(run).await,
+            Self::DamageBackup => backups::damaged(run).await,
+            Self::Retain => backups::retain(run).await,
             Self::Restore => backups::restore(run).await,
             Self::Switch => standby::switch(run).await,
             Self::Promote => standby::promote(run).await,
+            Self::FallBack => standby::fall_back(run).await,
             Self::Revoke => access::revoke(run).await,
         }
     }

@@ -8,13 +8,29 @@ use crate::run::{Run, note};
 
 pub(super) async fn rolling_restart(run: &mut Run) -> anyhow::Result<()> {
     for position in run.any_nodes(usize::MAX) {
-        note(format_args!("machine {} is restarted", run.site.nodes[position].machine.0));
-        run.site.nodes[position].stop().await?;
-        run.pass_time(10).await;
-        run.site.start(position)?;
-        run.site.until_ready(position).await?;
+        restart(run, position).await?;
     }
     Ok(())
+}
+
+async fn restart(run: &mut Run, position: usize) -> anyhow::Result<()> {
+    note(format_args!("machine {} is restarted", run.site.nodes[position].machine.0));
+    run.site.nodes[position].stop().await?;
+    run.pass_time(10).await;
+    run.site.start(position)?;
+    run.site.until_ready(position).await
+}
+
+pub(super) async fn upgrade(run: &mut Run) -> anyhow::Result<()> {
+    run.site.program.clone_from(&run.program);
+    for position in run.any_nodes(usize::MAX) {
+        run.site.nodes[position].program.clone_from(&run.program);
+        restart(run, position).await?;
+        disturb(run).await?;
+        restart_stopped(run)?;
+    }
+    run.must_clumsily("upgrade finish").await?;
+    disturb(run).await
 }
 
 pub(super) async fn grow(run: &mut Run) -> anyhow::Result<()> {

@@ -9,16 +9,20 @@ use crate::command::tool;
 use crate::run::{Run, note};
 
 /// A snapshot of running machines, as a hypervisor takes it.
-struct Snapshot {
+pub(super) struct Snapshot {
     /// The positions of the nodes, each with the folder that was copied.
     folders: Vec<(usize, String)>,
-    taken: Instant,
+    pub(super) taken: Instant,
 }
 
 impl Snapshot {
     /// Disks for chunks are left out every second time.
-    async fn take(run: &mut Run, positions: Vec<usize>) -> anyhow::Result<Self> {
+    pub(super) async fn take(run: &mut Run, positions: Vec<usize>) -> anyhow::Result<Self> {
         let is_whole = run.random.random();
+        Self::take_of(run, positions, is_whole).await
+    }
+
+    async fn take_of(run: &mut Run, positions: Vec<usize>, is_whole: bool) -> anyhow::Result<Self> {
         let mut folders = Vec::new();
         for position in positions {
             let node = &run.site.nodes[position];
@@ -38,13 +42,18 @@ impl Snapshot {
         Ok(Self { folders, taken })
     }
 
-    async fn roll_back(self, run: &mut Run) -> anyhow::Result<()> {
-        note("the snapshots are put back");
-        run.harm.has_rolled_back = true;
-        run.harm.may_stop_nodes = true;
+    pub(super) async fn power_off(&self, run: &mut Run) -> anyhow::Result<()> {
         for (position, _) in &self.folders {
             run.site.nodes[*position].lose_power().await?;
         }
+        Ok(())
+    }
+
+    pub(super) async fn roll_back(self, run: &mut Run) -> anyhow::Result<()> {
+        note("the snapshots are put back");
+        run.harm.has_rolled_back = true;
+        run.harm.may_stop_nodes = true;
+        self.power_off(run).await?;
         for (_, folder) in &self.folders {
             tool(&format!("rm -r {folder}; mv {folder}.older {folder}")).await?;
         }
@@ -86,4 +95,37 @@ pub(super) async fn all(run: &mut Run) -> anyhow::Result<()> {
     let snapshot = Snapshot::take(run, positions).await?;
     run.allow_loss_since(snapshot.taken);
     snapshot.roll_back(run).await
+}
+
+/// A start from older data directories spares the newer chunks, so the newer directories bring everything back.
+pub(super) async fn back_and_forward(run: &mut Run) -> anyhow::Result<()> {
+    let positions = run.any_nodes(usize::MAX);
+    let snapshot = Snapshot::take_of(run, positions, false).await?;
+    run.pause_clients().await;
+    snapshot.power_off(run).await?;
+    note("the data directories are older ones, but for their chunks");
+    exchange_metadata(run, &snapshot).await?;
+    run.pass_time(120).await;
+    snapshot.power_off(run).await?;
+    note("the newer ones are put back");
+    exchange_metadata(run, &snapshot).await?;
+    for (_, folder) in &snapshot.folders {
+        tool(&format!("rm -r {folder}.older")).await?;
+    }
+    run.direct_clients()
+}
+
+/// Starts each node on the other one of its two data directories. Its chunks stay as they are.
+async fn exchange_metadata(run: &mut Run, snapshot: &Snapshot) -> anyhow::Result<()> {
+    for (position, folder) in &snapshot.folders {
+        let other = format!("{folder}.older");
+        tool(&format!(
+            "rm -rf {other}/chunks; [ ! -e {folder}/chunks ] || mv {folder}/chunks {other}"
+        ))
+        .await?;
+        tool(&format!("mv {folder} {folder}.swap; mv {other} {folder}; mv {folder}.swap {other}"))
+            .await?;
+        run.site.start(*position)?;
+    }
+    Ok(())
 }

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::faults::{Fault, disturb};
 use super::nodes::restart_stopped;
+use super::rollbacks::Snapshot;
 use crate::run::{Run, must_at, note};
 use crate::site::Site;
 
@@ -76,9 +77,27 @@ pub(super) async fn switch(run: &mut Run) -> anyhow::Result<()> {
 pub(super) async fn promote(run: &mut Run) -> anyhow::Result<()> {
     let (standby, caught_up) = follow(run).await?;
     run.pass_time(10).await;
+    fail_over(run, standby, caught_up).await
+}
+
+/// The standby has the last copy of what a rollback has taken, and keeps it.
+pub(super) async fn fall_back(run: &mut Run) -> anyhow::Result<()> {
+    let positions = run.any_nodes(usize::MAX);
+    let snapshot = Snapshot::take(run, positions).await?;
+    let (standby, caught_up) = follow(run).await?;
+    run.allow_loss_since(snapshot.taken);
+    snapshot.roll_back(run).await?;
+    tokio::time::sleep(5 * POLL_INTERVAL).await;
+    run.pass_time(60).await;
+    fail_over(run, standby, caught_up).await
+}
+
+async fn fail_over(run: &mut Run, standby: Site, caught_up: Instant) -> anyhow::Result<()> {
     note("the first site is lost");
-    run.allow_loss_since(caught_up);
     retire_all(std::mem::replace(&mut run.site, standby)).await?;
+    // The last answers of the first site are judged by what it may have lost.
+    tokio::time::sleep(POLL_INTERVAL).await;
+    run.load.ledger.borrow_mut().fall_back_to(caught_up);
     run.pass_time(10).await;
     run.must("standby promote").await?;
     run.direct_clients()

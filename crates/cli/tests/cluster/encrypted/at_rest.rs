@@ -1,7 +1,9 @@
 //! What a thief finds in a data directory.
 
 use super::{S3, Site, has};
+use onefold_hypervisor::simulated;
 
+#[simulated]
 #[test]
 fn a_node_with_a_key_leaves_neither_data_nor_names_on_its_disk() {
     let mut site = Site::new();
@@ -35,6 +37,7 @@ fn a_node_with_a_key_leaves_neither_data_nor_names_on_its_disk() {
 }
 
 #[cfg(target_os = "linux")]
+#[simulated]
 #[test]
 fn the_root_login_of_a_node_with_a_key_is_renewed_and_ends_with_the_process() {
     let mut site = Site::new();
@@ -54,6 +57,7 @@ fn the_root_login_of_a_node_with_a_key_is_renewed_and_ends_with_the_process() {
     site.must("[ ! -e onefold-login-left ]; onefold kv get a | grep 2");
 }
 
+#[simulated]
 #[test]
 fn a_running_cluster_gets_encrypted_objects_and_an_encrypted_node() {
     if !has(&["curl"]) {

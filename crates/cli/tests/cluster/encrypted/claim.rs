@@ -1,7 +1,9 @@
 //! A token is good once, and a crash does not use it up.
 
 use super::Site;
+use onefold_hypervisor::simulated;
 
+#[simulated]
 #[test]
 fn a_node_that_dies_while_it_redeems_its_token_can_use_it_again() {
     let mut site = Site::new();

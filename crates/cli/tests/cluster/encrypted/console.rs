@@ -1,7 +1,9 @@
 //! The console of an encrypted cluster.
 
 use super::{Site, has};
+use onefold_hypervisor::simulated;
 
+#[simulated]
 #[test]
 fn a_link_signs_its_maker_in_and_what_is_done_is_audited() {
     if !has(&["curl"]) {

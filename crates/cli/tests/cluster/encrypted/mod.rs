@@ -17,6 +17,7 @@ pub mod site;
 mod tenant_services;
 mod transfers;
 
+use onefold_hypervisor::simulated;
 use site::Site;
 
 /// `ctl LOGIN ARGUMENTS` is etcdctl at node 2.
@@ -30,6 +31,7 @@ pub fn has(programs: &[&str]) -> bool {
     programs.iter().all(|name| onefold_untested::program(&format!("/usr/bin/{name}")).is_some())
 }
 
+#[simulated]
 #[test]
 fn a_token_lets_one_node_in_and_nobody_else() {
     let mut site = Site::of_three("");
@@ -62,6 +64,7 @@ fn a_token_lets_one_node_in_and_nobody_else() {
     site.must("absent -rF -f token2 n?.log n1/audit");
 }
 
+#[simulated]
 #[test]
 fn users_may_do_what_their_role_says_until_they_are_removed() {
     let site = Site::of_three("");
@@ -144,6 +147,7 @@ fn every_port_serves_while_its_certificates_are_renewed() {
     site.must("absent -r tester-secret n?.log n?/audit");
 }
 
+#[simulated]
 #[test]
 fn certificates_of_another_authority_work_and_are_read_again() {
     if !has(&["openssl", "etcdctl", "curl"]) {
@@ -200,6 +204,7 @@ fn certificates_of_another_authority_work_and_are_read_again() {
     site.until(&shows("next"));
 }
 
+#[simulated]
 #[test]
 fn a_plain_cluster_is_encrypted_with_its_data() {
     let mut site = Site::new();

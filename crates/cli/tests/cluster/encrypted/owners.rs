@@ -3,6 +3,7 @@
 use onefold_client::kv::{Account, Accounts, AuthChange, Password, Permission, PermissionKind};
 use onefold_client::mapreduce::{JobDefinition, JobSpec, Program};
 use onefold_client::{Client, Login};
+use onefold_hypervisor::simulated;
 
 use super::Site;
 
@@ -71,6 +72,7 @@ fn change_etcd_users(site: &Site, changes: impl IntoIterator<Item = AuthChange>)
     });
 }
 
+#[simulated]
 #[test]
 fn a_service_has_the_present_rights_of_who_supplied_its_module() {
     let site = Site::of_three("");
@@ -117,6 +119,7 @@ fn a_service_has_the_present_rights_of_who_supplied_its_module() {
     copies(&site, "fourth");
 }
 
+#[simulated]
 #[test]
 fn a_service_follows_a_link_within_the_rights_of_its_owner() {
     let site = one_node("--tls");
@@ -135,6 +138,7 @@ fn a_service_follows_a_link_within_the_rights_of_its_owner() {
     site.until("onefold fs cat /data/out | grep 'ann may not do s3:GetObject'");
 }
 
+#[simulated]
 #[test]
 fn a_service_without_an_owner_goes_on_until_it_is_taken_over_and_then_obeys_etcds_roles() {
     let mut site = one_node("");
@@ -205,6 +209,7 @@ fn jobs_and_scheduled_backups_end_with_the_rights_of_their_owners() {
     site.refuses("onefold --login bob mr logs job-000003", "has no job");
 }
 
+#[simulated]
 #[test]
 fn what_was_revoked_at_the_second_site_stays_so_after_the_way_home() {
     let (first, second) = (one_node("--tls"), one_node("--tls"));
@@ -242,6 +247,7 @@ fn what_was_revoked_at_the_second_site_stays_so_after_the_way_home() {
     copies(&first, "home");
 }
 
+#[simulated]
 #[test]
 fn no_form_of_a_job_can_name_another_owner() {
     let site = one_node("--tls");
@@ -272,6 +278,7 @@ fn no_form_of_a_job_can_name_another_owner() {
     );
 }
 
+#[simulated]
 #[test]
 fn members_run_modules_within_the_bounds_of_a_node_without_a_sandbox() {
     let site = one_node("--tls --job-sandbox off --job-memory 64MiB");

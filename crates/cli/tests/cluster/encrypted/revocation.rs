@@ -1,6 +1,7 @@
 //! What is taken away has ended at every node when the command returns: no step here waits or tries again.
 
 use super::{S3, Site, has};
+use onefold_hypervisor::simulated;
 
 /// `everywhere LOGIN ARGUMENTS` needs a command to succeed at each node, `nowhere WORDS LOGIN ARGUMENTS` to fail so.
 const AT_EACH_NODE: &str = r#"
@@ -12,6 +13,7 @@ const AT_EACH_NODE: &str = r#"
         done
     };"#;
 
+#[simulated]
 #[test]
 fn a_withdrawn_grant_key_role_or_login_ends_at_every_node() {
     if !has(&["curl"]) {
@@ -62,6 +64,7 @@ fn a_withdrawn_grant_key_role_or_login_ends_at_every_node() {
     );
 }
 
+#[simulated]
 #[test]
 fn a_revoked_login_of_root_does_not_come_back() {
     let site = Site::of_three("");
@@ -76,6 +79,7 @@ fn a_revoked_login_of_root_does_not_come_back() {
     );
 }
 
+#[simulated]
 #[test]
 fn a_watch_shows_only_what_its_user_may_list_and_ends_with_that_right() {
     let mut site = Site::new();
@@ -98,6 +102,7 @@ fn a_watch_shows_only_what_its_user_may_list_and_ends_with_that_right() {
     assert_eq!(site.must("cat told").lines().count(), 1);
 }
 
+#[simulated]
 #[test]
 fn a_watch_shows_versions_only_to_who_may_list_them() {
     if !has(&["curl"]) {
@@ -122,6 +127,7 @@ fn a_watch_shows_versions_only_to_who_may_list_them() {
     site.until("echo a | onefold fs put - /data/a; grep 'may not' said");
 }
 
+#[simulated]
 #[test]
 fn commands_that_follow_changes_end_with_their_login() {
     let mut site = Site::new();

@@ -4,11 +4,13 @@ use std::time::Instant;
 
 use onefold_client::files::{Content, FileInfo, Request};
 use onefold_client::{Client, Login};
+use onefold_hypervisor::simulated;
 use rusty_s3::Method::{Delete, Get, Put};
 
 use super::{CTL, Site, has};
 use crate::local_cluster::TIMEOUT;
 
+#[simulated]
 #[test]
 fn grants_groups_and_policies_hold_for_commands_etcd_s3_and_jobs() {
     let site = Site::of_three("");
@@ -109,6 +111,7 @@ fn grants_groups_and_policies_hold_for_commands_etcd_s3_and_jobs() {
     );
 }
 
+#[simulated]
 #[test]
 fn grants_hold_for_grpc_calls_and_end_open_watches() {
     if !has(&["etcdctl"]) {
@@ -142,6 +145,7 @@ fn grants_hold_for_grpc_calls_and_end_open_watches() {
     );
 }
 
+#[simulated]
 #[test]
 fn an_operator_sees_no_data_the_audit_log_sees_failures_and_terminals_see_text() {
     let mut site = Site::new();

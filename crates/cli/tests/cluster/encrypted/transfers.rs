@@ -8,6 +8,7 @@ use onefold_client::files::{
 };
 use onefold_client::types::SessionId;
 use onefold_client::{Bytes, Client, Login, RemoteCode};
+use onefold_hypervisor::simulated;
 use onefold_transport::{Attempts, Class, Method, Persistence, methods};
 
 use super::Site;
@@ -18,6 +19,7 @@ methods! {
         (WriteTarget, (Content, Bytes), Option<String>, (SessionId, u64)) => Result<Resumed, FilesError>, Write on Files;
 }
 
+#[simulated]
 #[test]
 fn a_user_resumes_from_its_own_bytes_and_no_others() {
     let mut site = Site::of_three("");

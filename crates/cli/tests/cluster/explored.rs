@@ -1,0 +1,49 @@
+//! Whole clusters under the hypervisor: a seed decides their trace, their faults, and what their operator does.
+
+use std::path::Path;
+use std::time::UNIX_EPOCH;
+
+use onefold_explorer::{Choices, Episode, explore};
+use onefold_hypervisor::{SEED_VARIABLE, is_guest, run_test, simulated};
+
+use crate::local_cluster::{LocalCluster, program_path};
+
+#[simulated]
+#[test]
+fn a_put_outlives_one_of_three_nodes() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let mut cluster = LocalCluster::start(folder.path(), 3);
+    cluster.must(&["kv", "put", "colour", "blue"]);
+    let leader = cluster.leader(2);
+    cluster.act("kill", leader);
+    assert_eq!(cluster.must(&["kv", "get", "colour"]), "colour\nblue\n");
+}
+
+#[test]
+fn a_seed_gives_whole_nodes_the_same_trace_twice() {
+    let run = |seed| run_test("explored::a_put_outlives_one_of_three_nodes", seed);
+    let Some(first) = run(2) else { return };
+    assert_eq!(run(2), Some(first));
+}
+
+#[test]
+fn episodes_of_a_seed_from_the_clock_violate_nothing() {
+    let seed = UNIX_EPOCH.elapsed().expect("it is after 1970").as_micros() as u64;
+    run_test("explored::episodes_of_a_seed", seed);
+}
+
+#[simulated]
+#[test]
+#[ignore = "the test above runs it with a seed from the clock"]
+fn episodes_of_a_seed() {
+    if is_guest() {
+        let seed = std::env::var(SEED_VARIABLE).expect("guests have it").parse().expect("a number");
+        let choices = Choices {
+            nodes: Some(3),
+            episodes: vec![Episode::Blackout],
+            drawn: 1,
+            older_program: None,
+        };
+        explore(Path::new(program_path()), seed, &choices).expect("nothing is violated");
+    }
+}
