@@ -38,7 +38,13 @@ jobs:
   long:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
-    timeout-minutes: 300
+    # Most of it is for the builds.
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        step: [demo, torture_sizes, torture_faults, torture_workloads, explore, released, ignored_clusters, ignored_others,
+          languages, relay, kernel, upgrade, packages, manual, simulators, fuzz]
     container:
       image: rust:1.95-bookworm
       options: --privileged --init
@@ -48,4 +54,4 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/tools
-      - run: bash .ci/long
+      - run: bash .ci/long ${{ matrix.step }}
