@@ -11,9 +11,6 @@ use serde::Deserialize;
 use crate::node::KEY_FILE;
 use crate::run::{Run, note};
 
-/// The cluster has to heal within this time after the last fault.
-const HEALING_TIME_MAX: Duration = Duration::from_mins(12);
-
 /// A finding may pass by itself, so it is acted on after this time, and then no more often.
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -58,6 +55,15 @@ impl Finding {
         let is_past = self.check == "disk" && self.problem.contains("syncs");
         self.severity != "note" && !is_past
     }
+
+    /// It lasts until the removed files expire, which takes a day.
+    fn is_about_removed_files(&self) -> bool {
+        self.problem.starts_with("every file can be read")
+    }
+
+    fn is_about_damage(&self) -> bool {
+        self.problem.contains("returned wrong bytes")
+    }
 }
 
 pub(crate) async fn heal(run: &mut Run) -> anyhow::Result<()> {
@@ -71,15 +77,20 @@ pub(crate) async fn until_led(run: &mut Run) -> anyhow::Result<()> {
 }
 
 async fn follow_doctor(run: &mut Run, matters: fn(&Finding) -> bool) -> anyhow::Result<()> {
-    let give_up = Instant::now() + HEALING_TIME_MAX;
+    let give_up = Instant::now() + run.healing_time_max;
     let mut due_at = BTreeMap::<String, Instant>::new();
     let mut pause = LOOK_PAUSE_MIN;
     let mut content_looks = 0;
+    run.has_lost_data |= run.harm.may_lose_files;
     while content_looks < CONTENT_LOOKS {
         let were_all_running = restart_nodes(run).await?;
         tokio::time::sleep(pause).await;
         let Diagnosis { mut findings } = run.site.ask("doctor --output json").await?.json()?;
         findings.retain(matters);
+        if run.has_lost_data && findings.iter().any(Finding::is_about_removed_files) {
+            findings
+                .retain(|finding| !finding.is_about_removed_files() && !finding.is_about_damage());
+        }
         let is_content = were_all_running && findings.is_empty();
         content_looks = if is_content { content_looks + 1 } else { 0 };
         pause = if is_content { LOOK_PAUSE_MIN } else { LOOK_PAUSE_MAX.min(pause * 2) };

@@ -11,6 +11,9 @@ use crate::episodes::Episode;
 
 const SIZES: [usize; 8] = [1, 3, 3, 3, 3, 4, 5, 7];
 
+/// Enough for a dead node to be replaced, and for unused chunks to be collected.
+const HEALING_SECONDS: u64 = 720;
+
 /// What the caller decides in place of the seed.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Choices {
@@ -23,12 +26,26 @@ pub struct Choices {
     /// How many further episodes the seed draws
     #[arg(long, default_value_t = 5)]
     pub drawn: usize,
+    /// The cluster has to heal within so many simulated seconds after an episode
+    #[arg(long, default_value_t = HEALING_SECONDS)]
+    pub healing_seconds: u64,
     /// The program of an earlier release, with which the cluster begins. The episode `upgrade` replaces it
     #[arg(long)]
     pub older_program: Option<PathBuf>,
 }
 
 impl Choices {
+    /// These episodes and so many drawn ones, on a cluster of this size.
+    pub fn new(nodes: usize, episodes: Vec<Episode>, drawn: usize) -> Self {
+        Self {
+            nodes: Some(nodes),
+            episodes,
+            drawn,
+            healing_seconds: HEALING_SECONDS,
+            older_program: None,
+        }
+    }
+
     pub(crate) fn count(&self) -> usize {
         self.episodes.len() + self.drawn
     }
@@ -38,6 +55,7 @@ impl Choices {
         let mut flags = Vec::from_iter(self.nodes.map(|nodes| format!("--nodes={nodes}")));
         flags.extend(self.episodes.iter().map(|episode| format!("--episode={episode}")));
         flags.push(format!("--drawn={}", self.drawn));
+        flags.push(format!("--healing-seconds={}", self.healing_seconds));
         flags.extend(
             self.older_program.iter().map(|path| format!("--older-program={}", path.display())),
         );

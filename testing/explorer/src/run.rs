@@ -32,7 +32,10 @@ pub(crate) struct Run {
     /// The cluster that clients use.
     pub(crate) site: Site,
     pub(crate) load: Load,
+    pub(crate) healing_time_max: Duration,
     pub(crate) harm: Harm,
+    /// Whether any episode so far may have destroyed every copy of a chunk.
+    pub(crate) has_lost_data: bool,
     pub(crate) revoked: Vec<Revoked>,
     sites: u16,
     names: u32,
@@ -79,7 +82,9 @@ impl Run {
             program: program.to_owned(),
             site,
             load: Load::default(),
+            healing_time_max: Duration::from_secs(choices.healing_seconds),
             harm: Harm::default(),
+            has_lost_data: false,
             revoked: Vec::new(),
             sites: 1,
             names: 0,

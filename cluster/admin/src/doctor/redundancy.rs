@@ -14,7 +14,12 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
         .iter()
         .map(|it| warning("new data of a bucket is not coded as it asks", it));
     let mut found = Vec::from_iter(too_wide);
-    let is_short = redundancy.tolerance.is_some_and(|it| it.disks == 0);
+    // A chunk without any copy has its own finding. Stopping a node cannot harm it, and it may last for a day.
+    let are_only_lost_ones_short = cluster.files.as_ref().is_some_and(|files| {
+        files.chunks_unavailable > 0 && files.chunks_unavailable == files.chunks_under_replicated
+    });
+    let has_no_margin = redundancy.tolerance.is_some_and(|tolerance| tolerance.disks == 0);
+    let is_short = has_no_margin && !are_only_lost_ones_short;
     let answering = cluster.nodes.iter().filter(|member| member.workers.is_some()).count();
     if is_short && answering > 1 && redundancy.classes.iter().any(|it| it.code.is_some()) {
         found.push(warning(
@@ -29,4 +34,37 @@ pub(super) fn judge(cluster: &ClusterReport) -> Vec<Finding> {
         found.push(Finding::new(Severity::Note, Check::Replicas, problem.to_owned(), remedy));
     }
     found
+}
+
+#[cfg(test)]
+mod tests {
+    use onefold_files::Usage;
+    use serde_json::json;
+
+    use super::*;
+    use crate::MemberReport;
+
+    fn findings_with(chunks_under_replicated: u64, chunks_unavailable: u64) -> usize {
+        let redundancy = json!({
+            "tolerance": { "disks": 0, "nodes": 0, "racks": 0, "zones": 0 },
+            "classes": [{ "storage": "auto", "code": "2+1", "target": "2+1", "bytes": 1 }],
+            "unavailable_chunks": chunks_unavailable,
+            "problems": [],
+        });
+        let member = MemberReport { workers: Some(Vec::new()), ..MemberReport::default() };
+        let cluster = ClusterReport {
+            nodes: vec![member; 3],
+            files: Some(Usage { chunks_under_replicated, chunks_unavailable, ..Usage::default() }),
+            redundancy: serde_json::from_value(redundancy).unwrap(),
+            ..ClusterReport::default()
+        };
+        judge(&cluster).len()
+    }
+
+    #[test]
+    fn a_chunk_that_is_lost_already_is_no_reason_to_keep_every_node_running() {
+        assert_eq!(findings_with(1, 1), 0);
+        assert_eq!(findings_with(2, 1), 1);
+        assert_eq!(findings_with(1, 0), 1);
+    }
 }

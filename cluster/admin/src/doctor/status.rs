@@ -96,7 +96,7 @@ fn chunks(cluster: &ClusterReport, all_leaders_answer: bool) -> Option<Finding> 
                 "every file can be read, but the cluster has no intact copy of {} on a working disk",
                 counted(files.chunks_unavailable, "chunk")
             ),
-            "bring back or replace the disks that have failed. Removed files and unfinished uploads may have lost data",
+            "bring back the disks that have failed, if there are any. Only removed files and unfinished uploads have lost data, and this ends when those expire",
         ),
         Some(files) if files.chunks_unavailable > 0 => (
             Failure,

@@ -38,12 +38,7 @@ fn episodes_of_a_seed_from_the_clock_violate_nothing() {
 fn episodes_of_a_seed() {
     if is_guest() {
         let seed = std::env::var(SEED_VARIABLE).expect("guests have it").parse().expect("a number");
-        let choices = Choices {
-            nodes: Some(3),
-            episodes: vec![Episode::Blackout],
-            drawn: 1,
-            older_program: None,
-        };
+        let choices = Choices::new(3, vec![Episode::Blackout], 1);
         explore(Path::new(program_path()), seed, &choices).expect("nothing is violated");
     }
 }

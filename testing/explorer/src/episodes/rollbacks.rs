@@ -1,6 +1,6 @@
 //! Machines that go back to snapshots of their disks.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rand::RngExt;
 use rustix::process::Signal;
@@ -37,7 +37,7 @@ impl Snapshot {
         for (position, _) in &folders {
             run.site.nodes[*position].signal(Signal::CONT)?;
         }
-        tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+        tokio::time::sleep(Duration::from_secs(2)).await;
         run.pass_time(60).await;
         Ok(Self { folders, taken })
     }
@@ -105,7 +105,8 @@ pub(super) async fn back_and_forward(run: &mut Run) -> anyhow::Result<()> {
     snapshot.power_off(run).await?;
     note("the data directories are older ones, but for their chunks");
     exchange_metadata(run, &snapshot).await?;
-    run.pass_time(120).await;
+    let seconds = run.random.random_range(0..120);
+    tokio::time::sleep(Duration::from_secs(seconds)).await;
     snapshot.power_off(run).await?;
     note("the newer ones are put back");
     exchange_metadata(run, &snapshot).await?;
