@@ -27,6 +27,8 @@ pub(super) struct Disk {
     pub(super) round_asked: Notify,
     /// The watermarks with which it came into service, until they are taken to be checked.
     pub(super) found_watermarks: Mutex<Option<Vec<u8>>>,
+    /// Whether those were replaced durably.
+    pub(super) has_replaced_watermarks: AtomicBool,
 }
 
 impl Disk {
@@ -34,8 +36,18 @@ impl Disk {
     pub(super) fn open(id: DiskId, files: Files, queue: Arc<Queue>) -> Arc<Self> {
         let round = Mutex::new(Round::read(files.folder().path()));
         let found_watermarks = Mutex::new(watermarks::read(files.folder().path()));
-        let (lost, is_suspect, round_asked) = Default::default();
-        Arc::new(Self { id, files, queue, lost, is_suspect, round, round_asked, found_watermarks })
+        let (lost, is_suspect, round_asked, has_replaced_watermarks) = Default::default();
+        Arc::new(Self {
+            id,
+            files,
+            queue,
+            lost,
+            is_suspect,
+            round,
+            round_asked,
+            found_watermarks,
+            has_replaced_watermarks,
+        })
     }
 
     /// Fails all that waits for the disk, and closes its files.

@@ -13,11 +13,15 @@ pub(super) fn read(folder: &Path) -> Option<Vec<u8>> {
     (checksum == crc_fast::crc32_iscsi(&content)).then_some(content)
 }
 
-/// Overwrites the file in place and without a sync, so that a busy disk pays nothing for it. Blocks.
-pub(super) fn write(folder: &Folder, content: &[u8]) -> io::Result<()> {
+/// Overwrites the file in place. Without a sync a busy disk pays nothing for it. Blocks.
+pub(super) fn write(folder: &Folder, content: &[u8], syncs: bool) -> io::Result<()> {
     folder.check_present().map_err(io::Error::other)?;
     let stored = postcard::to_stdvec(&(crc_fast::crc32_iscsi(content), content));
     let path = folder.path().join(WATERMARKS);
-    let mut file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
-    file.write_all(&stored.map_err(io::Error::other)?)
+    let mut file = OpenOptions::new().write(true).create(true).truncate(false).open(&path)?;
+    file.write_all(&stored.map_err(io::Error::other)?)?;
+    if syncs {
+        onefold_disk::sync_data(&file, &path)?;
+    }
+    Ok(())
 }

@@ -1,6 +1,7 @@
 //! The [watermarks](crate::chunk::watermarks) of all disks that lie outside the data directory.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
@@ -28,8 +29,12 @@ impl Disks {
             }
             let content = content.clone();
             let writing = disk.queue.clone().spawn(move |_| {
-                if let Err(error) = watermarks::write(disk.files.folder(), &content) {
-                    tracing::debug!(%error, "a disk keeps its older watermarks");
+                // The watermarks that the disk came with may be of a rollback that was accepted since. A power loss
+                // must not bring them back.
+                let is_first = !disk.has_replaced_watermarks.load(Ordering::Relaxed);
+                match watermarks::write(disk.files.folder(), &content, is_first) {
+                    Ok(()) => disk.has_replaced_watermarks.store(true, Ordering::Relaxed),
+                    Err(error) => tracing::debug!(%error, "a disk keeps its older watermarks"),
                 }
             });
             drop(writing);
