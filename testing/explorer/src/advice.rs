@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail, ensure};
 use serde::Deserialize;
 
+use crate::command::note;
 use crate::node::KEY_FILE;
-use crate::run::{Run, note};
+use crate::run::Run;
 
 /// A finding may pass by itself, so it is acted on after this time, and then no more often.
 const PATIENCE: Duration = Duration::from_secs(20);

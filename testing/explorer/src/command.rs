@@ -1,8 +1,10 @@
 //! One command line of the operator, and what it has said.
 
+use std::fmt::Display;
 use std::path::Path;
 use std::process::Stdio;
-use std::time::Duration;
+use std::sync::LazyLock;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use serde::de::DeserializeOwned;
@@ -40,6 +42,12 @@ impl Said {
         let context = || format!("`onefold {}` says: {}{}", self.line, self.output, self.errors);
         serde_json::from_str(&self.output).with_context(context)
     }
+}
+
+/// Tells a step of the run, with its virtual time.
+pub(crate) fn note(step: impl Display) {
+    static BEGAN: LazyLock<Instant> = LazyLock::new(Instant::now);
+    eprintln!("{:9.3} {step}", BEGAN.elapsed().as_secs_f64());
 }
 
 /// The program, without anything from the environment that could change what it does.

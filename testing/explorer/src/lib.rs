@@ -6,8 +6,9 @@
 //!
 //! | file | job |
 //! | --- | --- |
-//! | `plan` | the size and settings of a seed's cluster |
+//! | `choices`, `plan` | what the caller decides; the size and settings of a seed's cluster |
 //! | `episodes/` | faults, and what operators do |
+//! | `outages` | faults that are timed to meet a command |
 //! | `advice` | the operator who follows advice until the cluster has healed |
 //! | `judges` | what has to hold then |
 //! | `load`, `ledger`, `access` | the clients; what they may read; their ways into a node |
@@ -19,12 +20,14 @@
 
 mod access;
 mod advice;
+mod choices;
 mod command;
 mod episodes;
 mod judges;
 mod ledger;
 mod load;
 mod node;
+mod outages;
 mod plan;
 mod run;
 mod site;
@@ -32,10 +35,13 @@ mod site;
 use std::path::Path;
 
 use anyhow::Context;
+use rand::RngExt;
 
+pub use self::choices::Choices;
+use self::command::note;
 pub use self::episodes::Episode;
-pub use self::plan::Choices;
-use self::run::{Run, note};
+pub use self::plan::Setup;
+use self::run::Run;
 
 /// Plays the episodes of a seed with this `onefold` program, and tells each step on standard error.
 /// The caller must be a guest of the hypervisor.
@@ -47,7 +53,8 @@ pub fn explore(program: &Path, seed: u64, choices: &Choices) -> anyhow::Result<(
     std::env::set_current_dir(std::env::temp_dir())?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
-        let mut run = Run::begin(program, seed, choices).await.context("forming the cluster")?;
+        let mut run =
+            Run::begin(program, seed, &choices.setup).await.context("forming the cluster")?;
         for number in 0..choices.count() {
             let named = choices.episodes.get(number).copied();
             let episode = named.unwrap_or_else(|| Episode::draw(&mut run));
@@ -61,8 +68,17 @@ pub fn explore(program: &Path, seed: u64, choices: &Choices) -> anyhow::Result<(
 async fn play(run: &mut Run, episode: Episode) -> anyhow::Result<()> {
     let clients = run.load.clone().run();
     let operator = async {
+        let outages = run.site.outages.clone();
+        if episode.bears_outages() && run.random.random() {
+            outages.begin();
+        }
         episode.play(run).await?;
-        advice::heal(run).await
+        advice::heal(run).await?;
+        // The last piece of advice may have met one.
+        if outages.end().await? {
+            advice::heal(run).await?;
+        }
+        anyhow::Ok(())
     };
     tokio::select! {
         biased;

@@ -35,7 +35,7 @@ struct Arguments {
 fn main() -> anyhow::Result<ExitCode> {
     let mut arguments = Arguments::parse();
     arguments.program = arguments.program.canonicalize().context("--program")?;
-    if let Some(older) = &mut arguments.choices.older_program {
+    if let Some(older) = &mut arguments.choices.setup.older_program {
         *older = older.canonicalize().context("--older-program")?;
     }
     let has_passed = match arguments.seed {

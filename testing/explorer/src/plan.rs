@@ -7,25 +7,17 @@ use chacha20::ChaCha8Rng;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 
-use crate::episodes::Episode;
-
 const SIZES: [usize; 8] = [1, 3, 3, 3, 3, 4, 5, 7];
 
 /// Enough for a dead node to be replaced, and for unused chunks to be collected.
 const HEALING_SECONDS: u64 = 720;
 
-/// What the caller decides in place of the seed.
+/// What the caller decides about the cluster.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Choices {
+pub struct Setup {
     /// The number of nodes to begin with [default: 1 to 7, by the seed]
     #[arg(long)]
     pub nodes: Option<usize>,
-    /// Episodes to play first
-    #[arg(long = "episode", value_delimiter = ',')]
-    pub episodes: Vec<Episode>,
-    /// How many further episodes the seed draws
-    #[arg(long, default_value_t = 5)]
-    pub drawn: usize,
     /// The cluster has to heal within so many simulated seconds after an episode
     #[arg(long, default_value_t = HEALING_SECONDS)]
     pub healing_seconds: u64,
@@ -34,28 +26,14 @@ pub struct Choices {
     pub older_program: Option<PathBuf>,
 }
 
-impl Choices {
-    /// These episodes and so many drawn ones, on a cluster of this size.
-    pub fn new(nodes: usize, episodes: Vec<Episode>, drawn: usize) -> Self {
-        Self {
-            nodes: Some(nodes),
-            episodes,
-            drawn,
-            healing_seconds: HEALING_SECONDS,
-            older_program: None,
-        }
+impl Setup {
+    pub(crate) fn of_size(nodes: usize) -> Self {
+        Self { nodes: Some(nodes), healing_seconds: HEALING_SECONDS, older_program: None }
     }
 
-    pub(crate) fn count(&self) -> usize {
-        self.episodes.len() + self.drawn
-    }
-
-    /// The flags that make these choices.
-    pub fn to_flags(&self) -> Vec<String> {
-        let mut flags = Vec::from_iter(self.nodes.map(|nodes| format!("--nodes={nodes}")));
-        flags.extend(self.episodes.iter().map(|episode| format!("--episode={episode}")));
-        flags.push(format!("--drawn={}", self.drawn));
-        flags.push(format!("--healing-seconds={}", self.healing_seconds));
+    pub(crate) fn to_flags(&self) -> Vec<String> {
+        let mut flags = vec![format!("--healing-seconds={}", self.healing_seconds)];
+        flags.extend(self.nodes.map(|nodes| format!("--nodes={nodes}")));
         flags.extend(
             self.older_program.iter().map(|path| format!("--older-program={}", path.display())),
         );
@@ -78,11 +56,11 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    pub(crate) fn draw(random: &mut ChaCha8Rng, choices: &Choices) -> Self {
+    pub(crate) fn draw(random: &mut ChaCha8Rng, setup: &Setup) -> Self {
         let nodes = *SIZES.choose(random).expect("there are sizes");
         let zone_distance = Duration::from_millis(random.random_range(1..40));
         Self {
-            nodes: choices.nodes.unwrap_or(nodes),
+            nodes: setup.nodes.unwrap_or(nodes),
             has_tls: random.random_ratio(1, 3),
             is_encrypted_at_rest: random.random_ratio(1, 4),
             has_chunk_disks: random.random_ratio(1, 3),

@@ -1,11 +1,9 @@
 //! The state of one run, and the operator's ways of giving a command.
 
-use std::fmt::Display;
 use std::fs::File;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use chacha20::ChaCha8Rng;
@@ -13,15 +11,19 @@ use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 
 use crate::access::{ACCESS_KEY, ANSWER_TIMEOUT, SECRET_KEY};
-use crate::command::Said;
+use crate::command::{Said, note};
 use crate::load::{BUCKETS, KEYSPACES, Load};
 use crate::node::KEY_FILE;
-use crate::plan::{Choices, Plan};
+use crate::outages::Outages;
+use crate::plan::{Plan, Setup};
 use crate::site::Site;
 
 /// How often the operator repeats a command that has to succeed, and how long the pauses are.
 const ATTEMPTS_MAX: u32 = 8;
 const ATTEMPT_PAUSE: Duration = Duration::from_secs(5);
+
+/// How a repeated command says that an earlier attempt has worked, whose answer was lost.
+const DONE_BEFORE: [&str; 2] = ["already", "is no standby"];
 
 pub(crate) struct Run {
     /// Draws the episodes and their details. It is apart from the guests' randomness, so that a seed tells the
@@ -59,30 +61,21 @@ pub(crate) enum Revoked {
     Login(String),
 }
 
-/// Tells a step of the run, with its virtual time.
-pub(crate) fn note(step: impl Display) {
-    static BEGAN: LazyLock<Instant> = LazyLock::new(Instant::now);
-    eprintln!("{:9.3} {step}", BEGAN.elapsed().as_secs_f64());
-}
-
 impl Run {
-    pub(crate) async fn begin(
-        program: &Path,
-        seed: u64,
-        choices: &Choices,
-    ) -> anyhow::Result<Self> {
+    pub(crate) async fn begin(program: &Path, seed: u64, setup: &Setup) -> anyhow::Result<Self> {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
-        let plan = Plan::draw(&mut random, choices);
+        let plan = Plan::draw(&mut random, setup);
         note(format_args!("{plan:?}"));
         write_key(&mut random)?;
-        let first_program = choices.older_program.as_deref().unwrap_or(program);
-        let site = Site::form(first_program.to_owned(), plan, 0, plan.nodes).await?;
+        let first_program = setup.older_program.as_deref().unwrap_or(program);
+        let site =
+            Site::form(first_program.to_owned(), plan, Outages::default(), 0, plan.nodes).await?;
         let mut run = Self {
             random,
             program: program.to_owned(),
             site,
             load: Load::default(),
-            healing_time_max: Duration::from_secs(choices.healing_seconds),
+            healing_time_max: Duration::from_secs(setup.healing_seconds),
             harm: Harm::default(),
             has_lost_data: false,
             revoked: Vec::new(),
@@ -105,8 +98,9 @@ impl Run {
         let size = if self.random.random() { 1 } else { 3 };
         note(format_args!("a cluster of {size} is formed"));
         self.sites += 1;
+        let Site { program, plan, outages, .. } = &self.site;
         let mut site =
-            Site::form(self.site.program.clone(), self.site.plan, self.sites - 1, size).await?;
+            Site::form(program.clone(), *plan, outages.clone(), self.sites - 1, size).await?;
         site.learn_ids().await?;
         Ok(site)
     }
@@ -184,6 +178,7 @@ impl Run {
 
 pub(crate) async fn ask_at(site: &Site, line: &str) -> anyhow::Result<Said> {
     note(format_args!("onefold {line}"));
+    site.outages.on_command();
     let said = site.ask(line).await?;
     if !said.has_succeeded() {
         note(format_args!("  {}", said.errors.lines().last().unwrap_or_default()));
@@ -192,10 +187,13 @@ pub(crate) async fn ask_at(site: &Site, line: &str) -> anyhow::Result<Said> {
 }
 
 pub(crate) async fn must_at(site: &Site, line: &str) -> anyhow::Result<String> {
-    for _ in 1..ATTEMPTS_MAX {
+    for attempt in 1..ATTEMPTS_MAX {
         let said = ask_at(site, line).await?;
         if said.code.is_none_or(|code| code == 0) {
             return said.success();
+        }
+        if attempt > 1 && DONE_BEFORE.iter().any(|words| said.errors.contains(words)) {
+            return Ok(said.output);
         }
         tokio::time::sleep(ATTEMPT_PAUSE).await;
     }

@@ -13,6 +13,7 @@ use serde_json::Value;
 use crate::access::Access;
 use crate::command::{self, PATIENCE, Said};
 use crate::node::{Node, Port};
+use crate::outages::Outages;
 use crate::plan::Plan;
 
 const READY_TIME_MAX: Duration = Duration::from_mins(2);
@@ -25,6 +26,7 @@ pub(crate) struct Site {
     /// What commands and new nodes run.
     pub(crate) program: PathBuf,
     pub(crate) plan: Plan,
+    pub(crate) outages: Outages,
     pub(crate) nodes: Vec<Node>,
     /// The numbers of the nodes whose machines will never come back.
     pub(crate) gone: BTreeSet<u64>,
@@ -38,6 +40,7 @@ impl Site {
     pub(crate) async fn form(
         program: PathBuf,
         plan: Plan,
+        outages: Outages,
         number: u16,
         size: usize,
     ) -> anyhow::Result<Self> {
@@ -45,6 +48,7 @@ impl Site {
         let mut site = Self {
             program,
             plan,
+            outages,
             nodes: Vec::new(),
             gone: BTreeSet::new(),
             login: None,
@@ -91,6 +95,7 @@ impl Site {
                 Order::SetLatency(other.machine, new.machine, distance).give();
             }
         }
+        self.outages.add(new.machine);
         self.nodes.push(new);
         Ok(self.nodes.len() - 1)
     }
@@ -137,6 +142,7 @@ impl Site {
     pub(crate) async fn retire(&mut self, position: usize) -> anyhow::Result<Node> {
         let mut node = self.nodes.remove(position);
         node.lose_power().await?;
+        self.outages.remove(node.machine);
         node.check_log()?;
         self.gone.extend(node.id);
         Ok(node)

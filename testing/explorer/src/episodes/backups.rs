@@ -12,10 +12,10 @@ use super::faults::Fault;
 use super::nodes::restart_stopped;
 use super::rollbacks::Snapshot;
 use crate::advice::give_up_lost_files;
-use crate::command::{Said, tool};
+use crate::command::{Said, note, tool};
 use crate::judges::patiently;
 use crate::ledger::Name;
-use crate::run::{Run, must_at, note};
+use crate::run::{Run, must_at};
 
 /// All backups of a run go there, so that later ones build on earlier ones.
 const TARGET: &str = "backups";

@@ -5,9 +5,10 @@ use rand::seq::IndexedRandom;
 
 use super::faults::disturb;
 use super::nodes::restart_stopped;
+use crate::command::note;
 use crate::judges::patiently;
 use crate::load::BUCKETS;
-use crate::run::{Run, note};
+use crate::run::Run;
 
 pub(super) fn any_bucket(run: &mut Run) -> &'static str {
     BUCKETS.choose(&mut run.random).expect("there are buckets")

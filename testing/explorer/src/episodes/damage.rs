@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 
+use crate::command::note;
 use crate::node::Node;
-use crate::run::{Run, note};
+use crate::run::Run;
 
 /// A file is damaged within its first bytes, since a segment of the log is mostly empty.
 const DAMAGED_WITHIN_BYTES: u64 = 256 << 10;

@@ -7,8 +7,9 @@ use rand::RngExt;
 use super::disks::move_disk;
 use super::nodes::add_node;
 use crate::advice::until_led;
+use crate::command::note;
 use crate::node::Node;
-use crate::run::{Run, note};
+use crate::run::Run;
 
 /// A healthy survivor has all that was acknowledged so long before the others were lost.
 const REPLICATION_LAG_MAX: Duration = Duration::from_secs(3);

@@ -4,10 +4,10 @@ use rand::seq::IndexedRandom;
 
 use super::faults::disturb;
 use super::nodes::{add_node, restart_stopped};
-use crate::command::tool;
+use crate::command::{note, tool};
 use crate::load::BUCKETS;
 use crate::node::KEY_FILE;
-use crate::run::{Run, note};
+use crate::run::Run;
 
 /// The cluster may refuse a code that it has too few nodes for.
 pub(super) async fn recode(run: &mut Run) -> anyhow::Result<()> {

@@ -6,7 +6,8 @@ use onefold_hypervisor::{Machine, Order};
 use rand::RngExt;
 use rustix::process::Signal;
 
-use crate::run::{Run, note};
+use crate::command::note;
+use crate::run::Run;
 use crate::site::Site;
 
 const USUAL_SYNC_TIME: Duration = Duration::from_millis(1);

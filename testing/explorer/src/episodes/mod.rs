@@ -152,6 +152,14 @@ impl Episode {
         }
     }
 
+    /// The others judge the outcome of a single attempt, or need the output of their commands.
+    pub(crate) fn bears_outages(self) -> bool {
+        !matches!(
+            self,
+            Self::Backup | Self::DamageBackup | Self::LoseChunk | Self::Undelete | Self::Revoke
+        )
+    }
+
     pub(crate) async fn play(self, run: &mut Run) -> anyhow::Result<()> {
         // Each episode meets writes that are new.
         tokio::time::sleep(std::time::Duration::from_secs(3)).await;

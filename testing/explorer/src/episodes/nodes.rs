@@ -3,8 +3,8 @@
 use rand::RngExt;
 
 use super::faults::disturb;
-use crate::command::tool;
-use crate::run::{Run, note};
+use crate::command::{note, tool};
+use crate::run::Run;
 
 pub(super) async fn rolling_restart(run: &mut Run) -> anyhow::Result<()> {
     for position in run.any_nodes(usize::MAX) {

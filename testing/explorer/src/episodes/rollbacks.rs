@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use rand::RngExt;
 use rustix::process::Signal;
 
-use crate::command::tool;
-use crate::run::{Run, note};
+use crate::command::{note, tool};
+use crate::run::Run;
 
 /// A snapshot of running machines, as a hypervisor takes it.
 pub(super) struct Snapshot {

@@ -9,7 +9,8 @@ use serde_json::Value;
 use super::faults::{Fault, disturb};
 use super::nodes::restart_stopped;
 use super::rollbacks::Snapshot;
-use crate::run::{Run, must_at, note};
+use crate::command::note;
+use crate::run::{Run, must_at};
 use crate::site::Site;
 
 const CATCH_UP_TIME_MAX: Duration = Duration::from_mins(5);
