@@ -22,6 +22,7 @@ impl AccessControl {
 
 impl Part for AccessControl {
     fn register(self: Arc<Self>, router: &mut Router) {
+        // Every call of the router is authorized, also those of other parts.
         router.set_interceptor(Arc::new(rpc::Authorizing::new(&self)));
         access_keys::register(&self, router);
         audit::register(&self, router);

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use onefold_records::schema;
 use serde_json::Value;
 
-use crate::records::{self};
+use crate::records;
 use crate::{ImageError, Source};
 
 const USERS: &str = schema::USERS.prefix;

@@ -9,13 +9,14 @@ use futures::stream::BoxStream;
 use onefold_client::Client;
 use onefold_client::files::image::BucketEntry;
 use onefold_client::files::{Content, CreateOptions, FinishOptions};
-use onefold_client::kv::{PutRequest, StoreEntry};
+use onefold_client::kv::{PutRequest, RangeRequest, StoreEntry};
 use onefold_hypervisor::simulated;
 use onefold_image::pages::Entries;
 use onefold_image::{
     At, Blob, Cluster, Image, ImageError, LoadOptions, Manifest, Part, Selection, Source, load,
     records,
 };
+use onefold_records::schema;
 use onefold_types::Revision;
 
 use crate::local_cluster::LocalCluster;
@@ -101,6 +102,10 @@ pub async fn content(cluster: &Cluster) -> Vec<String> {
             }
             all.push(format!("{entry:?}"));
         }
+    }
+    let system = cluster.system().range(RangeRequest::prefix("")).await.expect("all records");
+    for record in &system.kvs {
+        assert!(schema::fate_of(&record.key).is_some(), "the schema lacks {:?}", record.key);
     }
     let records = records::read(&image).await.expect("records");
     let lasting =

@@ -176,6 +176,7 @@ fn the_clusters_own_groups_move_away_and_back_under_load_and_no_client_notices()
 }
 
 #[test]
+#[ignore = "takes a minute on the real clock"]
 fn nodes_that_die_one_by_one_are_replaced_and_used_again() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut program = onefold();

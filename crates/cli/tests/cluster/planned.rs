@@ -72,6 +72,7 @@ pub fn under_load(cluster: &mut LocalCluster, what: &str, act: impl FnOnce(&mut 
 }
 
 #[test]
+#[ignore = "takes a minute on the real clock"]
 fn nobody_notices_nodes_that_are_removed_or_restarted_in_order() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);

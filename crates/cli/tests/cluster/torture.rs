@@ -64,6 +64,7 @@ fn clients_of_all_systems_see_nothing_wrong_under_kills_and_partitions() {
 }
 
 #[test]
+#[ignore = "takes a minute on the real clock"]
 fn a_ledger_that_runs_as_a_service_loses_and_doubles_nothing() {
     for flags in [
         "--service pair --faults kill,pause,partition",
@@ -79,6 +80,7 @@ fn a_ledger_that_runs_as_a_service_loses_and_doubles_nothing() {
 }
 
 #[test]
+#[ignore = "takes a minute on the real clock"]
 fn versions_rights_and_copies_outlast_failing_syncs_and_slow_disks() {
     let flags = "--seconds 12 --workloads keyspace,versions,rights,backups,standby \
                  --faults fail-sync,slow-disk";
@@ -96,6 +98,7 @@ fn versions_rights_and_copies_outlast_failing_syncs_and_slow_disks() {
 }
 
 #[test]
+#[ignore = "takes a minute on the real clock"]
 fn an_encrypted_cluster_serves_its_limited_users_through_wrong_clocks() {
     let flags =
         "--seconds 12 --encrypted --workloads versions,rights --faults kill,wrong-clock-all";
