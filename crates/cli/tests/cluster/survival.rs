@@ -136,11 +136,10 @@ fn groups_without_a_majority_are_revived_while_the_rest_serves() {
     refused(&format!("onefold node revive --lost {first}"), "does not answer either");
     refused(&format!("onefold node revive --lost {first},{second},{}", holders[2]), "is not lost");
 
-    let said = must(
-        &cluster,
-        here,
-        &anywhere(&cluster, &format!("onefold node revive --lost {first},{second}")),
-    );
+    // A survivor that has led the group appends for some seconds more, and the command then asks to be repeated.
+    let revive = format!("onefold node revive --lost {first},{second}");
+    let said =
+        must(&cluster, here, &anywhere(&cluster, &format!("{revive} || {{ sleep 5; {revive}; }}")));
     for words in [&format!("files/1 goes on from node {}; may be missing", holders[2]), "/data"] {
         assert!(said.contains(words), "{words}: {said}");
     }
