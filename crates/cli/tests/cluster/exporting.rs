@@ -1,6 +1,5 @@
 //! `onefold fs export`: to a real MinIO, and to a store that misbehaves.
 
-use onefold_hypervisor::simulated;
 use std::process::Command;
 
 use crate::encrypted::has;
@@ -32,7 +31,6 @@ fn minio_equals_its_source_although_nodes_die_and_the_bucket_moves() {
     must(&cluster, folder.path(), &commands);
 }
 
-#[simulated]
 #[test]
 fn a_faulty_target_loses_nothing_and_a_reader_exports_what_it_may_read() {
     if !has(&["python3"]) {

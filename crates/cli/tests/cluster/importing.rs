@@ -1,6 +1,5 @@
 //! `onefold fs import`: from a real MinIO, and from a store that misbehaves.
 
-use onefold_hypervisor::simulated;
 use std::process::Command;
 
 use crate::encrypted::has;
@@ -25,7 +24,6 @@ fn minio_is_imported_under_writes_and_boto3_finds_no_difference() {
     }
 }
 
-#[simulated]
 #[test]
 fn a_faulty_source_loses_nothing_and_only_administrators_import() {
     if !has(&["curl", "openssl", "python3"]) {
@@ -46,7 +44,6 @@ fn a_faulty_source_loses_nothing_and_only_administrators_import() {
     ));
 }
 
-#[simulated]
 #[test]
 fn an_import_outlasts_an_outage_shows_in_the_status_and_keeps_version_ids() {
     let Some(python) = python() else { return };

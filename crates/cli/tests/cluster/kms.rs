@@ -1,6 +1,5 @@
 //! SSE-KMS: named keys in the cluster and in Vault, for every way to a file.
 
-use onefold_hypervisor::simulated;
 use std::io::Read;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -63,7 +62,6 @@ impl Drop for Server {
     }
 }
 
-#[simulated]
 #[test]
 fn a_named_key_holds_for_s3_for_fs_and_for_jobs() {
     if !has(&["curl", "python3"]) {
@@ -122,7 +120,6 @@ fn a_named_key_holds_for_s3_for_fs_and_for_jobs() {
     site.until(&script("refused 'was removed' s3 all GET data/in/a; s3 all DELETE data/in/a"));
 }
 
-#[simulated]
 #[test]
 fn a_key_in_vault_is_useless_without_vault_and_nodes_start_without_it() {
     if !has(&["curl", "python3"]) {
@@ -168,7 +165,6 @@ fn a_key_in_vault_is_useless_without_vault_and_nodes_start_without_it() {
     site.until("{ onefold doctor || true; } | grep 'without --vault-address'");
 }
 
-#[simulated]
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_come_along_to_a_standby_and_with_what_is_restored() {
     if !has(&["curl", "python3"]) {

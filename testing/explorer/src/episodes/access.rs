@@ -17,7 +17,7 @@ pub(super) async fn revoke(run: &mut Run) -> anyhow::Result<()> {
     if run.site.plan.has_tls {
         let user = run.new_name("user");
         let token = run.must(&format!("user add {user} --role reader")).await?;
-        run.must(&format!("login --login {user}.pem {}", token.trim())).await?;
+        run.must(&format!("login --login {user}.pem --token {}", token.trim())).await?;
         removals.push(format!("user remove {user}"));
         run.revoked.push(Revoked::Login(format!("{user}.pem")));
     }

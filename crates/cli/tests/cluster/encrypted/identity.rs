@@ -2,7 +2,6 @@
 
 use super::{Site, has};
 use crate::s3_clients::python;
-use onefold_hypervisor::simulated;
 
 fn run_script(name: &str) {
     let Some(python) = python().filter(|_| has(&["openssl"])) else { return };
@@ -13,19 +12,16 @@ fn run_script(name: &str) {
     print!("{}", site.must(&format!("HOME=$PWD '{python}' -B '{script}' '{crate_folder}/../..'")));
 }
 
-#[simulated]
 #[test]
 fn a_temporary_key_has_no_more_rights_than_its_origin() {
     run_script("temporary_keys.py");
 }
 
-#[simulated]
 #[test]
 fn programs_get_keys_for_valid_tokens_of_bound_subjects() {
     run_script("programs.py");
 }
 
-#[simulated]
 #[test]
 fn people_have_access_while_their_provider_vouches_for_them() {
     run_script("people.py");
