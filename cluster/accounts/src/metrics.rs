@@ -6,7 +6,7 @@ use onefold_metrics::Scope;
 
 use crate::AccountMetrics;
 
-/// Adds them to a scrape.
+/// Adds the metrics of accounts to a scrape.
 pub fn collect(scope: &mut Scope, metrics: &AccountMetrics) {
     let mut scope = scope.prefixed("account");
     for (account, counts) in &metrics.counts {

@@ -4,7 +4,7 @@ use onefold_metrics::Scope;
 
 use crate::KeyringMetrics;
 
-/// Adds them to a scrape.
+/// Adds the metrics of named keys to a scrape.
 pub fn collect(scope: &mut Scope, metrics: &KeyringMetrics) {
     let mut scope = scope.prefixed("kms");
     scope.gauge("keys", "Named keys.", metrics.status.keys);

@@ -7,7 +7,7 @@ use onefold_metrics::Scope;
 
 use crate::WebhookMetrics;
 
-/// Adds them to a scrape.
+/// Adds the metrics of webhooks to a scrape.
 pub fn collect(scope: &mut Scope, metrics: &WebhookMetrics) {
     let mut scope = scope.prefixed("notifications");
     scope.counter("sent_total", "Events that webhooks have acknowledged.", metrics.sent_events);

@@ -54,7 +54,7 @@ pub(crate) struct Parts {
     pub(crate) all: PartList,
 }
 
-/// Those parts of recovery that others ask.
+/// The parts of recovery that other parts ask.
 struct RecoveryParts {
     backups: Arc<Scheduler>,
     standby: Arc<StandbyServer>,

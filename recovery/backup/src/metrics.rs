@@ -4,7 +4,7 @@ use onefold_admin::BackupSchedule;
 use onefold_metrics::Scope;
 use onefold_types::NodeId;
 
-/// Adds them to a scrape.
+/// Adds the metrics of the schedule to a scrape.
 pub fn collect(scope: &mut Scope, schedule: &BackupSchedule, node: NodeId) {
     let (success, failure) = (schedule.last_success.as_ref(), schedule.last_failure.as_ref());
     scope.prefixed("backup").table(&[

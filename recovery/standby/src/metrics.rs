@@ -4,7 +4,7 @@ use onefold_metrics::Scope;
 
 use crate::api::Status;
 
-/// Adds them to a scrape.
+/// Adds the metrics of replication to a scrape.
 pub fn collect(scope: &mut Scope, status: &Status) {
     let mut scope = scope.prefixed("standby");
     if let Some(following) = &status.following {

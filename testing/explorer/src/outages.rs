@@ -13,14 +13,14 @@ use tokio::time::sleep;
 
 use crate::command::note;
 
-/// The sites of a run share one.
+/// The outages of a run, which all its sites share.
 #[derive(Clone, Default)]
 pub(crate) struct Outages(Rc<RefCell<State>>);
 
 #[derive(Default)]
 struct State {
     is_on: bool,
-    /// Those of all sites that are in use.
+    /// The machines of all sites that are in use.
     machines: Vec<Machine>,
     latest: Option<JoinHandle<()>>,
 }

@@ -27,7 +27,7 @@ pub(super) struct Disk {
     pub(super) round_asked: Notify,
     /// The watermarks with which it came into service, until they are taken to be checked.
     pub(super) found_watermarks: Mutex<Option<Vec<u8>>>,
-    /// Whether those were replaced durably.
+    /// Whether the watermarks that it came with were replaced durably.
     pub(super) has_replaced_watermarks: AtomicBool,
 }
 

@@ -33,7 +33,7 @@ schema! {
     NEXT_KEYSPACE: Key<Text> = "keyspaces/next", Stays;
     /// The nodes of each group.
     ASSIGNMENTS: Prefix<Json> = "placement/group/", Stays;
-    /// The counter of those records.
+    /// The counter of the assignments.
     NEXT_ASSIGNMENT: Key<Text> = "placement/next", Stays;
     /// The number of replicas that was chosen for a keyspace, by its name.
     REPLICA_COUNTS: Prefix<Text> = "replicas/", Carried;
@@ -52,7 +52,7 @@ schema! {
 
     // Users
 
-    /// All of the next four.
+    /// The common prefix of users, groups, providers and removed administrators.
     DIRECTORY: Prefix<Custom> = "security/user", Carried;
     /// Users, by name.
     USERS: Prefix<Json> = "security/users/", Carried;
@@ -77,7 +77,7 @@ schema! {
 
     // S3
 
-    /// All of the next five.
+    /// The common prefix of access keys, limits, named keys and settings of S3.
     S3: Prefix<Custom> = "s3/", Carried;
     /// Access keys.
     ACCESS_KEYS: Prefix<Json> = "s3/keys/", Carried;
@@ -117,7 +117,7 @@ schema! {
 
     // Services
 
-    /// All of the next seven.
+    /// The common prefix of all records of services.
     SERVICES: Prefix<Custom> = "services/", Live;
     /// What is deployed.
     SERVICE_ENTRIES: Prefix<Json> = "services/entry/", Live;
@@ -136,7 +136,7 @@ schema! {
 
     // Backups and images
 
-    /// All of the next five.
+    /// The common prefix of all records about backups.
     BACKUP: Prefix<Custom> = "backup/", Stays;
     /// The schedule, and how its last runs have ended.
     BACKUP_SCHEDULE: Key<Json> = "backup/schedule", Stays;
@@ -161,7 +161,7 @@ schema! {
 
     // Standbys
 
-    /// All of the next eight.
+    /// The common prefix of all records about the other site.
     STANDBY: Prefix<Custom> = "standby/", Stays;
     /// In a standby: whom to follow, and what an operator wishes.
     STANDBY_ORDER: Key<Json> = "standby/order", Stays;
@@ -198,7 +198,7 @@ pub fn carried() -> Vec<&'static str> {
     outermost(|fate| fate != Fate::Stays)
 }
 
-/// Those of them that nodes act on.
+/// What the carried keys that nodes act on begin with, ascending.
 pub fn live() -> Vec<&'static str> {
     outermost(|fate| fate == Fate::Live)
 }

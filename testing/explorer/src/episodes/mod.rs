@@ -152,7 +152,7 @@ impl Episode {
         }
     }
 
-    /// The others judge the outcome of a single attempt, or need the output of their commands.
+    /// Whether commands may meet outages. Some episodes judge a single attempt, or need its output.
     pub(crate) fn bears_outages(self) -> bool {
         !matches!(
             self,

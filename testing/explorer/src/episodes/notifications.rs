@@ -22,7 +22,7 @@ use crate::advice::heal;
 use crate::ledger::Name;
 use crate::run::Run;
 
-/// Below the ports of the machines.
+/// The webhook's address. Its port lies below those of the machines.
 const ADDRESS: &str = "127.0.0.1:9999";
 
 const DELIVERY_TIME_MAX: Duration = Duration::from_mins(5);
