@@ -71,6 +71,12 @@ pub enum SimulationError {
         /// The call's number.
         number: String,
     },
+    /// A thread computes for minutes without a call. It probably waits for its clock, as Go's runtime does.
+    #[error("the guest {program} spins without a system call; run its test on the real clock")]
+    Spinning {
+        /// The thread's name.
+        program: String,
+    },
     /// A limit of the [`Simulation`] has passed.
     #[error("the guests still run after {limit:?} of {clock} time")]
     TimeLimit {

@@ -51,7 +51,6 @@ fn header(etcdctl: &Etcdctl) -> Value {
     answer["header"].clone()
 }
 
-#[simulated]
 #[test]
 fn keyspaces_know_nothing_of_each_other_and_are_chosen_by_their_port() {
     let Some(etcdctl) = Etcdctl::find("") else { return };

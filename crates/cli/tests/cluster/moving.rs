@@ -30,7 +30,6 @@ fn a_file_is_checked_without_a_cluster() {
     assert_eq!(status["revision"], 115);
 }
 
-#[simulated]
 #[test]
 fn a_file_of_a_real_etcd_fills_an_empty_store_once() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -76,7 +75,6 @@ fn a_file_of_a_real_etcd_fills_an_empty_store_once() {
     cluster.stop();
 }
 
-#[simulated]
 #[test]
 fn a_killed_member_is_imported_with_the_last_writes_of_its_log() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -122,7 +120,6 @@ fn a_killed_member_is_imported_with_the_last_writes_of_its_log() {
     cluster.stop();
 }
 
-#[simulated]
 #[test]
 fn a_saved_store_is_restored_by_a_real_etcd() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -166,7 +163,6 @@ fn a_saved_store_is_restored_by_a_real_etcd() {
     cluster.stop();
 }
 
-#[simulated]
 #[test]
 fn a_mirror_follows_a_real_etcd_and_goes_on_after_a_stop() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -206,7 +202,6 @@ fn a_mirror_follows_a_real_etcd_and_goes_on_after_a_stop() {
     cluster.stop();
 }
 
-#[simulated]
 #[test]
 fn a_mirror_notices_that_the_etcd_was_restored() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -246,7 +241,6 @@ fn restore(etcdctl: &Etcdctl, saved: &str, data_dir: &Path, base: u16) -> Option
     Etcd::start(data_dir, base)
 }
 
-#[simulated]
 #[test]
 fn etcdctl_mirrors_in_both_directions() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -285,7 +279,6 @@ fn start_mirror(cluster: &LocalCluster, arguments: &[&str]) -> Child {
         .expect("the program starts")
 }
 
-#[simulated]
 #[test]
 fn users_of_an_etcd_log_in_with_the_passwords_that_they_had() {
     let folder = tempfile::tempdir().expect("a temporary folder");

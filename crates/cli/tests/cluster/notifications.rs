@@ -100,7 +100,6 @@ fn move_bucket(cluster: &mut LocalCluster) {
     });
 }
 
-#[simulated]
 #[test]
 fn a_bucket_is_deleted_only_after_its_last_event() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -117,7 +116,6 @@ fn a_bucket_is_deleted_only_after_its_last_event() {
     assert_eq!(receiver.got("down")[..2], ["a", "ObjectRemoved:Delete a"]);
 }
 
-#[simulated]
 #[test]
 fn events_outlast_an_outage_a_move_of_their_bucket_and_the_death_of_its_leader() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -152,7 +150,6 @@ fn events_outlast_an_outage_a_move_of_their_bucket_and_the_death_of_its_leader()
     receiver.expect(&mut cluster, "repaired", &["onefold:Gap skipped", "ObjectRemoved:Delete b"]);
 }
 
-#[simulated]
 #[test]
 fn a_refused_record_holds_up_its_webhook_until_it_is_skipped() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -194,7 +191,6 @@ fn a_refused_record_holds_up_its_webhook_until_it_is_skipped() {
     }
 }
 
-#[simulated]
 #[test]
 fn copies_of_a_cluster_send_nothing_of_what_they_have_loaded() {
     let folders = [(); 3].map(|()| tempfile::tempdir().expect("a temporary folder"));
@@ -225,7 +221,6 @@ fn copies_of_a_cluster_send_nothing_of_what_they_have_loaded() {
     receiver.expect(&mut standby, "standby", &["onefold:Gap restored", "promoted"]);
 }
 
-#[simulated]
 #[test]
 fn a_forced_cluster_calls_nobody_until_its_webhooks_are_added_again() {
     let mut site = Site::new();

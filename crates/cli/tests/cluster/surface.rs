@@ -131,7 +131,6 @@ impl Drop for Newcomer {
     }
 }
 
-#[simulated]
 #[test]
 fn etcdctl_moves_the_leader_and_adds_promotes_and_removes_members() {
     let Some(etcdctl) = Etcdctl::find("") else { return };

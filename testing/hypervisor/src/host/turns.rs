@@ -33,6 +33,9 @@ const SILENCE_MS: i32 = 1000;
 /// A thread that sleeps in the kernel at so many looks in a row will not wake up.
 const SLEEPING_LOOKS_MAX: u32 = 10;
 
+/// A thread that makes no call for so many looks in a row spins, since its clock stands still between calls.
+const SILENT_LOOKS_MAX: u32 = 180;
+
 /// The kernel's own error number by which it restarts a call after a signal's handler, if that asks for it.
 const ERESTARTSYS: i64 = 512;
 
@@ -183,6 +186,7 @@ impl<'a> Turns<'a> {
     fn await_call(&mut self, id: ThreadId) -> Result<(), SimulationError> {
         let Thread { tid, process, .. } = *self.world.thread(id);
         let mut sleeping_looks = 0;
+        let mut silent_looks = 0;
         while self.world.thread(id).call.is_none() {
             let guest = &self.world.processes[&process].guest;
             let files = [(self.world.trap.as_fd(), libc::POLLIN), (guest.as_fd(), libc::POLLIN)];
@@ -194,6 +198,10 @@ impl<'a> Turns<'a> {
                     sleeping_looks = if is_sleeping(tid) { sleeping_looks + 1 } else { 0 };
                     if sleeping_looks == SLEEPING_LOOKS_MAX {
                         return Err(untrapped_call_of(tid));
+                    }
+                    silent_looks += 1;
+                    if silent_looks == SILENT_LOOKS_MAX {
+                        return Err(SimulationError::Spinning { program: first_word(tid, "comm") });
                     }
                 }
             }
@@ -359,10 +367,14 @@ fn is_sleeping(tid: i32) -> bool {
     about_thread(tid, "status").is_ok_and(|status| status.contains("State:\tS"))
 }
 
+fn first_word(tid: i32, what: &str) -> String {
+    let text = about_thread(tid, what).unwrap_or_default();
+    text.split_whitespace().next().unwrap_or("?").to_owned()
+}
+
 fn untrapped_call_of(tid: i32) -> SimulationError {
-    let first_word = |what| {
-        let text = about_thread(tid, what).unwrap_or_default();
-        text.split_whitespace().next().unwrap_or("?").to_owned()
-    };
-    SimulationError::Untrapped { program: first_word("comm"), number: first_word("syscall") }
+    SimulationError::Untrapped {
+        program: first_word(tid, "comm"),
+        number: first_word(tid, "syscall"),
+    }
 }

@@ -64,7 +64,6 @@ fn a_token_lets_one_node_in_and_nobody_else() {
     site.must("absent -rF -f token2 n?.log n1/audit");
 }
 
-#[simulated]
 #[test]
 fn users_may_do_what_their_role_says_until_they_are_removed() {
     let site = Site::of_three("");
@@ -147,7 +146,6 @@ fn every_port_serves_while_its_certificates_are_renewed() {
     site.must("absent -r tester-secret n?.log n?/audit");
 }
 
-#[simulated]
 #[test]
 fn certificates_of_another_authority_work_and_are_read_again() {
     if !has(&["openssl", "etcdctl", "curl"]) {

@@ -111,7 +111,6 @@ fn grants_groups_and_policies_hold_for_commands_etcd_s3_and_jobs() {
     );
 }
 
-#[simulated]
 #[test]
 fn grants_hold_for_grpc_calls_and_end_open_watches() {
     if !has(&["etcdctl"]) {
