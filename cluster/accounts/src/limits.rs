@@ -8,12 +8,9 @@ use std::sync::Arc;
 
 use onefold_admin::{AccountLimit, AccountLimitChanges, AccountLimits};
 use onefold_files::{LocalFiles, Quota};
-use onefold_kv::{
-    DeleteRangeRequest, KeyValue, Kv, KvError, Operation, PutRequest, RangeRequest, TxnRequest,
-};
+use onefold_kv::{KeyValue, Kv, KvError, Operation, RangeRequest};
 use onefold_membership::Membership;
-use onefold_records::schema;
-use onefold_records::{Consistency, View, WatchedCopy};
+use onefold_records::{Consistency, Table, View, WatchedCopy, commit, schema};
 use onefold_s3::{AccessKeys, Account, AccountMeters, RateUnit, Rates};
 use onefold_transport::{RemoteCode, RemoteError};
 use onefold_types::{Feature, Revision};
@@ -21,7 +18,7 @@ use onefold_worker::Worker;
 
 use crate::{Accounts, unavailable};
 
-const PREFIX: &str = schema::ACCOUNT_LIMITS.prefix;
+const LIMITS: Table<u64> = schema::ACCOUNT_LIMITS.of();
 
 /// Every node has the limits of all accounts in memory, and every group of the namespace their quotas.
 pub(crate) const LIMITED_ACCOUNTS_MAX: usize = 1000;
@@ -43,7 +40,7 @@ impl View for Limits {
     fn decode(_: Revision, records: &[KeyValue]) -> Self {
         let mut by_account = BTreeMap::<Account, AccountLimits>::new();
         for record in records {
-            let Some((account, limit, value)) = parse(&record.key, &record.value) else {
+            let Some((account, limit, value)) = parse(record) else {
                 let key = String::from_utf8_lossy(&record.key);
                 tracing::warn!(%key, "this limit of an account cannot be read, and does not hold");
                 continue;
@@ -63,12 +60,15 @@ impl View for Limits {
 impl Limits {
     /// A copy of the limits that keeps the rates of `meters` current.
     pub(crate) fn copy_for(meters: Arc<AccountMeters>) -> WatchedCopy<Self> {
-        WatchedCopy::with_hook(PREFIX, move |_, next: &mut Self| meters.set_rates(&next.rates()))
+        WatchedCopy::with_hook(schema::ACCOUNT_LIMITS.prefix, move |_, next: &mut Self| {
+            meters.set_rates(&next.rates())
+        })
     }
 
     /// Reads the limits with every change that was acknowledged.
     async fn read(member: &Membership) -> Result<Self, KvError> {
-        let found = member.system.range(RangeRequest::prefix(PREFIX)).await?;
+        let found =
+            member.system.range(RangeRequest::prefix(schema::ACCOUNT_LIMITS.prefix)).await?;
         Ok(Self::decode(found.header.revision, &found.kvs))
     }
 
@@ -148,7 +148,9 @@ impl Accounts {
             return Ok(before.by_account.get(&account).copied().unwrap_or_default());
         }
 
-        self.member.system.txn(transaction(&account, changes)).await.map_err(unavailable)?;
+        commit(&self.member.system, Vec::new(), operations(&account, changes))
+            .await
+            .map_err(unavailable)?;
         let after = self.load_limits().await.map_err(unavailable)?;
         if after.quotas.contains_key(name) || before.quotas.contains_key(name) {
             enforce_quotas(&self.member, &self.files).await.map_err(|error| {
@@ -190,23 +192,20 @@ fn check(
     Ok(())
 }
 
-fn transaction(account: &Account, changes: AccountLimitChanges) -> TxnRequest {
-    let mut success = Vec::new();
-    for (limit, value) in changes {
-        let key = format!("{PREFIX}{}/{}", account.name(), limit.name());
-        success.push(match value {
-            Some(value) => Operation::Put(PutRequest::new(key, value.to_string())),
-            None => Operation::DeleteRange(DeleteRangeRequest::key(key)),
-        });
-    }
-    TxnRequest { success, ..TxnRequest::default() }
+fn operations(account: &Account, changes: AccountLimitChanges) -> Vec<Operation> {
+    let own = LIMITS.within(account.name());
+    let operation = |(limit, value): (AccountLimit, Option<u64>)| match value {
+        Some(value) => own.record(limit.name()).put(&value),
+        None => own.record(limit.name()).delete(),
+    };
+    changes.into_iter().map(operation).collect()
 }
 
-fn parse(key: &[u8], value: &[u8]) -> Option<(Account, AccountLimit, u64)> {
-    let (account, name) = str::from_utf8(key).ok()?.strip_prefix(PREFIX)?.split_once('/')?;
+fn parse(record: &KeyValue) -> Option<(Account, AccountLimit, u64)> {
+    let stored = LIMITS.decode(record)?;
+    let (account, name) = LIMITS.name_of(&stored).split_once('/')?;
     let limit = AccountLimit::ALL.iter().find(|limit| limit.name() == name)?;
-    let value = str::from_utf8(value).ok()?.parse().ok()?;
-    Some((Account::named(account).ok()?, *limit, value))
+    Some((Account::named(account).ok()?, *limit, stored.value?))
 }
 
 fn invalid(reason: String) -> RemoteError {
@@ -220,6 +219,9 @@ mod tests {
     #[test]
     fn the_stored_form_of_a_limit_stays() {
         let anna = Account::named("anna").unwrap();
+        let parse = |key: &'static [u8], value: &'static [u8]| {
+            parse(&KeyValue { key: key.into(), value: value.into(), ..KeyValue::default() })
+        };
         let stored = parse(b"s3/limits/anna/bytes_per_second", b"1024");
         assert_eq!(stored, Some((anna, AccountLimit::BytesPerSecond, 1024)));
         assert_eq!(parse(b"s3/limits/anna/of_a_later_release", b"1"), None);

@@ -2,25 +2,21 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use onefold_admin::{
     CreateNamedKey, DisableNamedKey, EnableNamedKey, ListNamedKeys, NamedKeyList, NewNamedKey,
     RemoveNamedKey, RotateNamedKey, Secret,
 };
 use onefold_cipher::Key;
 use onefold_files::encryption::{KeyError, key_name};
-use onefold_kv::{
-    Compare, CompareResult, CompareTarget, DeleteRangeRequest, Kv, Operation, PutRequest,
-    TxnRequest,
-};
+use onefold_kv::{DeleteRangeRequest, Operation};
+use onefold_records::commit;
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::Feature;
-use onefold_types::tagged::{self, Tagged};
+use onefold_types::tagged::Tagged;
 
 use crate::NodeKeyring;
 use crate::records::{
-    KeyRecord, Keys, PREFIX, StoredKey, VersionRecord, key_record, prefix_of, unavailable,
-    version_record,
+    KeyRecord, Keys, PREFIX, StoredKey, VersionRecord, key_of, prefix_of, unavailable, version_of,
 };
 
 /// Of all keys together, since every node has them in memory.
@@ -83,7 +79,8 @@ impl NodeKeyring {
         vault_key: Option<String>,
     ) -> Result<(), KeyError> {
         let success = self.with_new_version(name, KeyRecord::default(), vault_key).await?;
-        self.commit(Compare::absent(key_record(name)), success).await.map(drop)
+        let is_new = key_of(name).is_absent();
+        commit(&self.member.system, vec![is_new], success).await.map(drop).map_err(unavailable)
     }
 
     /// Under Vault the earlier versions are wrapped anew first, so that Vault can retire its own earlier ones.
@@ -92,8 +89,8 @@ impl NodeKeyring {
         for (id, version) in &key.versions {
             let Some(vault_key) = &version.vault_key else { continue };
             let secret = Secret(self.vault()?.rewrap(vault_key, &version.secret.0).await?);
-            let rewrapped = tagged::encode(&VersionRecord { secret, ..version.clone() });
-            self.change(name, &key, vec![put(version_record(name, id), rewrapped)]).await?;
+            let rewrapped = VersionRecord { secret, ..version.clone() };
+            self.change(name, &key, vec![version_of(name, id).put(&rewrapped)]).await?;
         }
         let vault_key = key.vault_key().cloned();
         let operations = self.with_new_version(name, key.record.clone(), vault_key).await?;
@@ -103,7 +100,7 @@ impl NodeKeyring {
     async fn set_disabled(&self, name: &str, is_disabled: bool) -> Result<(), KeyError> {
         let key = self.read_key(name).await?;
         let record = KeyRecord { is_disabled, ..key.record.clone() };
-        self.change(name, &key, vec![put(key_record(name), tagged::encode(&record))]).await
+        self.change(name, &key, vec![key_of(name).put(&record)]).await
     }
 
     async fn remove(&self, name: &str) -> Result<(), KeyError> {
@@ -144,10 +141,7 @@ impl NodeKeyring {
         let created = self.member.time().latest();
         let version = VersionRecord { created, vault_key, secret: Secret(secret) };
         let record = KeyRecord { current: format!("{:016x}", rand::random::<u64>()), ..record };
-        Ok(vec![
-            put(version_record(name, &record.current), tagged::encode(&version)),
-            put(key_record(name), tagged::encode(&record)),
-        ])
+        Ok(vec![version_of(name, &record.current).put(&version), key_of(name).put(&record)])
     }
 
     async fn read_all(&self) -> Result<Keys, KeyError> {
@@ -169,22 +163,12 @@ impl NodeKeyring {
         read: &StoredKey,
         operations: Vec<Operation>,
     ) -> Result<(), KeyError> {
-        let unchanged = CompareTarget::ModRevision(read.revision.0 as i64);
-        let condition = Compare::new(key_record(name), CompareResult::Equal, unchanged);
-        if self.commit(condition, operations).await? {
+        let unchanged = key_of(name).is_at(read.revision);
+        if commit(&self.member.system, vec![unchanged], operations).await.map_err(unavailable)? {
             return Ok(());
         }
         Err(KeyError::Refused(format!("the key {name} was changed meanwhile; try again")))
     }
-
-    async fn commit(&self, condition: Compare, success: Vec<Operation>) -> Result<bool, KeyError> {
-        let request = TxnRequest { compare: vec![condition], success, failure: Vec::new() };
-        Ok(self.member.system.txn(request).await.map_err(unavailable)?.succeeded)
-    }
-}
-
-fn put(key: String, value: Bytes) -> Operation {
-    Operation::Put(PutRequest::new(key, value))
 }
 
 fn to_remote(error: KeyError) -> RemoteError {

@@ -17,14 +17,24 @@ pub(crate) const PREFIX: &str = schema::NAMED_KEYS.prefix;
 const KEY: &str = "key";
 const VERSIONS: &str = "versions/";
 
+/// The record of a key.
+pub(crate) fn key_of(name: &str) -> onefold_records::Record<KeyRecord> {
+    schema::NAMED_KEYS.of().within(name).record(KEY)
+}
+
+/// The record of one of its versions.
+pub(crate) fn version_of(name: &str, version: &str) -> onefold_records::Record<VersionRecord> {
+    schema::NAMED_KEYS.of().within(name).record(format_args!("{VERSIONS}{version}"))
+}
+
 /// Where the record of a key is.
 pub fn key_record(name: &str) -> String {
-    format!("{PREFIX}{name}/{KEY}")
+    key_of(name).key().to_owned()
 }
 
 /// Where the record of one of its versions is.
 pub fn version_record(name: &str, version: &str) -> String {
-    format!("{PREFIX}{name}/{VERSIONS}{version}")
+    version_of(name, version).key().to_owned()
 }
 
 /// The version that the record of a key gives to new files; nothing if the record cannot be read.

@@ -11,6 +11,7 @@ use onefold_admin::{FinishUpgrade, GetLevel, GetUpgrade, LEVEL, LEVEL_2, Upgrade
 use onefold_data_dir::SharedDataDir;
 use onefold_kv::{Kv, KvError, RangeRequest, RoutedKv};
 use onefold_node_core::registry::NodeRecord;
+use onefold_records::Consistency::{self, Linearizable, Serializable};
 use onefold_records::encoding::{Encoding, Text};
 use onefold_records::schema;
 use onefold_transport::{CallError, Peers, RemoteCode, RemoteError, Router};
@@ -81,7 +82,7 @@ impl Level {
     /// The same after asking the leader, if this node has not heard so yet.
     pub async fn confirm(&self, feature: Feature) -> bool {
         self.has(feature)
-            || Box::pin(self.refresh(false)).await.is_ok_and(|level| feature.is_in(level))
+            || Box::pin(self.refresh(Linearizable)).await.is_ok_and(|level| feature.is_in(level))
     }
 
     /// The level as far as this node has heard; none until the leader has answered once.
@@ -99,9 +100,9 @@ impl Level {
     ///
     /// # Errors
     /// When the system keyspace does not answer; `Corrupt` when the record of the level is damaged.
-    pub async fn current(&self, serializable: bool) -> Result<u32, RemoteError> {
+    pub async fn current(&self, consistency: Consistency) -> Result<u32, RemoteError> {
         if self.seen.load(Ordering::Relaxed) < LEVEL {
-            let request = RangeRequest { serializable, ..RangeRequest::key(schema::LEVEL.key) };
+            let request = consistency.of(RangeRequest::key(schema::LEVEL.key));
             let found = self.system.range(request).await.map_err(unavailable)?;
             if let Some(record) = found.kvs.first() {
                 self.seen.fetch_max(parse_level(&record.value)?, Ordering::Relaxed);
@@ -115,7 +116,7 @@ impl Level {
     /// # Errors
     /// When it does not, or the system keyspace does not answer.
     pub async fn require(&self, feature: Feature, what: &str) -> Result<(), RemoteError> {
-        if self.has(feature) || feature.is_in(Box::pin(self.refresh(false)).await?) {
+        if self.has(feature) || feature.is_in(Box::pin(self.refresh(Linearizable)).await?) {
             return Ok(());
         }
         let reason = format!(
@@ -142,18 +143,18 @@ impl Level {
 
     /// Asks the nearest replica; and the leader, until that has answered once.
     async fn poll(&self) -> Result<u32, RemoteError> {
-        let level = self.refresh(true).await?;
+        let level = self.refresh(Serializable).await?;
         let is_known = self.known.borrow().is_some();
-        if is_known { Ok(level) } else { self.refresh(false).await }
+        if is_known { Ok(level) } else { self.refresh(Linearizable).await }
     }
 
-    async fn refresh(&self, serializable: bool) -> Result<u32, RemoteError> {
-        let mut level = self.current(serializable).await?;
+    async fn refresh(&self, consistency: Consistency) -> Result<u32, RemoteError> {
+        let mut level = self.current(consistency).await?;
         if level < LEVEL && self.is_founding && self.raise(None).await.is_ok() {
             level = self.seen.fetch_max(LEVEL, Ordering::Relaxed).max(LEVEL);
         }
         // A replica that lags may not have heard of it.
-        if level >= LEVEL_2 || !serializable {
+        if level >= LEVEL_2 || consistency == Linearizable {
             self.known.send_if_modified(|known| {
                 let now = (*known).max(Some(level));
                 std::mem::replace(known, now) != now
@@ -163,7 +164,7 @@ impl Level {
     }
 
     async fn status(&self) -> Result<Upgrade, RemoteError> {
-        let level = self.current(false).await?;
+        let level = self.current(Linearizable).await?;
         Ok(self.with_nodes(level).await)
     }
 
@@ -182,7 +183,7 @@ impl Level {
 
     /// A cluster that has just been founded needs no guard.
     async fn raise(&self, guard: Option<Arc<dyn UpgradeGuard>>) -> Result<Upgrade, RemoteError> {
-        let level = match self.current(false).await {
+        let level = match self.current(Linearizable).await {
             // This is how a damaged record is written anew.
             Err(error) if error.code == RemoteCode::Corrupt => FIRST_LEVEL,
             level => level?,

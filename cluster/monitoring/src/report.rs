@@ -21,6 +21,7 @@ use onefold_membership::placement::{LocalNode, Placement, events, nodes, rebalan
 use onefold_node_core::placement::World;
 use onefold_node_core::registry::Registry;
 use onefold_part::Part;
+use onefold_records::Consistency;
 use onefold_s3::Traffic;
 use onefold_security::AccessControl;
 use onefold_transport::{Peers, RemoteCode, RemoteError, Router};
@@ -157,7 +158,11 @@ impl Reporter {
             fill(parts.status, &mut rollbacks, in_time(self.rollbacks.findings())),
             fill(parts.details, &mut report.redundancy, redundancy),
             fill(parts.details, &mut report.ownerless, some(self.details.read_ownerless())),
-            fill(parts.health, &mut report.level, in_time(member.level.current(true))),
+            fill(
+                parts.health,
+                &mut report.level,
+                in_time(member.level.current(Consistency::Serializable))
+            ),
             fill(parts.health, &mut report.time, doctor.cluster_time()),
             fill(parts.health, &mut report.refusal, doctor.refusal()),
             fill(parts.health, &mut being_restored, in_time(local.files.buckets_being_restored())),

@@ -237,7 +237,7 @@ impl S3Keys {
             .txn(TxnRequest {
                 compare: vec![Compare::absent(schema::FIRST_ACCESS_KEY.key)],
                 success: vec![
-                    Operation::Put(schema::FIRST_ACCESS_KEY.of().put(&key.access_key)),
+                    schema::FIRST_ACCESS_KEY.of().put(&key.access_key),
                     Operation::Put(put_request(&Account::default(), None, &key)),
                 ],
                 failure: Vec::new(),

@@ -10,8 +10,8 @@ use onefold_admin::{ConsoleLink, OpenConsole};
 use onefold_authz::{AuditLog, Permissions, Role, Subject};
 use onefold_cipher::Key;
 use onefold_console::{AccessKey, Identity};
-use onefold_kv::{Kv, LeaseGrantRequest, PutRequest};
-use onefold_records::{Consistency, Table, schema};
+use onefold_kv::{Kv, LeaseGrantRequest};
+use onefold_records::{Consistency, Table, commit, schema};
 use onefold_s3::{AccessKeys, Secret};
 use onefold_tls::Token;
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
@@ -20,7 +20,6 @@ use parking_lot::{Mutex, MutexGuard};
 
 use crate::authentication::S3Authenticator;
 use crate::directory::{Directory, root};
-use crate::tokens::put_first;
 use crate::{AccessControl, PEER_TIMEOUT, secrets, sign_in, unavailable};
 
 const ENDED: Table<String> = schema::ENDED_SESSIONS.of();
@@ -207,8 +206,11 @@ impl onefold_console::Authenticator for ConsoleAuthenticator {
             };
             let lease = self.0.system.lease_grant(lease).await.map_err(unavailable)?.id;
             let record = ENDED.record(format_args!("{session:x}"));
-            let put = PutRequest { lease, ..record.put(&String::new()) };
-            put_first(&self.0, put).await.map(drop)
+            let put = record.put_leased(&String::new(), lease);
+            commit(&self.0.system, vec![record.is_absent()], vec![put])
+                .await
+                .map(drop)
+                .map_err(unavailable)
         })
     }
 

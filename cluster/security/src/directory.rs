@@ -77,19 +77,19 @@ impl View for Directory {
 
 impl Directory {
     fn enter(&mut self, key: &str, stored: &KeyValue) -> serde_json::Result<()> {
-        if let Some(name) = key.strip_prefix(USERS) {
+        if let Some(name) = key.strip_prefix(USERS.prefix()) {
             let record = serde_json::from_slice(&stored.value)?;
             self.users.insert(name.to_owned(), Entry { record, permissions: OnceLock::new() });
-        } else if let Some(name) = key.strip_prefix(GROUPS) {
+        } else if let Some(name) = key.strip_prefix(GROUPS.prefix()) {
             let group = serde_json::from_slice::<GroupRecord>(&stored.value);
             if group.is_err() {
                 let members = serde_json::from_slice(&stored.value).ok();
                 self.damaged_groups.insert(name.to_owned(), members);
             }
             self.groups.insert(name.to_owned(), group?);
-        } else if let Some(name) = key.strip_prefix(PROVIDERS) {
+        } else if let Some(name) = key.strip_prefix(PROVIDERS.prefix()) {
             self.providers.insert(name.to_owned(), serde_json::from_slice(&stored.value)?);
-        } else if let Some(name) = key.strip_prefix(REMOVED) {
+        } else if let Some(name) = key.strip_prefix(REMOVED.prefix()) {
             self.removed_admins.insert(name.to_owned(), stored.mod_revision);
             // Here only the name counts, but standbys and restores need the number.
             serde_json::from_slice::<u64>(&stored.value)?;
@@ -100,12 +100,12 @@ impl Directory {
     /// Names a record that cannot be read, if there is one.
     fn check(&self) -> Result<(), String> {
         let Some(key) = self.damaged.first() else { return Ok(()) };
-        let remedy = if key.starts_with(REMOVED) {
+        let remedy = if key.starts_with(REMOVED.prefix()) {
             "to write it anew, make that user an administrator, and then remove or demote it"
-        } else if key.starts_with(GROUPS) {
+        } else if key.starts_with(GROUPS.prefix()) {
             "its members, or all users if those are unknown, have no rights; add a group that replaces it, and then \
              run `onefold group remove`"
-        } else if key.starts_with(PROVIDERS) {
+        } else if key.starts_with(PROVIDERS.prefix()) {
             "remove that provider, and add it again"
         } else {
             "remove that user, and add it again"
@@ -119,7 +119,7 @@ impl Directory {
         if self.damaged.is_empty() || subject.name == "root" || subject.role == Some(Role::Node) {
             return false;
         }
-        self.damaged.contains(&format!("{USERS}{}", subject.name))
+        self.damaged.contains(USERS.record(&subject.name).key())
     }
 
     /// False until the node has read its replica, and while that is as empty as a joining node's: a
@@ -416,9 +416,9 @@ mod tests {
 
     #[test]
     fn a_damaged_note_of_a_removal_counts_and_is_reported() {
-        let sound = Directory::decode(Revision(2), &[record(REMOVED, "ada", "7")]);
+        let sound = Directory::decode(Revision(2), &[record(REMOVED.prefix(), "ada", "7")]);
         assert_eq!(sound.check(), Ok(()));
-        let damaged = Directory::decode(Revision(2), &[record(REMOVED, "ada", "seven")]);
+        let damaged = Directory::decode(Revision(2), &[record(REMOVED.prefix(), "ada", "seven")]);
         assert!(damaged.removed_admins.contains_key("ada"));
         assert!(damaged.check().unwrap_err().contains("security/user-removed/ada"));
     }
@@ -429,11 +429,11 @@ mod tests {
             format!(r#"{{"user":{{"name":"{name}","role":"reader"}},"number":{number}}}"#)
         };
         let stored = [
-            (format!("{GROUPS}denied"), r#"{"members":[8],"rights":7}"#.to_owned()),
-            (format!("{USERS}ann"), "{".to_owned()),
-            (format!("{USERS}bob"), member("bob", 8)),
-            (format!("{USERS}eve"), member("eve", 9)),
-            (format!("{USERS}root"), "{".to_owned()),
+            (GROUPS.record("denied").key().to_owned(), r#"{"members":[8],"rights":7}"#.to_owned()),
+            (USERS.record("ann").key().to_owned(), "{".to_owned()),
+            (USERS.record("bob").key().to_owned(), member("bob", 8)),
+            (USERS.record("eve").key().to_owned(), member("eve", 9)),
+            (USERS.record("root").key().to_owned(), "{".to_owned()),
         ];
         let records = stored.map(|(key, value)| KeyValue {
             key: key.into(),
@@ -455,9 +455,9 @@ mod tests {
     #[test]
     fn a_group_whose_members_are_unknown_leaves_rights_only_to_administrators() {
         let records = [
-            record(GROUPS, "denied", r#"{"members":"#),
-            record(USERS, "ada", r#"{"user":{"name":"ada","role":"admin"},"number":7}"#),
-            record(USERS, "bob", r#"{"user":{"name":"bob","role":"reader"},"number":8}"#),
+            record(GROUPS.prefix(), "denied", r#"{"members":"#),
+            record(USERS.prefix(), "ada", r#"{"user":{"name":"ada","role":"admin"},"number":7}"#),
+            record(USERS.prefix(), "bob", r#"{"user":{"name":"bob","role":"reader"},"number":8}"#),
         ];
         let ada = Subject::new("ada", Role::Admin);
         let bob = Subject::new("bob", Role::Reader);
@@ -480,13 +480,16 @@ mod tests {
             r#"{{"user":{{"name":"ann","role":"admin"}},"number":7,
                 "federation":{{"provider":"corp","subject":"1","groups":[],"signed_in_s":{signed_in_s}}}}}"#
         );
-        record(USERS, "ann", &stored)
+        record(USERS.prefix(), "ann", &stored)
     }
 
     #[test]
     fn a_providers_user_has_rights_only_while_the_provider_vouches_for_it() {
-        let corp =
-            record(PROVIDERS, "corp", r#"{"provider":{"session_seconds":3600},"bindings":{}}"#);
+        let corp = record(
+            PROVIDERS.prefix(),
+            "corp",
+            r#"{"provider":{"session_seconds":3600},"bindings":{}}"#,
+        );
         let ann = login(b"laptop", 0);
         let owner = Principal {
             name: "ann".into(),

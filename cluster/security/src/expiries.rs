@@ -7,7 +7,7 @@ use onefold_authz::{Principal, Role, Subject};
 use onefold_kv::{Kv, KvError, RangeRequest};
 
 use crate::directory::Directory;
-use crate::logins::{Issued, LOGINS, prefix};
+use crate::logins::{Issued, LOGINS, of_user};
 use crate::{AccessControl, now};
 
 /// Most users that are named.
@@ -59,20 +59,23 @@ impl AccessControl {
         let directory = &self.security.directory;
         let names: BTreeMap<Vec<u8>, String> = directory.with(|known| {
             let own = known.users.iter().filter(|(_, user)| user.record.federation.is_none());
-            own.map(|(name, user)| (prefix(user.record.number).into_bytes(), name.clone()))
+            own.map(|(name, user)| (of_user(user.record.number).prefix().into(), name.clone()))
                 .collect()
         });
-        let prefix_bytes = prefix(0).len();
+        let prefix_bytes = of_user(0).prefix().len();
         let mut ends = BTreeMap::<&str, u64>::new();
-        let mut request =
-            RangeRequest { serializable: true, limit: PAGE_LOGINS, ..RangeRequest::prefix(LOGINS) };
+        let mut request = RangeRequest {
+            serializable: true,
+            limit: PAGE_LOGINS,
+            ..RangeRequest::prefix(LOGINS.prefix().to_owned())
+        };
         loop {
             let page = self.system.range(request.clone()).await?;
             for record in &page.kvs {
                 // `onefold user logins` reports a record that is damaged.
                 if let Some(name) =
                     record.key.get(..prefix_bytes).and_then(|start| names.get(start))
-                    && let Ok(login) = serde_json::from_slice::<Issued>(&record.value)
+                    && let Some(login) = LOGINS.decode(record).and_then(|stored| stored.value)
                     && directory.with(|known| is_in_force(known, name, &login))
                 {
                     let end_s = ends.entry(name).or_default();

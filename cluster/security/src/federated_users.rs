@@ -95,7 +95,7 @@ async fn store(control: &AccessControl, person: &Person<'_>) -> Result<UserRecor
         }
         Ok((record, notes))
     };
-    update_with(control, format!("{USERS}{name}"), change).await
+    update_with(control, USERS.record(&name), change).await
 }
 
 fn signed_in_s(user: &UserRecord) -> u64 {

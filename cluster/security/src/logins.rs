@@ -9,14 +9,13 @@ use std::time::Duration;
 use futures::future::join_all;
 use onefold_admin::{ListLogins, LoginInfo, Logins, RevokeLogins, SetRole, User};
 use onefold_authz::{LoginId, Role, Subject};
-use onefold_kv::{DeleteRangeRequest, Kv, Operation, PutRequest, RangeRequest, TxnRequest};
-use onefold_records::schema;
+use onefold_records::{Consistency, Table, commit, schema};
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use serde::{Deserialize, Serialize};
 
 use crate::record::{Federation, USERS, UserRecord};
 use crate::users::{absent, check_role, current, note_removal, update_with};
-use crate::{AccessControl, PEER_TIMEOUT, invalid, json, now, propagated, unavailable};
+use crate::{AccessControl, PEER_TIMEOUT, invalid, now, propagated, unavailable};
 
 pub(crate) const LOGIN_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
 /// Of one user's listed logins, where the oldest gives way, and of its revoked ones.
@@ -36,11 +35,11 @@ pub(crate) struct Issued {
     pub(crate) expires_s: u64,
 }
 
-pub(crate) const LOGINS: &str = schema::LOGINS.prefix;
+pub(crate) const LOGINS: Table<Issued> = schema::LOGINS.of();
 
-/// What the keys of a user's logins begin with.
-pub(crate) fn prefix(user: u64) -> String {
-    format!("{LOGINS}{user:016x}/")
+/// The logins of the user with this number.
+pub(crate) fn of_user(user: u64) -> Table<Issued> {
+    LOGINS.within(format_args!("{user:016x}"))
 }
 
 pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
@@ -100,7 +99,7 @@ async fn set_role(control: &AccessControl, user: &User) -> Result<(), RemoteErro
         record.set_role(*role);
         Ok((record, notes))
     };
-    update_with(control, format!("{USERS}{name}"), change).await.map(drop)
+    update_with(control, USERS.record(name), change).await.map(drop)
 }
 
 async fn revoke(control: &AccessControl, name: &str, logins: Logins) -> Result<(), RemoteError> {
@@ -138,7 +137,7 @@ async fn revoke(control: &AccessControl, name: &str, logins: Logins) -> Result<(
         }
         Ok((record, Vec::new()))
     };
-    update_with(control, format!("{USERS}{name}"), change).await.map(drop)
+    update_with(control, USERS.record(name), change).await.map(drop)
 }
 
 /// The listed logins of a user.
@@ -146,19 +145,20 @@ async fn revoke(control: &AccessControl, name: &str, logins: Logins) -> Result<(
 struct Listed {
     /// Oldest first.
     issued: Vec<Issued>,
-    /// The keys of those that cannot be read.
+    /// The names of those that cannot be read.
     damaged: Vec<String>,
 }
 
 async fn issued_to(control: &AccessControl, user: u64) -> Result<Listed, RemoteError> {
+    let logins = of_user(user);
     let mut found =
-        control.system.range(RangeRequest::prefix(prefix(user))).await.map_err(unavailable)?;
-    found.kvs.sort_unstable_by_key(|it| it.mod_revision);
+        logins.list(&control.system, Consistency::Linearizable).await.map_err(unavailable)?;
+    found.sort_unstable_by_key(|stored| stored.revision);
     let mut listed = Listed::default();
-    for record in &found.kvs {
-        match serde_json::from_slice(&record.value) {
-            Ok(issued) => listed.issued.push(issued),
-            Err(_) => listed.damaged.push(String::from_utf8_lossy(&record.key).into_owned()),
+    for stored in found {
+        match stored.value {
+            Some(issued) => listed.issued.push(issued),
+            None => listed.damaged.push(logins.name_of(&stored).to_owned()),
         }
     }
     Ok(listed)
@@ -173,7 +173,8 @@ async fn list(control: &AccessControl, name: &str) -> Result<Vec<LoginInfo>, Rem
     };
     let listed = issued_to(control, record.number).await?;
     // A login that is left out in silence would be one that nobody revokes.
-    if let Some(key) = listed.damaged.first() {
+    if let Some(login) = listed.damaged.first() {
+        let key = of_user(record.number).record(login).key().to_owned();
         let reason = format!(
             "the cluster's record {key:?} is damaged. Its key ends in the login, which can be \
              revoked; the next login of {name} removes the record"
@@ -190,24 +191,20 @@ pub(crate) async fn note_issued(
     id: LoginId,
     lifetime: Duration,
 ) -> Result<(), RemoteError> {
-    let (now_s, key) = (now().as_secs(), |id: LoginId| format!("{}{id}", prefix(user.number)));
+    let now_s = now().as_secs();
+    let logins = of_user(user.number);
     let Listed { issued: mut others, damaged } = issued_to(control, user.number).await?;
     others.retain(|it| it.id != id);
     let expired = others.iter().take_while(|it| it.expires_s < now_s).count();
     // A few at a time keep the transaction small, and are more than the one that is added.
     let dropped = expired.max((others.len() + 1).saturating_sub(LOGINS_MAX)).min(8);
-    let delete = |it: &Issued| Operation::DeleteRange(DeleteRangeRequest::key(key(it.id)));
-    let mut success: Vec<_> = others[..dropped].iter().map(delete).collect();
-    if let Some(damaged) = damaged.into_iter().find(|damaged| *damaged != key(id)) {
-        success.push(Operation::DeleteRange(DeleteRangeRequest::key(damaged)));
+    let mut changes =
+        Vec::from_iter(others[..dropped].iter().map(|it| logins.record(it.id).delete()));
+    if let Some(damaged) = damaged.into_iter().find(|damaged| *damaged != id.to_string()) {
+        changes.push(logins.record(damaged).delete());
     }
     let expires_s = now_s + lifetime.as_secs();
     let issued = Issued { id, generation: user.generation(), issued_s: now_s, expires_s };
-    success.push(Operation::Put(PutRequest::new(key(id), json(&issued))));
-    control
-        .system
-        .txn(TxnRequest { success, ..TxnRequest::default() })
-        .await
-        .map(drop)
-        .map_err(unavailable)
+    changes.push(logins.record(id).put(&issued));
+    commit(&control.system, Vec::new(), changes).await.map(drop).map_err(unavailable)
 }

@@ -71,14 +71,14 @@ async fn change(
                 let mut record = known.ok_or_else(|| absent("user", name))?;
                 apply(&mut record.network).map(|()| record)
             };
-            update(control, format!("{USERS}{name}"), change).await.map(drop)
+            update(control, USERS.record(name), change).await.map(drop)
         }
         Holder::Group(name) => {
             let change = |known: Option<GroupRecord>| {
                 let mut record = known.ok_or_else(|| absent("group", name))?;
                 apply(&mut record.network).map(|()| record)
             };
-            update(control, format!("{GROUPS}{name}"), change).await.map(drop)
+            update(control, GROUPS.record(name), change).await.map(drop)
         }
     }
 }

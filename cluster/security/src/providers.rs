@@ -45,7 +45,7 @@ pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
         Ok(Tagged::new(&list))
     });
     router.answer(RemoveProvider, control, async |control, name| {
-        propagated(&control, remove(&control, format!("{PROVIDERS}{name}"), Vec::new())).await
+        propagated(&control, remove(&control, PROVIDERS.record(name), Vec::new())).await
     });
     router.answer(BindSubject, control, async |control, binding| {
         propagated(&control, bind(&control, decode(&binding)?)).await
@@ -77,7 +77,7 @@ async fn add(
         }
         None => Ok(ProviderRecord { provider: provider.clone(), ..ProviderRecord::default() }),
     };
-    update(control, format!("{PROVIDERS}{name}"), change).await.map(drop)
+    update(control, PROVIDERS.record(name), change).await.map(drop)
 }
 
 fn check(provider: &Provider) -> Result<(), &'static str> {
@@ -132,7 +132,7 @@ async fn bind(control: &AccessControl, binding: SubjectBinding) -> Result<(), Re
         }
         Ok(record)
     };
-    update(control, format!("{PROVIDERS}{provider}"), change).await.map(drop)
+    update(control, PROVIDERS.record(provider), change).await.map(drop)
 }
 
 fn describe(

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use onefold_admin::{NetworkGrant, Provider, Rights, User};
 use onefold_authz::{Revocations, Role, Subject};
-use onefold_records::schema;
+use onefold_records::{Table, schema};
 use serde::{Deserialize, Serialize};
 
-pub(crate) const USERS: &str = schema::USERS.prefix;
-pub(crate) const REMOVED: &str = schema::REMOVED_ADMINS.prefix;
-pub(crate) const GROUPS: &str = schema::USER_GROUPS.prefix;
-pub(crate) const PROVIDERS: &str = schema::PROVIDERS.prefix;
+pub(crate) const USERS: Table<UserRecord> = schema::USERS.of();
+/// The number of each administrator who was removed or demoted.
+pub(crate) const REMOVED: Table<u64> = schema::REMOVED_ADMINS.of();
+pub(crate) const GROUPS: Table<GroupRecord> = schema::USER_GROUPS.of();
+pub(crate) const PROVIDERS: Table<ProviderRecord> = schema::PROVIDERS.of();
 
 /// Logins, access keys and groups name a user by its random number, so none comes back with the name.
 #[derive(Clone, Debug, Serialize, Deserialize)]

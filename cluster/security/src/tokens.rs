@@ -7,10 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_admin::{Claim, Claimant, InviteNode, Redeem, TOKEN_LIFETIME_MAX};
-use onefold_kv::{
-    Compare, KeyValue, Kv, LeaseGrantRequest, Operation, PutRequest, RangeRequest, TxnRequest,
-};
-use onefold_records::schema;
+use onefold_kv::{Kv, LeaseGrantRequest, RangeRequest};
+use onefold_records::{Consistency, Record, commit, schema};
 use onefold_tls::{Token, subject_of_pem};
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use serde::{Deserialize, Serialize};
@@ -21,7 +19,6 @@ use crate::record::UserRecord;
 use crate::users;
 use crate::{json, unavailable};
 
-const PREFIX: &str = schema::TOKENS.prefix;
 /// Nodes that a token names.
 const ADDRESSES_MAX: usize = 3;
 
@@ -52,19 +49,21 @@ pub(crate) async fn make(
     let ttl_seconds = lifetime.min(TOKEN_LIFETIME_MAX).as_secs().cast_signed();
     let lease = LeaseGrantRequest { id: Default::default(), ttl_seconds };
     let lease = control.system.lease_grant(lease).await.map_err(unavailable)?.id;
-    let put = PutRequest { lease, ..PutRequest::new(key(&token.secret), json(&invited)) };
-    control.system.put(put).await.map_err(unavailable)?;
+    let put = token_of(&token.secret).put_leased(&invited, lease);
+    commit(&control.system, Vec::new(), vec![put]).await.map_err(unavailable)?;
     Ok(token.reveal())
 }
 
 async fn redeem(control: &AccessControl, claim: Claim) -> Result<String, RemoteError> {
     let denied = |text: &str| RemoteError::new(RemoteCode::Denied, text);
     let gone = || denied("the token has expired, or was withdrawn; ask for a new one");
-    let (authority, key) = (control.security.ca()?, key(&claim.secret));
-    let token = get(control, key.clone()).await?.ok_or_else(gone)?;
+    let authority = control.security.ca()?;
+    let token = token_of(&claim.secret);
+    let found = control.system.range(RangeRequest::key(token.key().to_owned())).await;
+    let found = found.map_err(unavailable)?.kvs;
+    let invited = token.among(&found).and_then(|stored| stored.value).ok_or_else(gone)?;
     let mut login = None;
-    let granted = match (serde_json::from_slice(&token.value).map_err(|_| gone())?, &claim.claimant)
-    {
+    let granted = match (invited, &claim.claimant) {
         (Invited::Node, Claimant::Node(_)) => authority.secret_pem(),
         (Invited::User(record), Claimant::User(public_key)) => {
             // The role may have changed since the token was made; revoking all logins withdraws it.
@@ -85,10 +84,12 @@ async fn redeem(control: &AccessControl, claim: Claim) -> Result<String, RemoteE
             return Err(denied("the token is for a login; get one from `onefold node invite`"));
         }
     };
-    let claimant = json(&claim.claimant);
-    let claim =
-        PutRequest { lease: token.lease, ..PutRequest::new(key + "/claim", claimant.clone()) };
-    if put_first(control, claim).await?.ok_or_else(gone)?.value != claimant {
+    let first = claim_of(&claim.secret);
+    let put = first.put_leased(&claim.claimant, found[0].lease);
+    commit(&control.system, vec![first.is_absent()], vec![put]).await.map_err(unavailable)?;
+    let claimant =
+        first.value(&control.system, Consistency::Linearizable).await.map_err(unavailable)?;
+    if json(&claimant.ok_or_else(gone)?) != json(&claim.claimant) {
         return Err(denied("the token was used already, and is good only once; ask for a new one"));
     }
     if let Some((user, id)) = login {
@@ -97,28 +98,10 @@ async fn redeem(control: &AccessControl, claim: Claim) -> Result<String, RemoteE
     Ok(granted)
 }
 
-fn key(secret: &[u8; 16]) -> String {
-    format!("{PREFIX}{}", Token::digest(secret))
+fn token_of(secret: &[u8; 16]) -> Record<Invited> {
+    schema::TOKENS.of().record(Token::digest(secret))
 }
 
-pub(crate) async fn get(
-    control: &AccessControl,
-    key: impl Into<bytes::Bytes>,
-) -> Result<Option<KeyValue>, RemoteError> {
-    Ok(control.system.range(RangeRequest::key(key)).await.map_err(unavailable)?.kvs.pop())
-}
-
-/// Writes a key unless it exists, and says what is there afterwards.
-pub(crate) async fn put_first(
-    control: &AccessControl,
-    put: PutRequest,
-) -> Result<Option<KeyValue>, RemoteError> {
-    let key = put.key.clone();
-    let (compare, success) = (vec![Compare::absent(key.clone())], vec![Operation::Put(put)]);
-    control
-        .system
-        .txn(TxnRequest { compare, success, failure: Vec::new() })
-        .await
-        .map_err(unavailable)?;
-    get(control, key).await
+fn claim_of(secret: &[u8; 16]) -> Record<Claimant> {
+    schema::TOKENS.of().within(Token::digest(secret)).record("claim")
 }

@@ -7,16 +7,11 @@ use onefold_admin::{
     AddUser, ChangeRights, CreateUserKey, Holder, HolderInfo, ListRights, ListUsers, NewS3Key,
     RemoveGroup, RemoveUser, Rights, RightsChange, S3Key, User,
 };
-use onefold_kv::{
-    Compare, CompareResult, CompareTarget, DeleteRangeRequest, Kv, Operation, PutRequest,
-    TxnRequest,
-};
-use onefold_records::Consistency;
+use onefold_kv::Operation;
+use onefold_records::{Consistency, Record, UpdateError, commit};
 use onefold_tls::Role;
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::Feature;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
 use crate::AccessControl;
 use crate::directory::Directory;
@@ -53,7 +48,7 @@ pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
         propagated(&control, remove_user(&control, &name)).await
     });
     router.answer(RemoveGroup, control, async |control, name| {
-        propagated(&control, remove(&control, format!("{GROUPS}{name}"), Vec::new())).await
+        propagated(&control, remove(&control, GROUPS.record(name), Vec::new())).await
     });
     router.answer(ChangeRights, control, async |control, (holder, wanted)| {
         propagated(&control, change(&control, &holder, &wanted)).await
@@ -98,59 +93,40 @@ fn check_new(kind: &str, name: &str, count: usize) -> Result<(), RemoteError> {
     Ok(())
 }
 
-/// Replaces a record by what `change` makes of it, again if somebody was faster. This node knows afterwards.
-pub(crate) async fn update<T: Serialize + DeserializeOwned>(
+/// Changes a record, which this node knows afterwards.
+pub(crate) async fn update<T>(
     control: &AccessControl,
-    key: String,
+    record: Record<T>,
     change: impl Fn(Option<T>) -> Result<T, RemoteError>,
 ) -> Result<T, RemoteError> {
-    update_with(control, key, |known| Ok((change(known)?, Vec::new()))).await
+    update_with(control, record, |known| Ok((change(known)?, Vec::new()))).await
 }
 
 /// As [`update`], with further changes in the same transaction.
-pub(crate) async fn update_with<T: Serialize + DeserializeOwned>(
+pub(crate) async fn update_with<T>(
     control: &AccessControl,
-    key: String,
+    record: Record<T>,
     change: impl Fn(Option<T>) -> Result<(T, Vec<Operation>), RemoteError>,
 ) -> Result<T, RemoteError> {
-    loop {
-        let stored = tokens::get(control, key.clone()).await?;
-        let before = stored.as_ref().map(|it| serde_json::from_slice(&it.value)).transpose();
-        let (after, mut success) = change(
-            before
-                .or_else(|_| invalid("the record cannot be read; remove it, and add it again"))?,
-        )?;
-        // A standby takes no writes, and gives its users logins all the same.
-        if stored.as_ref().is_some_and(|it| it.value == json(&after)) {
-            return current(control).await.map(|_| after);
+    match record.update(&control.system, change).await {
+        Ok(after) => current(control).await.map(|_| after),
+        Err(UpdateError::Refused(error)) => Err(error),
+        Err(UpdateError::Damaged) => {
+            invalid("the record cannot be read; remove it, and add it again")
         }
-        let unchanged =
-            CompareTarget::ModRevision(stored.map_or(0, |it| it.mod_revision.get().cast_signed()));
-        let compare = vec![Compare::new(key.clone(), CompareResult::Equal, unchanged)];
-        success.push(Operation::Put(PutRequest::new(key.clone(), json(&after))));
-        if control
-            .system
-            .txn(TxnRequest { compare, success, failure: Vec::new() })
-            .await
-            .map_err(unavailable)?
-            .succeeded
-        {
-            return current(control).await.map(|_| after);
-        }
+        Err(UpdateError::Kv(error)) => Err(unavailable(error)),
     }
 }
 
 /// Deletes a record and makes further changes, if it exists. Says whether it did.
-pub(crate) async fn remove(
+pub(crate) async fn remove<T>(
     control: &AccessControl,
-    key: String,
-    mut success: Vec<Operation>,
+    record: Record<T>,
+    mut changes: Vec<Operation>,
 ) -> Result<bool, RemoteError> {
-    let exists =
-        Compare::new(key.clone(), CompareResult::Greater, CompareTarget::CreateRevision(0));
-    success.push(Operation::DeleteRange(DeleteRangeRequest::key(key)));
-    let request = TxnRequest { compare: vec![exists], success, failure: Vec::new() };
-    let existed = control.system.txn(request).await.map_err(unavailable)?.succeeded;
+    changes.push(record.delete());
+    let existed =
+        commit(&control.system, vec![record.exists()], changes).await.map_err(unavailable)?;
     current(control).await.map(|_| existed)
 }
 
@@ -169,23 +145,21 @@ async fn remove_user(control: &AccessControl, name: &str) -> Result<bool, Remote
     let (directory, mut changes) = (current(control).await?, Vec::new());
     if let Some(record) = directory.users.get(name).map(|it| &it.record) {
         changes = note_removal(&directory, record);
-        changes.push(Operation::DeleteRange(DeleteRangeRequest::prefix(logins::prefix(
-            record.number,
-        ))));
+        changes.push(logins::of_user(record.number).delete_all());
     }
-    remove(control, format!("{USERS}{name}"), changes).await
+    remove(control, USERS.record(name), changes).await
 }
 
 /// The changes by which another site learns that an administrator was removed or demoted, and is not just
 /// unknown here.
 pub(crate) fn note_removal(directory: &Directory, admin: &UserRecord) -> Vec<Operation> {
     let User { name, role: Role::Admin } = &admin.user else { return Vec::new() };
-    let note = PutRequest::new(format!("{REMOVED}{name}"), json(&admin.number));
+    let note = REMOVED.record(name).put(&admin.number);
     let others = directory.removed_admins.iter().filter(|(other, _)| *other != name);
     let is_full = directory.removed_admins.len() >= HOLDERS_MAX;
     let oldest = others.min_by_key(|(_, revision)| **revision).filter(|_| is_full);
-    let evict = oldest.map(|(other, _)| DeleteRangeRequest::key(format!("{REMOVED}{other}")));
-    evict.map(Operation::DeleteRange).into_iter().chain([Operation::Put(note)]).collect()
+    let eviction = oldest.map(|(other, _)| REMOVED.record(other).delete());
+    eviction.into_iter().chain([note]).collect()
 }
 
 /// Refuses a role that this user cannot have.
@@ -205,7 +179,7 @@ async fn add(control: &AccessControl, user: User) -> Result<UserRecord, RemoteEr
     let (name, count) = (&user.name, control.security.directory.with(|it| it.users.len()));
     check_role(&user)?;
     control.cluster.require_feature(Feature::Users, "adding users").await?;
-    update(control, format!("{USERS}{name}"), |known: Option<UserRecord>| match known {
+    update(control, USERS.record(name), |known: Option<UserRecord>| match known {
         Some(UserRecord { federation: Some(Federation { provider, .. }), .. }) => invalid(format!(
             "{name} signs in with `onefold login --provider {provider}`; choose another name for a user who needs no provider"
         )),
@@ -241,11 +215,11 @@ async fn change(
                 let mut record = known.ok_or_else(|| absent("user", name))?;
                 change_rights(&mut record.rights, wanted).map(|()| record)
             };
-            update(control, format!("{USERS}{name}"), change).await.map(drop)
+            update(control, USERS.record(name), change).await.map(drop)
         }
         Holder::Group(name) => {
             let directory = current(control).await?;
-            update(control, format!("{GROUPS}{name}"), |known| {
+            update(control, GROUPS.record(name), |known| {
                 change_group(&directory, name, known, wanted)
             })
             .await

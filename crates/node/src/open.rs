@@ -21,6 +21,7 @@ use onefold_membership::joining::Joined;
 use onefold_membership::level::Level;
 use onefold_monitoring::lifecycle::{Lifecycle, Phase};
 use onefold_monitoring::status::Storage;
+use onefold_records::Consistency;
 use onefold_repair::open_or_replace_table;
 use onefold_replica::{Group, GroupSpec, Host, HostConfig, StateMachine};
 use onefold_sandbox::{Mode, Sandbox};
@@ -264,7 +265,8 @@ async fn start_mapreduce(
 
 /// Fails while the leader does not answer, where `confirm` alone would say no.
 async fn has_feature(level: Level, feature: Feature) -> Result<bool, RemoteError> {
-    Ok(level.confirm(feature).await || feature.is_in(level.current(false).await?))
+    Ok(level.confirm(feature).await
+        || feature.is_in(level.current(Consistency::Linearizable).await?))
 }
 
 /// None if the node has no engine to run their modules.

@@ -92,8 +92,7 @@ impl Reviver {
         // Before the other groups serve again: until then no standby gets an image.
         let numbers = Vec::from_iter(lost.iter().map(ToString::to_string));
         let numbers = if lost.is_empty() { "none".to_owned() } else { numbers.join(", ") };
-        let notice = schema::REVIVAL.of().put(&numbers);
-        member.system.put(notice).await.map_err(unavailable)?;
+        schema::REVIVAL.of().set(&member.system, &numbers).await.map_err(unavailable)?;
         for &group in plan.groups.keys() {
             forget_watermark(member, group).await.map_err(unavailable)?;
         }
@@ -170,7 +169,10 @@ impl Reviver {
 
     async fn check_level(&self) -> Result<(), RemoteError> {
         let level = &self.member.level;
-        if level.has(Feature::Revival) || Feature::Revival.is_in(level.current(true).await?) {
+        if level.has(Feature::Revival)
+            || Feature::Revival
+                .is_in(level.current(onefold_records::Consistency::Serializable).await?)
+        {
             return Ok(());
         }
         let reason = "groups are revived only in a cluster whose upgrade from 0.3.0 was finished; \

@@ -91,7 +91,7 @@ impl Unfinished {
     /// Notes what is left to do, or that nothing is.
     pub fn note(left: Option<Self>) -> Operation {
         match left {
-            Some(left) => Operation::Put(schema::UNFINISHED_LOAD.of().put(&left)),
+            Some(left) => schema::UNFINISHED_LOAD.of().put(&left),
             None => Operation::DeleteRange(DeleteRangeRequest::key(schema::UNFINISHED_LOAD.key)),
         }
     }

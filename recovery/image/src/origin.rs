@@ -26,9 +26,9 @@ impl Origin {
     /// The change that records an origin, or that the cluster has none.
     pub fn note(origin: Option<Self>) -> Operation {
         let Some(origin) = origin else {
-            return Operation::DeleteRange(ORIGIN.delete());
+            return ORIGIN.delete();
         };
-        Operation::Put(ORIGIN.put(&origin))
+        ORIGIN.put(&origin)
     }
 
     /// A damaged record vouches for no origin.

@@ -4,7 +4,7 @@ use onefold_image::{Cluster, ImageError, Loader};
 use onefold_membership::Membership;
 use onefold_types::{Revision, Timestamp};
 
-use crate::site::{HALTED, Site, change, delete, put};
+use crate::site::{HALTED, Site, change};
 
 const REASON: &str = "a standby is further behind than its --lag-max; `onefold standby status` there says why, and \
      `onefold standby forget` here lifts the limit";
@@ -32,7 +32,7 @@ pub(crate) async fn keep(
     let Some(mut is_late) = due(member, &Site::read(cluster.system()).await?) else {
         return Ok(());
     };
-    change(cluster.system(), Revision::ZERO, vec![put(HALTED, &true)]).await?;
+    change(cluster.system(), Revision::ZERO, vec![HALTED.put(&true)]).await?;
     loader.close_data(REASON).await?;
     if is_late {
         tracing::warn!("no writes are taken: {REASON}");
@@ -44,5 +44,5 @@ pub(crate) async fn keep(
     }
     loader.open().await?;
     tracing::info!("writes are taken again");
-    change(cluster.system(), Revision::ZERO, vec![delete(HALTED)]).await
+    change(cluster.system(), Revision::ZERO, vec![HALTED.delete()]).await
 }

@@ -11,8 +11,8 @@ use onefold_image::{
     Alike, BucketImage, Cluster, Copier, Damage, Gaps, Image, ImageError, Keys, Lineage, Loader,
     Origin, Plan, Sink, Source, Step,
 };
-use onefold_kv::{DeleteRangeRequest, Operation, RangeRequest};
-use onefold_records::schema;
+use onefold_kv::Operation;
+use onefold_records::Consistency;
 use onefold_types::Revision;
 use onefold_types::retry::RetryPolicy;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -24,8 +24,8 @@ use crate::loss::Loss;
 use crate::mark::Mark;
 use crate::orders::{check_whole, withdrawn};
 use crate::site::{
-    FORMER, HALTED, Moment, Order, STANDBYS, STATE, Site, State, Wish, change, delete, login_key,
-    now, put, stopped_key,
+    FORMER, HALTED, LOGINS, Moment, ORDER, Order, STANDBYS, STATE, STOPPED, Site, State, Wish,
+    change, now,
 };
 use crate::stage::{self, Stage};
 use crate::survey::{self, Surveyor};
@@ -105,7 +105,7 @@ impl Follower {
 
     /// Writes a state, and with it other changes; fails if another follower has taken over.
     async fn save(&mut self, state: State, mut changes: Vec<Operation>) -> Outcome {
-        changes.push(put(STATE, &state));
+        changes.push(STATE.put(&state));
         self.loader.apply(Step::txn(changes)).await?;
         self.state = state;
         Ok(())
@@ -129,17 +129,13 @@ impl Follower {
                     problem: Some(format!("it did not give way: {reason}")),
                     ..State::default()
                 };
-                return self
-                    .change(vec![delete(schema::STANDBY_ORDER.key), put(STATE, &state)])
-                    .await
-                    .map(|()| false);
+                return self.change(vec![ORDER.delete(), STATE.put(&state)]).await.map(|()| false);
             }
         }
         self.loader.close(REASON).await?;
         let state = State { is_closed: true, ..self.state.clone() };
-        let standbys = Operation::DeleteRange(DeleteRangeRequest::prefix(STANDBYS));
-        let former = Operation::DeleteRange(DeleteRangeRequest::prefix(FORMER));
-        self.save(state, vec![standbys, former, delete(HALTED)]).await.map(|()| true)
+        let as_primary = vec![STANDBYS.delete_all(), FORMER.delete_all(), HALTED.delete()];
+        self.save(state, as_primary).await.map(|()| true)
     }
 
     async fn follow(&mut self) -> Outcome {
@@ -185,7 +181,7 @@ impl Follower {
             return Ok(false);
         }
         known.extend(new);
-        self.change(vec![put(schema::STANDBY_ORDER.key, &order)]).await.map(|()| true)
+        self.change(vec![ORDER.put(&order)]).await.map(|()| true)
     }
 
     async fn note(&mut self, error: &ImageError) -> Outcome {
@@ -214,7 +210,7 @@ impl Follower {
         let is_first = self.before.is_none();
         let standby = self.round(false).await?;
         if is_first && let Some(expiry) = self.order.following.primary.expiry() {
-            let note = put(login_key(standby.cluster), &expiry);
+            let note = LOGINS.record(standby.cluster).put(&expiry);
             change(self.primary.system(), Revision::ZERO, vec![note]).await?;
         }
         self.primary.ask::<Report>(&standby).await
@@ -397,13 +393,12 @@ impl Follower {
     /// ignore it.
     async fn tell_stop(&self, standby: Standby) -> Outcome {
         let system = self.primary.system();
-        let key = stopped_key(standby.cluster);
-        let found = system.range(RangeRequest::key(key.clone())).await?;
-        if !found.kvs.is_empty() {
+        let record = STOPPED.record(standby.cluster);
+        if record.get(system, Consistency::Linearizable).await?.is_some() {
             return Ok(());
         }
         self.primary.ask::<Report>(&standby).await?;
-        change(system, Revision::ZERO, vec![put(key, &true)]).await
+        change(system, Revision::ZERO, vec![record.put(&true)]).await
     }
 
     /// Decides which administrators stay as they are here. The first round chooses them; later ones only give up
@@ -501,10 +496,9 @@ impl Follower {
         while let Err(error) = self.round(true).await.and_then(|_| self.check_all_copied()) {
             self.note(&error).await?;
         }
-        self.change(vec![put(
-            schema::STANDBY_ORDER.key,
-            &Order { wish: Wish::Promote { is_planned: true }, ..self.order.clone() },
-        )])
+        self.change(vec![
+            ORDER.put(&Order { wish: Wish::Promote { is_planned: true }, ..self.order.clone() }),
+        ])
         .await
     }
 
@@ -590,7 +584,7 @@ impl Follower {
         self.loader.open().await?;
         tracing::info!("the cluster is a standby no more, and takes writes");
         let link = &self.order.following.primary;
-        let former = put(format!("{FORMER}{}", link.cluster), link);
-        self.change(vec![delete(schema::STANDBY_ORDER.key), former, Unfinished::note(None)]).await
+        let former = FORMER.record(link.cluster).put(link);
+        self.change(vec![ORDER.delete(), former, Unfinished::note(None)]).await
     }
 }

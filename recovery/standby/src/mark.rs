@@ -4,7 +4,7 @@
 //! so the key stays behind whatever else is written. Its value is the latest format of images that the standby loads.
 
 use onefold_image::{Cluster, FORMAT, ImageError};
-use onefold_kv::{Compare, CompareResult, CompareTarget, Operation, RangeRequest, TxnRequest};
+use onefold_kv::{RangeRequest, TxnRequest};
 use onefold_records::Consistency::Linearizable;
 use onefold_records::{Record, Table, schema};
 use onefold_types::{ClusterId, Revision};
@@ -37,14 +37,9 @@ impl Mark {
         primary: &Cluster,
         format: u32,
     ) -> Result<Revision, ImageError> {
-        let as_read = CompareTarget::ModRevision(self.written.get().cast_signed());
         let request = TxnRequest {
-            compare: vec![Compare::new(
-                self.record.key().to_owned(),
-                CompareResult::Equal,
-                as_read,
-            )],
-            success: vec![Operation::Put(self.record.put(&format))],
+            compare: vec![self.record.is_at(self.written)],
+            success: vec![self.record.put(&format)],
             failure: Vec::new(),
         };
         let response = primary.system().txn(request).await?;

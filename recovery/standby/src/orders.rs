@@ -5,7 +5,7 @@ use std::time::Duration;
 use onefold_admin::ListUsers;
 use onefold_image::records::Unfinished;
 use onefold_image::{Cluster, Image, ImageError, Source};
-use onefold_kv::{Kv, Operation, PutRequest};
+use onefold_kv::{Kv, Operation};
 use onefold_records::schema;
 use onefold_types::ClusterId;
 use tokio::time::timeout;
@@ -14,9 +14,7 @@ use crate::api::{
     Following, GetStandby, INTERVAL_MS_MIN, Link, Phase, STANDBYS_MAX, Standby, Status,
 };
 use crate::deadlock::Newer;
-use crate::site::{
-    FORMER, Order, STANDBYS, STATE, Site, State, Wish, change, delete, now, put, stopped_key,
-};
+use crate::site::{FORMER, ORDER, Order, STANDBYS, STATE, STOPPED, Site, State, Wish, change, now};
 
 /// How long the other site may take to say how it is.
 const ASK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -91,14 +89,11 @@ pub async fn follow(cluster: &Cluster, mut following: Following) -> Outcome {
     let accepts_loss = following.overwrites && site.state.loss.is_some();
     let gives_up = site.state.holds.filter(|_| accepts_loss).map(|moment| moment.there);
     let order = Order { since, following, gives_way, wish: Wish::Follow, gives_up };
-    let mut writes = vec![put(schema::STANDBY_ORDER.key, &order)];
+    let mut writes = vec![ORDER.put(&order)];
     // The backups of this site may have the last copy of what it is about to delete.
     if accepts_loss || replaces_data {
-        let notice = PutRequest::new(
-            schema::LOSS.key,
-            "the cluster was overwritten with the data of a primary",
-        );
-        writes.push(Operation::Put(notice));
+        let notice = "the cluster was overwritten with the data of a primary".to_owned();
+        writes.push(schema::LOSS.of().put(&notice));
     }
     change(cluster.system(), site.ordered, writes).await
 }
@@ -137,8 +132,7 @@ pub async fn give_way(cluster: &Cluster, following: Following) -> Outcome {
                 wish: Wish::Follow,
                 gives_up: None,
             };
-            change(cluster.system(), site.ordered, vec![put(schema::STANDBY_ORDER.key, &order)])
-                .await
+            change(cluster.system(), site.ordered, vec![ORDER.put(&order)]).await
         }
     }
 }
@@ -165,12 +159,8 @@ pub async fn switch(cluster: &Cluster, back: Link) -> Outcome {
             "{error}; bring it back, or, if it is lost, run `onefold standby promote`"
         ));
     }
-    change(
-        cluster.system(),
-        ordered,
-        vec![put(schema::STANDBY_ORDER.key, &Order { wish: Wish::Switch(back), ..order })],
-    )
-    .await
+    change(cluster.system(), ordered, vec![ORDER.put(&Order { wish: Wish::Switch(back), ..order })])
+        .await
 }
 
 /// See [`Promote`](crate::api::Promote).
@@ -191,7 +181,7 @@ pub async fn promote(cluster: &Cluster, is_forced: bool) -> Outcome {
         check_other_site(image.manifest().cluster, &order, &state).await?;
     }
     let order = Order { wish: Wish::Promote { is_planned: false }, ..order };
-    change(cluster.system(), ordered, vec![put(schema::STANDBY_ORDER.key, &order)]).await
+    change(cluster.system(), ordered, vec![ORDER.put(&order)]).await
 }
 
 /// Refuses a promotion for which the other site, if it answers, shows a way that loses less.
@@ -242,8 +232,8 @@ pub async fn report(system: &dyn Kv, standby: Standby) -> Outcome {
     if site.order.is_some() {
         return Ok(());
     }
-    let record = put(format!("{STANDBYS}{}", standby.cluster), &standby);
-    change(system, site.ordered, vec![record, delete(stopped_key(standby.cluster))]).await
+    let record = STANDBYS.record(standby.cluster).put(&standby);
+    change(system, site.ordered, vec![record, STOPPED.record(standby.cluster).delete()]).await
 }
 
 /// See [`Forget`](crate::api::Forget).
@@ -252,15 +242,12 @@ pub async fn report(system: &dyn Kv, standby: Standby) -> Outcome {
 /// When the cluster does not answer.
 pub async fn forget(system: &dyn Kv, standby: ClusterId) -> Outcome {
     let site = Site::read(system).await?;
-    let records = [STANDBYS, FORMER].map(|prefix| delete(format!("{prefix}{standby}")));
-    change(system, site.ordered, records.into()).await
+    let records = vec![STANDBYS.record(standby).delete(), FORMER.record(standby).delete()];
+    change(system, site.ordered, records).await
 }
 
 /// The changes that take back a wish which cannot be met.
 pub(crate) fn withdrawn(order: &Order, state: &State, why: &ImageError) -> Vec<Operation> {
     let state = State { problem: Some(why.to_string()), ..state.clone() };
-    vec![
-        put(schema::STANDBY_ORDER.key, &Order { wish: Wish::Follow, ..order.clone() }),
-        put(STATE, &state),
-    ]
+    vec![ORDER.put(&Order { wish: Wish::Follow, ..order.clone() }), STATE.put(&state)]
 }

@@ -5,26 +5,21 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use onefold_admin::{GetMembers, StandbyLag, StandbyProgress};
 use onefold_image::{Cluster, ImageError, Missing};
-use onefold_kv::{
-    Compare, CompareResult, CompareTarget, DeleteRangeRequest, Kv, Operation, PutRequest,
-    RangeRequest, TxnRequest,
-};
-use onefold_records::schema;
+use onefold_kv::{Kv, Operation, RangeRequest};
+use onefold_records::{Consistency, Record, Stored, Table, commit, schema};
 use onefold_types::{ClusterId, Revision, Timestamp};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::api::{Following, Link, Phase, Progress, Promotion, Standby, Status};
 use crate::loss::{Loss, Seen};
 
-const PREFIX: &str = schema::STANDBY.prefix;
-const ORDER: &str = schema::STANDBY_ORDER.key;
-pub(crate) const STATE: &str = schema::STANDBY_STATE.key;
-pub(crate) const STANDBYS: &str = schema::STANDBYS.prefix;
-pub(crate) const FORMER: &str = schema::FORMER_PRIMARY.prefix;
-const STOPPED: &str = schema::STOPPED_STANDBYS.prefix;
-const LOGINS: &str = schema::STANDBY_LOGINS.prefix;
-pub(crate) const HALTED: &str = schema::HALTED.key;
+pub(crate) const ORDER: Record<Order> = schema::STANDBY_ORDER.of();
+pub(crate) const STATE: Record<State> = schema::STANDBY_STATE.of();
+pub(crate) const STANDBYS: Table<Standby> = schema::STANDBYS.of();
+pub(crate) const FORMER: Table<Link> = schema::FORMER_PRIMARY.of();
+pub(crate) const STOPPED: Table<bool> = schema::STOPPED_STANDBYS.of();
+pub(crate) const LOGINS: Table<Timestamp> = schema::STANDBY_LOGINS.of();
+pub(crate) const HALTED: Record<bool> = schema::HALTED.of();
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Order {
@@ -97,45 +92,42 @@ pub(crate) struct Site {
     pub(crate) is_halted: bool,
     /// The cluster whose place this one has taken.
     pub(crate) former_primary: Option<Link>,
-    /// The [keys](stopped_key) of the standbys that have stopped.
+    /// The ids of the standbys that have stopped.
     stopped: BTreeSet<String>,
-    /// When the logins of standbys expire, by their [keys](login_key).
+    /// When the logins of standbys expire, by their ids.
     logins: BTreeMap<String, Timestamp>,
 }
 
 impl Site {
     pub(crate) async fn read(system: &dyn Kv) -> Result<Self, ImageError> {
-        Self::read_as(system, false).await
+        Self::read_as(system, Consistency::Linearizable).await
     }
 
     /// As the nearest replica has them.
     pub(crate) async fn read_here(system: &dyn Kv) -> Result<Self, ImageError> {
-        Self::read_as(system, true).await
+        Self::read_as(system, Consistency::Serializable).await
     }
 
-    async fn read_as(system: &dyn Kv, serializable: bool) -> Result<Self, ImageError> {
-        let mut site = Self::default();
-        for record in
-            system.range(RangeRequest { serializable, ..RangeRequest::prefix(PREFIX) }).await?.kvs
-        {
-            match &*String::from_utf8_lossy(&record.key) {
-                ORDER => {
-                    (site.order, site.ordered) =
-                        (Some(decode(ORDER, &record.value)?), record.mod_revision)
-                }
-                STATE => site.state = decode(STATE, &record.value)?,
-                HALTED => site.is_halted = true,
-                key if key.starts_with(STANDBYS) => site.standbys.push(decode(key, &record.value)?),
-                key if key.starts_with(FORMER) => {
-                    site.former_primary = Some(decode(key, &record.value)?);
-                }
-                key if key.starts_with(LOGINS) => {
-                    site.logins.insert(key.to_owned(), decode(key, &record.value)?);
-                }
-                key if key.starts_with(STOPPED) => {
-                    site.stopped.insert(key.to_owned());
-                }
-                _ => {}
+    async fn read_as(system: &dyn Kv, consistency: Consistency) -> Result<Self, ImageError> {
+        let request = consistency.of(RangeRequest::prefix(schema::STANDBY.prefix));
+        let records = system.range(request).await?.kvs;
+        let mut site = Self { is_halted: HALTED.among(&records).is_some(), ..Self::default() };
+        if let Some(order) = ORDER.among(&records) {
+            site.ordered = order.revision;
+            site.order = Some(value_of(order)?);
+        }
+        if let Some(state) = STATE.among(&records) {
+            site.state = value_of(state)?;
+        }
+        for record in &records {
+            if let Some(standby) = STANDBYS.decode(record) {
+                site.standbys.push(value_of(standby)?);
+            } else if let Some(former) = FORMER.decode(record) {
+                site.former_primary = Some(value_of(former)?);
+            } else if let Some(login) = LOGINS.decode(record) {
+                site.logins.insert(LOGINS.name_of(&login).to_owned(), value_of(login)?);
+            } else if let Some(stopped) = STOPPED.decode(record) {
+                site.stopped.insert(STOPPED.name_of(&stopped).to_owned());
             }
         }
         if let Some(order) = site.order.as_ref().filter(|order| order.since != site.state.since) {
@@ -163,67 +155,35 @@ impl Site {
             let mut lag = StandbyLag::default();
             lag.cluster = standby.cluster;
             lag.lag_ms = now.get().saturating_sub(standby.holds.get());
-            lag.has_stopped = self.stopped.contains(&stopped_key(standby.cluster));
-            lag.login_left_s =
-                self.logins.get(&login_key(standby.cluster)).copied().map(seconds_until);
+            let id = standby.cluster.to_string();
+            lag.has_stopped = self.stopped.contains(&id);
+            lag.login_left_s = self.logins.get(&id).copied().map(seconds_until);
             lags.push(lag);
         }
         lags
     }
 }
 
-/// The key by which a standby tells its primary that it has stopped.
-pub(crate) fn stopped_key(standby: ClusterId) -> String {
-    format!("{STOPPED}{standby}")
-}
-
-/// The key by which a standby tells its primary when its login expires.
-pub(crate) fn login_key(standby: ClusterId) -> String {
-    format!("{LOGINS}{standby}")
-}
-
 fn seconds_until(moment: Timestamp) -> u64 {
     moment.get().saturating_sub(now().get()) / 1000
 }
 
-fn decode<T: DeserializeOwned>(key: &str, value: &[u8]) -> Result<T, ImageError> {
-    // The parser's words might quote a login.
-    let unknown = |_| {
+fn value_of<V>(Stored { key, value, .. }: Stored<V>) -> Result<V, ImageError> {
+    value.ok_or_else(|| {
         ImageError::Refused(format!("this release cannot read the record {key}; upgrade the node"))
-    };
-    serde_json::from_slice(value).map_err(unknown)
-}
-
-pub(crate) fn put(key: impl Into<String>, record: &impl Serialize) -> Operation {
-    let value = serde_json::to_vec(record).expect("plain data always serializes");
-    Operation::Put(PutRequest::new(key.into(), value))
-}
-
-pub(crate) fn delete(key: impl Into<String>) -> Operation {
-    Operation::DeleteRange(DeleteRangeRequest::key(key.into()))
+    })
 }
 
 /// Makes changes unless the order is another one by now.
 pub(crate) async fn change(
     system: &dyn Kv,
     ordered: Revision,
-    success: Vec<Operation>,
+    changes: Vec<Operation>,
 ) -> Result<(), ImageError> {
-    let same = Compare::new(
-        ORDER,
-        CompareResult::Equal,
-        CompareTarget::ModRevision(ordered.get().cast_signed()),
-    );
-    match system
-        .txn(TxnRequest { compare: vec![same], success, failure: Vec::new() })
-        .await?
-        .succeeded
-    {
-        true => Ok(()),
-        false => Err(ImageError::Cluster(
-            "the cluster got another order meanwhile; try again".to_owned(),
-        )),
+    if commit(system, vec![ORDER.is_at(ordered)], changes).await? {
+        return Ok(());
     }
+    Err(ImageError::Cluster("the cluster got another order meanwhile; try again".to_owned()))
 }
 
 pub(crate) fn now() -> Timestamp {

@@ -21,4 +21,4 @@ mod table;
 pub use copy::{View, WatchedCopy};
 pub use follow::{Applied, Follower, follow};
 pub use lock::LeaseLock;
-pub use table::{Consistency, Record, Stored, Table};
+pub use table::{Consistency, Record, Stored, Table, UpdateError, commit};

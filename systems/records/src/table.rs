@@ -5,8 +5,8 @@ use std::fmt::{self, Display};
 
 use bytes::Bytes;
 use onefold_kv::{
-    Compare, DeleteRangeRequest, KeyValue, Kv, KvError, Operation, PutRequest, RangeRequest,
-    TxnRequest,
+    Compare, CompareResult, CompareTarget, DeleteRangeRequest, KeyValue, Kv, KvError, LeaseId,
+    Operation, PutRequest, RangeRequest, TxnRequest,
 };
 use onefold_types::Revision;
 
@@ -25,6 +25,36 @@ impl Consistency {
     /// The request, with this consistency.
     pub fn of(self, request: RangeRequest) -> RangeRequest {
         RangeRequest { serializable: self == Self::Serializable, ..request }
+    }
+}
+
+/// Carries out all operations if all conditions hold, and answers whether they did.
+///
+/// # Errors
+/// When the system keyspace does not answer. The operations may have been carried out all the same.
+pub async fn commit(
+    system: &dyn Kv,
+    conditions: Vec<Compare>,
+    operations: Vec<Operation>,
+) -> Result<bool, KvError> {
+    let request = TxnRequest { compare: conditions, success: operations, failure: Vec::new() };
+    Ok(system.txn(request).await?.succeeded)
+}
+
+/// Why [`Record::update`] has not changed a record.
+#[derive(Debug)]
+pub enum UpdateError<E> {
+    /// The caller's change has refused.
+    Refused(E),
+    /// The record cannot be read.
+    Damaged,
+    /// The system keyspace does not answer. The record may have been changed all the same.
+    Kv(KvError),
+}
+
+impl<E> From<KvError> for UpdateError<E> {
+    fn from(error: KvError) -> Self {
+        Self::Kv(error)
     }
 }
 
@@ -94,6 +124,16 @@ impl<V> Table<V> {
         stored.key.strip_prefix(self.prefix()).unwrap_or(&stored.key)
     }
 
+    /// A record that was read together with others, if it is one of this table's.
+    pub fn decode(&self, record: &KeyValue) -> Option<Stored<V>> {
+        record.key.starts_with(self.prefix.as_bytes()).then(|| self.codec.stored(record))
+    }
+
+    /// The operation that removes all records.
+    pub fn delete_all(&self) -> Operation {
+        Operation::DeleteRange(DeleteRangeRequest::prefix(self.prefix().to_owned()))
+    }
+
     /// All records, in the order of their keys.
     ///
     /// # Errors
@@ -147,14 +187,47 @@ impl<V> Record<V> {
         &self.key
     }
 
-    /// The request that writes it, for a transaction.
-    pub fn put(&self, value: &V) -> PutRequest {
+    /// The operation that writes it.
+    pub fn put(&self, value: &V) -> Operation {
+        Operation::Put(self.put_request(value))
+    }
+
+    /// The operation that writes it for as long as a lease lasts.
+    pub fn put_leased(&self, value: &V, lease: LeaseId) -> Operation {
+        Operation::Put(PutRequest { lease, ..self.put_request(value) })
+    }
+
+    fn put_request(&self, value: &V) -> PutRequest {
         PutRequest::new(self.key().to_owned(), (self.codec.encode)(value))
     }
 
-    /// The request that removes it, for a transaction.
-    pub fn delete(&self) -> DeleteRangeRequest {
-        DeleteRangeRequest::key(self.key().to_owned())
+    /// The operation that removes it.
+    pub fn delete(&self) -> Operation {
+        Operation::DeleteRange(DeleteRangeRequest::key(self.key().to_owned()))
+    }
+
+    /// The condition that it exists.
+    pub fn exists(&self) -> Compare {
+        self.compare(CompareResult::Greater, CompareTarget::CreateRevision(0))
+    }
+
+    /// The condition that it does not exist.
+    pub fn is_absent(&self) -> Compare {
+        Compare::absent(self.key().to_owned())
+    }
+
+    /// The condition that it was last changed at a revision. Zero stands for a record that does not exist.
+    pub fn is_at(&self, revision: Revision) -> Compare {
+        self.compare(CompareResult::Equal, CompareTarget::ModRevision(revision.get().cast_signed()))
+    }
+
+    /// The condition that it has this value.
+    pub fn has(&self, value: &V) -> Compare {
+        self.compare(CompareResult::Equal, CompareTarget::Value((self.codec.encode)(value)))
+    }
+
+    fn compare(&self, result: CompareResult, target: CompareTarget) -> Compare {
+        Compare::new(self.key().to_owned(), result, target)
     }
 
     /// The record, if it is among some that were read together.
@@ -193,7 +266,7 @@ impl<V> Record<V> {
     /// # Errors
     /// When the system keyspace does not answer. The record may have been written all the same.
     pub async fn set(&self, system: &dyn Kv, value: &V) -> Result<(), KvError> {
-        system.put(self.put(value)).await.map(drop)
+        system.put(self.put_request(value)).await.map(drop)
     }
 
     /// Writes the record unless it exists, and answers whether it has done so.
@@ -201,12 +274,38 @@ impl<V> Record<V> {
     /// # Errors
     /// As [`set`](Self::set).
     pub async fn create(&self, system: &dyn Kv, value: &V) -> Result<bool, KvError> {
-        let request = TxnRequest {
-            compare: vec![Compare::absent(self.key().to_owned())],
-            success: vec![Operation::Put(self.put(value))],
-            failure: Vec::new(),
-        };
-        Ok(system.txn(request).await?.succeeded)
+        commit(system, vec![self.is_absent()], vec![self.put(value)]).await
+    }
+
+    /// Replaces the value by what `change` makes of it, again if somebody was faster, and answers the new value.
+    /// The operations that `change` adds are part of the same transaction.
+    ///
+    /// A change that changes nothing is not written, so it succeeds in a cluster that takes no writes.
+    ///
+    /// # Errors
+    /// See [`UpdateError`].
+    pub async fn update<E>(
+        &self,
+        system: &dyn Kv,
+        change: impl Fn(Option<V>) -> Result<(V, Vec<Operation>), E>,
+    ) -> Result<V, UpdateError<E>> {
+        loop {
+            let found = system.range(RangeRequest::key(self.key().to_owned())).await?.kvs.pop();
+            let decode =
+                |found: &KeyValue| (self.codec.decode)(&found.value).ok_or(UpdateError::Damaged);
+            let before = found.as_ref().map(decode).transpose()?;
+            let (after, mut operations) = change(before).map_err(UpdateError::Refused)?;
+            let is_same =
+                found.as_ref().is_some_and(|found| found.value == (self.codec.encode)(&after));
+            if is_same && operations.is_empty() {
+                return Ok(after);
+            }
+            let unchanged = self.is_at(found.map_or(Revision::ZERO, |found| found.mod_revision));
+            operations.push(self.put(&after));
+            if commit(system, vec![unchanged], operations).await? {
+                return Ok(after);
+            }
+        }
     }
 
     /// Removes the record, and answers whether it has existed.
@@ -214,7 +313,7 @@ impl<V> Record<V> {
     /// # Errors
     /// As [`set`](Self::set).
     pub async fn remove(&self, system: &dyn Kv) -> Result<bool, KvError> {
-        Ok(system.delete_range(self.delete()).await?.deleted > 0)
+        Ok(system.delete_range(DeleteRangeRequest::key(self.key().to_owned())).await?.deleted > 0)
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use onefold_kv::testing::Replica;
 use onefold_kv::{Compare, DeleteRangeRequest, KeyValue, Kv, PutRequest, RangeRequest};
-use onefold_records::{Consistency, LeaseLock, Table, View, WatchedCopy, schema};
+use onefold_records::{Consistency, LeaseLock, Table, UpdateError, View, WatchedCopy, schema};
 use onefold_types::Revision;
 use onefold_worker::{Worker, WorkerState};
 
@@ -146,4 +146,23 @@ async fn the_holder_learns_that_its_lease_was_revoked() {
     kv.lease_revoke(lease).await.unwrap();
     lock.keep_until_lost().await;
     assert!(lock.release().await.is_err());
+}
+
+#[tokio::test]
+async fn concurrent_updates_all_count_and_none_writes_over_damage() {
+    const COUNTS: Table<u8> = schema::REPLICA_COUNTS.of();
+    let folder = tempfile::tempdir().unwrap();
+    let replica = Replica::alone(folder.path()).await;
+    let kv = &replica.kv;
+    let count = COUNTS.record("count");
+    let add = |known: Option<u8>| Ok::<_, ()>((known.unwrap_or(0) + 1, Vec::new()));
+    let (first, second) = tokio::join!(count.update(kv, add), count.update(kv, add));
+    assert_eq!(first.unwrap().max(second.unwrap()), 2);
+
+    let before = count.get(kv, Consistency::Linearizable).await.unwrap();
+    count.update(kv, |_| Ok::<_, ()>((2, Vec::new()))).await.unwrap();
+    assert_eq!(count.get(kv, Consistency::Linearizable).await.unwrap(), before);
+
+    put(kv, "replicas/count", "two").await;
+    assert!(matches!(count.update(kv, add).await, Err(UpdateError::Damaged)));
 }

@@ -17,9 +17,9 @@ use onefold_worker::Worker;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::options::{Profile, decode_tagged};
+use crate::options::decode_tagged;
 use crate::store::{
-    Deployment, ENTRIES, FAIL_OVERS, LOG_SHARDS, PREFIX, PROFILES, Store, VIEWS, decode,
+    Deployment, ENTRIES, FAIL_OVERS, LOG_SHARDS, PREFIX, PROFILES, Profile, Store, VIEWS, decode,
 };
 
 /// How long this node may take to learn of a service that another one has named.

@@ -7,38 +7,17 @@
 //!
 //! Both are written in one transaction. A module for Onefold's own interface that never had an option has neither.
 
-use std::collections::BTreeSet;
-
-use onefold_kv::{
-    Compare, CompareResult, CompareTarget, KvError, Operation, PutRequest, RangeRequest, TxnRequest,
-};
+use onefold_kv::{Compare, CompareResult, CompareTarget, KvError, RangeRequest, TxnRequest};
 use onefold_pair::process::Launch;
-use onefold_types::service_options::{HostName, ServiceKind, ServiceOptions};
-use onefold_types::tagged::{self, Record};
-use onefold_types::{Feature, Revision};
-use serde::{Deserialize, Serialize};
+use onefold_records::{Consistency, Record};
+use onefold_types::service_options::{ServiceKind, ServiceOptions};
+use onefold_types::{Revision, tagged};
 
-use crate::store::{Deployment, ENTRIES, OPTIONS, PROFILES, Store, entry_key};
-
-/// What every node has to know of a service to serve its port.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct Profile {
-    pub(crate) kind: ServiceKind,
-    pub(crate) hosts: BTreeSet<HostName>,
-}
-
-impl Record for Profile {
-    const NAME: &'static str = "the profile of a service";
-
-    fn required(&self) -> Vec<Feature> {
-        vec![Feature::WasiServices, Feature::ServiceOptions]
-    }
-}
+use crate::store::{Deployment, ENTRIES, OPTIONS, PROFILES, Profile, Store, profile_of};
 
 /// # Errors
 /// `Internal`, with the key, for a record that cannot be read.
-pub(crate) fn decode_tagged<T: Record>(key: &[u8], value: &[u8]) -> Result<T, KvError> {
+pub(crate) fn decode_tagged<T: tagged::Record>(key: &[u8], value: &[u8]) -> Result<T, KvError> {
     tagged::decode(value).map_err(|error| {
         let key = String::from_utf8_lossy(key);
         KvError::Internal {
@@ -47,14 +26,14 @@ pub(crate) fn decode_tagged<T: Record>(key: &[u8], value: &[u8]) -> Result<T, Kv
     })
 }
 
-fn options_key(Deployment { name, token, .. }: &Deployment) -> String {
-    format!("{OPTIONS}{name}/{token:016x}")
+fn options_of(Deployment { name, token, .. }: &Deployment) -> Record<ServiceOptions> {
+    OPTIONS.within(name).record(format_args!("{token:016x}"))
 }
 
 impl Store {
     /// The options of a service, with every change that was acknowledged.
     pub(crate) async fn options(&self, deployment: &Deployment) -> Result<ServiceOptions, KvError> {
-        self.read_options(RangeRequest::key(options_key(deployment))).await
+        self.read_options(deployment, Consistency::Linearizable).await
     }
 
     /// The options as the nearest replica has them, which needs no majority.
@@ -62,11 +41,15 @@ impl Store {
         &self,
         deployment: &Deployment,
     ) -> Result<ServiceOptions, KvError> {
-        let request = RangeRequest::key(options_key(deployment));
-        self.read_options(RangeRequest { serializable: true, ..request }).await
+        self.read_options(deployment, Consistency::Serializable).await
     }
 
-    async fn read_options(&self, request: RangeRequest) -> Result<ServiceOptions, KvError> {
+    async fn read_options(
+        &self,
+        deployment: &Deployment,
+        consistency: Consistency,
+    ) -> Result<ServiceOptions, KvError> {
+        let request = consistency.of(RangeRequest::key(options_of(deployment).key().to_owned()));
         match self.kv().range(request).await?.kvs.first() {
             Some(found) => decode_tagged(&found.key, &found.value),
             None => Ok(ServiceOptions::default()),
@@ -88,23 +71,17 @@ pub(crate) fn write_options(
         Compare { result: CompareResult::Less, target, key, range_end }
     };
     let profile = Profile { kind, hosts: options.hosts.clone() };
-    let profile_key = format!("{PROFILES}{}", deployment.name);
     TxnRequest {
         compare: vec![
             older(ENTRIES, CompareTarget::CreateRevision),
             older(PROFILES, CompareTarget::ModRevision),
         ],
         success: vec![
-            Operation::Put(PutRequest::new(profile_key, tagged::encode(&profile))),
-            Operation::Put(PutRequest::new(options_key(deployment), tagged::encode(options))),
+            profile_of(&deployment.name).put(&profile),
+            options_of(deployment).put(options),
         ],
         failure: Vec::new(),
     }
-}
-
-/// The condition that a service was not removed.
-pub(crate) fn is_deployed(service: &str) -> Compare {
-    Compare::new(entry_key(service), CompareResult::Greater, CompareTarget::CreateRevision(0))
 }
 
 /// What a process with these options is started with.

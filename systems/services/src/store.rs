@@ -1,5 +1,6 @@
 //! The services in the system keyspace. A view is changed by test-and-set only, and the shard of a log never.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,15 +9,16 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use onefold_authz::{Denial, Principal};
 use onefold_kv::{
-    Compare, CompareResult, CompareTarget, DeleteRangeRequest, KeyValue, Keyspaces, Kv, KvError,
-    Operation, OperationResponse, PutRequest, RangeRequest, TxnRequest,
+    Compare, DeleteRangeRequest, KeyValue, Keyspaces, Kv, KvError, Operation, OperationResponse,
+    PutRequest, RangeRequest, TxnRequest,
 };
 use onefold_pair::{Mode, ModuleId, View};
-use onefold_records::schema;
+use onefold_records::{Record, Table, commit, schema};
 use onefold_transport::{Class, Peers, RemoteCode};
 use onefold_types::retry::RetryPolicy;
 use onefold_types::service::Protocol;
-use onefold_types::{GroupId, NodeId, Revision, Timestamp};
+use onefold_types::service_options::{HostName, ServiceKind, ServiceOptions};
+use onefold_types::{Feature, GroupId, NodeId, Revision, Timestamp, tagged};
 use serde::{Deserialize, Serialize};
 
 use crate::hedged::HedgedKv;
@@ -28,7 +30,32 @@ pub(crate) const VIEWS: &str = schema::SERVICE_VIEWS.prefix;
 pub(crate) const FAIL_OVERS: &str = schema::SERVICE_FAIL_OVERS.prefix;
 pub(crate) const LOG_SHARDS: &str = schema::SERVICE_LOG_SHARDS.prefix;
 pub(crate) const PROFILES: &str = schema::SERVICE_PROFILES.prefix;
-pub(crate) const OPTIONS: &str = schema::SERVICE_OPTIONS.prefix;
+pub(crate) const OPTIONS: Table<ServiceOptions> = schema::SERVICE_OPTIONS.of();
+
+fn entry_of(service: &str) -> Record<Deployment> {
+    schema::SERVICE_ENTRIES.of().record(service)
+}
+
+fn view_of(service: &str) -> Record<View> {
+    schema::SERVICE_VIEWS.of().record(service)
+}
+
+fn fail_overs_of(service: &str) -> Record<u64> {
+    schema::SERVICE_FAIL_OVERS.of().record(service)
+}
+
+fn log_shard_of(service: &str) -> Record<u16> {
+    schema::SERVICE_LOG_SHARDS.of().record(service)
+}
+
+pub(crate) fn profile_of(service: &str) -> Record<Profile> {
+    schema::SERVICE_PROFILES.of().record(service)
+}
+
+/// The condition that a service was not removed.
+pub(crate) fn is_deployed(service: &str) -> Compare {
+    entry_of(service).exists()
+}
 
 /// How long the leader of the system group may take to call this node back.
 const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -47,6 +74,22 @@ pub(crate) struct Deployment {
     pub(crate) deployed: Timestamp,
     /// What went wrong last: why it could not begin, or what was lost.
     pub(crate) problem: Option<String>,
+}
+
+/// What every node has to know of a service to serve its port.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Profile {
+    pub(crate) kind: ServiceKind,
+    pub(crate) hosts: BTreeSet<HostName>,
+}
+
+impl tagged::Record for Profile {
+    const NAME: &'static str = "the profile of a service";
+
+    fn required(&self) -> Vec<Feature> {
+        vec![Feature::WasiServices, Feature::ServiceOptions]
+    }
 }
 
 /// The services, read and changed from any node. Cheap to clone.
@@ -133,15 +176,11 @@ impl Store {
         from: View,
         to: View,
     ) -> Result<Option<View>, KvError> {
-        let key = view_key(service);
+        let record = view_of(service);
         let request = TxnRequest {
-            compare: vec![Compare::new(
-                key.clone(),
-                CompareResult::Equal,
-                CompareTarget::Value(encode(&from)),
-            )],
-            success: vec![Operation::Put(PutRequest::new(key.clone(), encode(&to)))],
-            failure: vec![Operation::Range(RangeRequest::key(key))],
+            compare: vec![record.has(&from)],
+            success: vec![record.put(&to)],
+            failure: vec![Operation::Range(RangeRequest::key(record.key().to_owned()))],
         };
         let answer = self.kv().txn(request).await?;
         if answer.succeeded {
@@ -158,7 +197,7 @@ impl Store {
     /// # Errors
     /// When the store does not answer, or the record is damaged.
     pub(crate) async fn view(&self, service: &str) -> Result<Option<View>, KvError> {
-        let found = self.system.get(view_key(service)).await?;
+        let found = self.system.get(view_of(service).key().to_owned()).await?;
         view_in(&found.kvs)
     }
 
@@ -172,61 +211,41 @@ impl Store {
         owner: Option<&Principal>,
         also: TxnRequest,
     ) -> Result<bool, KvError> {
-        let (entry, key) = (entry_key(&new.name), view_key(&new.name));
-        let mut request = TxnRequest {
-            compare: vec![Compare::absent(entry.clone())],
-            success: vec![
-                Operation::Put(PutRequest::new(entry, encode(new))),
-                Operation::Put(PutRequest::new(key, encode(&view))),
-            ],
-            failure: Vec::new(),
-        };
+        let entry = entry_of(&new.name);
+        let mut conditions = vec![entry.is_absent()];
+        conditions.extend(also.compare);
+        let mut writes = vec![entry.put(new), view_of(&new.name).put(&view)];
         if log_shard > 0 {
-            let put = PutRequest::new(format!("{LOG_SHARDS}{}", new.name), encode(&log_shard));
-            request.success.push(Operation::Put(put));
+            writes.push(log_shard_of(&new.name).put(&log_shard));
         }
-        request.compare.extend(also.compare);
-        request.success.extend(also.success);
-        request.success.extend(owner.map(|owner| put_deployer(new, owner)));
-        Ok(self.kv().txn(request).await?.succeeded)
+        writes.extend(also.success);
+        writes.extend(owner.map(|owner| put_deployer(new, owner)));
+        commit(self.kv(), conditions, writes).await
     }
 
     /// Writes what is deployed of a service that exists.
     pub(crate) async fn update(&self, entry: &Deployment) -> Result<(), KvError> {
-        let key = entry_key(&entry.name);
-        let exists = CompareTarget::CreateRevision(0);
-        let request = TxnRequest {
-            compare: vec![Compare::new(key.clone(), CompareResult::Greater, exists)],
-            success: vec![Operation::Put(PutRequest::new(key, encode(entry)))],
-            failure: Vec::new(),
-        };
-        self.kv().txn(request).await.map(drop)
+        let record = entry_of(&entry.name);
+        commit(self.kv(), vec![record.exists()], vec![record.put(entry)]).await.map(drop)
     }
 
     /// Writes how often a backup took over.
     pub(crate) async fn count(&self, service: &str, fail_overs: u64) -> Result<(), KvError> {
-        let put = PutRequest::new(format!("{FAIL_OVERS}{service}"), encode(&fail_overs));
-        self.kv().put(put).await.map(drop)
+        fail_overs_of(service).set(self.kv(), &fail_overs).await
     }
 
     /// Removes a service; false if there is none.
     pub(crate) async fn remove(&self, service: &str) -> Result<bool, KvError> {
-        let delete = |key: String| Operation::DeleteRange(DeleteRangeRequest::key(key));
-        let exists = CompareTarget::CreateRevision(0);
-        let request = TxnRequest {
-            compare: vec![Compare::new(entry_key(service), CompareResult::Greater, exists)],
-            success: vec![
-                delete(entry_key(service)),
-                delete(view_key(service)),
-                delete(format!("{FAIL_OVERS}{service}")),
-                delete(format!("{LOG_SHARDS}{service}")),
-                delete(format!("{PROFILES}{service}")),
-                Operation::DeleteRange(DeleteRangeRequest::prefix(format!("{OPTIONS}{service}/"))),
-                delete_owners(service),
-            ],
-            failure: Vec::new(),
-        };
-        Ok(self.kv().txn(request).await?.succeeded)
+        let deletions = vec![
+            entry_of(service).delete(),
+            view_of(service).delete(),
+            fail_overs_of(service).delete(),
+            log_shard_of(service).delete(),
+            profile_of(service).delete(),
+            OPTIONS.within(service).delete_all(),
+            delete_owners(service),
+        ];
+        commit(self.kv(), vec![is_deployed(service)], deletions).await
     }
 
     /// Whose rights a service has while it runs a module.
@@ -237,8 +256,8 @@ impl Store {
         deployment: &Deployment,
         module: ModuleId,
     ) -> Result<Option<Principal>, Denial> {
-        let keys =
-            [module_key(deployment, module), deployer_key(deployment), entry_key(&deployment.name)];
+        let key = entry_of(&deployment.name).key().to_owned();
+        let keys = [module_key(deployment, module), deployer_key(deployment), key.clone()];
         let success = keys.map(|key| Operation::Range(RangeRequest::key(key))).into();
         let answer = self.kv().txn(TxnRequest { success, ..TxnRequest::default() }).await;
         let answer = answer.map_err(|error| Denial::Unavailable(error.to_string()))?;
@@ -248,7 +267,6 @@ impl Store {
         });
         let [of_module, deployer, entry] = [(); 3].map(|()| values.next().flatten());
         // A replica runs on for a moment after its records were removed, which must not pass for having no owner.
-        let key = entry_key(&deployment.name);
         let entry = entry.map(|value| decode::<Deployment>(key.as_bytes(), &value)).transpose();
         let entry = entry.map_err(|damaged| Denial::Unavailable(damaged.to_string()))?;
         if entry.is_none_or(|entry| entry.token != deployment.token) {
@@ -272,18 +290,6 @@ impl Store {
         }
         Ok((pairs, answer.header.revision))
     }
-}
-
-pub(crate) fn entry_key(service: &str) -> String {
-    format!("{ENTRIES}{service}")
-}
-
-fn view_key(service: &str) -> String {
-    format!("{VIEWS}{service}")
-}
-
-fn encode<T: Serialize>(record: &T) -> Bytes {
-    serde_json::to_vec(record).expect("plain data always serializes").into()
 }
 
 /// # Errors

@@ -7,6 +7,7 @@ use std::time::Duration;
 use onefold_admin::GetLevel;
 use onefold_node_core::registry::admission::{self, Arrival};
 use onefold_node_core::registry::{Formed, NodeRecord};
+use onefold_records::Consistency;
 use onefold_transport::{Class, Router};
 use onefold_types::NodeId;
 
@@ -91,7 +92,11 @@ async fn check_move(
 
 /// An older build would stop at the first command that it does not know.
 async fn check_level(member: &Membership, address: &str) -> Result<(), MembershipError> {
-    let used = member.level.current(false).await.map_err(MembershipError::Undecided)?;
+    let used = member
+        .level
+        .current(Consistency::Linearizable)
+        .await
+        .map_err(MembershipError::Undecided)?;
     let asked = member.peers.call_address::<GetLevel>(
         address,
         Class::Call,

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use onefold_admin::{ClusterEvent, GetEvents};
-use onefold_kv::{Kv, KvError, Operation, TxnRequest};
+use onefold_kv::KvError;
 use onefold_records::Consistency::{self, Linearizable, Serializable};
 use onefold_records::{Table, schema};
 use onefold_transport::{RemoteCode, RemoteError, Router};
@@ -47,12 +47,12 @@ impl EventLog {
             self.next = Some(next);
             let put = |(number, event): (u64, &ClusterEvent)| {
                 let slot = EVENTS.record(number % EVENTS_MAX as u64);
-                Operation::Put(slot.put(&(number, event.clone())))
+                slot.put(&(number, event.clone()))
             };
             let success: Vec<_> =
                 (next..).zip(&self.unwritten).take(EVENTS_AT_ONCE).map(put).collect();
             let count = success.len();
-            member.system.txn(TxnRequest { success, ..TxnRequest::default() }).await?;
+            onefold_records::commit(&member.system, Vec::new(), success).await?;
             self.unwritten.drain(..count);
             self.next = Some(next + count as u64);
         }

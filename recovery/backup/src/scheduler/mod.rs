@@ -18,11 +18,12 @@ use onefold_admin::{
 };
 use onefold_authz::{Authorizer, Principal, Request};
 use onefold_cipher::Key;
-use onefold_kv::{Kv, KvError, Operation, RangeRequest, TxnRequest};
+use onefold_kv::{Kv, KvError, RangeRequest};
 use onefold_membership::Membership;
 use onefold_metrics::Scope;
 use onefold_part::{Part, Workers};
 use onefold_records::Consistency::{self, Linearizable, Serializable};
+use onefold_records::commit;
 use onefold_records::{Record, schema};
 use onefold_transport::{CallError, RemoteCode, RemoteError, Router, methods};
 use onefold_types::tagged::Tagged;
@@ -348,11 +349,6 @@ pub async fn set(
         }
     }
     let owner = owner.map(|principal| OWNER.put(&Owner { since: record.since, principal }));
-    let success = owner.into_iter().chain([SCHEDULE.put(&record)]).map(Operation::Put).collect();
-    member
-        .system
-        .txn(TxnRequest { success, ..TxnRequest::default() })
-        .await
-        .map(drop)
-        .map_err(unavailable)
+    let writes = owner.into_iter().chain([SCHEDULE.put(&record)]).collect();
+    commit(&member.system, Vec::new(), writes).await.map(drop).map_err(unavailable)
 }

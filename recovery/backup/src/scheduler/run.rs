@@ -7,10 +7,10 @@ use crate::{BackupName, CreateOptions, Error, Meter, Repository};
 use onefold_admin::{BackupFailure, BackupSchedule, BackupSuccess, Retention};
 use onefold_authz::{Action, Agent, Denial, Principal, Request, Resource};
 use onefold_image::server::own_cluster;
-use onefold_kv::{Compare, CompareResult, CompareTarget, Kv, Operation, TxnRequest};
 use onefold_membership::Membership;
 use onefold_records::Consistency::{Linearizable, Serializable};
 use onefold_records::LeaseLock;
+use onefold_records::commit;
 use onefold_records::schema;
 use onefold_transport::RemoteError;
 use onefold_types::{GroupId, Revision};
@@ -53,8 +53,7 @@ async fn claim_and_run(scheduler: &Scheduler, worker: &Worker) -> Result<(), Rem
         .await?
         .filter(|found| is_due(member, &found.schedule(now(member))));
     let Some(Found { mut record, revision, owner, .. }) = found else { return Ok(()) };
-    let target = CompareTarget::ModRevision(revision.get() as i64);
-    let unchanged = vec![Compare::new(schema::BACKUP_SCHEDULE.key, CompareResult::Equal, target)];
+    let unchanged = vec![SCHEDULE.is_at(revision)];
     let holder = member.id.to_string();
     let lock = LeaseLock::try_acquire(
         &member.system,
@@ -71,9 +70,9 @@ async fn claim_and_run(scheduler: &Scheduler, worker: &Worker) -> Result<(), Rem
     };
     match ended {
         Ok(()) => {
-            let success = vec![Operation::Put(SCHEDULE.put(&record))];
-            let outcome = TxnRequest { compare: unchanged, success, failure: Vec::new() };
-            member.system.txn(outcome).await.map_err(unavailable)?;
+            commit(&member.system, unchanged, vec![SCHEDULE.put(&record)])
+                .await
+                .map_err(unavailable)?;
         }
         Err(why) => tracing::warn!("the scheduled backup is given up here: {why}"),
     }

@@ -59,7 +59,7 @@ async fn has_feature(server: &ImageServer, feature: Feature) -> Result<bool, Rem
     if level.has(feature) {
         return Ok(true);
     }
-    let current = Box::pin(level.current(false)).await?;
+    let current = Box::pin(level.current(onefold_records::Consistency::Linearizable)).await?;
     Ok(feature.is_in(current))
 }
 

@@ -88,7 +88,7 @@ schema! {
     /// The limits of accounts.
     ACCOUNT_LIMITS: Prefix<Text> = "s3/limits/", Carried;
     /// The named keys of SSE-KMS, and their versions.
-    NAMED_KEYS: Prefix<Custom> = "s3/kms/", Carried;
+    NAMED_KEYS: Prefix<Tagged> = "s3/kms/", Carried;
     /// Webhooks, by cluster and name. A copy of the cluster calls nobody until its administrator says so.
     WEBHOOKS: Prefix<Tagged> = "webhooks/", Stays;
 

@@ -19,8 +19,9 @@ use crate::catalog::Known;
 use crate::methods::{ModuleFile, Relaunch, Replace};
 use crate::modules::identify;
 use crate::node::ServicesNode;
-use crate::options::{Profile, is_deployed, write_options};
+use crate::options::write_options;
 use crate::store::Deployment;
+use crate::store::{Profile, is_deployed};
 
 /// Longest wait for a primary to take another module.
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(60);

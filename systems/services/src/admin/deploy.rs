@@ -16,9 +16,10 @@ use crate::catalog::{Known, Services};
 use crate::methods::ModuleFile;
 use crate::modules::identify;
 use crate::node::ServicesNode;
-use crate::options::{Profile, write_options};
+use crate::options::write_options;
 use crate::placement::log_shard;
 use crate::store::Deployment;
+use crate::store::Profile;
 
 /// Most services of a cluster.
 const SERVICES_MAX: usize = 1_000;
