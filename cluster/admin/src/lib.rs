@@ -64,8 +64,9 @@ pub use disks::{AddDisk, DiskName, DrainDisk, GetDisks, RemoveDisk, TakeOverDisk
 pub use expiries::{Expiries, OwnerExpiry};
 pub use imports::{IMPORT_NOTE_INTERVAL, ImportProgress, NoteImport};
 pub use keys::{
-    CreateAccountKey, CreateS3Key, ListS3Accounts, ListS3Keys, NewAccountKey, NewS3Key,
-    RemoveS3Key, S3Account, S3Key, S3KeyName, SetObjectOwnership,
+    CreateAccountKey, CreateS3Key, DescribeS3Keys, ListS3Accounts, ListS3Keys, MatchS3Key,
+    NameS3Key, NewAccountKey, NewS3Key, RemoveS3Key, RotateS3Key, S3Account, S3Key, S3KeyDetails,
+    S3KeyDetailsList, S3KeyMatch, S3KeyName, SetObjectOwnership,
 };
 pub use logins::{Explain, Explanation, ListLogins, LoginInfo, Logins, RevokeLogins, SetRole};
 pub use named_keys::{

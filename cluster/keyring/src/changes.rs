@@ -6,10 +6,11 @@ use onefold_admin::{
     CreateNamedKey, DisableNamedKey, EnableNamedKey, ListNamedKeys, NamedKeyList, NewNamedKey,
     RemoveNamedKey, RotateNamedKey, Secret,
 };
+use onefold_authz::revocation::{Revocation, Revoked};
 use onefold_cipher::Key;
 use onefold_files::encryption::{KeyError, key_name};
 use onefold_kv::{DeleteRangeRequest, Operation};
-use onefold_records::commit;
+use onefold_records::{commit, schema};
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::Feature;
 use onefold_types::tagged::Tagged;
@@ -111,7 +112,10 @@ impl NodeKeyring {
             )));
         }
         let removal = Operation::DeleteRange(DeleteRangeRequest::prefix(prefix_of(name)));
-        self.change(name, &key, vec![removal]).await
+        let revoked = vec![Revoked::NamedKey { name: name.to_owned() }];
+        let revocation = Revocation { at_s: self.member.time().latest().get() / 1000, revoked };
+        let record = schema::REVOCATIONS.of().record(revocation.record_name(rand::random()));
+        self.change(name, &key, vec![removal, record.put(&revocation)]).await
     }
 
     /// The operations that store a new version, and make it the current one.

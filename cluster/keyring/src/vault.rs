@@ -8,17 +8,24 @@ use std::time::Duration;
 
 use onefold_cipher::Key;
 use onefold_files::encryption::KeyError;
+use onefold_types::retry::RetryPolicy;
 use onefold_worker::blocking;
-use reqwest::header::{HeaderMap, HeaderValue};
+use reqwest::header::{HeaderMap, HeaderValue, LOCATION};
 use reqwest::redirect::Policy;
-use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
+use reqwest::{Client, Response, StatusCode, Url};
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
 
 /// Three calls fit into the time that an administrator's command waits.
 const VAULT_TIMEOUT: Duration = Duration::from_secs(3);
+const REDIRECTS_MAX: usize = 3;
+/// Attempts after the first, while Vault answers that it is behind or busy.
+const RETRIES_MAX: usize = 4;
+const RETRY_POLICY: RetryPolicy =
+    RetryPolicy::doubling(Duration::from_millis(100), Duration::from_secs(1));
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 const TOKEN_BYTES_MAX: u64 = 16 << 10;
 /// Of Vault's own words in an error.
@@ -33,6 +40,8 @@ pub struct VaultConfig {
     pub token_file: PathBuf,
     /// The authorities to trust; the system's without it.
     pub ca_bundle: Option<PathBuf>,
+    /// The namespace of the engine and the token, in a Vault that has several.
+    pub namespace: Option<String>,
     /// Where the transit engine is mounted.
     pub mount: String,
     /// Whether a URL with `http` may name another machine.
@@ -47,6 +56,7 @@ pub struct VaultClient {
     base: String,
     mount: String,
     token_file: PathBuf,
+    allows_plaintext: bool,
     requests: AtomicU64,
     failures: AtomicU64,
 }
@@ -65,13 +75,21 @@ impl VaultClient {
         let mut headers = HeaderMap::new();
         // Vault's proxy can be set to refuse requests without it.
         headers.insert("x-vault-request", HeaderValue::from_static("true"));
+        if let Some(namespace) = &config.namespace {
+            let path =
+                Some(namespace.trim_matches('/')).filter(|path| path.split('/').all(is_segment));
+            let value = path.and_then(|path| HeaderValue::from_str(path).ok());
+            headers.insert(
+                "x-vault-namespace",
+                value.ok_or("--vault-namespace is no path; write it like admin/storage")?,
+            );
+        }
         let roots = authorities(config.ca_bundle.as_deref(), &url)?;
         let builder = Client::builder()
             .tls_backend_preconfigured(onefold_tls::external_client(roots))
             .user_agent(concat!("onefold/", env!("CARGO_PKG_VERSION")))
             .default_headers(headers)
-            .timeout(VAULT_TIMEOUT)
-            // The token goes only where the operator has said.
+            // `follow_redirects` decides where the token may go.
             .redirect(Policy::none())
             .no_proxy()
             .http1_only();
@@ -80,6 +98,7 @@ impl VaultClient {
             base: format!("{}/v1", url.as_str().trim_end_matches('/')),
             mount: mount.to_owned(),
             token_file: config.token_file,
+            allows_plaintext: config.allows_plaintext,
             requests: AtomicU64::default(),
             failures: AtomicU64::default(),
         })
@@ -136,21 +155,65 @@ impl VaultClient {
     }
 
     async fn call(&self, path: &str, body: Option<Value>) -> Result<Value, KeyError> {
-        let url = format!("{}/{path}", self.base);
-        let request = match body {
-            Some(body) => self.client.post(url).body(body.to_string()),
-            None => self.client.get(url),
-        };
         self.requests.fetch_add(1, Ordering::Relaxed);
-        let answer = self.send(path, request).await;
+        let body = body.map(|body| body.to_string());
+        let late = |_| {
+            KeyError::Unavailable(format!(
+                "Vault does not answer within {} s",
+                VAULT_TIMEOUT.as_secs()
+            ))
+        };
+        let answer =
+            timeout(VAULT_TIMEOUT, self.send(path, body.as_deref())).await.map_err(late).flatten();
         self.failures.fetch_add(answer.is_err().into(), Ordering::Relaxed);
         answer
     }
 
-    async fn send(&self, path: &str, request: RequestBuilder) -> Result<Value, KeyError> {
+    /// A standby that cannot pass a request on names the active server. Only the same call is made there, and never
+    /// with less protection.
+    async fn follow_redirects(&self, path: &str, body: Option<&str>) -> Result<Response, KeyError> {
         let token_file = self.token_file.clone();
         let token = blocking(move || read_token(&token_file)).await?;
-        let response = request.header("x-vault-token", token).send().await.map_err(unanswered)?;
+        let mut url =
+            Url::parse(&format!("{}/{path}", self.base)).map_err(|_| KeyError::Malformed)?;
+        for _ in 0..=REDIRECTS_MAX {
+            let request = match body {
+                Some(body) => self.client.post(url.clone()).body(body.to_owned()),
+                None => self.client.get(url.clone()),
+            };
+            let response =
+                request.header("x-vault-token", token.clone()).send().await.map_err(unanswered)?;
+            if response.status() != StatusCode::TEMPORARY_REDIRECT {
+                return Ok(response);
+            }
+            let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
+            let next =
+                location.and_then(|location| url.join(location).ok()).ok_or_else(not_vault)?;
+            let is_protected = next.scheme() == "https"
+                || url.scheme() == "http" && (self.allows_plaintext || is_loopback(&next));
+            if !is_protected || !next.path().ends_with(&format!("/{path}")) {
+                return Err(KeyError::Unavailable(
+                    "Vault redirects to another path, or to an address without https; check its api_addr".to_owned(),
+                ));
+            }
+            url = next;
+        }
+        Err(KeyError::Unavailable(
+            "Vault's servers redirect to each other; none is active".to_owned(),
+        ))
+    }
+
+    async fn send(&self, path: &str, body: Option<&str>) -> Result<Value, KeyError> {
+        let mut response = self.follow_redirects(path, body).await?;
+        let mut backoff = RETRY_POLICY.backoff();
+        for _ in 0..RETRIES_MAX {
+            // With 412, a standby does not have a new token or key yet.
+            if !matches!(response.status().as_u16(), 412 | 429 | 502) {
+                break;
+            }
+            sleep(backoff.next_pause()).await;
+            response = self.follow_redirects(path, body).await?;
+        }
         let status = response.status();
         let answer = read_json(response).await?;
         if status.is_success() {
@@ -176,6 +239,11 @@ fn is_segment(name: &str) -> bool {
     !matches!(name, "" | "." | "..") && name.bytes().all(is_plain)
 }
 
+fn is_loopback(url: &Url) -> bool {
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+    host == "localhost" || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
+}
+
 fn parse_address(config: &VaultConfig) -> Result<Url, &'static str> {
     let is_plain = |url: &Url| {
         matches!(url.scheme(), "http" | "https")
@@ -186,10 +254,7 @@ fn parse_address(config: &VaultConfig) -> Result<Url, &'static str> {
     };
     let url = Url::parse(&config.address).ok().filter(is_plain);
     let url = url.ok_or("--vault-address is malformed; write it like https://HOST:8200")?;
-    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-    let is_loopback =
-        host == "localhost" || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback());
-    if url.scheme() == "http" && !is_loopback && !config.allows_plaintext {
+    if url.scheme() == "http" && !is_loopback(&url) && !config.allows_plaintext {
         return Err(
             "--vault-address would send keys over the network in the clear; use https, or add --allow-plaintext",
         );
@@ -271,6 +336,7 @@ mod tests {
                 address: address.to_owned(),
                 token_file: PathBuf::new(),
                 ca_bundle: None,
+                namespace: None,
                 mount: String::new(),
                 allows_plaintext,
             };

@@ -29,6 +29,15 @@ pub struct Client {
     /// Held while the provider is read.
     reading: tokio::sync::Mutex<()>,
     pub(crate) sign_ins: Semaphore,
+    /// Where the provider has last taken the client's secret.
+    pub(crate) secret_place: Mutex<Option<SecretPlace>>,
+}
+
+/// The ways to send a client's secret (RFC 6749, section 2.3.1).
+#[derive(Clone, Copy)]
+pub(crate) enum SecretPlace {
+    Header,
+    Form,
 }
 
 #[derive(Default)]
@@ -53,6 +62,7 @@ pub(crate) struct Metadata {
     jwks_uri: String,
     pub(crate) authorization_endpoint: Option<String>,
     pub(crate) token_endpoint: Option<String>,
+    pub(crate) userinfo_endpoint: Option<String>,
     pub(crate) device_authorization_endpoint: Option<String>,
     pub(crate) token_endpoint_auth_methods_supported: Option<Vec<String>>,
 }
@@ -66,6 +76,7 @@ impl Client {
             state: Mutex::default(),
             reading: tokio::sync::Mutex::default(),
             sign_ins: Semaphore::new(SIGN_INS_MAX),
+            secret_place: Mutex::default(),
         }
     }
 

@@ -5,14 +5,16 @@
 //! can go on with it.
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
-use onefold_admin::DevicePrompt;
+use onefold_admin::{DevicePrompt, Provider};
+use reqwest::StatusCode;
 use reqwest::header::CONTENT_TYPE;
 use ring::digest::{SHA256, digest};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 use crate::OidcError;
-use crate::client::Client;
+use crate::client::{Client, SecretPlace};
 use crate::http::{self, secure_url};
 use crate::token::{Claims, TokenError};
 
@@ -50,17 +52,24 @@ pub enum DevicePoll {
 struct DeviceAuthorization {
     device_code: String,
     user_code: String,
-    // Google's name for it.
-    #[serde(alias = "verification_url")]
-    verification_uri: String,
+    verification_uri: Option<String>,
+    /// Google's name for it. AD FS sends both.
+    verification_url: Option<String>,
     verification_uri_complete: Option<String>,
-    expires_in: u64,
-    interval: Option<u64>,
+    expires_in: Value,
+    #[serde(default)]
+    interval: Value,
+}
+
+/// Microsoft's older endpoints send numbers as text.
+fn seconds(value: &Value) -> Option<u64> {
+    value.as_u64().or_else(|| value.as_str()?.parse().ok())
 }
 
 #[derive(Deserialize)]
 struct Tokens {
     id_token: Option<String>,
+    access_token: Option<String>,
 }
 
 /// RFC 6749, section 5.2.
@@ -140,11 +149,7 @@ impl Client {
             ("code_verifier", &flow.verifier),
         ];
         let tokens = self.ask_for_tokens(&fields).await?.map_err(|error| self.refusal(error))?;
-        let claims = self.verify_id_token(tokens).await?;
-        if claims.text("nonce") != Some(&flow.nonce) {
-            return Err(TokenError::Nonce.into());
-        }
-        Ok(claims)
+        self.claims_of(tokens, Some(&flow.nonce)).await
     }
 
     /// What the person has to do. The prompt has no ticket yet.
@@ -166,10 +171,15 @@ impl Client {
         let answer = self.post::<DeviceAuthorization>(url, &fields).await?;
         let answer = answer.map_err(|error| self.refusal(error))?;
         let mut prompt = DevicePrompt::default();
-        prompt.url = answer.verification_uri_complete.unwrap_or(answer.verification_uri);
+        let url = answer
+            .verification_uri_complete
+            .or(answer.verification_uri)
+            .or(answer.verification_url);
+        prompt.url = url.ok_or_else(|| self.unreachable("it names no page for the sign-in"))?;
         prompt.user_code = answer.user_code;
-        prompt.interval_seconds = answer.interval.unwrap_or(POLL_SECONDS_DEFAULT);
-        prompt.valid_seconds = answer.expires_in;
+        prompt.interval_seconds = seconds(&answer.interval).unwrap_or(POLL_SECONDS_DEFAULT);
+        prompt.valid_seconds = seconds(&answer.expires_in)
+            .ok_or_else(|| self.unreachable("its code has no lifetime"))?;
         Ok((prompt, DeviceFlow { device_code: answer.device_code, verifier }))
     }
 
@@ -184,7 +194,7 @@ impl Client {
             ("code_verifier", &flow.verifier),
         ];
         match self.ask_for_tokens(&fields).await? {
-            Ok(tokens) => self.verify_id_token(tokens).await.map(DevicePoll::Done),
+            Ok(tokens) => self.claims_of(tokens, None).await.map(DevicePoll::Done),
             Err(answer) if answer.error == "authorization_pending" => Ok(DevicePoll::Pending),
             Err(answer) if answer.error == "slow_down" => Ok(DevicePoll::TooFast),
             Err(answer) => Err(self.refusal(answer)),
@@ -219,10 +229,42 @@ impl Client {
         OidcError::Refused(format!("the provider {name} refuses the sign-in: {error:?}{details}"))
     }
 
-    async fn verify_id_token(&self, tokens: Tokens) -> Result<Claims, OidcError> {
-        let name = &self.settings.name;
+    /// What the provider says of the person: in the ID token, and else at its UserInfo endpoint.
+    async fn claims_of(&self, tokens: Tokens, nonce: Option<&str>) -> Result<Claims, OidcError> {
+        let Provider { name, user_claim, groups_claim, .. } = &self.settings;
         let lacking = || OidcError::Refused(format!("the provider {name} has sent no ID token"));
-        self.verify_for(&tokens.id_token.ok_or_else(lacking)?, &[self.client_id()?]).await
+        let client_id = self.client_id()?;
+        let mut claims =
+            self.verify_for(&tokens.id_token.ok_or_else(lacking)?, &[client_id]).await?;
+        if nonce.is_some() && claims.text("nonce") != nonce {
+            return Err(TokenError::Nonce.into());
+        }
+        let is_complete = claims.get(user_claim).is_some() && claims.get(groups_claim).is_some();
+        let Some(access_token) = tokens.access_token.filter(|_| !is_complete) else {
+            return Ok(claims);
+        };
+        match self.user_info(&access_token).await {
+            Ok(Some(further)) => claims.complete(further)?,
+            Ok(None) => {}
+            // Many providers have it at another host, which a firewall may keep nodes from.
+            Err(error) => claims.lacking = Some(error),
+        }
+        Ok(claims)
+    }
+
+    /// Nothing if the provider has no such endpoint for this client (OpenID Connect Core, section 5.3).
+    async fn user_info(&self, access_token: &str) -> Result<Option<Map<String, Value>>, OidcError> {
+        let published = self.published().await?;
+        let Some(url) = &published.metadata.userinfo_endpoint else { return Ok(None) };
+        let unreachable = |reason: String| self.unreachable(&reason);
+        let request =
+            self.http().await.map_err(unreachable)?.get(secure_url(url).map_err(unreachable)?);
+        let (status, body) =
+            http::send(request.bearer_auth(access_token)).await.map_err(unreachable)?;
+        if status.is_server_error() || http::is_busy(status) {
+            return Err(unreachable(format!("{url} answers {status}")));
+        }
+        Ok(serde_json::from_slice(&body).ok().filter(|_| status.is_success()))
     }
 
     async fn ask_for_tokens(
@@ -239,36 +281,70 @@ impl Client {
         url: reqwest::Url,
         fields: &[(&str, &str)],
     ) -> Result<Result<T, ErrorAnswer>, OidcError> {
-        let unreachable = |reason: String| self.unreachable(&reason);
         let busy = |_| self.unreachable("too many sign-ins wait for it at this node");
         let _permit = self.sign_ins.try_acquire().map_err(busy)?;
-        let client_id = self.client_id()?;
-        let published = self.published().await?;
-        let methods = published.metadata.token_endpoint_auth_methods_supported.as_ref();
-        let takes_secret_in_form =
-            methods.is_some_and(|all| all.iter().any(|method| method == "client_secret_post"));
+        let mut answer = None;
+        for place in self.secret_places().await? {
+            let (status, body) = answer.insert(self.send_form(&url, fields, place).await?);
+            let error = serde_json::from_slice::<ErrorAnswer>(body).map(|answer| answer.error);
+            if *status != StatusCode::UNAUTHORIZED
+                && !error.is_ok_and(|error| error == "invalid_client")
+            {
+                *self.secret_place.lock() = Some(place);
+                break;
+            }
+        }
+        let (status, body) = answer.expect("there is always a place");
+        // Some providers send their errors with 200.
+        if let Ok(error) = serde_json::from_slice(&body)
+            && !status.is_server_error()
+            && !http::is_busy(status)
+        {
+            return Ok(Err(error));
+        }
+        let answer = serde_json::from_slice(&body).ok().filter(|_| status.is_success());
+        answer
+            .map(Ok)
+            .ok_or_else(|| self.unreachable(&format!("it answers {status}, and not as OAuth asks")))
+    }
 
-        let mut request = self.http().await.map_err(unreachable)?.post(url);
+    /// The places to try. A provider lists those that it knows, and may hold each client to one of them.
+    async fn secret_places(&self) -> Result<Vec<SecretPlace>, OidcError> {
+        let published = self.published().await?;
+        let mut methods = published.metadata.token_endpoint_auth_methods_supported.iter().flatten();
+        if self.settings.client_secret.is_none()
+            || !methods.any(|method| method == "client_secret_post")
+        {
+            return Ok(vec![SecretPlace::Header]);
+        }
+        Ok(match *self.secret_place.lock() {
+            Some(SecretPlace::Header) => vec![SecretPlace::Header, SecretPlace::Form],
+            // Providers disagree on how the header's parts are encoded, and agree on the form.
+            _ => vec![SecretPlace::Form, SecretPlace::Header],
+        })
+    }
+
+    async fn send_form(
+        &self,
+        url: &reqwest::Url,
+        fields: &[(&str, &str)],
+        place: SecretPlace,
+    ) -> Result<(StatusCode, Vec<u8>), OidcError> {
+        let unreachable = |reason: String| self.unreachable(&reason);
+        let client_id = self.client_id()?;
+        let mut request = self.http().await.map_err(unreachable)?.post(url.clone());
         let mut fields = fields.to_vec();
         fields.push(("client_id", client_id));
-        match &self.settings.client_secret {
-            // Providers disagree on how the header's parts are encoded, and agree on the form.
-            Some(secret) if takes_secret_in_form => fields.push(("client_secret", &secret.0)),
-            Some(secret) => {
+        match (&self.settings.client_secret, place) {
+            (Some(secret), SecretPlace::Form) => fields.push(("client_secret", &secret.0)),
+            (Some(secret), SecretPlace::Header) => {
                 request = request.basic_auth(encode(client_id), Some(encode(&secret.0)))
             }
-            None => {}
+            (None, _) => {}
         }
         let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
         let request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded").body(form);
-
-        let (status, body) = http::send(request).await.map_err(unreachable)?;
-        let answer = if status.is_success() {
-            serde_json::from_slice(&body).ok().map(Ok)
-        } else {
-            serde_json::from_slice(&body).ok().filter(|_| status.is_client_error()).map(Err)
-        };
-        answer.ok_or_else(|| unreachable(format!("it answers {status}, and not as OAuth asks")))
+        http::send(request).await.map_err(unreachable)
     }
 }
 

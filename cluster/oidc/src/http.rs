@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use onefold_types::retry::RetryPolicy;
 use reqwest::header::{ACCEPT, HeaderMap, HeaderValue};
 use reqwest::redirect::Policy;
 use reqwest::{RequestBuilder, StatusCode, Url};
@@ -11,6 +12,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRIES_MAX: usize = 2;
 const ANSWER_BYTES_MAX: usize = 512 << 10;
 
 /// Builds the client. It may read the system's authorities from the disk.
@@ -56,8 +58,25 @@ pub(crate) fn secure_url(text: &str) -> Result<Url, String> {
     }
 }
 
-/// The status and the body of the answer.
+/// The status and the body of the answer. The request is repeated while the provider, or a proxy in front of it, says
+/// that it is busy.
 pub(crate) async fn send(request: RequestBuilder) -> Result<(StatusCode, Vec<u8>), String> {
+    let mut backoff = RetryPolicy::BACKGROUND.backoff();
+    for _ in 0..RETRIES_MAX {
+        let (status, body) = send_once(request.try_clone().ok_or("its URL is malformed")?).await?;
+        if !is_busy(status) {
+            return Ok((status, body));
+        }
+        tokio::time::sleep(backoff.next_pause()).await;
+    }
+    send_once(request).await
+}
+
+pub(crate) fn is_busy(status: StatusCode) -> bool {
+    matches!(status.as_u16(), 429 | 502..=504)
+}
+
+async fn send_once(request: RequestBuilder) -> Result<(StatusCode, Vec<u8>), String> {
     let mut response = request.send().await.map_err(describe)?;
     let mut body = Vec::new();
     while let Some(piece) = response.chunk().await.map_err(describe)? {

@@ -9,7 +9,7 @@ use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Validation};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::signatures;
+use crate::{OidcError, signatures};
 
 /// AWS's bound for a web identity token.
 const TOKEN_BYTES_MAX: usize = 20_000;
@@ -55,6 +55,12 @@ pub enum TokenError {
     /// It belongs to another sign-in.
     #[error("the token has another nonce than the sign-in")]
     Nonce,
+    /// It tells of a logout or another event (RFC 8417), and vouches for nobody.
+    #[error("the token tells of a logout or another event; send an ID token")]
+    Event,
+    /// The provider's UserInfo endpoint has described somebody else.
+    #[error("the provider's UserInfo is about another subject than its token")]
+    OtherSubject,
     /// A claim that every token needs is missing or malformed.
     #[error("the token lacks a valid claim {0}")]
     Claim(String),
@@ -142,6 +148,10 @@ fn read_header(token: &str) -> Result<(Algorithm, Option<String>), TokenError> {
     if header.get("crit").is_some() {
         return Err(TokenError::Malformed);
     }
+    let kind = header["typ"].as_str().unwrap_or_default().to_ascii_lowercase();
+    if matches!(kind.trim_start_matches("application/"), "logout+jwt" | "secevent+jwt") {
+        return Err(TokenError::Event);
+    }
     let algorithm = name.parse().ok().filter(|known| signatures::is_supported(*known));
     Ok((algorithm.ok_or(TokenError::Algorithm)?, header["kid"].as_str().map(str::to_owned)))
 }
@@ -178,11 +188,16 @@ pub struct Claims {
     pub subject: String,
     /// When it was issued, in seconds since 1970; never later than now.
     pub issued_s: u64,
+    /// Why the UserInfo endpoint has not told what the token lacks.
+    pub lacking: Option<OidcError>,
     all: Map<String, Value>,
 }
 
 impl Claims {
     fn new(all: Map<String, Value>) -> Result<Self, TokenError> {
+        if all.get("events").is_some_and(Value::is_object) {
+            return Err(TokenError::Event);
+        }
         let subject = all.get("sub").and_then(Value::as_str);
         let subject = subject.filter(|subject| (1..=SUBJECT_BYTES_MAX).contains(&subject.len()));
         let subject = subject.ok_or_else(|| TokenError::Claim("sub".to_owned()))?.to_owned();
@@ -192,7 +207,17 @@ impl Claims {
         if issued_s > (now + CLOCK_LEEWAY).as_secs() {
             return Err(TokenError::Early);
         }
-        Ok(Self { subject, issued_s: issued_s.min(now.as_secs()), all })
+        Ok(Self { subject, issued_s: issued_s.min(now.as_secs()), lacking: None, all })
+    }
+
+    /// Adds the claims of the UserInfo endpoint that the token lacks.
+    pub(crate) fn complete(&mut self, mut further: Map<String, Value>) -> Result<(), TokenError> {
+        if further.get("sub").and_then(Value::as_str) != Some(&self.subject) {
+            return Err(TokenError::OtherSubject);
+        }
+        further.append(&mut self.all);
+        self.all = further;
+        Ok(())
     }
 
     /// The claim of this name; without one, dots in the name lead into nested objects.

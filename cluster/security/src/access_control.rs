@@ -128,6 +128,9 @@ impl AccessControl {
     /// Refuses the policy of a key or user while some node could not read it.
     pub(crate) async fn check_level_for(&self, policy: Option<&str>) -> Result<(), RemoteError> {
         let Some(Ok(policy)) = policy.map(Policy::of_key) else { return Ok(()) };
+        if policy.needs_level_5() && !self.cluster.has_feature(Feature::TextNames).await {
+            return Err(RemoteError::new(RemoteCode::Conflict, Policy::NEEDS_LEVEL_5));
+        }
         if policy.needs_level_4() && !self.cluster.has_feature(Feature::ImportedPolicies).await {
             return Err(RemoteError::new(RemoteCode::Conflict, Policy::NEEDS_LEVEL_4));
         }

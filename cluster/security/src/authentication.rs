@@ -134,6 +134,10 @@ impl AccessKeys for S3Authenticator {
         Box::pin(temporary_keys::issue(&self.0, request, self.audit_log()))
     }
 
+    fn note_use(&self, access_key: &str) {
+        self.0.keys.note_use(access_key);
+    }
+
     fn accounts(&self) -> BoxFuture<'_, Result<Vec<Account>, KeysUnavailable>> {
         Box::pin(async move {
             let accounts = self.0.keys.accounts().await.map_err(unavailable)?;

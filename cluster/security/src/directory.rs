@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use onefold_authz::revocation::{self, REVOCATIONS_MAX, RevocationList, Revoked};
 use onefold_authz::{Permissions, Principal, Role, Subject};
 use onefold_kv::{KeyValue, KvError, RoutedKv};
 use onefold_records::schema;
@@ -15,7 +16,9 @@ use onefold_worker::Worker;
 use parking_lot::Mutex;
 use serde::Deserialize;
 
-use crate::record::{GROUPS, GroupRecord, PROVIDERS, ProviderRecord, REMOVED, USERS, UserRecord};
+use crate::record::{
+    GROUPS, GroupRecord, PROVIDERS, ProviderRecord, REMOVED, REVOCATIONS, USERS, UserRecord,
+};
 
 const ALL: &str = schema::DIRECTORY.prefix;
 
@@ -37,17 +40,28 @@ struct Members {
     members: BTreeSet<u64>,
 }
 
+/// Which revocations give way first. Any user can make those of access keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Worth {
+    Damaged,
+    AccessKey,
+    Other,
+}
+
 /// All users and groups at one revision. A record that this version cannot read gives no rights. It may also have
 /// taken some away, so its user and the members of its group have none at all, except those who have to repair it.
 /// Every user counts as a member of a group whose members cannot be read.
 #[derive(Debug, Default)]
 pub(crate) struct Directory {
-    revision: Revision,
+    pub(crate) revision: Revision,
     pub(crate) users: BTreeMap<String, Entry>,
     pub(crate) groups: BTreeMap<String, GroupRecord>,
     pub(crate) providers: BTreeMap<String, ProviderRecord>,
     /// The names of administrators who were removed or demoted, and when.
     pub(crate) removed_admins: BTreeMap<String, Revision>,
+    pub(crate) revocations: RevocationList,
+    /// The names of their records, in the order in which they give way to new ones.
+    revocation_names: BTreeSet<(Worth, String)>,
     /// The keys of the records that cannot be read.
     damaged: BTreeSet<String>,
     /// The groups among those, each with its members if they can be read.
@@ -89,6 +103,15 @@ impl Directory {
             self.groups.insert(name.to_owned(), group?);
         } else if let Some(name) = key.strip_prefix(PROVIDERS.prefix()) {
             self.providers.insert(name.to_owned(), serde_json::from_slice(&stored.value)?);
+        } else if let Some(name) = key.strip_prefix(REVOCATIONS.prefix()) {
+            let revocation = serde_json::from_slice::<revocation::Revocation>(&stored.value);
+            let worth = match revocation.as_ref().map(|revocation| &revocation.revoked[..]) {
+                Err(_) => Worth::Damaged,
+                Ok([Revoked::AccessKey { .. }]) => Worth::AccessKey,
+                Ok(_) => Worth::Other,
+            };
+            self.revocation_names.insert((worth, name.to_owned()));
+            self.revocations.add(revocation?, stored.mod_revision.get());
         } else if let Some(name) = key.strip_prefix(REMOVED.prefix()) {
             self.removed_admins.insert(name.to_owned(), stored.mod_revision);
             // Here only the name counts, but standbys and restores need the number.
@@ -97,11 +120,23 @@ impl Directory {
         Ok(())
     }
 
+    /// The revocations that go when another one comes: those that are damaged, and those beyond the bound. A few at a
+    /// time keep the transaction small, and are more than the one that is added.
+    pub(crate) fn surplus_revocations(&self) -> impl Iterator<Item = &str> {
+        let excess = (self.revocation_names.len() + 1).saturating_sub(REVOCATIONS_MAX);
+        let first = self.revocation_names.iter().enumerate().take(8);
+        let surplus = first
+            .take_while(move |(index, (worth, _))| *index < excess || *worth == Worth::Damaged);
+        surplus.map(|(_, (_, name))| name.as_str())
+    }
+
     /// Names a record that cannot be read, if there is one.
     fn check(&self) -> Result<(), String> {
         let Some(key) = self.damaged.first() else { return Ok(()) };
         let remedy = if key.starts_with(REMOVED.prefix()) {
             "to write it anew, make that user an administrator, and then remove or demote it"
+        } else if key.starts_with(REVOCATIONS.prefix()) {
+            "what it revoked may come back; to remove it, create an access key and remove that"
         } else if key.starts_with(GROUPS.prefix()) {
             "its members, or all users if those are unknown, have no rights; add a group that replaces it, and then \
              run `onefold group remove`"
@@ -154,12 +189,22 @@ impl Directory {
         let Some(record) = self.providers.get(name) else {
             return Some(format!("the user's identity provider {name} was removed"));
         };
+        if self.has_revoked_sign_in(user) {
+            return Some(format!("the user's sign-in at {name} was revoked; sign in there again"));
+        }
         let ends_s = federation.signed_in_s.saturating_add(record.provider.session_seconds);
         (ends_s <= crate::now().as_secs())
             .then(|| format!("the user's sign-in at {name} has expired; sign in there again"))
     }
 
-    /// The same for the holder of a certificate or a session.
+    /// Whether the user's provider was removed or narrowed since the last sign-in.
+    pub(crate) fn has_revoked_sign_in(&self, user: &UserRecord) -> bool {
+        user.federation.as_ref().is_some_and(|last| {
+            self.revocations.ends_sign_in(&last.provider, &last.subject, last.signed_in_s)
+        })
+    }
+
+    /// As [`lapse_of`](Self::lapse_of), for the holder of a certificate or a session.
     pub(crate) fn lapse_against(&self, subject: &Subject) -> Option<String> {
         self.lapse_of(&self.entry_of(subject)?.record)
     }
@@ -224,16 +269,18 @@ impl Directory {
     /// user was removed.
     pub(crate) fn authenticate(&self, subject: &Subject) -> Option<Subject> {
         match self.entry_of(subject).map(|it| &it.record) {
-            Some(record) if record.has_revoked(subject) || self.lapse_of(record).is_some() => None,
+            _ if self.is_revoked(subject) => None,
+            Some(record) if self.lapse_of(record).is_some() => None,
             Some(record) => Some(Subject { role: Some(record.user.role), ..subject.clone() }),
             None if self.is_locked_out(subject) => None,
             None => subject.user.is_none().then(|| subject.clone()),
         }
     }
 
-    /// Whether the user still exists, although this login does not.
+    /// Whether this login was revoked by itself, or with all of a user who still exists.
     pub(crate) fn is_revoked(&self, subject: &Subject) -> bool {
         self.entry_of(subject).is_some_and(|it| it.record.has_revoked(subject))
+            || subject.login.is_some_and(|id| self.revocations.has_login(id))
     }
 
     /// For the holder of a certificate or a session.

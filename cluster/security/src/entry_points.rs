@@ -6,7 +6,7 @@ use onefold_part::{Part, Workers};
 use onefold_transport::Router;
 
 use crate::{AccessControl, access_keys, audit, authentication, console, explain, logins, rpc};
-use crate::{network, owners, propagation, providers, sign_in, tokens, users};
+use crate::{network, owners, propagation, providers, sign_in, tokens, user_removal, users};
 
 impl AccessControl {
     /// Looks up access keys for the S3 gateway.
@@ -35,11 +35,13 @@ impl Part for AccessControl {
         providers::register(&self, router);
         sign_in::register(&self, router);
         tokens::register(&self, router);
+        user_removal::register(&self, router);
         users::register(&self, router);
     }
 
     fn plan_workers(self: Arc<Self>, workers: &mut Workers) {
         workers.add("key-watch", &self, async |access, worker| access.follow_keys(&worker).await);
+        workers.add("key-upkeep", &self, async |access, worker| access.keep_keys(&worker).await);
         workers.add("user-watch", &self, async |access, worker| access.follow_users(&worker).await);
         workers.add("provider-check", &self, async |access, worker| {
             access.follow_providers(&worker).await

@@ -11,12 +11,16 @@ use onefold_oidc::Claims;
 use onefold_transport::{RemoteCode, RemoteError};
 
 use crate::directory::{Directory, root};
+use crate::names::{self, is_name};
 use crate::record::{Federation, USERS, UserRecord};
-use crate::users::{HOLDERS_MAX, current, is_plain_name, note_removal, update_with};
+use crate::users::{HOLDERS_MAX, current, note_removal, update_with};
 use crate::{AccessControl, now, propagated};
 
+pub(crate) const REVOKED_TOKEN: &str =
+    "the token was issued before its access was revoked; get a new one";
+
 /// Of one person.
-const GROUPS_MAX: usize = 500;
+const GROUPS_MAX: usize = 1000;
 /// Providers leave room for the users that an administrator adds.
 const USERS_MAX: usize = HOLDERS_MAX - 1000;
 /// A sign-in that changes nothing is written only after this part of the session's lifetime, since every node reads
@@ -46,8 +50,24 @@ pub(crate) async fn admit(
     provider: &Provider,
     claims: &Claims,
 ) -> Result<SignedIn, RemoteError> {
-    let person = Person::of(provider, claims).or_else(denied)?;
-    let known = control.security.directory.with(|directory| person.find_in(directory).cloned());
+    let person = Person::of(provider, claims);
+    if let Some(error) = &claims.lacking {
+        let suffices =
+            |person: &Person<'_>| control.security.directory.with(|known| person.suffices(known));
+        if !person.as_ref().is_ok_and(suffices) {
+            return Err(RemoteError::new(
+                RemoteCode::Denied,
+                format!("{error}; sign in again later"),
+            ));
+        }
+    }
+    let person = person.or_else(denied)?;
+    let known = control.security.directory.with(|directory| {
+        person.check_not_revoked(directory)?;
+        Ok::<_, RemoteError>(
+            person.find_in(directory).filter(|user| !directory.has_revoked_sign_in(user)).cloned(),
+        )
+    })?;
     let user = match known.filter(|user| person.is_described_by(user)) {
         Some(user) if person.is_recent_in(&user) => user,
         known => match propagated(control, store(control, &person)).await {
@@ -64,9 +84,11 @@ pub(crate) async fn admit(
 
 async fn store(control: &AccessControl, person: &Person<'_>) -> Result<UserRecord, RemoteError> {
     let directory = current(control).await?;
-    let name = match person.find_in(&directory) {
+    person.check_not_revoked(&directory)?;
+    let found = person.find_in(&directory);
+    let name = match found {
         Some(known) => known.user.name.clone(),
-        None => person.new_name().or_else(denied)?,
+        None => new_name(control, person).await?,
     };
     let change = |known: Option<UserRecord>| {
         let mut record = match known {
@@ -77,6 +99,7 @@ async fn store(control: &AccessControl, person: &Person<'_>) -> Result<UserRecor
                      the provider a --prefix"
                 ));
             }
+            None if found.is_some() => return denied(format!("the user {name} was removed")),
             None if directory.users.len() >= USERS_MAX => {
                 return denied(format!(
                     "the cluster has {USERS_MAX} users; ask an administrator to remove some"
@@ -84,6 +107,10 @@ async fn store(control: &AccessControl, person: &Person<'_>) -> Result<UserRecor
             }
             None => person.new_user(&name),
         };
+        // What was issued under a sign-in that was revoked does not come back with the next one.
+        if directory.has_revoked_sign_in(&record) {
+            record.raise_generation();
+        }
         let mut notes = Vec::new();
         // An older token must not bring back a group that a newer one has taken away.
         if signed_in_s(&record) <= person.federation.signed_in_s {
@@ -96,6 +123,18 @@ async fn store(control: &AccessControl, person: &Person<'_>) -> Result<UserRecor
         Ok((record, notes))
     };
     update_with(control, USERS.record(&name), change).await
+}
+
+async fn new_name(control: &AccessControl, person: &Person<'_>) -> Result<String, RemoteError> {
+    let name = person.new_name().or_else(denied)?;
+    names::check(control, "user", &name).await?;
+    // Policies would take the two for one.
+    if control.keys.has_principal(&name) {
+        return denied(format!(
+            "the name {name} belongs to an access key; ask an administrator to give the provider a --prefix"
+        ));
+    }
+    Ok(name)
 }
 
 fn signed_in_s(user: &UserRecord) -> u64 {
@@ -133,7 +172,7 @@ impl<'a> Person<'a> {
         }
         let role = provider.roles.iter().find(|(group, _)| is_member(group));
         let groups = claimed.iter().map(|group| format!("{prefix}{group}"));
-        let groups: BTreeSet<_> = groups.filter(|group| is_plain_name(group)).collect();
+        let groups: BTreeSet<_> = groups.filter(|group| is_name(group)).collect();
         if groups.len() > GROUPS_MAX {
             return Err(format!(
                 "the token has over {GROUPS_MAX} groups; have the provider send fewer"
@@ -151,6 +190,32 @@ impl<'a> Person<'a> {
             role: role.map_or(Role::Member, |(_, role)| *role),
             federation,
         })
+    }
+
+    fn check_not_revoked(&self, directory: &Directory) -> Result<(), RemoteError> {
+        let Federation { provider, subject, signed_in_s, .. } = &self.federation;
+        let name = self
+            .find_in(directory)
+            .map(|user| user.user.name.clone())
+            .or_else(|| self.new_name().ok());
+        let revocations = &directory.revocations;
+        if revocations.ends_sign_in(provider, subject, *signed_in_s)
+            || name.is_some_and(|name| revocations.ends_token_of(&name, *signed_in_s))
+        {
+            return denied(REVOKED_TOKEN.to_owned());
+        }
+        Ok(())
+    }
+
+    /// Whether the token alone will do while the UserInfo endpoint is down. It must not take a group away, which may
+    /// deny something.
+    fn suffices(&self, directory: &Directory) -> bool {
+        match self.find_in(directory).and_then(|user| user.federation.as_ref()) {
+            Some(last) => {
+                last.groups.is_empty() || self.claims.get(&self.provider.groups_claim).is_some()
+            }
+            None => self.new_name().is_ok(),
+        }
     }
 
     fn is(&self, user: &UserRecord) -> bool {
@@ -195,9 +260,9 @@ impl<'a> Person<'a> {
             ));
         }
         let name = format!("{prefix}{claimed}");
-        if claimed.is_empty() || !is_plain_name(&name) || name == root().name {
+        if claimed.is_empty() || !is_name(&name) || name == root().name {
             return Err(format!(
-                "no user can be named {name:?}; a name has 1 to 64 letters, digits, -, _, . or @, and is not root"
+                "no user can be named {name:?}; a name has 1 to 255 bytes and no control character, and is not root"
             ));
         }
         Ok(name)

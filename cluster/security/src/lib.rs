@@ -3,7 +3,9 @@
 //! ```text
 //! start-up        config, ca, ports, admin_login   the CA, and the keys of each port, kept fresh
 //! records         record, users, logins, tokens,   users, groups, logins and access keys in the system keyspace
-//!                 access_keys, propagation
+//!                 user_removal, access_keys,
+//!                 names, propagation
+//!                 revocations                      what was taken away, and so must not come back
 //!                 directory                        this node's view of them; ends connections that lose rights
 //! authentication  authentication, console          who is behind a certificate, an access key or a session
 //!                 temporary_keys, web_identity     STS's keys, and whom a provider's token stands for
@@ -34,20 +36,22 @@ mod entry_points;
 mod expiries;
 mod explain;
 mod federated_users;
-mod key_cache;
 mod logins;
+mod names;
 mod network;
 mod owners;
 mod ports;
 mod propagation;
 mod providers;
 mod record;
+mod revocations;
 mod rpc;
 mod seal;
 mod secrets;
 mod sign_in;
 mod temporary_keys;
 mod tokens;
+mod user_removal;
 mod users;
 mod web_identity;
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use onefold_admin::{ListLogins, LoginInfo, Logins, RevokeLogins, SetRole, User};
+use onefold_authz::revocation::Revoked;
 use onefold_authz::{LoginId, Role, Subject};
 use onefold_records::{Consistency, Table, commit, schema};
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
@@ -15,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::record::{Federation, USERS, UserRecord};
 use crate::users::{absent, check_role, current, note_removal, update_with};
-use crate::{AccessControl, PEER_TIMEOUT, invalid, now, propagated, unavailable};
+use crate::{AccessControl, PEER_TIMEOUT, invalid, now, propagated, revocations, unavailable};
 
 pub(crate) const LOGIN_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
 /// Of one user's listed logins, where the oldest gives way, and of its revoked ones.
@@ -124,10 +125,9 @@ async fn revoke(control: &AccessControl, name: &str, logins: Logins) -> Result<(
                 );
             }
             Logins::All if !has_foreign_ca(control) => {
-                // At least the time, so that it is also above what another site has raised it to before.
-                let seconds = u32::try_from(now().as_secs()).unwrap_or(0);
-                revoked.generation = revoked.generation.saturating_add(1).max(seconds);
-                revoked.logins.clear();
+                record.raise_generation();
+                let tokens = Revoked::Tokens { user: name.to_owned() };
+                return Ok((record, revocations::add(control, vec![tokens])));
             }
             _ => {
                 return invalid(
@@ -137,7 +137,9 @@ async fn revoke(control: &AccessControl, name: &str, logins: Logins) -> Result<(
         }
         Ok((record, Vec::new()))
     };
-    update_with(control, USERS.record(name), change).await.map(drop)
+    update_with(control, USERS.record(name), change).await?;
+    revocations::until_next_second(control).await;
+    Ok(())
 }
 
 /// The listed logins of a user.

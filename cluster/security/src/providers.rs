@@ -9,6 +9,7 @@ use onefold_admin::{
     SubjectBinding,
 };
 use onefold_authz::Role;
+use onefold_authz::revocation::{Revoked, fits_subject};
 use onefold_oidc::Client;
 use onefold_transport::{RemoteError, Router};
 use onefold_types::Feature;
@@ -16,9 +17,10 @@ use onefold_types::tagged::{Record, Tagged};
 use onefold_worker::Worker;
 
 use crate::directory::Directory;
+use crate::names::is_plain_name;
 use crate::record::{PROVIDERS, ProviderRecord};
-use crate::users::{absent, current, is_plain_name, number_of, remove, update};
-use crate::{AccessControl, invalid, json, propagated};
+use crate::users::{absent, current, number_of, remove, update_with};
+use crate::{AccessControl, invalid, json, propagated, revocations};
 
 /// Every node has all of them in memory, and reads their keys.
 const PROVIDERS_MAX: usize = 16;
@@ -45,7 +47,7 @@ pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
         Ok(Tagged::new(&list))
     });
     router.answer(RemoveProvider, control, async |control, name| {
-        propagated(&control, remove(&control, PROVIDERS.record(name), Vec::new())).await
+        propagated(&control, remove_provider(&control, name)).await
     });
     router.answer(BindSubject, control, async |control, binding| {
         propagated(&control, bind(&control, decode(&binding)?)).await
@@ -71,13 +73,44 @@ async fn add(
         Some(known) if known.provider != provider && !may_replace => {
             invalid(format!("there is a provider {name} already; add --replace"))
         }
-        Some(known) => Ok(ProviderRecord { provider: provider.clone(), ..known }),
+        Some(known) => {
+            let mut writes = Vec::new();
+            if narrows(&known.provider, &provider) {
+                writes =
+                    revocations::add(control, vec![Revoked::SignIns { provider: name.clone() }]);
+            }
+            Ok((ProviderRecord { provider: provider.clone(), ..known }, writes))
+        }
         None if count >= PROVIDERS_MAX => {
             invalid(format!("a cluster can have {PROVIDERS_MAX} providers; remove one"))
         }
-        None => Ok(ProviderRecord { provider: provider.clone(), ..ProviderRecord::default() }),
+        None => Ok((
+            ProviderRecord { provider: provider.clone(), ..ProviderRecord::default() },
+            Vec::new(),
+        )),
     };
-    update(control, PROVIDERS.record(name), change).await.map(drop)
+    update_with(control, PROVIDERS.record(name), change).await?;
+    revocations::until_next_second(control).await;
+    Ok(())
+}
+
+/// Whether somebody who has signed in under the former settings may get less, or nothing, under the next.
+fn narrows(former: &Provider, next: &Provider) -> bool {
+    let admits_all_of_former = next.allowed_groups.is_empty()
+        || !former.allowed_groups.is_empty()
+            && former.allowed_groups.iter().all(|group| next.allowed_groups.contains(group));
+    !admits_all_of_former
+        || !next.roles.starts_with(&former.roles)
+        || former.groups_claim != next.groups_claim
+        || former.prefix != next.prefix
+        || former.client_id.is_some() && next.client_id.is_none()
+}
+
+async fn remove_provider(control: &AccessControl, name: String) -> Result<bool, RemoteError> {
+    let bindings =
+        Revoked::Binding { provider: name.clone(), pattern: "*".to_owned(), spared: Vec::new() };
+    let revoked = vec![bindings, Revoked::SignIns { provider: name.clone() }];
+    remove(control, PROVIDERS.record(name), revocations::add(control, revoked)).await
 }
 
 fn check(provider: &Provider) -> Result<(), &'static str> {
@@ -122,17 +155,33 @@ async fn bind(control: &AccessControl, binding: SubjectBinding) -> Result<(), Re
     let user = user.as_ref().map(numbered).transpose()?;
     let change = |known: Option<ProviderRecord>| {
         let mut record = known.ok_or_else(|| absent("provider", provider))?;
-        if let Some(user) = &user {
-            record.bindings.insert(subject.clone(), user.clone());
-        } else if record.bindings.remove(subject).is_none() {
+        let former = record.bindings.remove(subject);
+        if former.is_none() && user.is_none() {
             return invalid(format!("{subject:?} is not bound; see `onefold provider list`"));
         }
+        let mut writes = Vec::new();
+        if former.is_some() && former != user {
+            let spared = record.bindings.keys().filter(|other| is_more_specific(other, subject));
+            let (provider, pattern) = (provider.clone(), subject.clone());
+            let ended = Revoked::Binding { provider, pattern, spared: spared.cloned().collect() };
+            writes = revocations::add(control, vec![ended]);
+        }
+        record.bindings.extend(user.clone().map(|user| (subject.clone(), user)));
         if record.bindings.len() > BINDINGS_MAX {
             return invalid(format!("a provider can have {BINDINGS_MAX} bindings; use PREFIX*"));
         }
-        Ok(record)
+        Ok((record, writes))
     };
-    update(control, PROVIDERS.record(provider), change).await.map(drop)
+    update_with(control, PROVIDERS.record(provider), change).await?;
+    if directory.providers.get(provider).is_some_and(|known| known.bindings.contains_key(subject)) {
+        revocations::until_next_second(control).await;
+    }
+    Ok(())
+}
+
+/// Whether a binding goes before that of `pattern`, for some of its subjects.
+fn is_more_specific(binding: &str, pattern: &str) -> bool {
+    pattern.ends_with('*') && fits_subject(pattern, binding.trim_end_matches('*'))
 }
 
 fn describe(

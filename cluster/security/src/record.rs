@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use onefold_admin::{NetworkGrant, Provider, Rights, User};
+use onefold_authz::revocation::{Revocation, fits_subject};
 use onefold_authz::{Revocations, Role, Subject};
 use onefold_records::{Table, schema};
 use serde::{Deserialize, Serialize};
@@ -10,6 +11,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) const USERS: Table<UserRecord> = schema::USERS.of();
 /// The number of each administrator who was removed or demoted.
 pub(crate) const REMOVED: Table<u64> = schema::REMOVED_ADMINS.of();
+pub(crate) const REVOCATIONS: Table<Revocation> = schema::REVOCATIONS.of();
 pub(crate) const GROUPS: Table<GroupRecord> = schema::USER_GROUPS.of();
 pub(crate) const PROVIDERS: Table<ProviderRecord> = schema::PROVIDERS.of();
 
@@ -45,6 +47,15 @@ impl UserRecord {
             let revocations = self.revocations.get_or_insert_default();
             revocations.role_changes = revocations.role_changes.saturating_add(1);
         }
+    }
+
+    /// Voids all its certificates, sessions, tokens and temporary keys.
+    pub(crate) fn raise_generation(&mut self) {
+        let revocations = self.revocations.get_or_insert_default();
+        // At least the time, so that it is also above what another site has raised it to before.
+        let seconds = u32::try_from(crate::now().as_secs()).unwrap_or(0);
+        revocations.generation = revocations.generation.saturating_add(1).max(seconds);
+        revocations.logins.clear();
     }
 
     /// Whether the user's provider names this group.
@@ -148,10 +159,9 @@ pub(crate) struct ProviderRecord {
 impl ProviderRecord {
     /// The user of the subject's own binding; without one, that of the longest prefix.
     pub(crate) fn user_of(&self, subject: &str) -> Option<&(String, u64)> {
-        let fits =
-            |pattern: &str| pattern.strip_suffix('*').is_some_and(|stem| subject.starts_with(stem));
         let longest = || {
-            let fitting = self.bindings.iter().filter(|(pattern, _)| fits(pattern));
+            let fitting =
+                self.bindings.iter().filter(|(pattern, _)| fits_subject(pattern, subject));
             fitting.max_by_key(|(pattern, _)| pattern.len()).map(|(_, user)| user)
         };
         self.bindings.get(subject).or_else(longest)

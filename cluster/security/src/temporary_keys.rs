@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use onefold_authz::revocation::Issued;
 use onefold_authz::{AuditEvent, AuditLog, Origin, Outcome, RequestContext};
 use onefold_s3::{KeyRefusal, KeyRequest, Proof, SESSION_POLICY_BYTES_MAX, Secret, TemporaryKey};
 use onefold_types::Feature;
@@ -36,6 +37,9 @@ struct Session {
     source: Source,
     policies: Vec<String>,
     expires_s: u64,
+    /// Up to which revision the node knew all revocations when it issued the first key of the chain.
+    #[serde(default)]
+    revision: u64,
 }
 
 impl Record for Session {
@@ -73,7 +77,7 @@ pub(crate) async fn secret(
     if session.expires_s <= now().as_secs() {
         return Err(KeyRefusal::ExpiredToken);
     }
-    let (secret, principal) = rights_of(control, seal, &session.source).await?;
+    let (secret, principal) = rights_of(control, seal, &session).await?;
     Ok(secret.temporary(seal.derive(SECRET_PURPOSE, access_key), principal, session.policies))
 }
 
@@ -105,20 +109,25 @@ async fn permanent_secret(control: &AccessControl, access_key: &str) -> Result<S
     Ok(secret)
 }
 
-/// What a source may do now, and the name that policies know it by.
+/// What the source of a session may do now, and the name that policies know it by.
 async fn rights_of(
     control: &AccessControl,
     seal: &Seal,
-    source: &Source,
+    Session { source, revision, .. }: &Session,
 ) -> Result<(Secret, String), KeyRefusal> {
+    let issued = Issued::AtRevision(*revision);
     let (user, generation) = match source {
         Source::Key { access_key, digest } => {
             let secret = secret_of_key(control, access_key).await.map_err(unavailable)?;
             let secret =
                 secret.filter(|secret| seal.derive(DIGEST_PURPOSE, secret.key()) == *digest);
             let gone = || invalid_token("the key that this one came from was removed or replaced");
-            let secret = secret.ok_or_else(gone)?;
-            let principal = secret.user().map_or(access_key, |user| &user.name).clone();
+            let directory = &control.security.directory;
+            let is_revoked =
+                directory.with(|known| known.revocations.ends_keys_from(access_key, issued));
+            let secret = secret.filter(|_| !is_revoked).ok_or_else(gone)?;
+            let of_key = secret.principal().unwrap_or(access_key);
+            let principal = secret.user().map_or(of_key, |user| &user.name).to_owned();
             return Ok((secret, principal));
         }
         Source::Binding { user, generation, .. } | Source::Person { user, generation } => {
@@ -137,7 +146,8 @@ async fn rights_of(
             return Err(invalid_token("all logins of the key's user were revoked"));
         }
         if let Source::Binding { provider, subject, .. } = source
-            && directory.user_bound_to(provider, subject) != Some(user)
+            && (directory.user_bound_to(provider, subject) != Some(user)
+                || directory.revocations.ends_binding(provider, subject, issued))
         {
             return Err(invalid_token("the key's subject is no longer bound to its user"));
         }
@@ -155,6 +165,8 @@ pub(crate) async fn issue(
     feature.await.map_err(to_refusal)?;
     let seal = Seal::obtain(control).await.map_err(to_refusal)?;
     let duration = request.duration.unwrap_or(DURATION_DEFAULT);
+    // Before the proof is looked at, so that no revocation falls between the two.
+    let revision = control.security.directory.with(|known| known.revision.get());
     let mut identity = None;
     let mut session = match request.proof {
         Proof::Key { access_key, secret_key, session_token } => {
@@ -162,13 +174,17 @@ pub(crate) async fn issue(
             // A key that comes from a temporary one keeps that one's policies and end.
             parent.map(|(_, session)| session).unwrap_or_else(|| {
                 let digest = seal.derive(DIGEST_PURPOSE, secret_key);
-                Session::of(Source::Key { access_key: access_key.to_owned(), digest }, u64::MAX)
+                Session::of(
+                    Source::Key { access_key: access_key.to_owned(), digest },
+                    u64::MAX,
+                    revision,
+                )
             })
         }
         Proof::WebIdentity(token) => {
             let identified = identify(control, token).await;
             control.security.providers.count_sign_in(identified.is_ok());
-            session_of(control, identity.insert(identified?), request.duration)?
+            session_of(control, identity.insert(identified?), request.duration, revision)?
         }
     };
     session.access_key = draw_access_key();
@@ -179,7 +195,7 @@ pub(crate) async fn issue(
             "with those of the caller's own key, the session policies exceed {SESSION_POLICY_BYTES_MAX} bytes"
         )));
     }
-    let (secret, principal) = rights_of(control, seal, &session.source).await?;
+    let (secret, principal) = rights_of(control, seal, &session).await?;
     if secret.is_suspended() {
         return Err(KeyRefusal::Denied(format!("the sign-in of {principal} has expired")));
     }
@@ -203,8 +219,8 @@ pub(crate) async fn issue(
 
 impl Session {
     /// One without a name yet, which cannot outlast `expires_s`.
-    fn of(source: Source, expires_s: u64) -> Self {
-        Self { access_key: String::new(), source, policies: Vec::new(), expires_s }
+    fn of(source: Source, expires_s: u64, revision: u64) -> Self {
+        Self { access_key: String::new(), source, policies: Vec::new(), expires_s, revision }
     }
 }
 
@@ -212,6 +228,7 @@ fn session_of(
     control: &AccessControl,
     WebIdentity { provider, subject, user, ends_s }: &WebIdentity,
     duration: Option<Duration>,
+    revision: u64,
 ) -> Result<Session, KeyRefusal> {
     let name = &provider.name;
     let longest_s = provider.session_seconds;
@@ -226,12 +243,12 @@ fn session_of(
     let generation = generation.ok_or_else(removed)?;
     let user = user.clone();
     if let Some(ends_s) = ends_s {
-        return Ok(Session::of(Source::Person { user, generation }, *ends_s));
+        return Ok(Session::of(Source::Person { user, generation }, *ends_s, revision));
     }
     // The key may outlast the token: a pod's can have only minutes left.
     let source =
         Source::Binding { provider: name.clone(), subject: subject.clone(), user, generation };
-    Ok(Session::of(source, now().as_secs() + longest_s))
+    Ok(Session::of(source, now().as_secs() + longest_s, revision))
 }
 
 /// Clients have to send some role, and most make one up. Who names a user expects that user's rights.

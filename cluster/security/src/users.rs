@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use onefold_admin::{
-    AddUser, ChangeRights, CreateUserKey, Holder, HolderInfo, ListRights, ListUsers, NewS3Key,
-    RemoveGroup, RemoveUser, Rights, RightsChange, S3Key, User,
+    AddUser, ChangeRights, Holder, HolderInfo, ListRights, ListUsers, RemoveGroup, Rights,
+    RightsChange, User,
 };
 use onefold_kv::Operation;
 use onefold_records::{Consistency, Record, UpdateError, commit};
@@ -17,15 +17,12 @@ use crate::AccessControl;
 use crate::directory::Directory;
 use crate::record::{Federation, GROUPS, GroupRecord, REMOVED, USERS, UserRecord};
 use crate::tokens::{self, Invited};
-use crate::{invalid, json, logins, propagated, unavailable};
+use crate::{invalid, json, names, propagated, unavailable};
 
 /// Of users, of groups, and of the records of removed administrators.
 pub(crate) const HOLDERS_MAX: usize = 10_000;
 /// Of each of them.
 pub(crate) const GRANTS_MAX: usize = 1000;
-const KEYS_MAX: usize = 100;
-/// X.509's bound for a common name.
-const NAME_CHARACTERS_MAX: usize = 64;
 /// A page of a listing ends with the holder that takes it beyond this.
 pub(crate) const PAGE_BYTES: usize = 512 << 10;
 
@@ -44,9 +41,6 @@ pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
     router.answer(ListUsers, control, async |control, ()| {
         Ok(current(&control).await?.users.values().map(|it| it.record.user.clone()).collect())
     });
-    router.answer(RemoveUser, control, async |control, name| {
-        propagated(&control, remove_user(&control, &name)).await
-    });
     router.answer(RemoveGroup, control, async |control, name| {
         propagated(&control, remove(&control, GROUPS.record(name), Vec::new())).await
     });
@@ -54,9 +48,6 @@ pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
         propagated(&control, change(&control, &holder, &wanted)).await
     });
     router.answer(ListRights, control, async |control, after| list(&control, after, None).await);
-    router.answer(CreateUserKey, control, async |control, (name, new)| {
-        propagated(&control, create_key(&control, &name, new)).await
-    });
 }
 
 pub(crate) async fn current(control: &AccessControl) -> Result<Arc<Directory>, RemoteError> {
@@ -75,18 +66,7 @@ pub(crate) fn absent(kind: &str, name: &str) -> RemoteError {
     )
 }
 
-/// Whether a user, a group or a provider can have this name.
-pub(crate) fn is_plain_name(name: &str) -> bool {
-    (1..=NAME_CHARACTERS_MAX).contains(&name.len())
-        && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.@".contains(c))
-}
-
-fn check_new(kind: &str, name: &str, count: usize) -> Result<(), RemoteError> {
-    if !is_plain_name(name) {
-        return invalid(format!(
-            "a {kind} is named with 1 to {NAME_CHARACTERS_MAX} letters, digits, -, _, . or @"
-        ));
-    }
+fn check_room(kind: &str, count: usize) -> Result<(), RemoteError> {
     if count >= HOLDERS_MAX {
         return invalid(format!("there are {HOLDERS_MAX} {kind}s, which is the most; remove some"));
     }
@@ -130,26 +110,6 @@ pub(crate) async fn remove<T>(
     current(control).await.map(|_| existed)
 }
 
-async fn remove_user(control: &AccessControl, name: &str) -> Result<bool, RemoteError> {
-    // An admin.pem is valid without any record, so only this one keeps a revoked copy out.
-    if name == crate::directory::root().name
-        && let Some(entry) = current(control).await?.users.get(name)
-        && entry.record.revocations.as_ref().is_some_and(|it| !it.logins.is_empty())
-    {
-        return invalid("root has revoked logins, which would be valid again without it; keep it");
-    }
-    for (access_key, _) in control.keys.of_users().await?.iter().filter(|(_, user)| user.0 == name)
-    {
-        control.keys.remove(access_key).await?;
-    }
-    let (directory, mut changes) = (current(control).await?, Vec::new());
-    if let Some(record) = directory.users.get(name).map(|it| &it.record) {
-        changes = note_removal(&directory, record);
-        changes.push(logins::of_user(record.number).delete_all());
-    }
-    remove(control, USERS.record(name), changes).await
-}
-
 /// The changes by which another site learns that an administrator was removed or demoted, and is not just
 /// unknown here.
 pub(crate) fn note_removal(directory: &Directory, admin: &UserRecord) -> Vec<Operation> {
@@ -178,6 +138,7 @@ pub(crate) fn check_role(user: &User) -> Result<(), RemoteError> {
 async fn add(control: &AccessControl, user: User) -> Result<UserRecord, RemoteError> {
     let (name, count) = (&user.name, control.security.directory.with(|it| it.users.len()));
     check_role(&user)?;
+    names::check(control, "user", name).await?;
     control.cluster.require_feature(Feature::Users, "adding users").await?;
     update(control, USERS.record(name), |known: Option<UserRecord>| match known {
         Some(UserRecord { federation: Some(Federation { provider, .. }), .. }) => invalid(format!(
@@ -188,7 +149,7 @@ async fn add(control: &AccessControl, user: User) -> Result<UserRecord, RemoteEr
             "{name} has another role, {}; leave --role out for a further login. To change it, run `onefold user set-role`",
             known.user.role.name()
         )),
-        None => check_new("user", name, count).map(|()| UserRecord {
+        None => check_room("user", count).map(|()| UserRecord {
             user: user.clone(),
             number: rand::random(),
             rights: Rights::default(),
@@ -218,6 +179,7 @@ async fn change(
             update(control, USERS.record(name), change).await.map(drop)
         }
         Holder::Group(name) => {
+            names::check(control, "group", name).await?;
             let directory = current(control).await?;
             update(control, GROUPS.record(name), |known| {
                 change_group(&directory, name, known, wanted)
@@ -237,12 +199,12 @@ fn change_group(
     let mut group = match (known, wanted) {
         (Some(group), _) => group,
         (None, RightsChange::Join(_)) => {
-            check_new("group", name, directory.groups.len()).map(|()| GroupRecord::default())?
+            check_room("group", directory.groups.len()).map(|()| GroupRecord::default())?
         }
         (None, _) => return Err(absent("group", name)),
     };
-    let numbers = |names: &[String]| {
-        names.iter().map(|it| number_of(directory, it)).collect::<Result<BTreeSet<_>, _>>()
+    let numbers = |users: &[String]| {
+        users.iter().map(|it| number_of(directory, it)).collect::<Result<BTreeSet<_>, _>>()
     };
     match wanted {
         RightsChange::Join(names) => group.members.extend(numbers(names)?),
@@ -294,23 +256,6 @@ fn change_rights(rights: &mut Rights, wanted: &RightsChange) -> Result<(), Remot
         ));
     }
     Ok(())
-}
-
-pub(crate) async fn create_key(
-    control: &AccessControl,
-    name: &str,
-    new: NewS3Key,
-) -> Result<S3Key, RemoteError> {
-    // A node that knows no users' keys would let this one do everything.
-    control.cluster.require_feature(Feature::Users, "an access key of a user").await?;
-    control.check_level_for(new.policy.as_deref()).await?;
-    let user = (name.to_owned(), number_of(&*current(control).await?, name)?);
-    if control.keys.of_users().await?.values().filter(|it| **it == user).count() >= KEYS_MAX {
-        return invalid(format!(
-            "{name} has {KEYS_MAX} access keys, which is the most; remove some"
-        ));
-    }
-    Ok(control.keys.create_for_user(user, new).await?)
 }
 
 /// A page of holders; with `only`, of that user and its groups.

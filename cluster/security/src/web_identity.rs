@@ -3,6 +3,7 @@
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use onefold_admin::Provider;
+use onefold_authz::revocation::Issued;
 use onefold_oidc::{Claims, OidcError, TokenError, unverified_issuer};
 use onefold_s3::KeyRefusal;
 use onefold_transport::{RemoteCode, RemoteError};
@@ -29,6 +30,14 @@ pub(crate) async fn identify(
     if let Some(user) =
         directory.with(|known| known.user_bound_to(&provider.name, &subject).cloned())
     {
+        let is_revoked = directory.with(|known| {
+            let issued_s = claims.issued_s;
+            known.revocations.ends_binding(&provider.name, &subject, Issued::AtSecond(issued_s))
+                || known.revocations.ends_token_of(&user.0, issued_s)
+        });
+        if is_revoked {
+            return Err(KeyRefusal::Denied(federated_users::REVOKED_TOKEN.to_owned()));
+        }
         return Ok(WebIdentity { provider, subject, user, ends_s: None });
     }
     if provider.client_id.is_none() {

@@ -6,6 +6,7 @@
 //! grants        rights such as `write:bucket/logs-*`
 //! permissions   all that one user holds: role, grants and policies, also those of its groups
 //! iam           S3's policies and ACLs, each alone
+//! revocation    what was taken away, and so must not come back
 //! rules         what no rule allows is denied
 //! s3            the rules for buckets and objects: how policies and ACLs combine
 //! decision      the answer, with its reason
@@ -41,6 +42,8 @@ mod network;
 mod permissions;
 mod principal;
 mod request_context;
+#[cfg(feature = "node")]
+pub mod revocation;
 #[cfg(feature = "node")]
 mod rules;
 #[cfg(feature = "node")]

@@ -13,6 +13,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::grants::RESERVED_NAME;
 use crate::iam::acl::{Grants, Permission};
 pub use crate::iam::{
     Account, Action, Attributes, InvalidAccount, Level, Policy, PolicyError, Purpose,
@@ -166,7 +167,7 @@ impl<'a> From<&'a Permissions> for Signer<'a> {
 impl<'a> Signer<'a> {
     /// Whether a bucket is in its list of buckets.
     pub(crate) fn sees(&self, bucket: &str) -> bool {
-        self.user.is_none_or(|user| user.policy.mentions(bucket))
+        self.user.map_or(bucket != RESERVED_NAME, |user| user.policy.mentions(bucket))
             && self.policy.is_none_or(|policy| policy.lists(bucket))
             && self.session_policies.iter().all(|policy| policy.lists(bucket))
     }
@@ -259,6 +260,11 @@ fn combine_policies<'a>(
     };
     if session_policies.iter().any(|policy| evaluate(policy).0 != Verdict::Allowed) {
         let why = "the session policy of the temporary key does not allow it";
+        return Err(Refusal { why, source: None, acl: AclScope::Nothing });
+    }
+    // The permissions of a user have this rule among their own.
+    if user.is_none() && resource.bucket == RESERVED_NAME {
+        let why = "this bucket is for administrators only; use a key of one, or `onefold fs`";
         return Err(Refusal { why, source: None, acl: AclScope::Nothing });
     }
     let (account, has_key) = (signer.account(), key.is_some());

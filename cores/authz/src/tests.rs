@@ -85,7 +85,7 @@ fn each_principal_may_do_what_the_table_says_and_nothing_else() {
         ("read", file, "NA-R--rwoK---"),
         ("write", file, "NA-----woK---"),
         ("delete", Files { bucket: "a", prefix: "" }, "NA-----woK---"),
-        ("read", File { bucket: grants::RESERVED_NAME, key: "k" }, "NA-------K---"),
+        ("read", File { bucket: grants::RESERVED_NAME, key: "k" }, "NA-----------"),
         ("monitor", Service("a"), "NAOR--rwo----"),
         ("read", Service("a"), "NA-R--rwo----"),
         ("operate", Service("a"), "NAO----wo----"),

@@ -93,8 +93,8 @@ pub use primary::{Primary, PrimaryOutput};
 pub use service::process;
 pub use service::{
     Base, Cause, ChannelId, ChannelKind, Chunk, Delivery, Digest, DivergenceError, Entry,
-    EntryError, Environment, Event, Fault, Finding, Frame, Host, Image, Inbound, KEYS_EXHAUSTED,
-    ModuleId, Modules, Number, OpenCall, Order, Ordered, Orders, ProcessReport, ProcessState,
-    Program, Question, Reply, Service, ServiceState, Step,
+    EntryError, Environment, Event, Fault, Finding, Frame, Host, Image, Inbound, KEY_REUSED,
+    KEYS_EXHAUSTED, ModuleId, Modules, Number, OpenCall, Order, Ordered, Orders, ProcessReport,
+    ProcessState, Program, Question, Reply, Service, ServiceState, Step, fingerprinted,
 };
 pub use view::View;

@@ -93,6 +93,9 @@ pub const DETACHED_MS: u64 = 10_000;
 /// Longest key of a request in bytes.
 pub const KEY_BYTES_MAX: usize = 255;
 
+/// Of the fingerprint that tells two requests with one key apart.
+pub const FINGERPRINT_BYTES: usize = 16;
+
 /// Bytes in which an image divides a program's memory: what one write makes the next image copy.
 pub const CHUNK_BYTES: usize = 16 << 10;
 

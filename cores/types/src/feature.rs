@@ -133,6 +133,12 @@ pub enum Feature {
     UndeleteBesideVersions,
     /// After a disaster, a second copy of a bucket is kept under another name.
     RecoveredBuckets,
+    /// Users and groups have any text as names, and policies can name them and take signs literally.
+    TextNames,
+    /// An access key can expire, and act under the name of the key that it replaces.
+    KeyRotation,
+    /// The idempotency key of a request to a service comes with a fingerprint of that request.
+    RequestFingerprints,
 }
 
 impl Feature {
@@ -194,7 +200,10 @@ impl Feature {
             | Self::RemovedBuckets
             | Self::LevelledCommands
             | Self::UndeleteBesideVersions
-            | Self::RecoveredBuckets => 5,
+            | Self::RecoveredBuckets
+            | Self::TextNames
+            | Self::KeyRotation
+            | Self::RequestFingerprints => 5,
         }
     }
 

@@ -11,6 +11,7 @@
 #[macro_use]
 mod terminal;
 
+mod access_keys;
 mod accounts;
 mod backup;
 mod bench;
@@ -31,6 +32,7 @@ mod log_json;
 mod log_output;
 mod mr;
 mod node;
+mod older_nodes;
 mod output;
 mod placement;
 mod reach;

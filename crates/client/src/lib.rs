@@ -27,6 +27,7 @@
 //! Retries are safe: what a client repeats travels with a session and a sequence number and is
 //! executed once.
 
+mod access_keys;
 mod accounts;
 mod compat;
 mod disks;

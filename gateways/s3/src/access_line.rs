@@ -7,6 +7,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use hyper::Request;
+use hyper::http::Extensions;
+use parking_lot::Mutex;
 use serde::Serialize;
 
 use crate::access::query;
@@ -30,6 +32,9 @@ struct Line {
     version_id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     copy_source: Option<String>,
+    /// What `DeleteObjects` has deleted. If it has failed as a whole, what it may have.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    deleted: Vec<Deleted>,
     /// None if the client left before there was an answer.
     status: Option<u16>,
     error: Option<String>,
@@ -39,12 +44,34 @@ struct Line {
     user_agent: Option<String>,
 }
 
+/// An object that a request names in its body.
+#[derive(Serialize)]
+pub(crate) struct Deleted {
+    pub(crate) key: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) version_id: Option<String>,
+}
+
+/// Where a handler notes what it deletes. A request has one among its extensions if it is logged.
+#[derive(Clone, Default)]
+pub(crate) struct Deletions(Arc<Mutex<Vec<Deleted>>>);
+
+impl Deletions {
+    /// Replaces what was noted for a request.
+    pub(crate) fn note(extensions: &Extensions, deleted: impl Iterator<Item = Deleted>) {
+        if let Some(Self(noted)) = extensions.get() {
+            *noted.lock() = deleted.collect();
+        }
+    }
+}
+
 /// The line of a request. It is written when this is dropped, so also for a request that was given up.
 pub(crate) struct Entry {
     log: Arc<AccessLog>,
     /// Until the request is answered; then the connection may go on to another one.
     auth: Option<ConnectionAuth>,
     began: Instant,
+    deletions: Deletions,
     line: Line,
 }
 
@@ -52,7 +79,7 @@ impl Entry {
     pub(crate) fn begin<B>(
         log: Arc<AccessLog>,
         auth: &ConnectionAuth,
-        request: &Request<B>,
+        request: &mut Request<B>,
         request_id: &str,
         (bucket, key): (&str, &str),
     ) -> Self {
@@ -67,6 +94,7 @@ impl Entry {
             key: cut(key),
             version_id: query::value(request.uri(), "versionId").and_then(|id| cut(&id)),
             copy_source: header("x-amz-copy-source"),
+            deleted: Vec::new(),
             status: None,
             error: None,
             received_bytes: None,
@@ -74,7 +102,9 @@ impl Entry {
             duration_ms: 0.0,
             user_agent: header("user-agent"),
         };
-        Self { log, auth: Some(auth.clone()), began: Instant::now(), line }
+        let deletions = Deletions::default();
+        request.extensions_mut().insert(deletions.clone());
+        Self { log, auth: Some(auth.clone()), began: Instant::now(), deletions, line }
     }
 
     /// Comes before the connection forgets who has asked.
@@ -100,6 +130,7 @@ impl Entry {
 impl Drop for Entry {
     fn drop(&mut self) {
         self.note_request();
+        self.line.deleted = std::mem::take(&mut self.deletions.0.lock());
         self.line.duration_ms = milliseconds(self.began.elapsed());
         let json = serde_json::to_string(&self.line).expect("it has only text and numbers");
         self.log.add(&printable(json));

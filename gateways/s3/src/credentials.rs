@@ -32,8 +32,9 @@ pub struct Secret {
     policy: Option<String>,
     account: Account,
     user: Option<Arc<Permissions>>,
-    /// For a temporary key: the name that policies know it by, and its own policies.
+    /// The name that policies know it by, if it is temporary or has replaced another key.
     principal: Option<String>,
+    /// Only a temporary key has any.
     session_policies: Vec<String>,
     suspension: Option<String>,
 }
@@ -66,6 +67,17 @@ impl Secret {
     /// The permissions of its user, if it has one.
     pub fn user(&self) -> Option<&Permissions> {
         self.user.as_deref()
+    }
+
+    /// The name that policies know it by, if that is not its own or its user's.
+    pub fn principal(&self) -> Option<&str> {
+        self.principal.as_deref()
+    }
+
+    /// Has policies know it by the name of a key that it has replaced.
+    #[must_use]
+    pub fn with_principal(self, principal: Option<String>) -> Self {
+        Self { principal, ..self }
     }
 
     /// Whether it [does not work now](Self::suspended).
@@ -180,6 +192,9 @@ pub trait AccessKeys: Send + Sync {
     ) -> BoxFuture<'_, Result<Option<String>, KeysUnavailable>> {
         Box::pin(async move { Ok(None) })
     }
+
+    /// Hears of each request with a valid signature. It must not wait.
+    fn note_use(&self, _access_key: &str) {}
 
     /// Whether the cluster's level is known to have a feature.
     fn has_feature(&self, _feature: Feature) -> BoxFuture<'_, bool> {
@@ -302,15 +317,16 @@ impl ConnectionAuth {
         if let Some(reason) = secret.suspension {
             return Err(self.refuse(&KeyRefusal::Denied(reason)));
         }
-        let parse = |text: &String| {
-            Policy::of_key(text).map(Arc::new).map_err(|error| {
+        let shared = |parsed: Result<Policy, _>| {
+            parsed.map(Arc::new).map_err(|error: onefold_authz::s3::PolicyError| {
                 tracing::warn!(access_key, %error, "the policy of an access key is damaged");
                 s3_error!(InternalError, "the policy of the access key is damaged; create it again")
             })
         };
-        let policy = secret.policy.as_ref().map(parse).transpose()?;
+        let policy = secret.policy.as_deref().map(Policy::of_key).map(shared).transpose()?;
         let session_policies =
-            secret.session_policies.iter().map(parse).collect::<S3Result<_>>()?;
+            secret.session_policies.iter().map(|text| shared(Policy::of_session(text)));
+        let session_policies = session_policies.collect::<S3Result<_>>()?;
         let (access_key, account) = (access_key.to_owned(), secret.account);
         let secret_key = SecretKey::from(secret.key);
         let found = Found {
@@ -340,6 +356,7 @@ impl ConnectionAuth {
         let found = found.as_mut().filter(|found| found.access_key == access_key);
         let found = found.ok_or_else(|| s3_error!(InternalError, "the key was not looked up"))?;
         found.is_verified = true;
+        self.credentials.note_use(access_key);
         let of_key = || Requester {
             access_key: Some(found.principal.clone()),
             account: Some(found.account.clone()),

@@ -92,7 +92,7 @@ impl Front {
         let probe = Probe::of(&request, &resource.bucket);
         let access_log = traffic.access_log.clone().filter(|_| probe.is_none());
         let mut entry = access_log.map(|log| {
-            Entry::begin(log, &self.auth, &request, &id, (&resource.bucket, &resource.key))
+            Entry::begin(log, &self.auth, &mut request, &id, (&resource.bucket, &resource.key))
         });
         let served = match probe {
             Some(probe) => probe.answer(&self.shared).await,

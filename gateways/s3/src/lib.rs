@@ -80,7 +80,9 @@ pub use declared::DeclaredBucket;
 pub use destinations::{DestinationError, Destinations};
 pub use lifecycle::sweep::{expire, sweep};
 pub use meters::{AccountCounts, AccountMeters, RateUnit, Rates, Spending};
-pub use notifications::{events_body, gap_body, hide_versions};
+pub use notifications::{
+    action_to_see_requesters, events_body, gap_body, hide_requesters, hide_versions,
+};
 pub use object_ownership::{InvalidObjectOwnership, ObjectOwnership};
 pub use onefold_authz::s3::{PolicyError, check_key_policy};
 pub use onefold_tls::StallGuard;

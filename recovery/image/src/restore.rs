@@ -56,6 +56,8 @@ pub enum Selection {
         folder: String,
         /// Another name for the bucket.
         to: Option<String>,
+        /// The named keys that may come back with the files, although the cluster has removed them.
+        keys: Vec<String>,
     },
 }
 
@@ -122,8 +124,8 @@ pub async fn load(
             Selection::Keyspace { name, to, at } => {
                 restore.keyspace(before, name, to.as_deref(), *at).await
             }
-            Selection::Files { bucket, folder, to } => {
-                restore.files(before, bucket, folder, to.as_deref().unwrap_or(bucket)).await
+            Selection::Files { bucket, folder, to, keys } => {
+                restore.files(before, bucket, folder, to.as_deref().unwrap_or(bucket), keys).await
             }
         }
     };
@@ -364,6 +366,7 @@ impl Restore<'_> {
         from: &str,
         folder: &str,
         name: &str,
+        keys: &[String],
     ) -> Result<Loaded, ImageError> {
         let manifest = self.source.manifest();
         let bucket = manifest.bucket(from).ok_or_else(|| lacks(Part::Bucket(from.to_owned())))?;
@@ -371,7 +374,7 @@ impl Restore<'_> {
         if before.manifest().bucket(name).is_some() {
             return refused(format!("the bucket {name:?} exists; restore under another name"));
         }
-        named_keys::restore_for_files(self.source, (from, folder), self.target, before.manifest())
+        named_keys::restore_for_files(self.source, (from, folder), keys, self.target, &before)
             .await?;
         // Two loads of different things never share a bucket.
         let what = format!("{} {} {from} {folder}", manifest.cluster, manifest.taken);

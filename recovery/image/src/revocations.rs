@@ -1,12 +1,59 @@
-//! A login that either of two sites has revoked stays revoked when one takes the users of the other.
+//! What either of two sites has revoked stays revoked when one takes the records of the other.
 //!
-//! Revocations stand in a user's record, which `onefold-security` defines. A standby that replaced its record, or
+//! The lists of revocations are joined, and a load leaves out the users and access keys that the target's list has.
+//! Revoked logins stand in a user's record, which `onefold-security` defines. A standby that replaced its record, or
 //! kept its own administrator's, would otherwise lose those of one site.
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use onefold_authz::Revocations;
+use onefold_authz::revocation::{REVOCATIONS_MAX, RevocationList};
+use onefold_records::schema;
 use serde::Deserialize;
 use serde_json::{Value, json};
+
+type Records = BTreeMap<Bytes, Bytes>;
+
+fn is_revocation(key: &[u8]) -> bool {
+    key.starts_with(schema::REVOCATIONS.prefix.as_bytes())
+}
+
+/// The list of revocations among some records. The cluster that has a damaged one reports it.
+pub(crate) fn list_in(records: &Records) -> RevocationList {
+    let mut list = RevocationList::default();
+    for (_, value) in records.iter().filter(|(key, _)| is_revocation(key)) {
+        if let Ok(revocation) = serde_json::from_slice(value) {
+            list.add(revocation, 0);
+        }
+    }
+    list
+}
+
+/// Changes what a load is to bring, so that it undoes no revocation of the target.
+pub(crate) fn uphold(wanted: &mut Records, target: &Records) {
+    let list = list_in(target);
+    wanted.retain(|key, value| !is_revoked(&list, key, value));
+    // A standby never makes room in its list, so it keeps only so many of those that its primary lacks.
+    let own =
+        target.iter().rev().filter(|(key, _)| is_revocation(key) && !wanted.contains_key(*key));
+    let own =
+        Vec::from_iter(own.take(REVOCATIONS_MAX).map(|(key, value)| (key.clone(), value.clone())));
+    wanted.extend(own);
+}
+
+fn is_revoked(list: &RevocationList, key: &[u8], value: &[u8]) -> bool {
+    let Ok(key) = str::from_utf8(key) else { return false };
+    let record = || serde_json::from_slice::<Value>(value).unwrap_or_default();
+    if key.starts_with(schema::USERS.prefix) {
+        return record()["number"].as_u64().is_some_and(|number| list.has_user(number));
+    }
+    let Some(access_key) = key.strip_prefix(schema::ACCESS_KEYS.prefix) else { return false };
+    let record = record();
+    let number = record["number"].as_u64().unwrap_or(0);
+    list.has_secret(access_key, record["secret_key"].as_str().unwrap_or_default(), Some(number))
+        || record["user"][1].as_u64().is_some_and(|user| list.has_user(user))
+}
 
 fn revocations(record: &Value) -> serde_json::Result<Revocations> {
     let stored = Option::<Revocations>::deserialize(&record["amended"]["revocations"])?;
@@ -57,6 +104,27 @@ mod tests {
         let revocations = json!({ "logins": logins, "generation": generation, "role_changes": 0 });
         let amended = json!({ "rights": rights, "revocations": revocations });
         json!({ "number": number, "rights": null, "amended": amended })
+    }
+
+    #[test]
+    fn a_load_brings_nothing_that_the_target_has_revoked_and_leaves_its_list() {
+        let records = |all: &[(&'static str, Value)]| {
+            Records::from_iter(
+                all.iter().map(|(key, value)| (Bytes::from(*key), value.to_string().into())),
+            )
+        };
+        let key = onefold_authz::revocation::Revoked::access_key("app", "secret", 3);
+        let revoked = json!({ "at_s": 1, "revoked": [{ "kind": "user", "number": 7 }, key] });
+        let revocation = ("security/user-revocations/1", revoked);
+        let other = ("security/users/bob", json!({ "number": 8 }));
+        let mut wanted = records(&[
+            ("security/users/ann", json!({ "number": 7 })),
+            ("s3/keys/anns", json!({ "secret_key": "other", "user": ["ann", 7] })),
+            ("s3/keys/app", json!({ "secret_key": "secret", "number": 3 })),
+            other.clone(),
+        ]);
+        uphold(&mut wanted, &records(std::slice::from_ref(&revocation)));
+        assert_eq!(wanted, records(&[revocation, other]));
     }
 
     #[test]

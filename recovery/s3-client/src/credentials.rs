@@ -1,4 +1,4 @@
-//! Which source of credentials is meant. `object_store` fetches them, and renews them before they expire.
+//! Which source of credentials is meant. `object_store` fetches and renews those of a web identity and of an instance.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +10,7 @@ use object_store::client::{HttpClient, HttpConnector};
 use object_store::{ClientOptions, RetryConfig, StaticCredentialProvider};
 use onefold_admin::S3Target;
 
+use crate::container::Container;
 use crate::renewal::Renewing;
 use crate::{Error, S3Flags, Settings, Variables};
 
@@ -21,7 +22,14 @@ const RETRIES_MAX: usize = 3;
 ///
 /// It always has all that its source needs: with less, the library would ask the instance's metadata service.
 #[derive(Clone, Debug)]
-pub struct Role(Vec<(Key, String)>);
+pub struct Role(Source);
+
+#[derive(Clone, Debug)]
+enum Source {
+    /// The settings of `object_store`.
+    Library(Vec<(Key, String)>),
+    Container(Container),
+}
 
 impl Role {
     /// The role that goes before a profile's access key, if there is one.
@@ -50,7 +58,7 @@ impl Role {
         ];
         let endpoint = settings.endpoint("sts", "AWS_ENDPOINT_URL_STS");
         keys.extend(endpoint.map(|url| (Key::StsEndpoint, url)));
-        Ok(Some(Self(keys)))
+        Ok(Some(Self(Source::Library(keys))))
     }
 
     /// The role of whoever has no access key.
@@ -63,19 +71,8 @@ impl Role {
         }
         let lacks = |what: &str| Error::Setup(what.to_owned());
         let variable = settings.variable;
-        if let Some(path) = variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") {
-            return Ok(Self(vec![(Key::ContainerCredentialsRelativeUri, path)]));
-        }
-        if let Some(url) = variable("AWS_CONTAINER_CREDENTIALS_FULL_URI") {
-            let file = variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE").ok_or_else(|| {
-                lacks(
-                    "a container's role needs a token; set AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
-                )
-            })?;
-            return Ok(Self(vec![
-                (Key::ContainerCredentialsFullUri, url),
-                (Key::ContainerAuthorizationTokenFile, file),
-            ]));
+        if let Some(container) = Container::find(variable) {
+            return Ok(Self(Source::Container(container)));
         }
         let named = settings
             .get(&["AWS_EC2_METADATA_SERVICE_ENDPOINT"], &["ec2_metadata_service_endpoint"]);
@@ -89,7 +86,8 @@ impl Role {
         let endpoint = endpoint.ok_or_else(|| lacks(
             "there is no access key; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, name a --profile that has one, or set AWS_EC2_METADATA_DISABLED=false for the role of an instance"
         ))?;
-        Ok(Self(vec![(Key::MetadataEndpoint, endpoint.trim_end_matches('/').to_owned())]))
+        let endpoint = endpoint.trim_end_matches('/').to_owned();
+        Ok(Self(Source::Library(vec![(Key::MetadataEndpoint, endpoint)])))
     }
 }
 
@@ -115,7 +113,7 @@ pub(crate) fn provider(
     http: &HttpClient,
     variable: Variables<'_>,
 ) -> Result<AwsCredentialProvider, Error> {
-    let Role(keys) = match role {
+    let Role(source) = match role {
         Some(role) => role,
         None if target.access_key.is_empty() => {
             Role::find(&Settings::load(S3Flags::default(), variable)?)?
@@ -133,6 +131,12 @@ pub(crate) fn provider(
                 secret_key,
                 token,
             })));
+        }
+    };
+    let keys = match source {
+        Source::Library(keys) => keys,
+        Source::Container(container) => {
+            return Ok(Arc::new(Renewing::new(Arc::new(container.provider(http.clone())))));
         }
     };
     let retry = RetryConfig {

@@ -16,6 +16,7 @@
 
 mod client;
 mod comparison;
+mod container;
 mod credentials;
 mod error;
 mod http;

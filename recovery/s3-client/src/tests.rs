@@ -110,6 +110,11 @@ async fn each_kind_of_role_is_asked_once_for_its_credentials() {
             vec![("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", file)],
             vec![json],
         ),
+        (
+            "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+            vec![("AWS_CONTAINER_AUTHORIZATION_TOKEN", "proof")],
+            vec![("502 No", ""), json],
+        ),
         ("AWS_EC2_METADATA_SERVICE_ENDPOINT", vec![], vec![(OK.0, "proof"), (OK.0, "role"), json]),
     ] {
         let ((service, asked), (url, seen)) = (serve(&answers), serve(&[OK, OK]));
@@ -129,23 +134,17 @@ async fn each_kind_of_role_is_asked_once_for_its_credentials() {
 
 #[tokio::test]
 async fn credentials_in_hand_are_used_while_their_renewal_fails() {
-    let file = tempfile::NamedTempFile::new().unwrap();
     let soon = jiff::Timestamp::now() + Duration::from_secs(290);
     let json = format!(
         r#"{{"AccessKeyId":"lent","SecretAccessKey":"s","Token":"t","Expiration":"{soon}"}}"#
     );
     let (service, asked) = serve(&[(OK.0, &json), ("403 No", "")]);
     let (url, seen) = serve(&[OK, OK]);
-    let variables = [
-        ("AWS_CONTAINER_CREDENTIALS_FULL_URI", &*service),
-        ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", file.path().to_str().unwrap()),
-    ];
+    let variables = [("AWS_CONTAINER_CREDENTIALS_FULL_URI", &*service)];
     let client = client(&url, &variables).unwrap();
     for _ in 0..2 {
         client.send(&Request::default()).await.unwrap();
         assert!(seen.recv().unwrap().contains("Credential=lent/"));
-        // For 100 ms the library does not ask again.
-        tokio::time::sleep(Duration::from_millis(150)).await;
     }
     assert_eq!(asked.try_iter().count(), 2);
 }
@@ -156,7 +155,6 @@ fn a_role_that_is_incomplete_or_switched_off_is_refused_before_any_request() {
     for variables in [
         &[][..],
         &[("AWS_WEB_IDENTITY_TOKEN_FILE", "token")],
-        &[("AWS_CONTAINER_CREDENTIALS_FULL_URI", url)],
         &[("AWS_EC2_METADATA_SERVICE_ENDPOINT", url), ("AWS_EC2_METADATA_DISABLED", "true")],
     ] {
         assert!(client(url, variables).is_err(), "{variables:?}");

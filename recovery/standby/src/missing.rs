@@ -90,7 +90,14 @@ pub async fn compare(
     let (there, here) = (records::read(old).await?, records::read(new).await?);
     for key in there.keys().chain(here.keys()).collect::<BTreeSet<_>>() {
         if there.get(key) != here.get(key)
-            && !is_among(key, &[schema::SERVICE_VIEWS.prefix, schema::REMOVED_ADMINS.prefix])
+            && !is_among(
+                key,
+                &[
+                    schema::SERVICE_VIEWS.prefix,
+                    schema::REMOVED_ADMINS.prefix,
+                    schema::REVOCATIONS.prefix,
+                ],
+            )
         {
             tell(difference(Kind::RecordOther, "", key))?;
         }

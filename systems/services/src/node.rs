@@ -275,8 +275,11 @@ impl ServicesNode {
                 .map_err(|error| RemoteError::new(RemoteCode::Invalid, error.to_string()))?;
             let member = supervisor.member(&name);
             let member = member.filter(|member| member.leads() && member.deployment.token == token);
-            let relaunched =
-                member.ok_or_else(not_here)?.replace(module, launch(&name, &options)).await;
+            let member = member.ok_or_else(not_here)?;
+            let launch = launch(&name, &options);
+            let masked = member.mask_secrets(Some(options)).await;
+            masked.map_err(|error| RemoteError::new(RemoteCode::Unavailable, error.to_string()))?;
+            let relaunched = member.replace(module, launch).await;
             let unknown =
                 "the service moved meanwhile, and may or may not have started anew; try again";
             relaunched.ok_or_else(|| RemoteError::new(RemoteCode::Unavailable, unknown))

@@ -146,6 +146,10 @@ impl Upstream for Router {
         replies
     }
 
+    async fn takes_fingerprints(&self) -> bool {
+        self.supervisor.context.has(onefold_types::Feature::RequestFingerprints).await == Some(true)
+    }
+
     async fn close(&self, channel: ChannelId) {
         let deadline = Instant::now() + CLOSE_TIMEOUT;
         while let Ok(node) = self.primary() {

@@ -1,5 +1,6 @@
 //! The interface through which a front reaches its service, wherever that runs.
 
+use std::fmt;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -34,6 +35,19 @@ impl UpstreamError {
     }
 }
 
+/// Names a request that has failed, by the reply that says so. Its client is told this, and the service's log why.
+#[derive(Clone, Copy)]
+pub(crate) struct RequestId {
+    pub(crate) channel: ChannelId,
+    pub(crate) reply: u64,
+}
+
+impl fmt::Display for RequestId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}-{}-{}", self.channel.front, self.channel.number, self.reply)
+    }
+}
+
 /// Passes messages of clients to a service and its replies back. It finds the primary, and finds the next
 /// one when that dies: whoever asks sees at most a pause.
 #[async_trait]
@@ -58,4 +72,9 @@ pub trait Upstream: Send + Sync {
 
     /// The client of a channel is gone. Best effort; a channel that nobody asks for is closed after a while.
     async fn close(&self, channel: ChannelId);
+
+    /// Whether every replica of the service understands a [fingerprint](onefold_pair::fingerprinted) behind a key.
+    async fn takes_fingerprints(&self) -> bool {
+        true
+    }
 }

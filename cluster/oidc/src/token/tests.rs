@@ -57,6 +57,10 @@ fn each_wrong_claim_is_refused_with_its_cause() {
         (json!({ "nbf": now_s() + 3600 }), Some(TokenError::Early)),
         (json!({ "iat": now_s() + 3600 }), Some(TokenError::Early)),
         (json!({ "iss": "https://id.example.com/" }), Some(TokenError::Issuer)),
+        (
+            json!({ "events": { "http://schemas.openid.net/event/backchannel-logout": {} } }),
+            Some(TokenError::Event),
+        ),
         (json!({ "aud": "other" }), Some(TokenError::Audience("onefold".to_owned()))),
         (json!({ "aud": [] }), Some(TokenError::Audience("onefold".to_owned()))),
         (json!({ "aud": null }), claim("aud")),

@@ -100,6 +100,8 @@ pub(super) fn describe(control: &AccessControl, call: &PendingCall) -> Option<Au
         CreateS3Key(new) => new.access_key,
         CreateAccountKey(new) => (new.account, new.key.access_key),
         CreateUserKey((user, new)) => (user, new.access_key),
+        NameS3Key(named) => named,
+        RotateS3Key(rotation) => rotation,
         RemoveS3Key(access_key) => access_key,
         SetObjectOwnership(name) => name?,
         SetAccountLimits((account, changes)) => (!changes.is_empty()).then_some((account, changes))?,
@@ -194,7 +196,7 @@ fn without_password(change: &AuthChange) -> Value {
 pub(super) fn created(method: MethodId, answer: &Answer) -> Option<String> {
     let answer = answer.as_ref().ok()?;
     match method {
-        CreateS3Key::ID | CreateAccountKey::ID | CreateUserKey::ID => {
+        CreateS3Key::ID | CreateAccountKey::ID | CreateUserKey::ID | RotateS3Key::ID => {
             Some(answer.response::<CreateS3Key>().ok()?.access_key)
         }
         SubmitMethod::ID | SubmitJobMethod::ID => {

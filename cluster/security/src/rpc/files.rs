@@ -208,6 +208,15 @@ impl UserCall<'_> {
 
     async fn may_list_versions(&self, bucket: &str, prefix: &str) -> Result<bool, RemoteError> {
         let action = s3::Action::named("ListBucketVersions").expect("S3 has that action");
+        self.may(action, bucket, prefix).await
+    }
+
+    async fn may(
+        &self,
+        action: s3::Action,
+        bucket: &str,
+        prefix: &str,
+    ) -> Result<bool, RemoteError> {
         match self.require_files(Needed::OnBucket(action, bucket, prefix)).await {
             Err(error) if error.code == RemoteCode::Denied => Ok(false),
             decision => decision.map(|()| true),
@@ -228,12 +237,17 @@ impl UserCall<'_> {
         };
         let later = UserCall { user: &user, ..*self };
         later.require_files(listing).await?;
-        if later.may_list_versions(&request.bucket, &request.prefix).await? {
-            return Ok(answer);
-        }
+        let sees_versions = later.may_list_versions(&request.bucket, &request.prefix).await?;
+        let sees_requesters =
+            later.may(onefold_s3::action_to_see_requesters(), &request.bucket, "").await?;
         let mut response = answer.response::<ReadChanges>()?;
         if let Ok(page) = &mut response {
-            onefold_s3::hide_versions(&mut page.changes);
+            if !sees_versions {
+                onefold_s3::hide_versions(&mut page.changes);
+            }
+            if !sees_requesters {
+                onefold_s3::hide_requesters(&mut page.changes);
+            }
         }
         EncodedAnswer::new::<ReadChanges>(&response)
     }

@@ -1,14 +1,15 @@
 //! Calls of users who are no administrators about their own rights, logins and access keys.
 
 use onefold_admin::{
-    CreateS3Key, CreateUserKey, Explain, ListLogins, ListNetworkGrants, ListRights, ListS3Accounts,
-    ListS3Keys, NewS3Key, RemoveS3Key,
+    CreateS3Key, CreateUserKey, DescribeS3Keys, Explain, ListLogins, ListNetworkGrants, ListRights,
+    ListS3Accounts, ListS3Keys, NameS3Key, NewS3Key, RemoveS3Key, RotateS3Key,
 };
 use onefold_authz::Resource;
 use onefold_transport::{EncodedAnswer, Method, PendingCall};
+use onefold_types::tagged::Tagged;
 
 use super::{Answer, UserCall};
-use crate::{network, users};
+use crate::{access_keys, network, users};
 
 impl UserCall<'_> {
     pub(super) async fn on_user(&self, call: PendingCall) -> Answer {
@@ -45,19 +46,30 @@ impl UserCall<'_> {
         if name != self.user.name || new.access_key.is_some() {
             self.require_admin("choosing the name or the user of an access key")?;
         }
-        EncodedAnswer::new::<CreateS3Key>(&users::create_key(self.control, name, new).await?)
+        EncodedAnswer::new::<CreateS3Key>(
+            &access_keys::create_for_user(self.control, name, new).await?,
+        )
     }
 
     async fn on_existing_keys(&self, call: PendingCall) -> Answer {
         let users = self.control.keys.of_users().await?;
         let is_own =
             |key: &String| users.get(key).is_some_and(|user| Some(user.1) == self.user.number);
+        let changed = match call.method {
+            RemoveS3Key::ID => Some(call.request::<RemoveS3Key>()?),
+            NameS3Key::ID => Some(call.request::<NameS3Key>()?.0),
+            RotateS3Key::ID => Some(call.request::<RotateS3Key>()?.0),
+            _ => None,
+        };
+        if let Some(key) = changed {
+            self.require_on(Resource::User { is_own: is_own(&key) })?;
+            return call.run().await;
+        }
         match call.method {
-            RemoveS3Key::ID => {
-                self.require_on(Resource::User {
-                    is_own: is_own(&call.request::<RemoveS3Key>()?),
-                })?;
-                call.run().await
+            DescribeS3Keys::ID => {
+                let mut details = self.control.keys.details().await?;
+                details.keys.retain(|key, _| is_own(key));
+                EncodedAnswer::new::<DescribeS3Keys>(&Tagged::new(&details))
             }
             ListS3Keys::ID => {
                 call.run_and_amend::<ListS3Keys>(|all, _| all.retain(|it| is_own(&it.access_key)))

@@ -79,6 +79,14 @@ enum Value {
 }
 
 impl Condition {
+    /// Those of its values that are text.
+    pub(super) fn texts(&self) -> impl Iterator<Item = &str> {
+        self.values.iter().filter_map(|value| match value {
+            Value::Text(text) => Some(text.as_str()),
+            _ => None,
+        })
+    }
+
     /// One condition of a statement, of which the request must be known to have the key or not.
     pub(super) fn parse(operator: &str, key: &str, values: &[String]) -> Result<Self, PolicyError> {
         let (name, if_exists) = match operator.strip_suffix("IfExists") {
@@ -183,9 +191,11 @@ impl Test {
 
     fn holds(self, found: &str, value: &Value, facts: &Facts<'_>) -> bool {
         match (self, value) {
+            (Self::Fits, Value::Text(pattern)) => {
+                facts.fill_in_pattern(pattern).is_some_and(|pattern| fits(&pattern, found))
+            }
             (_, Value::Text(text)) => facts.fill_in(text).is_some_and(|text| match self {
                 Self::Same => found == text,
-                Self::Fits => fits(&text, found),
                 _ => found.eq_ignore_ascii_case(&text),
             }),
             (Self::Number(order) | Self::Date(order), Value::Number(number)) => {

@@ -13,10 +13,11 @@ use serde::{Deserialize, Deserializer};
 
 use super::Action;
 use super::conditions::Condition;
-use super::facts::{ACCOUNT_ARN, USER_NAME};
+use super::facts::{ACCOUNT_ARN, LITERALS, USER_NAME};
 use super::minio::{bucket_of_pattern, is_foreign};
 use super::policy::{
     ARN, Leniency, Listed, POLICY_BYTES_MAX, Policy, PolicyError, Principal, Statement, fits,
+    is_plain,
 };
 
 const VERSION: &str = "2012-10-17";
@@ -29,7 +30,7 @@ impl Policy {
     /// # Errors
     /// [`PolicyError`] for what is malformed, about something else, or not understood.
     pub fn of_bucket(text: &str, bucket: &str) -> Result<Self, PolicyError> {
-        Self::parse(text, Some(bucket))
+        Self::of_statements(statements(text)?, Some(bucket))
     }
 
     /// The policy of an access key.
@@ -37,32 +38,46 @@ impl Policy {
     /// # Errors
     /// As for [`Policy::of_bucket`].
     pub fn of_key(text: &str) -> Result<Self, PolicyError> {
-        Self::parse(text, None)
+        Self::of_statements(statements(text)?, None)
     }
 
-    fn parse(text: &str, bucket: Option<&str>) -> Result<Self, PolicyError> {
-        if text.len() > POLICY_BYTES_MAX {
-            return refuse(format!("a policy has at most {POLICY_BYTES_MAX} bytes"));
-        }
-        let document: Document = serde_json::from_str(text)
-            .map_err(|error| PolicyError(format!("the policy is malformed: {error}")))?;
-        match document.version.as_deref().unwrap_or(OLD_VERSION) {
-            VERSION => {}
-            OLD_VERSION if text.contains("${") => {
-                return refuse(format!("a policy with variables has the version {VERSION}"));
-            }
-            OLD_VERSION => {}
-            other => return refuse(format!("the policy has the version {other}; take {VERSION}")),
-        }
-        if document.statement.0.is_empty() {
-            return refuse("the policy has no statement".to_owned());
-        }
+    /// The session policy of a temporary key. Table catalogs write one for all services of AWS that their client
+    /// uses, so what it says of other services is left out.
+    ///
+    /// # Errors
+    /// As for [`Policy::of_bucket`].
+    pub fn of_session(text: &str) -> Result<Self, PolicyError> {
+        let about_s3 = statements(text)?.into_iter().filter_map(RawStatement::about_s3);
+        Self::of_statements(about_s3.collect(), None)
+    }
+
+    fn of_statements(raw: Vec<RawStatement>, bucket: Option<&str>) -> Result<Self, PolicyError> {
         let mut statements = Vec::new();
-        for statement in document.statement.0 {
+        for statement in raw {
             statements.extend(statement.read(bucket)?);
         }
         Ok(Self(statements))
     }
+}
+
+fn statements(text: &str) -> Result<Vec<RawStatement>, PolicyError> {
+    if text.len() > POLICY_BYTES_MAX {
+        return refuse(format!("a policy has at most {POLICY_BYTES_MAX} bytes"));
+    }
+    let document: Document = serde_json::from_str(text)
+        .map_err(|error| PolicyError(format!("the policy is malformed: {error}")))?;
+    match document.version.as_deref().unwrap_or(OLD_VERSION) {
+        VERSION => {}
+        OLD_VERSION if text.contains("${") => {
+            return refuse(format!("a policy with variables has the version {VERSION}"));
+        }
+        OLD_VERSION => {}
+        other => return refuse(format!("the policy has the version {other}; take {VERSION}")),
+    }
+    if document.statement.0.is_empty() {
+        return refuse("the policy has no statement".to_owned());
+    }
+    Ok(document.statement.0)
 }
 
 fn refuse<T>(why: String) -> Result<T, PolicyError> {
@@ -94,6 +109,20 @@ struct RawStatement {
 }
 
 impl RawStatement {
+    /// What it says of S3, if anything. A denial for KMS or STS stays, and is then refused: those services exist here,
+    /// and would not heed it.
+    fn about_s3(mut self) -> Option<Self> {
+        let heeded: &[&str] = if self.effect == "Deny" { &["s3", "kms", "sts"] } else { &["s3"] };
+        let is_heeded =
+            |service: &str| heeded.iter().any(|own| fits(&service.to_ascii_lowercase(), own));
+        let is_own_action =
+            |name: &String| name.split_once(':').is_none_or(|(service, _)| is_heeded(service));
+        let is_own_resource = |name: &String| name.split(':').nth(2).is_none_or(is_heeded);
+        let has_action = keep_own(&mut self.action, &mut self.not_action, is_own_action);
+        let has_resource = keep_own(&mut self.resource, &mut self.not_resource, is_own_resource);
+        (has_action && has_resource).then_some(self)
+    }
+
     /// There is a second one if some of its actions mean the buckets of the objects that it names.
     fn read(mut self, bucket: Option<&str>) -> Result<Vec<Statement>, PolicyError> {
         let allows = match self.effect.as_str() {
@@ -185,6 +214,26 @@ impl RawStatement {
     }
 }
 
+/// Takes the names of other services out of `NAME` and `NotNAME`. Says whether the two can still mean anything.
+fn keep_own(
+    meant: &mut Option<Many<String>>,
+    excepted: &mut Option<Many<String>>,
+    is_own: impl Fn(&String) -> bool,
+) -> bool {
+    let is_emptied = |names: &mut Option<Many<String>>| {
+        let Some(Many(names)) = names.as_mut().filter(|names| !names.0.is_empty()) else {
+            return false;
+        };
+        names.retain(&is_own);
+        names.is_empty()
+    };
+    if meant.is_none() && is_emptied(excepted) {
+        *meant = Some(Many(vec!["*".to_owned()]));
+        *excepted = None;
+    }
+    !is_emptied(meant)
+}
+
 /// What is in `NAME`, or in `NotNAME`.
 fn listed<T>(
     name: &str,
@@ -208,15 +257,12 @@ fn principal(name: &str) -> Result<Principal, PolicyError> {
     if name == "*" {
         return Ok(Principal::Everybody);
     }
-    let is_plain = |text: &str| {
-        let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
-        !text.is_empty() && text.chars().all(is_plain)
-    };
     let (account, who) = match name.strip_prefix(ACCOUNT_ARN) {
         Some(rest) => rest.split_once(':').unwrap_or((rest, "")),
         None => (name, "root"),
     };
-    let access_key = who.strip_prefix("user/").filter(|key| is_plain(key));
+    // Who writes a star means several users, which AWS refuses too.
+    let access_key = who.strip_prefix("user/").filter(|key| !key.is_empty() && !key.contains('*'));
     match access_key {
         _ if !is_plain(account) => {}
         Some(key) => {
@@ -275,8 +321,12 @@ fn applies(pattern: &str, resources: &Listed<String>) -> bool {
 }
 
 fn check_variables(text: &str) -> Result<(), PolicyError> {
-    if text.replace(USER_NAME, "").contains("${") {
-        return refuse(format!("{text:?} has another variable than {USER_NAME}"));
+    let known = LITERALS.iter().map(|(variable, _)| *variable).chain([USER_NAME]);
+    let is_known = |start: usize| known.clone().any(|variable| text[start..].starts_with(variable));
+    if !text.match_indices("${").all(|(start, _)| is_known(start)) {
+        return refuse(format!(
+            "{text:?} has another variable than {USER_NAME}, ${{*}}, ${{?}} and ${{$}}"
+        ));
     }
     Ok(())
 }
@@ -472,5 +522,31 @@ mod tests {
         assert!(Policy::of_key(text).is_ok() && Policy::of_bucket(text, "b").is_err());
         let with_principal = text.replace("\"Action\"", "\"Principal\":\"*\",\"Action\"");
         assert!(Policy::of_key(&with_principal).is_err());
+    }
+
+    #[test]
+    fn a_session_policy_may_speak_of_other_services() {
+        let text = |statements: &str| format!(r#"{{"Statement":[{statements}]}}"#);
+        let own = r#"{"Effect":"Allow","Action":"s3:GetObject","Resource":"arn:aws:s3:::b/*"}"#;
+        for statements in [
+            format!(
+                r#"{own},{{"Effect":"Allow","Action":"kms:Decrypt","Resource":"arn:aws:kms:r:1:key/*",
+                "Condition":{{"StringLike":{{"kms:ViaService":"s3.*"}}}}}}"#
+            ),
+            format!(r#"{own},{{"Effect":"Deny","Action":"glue:*","Resource":"*"}}"#),
+            r#"{"Effect":"Allow","Action":["s3:GetObject","glue:GetTable"],
+                "Resource":["arn:aws:s3:::b/*","arn:aws:glue:r:1:catalog"]}"#
+                .to_owned(),
+        ] {
+            assert_eq!(
+                Policy::of_session(&text(&statements)),
+                Policy::of_key(&text(own)),
+                "{statements}"
+            );
+        }
+        let all_but = text(r#"{"Effect":"Deny","NotAction":"glue:*","Resource":"*"}"#);
+        let all = text(r#"{"Effect":"Deny","Action":"*","Resource":"*"}"#);
+        assert_eq!(Policy::of_session(&all_but), Policy::of_key(&all));
+        assert!(Policy::of_session(&all.replace(r#""*","R"#, r#""kms:Decrypt","R"#)).is_err());
     }
 }

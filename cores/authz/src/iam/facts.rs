@@ -125,12 +125,46 @@ impl<'r> Facts<'r> {
         self.requester.is_some_and(|(account, _)| account == self.owner)
     }
 
-    /// A pattern with the access key where it wants it. `None`, which fits nothing, without a key.
-    pub(super) fn fill_in<'a>(&self, pattern: &'a str) -> Option<Cow<'a, str>> {
-        if !pattern.contains(USER_NAME) {
-            return Some(Cow::Borrowed(pattern));
+    /// A text with the values of its variables. `None`, which fits nothing, if it wants a name and there is none.
+    pub(super) fn fill_in<'a>(&self, text: &'a str) -> Option<Cow<'a, str>> {
+        self.expand(text, String::push)
+    }
+
+    /// The same for a pattern, in which those values stand for themselves alone.
+    pub(super) fn fill_in_pattern<'a>(&self, pattern: &'a str) -> Option<Cow<'a, str>> {
+        self.expand(pattern, |pattern, sign| pattern.extend([ESCAPE, sign]))
+    }
+
+    fn expand<'a>(
+        &self,
+        text: &'a str,
+        push_literal: fn(&mut String, char),
+    ) -> Option<Cow<'a, str>> {
+        if !text.contains(['$', ESCAPE]) {
+            return Some(Cow::Borrowed(text));
         }
-        self.requester().map(|(_, key)| Cow::Owned(pattern.replace(USER_NAME, key)))
+        let mut expanded = String::new();
+        let mut rest = text;
+        while let Some(sign) = rest.chars().next() {
+            if let Some(after) = rest.strip_prefix(USER_NAME) {
+                // With a slash, one user's folder would lie within that of another.
+                let name = self.requester()?.1.replace('%', "%25").replace('/', "%2F");
+                for sign in name.chars() {
+                    push_literal(&mut expanded, sign);
+                }
+                rest = after;
+            } else if let Some((variable, sign)) =
+                LITERALS.iter().find(|(variable, _)| rest.starts_with(variable))
+            {
+                push_literal(&mut expanded, *sign);
+                rest = &rest[variable.len()..];
+            } else {
+                let push = if sign == ESCAPE { push_literal } else { String::push };
+                push(&mut expanded, sign);
+                rest = &rest[sign.len_utf8()..];
+            }
+        }
+        Some(Cow::Owned(expanded))
     }
 
     /// The value of a condition key in lower case: outside `None` for a key that we do not know, inside
@@ -196,6 +230,10 @@ impl<'r> Facts<'r> {
 
 /// The variable that stands for an access key.
 pub(super) const USER_NAME: &str = "${aws:username}";
+/// The variables that stand for signs which otherwise have a meaning.
+pub(super) const LITERALS: [(&str, char); 3] = [("${*}", '*'), ("${?}", '?'), ("${$}", '$')];
+/// In a pattern whose variables are filled in, the sign after this one stands for itself.
+pub(super) const ESCAPE: char = '\0';
 /// What the names of an account and of its access keys as principals begin with.
 pub(super) const ACCOUNT_ARN: &str = "arn:aws:iam::";
 

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use super::Action;
 use super::conditions::Condition;
-use super::facts::{Facts, KEYS_OF_LEVEL_4};
+use super::facts::{ESCAPE, Facts, KEYS_OF_LEVEL_4, LITERALS};
 
 /// Most bytes of a policy (S3's bound).
 pub(super) const POLICY_BYTES_MAX: usize = 20 << 10;
@@ -95,6 +95,10 @@ impl Policy {
     pub const NEEDS_LEVEL_4: &str = "nodes of the release before cannot read MinIO's actions, or conditions on \
         locks and on the age of signatures; when all are upgraded, run `onefold upgrade finish`";
 
+    /// Why one that [needs level 5](Self::needs_level_5) is refused before.
+    pub const NEEDS_LEVEL_5: &str = "nodes of the release before cannot read ${*}, ${?}, ${$}, or a principal with \
+        other signs than letters, digits, - and _; when all are upgraded, run `onefold upgrade finish`";
+
     /// What it says of an action on a bucket or an object, and the index of the statement that says so.
     pub(crate) fn judge(
         &self,
@@ -107,9 +111,9 @@ impl Policy {
             if resource.bucket.is_empty() && statement.only_lists_buckets() {
                 return true;
             }
-            statement
-                .resources
-                .has(|pattern| facts.fill_in(pattern).is_some_and(|pattern| fits(&pattern, &arn)))
+            statement.resources.has(|pattern| {
+                facts.fill_in_pattern(pattern).is_some_and(|pattern| fits(&pattern, &arn))
+            })
         })
     }
 
@@ -124,8 +128,9 @@ impl Policy {
         let start = resource.arn();
         self.verdict(action, facts, |Statement { allows, resources, .. }| {
             let test = if *allows == resources.is_exception { fits_some } else { fits_all };
-            resources
-                .has(|pattern| facts.fill_in(pattern).is_some_and(|pattern| test(&pattern, &start)))
+            resources.has(|pattern| {
+                facts.fill_in_pattern(pattern).is_some_and(|pattern| test(&pattern, &start))
+            })
         })
     }
 
@@ -169,6 +174,21 @@ impl Policy {
             || KEYS_OF_LEVEL_4.iter().any(|key| self.tests_key(key))
     }
 
+    /// Whether it has variables or principals that nodes up to 0.4.0 take for damage.
+    pub fn needs_level_5(&self) -> bool {
+        let resources = self.0.iter().flat_map(|statement| &statement.resources.items);
+        let mut texts =
+            resources.map(String::as_str).chain(self.conditions().flat_map(Condition::texts));
+        let is_new = |principal: &Principal| matches!(principal, Principal::Key { access_key, .. } if !is_plain(access_key));
+        texts.any(|text| LITERALS.iter().any(|(variable, _)| text.contains(variable)))
+            || self.principals().any(is_new)
+    }
+
+    fn principals(&self) -> impl Iterator<Item = &Principal> {
+        let listed = self.0.iter().filter_map(|statement| statement.principals.as_ref());
+        listed.flat_map(|listed| &listed.items)
+    }
+
     /// Whether it has a condition on this key, given in lower case.
     pub fn tests_key(&self, key: &str) -> bool {
         self.conditions().any(|condition| condition.key == key)
@@ -185,8 +205,7 @@ impl Policy {
 
     /// The accounts that it names, by their names or canonical ids.
     pub fn accounts(&self) -> impl Iterator<Item = &str> {
-        let listed = self.0.iter().filter_map(|statement| statement.principals.as_ref());
-        listed.flat_map(|listed| &listed.items).filter_map(|principal| match principal {
+        self.principals().filter_map(|principal| match principal {
             Principal::Everybody => None,
             Principal::Account(account) | Principal::Key { account, .. } => Some(account.as_str()),
         })
@@ -258,20 +277,48 @@ impl Resource<'_> {
     }
 }
 
+/// One element of a pattern.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Element {
+    /// `*`.
+    Anything,
+    /// `?`.
+    AnySign,
+    Sign(char),
+}
+
+impl Element {
+    fn takes(self, sign: char) -> bool {
+        self == Self::AnySign || self == Self::Sign(sign)
+    }
+}
+
+fn elements(pattern: &str) -> impl Iterator<Item = Element> + Clone {
+    let mut signs = pattern.chars();
+    core::iter::from_fn(move || {
+        Some(match signs.next()? {
+            '*' => Element::Anything,
+            '?' => Element::AnySign,
+            ESCAPE => Element::Sign(signs.next().unwrap_or(ESCAPE)),
+            sign => Element::Sign(sign),
+        })
+    })
+}
+
 /// Whether a pattern fits a text: `*` stands for anything, `?` for one sign.
 pub(super) fn fits(pattern: &str, text: &str) -> bool {
-    let (mut pattern, mut text) = (pattern.chars(), text.chars());
+    let (mut pattern, mut text) = (elements(pattern), text.chars());
     // Where to go on when it does not: behind the last star, which takes one sign more.
     let mut retry = None;
     loop {
         let before = text.clone();
         match (pattern.next(), text.next()) {
-            (Some('*'), _) => {
+            (Some(Element::Anything), _) => {
                 text = before;
                 retry = Some((pattern.clone(), text.clone()));
             }
             (None, None) => return true,
-            (Some(wanted), Some(sign)) if wanted == '?' || wanted == sign => {}
+            (Some(wanted), Some(sign)) if wanted.takes(sign) => {}
             _ => {
                 let Some((behind_star, rest)) = &mut retry else { return false };
                 if rest.next().is_none() {
@@ -285,20 +332,25 @@ pub(super) fn fits(pattern: &str, text: &str) -> bool {
 
 /// Whether a pattern fits every text that begins so.
 fn fits_all(pattern: &str, start: &str) -> bool {
-    pattern.ends_with('*') && fits(pattern, start)
+    elements(pattern).last() == Some(Element::Anything) && fits(pattern, start)
 }
 
 /// Whether it fits any.
 pub(super) fn fits_some(pattern: &str, start: &str) -> bool {
-    let mut pattern = pattern.chars();
+    let mut pattern = elements(pattern);
     for sign in start.chars() {
         match pattern.next() {
-            Some('*') => break,
-            Some(wanted) if wanted == '?' || wanted == sign => {}
+            Some(Element::Anything) => break,
+            Some(wanted) if wanted.takes(sign) => {}
             _ => return false,
         }
     }
     true
+}
+
+/// Whether releases up to 0.4.0 take a name in a principal.
+pub(super) fn is_plain(name: &str) -> bool {
+    !name.is_empty() && name.chars().all(|sign| sign.is_ascii_alphanumeric() || "-_".contains(sign))
 }
 
 #[cfg(test)]
@@ -368,5 +420,28 @@ mod tests {
         assert_eq!(judge(home, Some("anna"), "DeleteObject", "b/home/anna/a"), Verdict::Silent);
         assert_eq!(judge(home, Some("otto"), "PutObject", "b/home/anna/a"), Verdict::Silent);
         assert_eq!(judge(home, None, "PutObject", "b/home//a"), Verdict::Silent);
+    }
+
+    #[test]
+    fn a_name_stays_text_in_a_resource_and_in_a_principal() {
+        let home = r#"{"Effect":"Allow","Principal":"*","Action":"s3:GetObject",
+            "Resource":["arn:aws:s3:::b/home/${aws:username}/*","arn:aws:s3:::b/${*}${?}${$}"]}"#;
+        for (name, resource, is_allowed) in [
+            ("*", "b/home/anna/a", false),
+            ("ann?", "b/home/anna/a", false),
+            ("ann?", "b/home/ann?/a", true),
+            ("anna/a", "b/home/anna/a/b", false),
+            ("anna/a", "b/home/anna%2Fa/b", true),
+            ("anna%2Fa", "b/home/anna%2Fa/b", false),
+            ("${*}", "b/home/${*}/a", true),
+            ("anna", "b/*?$", true),
+            ("anna", "b/ab$", false),
+        ] {
+            let verdict = judge(home, Some(name), "GetObject", resource);
+            assert_eq!(verdict == Verdict::Allowed, is_allowed, "{name} {resource}");
+        }
+        let one = r#"{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::onefold:user/o'näme@example.com"},
+            "Action":"s3:GetObject","Resource":"arn:aws:s3:::b/*"}"#;
+        assert_eq!(judge(one, Some("o'näme@example.com"), "GetObject", "b/a"), Verdict::Allowed);
     }
 }

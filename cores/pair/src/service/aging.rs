@@ -63,6 +63,11 @@ impl<K: Ord + Clone + Digested, V: Clone + Digested> Aging<K, V> {
         self.entries.get(key).map(|kept| &kept.value)
     }
 
+    /// The least key that is not below this one.
+    pub(super) fn first_from(&self, key: K) -> Option<&K> {
+        self.entries.range(key..).next().map(|(key, _)| key)
+    }
+
     /// Puts a value in the place of the one that was there, as the youngest.
     pub(super) fn put(&mut self, key: K, value: V, at_ms: u64) -> Option<V> {
         let former = self.entries.get(&key).cloned();

@@ -11,7 +11,7 @@ use super::backlog::Backlog;
 use super::calls::Calls;
 use super::channels::Reply;
 use super::frame::Frame;
-use super::keyed::{KEYS_EXHAUSTED, Known};
+use super::keyed::Known;
 use super::process::{Input, ProcessKind, Source};
 use super::program::Number;
 use super::turn::Turn;
@@ -117,7 +117,7 @@ impl ProcessState {
             }
             Known::Open => {}
             Known::Answered(reply) => turn.reply_only(number, reply),
-            Known::Full => turn.reply_only(number, Reply::Failed(KEYS_EXHAUSTED.to_string())),
+            Known::Refused(reason) => turn.reply_only(number, Reply::Failed(reason.to_string())),
         }
     }
 

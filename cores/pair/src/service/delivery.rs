@@ -8,6 +8,7 @@ use super::Service;
 use super::channels::{ChannelId, ChannelKind};
 use super::entry::Cause;
 use super::frame::Frame;
+use super::keyed::without_fingerprint;
 use super::process::{ProcessKind, Source};
 use super::program::{Modules, Number};
 use crate::limits::{ANSWERS_BYTES_MAX, BACKLOG_BYTES_MAX, CHANNELS_MAX, KEY_BYTES_MAX};
@@ -82,7 +83,8 @@ impl<M: Modules> Service<M> {
             return Delivery::OtherKind(self.process_kind());
         }
         let request = known.and_then(|known| known.request);
-        let is_key_too_long = inbound.key.as_ref().is_some_and(|key| key.len() > KEY_BYTES_MAX);
+        let is_key_too_long =
+            inbound.key.as_ref().is_some_and(|key| without_fingerprint(key).len() > KEY_BYTES_MAX);
         if inbound.sequence != taken + 1 || !is_in_turn(&inbound, request) || is_key_too_long {
             return Delivery::Broken;
         }

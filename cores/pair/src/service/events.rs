@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::channels::{ChannelKind, Reply};
 use super::entry::Cause;
-use super::keyed::{KEYS_EXHAUSTED, Known};
+use super::keyed::Known;
 use super::program::{Event, Fault, Number, Program};
 use super::turn::Turn;
 
@@ -145,8 +145,8 @@ fn ask(
             turn.reply(request, &reply);
             Ok(())
         }
-        Known::Full => {
-            turn.reply(request, &Reply::Failed(KEYS_EXHAUSTED.to_string()));
+        Known::Refused(reason) => {
+            turn.reply(request, &Reply::Failed(reason.to_string()));
             Ok(())
         }
     }

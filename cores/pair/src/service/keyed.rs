@@ -1,5 +1,8 @@
 //! Answers by the key that a client gave its request: whoever sends it again, by whatever way, gets the
 //! first answer.
+//!
+//! A front may put a zero byte and a fingerprint of the request behind the key, which itself never has that byte. A
+//! request with the same key and another fingerprint is refused.
 
 use alloc::collections::BTreeMap;
 use alloc::vec;
@@ -12,11 +15,28 @@ use super::aging::Aging;
 use super::channels::Reply;
 use super::digest::{Digested, fold};
 use super::program::Number;
-use crate::limits::{KEYED_BYTES_MAX, KEYED_MAX, KEYED_MS};
+use crate::limits::{FINGERPRINT_BYTES, KEYED_BYTES_MAX, KEYED_MAX, KEYED_MS};
 
 /// The reason of the [`Reply::Failed`] for a request with a key that was refused for lack of room.
 pub const KEYS_EXHAUSTED: &str =
     "too many answers are kept for requests with keys; try again later";
+
+/// The reason of the [`Reply::Failed`] for a request whose key another request has.
+pub const KEY_REUSED: &str = "another request has this Idempotency-Key; give each request its own, and repeat one \
+    with the same target, credentials and body";
+
+/// A key with the fingerprint of its request.
+pub fn fingerprinted(key: &[u8], fingerprint: &[u8; FINGERPRINT_BYTES]) -> Bytes {
+    [key, &[0], fingerprint].concat().into()
+}
+
+/// The key as the client gave it.
+pub(super) fn without_fingerprint(key: &[u8]) -> &[u8] {
+    match key.split_last_chunk::<{ FINGERPRINT_BYTES + 1 }>() {
+        Some((given, [0, ..])) => given,
+        _ => key,
+    }
+}
 
 /// What became of a request with a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,8 +64,8 @@ pub(super) enum Known {
     Open,
     /// This was the answer.
     Answered(Reply),
-    /// Too many answers are kept.
-    Full,
+    /// It is not done, for this reason.
+    Refused(&'static str),
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -64,6 +84,7 @@ impl Answers {
     /// A request with a key came.
     pub(super) fn ask(&mut self, key: &Bytes, request: Number, now_ms: u64) -> Known {
         self.forget(now_ms);
+        let Some(key) = &self.stored_form(key) else { return Known::Refused(KEY_REUSED) };
         match self.by_key.get(key) {
             Some(Keyed::Answered(reply)) => return Known::Answered(reply.clone()),
             Some(Keyed::Open(asked)) => {
@@ -75,13 +96,24 @@ impl Answers {
             None => {}
         }
         if self.by_key.len() >= KEYED_MAX || self.bytes >= KEYED_BYTES_MAX {
-            return Known::Full;
+            return Known::Refused(KEYS_EXHAUSTED);
         }
         self.present = Some((request, key.clone()));
         Known::No
     }
 
-    /// The same for a process. It ends every request, so the key of one that takes long is not forgotten.
+    /// The key under which a request is kept, or is to be; nothing if another request has it. Around an upgrade, one
+    /// of two attempts may lack the fingerprint.
+    fn stored_form(&self, key: &Bytes) -> Option<Bytes> {
+        let given = without_fingerprint(key);
+        let next = self.by_key.first_from(key.slice(..given.len()));
+        let Some(stored) = next.filter(|stored| without_fingerprint(stored) == given) else {
+            return Some(key.clone());
+        };
+        (stored == key || stored == given || key == given).then(|| stored.clone())
+    }
+
+    /// The same as [`ask`](Self::ask) for a process. It ends every request, so the key of one that takes long is not forgotten.
     pub(super) fn ask_process(&mut self, key: &Bytes, request: Number, now_ms: u64) -> Known {
         while let Some((key, asked)) = self.next_overdue(now_ms) {
             self.by_key.put(key, Keyed::Open(asked), now_ms);
@@ -174,5 +206,28 @@ impl Answers {
 impl Digested for Answers {
     fn digest(&self) -> u64 {
         fold([self.by_key.digest(), self.keys.len() as u64, self.bytes as u64])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_same_request_gets_the_answer_that_its_key_has() {
+        let bare = Bytes::from_static(b"order");
+        let [own, other] = [1, 2].map(|byte| fingerprinted(&bare, &[byte; FINGERPRINT_BYTES]));
+        let longer = fingerprinted(b"order-2", &[2; FINGERPRINT_BYTES]);
+        let second_after = |first: &Bytes, second: &Bytes| {
+            let mut answers = Answers::default();
+            answers.ask(first, Number(1), 0);
+            answers.answer(Number(1), &Reply::End, 0);
+            answers.ask(second, Number(2), 0)
+        };
+        for (first, second) in [(&own, &own), (&bare, &own), (&own, &bare)] {
+            assert!(matches!(second_after(first, second), Known::Answered(Reply::End)));
+        }
+        assert!(matches!(second_after(&own, &other), Known::Refused(KEY_REUSED)));
+        assert!(matches!(second_after(&longer, &own), Known::No));
     }
 }

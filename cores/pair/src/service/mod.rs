@@ -48,7 +48,7 @@ pub use delivery::{Delivery, Inbound};
 pub use entry::{Cause, Entry, EntryError};
 pub use frame::Frame;
 pub use image::{Chunk, Digest, Image};
-pub use keyed::KEYS_EXHAUSTED;
+pub use keyed::{KEY_REUSED, KEYS_EXHAUSTED, fingerprinted};
 pub use program::{
     Event, Fault, Finding, Host, ModuleId, Modules, Number, Order, Program, Question,
 };

@@ -30,6 +30,9 @@ pub struct RestoreArgs {
     /// Only this bucket, folder or file, into a bucket that does not exist yet.
     #[arg(long, value_name = "/BUCKET[/PATH]", value_parser = path, conflicts_with = "bump_revision")]
     path: Option<(String, String)>,
+    /// With --path, bring back this named key although it was removed. All objects under it become readable again.
+    #[arg(long, value_name = "NAME", requires = "path")]
+    restore_key: Vec<String>,
     /// Give the keyspace or the bucket this name.
     #[arg(long, value_name = "NAME", requires = "part")]
     to: Option<String>,
@@ -55,8 +58,18 @@ struct Report {
 
 /// Runs the verb.
 pub async fn run(arguments: RestoreArgs, global: &Global) -> anyhow::Result<()> {
-    let RestoreArgs { target, backup, keyspace, path, to, at, revision, revisions, rate } =
-        arguments;
+    let RestoreArgs {
+        target,
+        backup,
+        keyspace,
+        path,
+        restore_key,
+        to,
+        at,
+        revision,
+        revisions,
+        rate,
+    } = arguments;
     let choice = match (backup, at, &keyspace) {
         (Some(_), Some(_), None) => {
             anyhow::bail!(
@@ -80,7 +93,9 @@ pub async fn run(arguments: RestoreArgs, global: &Global) -> anyhow::Result<()> 
                 let at = revision.map(|revision| At::Revision(Revision(revision))).or(moment);
                 Selection::Keyspace { name, to, at }
             }
-            (None, Some((bucket, folder))) => Selection::Files { bucket, folder, to },
+            (None, Some((bucket, folder))) => {
+                Selection::Files { bucket, folder, to, keys: restore_key }
+            }
             (None, None) => {
                 // A part may need none of the archived packs.
                 stored.check_archived().await.with_context(|| {

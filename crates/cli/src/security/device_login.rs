@@ -5,12 +5,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use onefold_admin::DeviceLogin;
+use onefold_client::{CallError, RemoteCode};
 use onefold_tls::{Connector, KeyFiles, Keys, Login, Protocol};
 
+use crate::output::plain;
 use crate::reach::refuse_other_port;
 
 /// RFC 8628, section 3.5.
 const SLOW_DOWN: Duration = Duration::from_secs(5);
+const OUTAGE_INTERVAL_MAX: Duration = Duration::from_secs(10);
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// How a cluster is found and recognised before there is a login.
@@ -55,7 +58,15 @@ impl Cluster {
         let mut interval = Duration::from_secs(prompt.interval_seconds).max(INTERVAL_MIN);
         loop {
             tokio::time::sleep(interval).await;
-            let progress = nodes.poll(&prompt.ticket, public_key).await?.decode()?;
+            let progress = match nodes.poll(&prompt.ticket, public_key).await {
+                // The code outlasts an outage of the provider or of a node.
+                Err(error) if may_pass(&error) && Instant::now() < give_up => {
+                    eprintln!("warning: {}; trying again", plain(error.to_string()));
+                    interval = (interval * 2).min(OUTAGE_INTERVAL_MAX).max(interval);
+                    continue;
+                }
+                progress => progress?.decode()?,
+            };
             if let Some(certificates) = progress.certificates {
                 return Ok(certificates);
             }
@@ -68,4 +79,8 @@ impl Cluster {
             }
         }
     }
+}
+
+fn may_pass(error: &CallError) -> bool {
+    error.remote_code().is_none_or(|code| code == RemoteCode::Unavailable)
 }

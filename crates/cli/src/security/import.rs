@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use clap::Args;
-use onefold_admin::{Holder, HolderInfo, NewS3Key, RightsChange, User};
+use onefold_admin::{Holder, HolderInfo, NewS3Key, RightsChange, S3KeyMatch, User};
 use onefold_client::{CallError, Client, ClientError, RemoteCode};
 use onefold_import::users::{EXPORT_BYTES_MAX, Export, Plan, PlannedGroup, PlannedKey};
 use onefold_tls::Role;
 use serde::Serialize;
 
+use crate::older_nodes::if_supported;
 use crate::output::{Format, plain, print_outcome};
 
 /// Adding a user makes a token for a login, which nobody is shown.
@@ -26,6 +27,9 @@ pub struct ImportArgs {
     /// The name of MinIO's root user, whose service accounts become access keys without a user.
     #[arg(long, value_name = "NAME")]
     root_user: Option<String>,
+    /// A user or an access key that is imported although it was removed here, or has got another secret.
+    #[arg(long, value_name = "NAME")]
+    readmit: Vec<String>,
 }
 
 #[derive(Default, Serialize)]
@@ -33,6 +37,8 @@ struct Report {
     users: Vec<String>,
     groups: Vec<String>,
     access_keys: Vec<String>,
+    /// Those that an earlier import has brought, and that no longer work in MinIO.
+    removed_access_keys: Vec<String>,
     warnings: Vec<String>,
     failures: Vec<String>,
 }
@@ -58,7 +64,8 @@ impl From<ClientError> for Stop {
 struct Target<'a> {
     client: &'a Client,
     holders: BTreeMap<Holder, HolderInfo>,
-    access_keys: BTreeSet<String>,
+    /// Each with its policy.
+    access_keys: BTreeMap<String, Option<String>>,
 }
 
 /// Runs the verb. Keys come last, so that none works before all that is denied to it is.
@@ -66,12 +73,14 @@ pub async fn run(arguments: ImportArgs, client: &Client, format: Format) -> anyh
     let file = &arguments.file;
     let export = read(file).with_context(|| format!("cannot import {}", file.display()))?;
     let now_s = jiff::Timestamp::now().as_second();
-    let Plan { users, groups, keys, failures, warnings } =
-        Plan::of(&export, arguments.root_user.as_deref(), now_s);
+    let mut plan = Plan::of(&export, arguments.root_user.as_deref(), now_s);
     let holders = client.rights().await?.into_iter().map(|info| (info.holder.clone(), info));
-    let access_keys = client.s3_keys().await?.into_iter().map(|key| key.access_key);
+    let access_keys = client.s3_keys().await?.into_iter().map(|key| (key.access_key, key.policy));
     let target = Target { client, holders: holders.collect(), access_keys: access_keys.collect() };
-    let mut report = Report { warnings, failures, ..Report::default() };
+    let removed_access_keys = target.remove_ended_keys(&mut plan).await?;
+    target.leave_out_revoked(&mut plan, &arguments.readmit).await?;
+    let Plan { users, groups, keys, failures, warnings, .. } = plan;
+    let mut report = Report { removed_access_keys, warnings, failures, ..Report::default() };
 
     let mut ready = BTreeSet::new();
     for (name, policy) in users {
@@ -93,7 +102,7 @@ pub async fn run(arguments: ImportArgs, client: &Client, format: Format) -> anyh
             Some(user) if !ready.contains(user) => Err(Stop::Refused(format!(
                 "its user {user:?}, or a group of that user, is not imported"
             ))),
-            None if target.access_keys.contains(&access_key) => {
+            None if target.access_keys.contains_key(&access_key) => {
                 let warning =
                     format!("the access key {access_key:?} exists here, and stays as it is");
                 report.warnings.push(warning);
@@ -122,6 +131,82 @@ fn read(file: &Path) -> anyhow::Result<Export> {
 }
 
 impl Target<'_> {
+    /// Nothing from a node of release 0.4.0, which cannot tell.
+    async fn match_key(
+        &self,
+        access_key: &str,
+        secret_key: &str,
+    ) -> Result<Option<S3KeyMatch>, ClientError> {
+        if_supported(self.client.match_s3_key(access_key, secret_key).await)
+    }
+
+    /// Removes the keys that no longer work in MinIO and have the same secret here. Says which.
+    async fn remove_ended_keys(&self, plan: &mut Plan) -> Result<Vec<String>, ClientError> {
+        let mut removed = Vec::new();
+        for (access_key, secret_key) in &plan.ended_keys {
+            if !self.access_keys.contains_key(access_key) {
+                continue;
+            }
+            match self.match_key(access_key, secret_key).await? {
+                Some(S3KeyMatch::Current) => {
+                    self.client.remove_s3_key(access_key).await?;
+                    removed.push(access_key.clone());
+                }
+                _ => plan.failures.push(format!(
+                    "the access key {access_key:?} has ended in MinIO, and one of its name works here; if it is the \
+                     same, run `onefold s3 key remove`"
+                )),
+            }
+        }
+        let imported =
+            plan.users.keys().filter_map(|name| self.holders.get(&Holder::User(name.clone())));
+        for access_key in imported.flat_map(|user| &user.access_keys) {
+            if !plan.keys.contains_key(access_key) && !plan.ended_keys.contains_key(access_key) {
+                plan.warnings.push(format!(
+                    "the access key {access_key:?} works here, and MinIO lacks it; if it was deleted there, remove it"
+                ));
+            }
+        }
+        Ok(removed)
+    }
+
+    /// Takes the keys out of the plan that were revoked here, and the users who were removed with theirs.
+    async fn leave_out_revoked(
+        &self,
+        plan: &mut Plan,
+        readmitted: &[String],
+    ) -> anyhow::Result<()> {
+        for name in readmitted {
+            ensure!(
+                plan.keys.contains_key(name),
+                "--readmit {name:?} names nothing that can be imported"
+            );
+        }
+        let mut revoked = Vec::new();
+        for (access_key, key) in &plan.keys {
+            let is_readmitted =
+                [access_key].into_iter().chain(&key.user).any(|name| readmitted.contains(name));
+            if !is_readmitted
+                && self.match_key(access_key, &key.secret_key).await? == Some(S3KeyMatch::Revoked)
+            {
+                revoked.push(access_key.clone());
+            }
+        }
+        for name in revoked {
+            plan.keys.remove(&name);
+            // A user of MinIO has a key of its own name.
+            if !self.holders.contains_key(&Holder::User(name.clone()))
+                && plan.users.remove(&name).is_some()
+            {
+                plan.keys.retain(|_, key| key.user.as_ref() != Some(&name));
+            }
+            plan.warnings.push(format!(
+                "{name:?} was revoked here, and is left out; --readmit brings it back"
+            ));
+        }
+        Ok(())
+    }
+
     /// A namesake with rights of its own may be somebody else. One without may be left of an interrupted run.
     fn check_namesake(&self, holder: &Holder, policy: Option<&str>) -> Result<(), Stop> {
         let Some(HolderInfo { role, rights, .. }) = self.holders.get(holder) else { return Ok(()) };
@@ -130,8 +215,7 @@ impl Target<'_> {
             || !rights.grants.is_empty()
             || role.is_some_and(|role| role != Role::Member)
         {
-            let why =
-                "one of that name has other rights here, and stays; remove it, and import again";
+            let why = "one of that name has other rights here, and stays; remove it, and import again with --readmit";
             return Err(Stop::Refused(why.to_owned()));
         }
         Ok(())
@@ -180,6 +264,12 @@ impl Target<'_> {
     }
 
     async fn add_key(&self, access_key: &str, key: PlannedKey) -> Result<(), Stop> {
+        // Nobody can tell here which of the two is the narrower one.
+        if self.access_keys.get(access_key).is_some_and(|own| own.is_some() && *own != key.policy) {
+            let why =
+                "it has another policy here, and stays; remove it, and import again with --readmit";
+            return Err(Stop::Refused(why.to_owned()));
+        }
         let new = NewS3Key {
             access_key: Some(access_key.to_owned()),
             secret_key: Some(key.secret_key),
@@ -193,7 +283,7 @@ impl Target<'_> {
         let of_user = self.holders.get(&Holder::User(user.clone()));
         let is_users =
             of_user.is_some_and(|info| info.access_keys.iter().any(|own| own == access_key));
-        if self.access_keys.contains(access_key) && !is_users {
+        if self.access_keys.contains_key(access_key) && !is_users {
             let why = "it is somebody else's here, and stays; remove it, and import again";
             return Err(Stop::Refused(why.to_owned()));
         }
@@ -220,7 +310,9 @@ impl Report {
     fn describe(&self) -> String {
         let warnings = self.warnings.iter().map(|warning| format!("warning: {warning}"));
         let failures = self.failures.iter().map(|failure| format!("not imported: {failure}"));
-        let mut lines: Vec<String> = warnings.chain(failures).map(plain).collect();
+        let removals =
+            self.removed_access_keys.iter().map(|key| format!("removed: the access key {key:?}"));
+        let mut lines: Vec<String> = warnings.chain(removals).chain(failures).map(plain).collect();
         lines.push(format!(
             "users: {}, groups: {}, access keys: {}",
             self.users.len(),

@@ -349,7 +349,15 @@ async fn list(client: &Client, of_users: bool, format: Format) -> anyhow::Result
     print_rows(format, head, &rows, |row| {
         let cell = |name: &&str| match &row[name] {
             Value::Array(items) => {
-                items.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(" ")
+                let word = |item: &Value| match item.as_str() {
+                    Some(text)
+                        if !text.contains(|sign: char| sign.is_whitespace() || sign == '"') =>
+                    {
+                        text.to_owned()
+                    }
+                    _ => item.to_string(),
+                };
+                items.iter().map(word).collect::<Vec<_>>().join(" ")
             }
             Value::String(_) if *name == "policy" => "yes".to_owned(),
             other => other.as_str().unwrap_or_default().to_owned(),

@@ -22,6 +22,10 @@ pub struct VaultArgs {
     #[arg(long, env = "ONEFOLD_VAULT_CA_BUNDLE", value_name = "FILE", requires = "vault_address")]
     vault_ca_bundle: Option<PathBuf>,
 
+    /// The namespace of the transit engine and the token, in a Vault that has several.
+    #[arg(long, env = "ONEFOLD_VAULT_NAMESPACE", value_name = "PATH", requires = "vault_address")]
+    vault_namespace: Option<String>,
+
     /// Where the transit engine is mounted [default: transit].
     #[arg(
         long,
@@ -45,6 +49,7 @@ impl VaultArgs {
             address: address.clone(),
             token_file: token_file.clone(),
             ca_bundle: self.vault_ca_bundle.clone(),
+            namespace: self.vault_namespace.clone(),
             mount: self.vault_transit_mount.clone().unwrap_or_else(|| "transit".to_owned()),
             allows_plaintext,
         };

@@ -224,6 +224,7 @@ async fn an_image_is_loaded_whole_or_in_part_and_never_shown_half() {
     load(&reach(&old), &image, &options).await.expect_err("it has data");
 
     let selection = Selection::Files {
+        keys: Vec::new(),
         bucket: "data".to_owned(),
         folder: "in/".to_owned(),
         to: Some("back".to_owned()),

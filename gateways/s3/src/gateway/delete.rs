@@ -7,6 +7,7 @@ use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
 use crate::access::Rights;
+use crate::access_line::{Deleted, Deletions};
 use crate::convert::epoch_seconds;
 use crate::errors::{custom, from_files};
 use crate::policy::{Action, Needed, Resource};
@@ -89,6 +90,11 @@ pub(super) async fn delete_objects(
             Err(error) => errors.push(failure(&error, object.key, object.version_id)),
         }
     }
+    // The client may leave, or the answer get lost, while the objects are deleted all the same.
+    let asked = targets.iter().zip(&asked_ids);
+    let asked =
+        asked.map(|(target, id)| Deleted { key: target.key.clone(), version_id: id.clone() });
+    Deletions::note(&extensions, asked);
     let removed = gateway.files.remove_versions(&input.bucket, &targets).await;
     let removed = removed.map_err(|error| from_files(&error))?;
     let mut deleted = Vec::with_capacity(targets.len());
@@ -98,6 +104,11 @@ pub(super) async fn delete_objects(
             Err(error) => errors.push(failure(&from_files(&error), target.key, version)),
         }
     }
+    let done = deleted.iter().map(|object| Deleted {
+        key: object.key.clone().unwrap_or_default(),
+        version_id: object.version_id.clone(),
+    });
+    Deletions::note(&extensions, done);
     let output = DeleteObjectsOutput {
         deleted: (!input.delete.quiet.unwrap_or(false)).then_some(deleted),
         errors: (!errors.is_empty()).then_some(errors),

@@ -75,6 +75,9 @@ pub(crate) async fn check_policy(
     if policy.needs_level_4() && !credentials.has_feature(Feature::ImportedPolicies).await {
         return Err(s3_error!(MalformedPolicy, "{}", policy::Policy::NEEDS_LEVEL_4));
     }
+    if policy.needs_level_5() && !credentials.has_feature(Feature::TextNames).await {
+        return Err(s3_error!(MalformedPolicy, "{}", policy::Policy::NEEDS_LEVEL_5));
+    }
     let accounts = credentials.accounts().await;
     let accounts = accounts.map_err(|error| s3_error!(ServiceUnavailable, "{error}"))?;
     let first = Account::default();

@@ -215,9 +215,15 @@ struct Client {
     uri: Uri,
 }
 
+/// What a listener may see of a change, beside its object.
+struct Visible {
+    versions: bool,
+    requesters: bool,
+}
+
 impl Client {
-    /// Requires that it may list its prefix now. Says whether it may list versions too.
-    async fn authorize(&self) -> S3Result<bool> {
+    /// Requires that it may list its prefix now. Says what else it may see.
+    async fn authorize(&self) -> S3Result<Visible> {
         let Self { files, key, bucket, headers, uri } = self;
         let request = Request { requester: key.requester().await?, peer: key.peer, headers, uri };
         let rights = Rights::load(&**files, bucket, &request).await?;
@@ -228,7 +234,10 @@ impl Client {
             return Err(s3_error!(NoSuchBucket, "there is no bucket {bucket:?}"));
         }
         let list_versions = Action::named("ListBucketVersions").expect("S3 has that action");
-        Ok(rights.may(list_versions, &resource))
+        Ok(Visible {
+            versions: rights.may(list_versions, &resource),
+            requesters: rights.may(super::action_to_see_requesters(), &resource),
+        })
     }
 }
 
@@ -269,8 +278,11 @@ impl Listener {
         request.limit = PAGE_CHANGES_MAX;
         request.wait = wait;
         let mut page = files.changes(request).await.map_err(|error| from_files(&error))?;
-        let sees_versions = self.client.authorize().await?;
-        if !sees_versions {
+        let visible = self.client.authorize().await?;
+        if !visible.requesters {
+            super::hide_requesters(&mut page.changes);
+        }
+        if !visible.versions {
             super::hide_versions(&mut page.changes);
         }
 

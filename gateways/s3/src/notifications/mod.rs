@@ -6,4 +6,4 @@ mod visible;
 
 pub(crate) use listen::{ListenRoute, Listeners};
 pub use record::{events_body, gap_body};
-pub use visible::hide_versions;
+pub use visible::{action_to_see_requesters, hide_requesters, hide_versions};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hyper::{StatusCode, Uri};
-use onefold_authz::s3::check_key_policy;
+use onefold_authz::s3::Policy;
 use s3s::{S3Error, S3Result};
 
 use crate::access::query;
@@ -130,7 +130,7 @@ impl Parameters {
             let why = format!("a session policy has at most {SESSION_POLICY_BYTES_MAX} bytes");
             return Err(refusal("PackedPolicyTooLarge", why));
         }
-        check_key_policy(policy)
+        Policy::of_session(policy)
             .map_err(|error| refusal("MalformedPolicyDocument", error.to_string()))?;
         Ok(Some(policy))
     }

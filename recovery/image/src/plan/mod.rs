@@ -137,6 +137,7 @@ impl Plan<'_> {
         Box::pin(async move {
             let (mut wanted, mut has) =
                 (records::read(self.source).await?, records::read(self.target).await?);
+            revocations::uphold(&mut wanted, &has);
             let is_own = |key: &[u8]| str::from_utf8(key).is_ok_and(|key| own.contains(key));
             // Not in a restore, which would end the login of the administrator who runs it.
             let is_merged =

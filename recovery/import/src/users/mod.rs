@@ -23,6 +23,8 @@ pub struct Plan {
     pub groups: BTreeMap<String, PlannedGroup>,
     /// By access key.
     pub keys: BTreeMap<String, PlannedKey>,
+    /// The secrets of the access keys that no longer work there, by access key. An earlier import may have brought them.
+    pub ended_keys: BTreeMap<String, String>,
     /// What is left out although it works there, each with the reason.
     pub failures: Vec<String>,
     /// What is left out because it does not work there either, or has no counterpart here.
@@ -110,6 +112,7 @@ impl<'a> Planner<'a> {
                 let warning =
                     format!("the user {name:?} is disabled, and is left out with its keys");
                 self.plan.warnings.push(warning);
+                self.plan.ended_keys.insert(name.clone(), user.secret_key.clone());
                 continue;
             }
             let policy = match self.barred.get(name.as_str()) {
@@ -145,10 +148,14 @@ impl<'a> Planner<'a> {
                 "the access key {access_key:?} is disabled or has expired, and is left out"
             );
             self.plan.warnings.push(warning);
+            self.end_key(access_key, account);
             return Ok(());
         }
         let user = match self.export.users.get(parent) {
-            Some(user) if user.status != "enabled" => return Ok(()),
+            Some(user) if user.status != "enabled" => {
+                self.end_key(access_key, account);
+                return Ok(());
+            }
             Some(_) if self.plan.users.contains_key(parent) => Some(parent.clone()),
             Some(_) => return Err(format!("its user {parent:?} is not imported")),
             None if root_user == Some(parent) => None,
@@ -175,6 +182,7 @@ impl<'a> Planner<'a> {
                 let warning =
                     format!("the access key {access_key:?} may do nothing in S3, and is left out");
                 self.plan.warnings.push(warning);
+                self.end_key(access_key, account);
                 return Ok(());
             }
             policy => policy.flatten(),
@@ -182,6 +190,10 @@ impl<'a> Planner<'a> {
         let key = PlannedKey { user, secret_key: account.secret_key.clone(), policy };
         self.plan.keys.insert(access_key.to_owned(), key);
         Ok(())
+    }
+
+    fn end_key(&mut self, access_key: &str, account: &ServiceAccount) {
+        self.plan.ended_keys.insert(access_key.to_owned(), account.secret_key.clone());
     }
 
     /// All policies that are attached to a user or a group, as one.

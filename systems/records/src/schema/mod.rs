@@ -52,7 +52,7 @@ schema! {
 
     // Users
 
-    /// The common prefix of users, groups, providers and removed administrators.
+    /// The common prefix of users, groups, providers, revocations and removed administrators.
     DIRECTORY: Prefix<Custom> = "security/user", Carried;
     /// Users, by name.
     USERS: Prefix<Json> = "security/users/", Carried;
@@ -62,6 +62,10 @@ schema! {
     PROVIDERS: Prefix<Json> = "security/user-providers/", Carried;
     /// Administrators who were removed or given another role, each with the number of that user's record.
     REMOVED_ADMINS: Prefix<Json> = "security/user-removed/", Carried;
+    /// What was taken away. A load adds to these, and removes none.
+    REVOCATIONS: Prefix<Json> = "security/user-revocations/", Carried;
+    /// When each access key was last used, in seconds since 1970.
+    KEY_USES: Prefix<Text> = "security/key-use/", Stays;
     /// The logins that were issued.
     LOGINS: Prefix<Json> = "security/logins/", Stays;
     /// Tokens that let a node or a login in, and their claims.

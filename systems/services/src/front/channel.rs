@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::Limits;
 use super::route::Route;
-use crate::UpstreamError;
+use crate::upstream::{RequestId, UpstreamError};
 
 /// What an exchange brings.
 pub(super) type Answer = Result<Vec<(u64, Reply)>, UpstreamError>;
@@ -60,6 +60,11 @@ impl Channel {
             _ => {}
         }
         self.message(frame.encode())
+    }
+
+    /// The id of the request that the last reply belongs to.
+    pub(super) fn request_id(&self) -> RequestId {
+        RequestId { channel: self.id, reply: self.received }
     }
 
     /// Whether a process may be sent more data.

@@ -13,12 +13,15 @@ use futures::future::{BoxFuture, OptionFuture};
 use onefold_pair::{ChannelKind, Frame, Inbound, Reply};
 use onefold_tls::Stream as Socket;
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::channel::{Answer, Channel, persist};
+use super::framing::{Framing, Stop};
+use super::hosts::is_tls;
 use super::output::Output;
-use super::route::Route;
+use super::route::{Route, Routes};
 use super::{Limits, close_gracefully, set_reset_on_close};
 
 /// Room that a read finds at least.
@@ -45,6 +48,11 @@ struct Connection<'a> {
     exchange: Option<Exchange<'a>>,
     /// From the client, not sent yet.
     input: BytesMut,
+    /// How many bytes at its beginning are known to be for this service.
+    own_bytes: usize,
+    /// On a shared port, unless the program speaks TLS itself.
+    framing: Option<Framing>,
+    routes: &'a watch::Receiver<Routes>,
     upload: Upload,
     /// For the client, not written yet.
     output: Output,
@@ -58,14 +66,17 @@ struct Connection<'a> {
     ending: Option<Result<(), String>>,
 }
 
-/// Serves a client that has sent `first` already, until either side has enough.
+/// Serves a client that has sent `first` already, until either side has enough. A client that goes on with a request for
+/// another service is returned, with that request.
 pub(super) async fn serve(
     route: &Arc<Route>,
+    routes: &watch::Receiver<Routes>,
     mut client: Socket,
     address: SocketAddr,
     first: BytesMut,
     shutdown: &CancellationToken,
-) {
+) -> Option<(Socket, BytesMut)> {
+    let is_shared = matches!(*routes.borrow(), Routes::ByHost(_));
     set_reset_on_close(&client, true);
     client.limit_unsent();
     let mut channel = Channel::new(Arc::clone(route), ChannelKind::Command);
@@ -75,7 +86,10 @@ pub(super) async fn serve(
         route,
         channel,
         exchange: Some(Exchange { answer, is_question: false }),
+        framing: (is_shared && !is_tls(&first)).then(Framing::new),
+        routes,
         input: first,
+        own_bytes: 0,
         upload: Upload::Open,
         output: Output::default(),
         is_flushed: true,
@@ -84,8 +98,15 @@ pub(super) async fn serve(
         ending: None,
     };
     let outcome = connection.relay(&mut client, shutdown).await;
+    let is_leaving = outcome.is_ok() && connection.is_leaving();
     let Connection { channel, exchange, input, output, .. } = connection;
-    drop((exchange, input, output));
+    drop((exchange, output));
+    if is_leaving {
+        set_reset_on_close(&client, false);
+        channel.close_idle();
+        return Some((client, input));
+    }
+    drop(input);
     if let Err(reason) = outcome {
         tracing::debug!(reason, "a client's connection to a service was broken off");
         drop(client);
@@ -94,6 +115,7 @@ pub(super) async fn serve(
         set_reset_on_close(&client, false);
         tokio::join!(close_gracefully(client), channel.close());
     }
+    None
 }
 
 impl Connection<'_> {
@@ -112,6 +134,10 @@ impl Connection<'_> {
             let has_output = self.output.has_remaining() || !self.is_flushed;
             if let Some(ending) = self.ending.take_if(|_| !has_output) {
                 return ending;
+            }
+            self.check_input();
+            if self.is_leaving() && !has_output {
+                return Ok(());
             }
             self.advance();
             let bytes = self.input.len() + self.output.remaining();
@@ -152,16 +178,46 @@ impl Connection<'_> {
         }
     }
 
+    /// Finds out how much of the input is for this service.
+    fn check_input(&mut self) {
+        let Some(framing) = &mut self.framing else {
+            self.own_bytes = self.input.len();
+            return;
+        };
+        let is_own = |host: Option<&[u8]>| {
+            self.routes.borrow().find(host).is_some_and(|found| std::ptr::eq(&*found, self.route))
+        };
+        self.own_bytes += framing.take(&self.input[self.own_bytes..], is_own);
+        // The process answers what it has got, and the client sends the rest on another connection.
+        if framing.stop() == Some(Stop::Refused) && self.upload == Upload::Open {
+            self.upload = Upload::Ending;
+        }
+    }
+
+    /// Whether the client's next request is for another service, and this one has all of its own.
+    fn is_leaving(&self) -> bool {
+        self.framing.as_ref().and_then(Framing::stop) == Some(Stop::OtherHost)
+            && self.own_bytes == 0
+            && !self.input.is_empty()
+            && !self.is_sending()
+            && !self.is_output_complete
+    }
+
+    fn is_sending(&self) -> bool {
+        self.exchange.as_ref().is_some_and(|open| !open.is_question)
+    }
+
     /// Begins the exchange that is due, if any.
     fn advance(&mut self) {
         if self.ending.is_some() {
             // A client may read nothing until it has written all.
             self.input.clear();
+            self.own_bytes = 0;
             return;
         }
-        let is_sending = self.exchange.as_ref().is_some_and(|open| !open.is_question);
         // Every message brings more replies.
-        if is_sending || !self.route.has_room_for(self.output.remaining(), Limits::OUTPUT_BYTES_MAX)
+        if self.is_sending()
+            || !self.route.has_room_for(self.output.remaining(), Limits::OUTPUT_BYTES_MAX)
         {
             return;
         }
@@ -188,8 +244,9 @@ impl Connection<'_> {
     }
 
     fn next_frame(&mut self) -> Option<Frame> {
-        if !self.input.is_empty() {
-            return self.channel.has_credit().then(|| Frame::Data(self.input.split().freeze()));
+        if self.own_bytes > 0 {
+            let data = || self.input.split_to(std::mem::take(&mut self.own_bytes)).freeze();
+            return self.channel.has_credit().then(data).map(Frame::Data);
         }
         if self.upload != Upload::Ending {
             return None;
@@ -213,15 +270,20 @@ impl Connection<'_> {
             let is_new = self.channel.accept(number, &reply).map_err(|error| error.to_string())?;
             match reply {
                 _ if !is_new || self.ending.is_some() => {}
-                Reply::Piece(bytes) => self.output.push(bytes),
+                Reply::Piece(bytes) => {
+                    if let Some(framing) = &mut self.framing {
+                        framing.note_output(&bytes);
+                    }
+                    self.output.push(bytes);
+                }
                 Reply::Complete => {
                     self.is_output_complete = true;
                     self.is_flushed = false;
                 }
                 Reply::End => self.ending = Some(Ok(())),
-                Reply::Failed(reason) | Reply::Interrupted(reason) => {
-                    self.ending = Some(Err(reason))
-                }
+                // The reason may quote a secret, and is in the service's own log.
+                Reply::Failed(_) => self.ending = Some(Err("the program failed".to_owned())),
+                Reply::Interrupted(reason) => self.ending = Some(Err(reason)),
                 _ => {}
             }
         }

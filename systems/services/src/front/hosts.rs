@@ -1,6 +1,7 @@
-//! Finds the host that a client names in its first bytes: a `Host` header, or the server name of TLS.
+//! Finds the host that a client names in its first bytes: that of an HTTP request, or the server name of TLS.
 
 use bytes::BytesMut;
+use hyper::Uri;
 use onefold_tls::Stream as Connection;
 use tokio::io::AsyncReadExt;
 
@@ -19,20 +20,43 @@ enum Named {
 
 /// Reads into `first` until the client has named a host, or will not.
 pub(super) async fn read_host(client: &mut Connection, first: &mut BytesMut) -> Option<Vec<u8>> {
-    while first.len() < Limits::HEAD_BYTES_MAX {
-        first.reserve(4 << 10);
-        client.read_buf(first).await.ok().filter(|count| *count > 0)?;
+    loop {
         match named_in(first) {
             Named::Host(host) => return Some(host),
-            Named::Nothing => return None,
-            Named::NotYet => {}
+            Named::NotYet if first.len() < Limits::HEAD_BYTES_MAX => {}
+            Named::NotYet | Named::Nothing => return None,
         }
+        first.reserve(4 << 10);
+        client.read_buf(first).await.ok().filter(|count| *count > 0)?;
     }
-    None
+}
+
+/// Whether a connection begins with a handshake of TLS.
+pub(super) fn is_tls(first: &[u8]) -> bool {
+    first.first() == Some(&TLS_HANDSHAKE)
+}
+
+/// The host and port of an absolute target.
+pub(super) fn host_of_target(target: &Uri) -> Option<&str> {
+    target.scheme()?;
+    target.authority()?.as_str().rsplit('@').next()
+}
+
+/// The host that a request is for. One with two `Host` headers is for none.
+pub(super) fn host_of_request(request: &httparse::Request<'_, '_>) -> Option<Vec<u8>> {
+    let mut headers =
+        request.headers.iter().filter(|header| header.name.eq_ignore_ascii_case("host"));
+    let header = headers.next();
+    if headers.next().is_some() {
+        return None;
+    }
+    let target = request.path?.parse::<Uri>().ok();
+    let of_target = target.as_ref().and_then(host_of_target).map(str::as_bytes);
+    of_target.or(header.map(|header| header.value)).map(<[u8]>::to_vec)
 }
 
 fn named_in(first: &[u8]) -> Named {
-    if first.first() == Some(&TLS_HANDSHAKE) { server_name(first) } else { host_header(first) }
+    if is_tls(first) { server_name(first) } else { host_header(first) }
 }
 
 fn host_header(first: &[u8]) -> Named {
@@ -40,9 +64,7 @@ fn host_header(first: &[u8]) -> Named {
     let mut request = httparse::Request::new(&mut headers);
     match request.parse(first) {
         Ok(httparse::Status::Complete(_)) => {
-            let host =
-                request.headers.iter().find(|header| header.name.eq_ignore_ascii_case("host"));
-            host.map_or(Named::Nothing, |host| Named::Host(host.value.to_vec()))
+            host_of_request(&request).map_or(Named::Nothing, Named::Host)
         }
         Ok(httparse::Status::Partial) => Named::NotYet,
         Err(_) => Named::Nothing,

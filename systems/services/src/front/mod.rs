@@ -13,6 +13,7 @@
 
 mod channel;
 mod connection;
+mod framing;
 mod hosts;
 mod http;
 mod limits;
@@ -182,15 +183,39 @@ impl Port {
     async fn serve(&self, mut client: Connection, address: SocketAddr, mut admitted: Admitted) {
         let address = SocketAddr::new(address.ip().to_canonical(), address.port());
         let mut first = BytesMut::new();
-        if admitted.route.is_none() {
-            let reading = hosts::read_host(&mut client, &mut first);
-            let reading = timeout(self.front.limits().request_time, reading);
-            let Some(Ok(host)) = self.shutdown.run_until_cancelled(reading).await else { return };
-            let route = self.routes.borrow().find(host.as_deref());
-            drop(admitted);
-            let Some(routed) = self.admit(route) else { return };
-            admitted = routed;
+        loop {
+            if admitted.route.is_none() {
+                let reading = hosts::read_host(&mut client, &mut first);
+                let reading = timeout(self.front.limits().request_time, reading);
+                let Some(Ok(host)) = self.shutdown.run_until_cancelled(reading).await else {
+                    return;
+                };
+                let route = self.routes.borrow().find(host.as_deref());
+                drop(admitted);
+                let Some(routed) = self.admit(route) else { return };
+                admitted = routed;
+            }
+            let is_command = |route: &mut Arc<Route>| route.kind() == Some(ProcessKind::Command);
+            let Some(route) = admitted.route.take_if(is_command) else {
+                return self.serve_messages(client, address, first, &admitted).await;
+            };
+            let serving =
+                connection::serve(&route, &self.routes, client, address, first, &self.shutdown);
+            let Some(Some(left)) = route.closed.run_until_cancelled(Box::pin(serving)).await else {
+                return;
+            };
+            (client, first) = left;
         }
+    }
+
+    /// Serves a client of a handler, of a module with events, or of no service.
+    async fn serve_messages(
+        &self,
+        client: Connection,
+        address: SocketAddr,
+        first: BytesMut,
+        admitted: &Admitted,
+    ) {
         let peer = Peer { address, is_encrypted: client.is_encrypted() };
         // Each protocol is in a box, so that a connection does not carry the room for the others.
         let http = |client, first| {
@@ -201,11 +226,6 @@ impl Port {
         else {
             return http(client, first.freeze()).await;
         };
-        if route.kind() == Some(ProcessKind::Command) {
-            let serving = connection::serve(route, client, address, first, &self.shutdown);
-            route.closed.run_until_cancelled(Box::pin(serving)).await;
-            return;
-        }
         let serving = Box::pin(Stream::new(route, client, first).run(&self.shutdown));
         let ended = route.closed.run_until_cancelled(serving).await;
         if let Some(Ended::Http { client, first, channel }) = ended {

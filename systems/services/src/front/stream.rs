@@ -296,8 +296,8 @@ impl<'a> Stream<'a> {
                     }
                 }
                 // The end follows.
-                Reply::Failed(reason) => {
-                    tracing::debug!(reason, "a program failed at a client's bytes");
+                Reply::Failed(_) => {
+                    tracing::debug!("a program failed at a client's bytes");
                     self.cut_short = Some(CutShort::ProgramFailed);
                 }
                 Reply::End => {

@@ -1,10 +1,9 @@
 //! The cluster as a program sees it while it handles an event.
 
-use std::collections::VecDeque;
 use std::error::Error;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_authz::{Action, Denial, Resource};
@@ -13,10 +12,8 @@ use onefold_files::symlinks::{self, Followed, LinkError};
 use onefold_files::{FilePath, FileSystem, FilesError};
 use onefold_kv::RangeRequest;
 use onefold_pair::{Cause, Environment, Finding, ModuleId, Question};
-use onefold_types::Timestamp;
-use onefold_types::service::ServiceLine;
-use parking_lot::Mutex;
 
+use super::lines::Lines;
 use crate::context::Context;
 use crate::owner;
 use crate::store::Deployment;
@@ -26,37 +23,6 @@ const FIND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Most bytes of a request and of what its event reads: they travel to the backup in one frame.
 const EVENT_BYTES_MAX: usize = 18 << 20;
-
-/// Most lines of a service's log that are kept.
-const LINES_MAX: usize = 2_000;
-
-/// Longest line that is kept whole.
-const LINE_BYTES_MAX: usize = 4 << 10;
-
-/// The last lines of a service's log.
-#[derive(Default)]
-pub(crate) struct Lines {
-    lines: Mutex<VecDeque<ServiceLine>>,
-}
-
-impl Lines {
-    pub(crate) fn get(&self) -> Vec<ServiceLine> {
-        self.lines.lock().iter().cloned().collect()
-    }
-
-    pub(super) fn add(&self, text: &str) {
-        let end = text.floor_char_boundary(LINE_BYTES_MAX);
-        // Only people read this time, so the node's own clock will do.
-        let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let time = Timestamp(since.as_millis() as u64);
-        let line = ServiceLine { time, text: text[..end].to_owned() };
-        let mut lines = self.lines.lock();
-        if lines.len() >= LINES_MAX {
-            lines.pop_front();
-        }
-        lines.push_back(line);
-    }
-}
 
 /// What a primary's program reads.
 pub(super) struct Cluster {

@@ -5,19 +5,22 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use onefold_kv::KvError;
 use onefold_pair::process::Launch;
 use onefold_pair::{
     Backup, BackupOutput, Base, Cause, ChannelId, Epoch, Inbound, Installed, Log, Mark, Message,
     ModuleId, Orders, Position, Primary, ProcessReport, ReplicaId, Service, View,
 };
+use onefold_types::retry::RetryPolicy;
 use onefold_types::service::{ServiceLine, ServiceReport};
+use onefold_types::service_options::ServiceOptions;
 use onefold_types::{NodeId, Timestamp};
 use onefold_worker::{Priority, boxed};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
-use super::environment::Lines;
 use super::halted::Halted;
+use super::lines::Lines;
 use super::output_buffer::{Answer, OutputBuffer, Refusal, Replies};
 use super::provenance::Provenance;
 use super::queue::{ClientMessage, Queue, Task};
@@ -466,6 +469,26 @@ impl Member {
             return None;
         };
         Some((view.epoch, last.ok()?))
+    }
+
+    /// Has the log mask the secrets that the service has now, and those of the options that it is about to get.
+    pub(crate) async fn mask_secrets(&self, next: Option<ServiceOptions>) -> Result<(), KvError> {
+        self.lines.mask(self.context.store.options(&self.deployment).await?);
+        self.lines.mask(next.unwrap_or_default());
+        Ok(())
+    }
+
+    /// The same for a replica that begins to lead, which does not wait for it.
+    pub(super) fn learn_secrets(self: &Arc<Self>) {
+        let member = Arc::clone(self);
+        let learning = async move {
+            let mut backoff = RetryPolicy::BACKGROUND.backoff();
+            while let Some(Err(error)) = member.unless_ended(member.mask_secrets(None)).await {
+                tracing::debug!(service = member.deployment.name, "reading its options: {error}");
+                tokio::time::sleep(backoff.next_pause()).await;
+            }
+        };
+        self.context.runtime.spawn(onefold_worker::boxed(learning));
     }
 
     /// The last lines of the service's log.

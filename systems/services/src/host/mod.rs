@@ -14,6 +14,7 @@ mod effect;
 mod envelope;
 mod environment;
 mod halted;
+mod lines;
 mod member;
 mod orders;
 mod output_buffer;

@@ -6,7 +6,9 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use onefold_pair::{Cause, ChannelId, Delivery, DivergenceError, Inbound, Position, Service, View};
+use onefold_pair::{
+    Cause, ChannelId, Delivery, DivergenceError, Inbound, Position, Reply, Service, View,
+};
 use tokio::sync::oneshot;
 
 use super::calls::Calls;
@@ -15,6 +17,7 @@ use super::member::{Member, MemberEnd, Role, SupervisorRequest};
 use super::output_buffer::{Refusal, Waiter};
 use super::queue::{ClientMessage, Next, Task};
 use crate::modules::ModuleLoader;
+use crate::upstream::RequestId;
 use crate::upstream::UpstreamError;
 
 /// Entries after which a checkpoint is taken: what has to be repeated after a fault.
@@ -88,6 +91,9 @@ impl Runner {
     pub(super) fn run(mut self, first_entry: Option<Cause>) {
         self.count();
         self.count_memory();
+        if self.member.leads() {
+            self.learn_secrets();
+        }
         if let Some(cause) = first_entry
             && let Err(error) = self.append_entry(cause)
         {
@@ -371,6 +377,7 @@ impl Runner {
             };
         });
         self.member.unwritten.notify_one();
+        self.learn_secrets();
         let service = &self.member.deployment.name;
         tracing::info!(service, epoch = %view.epoch, "this node serves the service now");
         if view.backup.is_none() {
@@ -381,6 +388,13 @@ impl Runner {
             self.append_entry(Cause::TakeOver)?;
         }
         self.flush()
+    }
+
+    /// Only a process has secrets.
+    fn learn_secrets(&self) {
+        if self.service.process_kind().is_some() {
+            self.member.learn_secrets();
+        }
     }
 
     fn upgrade(
@@ -413,6 +427,12 @@ impl Runner {
         let step =
             self.service.run(cause, self.member.context.wall_ms(), &mut self.environment, since)?;
         member.provenance.lock().note(self.service.module(), self.service.orders());
+        for &(channel, sequence, ref reply) in &step.replies {
+            if let Reply::Failed(reason) = reply {
+                let request = RequestId { channel, reply: sequence };
+                member.lines.add(&format!("request {request} has failed: {reason}"));
+            }
+        }
         self.last_fault =
             step.fault.map(|fault| format!("the program could not handle an event: {fault}"));
         if let Some(line) = &self.last_fault {

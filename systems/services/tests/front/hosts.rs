@@ -65,3 +65,29 @@ async fn a_command_gets_the_whole_connection_until_it_is_removed() {
     chat.close();
     client.rest().await.unwrap_err();
 }
+
+#[tokio::test]
+async fn a_reused_connection_leaves_a_command_for_the_next_host() {
+    let port = shared_port().await.port;
+    let mut client = Client::new(port.connect().await);
+    let sent = ["GET / HTTP/1.1\r\n", "Host: chat.test\r\n", "\r\n"];
+    client.send(sent.concat()).await;
+    assert!(client.line().await.starts_with("hello"));
+    for line in sent {
+        assert_eq!(client.line().await, line);
+    }
+    // The command would send this request back.
+    assert_eq!(get(&mut client, "shop.test", "/sized").await.body, "abcd");
+}
+
+#[tokio::test]
+async fn an_absolute_target_names_the_service_and_two_hosts_name_none() {
+    let port = shared_port().await.port;
+    let mut client = Client::new(port.connect().await);
+    assert_eq!(get(&mut client, "chat.test", "http://shop.test/sized").await.body, "abcd");
+    for first in ["chat.test", "bank.test"] {
+        let mut client = Client::new(port.connect().await);
+        let two = format!("{first}\r\nHost: shop.test");
+        assert_eq!(get(&mut client, &two, "/sum").await.status, 400);
+    }
+}

@@ -131,8 +131,8 @@ async fn what_a_program_does_wrong_is_said_in_one_line_and_the_connection_goes_o
     let (_, port) = service().await;
     let mut client = Client::new(port.connect().await);
     let answer = client.request("POST /fail", "").await;
-    let line = "the service failed at this request: it divided by zero at line 7\n";
-    assert_eq!((answer.status, answer.body.as_str()), (500, line));
+    assert!(answer.status == 500 && answer.body.contains("under the id"), "{answer:?}");
+    assert!(!answer.body.contains("divided by zero"), "the reason is for the log alone");
     let answer = client.request("GET /garbage", "").await;
     assert_eq!(answer.status, 502);
     assert!(
@@ -154,6 +154,9 @@ async fn a_request_with_a_key_is_done_once_on_whatever_connection() {
         assert_eq!(answer.body, "5");
     }
     assert!(!mock.messages()[0].windows(3).any(|it| it == b"one"), "it is not logged twice");
+    let mut other = Client::new(port.connect().await);
+    let head = "POST /add HTTP/1.1\r\nIdempotency-Key: one\r\nAuthorization: other\r\nx:";
+    assert_eq!(other.request(head, "5").await.status, 422);
     for key in [String::new(), "a".repeat(256), "a\r\nidempotency-key: b".to_owned()] {
         let mut client = Client::new(port.connect().await);
         client.send(format!("GET /sum HTTP/1.1\r\nidempotency-key: {key}\r\n\r\n")).await;

@@ -1,4 +1,6 @@
-//! Access that is given, and taken away while a node may be out of reach.
+//! Access that is given, and taken away while a node may be out of reach. Its names are then given out again.
+
+use rand::RngExt;
 
 use super::faults::Fault;
 use crate::access::SECRET_KEY;
@@ -12,13 +14,18 @@ pub(super) async fn revoke(run: &mut Run) -> anyhow::Result<()> {
         // The node may remember the key afterwards.
         drop(node.read_by_s3(&key, BUCKETS[0], "probe").await);
     }
-    let mut removals = vec![format!("s3 key remove {key}")];
+    let namesake = format!("s3 key create --access-key {key} --secret-key another-secret");
+    let mut removals =
+        vec![if run.random.random() { format!("s3 key remove {key}") } else { namesake.clone() }];
+    let mut namesakes = vec![namesake];
     run.revoked.push(Revoked::AccessKey(key));
     if run.site.plan.has_tls {
         let user = run.new_name("user");
         let token = run.must(&format!("user add {user} --role reader")).await?;
         run.must(&format!("login --login {user}.pem --token {}", token.trim())).await?;
-        removals.push(format!("user remove {user}"));
+        let verb = if run.random.random() { "remove" } else { "revoke-login --all" };
+        removals.push(format!("user {verb} {user}"));
+        namesakes.push(format!("user add {user} --role reader"));
         run.revoked.push(Revoked::Login(format!("{user}.pem")));
     }
 
@@ -37,6 +44,11 @@ pub(super) async fn revoke(run: &mut Run) -> anyhow::Result<()> {
     for line in failed {
         // It fails if the first attempt has worked after all.
         run.ask(&line).await?;
+    }
+    for line in namesakes {
+        if run.random.random() {
+            run.ask(&line).await?;
+        }
     }
     Ok(())
 }

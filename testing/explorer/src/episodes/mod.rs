@@ -63,6 +63,8 @@ pub enum Episode {
     TakeOver,
     /// A node's files of chunks are damaged or deleted
     DamageChunks,
+    /// Every copy of a chunk is damaged
+    Rot,
     /// Every copy of a chunk is damaged, and a backup is made beside that
     LoseChunk,
     /// A part of a data directory is damaged or deleted
@@ -93,7 +95,7 @@ pub enum Episode {
     Promote,
     /// A standby follows, its primary is rolled back, and the standby is promoted
     FallBack,
-    /// An access key and a user are removed while a node is away
+    /// An access key and a user are revoked while a node is away, and others get their names
     Revoke,
 }
 
@@ -144,6 +146,7 @@ impl Episode {
             | Self::Configure
             | Self::Undelete
             | Self::Notify
+            | Self::Rot
             | Self::LoseChunk
             | Self::DamageBackup
             | Self::Retain
@@ -156,7 +159,12 @@ impl Episode {
     pub(crate) fn bears_outages(self) -> bool {
         !matches!(
             self,
-            Self::Backup | Self::DamageBackup | Self::LoseChunk | Self::Undelete | Self::Revoke
+            Self::Backup
+                | Self::DamageBackup
+                | Self::Rot
+                | Self::LoseChunk
+                | Self::Undelete
+                | Self::Revoke
         )
     }
 
@@ -183,6 +191,7 @@ impl Episode {
             Self::SwapDisk => disks::swap(run).await,
             Self::TakeOver => disks::take_over(run).await,
             Self::DamageChunks => damage::chunks(run).await,
+            Self::Rot => damage::every_copy_of_a_chunk(run).await,
             Self::LoseChunk => backups::beside_lost_chunk(run).await,
             Self::DamageDirectory => damage::data_directory(run).await,
             Self::RollBackMinority => rollbacks::minority(run).await,

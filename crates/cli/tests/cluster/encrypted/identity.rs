@@ -28,6 +28,11 @@ fn people_have_access_while_their_provider_vouches_for_them() {
 }
 
 #[test]
+fn what_was_revoked_stays_so_and_any_name_is_text() {
+    run_script("revocation.py");
+}
+
+#[test]
 #[ignore = "needs kube-apiserver on the PATH; docs/testing.md"]
 fn a_pod_gets_a_key_for_its_service_account() {
     run_script("service_accounts.py");

@@ -13,6 +13,7 @@ mod programs;
 mod revocation;
 mod rights;
 mod sandbox;
+mod secrets;
 pub mod site;
 mod tenant_services;
 mod transfers;

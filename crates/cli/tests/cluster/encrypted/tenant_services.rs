@@ -138,11 +138,12 @@ fn a_program_gets_its_options_shows_no_secret_and_loses_memory_only_with_consent
     site.must(&format!("{ANN} restart ann-a --no-arguments"));
     assert_eq!(answer(), "ann-a | A=007;KEY=sesame; | start 3, request 1");
 
+    site.must(&format!("KEY=barley {ANN} restart ann-a --lose-memory --secret KEY"));
     site.until("grep 'secret KEY' n1/audit/changes.jsonl");
     let shown = site.must(&format!(
         "{ANN} status ann-a --output json; {ANN} logs ann-a; cat n1.log n1/audit/*; tar xzOf bundle.tar.gz"
     ));
-    assert!(!shown.contains("sesame"), "{shown}");
+    assert!(!shown.contains("sesame") && !shown.contains("barley"), "{shown}");
 
     site.must(&format!("{ANN} upgrade ann-a {COUNTER} --lose-memory --unset A --unset KEY"));
     site.refuses(&format!("{ANN} upgrade ann-a settings.wasm"), "loses all its state");

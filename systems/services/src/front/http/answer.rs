@@ -12,6 +12,7 @@ use onefold_types::share::{Share, Taken};
 
 use super::refusal::Refusal;
 use crate::front::Limits;
+use crate::front::channel::Channel;
 
 /// The body of a response: whole, or streamed.
 pub(super) type Body = Either<Full<Bytes>, UnsyncBoxBody<Bytes, Refusal>>;
@@ -20,14 +21,16 @@ pub(super) type Body = Either<Full<Bytes>, UnsyncBoxBody<Bytes, Refusal>>;
 static OWN: [HeaderName; 5] =
     [TE, TRAILER, UPGRADE, CONTENT_LENGTH, HeaderName::from_static("keep-alive")];
 
-/// Makes a response of a request's only reply, which is held among the bytes of `share` until it is written.
+/// Makes a response of a request's only reply, which is held among the service's bytes until it is written.
 pub(super) fn whole(
     reply: Reply,
     is_to_head: bool,
-    share: &Share,
+    channel: &Channel,
 ) -> Result<Response<Body>, Refusal> {
-    let Reply::Bytes(answer) = reply else { return Err(Refusal::of_reply(reply)) };
-    match parse(answer, is_to_head, share) {
+    let Reply::Bytes(answer) = reply else {
+        return Err(Refusal::of_reply(reply, channel.request_id()));
+    };
+    match parse(answer, is_to_head, &channel.route.bytes) {
         Ok(response) => Ok(response.map(Either::Left)),
         Err(problem) => Err(Refusal::of_program(StatusCode::BAD_GATEWAY, malformed(&problem))),
     }

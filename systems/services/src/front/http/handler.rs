@@ -40,9 +40,10 @@ pub(super) async fn ask(
     let route = Arc::clone(&channel.route);
     let is_to_head = request.is_head;
     let text = request.text(&route).await?;
+    let key = request.key(&text, &route).await;
     let upload = request.body.take();
     let frame = if upload.is_some() { Frame::Head(text) } else { Frame::Request(text) };
-    let message = Inbound { key: request.key.take(), ..channel.frame(&frame) };
+    let message = Inbound { key, ..channel.frame(&frame) };
     drop(frame);
     let asked_at = Instant::now();
     let wait = route.limits().answer_time.min(Limits::QUESTION_WAIT);
@@ -52,7 +53,7 @@ pub(super) async fn ask(
     exchange.accept(replies.inspect_err(|error| route.learn_from(error))?)?;
     match exchange.next(asked_at).await? {
         Reply::Head(head) => exchange.stream(&head, is_to_head).await,
-        reply => answer::whole(reply, is_to_head, &route.bytes),
+        reply => answer::whole(reply, is_to_head, &exchange.channel),
     }
 }
 
@@ -92,7 +93,7 @@ impl Exchange {
         match self.next(Instant::now()).await? {
             Reply::Piece(piece) => Ok(Some(piece)),
             Reply::Complete => Ok(None),
-            reply => Err(Refusal::of_reply(reply)),
+            reply => Err(Refusal::of_reply(reply, self.channel.request_id())),
         }
     }
 

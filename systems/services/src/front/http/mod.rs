@@ -2,6 +2,7 @@
 
 mod answer;
 mod handler;
+mod idempotency;
 mod refusal;
 mod request;
 mod session;

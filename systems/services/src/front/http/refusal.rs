@@ -7,10 +7,10 @@ use bytes::Bytes;
 use http_body_util::{Either, Full};
 use hyper::header::{CONNECTION, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use hyper::{Response, StatusCode};
-use onefold_pair::{KEYS_EXHAUSTED, Reply};
+use onefold_pair::{KEY_REUSED, KEYS_EXHAUSTED, Reply};
 
 use super::answer::Body;
-use crate::UpstreamError;
+use crate::upstream::{RequestId, UpstreamError};
 
 /// A line that says what is wrong.
 #[derive(Debug, thiserror::Error)]
@@ -34,13 +34,19 @@ impl Refusal {
     }
 
     /// For a reply that is not the answer.
-    pub(super) fn of_reply(reply: Reply) -> Self {
+    pub(super) fn of_reply(reply: Reply, request: RequestId) -> Self {
         match reply {
             Reply::Failed(reason) if reason == KEYS_EXHAUSTED => {
                 Self::new(StatusCode::SERVICE_UNAVAILABLE, reason)
             }
-            Reply::Failed(reason) => {
-                let reason = format!("the service failed at this request: {reason}");
+            Reply::Failed(reason) if reason == KEY_REUSED => {
+                Self::new(StatusCode::UNPROCESSABLE_ENTITY, reason)
+            }
+            // The reason may quote the program, and so its secrets and the data of other clients.
+            Reply::Failed(_) => {
+                let reason = format!(
+                    "the service failed at this request; its log says why, under the id {request}"
+                );
                 Self::of_program(StatusCode::INTERNAL_SERVER_ERROR, reason)
             }
             Reply::Interrupted(reason) => {

@@ -5,20 +5,17 @@ use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
 use hyper::header::{
-    CONNECTION, EXPECT, HeaderMap, HeaderName, PROXY_AUTHORIZATION, TE, TRAILER, TRANSFER_ENCODING,
-    UPGRADE,
+    CONNECTION, EXPECT, HeaderName, PROXY_AUTHORIZATION, TE, TRAILER, TRANSFER_ENCODING, UPGRADE,
 };
 use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode, Version};
 use onefold_pair::ChannelKind;
-use onefold_pair::limits::KEY_BYTES_MAX;
 use onefold_types::share::{Share, Taken};
 use tokio::time::timeout;
 
+use super::idempotency::{IDEMPOTENCY_KEY, IdempotencyKey};
 use super::refusal::Refusal;
 use crate::front::{Limits, Peer, Route};
-
-const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 
 /// Room for the headers that name a client.
 const FORWARDED_BYTES_MAX: usize = 192;
@@ -40,7 +37,8 @@ static NOT_PASSED_ON: [HeaderName; 10] = [
 /// A request for the service, of which the head is there.
 pub(super) struct PendingRequest {
     /// What makes it the same as an earlier one.
-    pub(super) key: Option<Bytes>,
+    key: Option<Box<IdempotencyKey>>,
+    head_bytes: usize,
     pub(super) kind: ChannelKind,
     pub(super) is_head: bool,
     text: BytesMut,
@@ -59,7 +57,7 @@ impl PendingRequest {
     ) -> Result<Self, Refusal> {
         let (head, body) = request.into_parts();
         let limits = route.limits();
-        let key = key(&head.headers)?;
+        let key = IdempotencyKey::of(&head)?.map(Box::new);
         let is_for_handler = route.kind().is_some();
         let mut length = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
         if is_for_handler {
@@ -72,6 +70,7 @@ impl PendingRequest {
         write_head(&head, is_for_handler.then_some(peer), &mut text)?;
         Ok(Self {
             key,
+            head_bytes: text.len(),
             kind: if is_for_handler { ChannelKind::Handler } else { ChannelKind::Requests },
             is_head: head.method == Method::HEAD,
             text,
@@ -89,6 +88,15 @@ impl PendingRequest {
             Box::pin(self.gather(length, route)).await?;
         }
         Ok(self.text.split().freeze())
+    }
+
+    /// The key that goes to the service with the request's [text](Self::text).
+    pub(super) async fn key(&mut self, text: &[u8], route: &Route) -> Option<Bytes> {
+        let key = self.key.take()?;
+        if !route.upstream.takes_fingerprints().await {
+            return Some(key.given());
+        }
+        Some(key.with_fingerprint(self.body.is_none().then(|| &text[self.head_bytes..])))
     }
 
     async fn gather(&mut self, length: Option<u64>, route: &Route) -> Result<(), Refusal> {
@@ -159,16 +167,6 @@ fn too_large(limits: &Limits) -> Refusal {
     let bytes = limits.body_bytes_max;
     let reason = format!("the request's body is larger than {bytes} bytes; send it in parts");
     Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, reason)
-}
-
-fn key(headers: &HeaderMap) -> Result<Option<Bytes>, Refusal> {
-    let mut keys = headers.get_all(&IDEMPOTENCY_KEY).iter();
-    let Some(key) = keys.next() else { return Ok(None) };
-    if key.is_empty() || key.len() > KEY_BYTES_MAX || keys.next().is_some() {
-        let reason = format!("a request has one Idempotency-Key, of 1 to {KEY_BYTES_MAX} bytes");
-        return Err(Refusal::new(StatusCode::BAD_REQUEST, reason));
-    }
-    Ok(Some(Bytes::copy_from_slice(key.as_bytes())))
 }
 
 fn head_bytes_max(head: &Parts) -> usize {

@@ -18,6 +18,7 @@ use super::refusal::Refusal;
 use super::request::PendingRequest;
 use crate::UpstreamError;
 use crate::front::channel::Channel;
+use crate::front::hosts::host_of_target;
 use crate::front::{Limits, Peer, Protocol, Route, Routes};
 
 /// The requests of one connection, and their answers.
@@ -68,7 +69,11 @@ impl Session {
         }
     }
 
-    fn route(&self, request: Request<Incoming>) -> Result<(Arc<Route>, PendingRequest), Refusal> {
+    fn route(
+        &self,
+        mut request: Request<Incoming>,
+    ) -> Result<(Arc<Route>, PendingRequest), Refusal> {
+        settle_host(&mut request)?;
         let host = request.headers().get(HOST).map(HeaderValue::as_bytes);
         let Some(route) = self.routes.borrow().find(host) else {
             let reason = "no service on this port has that host name; check the Host header";
@@ -131,6 +136,20 @@ impl Session {
     }
 }
 
+/// Leaves a request with at most one `Host`, which an absolute target overrules (RFC 9112, sections 3.2 and 3.2.2).
+/// So a proxy, the front and the program agree on whom it is for.
+fn settle_host(request: &mut Request<Incoming>) -> Result<(), Refusal> {
+    if request.headers().get_all(HOST).iter().nth(1).is_some() {
+        return Err(Refusal::new(StatusCode::BAD_REQUEST, "a request has one Host header"));
+    }
+    if let Some(host) =
+        host_of_target(request.uri()).and_then(|host| HeaderValue::from_str(host).ok())
+    {
+        request.headers_mut().insert(HOST, host);
+    }
+    Ok(())
+}
+
 /// Asks a program that is written for events: one message, and one reply.
 async fn ask_as_event(
     channel: &mut Channel,
@@ -139,14 +158,15 @@ async fn ask_as_event(
     let text = request.text(&channel.route).await?;
     let answer_time = channel.route.limits().answer_time;
     let until = Instant::now() + answer_time;
-    let message = Inbound { key: request.key.take(), ..channel.message(text) };
+    let key = request.key(&text, &channel.route).await;
+    let message = Inbound { key, ..channel.message(text) };
     let wait = answer_time.min(Limits::QUESTION_WAIT);
     let replies = channel.route.upstream.exchange(message, wait).await;
     let mut replies = replies.inspect_err(|error| channel.route.learn_from(error))?;
     loop {
         for (number, reply) in replies {
             if channel.accept(number, &reply)? {
-                return answer::whole(reply, request.is_head, &channel.route.bytes);
+                return answer::whole(reply, request.is_head, channel);
             }
         }
         // The program took it and answers later.

@@ -29,6 +29,10 @@ class Provider(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Handler)
         self.issuer = f"http://127.0.0.1:{self.server_port}"
         self.is_down = False
+        # Statuses of a proxy, with which the next requests for tokens fail.
+        self.failures = []
+        # What the UserInfo endpoint says, if it answers.
+        self.user_info = None
         # By code: what the client has asked for, and the claims of who has signed in.
         self.grants = {}
         self.rotate()
@@ -82,7 +86,7 @@ class Provider(ThreadingHTTPServer):
         if claims is False:
             return 400, {"error": "access_denied"}
         return 200, {
-            "access_token": "unused",
+            "access_token": "access",
             "token_type": "Bearer",
             "id_token": self.token(**claims),
         }
@@ -107,11 +111,16 @@ class Handler(BaseHTTPRequestHandler):
             "authorization_endpoint": f"{issuer}/authorize",
             "token_endpoint": f"{issuer}/token",
             "device_authorization_endpoint": f"{issuer}/device",
+            "userinfo_endpoint": f"{issuer}/userinfo",
+            # It holds this client to the first.
+            "token_endpoint_auth_methods_supported": ["client_secret_basic", "client_secret_post"],
         }
         pages = {
             "/.well-known/openid-configuration": endpoints,
             "/keys": {"keys": [self.server.key]},
         }
+        if self.server.user_info and self.headers["authorization"] == "Bearer access":
+            pages["/userinfo"] = self.server.user_info
         self.answer(200 if self.path in pages else 404, pages.get(self.path))
 
     def do_POST(self):
@@ -121,6 +130,8 @@ class Handler(BaseHTTPRequestHandler):
         ).decode()
         if [unquote_plus(part) for part in shown.split(":")] != [CLIENT, SECRET]:
             return self.answer(401, {"error": "invalid_client"})
+        if self.path == "/token" and self.server.failures:
+            return self.answer(self.server.failures.pop(), "busy")
         if self.path == "/token":
             return self.answer(*self.server.redeem(form))
         code = secrets.token_hex()
@@ -129,6 +140,7 @@ class Handler(BaseHTTPRequestHandler):
         prompt = {
             "user_code": "ABCD-EFGH",
             "verification_uri": page,
+            "verification_url": page,
             "verification_uri_complete": f"{page}?code={code}",
         }
         return self.answer(200, {"device_code": code, "expires_in": 600, "interval": 1, **prompt})
