@@ -204,7 +204,7 @@ async fn keys_come_along_to_a_standby_and_with_what_is_restored() {
     run(
         &primary,
         "for verb in disable remove; do onefold s3 kms $verb ledger; done
-         onefold backup restore saved --path /data --to again 2>&1 | grep 'add --restore-key ledger'
+         refused 'add --restore-key ledger' onefold backup restore saved --path /data --to again
          onefold backup restore saved --path /data --to again --restore-key ledger; onefold fs cat /again/a | cmp - large
          onefold fs put large /again/b",
     );

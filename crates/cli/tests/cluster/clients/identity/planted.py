@@ -98,6 +98,9 @@ for command in [*listings, "backup schedule show", "status --workers", "doctor"]
     ask(command)
     ask(f"{command} --output json")
     assert "Usage:" not in shown[command], shown[command]
+# Administrators alone can list the webhooks, and are shown the URLs that they gave.
+for command in ["s3 webhook list", "s3 webhook list --output json"]:
+    shown[command] = shown[command].replace(f"/{MARK}-path?key={MARK}", "")
 ask("doctor --bundle bundle.tar.gz")
 with tarfile.open("bundle.tar.gz") as bundle:
     for member in filter(tarfile.TarInfo.isfile, bundle):
