@@ -37,6 +37,8 @@ methods! {
     355 pub ChangeRights "rights.change" (Holder, RightsChange) => (), Administer on Cluster;
     /// Users and groups with what they have, a page of those after the given one.
     356 pub ListRights "rights.list" Option<Holder> => Vec<HolderInfo>, Read on User;
+    /// Says what an import has to know of a name before it gives it rights.
+    874 pub MatchHolder "rights.match" Holder => HolderMatch, Administer on Cluster;
     /// Removes a group; says whether there was one.
     357 pub RemoveGroup "group.remove" String => bool, Administer on Cluster;
     /// Creates an access key that may do what its user may.
@@ -57,6 +59,18 @@ pub enum Holder {
     User(String),
     /// A group, and so each of its members.
     Group(String),
+}
+
+/// What a cluster knows of the name of a user or a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum HolderMatch {
+    /// Nothing was ever taken from it.
+    Untouched,
+    /// It was removed, or has lost a policy or a member.
+    Revoked,
+    /// It is that of a person who signs in at an identity provider.
+    Federated,
 }
 
 /// What can be changed about a holder. Each may be done twice.

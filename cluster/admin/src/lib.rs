@@ -36,8 +36,9 @@ pub mod words;
 
 pub use access::{
     AddUser, ChangeRights, Claim, Claimant, CreateUserKey, GrantNetwork, Holder, HolderInfo,
-    InviteNode, ListNetworkGrants, ListRights, ListUsers, Redeem, RemoveGroup, RemoveUser,
-    RevokeNetwork, RightsChange, TOKEN_LIFETIME_MAX, User, redeem, redeem_in,
+    HolderMatch, InviteNode, ListNetworkGrants, ListRights, ListUsers, MatchHolder, Redeem,
+    RemoveGroup, RemoveUser, RevokeNetwork, RightsChange, TOKEN_LIFETIME_MAX, User, redeem,
+    redeem_in,
 };
 pub use accounts::{
     AccountLimit, AccountLimitChanges, AccountLimits, AccountQuota, AccountUsage, GetAccountUsage,

@@ -89,6 +89,8 @@ pub struct Identity {
 pub struct AccessKey {
     /// Its secret.
     pub secret_key: String,
+    /// What tells it from an earlier key with the same name and secret.
+    pub number: u64,
     /// Whether it works only from the node's own machine.
     pub loopback_only: bool,
     /// Who shows it.
@@ -108,8 +110,14 @@ pub(crate) enum Who {
         #[serde(default)]
         generation: u32,
     },
-    /// With a digest of its secret: a key of the same name is another one.
-    Key { name: String, digest: String },
+    /// With a digest of its secret, and its number: a key of the same name is another one.
+    Key {
+        name: String,
+        digest: String,
+        /// None from a node of release 0.4.0.
+        #[serde(default)]
+        number: Option<u64>,
+    },
 }
 
 impl From<Subject> for Who {
@@ -206,11 +214,13 @@ impl ApiRequest {
                 .backend
                 .authenticator
                 .user(&Subject { name: name.clone(), role, user: number, login, generation }),
-            Who::Key { name, digest } => {
+            Who::Key { name, digest, number } => {
                 let is_near = self.client.ip().to_canonical().is_loopback();
                 let key = self.backend.authenticator.access_key(name).await?;
                 key.filter(|it| {
-                    seal.digest(&it.secret_key) == *digest && (is_near || !it.loopback_only)
+                    seal.digest(&it.secret_key) == *digest
+                        && number.is_none_or(|number| number == it.number)
+                        && (is_near || !it.loopback_only)
                 })
                 .map(|it| it.identity)
             }
@@ -232,10 +242,16 @@ impl ApiRequest {
                 self.backend.authenticator.redeem(&code).await?.map(Who::from),
                 "the link was used already, or has expired; `onefold console` prints a new one",
             ),
-            Shown::Key { access_key, secret_key } => (
-                Some(Who::Key { name: access_key, digest: seal.digest(&secret_key) }),
-                "the access key or its secret is wrong, or the key works only on the node's own machine",
-            ),
+            Shown::Key { access_key, secret_key } => {
+                let key = self.backend.authenticator.access_key(&access_key).await?;
+                let digest = seal.digest(&secret_key);
+                let who =
+                    key.map(|key| Who::Key { name: access_key, digest, number: Some(key.number) });
+                (
+                    who,
+                    "the access key or its secret is wrong, or the key works only on the node's own machine",
+                )
+            }
             Shown::Provider { ticket, query } => {
                 let finished = self.backend.authenticator.finish_sign_in(&ticket, &query).await;
                 if let Err(error) = &finished {

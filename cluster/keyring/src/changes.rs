@@ -112,7 +112,8 @@ impl NodeKeyring {
             )));
         }
         let removal = Operation::DeleteRange(DeleteRangeRequest::prefix(prefix_of(name)));
-        let revoked = vec![Revoked::NamedKey { name: name.to_owned() }];
+        let versions = key.versions.keys().cloned().collect();
+        let revoked = vec![Revoked::NamedKey { name: name.to_owned(), versions }];
         let revocation = Revocation { at_s: self.member.time().latest().get() / 1000, revoked };
         let record = schema::REVOCATIONS.of().record(revocation.record_name(rand::random()));
         self.change(name, &key, vec![removal, record.put(&revocation)]).await

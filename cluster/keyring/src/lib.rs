@@ -25,5 +25,5 @@ mod records;
 mod vault;
 
 pub use keyring::{KeyringMetrics, NodeKeyring};
-pub use records::{current_version, key_record, version_record};
+pub use records::{current_version, disabled, key_record, version_record};
 pub use vault::{VaultClient, VaultConfig};

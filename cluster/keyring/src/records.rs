@@ -42,6 +42,12 @@ pub fn current_version(record: &[u8]) -> Option<String> {
     tagged::decode::<KeyRecord>(record).ok().map(|key| key.current)
 }
 
+/// The record of a key as `onefold s3 kms disable` would leave it; nothing if the record cannot be read.
+pub fn disabled(record: &[u8]) -> Option<Vec<u8>> {
+    let key = tagged::decode::<KeyRecord>(record).ok()?;
+    Some(tagged::encode(&KeyRecord { is_disabled: true, ..key }).to_vec())
+}
+
 /// What all records of a key begin with.
 pub(crate) fn prefix_of(name: &str) -> String {
     format!("{PREFIX}{name}/")

@@ -23,7 +23,7 @@ use tokio::time::{sleep, timeout};
 const VAULT_TIMEOUT: Duration = Duration::from_secs(3);
 const REDIRECTS_MAX: usize = 3;
 /// Attempts after the first, while Vault answers that it is behind or busy.
-const RETRIES_MAX: usize = 4;
+const RETRIES_MAX: usize = 5;
 const RETRY_POLICY: RetryPolicy =
     RetryPolicy::doubling(Duration::from_millis(100), Duration::from_secs(1));
 const ANSWER_BYTES_MAX: usize = 64 << 10;

@@ -292,7 +292,7 @@ impl Reporter {
 
     async fn services(&self) -> (Vec<ServiceInfo>, AllServiceDetails) {
         match &self.local.services {
-            Some(services) => services.list_with_details().await,
+            Some(services) => services.report().await,
             None => Default::default(),
         }
     }

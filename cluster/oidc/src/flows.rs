@@ -239,6 +239,10 @@ impl Client {
         if nonce.is_some() && claims.text("nonce") != nonce {
             return Err(TokenError::Nonce.into());
         }
+        // OpenID Connect Core, section 3.1.3.7.
+        if claims.text("azp").is_some_and(|party| party != client_id) {
+            return Err(TokenError::Audience(client_id.to_owned()).into());
+        }
         let is_complete = claims.get(user_claim).is_some() && claims.get(groups_claim).is_some();
         let Some(access_token) = tokens.access_token.filter(|_| !is_complete) else {
             return Ok(claims);
@@ -252,7 +256,7 @@ impl Client {
         Ok(claims)
     }
 
-    /// Nothing if the provider has no such endpoint for this client (OpenID Connect Core, section 5.3).
+    /// Nothing if the provider has no such endpoint (OpenID Connect Core, section 5.3).
     async fn user_info(&self, access_token: &str) -> Result<Option<Map<String, Value>>, OidcError> {
         let published = self.published().await?;
         let Some(url) = &published.metadata.userinfo_endpoint else { return Ok(None) };
@@ -261,10 +265,10 @@ impl Client {
             self.http().await.map_err(unreachable)?.get(secure_url(url).map_err(unreachable)?);
         let (status, body) =
             http::send(request.bearer_auth(access_token)).await.map_err(unreachable)?;
-        if status.is_server_error() || http::is_busy(status) {
-            return Err(unreachable(format!("{url} answers {status}")));
-        }
-        Ok(serde_json::from_slice(&body).ok().filter(|_| status.is_success()))
+        let claims = serde_json::from_slice(&body).ok().filter(|_| status.is_success());
+        claims
+            .map(Some)
+            .ok_or_else(|| unreachable(format!("{url} answers {status}, with no claims in JSON")))
     }
 
     async fn ask_for_tokens(
@@ -298,7 +302,7 @@ impl Client {
         // Some providers send their errors with 200.
         if let Ok(error) = serde_json::from_slice(&body)
             && !status.is_server_error()
-            && !http::is_busy(status)
+            && !http::is_busy(status, &body)
         {
             return Ok(Err(error));
         }

@@ -10,6 +10,7 @@ use reqwest::{RequestBuilder, StatusCode, Url};
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use serde_json::Value;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRIES_MAX: usize = 2;
@@ -64,7 +65,7 @@ pub(crate) async fn send(request: RequestBuilder) -> Result<(StatusCode, Vec<u8>
     let mut backoff = RetryPolicy::BACKGROUND.backoff();
     for _ in 0..RETRIES_MAX {
         let (status, body) = send_once(request.try_clone().ok_or("its URL is malformed")?).await?;
-        if !is_busy(status) {
+        if !is_busy(status, &body) {
             return Ok((status, body));
         }
         tokio::time::sleep(backoff.next_pause()).await;
@@ -72,8 +73,11 @@ pub(crate) async fn send(request: RequestBuilder) -> Result<(StatusCode, Vec<u8>
     send_once(request).await
 }
 
-pub(crate) fn is_busy(status: StatusCode) -> bool {
-    matches!(status.as_u16(), 429 | 502..=504)
+/// A `slow_down` of RFC 8628 may come with 429 too, and asks for a longer pause than ours.
+pub(crate) fn is_busy(status: StatusCode, body: &[u8]) -> bool {
+    let slows_down =
+        || serde_json::from_slice::<Value>(body).is_ok_and(|answer| answer["error"] == "slow_down");
+    matches!(status.as_u16(), 429 | 502..=504) && !slows_down()
 }
 
 async fn send_once(request: RequestBuilder) -> Result<(StatusCode, Vec<u8>), String> {

@@ -15,9 +15,9 @@ use onefold_transport::RemoteCode;
 use onefold_types::Feature;
 use serde_json::Value;
 
-use crate::access_keys::KeyUser;
 use crate::audit::AuditFiles;
 use crate::directory::{Directory, Latest};
+use crate::key_store::record::KeyUser;
 use crate::{AccessControl, temporary_keys};
 
 /// Checks client certificates against the users, in the handshakes of all ports.

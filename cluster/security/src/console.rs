@@ -170,14 +170,14 @@ impl onefold_console::Authenticator for ConsoleAuthenticator {
         name: &'a str,
     ) -> BoxFuture<'a, Result<Option<AccessKey>, RemoteError>> {
         Box::pin(async move {
-            let Some((key, user)) = self.0.keys.whole(name).await? else { return Ok(None) };
+            let Some(key) = self.0.keys.stored(name).await? else { return Ok(None) };
             let files = S3Authenticator(self.0.clone()).secret(name).await;
             let files = files
                 .map_err(|error| RemoteError::new(RemoteCode::Unavailable, error.to_string()))?;
             let Some(files) = files.filter(|secret| !secret.is_suspended()) else {
                 return Ok(None);
             };
-            let subject = match user {
+            let subject = match key.user {
                 // Its user meant it to do less.
                 _ if key.policy.is_some() => None,
                 Some((name, number)) => self
@@ -188,10 +188,11 @@ impl onefold_console::Authenticator for ConsoleAuthenticator {
                 // That of `onefold dev`: who can show it reaches a peer port that believes everybody.
                 None => (key.loopback_only && self.0.security.ports.peer.is_none()).then(root),
             };
-            let name = subject.as_ref().map_or(key.access_key, |it| it.name.clone());
+            let name = subject.as_ref().map_or(name, |it| &it.name).to_owned();
             let identity = Identity { name, subject, files };
             Ok(Some(AccessKey {
                 secret_key: key.secret_key,
+                number: key.number,
                 loopback_only: key.loopback_only,
                 identity,
             }))

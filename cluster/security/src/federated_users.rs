@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use onefold_admin::{Provider, Rights, User};
+use onefold_authz::revocation::Issued;
 use onefold_authz::{Role, Subject};
 use onefold_oidc::Claims;
 use onefold_transport::{RemoteCode, RemoteError};
@@ -200,6 +201,7 @@ impl<'a> Person<'a> {
             .or_else(|| self.new_name().ok());
         let revocations = &directory.revocations;
         if revocations.ends_sign_in(provider, subject, *signed_in_s)
+            || revocations.ends_binding(provider, subject, Issued::AtSecond(*signed_in_s))
             || name.is_some_and(|name| revocations.ends_token_of(&name, *signed_in_s))
         {
             return denied(REVOKED_TOKEN.to_owned());

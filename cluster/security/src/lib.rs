@@ -4,7 +4,7 @@
 //! start-up        config, ca, ports, admin_login   the CA, and the keys of each port, kept fresh
 //! records         record, users, logins, tokens,   users, groups, logins and access keys in the system keyspace
 //!                 user_removal, access_keys,
-//!                 names, propagation
+//!                 key_store, names, propagation
 //!                 revocations                      what was taken away, and so must not come back
 //!                 directory                        this node's view of them; ends connections that lose rights
 //! authentication  authentication, console          who is behind a certificate, an access key or a session
@@ -36,6 +36,7 @@ mod entry_points;
 mod expiries;
 mod explain;
 mod federated_users;
+mod key_store;
 mod logins;
 mod names;
 mod network;
@@ -69,9 +70,11 @@ use directory::Latest;
 use onefold_authz::Denial;
 
 pub use access_control::{AccessControl, Cluster, Parts};
-pub use access_keys::{DeclaredKey, KeyError, S3Keys};
+pub use access_keys::DeclaredKey;
 pub use ca::{delete_credentials, has_sealed_ca, offline_connector};
 pub use config::{Encryption, MasterKeys, SecurityConfig, SecurityError, Startup};
+pub use key_store::S3Keys;
+pub use key_store::record::KeyError;
 pub use ports::Ports;
 use propagation::propagated;
 

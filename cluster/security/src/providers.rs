@@ -9,7 +9,7 @@ use onefold_admin::{
     SubjectBinding,
 };
 use onefold_authz::Role;
-use onefold_authz::revocation::{Revoked, fits_subject};
+use onefold_authz::revocation::{Revocation, Revoked, fits_subject};
 use onefold_oidc::Client;
 use onefold_transport::{RemoteError, Router};
 use onefold_types::Feature;
@@ -20,7 +20,7 @@ use crate::directory::Directory;
 use crate::names::is_plain_name;
 use crate::record::{PROVIDERS, ProviderRecord};
 use crate::users::{absent, current, number_of, remove, update_with};
-use crate::{AccessControl, invalid, json, propagated, revocations};
+use crate::{AccessControl, invalid, json, now, propagated, revocations};
 
 /// Every node has all of them in memory, and reads their keys.
 const PROVIDERS_MAX: usize = 16;
@@ -74,11 +74,9 @@ async fn add(
             invalid(format!("there is a provider {name} already; add --replace"))
         }
         Some(known) => {
-            let mut writes = Vec::new();
-            if narrows(&known.provider, &provider) {
-                writes =
-                    revocations::add(control, vec![Revoked::SignIns { provider: name.clone() }]);
-            }
+            let revocation = sign_ins_ended_by(&known.provider, &provider);
+            let writes =
+                revocation.map(|ended| revocations::add_dated(control, ended)).unwrap_or_default();
             Ok((ProviderRecord { provider: provider.clone(), ..known }, writes))
         }
         None if count >= PROVIDERS_MAX => {
@@ -92,6 +90,19 @@ async fn add(
     update_with(control, PROVIDERS.record(name), change).await?;
     revocations::until_next_second(control).await;
     Ok(())
+}
+
+/// The sign-ins that must not count under the next settings: all of them if those are narrower, and otherwise the
+/// expired ones that a longer lifetime would make valid again.
+fn sign_ins_ended_by(former: &Provider, next: &Provider) -> Option<Revocation> {
+    let at_s = if narrows(former, next) {
+        now().as_secs()
+    } else if former.session_seconds < next.session_seconds {
+        now().as_secs().saturating_sub(former.session_seconds)
+    } else {
+        return None;
+    };
+    Some(Revocation { at_s, revoked: vec![Revoked::SignIns { provider: next.name.clone() }] })
 }
 
 /// Whether somebody who has signed in under the former settings may get less, or nothing, under the next.

@@ -14,8 +14,8 @@ use rand::seq::IndexedRandom;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::access_keys::KeyUser;
 use crate::authentication::{secret_of_key, secret_of_user};
+use crate::key_store::record::KeyUser;
 use crate::seal::Seal;
 use crate::web_identity::{WebIdentity, identify, to_refusal};
 use crate::{AccessControl, now};

@@ -45,6 +45,7 @@ fn revoked_with(record: &UserRecord) -> Vec<Revoked> {
     let mut revoked = vec![
         Revoked::User { number: record.number },
         Revoked::Tokens { user: record.user.name.clone() },
+        Revoked::UserRights { user: record.user.name.clone() },
     ];
     if let Some(Federation { provider, subject, .. }) = record.federation.clone() {
         revoked.push(Revoked::Person { provider, subject });

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use onefold_admin::{
-    AddUser, ChangeRights, Holder, HolderInfo, ListRights, ListUsers, RemoveGroup, Rights,
-    RightsChange, User,
+    AddUser, ChangeRights, Holder, HolderInfo, HolderMatch, ListRights, ListUsers, MatchHolder,
+    RemoveGroup, Rights, RightsChange, User,
 };
 use onefold_kv::Operation;
 use onefold_records::{Consistency, Record, UpdateError, commit};
@@ -17,7 +17,7 @@ use crate::AccessControl;
 use crate::directory::Directory;
 use crate::record::{Federation, GROUPS, GroupRecord, REMOVED, USERS, UserRecord};
 use crate::tokens::{self, Invited};
-use crate::{invalid, json, names, propagated, unavailable};
+use crate::{invalid, json, names, propagated, revocations, unavailable};
 
 /// Of users, of groups, and of the records of removed administrators.
 pub(crate) const HOLDERS_MAX: usize = 10_000;
@@ -42,7 +42,11 @@ pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
         Ok(current(&control).await?.users.values().map(|it| it.record.user.clone()).collect())
     });
     router.answer(RemoveGroup, control, async |control, name| {
-        propagated(&control, remove(&control, GROUPS.record(name), Vec::new())).await
+        let writes = revocations::of_rights(&control, &Holder::Group(name.clone()));
+        propagated(&control, remove(&control, GROUPS.record(name), writes)).await
+    });
+    router.answer(MatchHolder, control, async |control, holder| {
+        match_holder(&control, &holder).await
     });
     router.answer(ChangeRights, control, async |control, (holder, wanted)| {
         propagated(&control, change(&control, &holder, &wanted)).await
@@ -170,24 +174,50 @@ async fn change(
     if let RightsChange::Policy(policy) = wanted {
         control.check_level_for(policy.as_deref()).await?;
     }
+    let revocation = |former: &Rights| {
+        let narrows = match wanted {
+            RightsChange::Policy(policy) => former.policy.is_some() && former.policy != *policy,
+            RightsChange::Leave(_) => true,
+            RightsChange::Grant(_) | RightsChange::Revoke(_) | RightsChange::Join(_) => false,
+        };
+        if narrows { revocations::of_rights(control, holder) } else { Vec::new() }
+    };
     match holder {
         Holder::User(name) => {
             let change = |known: Option<UserRecord>| {
                 let mut record = known.ok_or_else(|| absent("user", name))?;
-                change_rights(&mut record.rights, wanted).map(|()| record)
+                let writes = revocation(&record.rights);
+                change_rights(&mut record.rights, wanted)?;
+                Ok((record, writes))
             };
-            update(control, USERS.record(name), change).await.map(drop)
+            update_with(control, USERS.record(name), change).await.map(drop)
         }
         Holder::Group(name) => {
             names::check(control, "group", name).await?;
             let directory = current(control).await?;
-            update(control, GROUPS.record(name), |known| {
-                change_group(&directory, name, known, wanted)
-            })
-            .await
-            .map(drop)
+            let change = |known: Option<GroupRecord>| {
+                let writes = known.iter().flat_map(|group| revocation(&group.rights)).collect();
+                Ok((change_group(&directory, name, known, wanted)?, writes))
+            };
+            update_with(control, GROUPS.record(name), change).await.map(drop)
         }
     }
+}
+
+async fn match_holder(
+    control: &AccessControl,
+    holder: &Holder,
+) -> Result<HolderMatch, RemoteError> {
+    let directory = current(control).await?;
+    if let Holder::User(name) = holder
+        && directory.users.get(name).is_some_and(|user| user.record.federation.is_some())
+    {
+        return Ok(HolderMatch::Federated);
+    }
+    if revocations::has_rights_of(control, holder) {
+        return Ok(HolderMatch::Revoked);
+    }
+    Ok(HolderMatch::Untouched)
 }
 
 fn change_group(

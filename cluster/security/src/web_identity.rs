@@ -8,7 +8,7 @@ use onefold_oidc::{Claims, OidcError, TokenError, unverified_issuer};
 use onefold_s3::KeyRefusal;
 use onefold_transport::{RemoteCode, RemoteError};
 
-use crate::access_keys::KeyUser;
+use crate::key_store::record::KeyUser;
 use crate::{AccessControl, federated_users};
 
 /// The holder of a valid token.

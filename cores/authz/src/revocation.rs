@@ -86,6 +86,19 @@ pub enum Revoked {
     NamedKey {
         /// Its name.
         name: String,
+        /// The ids of its versions, which no later key of that name has.
+        #[serde(default)]
+        versions: Vec<String>,
+    },
+    /// A user's policy, by itself or with the user.
+    UserRights {
+        /// The name.
+        user: String,
+    },
+    /// A group's policy or some of its members, by themselves or with the group.
+    GroupRights {
+        /// The name.
+        group: String,
     },
     /// One of a later release.
     #[serde(other)]
@@ -158,7 +171,9 @@ pub struct RevocationList {
     access_keys: BTreeMap<String, Vec<EndedKey>>,
     tokens_s: BTreeMap<String, u64>,
     providers: BTreeMap<String, OfProvider>,
-    named_keys: BTreeSet<String>,
+    named_keys: BTreeMap<String, Vec<String>>,
+    narrowed_users: BTreeSet<String>,
+    narrowed_groups: BTreeSet<String>,
 }
 
 impl RevocationList {
@@ -188,7 +203,11 @@ impl RevocationList {
                         moment,
                     });
                 }
-                Revoked::NamedKey { name } => self.named_keys.extend([name]),
+                Revoked::NamedKey { name, versions } => {
+                    self.named_keys.entry(name).or_default().extend(versions);
+                }
+                Revoked::UserRights { user } => self.narrowed_users.extend([user]),
+                Revoked::GroupRights { group } => self.narrowed_groups.extend([group]),
                 Revoked::Unknown => {}
             }
         }
@@ -210,7 +229,22 @@ impl RevocationList {
 
     /// Whether a named key of this name was ever removed.
     pub fn has_named_key(&self, name: &str) -> bool {
-        self.named_keys.contains(name)
+        self.named_keys.contains_key(name)
+    }
+
+    /// The named keys that were removed, each with the ids of its versions.
+    pub fn named_keys(&self) -> &BTreeMap<String, Vec<String>> {
+        &self.named_keys
+    }
+
+    /// Whether a user of this name has ever lost a policy, or was removed.
+    pub fn has_rights_of_user(&self, name: &str) -> bool {
+        self.narrowed_users.contains(name)
+    }
+
+    /// Whether a group of this name has ever lost a policy or a member, or was removed.
+    pub fn has_rights_of_group(&self, name: &str) -> bool {
+        self.narrowed_groups.contains(name)
     }
 
     /// Whether an access key has had this secret, and has lost it. With a `number`, only that key counts, and no

@@ -122,16 +122,19 @@ async fn create(arguments: CreateArgs, client: &Client, format: Format) -> anyho
         user,
         name,
     } = arguments;
-    let policy = match policy {
-        Some(file) => Some(read_policy(&file)?),
-        None => (read_only || !bucket.is_empty()).then(|| limits(read_only, &bucket)),
-    };
     let mut former = None;
     if let Some(access_key) = &access_key {
         // A damaged key fails the listing, and is repaired by this command.
         let keys = client.s3_keys().await.unwrap_or_default();
         former = keys.into_iter().find(|key| key.access_key == *access_key);
     }
+    let former = former.and_then(|key| key.policy);
+    let policy = match policy {
+        Some(file) => Some(read_policy(&file)?),
+        None => {
+            (read_only || !bucket.is_empty()).then(|| limits(read_only, &bucket, former.as_deref()))
+        }
+    };
     let new = NewS3Key { access_key, secret_key, loopback_only, policy };
     let asks_for_policy = new.policy.is_some();
     let key = match account {
@@ -140,9 +143,11 @@ async fn create(arguments: CreateArgs, client: &Client, format: Format) -> anyho
         Some(account) => client.create_account_key(NewAccountKey { account, key: new }).await?,
     };
     print_key(&key, format)?;
-    match former.and_then(|former| former.policy) {
+    match former {
         Some(policy) if key.policy.as_ref() != Some(&policy) => {
-            eprintln!("warning: the key had other limits, which no longer hold");
+            eprintln!(
+                "warning: the key had other limits; `onefold s3 key list --output json` shows those that hold now"
+            );
         }
         Some(_) if !asks_for_policy => {
             eprintln!("the key keeps its limits; to lift them, remove it first")
@@ -206,15 +211,25 @@ fn row(Listed { key, account, user, details }: &Listed) -> Vec<String> {
     ]
 }
 
-/// A policy that allows only reading, or only some buckets.
-fn limits(read_only: bool, buckets: &[String]) -> String {
-    let actions = if read_only { &["s3:Get*", "s3:List*"][..] } else { &["s3:*"] };
-    let of_bucket =
-        |name: &String| [format!("arn:aws:s3:::{name}"), format!("arn:aws:s3:::{name}/*")];
-    let resources: Vec<String> = match buckets {
-        [] => vec!["*".to_owned()],
-        names => names.iter().flat_map(of_bucket).collect(),
-    };
-    let statement = json!({ "Effect": "Allow", "Action": actions, "Resource": resources });
+/// A policy that allows only reading, or only some buckets. The limit that is not given stays as in the `former` one.
+fn limits(read_only: bool, buckets: &[String], former: Option<&str>) -> String {
+    let everything = || json!({ "Effect": "Allow", "Action": ["s3:*"], "Resource": ["*"] });
+    let mut statement = former.and_then(only_statement).unwrap_or_else(everything);
+    if read_only {
+        statement["Action"] = json!(["s3:Get*", "s3:List*"]);
+    }
+    if !buckets.is_empty() {
+        let of_bucket =
+            |name: &String| [format!("arn:aws:s3:::{name}"), format!("arn:aws:s3:::{name}/*")];
+        statement["Resource"] = buckets.iter().flat_map(of_bucket).collect();
+    }
     json!({ "Version": "2012-10-17", "Statement": [statement] }).to_string()
+}
+
+/// The statement of a policy that does no more than allow some actions on some resources.
+fn only_statement(policy: &str) -> Option<serde_json::Value> {
+    let policy: serde_json::Value = serde_json::from_str(policy).ok()?;
+    let [statement] = policy["Statement"].as_array()?.as_slice() else { return None };
+    let has = |field: &str| statement.get(field).is_some();
+    (statement["Effect"] == "Allow" && has("Action") && has("Resource")).then(|| statement.clone())
 }

@@ -342,6 +342,17 @@ impl Client {
         }
     }
 
+    /// Whether rights were ever taken from a user or a group of this name.
+    ///
+    /// # Errors
+    /// When the node runs a release before 0.5.0, or no node answers.
+    pub async fn match_holder(
+        &self,
+        holder: &Holder,
+    ) -> Result<onefold_admin::HolderMatch, ClientError> {
+        self.ask::<onefold_admin::MatchHolder>(holder).await
+    }
+
     /// Removes a group; says whether there was one.
     ///
     /// # Errors

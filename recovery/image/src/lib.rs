@@ -52,7 +52,7 @@ pub use missing::{Missing, MissingItem};
 pub use onefold_files::image::BucketImage;
 pub use origin::Origin;
 pub use pages::{PAGE_BYTES_MAX, blobs};
-pub use plan::{Alike, Plan, has_same_bytes, is_within};
+pub use plan::{Alike, Plan, RecordLoad, has_same_bytes, is_within};
 pub use restore::{At, LoadOptions, Loaded, Selection, discard_unfinished, load};
 pub use take::Image;
 

@@ -15,8 +15,12 @@ use serde::{Deserialize, Serialize};
 use crate::changes::Journals;
 use crate::{ImageError, Lineage, Missing, Origin, Watermarks};
 
-/// The latest format of images: that of a cluster from level 4 on, whose records may be tagged.
-pub const FORMAT: u32 = 2;
+/// The latest format of images: that of a cluster from level 5 on. Earlier releases would let its rotated keys work
+/// for ever, and would read some of its users' names as patterns.
+pub const FORMAT: u32 = 3;
+
+/// The format of a cluster at level 4, whose records may be tagged.
+const TAGGED_FORMAT: u32 = 2;
 
 /// The format of a cluster below level 4, and the only one that releases up to 0.3.0 load.
 pub(crate) const FIRST_FORMAT: u32 = 1;
@@ -26,6 +30,7 @@ pub(crate) fn format_at(stored_level: Option<&[u8]>) -> u32 {
     let Some(stored) = stored_level else { return FIRST_FORMAT };
     match String::from_utf8_lossy(stored).parse::<u32>() {
         Ok(level) if !Feature::TaggedRecords.is_in(level) => FIRST_FORMAT,
+        Ok(level) if !Feature::KeyRotation.is_in(level) => TAGGED_FORMAT,
         _ => FORMAT,
     }
 }
@@ -242,11 +247,12 @@ mod tests {
     fn an_image_from_level_4_on_goes_into_no_cluster_below() {
         assert_eq!(format_at(None), 1);
         assert_eq!(of_level("3").format, 1, "release 0.3.0 loads no other");
-        for [source, target] in [["3", "2"], ["3", "4"], ["4", "4"]] {
+        for [source, target] in [["3", "2"], ["3", "4"], ["4", "4"], ["4", "5"]] {
             assert_eq!(of_level(source).check_target(&of_level(target)), Ok(()));
         }
-        for source in ["4", "damaged"] {
-            let error = of_level(source).check_target(&of_level("3")).unwrap_err();
+        assert_eq!(of_level("4").format, 2, "release 0.4.0 loads no later one");
+        for [source, target] in [["4", "3"], ["5", "4"], ["damaged", "4"]] {
+            let error = of_level(source).check_target(&of_level(target)).unwrap_err();
             assert!(error.to_string().contains("upgrade finish"), "{error}");
         }
     }

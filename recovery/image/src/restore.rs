@@ -16,7 +16,7 @@ use crate::records::{self, Unfinished};
 use crate::take::is_blank;
 use crate::{
     Alike, Cluster, Copier, DEFAULT_KEYSPACE, Damage, Image, ImageError, Loader, Manifest, Missing,
-    MissingItem, Origin, Part, Plan, Source, Step, is_within, named_keys,
+    MissingItem, Origin, Part, Plan, RecordLoad, Source, Step, is_within, named_keys,
 };
 
 /// What clients are told meanwhile.
@@ -262,7 +262,11 @@ impl Restore<'_> {
             plan.all(&wanted, &Alike::NOTHING, true, &mut loader).await?;
             if has_records {
                 let own = kept_records(self.source, &closed, false, None).await?;
-                plan.records(&own, false, &mut loader).await?;
+                let load = match closed.has_in_its_past(self.source.manifest()).await? {
+                    true => RecordLoad::RestoreOfOwnPast,
+                    false => RecordLoad::Restore,
+                };
+                plan.records(&own, load, &mut loader).await?;
             }
             let &Manifest { cluster, taken, .. } = self.source.manifest();
             let missing = plan.damage.missing_count();

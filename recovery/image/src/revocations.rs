@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use onefold_authz::Revocations;
 use onefold_authz::revocation::{REVOCATIONS_MAX, RevocationList};
+use onefold_keyring::{disabled, key_record, version_record};
 use onefold_records::schema;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -39,7 +40,32 @@ pub(crate) fn uphold(wanted: &mut Records, target: &Records) {
         target.iter().rev().filter(|(key, _)| is_revocation(key) && !wanted.contains_key(*key));
     let own =
         Vec::from_iter(own.take(REVOCATIONS_MAX).map(|(key, value)| (key.clone(), value.clone())));
-    wanted.extend(own);
+    let news = Records::from_iter(own);
+    disable_removed_keys(wanted, &list_in(&news));
+    wanted.extend(news);
+}
+
+/// The source has not heard that these named keys were removed, and may have written files under them since. So they
+/// are neither left out nor usable: a person decides.
+fn disable_removed_keys(wanted: &mut Records, removed: &RevocationList) {
+    for (name, versions) in removed.named_keys() {
+        let is_same_key =
+            versions.iter().any(|id| wanted.contains_key(version_record(name, id).as_bytes()));
+        if is_same_key
+            && let Some(record) = wanted.get_mut(key_record(name).as_bytes())
+            && let Some(changed) = disabled(record)
+        {
+            *record = changed.into();
+        }
+    }
+}
+
+/// Whether a record is that of an access key with a secret that another cluster has revoked.
+pub(crate) fn has_revoked_secret(list: &RevocationList, key: &[u8], value: &[u8]) -> bool {
+    let access_key = key.strip_prefix(schema::ACCESS_KEYS.prefix.as_bytes());
+    let Some(Ok(access_key)) = access_key.map(str::from_utf8) else { return false };
+    let record = serde_json::from_slice::<Value>(value).unwrap_or_default();
+    list.has_secret(access_key, record["secret_key"].as_str().unwrap_or_default(), None)
 }
 
 fn is_revoked(list: &RevocationList, key: &[u8], value: &[u8]) -> bool {
@@ -95,6 +121,16 @@ pub(crate) fn merged(source: &Bytes, target: &Bytes, keeps_own: bool) -> Bytes {
 mod tests {
     use super::*;
 
+    /// The part of a named key's record that matters here.
+    #[derive(serde::Serialize, Deserialize)]
+    struct Key {
+        current: String,
+    }
+
+    impl onefold_types::tagged::Record for Key {
+        const NAME: &'static str = "a named key";
+    }
+
     fn user(number: u64, generation: u32, logins: &[&str]) -> Value {
         let rights = json!({ "grants": [format!("read:bucket/{number}")] });
         if generation == 0 && logins.is_empty() {
@@ -125,6 +161,24 @@ mod tests {
         ]);
         uphold(&mut wanted, &records(std::slice::from_ref(&revocation)));
         assert_eq!(wanted, records(&[revocation, other]));
+    }
+
+    #[test]
+    fn a_named_key_that_only_the_target_has_removed_arrives_disabled() {
+        let revoked = json!({ "kind": "named_key", "name": "ledger", "versions": ["first"] });
+        let revocation = json!({ "at_s": 1, "revoked": [revoked] }).to_string();
+        let target = Records::from([("security/user-revocations/1".into(), revocation.into())]);
+        let enabled = onefold_types::tagged::encode(&Key { current: "first".to_owned() });
+        for (version, has_heard, is_disabled) in
+            [("first", false, true), ("first", true, false), ("of a namesake", false, false)]
+        {
+            let mut wanted = if has_heard { target.clone() } else { Records::new() };
+            wanted.insert(key_record("ledger").into(), enabled.clone());
+            wanted.insert(version_record("ledger", version).into(), Bytes::new());
+            uphold(&mut wanted, &target);
+            let record = &wanted[key_record("ledger").as_bytes()];
+            assert_eq!(disabled(&enabled).unwrap() == *record, is_disabled, "{version}");
+        }
     }
 
     #[test]

@@ -60,6 +60,17 @@ pub struct Image {
 }
 
 impl Image {
+    /// Whether an image shows an earlier state of this cluster, and not one that the cluster was set back from.
+    pub(crate) async fn has_in_its_past(&self, earlier: &Manifest) -> Result<bool, ImageError> {
+        let own = &self.taken.manifest;
+        if own.cluster != earlier.cluster {
+            return Ok(false);
+        }
+        let mark = self.cluster.system().range(RangeRequest::key(mark_key(earlier.taken))).await?;
+        let age_ms = own.taken.get().saturating_sub(earlier.taken.get());
+        Ok(!mark.kvs.is_empty() || age_ms >= MARK_KEPT_MS)
+    }
+
     /// Takes one. Writes wait meanwhile, for a few round trips within the cluster.
     ///
     /// # Errors

@@ -54,6 +54,9 @@ impl Container {
                 let read = tokio::fs::read_to_string(path).await;
                 read.map_err(|error| format!("cannot read the token in {path:?}: {error}"))?
             }
+            (None, Some(_)) if !is_protected(&self.url) => {
+                return Err("its token would cross the network in the clear; use https".to_owned());
+            }
             (None, Some(token)) => token.0.clone(),
             (None, None) => return Ok(None),
         };
@@ -63,6 +66,15 @@ impl Container {
         value.set_sensitive(true);
         Ok(Some(value))
     }
+}
+
+/// Whether a URL has TLS, or names this machine or the agent of ECS or EKS, as AWS's SDKs demand.
+fn is_protected(url: &str) -> bool {
+    let Ok(url) = url.parse::<hyper::Uri>() else { return false };
+    let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
+    url.scheme_str() == Some("https")
+        || ["localhost", "169.254.170.2", "169.254.170.23", "fd00:ec2::23"].contains(&host)
+        || host.parse().is_ok_and(|address: std::net::IpAddr| address.is_loopback())
 }
 
 #[derive(Deserialize)]

@@ -9,7 +9,7 @@ use onefold_image::methods::Condition;
 use onefold_image::records::Unfinished;
 use onefold_image::{
     Alike, BucketImage, Cluster, Copier, Damage, Gaps, Image, ImageError, Keys, Lineage, Loader,
-    Origin, Plan, Sink, Source, Step,
+    Origin, Plan, RecordLoad, Sink, Source, Step,
 };
 use onefold_kv::Operation;
 use onefold_records::Consistency;
@@ -449,7 +449,8 @@ impl Follower {
         let now = source.condition();
         plan.data(alike, hides, sink).await?;
         if self.before.is_none_or(|before| before.records != now.records) {
-            plan.records(&self.state.own.clone().unwrap_or_default(), true, sink).await?;
+            plan.records(&self.state.own.clone().unwrap_or_default(), RecordLoad::Standby, sink)
+                .await?;
         }
         Ok(())
     }

@@ -56,5 +56,6 @@ pub use outgoing::NetworkRights;
 pub use placement::Topology;
 pub use ports::{CertificateCheck, Listening};
 pub use state::journal::Journals;
+pub use status::{withhold_failure, withhold_problem};
 pub use supervisor::SystemLeader;
 pub use upstream::{Upstream, UpstreamError};

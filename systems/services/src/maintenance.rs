@@ -47,6 +47,7 @@ impl Written {
         // The checkpoint of a snapshot is followed by the entry that compares it.
         let has_changed = member.report().position != self.mark.position.next();
         member.halted.wants_snapshot()
+            || member.wants_snapshot()
             || self.next_at.is_none_or(|at| has_changed && Instant::now() >= at)
     }
 }
@@ -159,7 +160,7 @@ async fn snapshot(
         };
     last.has_failed = false;
     member.halted.saved(halt);
-    member.note_snapshot(Timestamp(member.context.wall_ms()));
+    member.note_snapshot(Timestamp(member.context.wall_ms()), mark.position);
     let seconds =
         (bytes / SNAPSHOT_BYTES_PER_SECOND).max(base.image.bytes() / CHECKED_BYTES_PER_SECOND);
     last.next_at = Some(Instant::now() + Duration::from_secs(seconds).max(SNAPSHOT_INTERVAL));

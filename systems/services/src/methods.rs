@@ -52,6 +52,8 @@ methods! {
     /// Has a primary start a process of this module with the files of the present one, and with these options.
     /// The answer is why that failed.
     752 pub(crate) Relaunch "service.relaunch" (Deployment, Tagged<ServiceOptions>) => Option<String>, Peer on Cluster;
+    /// Has a member's log mask the secrets of these options.
+    753 pub(crate) Mask "service.mask" (String, Tagged<ServiceOptions>) => (), Peer on Cluster;
 }
 
 /// A client's message on its way to the primary.

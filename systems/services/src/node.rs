@@ -25,7 +25,7 @@ use crate::host::{Envelope, MESSAGES};
 use crate::maintenance;
 use crate::methods::{
     CallBack, CloseChannel, Exchange, ExchangeRequest, GetFront, GetPortOffset, HandOver, Holds,
-    Install, Lines, NOTHING, Piece, Relaunch, Replace, Report, ReportDetails,
+    Install, Lines, Mask, NOTHING, Piece, Relaunch, Replace, Report, ReportDetails,
 };
 use crate::modules::{Cache, Engine, ModuleStore};
 use crate::options::launch;
@@ -277,12 +277,26 @@ impl ServicesNode {
             let member = member.filter(|member| member.leads() && member.deployment.token == token);
             let member = member.ok_or_else(not_here)?;
             let launch = launch(&name, &options);
-            let masked = member.mask_secrets(Some(options)).await;
-            masked.map_err(|error| RemoteError::new(RemoteCode::Unavailable, error.to_string()))?;
+            let stored = member.mask_stored().await;
+            let stored = stored
+                .map_err(|error| RemoteError::new(RemoteCode::Unavailable, error.to_string()))?;
+            let ends_secrets = !stored.secrets.is_empty() && stored.secrets != options.secrets;
+            member.mask(options);
             let relaunched = member.replace(module, launch).await;
+            // The snapshot before would bring the former secrets back, which nothing masks by then.
+            if ends_secrets && relaunched == Some(None) {
+                member.until_saved().await;
+            }
             let unknown =
                 "the service moved meanwhile, and may or may not have started anew; try again";
             relaunched.ok_or_else(|| RemoteError::new(RemoteCode::Unavailable, unknown))
+        });
+        router.answer_node(Mask, &self.supervisor, async |supervisor, _, (service, options)| {
+            let options = options
+                .decode()
+                .map_err(|error| RemoteError::new(RemoteCode::Invalid, error.to_string()))?;
+            supervisor.member(&service).ok_or_else(not_here)?.mask(options);
+            Ok(())
         });
         router.answer_node(GetPortOffset, &self.ports, async |ports, _, ()| {
             ports.get().map(|ports| ports.offset()).ok_or_else(not_here)

@@ -17,6 +17,7 @@ use crate::catalog::{Known, Services};
 use crate::host::Member;
 use crate::methods::{MemberReport, REPORT_TIMEOUT, Report, ReportDetails};
 use crate::node::ServicesNode;
+use crate::store::FAILS_AT_START;
 
 /// How long a keyspace may take to show that it has a majority.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -25,6 +26,37 @@ const NO_MAJORITY: &str = "the cluster has no majority; start the nodes that are
 
 /// What the nodes said that answered.
 type Reports = BTreeMap<NodeId, Vec<MemberReport>>;
+
+/// What stands for a program's own words, for somebody who may not read its log.
+const WITHHELD: &str = "see its log";
+
+const HAS_FAILED: &str = "its program has failed";
+
+fn failed(service: &str, failure: &str) -> String {
+    format!(
+        "{HAS_FAILED}: {failure}; `onefold service restart {service}` starts it anew with its files"
+    )
+}
+
+/// Takes out what the program has said.
+pub fn withhold_problem(info: &mut ServiceInfo) {
+    match info.problem.as_deref() {
+        Some(problem) if problem.starts_with(HAS_FAILED) => {
+            info.problem = Some(failed(&info.name, WITHHELD))
+        }
+        Some(problem) if problem.starts_with(FAILS_AT_START) => {
+            info.problem = Some(FAILS_AT_START.to_owned())
+        }
+        _ => {}
+    }
+}
+
+/// The same of the details.
+pub fn withhold_failure(details: &mut ServiceDetails) {
+    if let Some(ProgramReport { failure: Some(failure), .. }) = &mut details.program {
+        WITHHELD.clone_into(failure);
+    }
+}
 
 impl ServicesNode {
     /// How all services are.
@@ -35,17 +67,22 @@ impl ServicesNode {
         self.list_members().await
     }
 
-    /// The same with [their details](Self::details).
-    pub async fn list_with_details(&self) -> (Vec<ServiceInfo>, AllServiceDetails) {
+    /// The same with [their details](Self::details), for the cluster's report. Operators read that, so it does not quote
+    /// the programs.
+    pub async fn report(&self) -> (Vec<ServiceInfo>, AllServiceDetails) {
+        let (mut infos, mut all) = self.list_with_details().await;
+        infos.iter_mut().for_each(withhold_problem);
+        all.services.values_mut().for_each(withhold_failure);
+        (infos, all)
+    }
+
+    async fn list_with_details(&self) -> (Vec<ServiceInfo>, AllServiceDetails) {
         let (mut infos, all) = tokio::join!(self.list_members(), self.details());
         for info in infos.iter_mut().filter(|info| info.running.is_some()) {
             let Some(details) = all.services.get(&info.name) else { continue };
             if let Some(failure) = details.failure() {
                 info.state = ServiceState::Unavailable;
-                info.problem = Some(format!(
-                    "its program has failed: {failure}; `onefold service restart {}` starts it anew with its files",
-                    info.name
-                ));
+                info.problem = Some(failed(&info.name, failure));
             } else if details.program.as_ref().is_some_and(|program| program.is_starting) {
                 info.state = ServiceState::Starting;
             }
@@ -92,7 +129,7 @@ impl ServicesNode {
         let reading = self.supervisor.context.store.recent_options(&known.deployment);
         match timeout(REPORT_TIMEOUT, reading).await {
             Ok(Ok(options)) => options.mask_secrets(failure),
-            _ => "see its log".to_owned(),
+            _ => WITHHELD.to_owned(),
         }
     }
 

@@ -60,6 +60,9 @@ pub(crate) fn is_deployed(service: &str) -> Compare {
 /// How long the leader of the system group may take to call this node back.
 const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How the problem of a deployment begins that quotes its program.
+pub(crate) const FAILS_AT_START: &str = "the program fails when it begins";
+
 /// What was deployed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Deployment {

@@ -9,7 +9,7 @@ use onefold_s3::Account;
 use onefold_transport::{RemoteCode, RemoteError};
 use onefold_types::{Feature, Revision};
 
-use super::record::{KEYS, KeyUser, StoredKey, USES, draw};
+use crate::key_store::record::{KEYS, KeyUser, StoredKey, USES, draw};
 use crate::users::{current, number_of, update_with};
 use crate::{AccessControl, invalid, now, revocations, unavailable};
 
@@ -43,6 +43,15 @@ pub(super) async fn create(
         let unchanged = record.is_at(found.as_ref().map_or(Revision::ZERO, |found| found.revision));
         let mut writes = Vec::new();
         let mut key = match found.and_then(|found| found.value) {
+            Some(known) if known.expires_s.is_some() && !known.has_expired() => {
+                return invalid(format!(
+                    "{access_key:?} was rotated, and ends with its overlap; change its successor, or remove it first"
+                ));
+            }
+            Some(known) if known.has_expired() => {
+                writes = revocations::add(control, vec![known.revoked(&access_key)]);
+                StoredKey::default().with_secret(secret_key.clone())
+            }
             Some(known) if known.secret_key == secret_key => known,
             Some(known) => {
                 writes = revocations::add(control, vec![known.revoked(&access_key)]);
@@ -129,7 +138,7 @@ pub(super) async fn rotate(
         let mut key = known.ok_or_else(|| absent(access_key))?;
         if key.expires_s.is_some() {
             return invalid(format!(
-                "{access_key:?} was rotated already; rotate its successor, which `onefold s3 key list` shows"
+                "{access_key:?} was rotated already; remove it to end it now, or rotate its successor"
             ));
         }
         let mut successor = key.clone().with_secret(drawn.secret_key.clone());

@@ -4,7 +4,7 @@ use onefold_admin::{NewS3Key, S3Key, S3KeyMatch};
 use onefold_transport::RemoteError;
 
 use super::changes::{create, match_secret};
-use super::record::{KeyError, draw};
+use crate::key_store::record::{KeyError, draw};
 use crate::{AccessControl, propagated};
 
 /// An access key that a node's configuration declares: `ACCESS_KEY:SECRET`.

@@ -1,17 +1,13 @@
-//! Access keys of the S3 API, kept in the system keyspace.
+//! What is done to access keys of the S3 API. `key_store` reads them.
 //!
 //! ```text
 //! changes    creating, naming, rotating and removing keys
 //! upkeep     their last uses, and the end of those that were rotated
 //! declared   keys that a node's configuration asks for
-//! store      reading them, mostly from this node's copy
-//! record     what is stored of one
 //! ```
 
 mod changes;
 mod declared;
-mod record;
-mod store;
 mod upkeep;
 
 use std::sync::Arc;
@@ -28,9 +24,6 @@ use onefold_types::tagged::Tagged;
 use self::changes::{Owner, create};
 pub(crate) use self::changes::{create_for_user, remove};
 pub use self::declared::DeclaredKey;
-pub use self::record::KeyError;
-pub(crate) use self::record::KeyUser;
-pub use self::store::S3Keys;
 use crate::{AccessControl, invalid, propagated};
 
 pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {

@@ -58,7 +58,12 @@ impl UserCall<'_> {
             GetCompilation::ID => call.request::<GetCompilation>()?,
             GetServiceLog::ID => call.request::<GetServiceLog>()?,
             GetServiceOptions::ID => call.request::<GetServiceOptions>()?,
-            MoveService::ID => call.request::<MoveService>()?,
+            MoveService::ID => {
+                self.require_on(Resource::Service(&call.request::<MoveService>()?))?;
+                return call
+                    .run_and_amend::<MoveService>(|info, _| self.withhold_problem(info))
+                    .await;
+            }
             RemoveService::ID => call.request::<RemoveService>()?,
             _ => return self.on_everything(call).await,
         };
@@ -66,12 +71,26 @@ impl UserCall<'_> {
         call.run().await
     }
 
+    fn reads_log(&self, service: &str) -> bool {
+        self.require(onefold_authz::Action::Read, Resource::Service(service)).is_ok()
+    }
+
+    /// A failure quotes the last line of the service's log.
+    fn withhold_problem(&self, info: &mut onefold_admin::ServiceInfo) {
+        if !self.reads_log(&info.name) {
+            onefold_services::withhold_problem(info);
+        }
+    }
+
     async fn list_services(&self, call: PendingCall) -> Answer {
         let sees = |name: &str| self.sees(Resource::Service(name));
         match call.method {
             ListServices::ID => {
-                call.run_and_amend::<ListServices>(|all, _| all.retain(|info| sees(&info.name)))
-                    .await
+                let filtered = call.run_and_amend::<ListServices>(|all, _| {
+                    all.retain(|info| sees(&info.name));
+                    all.iter_mut().for_each(|info| self.withhold_problem(info));
+                });
+                filtered.await
             }
             ListServiceOwners::ID => {
                 call.run_and_amend::<ListServiceOwners>(|all, _| {
@@ -82,6 +101,11 @@ impl UserCall<'_> {
             _ => {
                 let mut all = decode(&call.run().await?.response::<ListServiceDetails>()?)?;
                 all.services.retain(|name, _| sees(name));
+                for (_, details) in
+                    all.services.iter_mut().filter(|(name, _)| !self.reads_log(name))
+                {
+                    onefold_services::withhold_failure(details);
+                }
                 EncodedAnswer::new::<ListServiceDetails>(&Tagged::new(&all))
             }
         }

@@ -247,14 +247,23 @@ pub async fn run_group(
         GroupCommand::Add { name, users } => {
             Ok(client.change_rights(Holder::Group(name), RightsChange::Join(users)).await?)
         }
-        GroupCommand::Leave { name, users } => {
-            Ok(client.change_rights(Holder::Group(name), RightsChange::Leave(users)).await?)
-        }
+        GroupCommand::Leave { name, users } => leave(client, name, users).await,
         GroupCommand::Remove { name } => {
             print_removal(client.remove_group(&name).await?, "group", &name, format)
         }
         GroupCommand::Rights(command) => run_rights(command, Holder::Group, client, format).await,
     }
+}
+
+async fn leave(client: &Client, name: String, users: Vec<String>) -> anyhow::Result<()> {
+    let group = Holder::Group(name.clone());
+    client.change_rights(group.clone(), RightsChange::Leave(users.clone())).await?;
+    let after = client.rights().await?.into_iter().find(|info| info.holder == group);
+    let members = after.map(|info| info.memberships).unwrap_or_default();
+    for user in users.iter().filter(|user| members.contains(user)) {
+        eprintln!("warning: {user:?} stays in {name:?} by an identity provider; change that there");
+    }
+    Ok(())
 }
 
 fn print_removal(was_there: bool, kind: &str, name: &str, format: Format) -> anyhow::Result<()> {

@@ -55,7 +55,9 @@ fn each_content_of_a_bucket_that_was_removed_several_times_comes_back() {
 #[simulated]
 #[test]
 fn the_files_and_the_log_of_a_service_go_only_with_the_service() {
-    let site = with_one_node("--s3-key key:the-secret");
+    let site = with_one_node("");
+    site.must("onefold user add ada --role admin");
+    site.must("onefold s3 key create --user ada --access-key key --secret-key the-secret");
     let module = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/counter.wat");
     let port = site.base_port + 50;
     site.must(&format!(

@@ -309,7 +309,7 @@ async fn a_cluster_below_level_4_takes_no_records_of_that_level() {
     primary.ask::<Forget>(&bounded.cluster).await.expect("it answers");
     must(&first, here, "onefold upgrade finish 2> said; grep 'warning: standby' said");
     until(&mut second, here, "{ onefold standby status || true; } | grep 'upgrade finish'");
-    record_level(&second, "4").await;
+    record_level(&second, "5").await;
     caught_up(&mut second, here);
     assert!(standbys_not_upgraded(&primary).await.expect("it answers").is_empty());
 }

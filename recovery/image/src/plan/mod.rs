@@ -18,10 +18,24 @@ pub use self::buckets::{has_same_bytes, is_within};
 pub(crate) use self::keyspaces::Wanted;
 use crate::changes::Positions;
 use crate::records::{self, held, is_among};
-use crate::{Copier, Damage, Image, ImageError, Sink, Source, Step, revocations};
+use crate::{Copier, Damage, Image, ImageError, Sink, Source, Step, named_keys, revocations};
 
 /// What a restore leaves of a target's records that its image lacks: the keys to the cluster.
 const LOGINS: [&str; 2] = ["s3/", "security/"];
+
+/// The records that say who has access: users with their groups and providers, access keys, and named keys.
+const ACCESS: [&str; 3] = ["security/user", schema::ACCESS_KEYS.prefix, schema::NAMED_KEYS.prefix];
+
+/// How the records of a source meet those of the target.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum RecordLoad {
+    /// They replace them.
+    Standby,
+    /// They replace those of the same names. The other users and access keys stay.
+    Restore,
+    /// The source is an earlier state of the target. The target's records of access are the later ones, and stay.
+    RestoreOfOwnPast,
+}
 
 /// What is known to be the same in the files of both images, and so is not read.
 pub enum Alike {
@@ -123,25 +137,33 @@ impl Plan<'_> {
         })
     }
 
-    /// The steps for users, access keys, jobs and services. The records `own` stay as they are; so do, unless it
-    /// `is_exact`, users and access keys that only the target has. If it is, users keep the revocations of both sides.
+    /// The steps for users, access keys, jobs and services. The records `own` stay as they are. Users keep the
+    /// revocations of both sides.
     ///
     /// # Errors
     /// When an image cannot be read, or the sink fails.
     pub fn records<'a>(
         &'a self,
         own: &'a BTreeSet<String>,
-        is_exact: bool,
+        load: RecordLoad,
         sink: &'a mut dyn Sink,
     ) -> BoxFuture<'a, Result<(), ImageError>> {
         Box::pin(async move {
             let (mut wanted, mut has) =
                 (records::read(self.source).await?, records::read(self.target).await?);
+            let is_exact = load == RecordLoad::Standby;
+            if load == RecordLoad::RestoreOfOwnPast {
+                named_keys::warn_of_removed(&wanted, &has);
+                wanted.retain(|key, _| !is_among(key, &ACCESS));
+                has.retain(|key, _| !is_among(key, &ACCESS));
+            }
+            let revoked_by_source = revocations::list_in(&wanted);
             revocations::uphold(&mut wanted, &has);
             let is_own = |key: &[u8]| str::from_utf8(key).is_ok_and(|key| own.contains(key));
-            // Not in a restore, which would end the login of the administrator who runs it.
-            let is_merged =
-                |key: &[u8]| is_exact && key.starts_with(schema::USERS.prefix.as_bytes());
+            // A restore would otherwise end the login of the administrator who runs it.
+            let is_merged = |key: &[u8]| {
+                key.starts_with(schema::USERS.prefix.as_bytes()) && (is_exact || !is_own(key))
+            };
             wanted.retain(|key, value| match has.get(key) {
                 Some(present) if is_merged(key) => {
                     *value = revocations::merged(value, present, is_own(key));
@@ -156,8 +178,13 @@ impl Plan<'_> {
                     changes.push(vec![Operation::Put(PutRequest::new(held(&key), value))]);
                 }
             }
-            for key in has.keys().filter(|key| is_exact || !is_among(key, &LOGINS)) {
-                changes.push(vec![Operation::DeleteRange(DeleteRangeRequest::key(held(key)))]);
+            for (key, value) in &has {
+                let stays = !is_exact
+                    && is_among(key, &LOGINS)
+                    && !revocations::has_revoked_secret(&revoked_by_source, key, value);
+                if !stays {
+                    changes.push(vec![Operation::DeleteRange(DeleteRangeRequest::key(held(key)))]);
+                }
             }
             for step in Step::of_records(changes) {
                 sink.push(step).await?;

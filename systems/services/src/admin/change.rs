@@ -16,7 +16,7 @@ use onefold_types::tagged::Tagged;
 use super::sharing::Claim;
 use super::{Outcome, invalid, record_owner, refuse, unanswered};
 use crate::catalog::Known;
-use crate::methods::{ModuleFile, Relaunch, Replace};
+use crate::methods::{Mask, ModuleFile, Relaunch, Replace};
 use crate::modules::identify;
 use crate::node::ServicesNode;
 use crate::options::write_options;
@@ -25,6 +25,9 @@ use crate::store::{Profile, is_deployed};
 
 /// Longest wait for a primary to take another module.
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How long a change of secret headers waits for the primary to mask them.
+const MASK_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl ServicesNode {
     /// Changes the allow-list, the secret headers or the host names of a service, which keeps its memory.
@@ -276,6 +279,11 @@ impl ServicesNode {
             }
             if after.hosts != before.hosts {
                 Claim { service: name, port: *port, hosts: &after.hosts, user }.check(&services)?;
+            }
+            if after.secret_headers != before.secret_headers {
+                // A member that does not hear this reads the options when it begins to lead.
+                let request = (name.clone(), Tagged::new(&after));
+                drop(self.ask_primary::<Mask>(name, &request, MASK_TIMEOUT).await);
             }
             let mut request = write_options(&known.deployment, kind, &after, revision);
             request.compare.push(is_deployed(name));

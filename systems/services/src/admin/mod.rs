@@ -241,7 +241,7 @@ impl ServicesNode {
             lines.extend(call.await.map(|(others, _)| others).unwrap_or_default());
             lines.sort_by_key(|line| line.time);
         }
-        // A primary of release 0.4.0 masks nothing, and secret headers change without a restart.
+        // A primary of release 0.4.0 masks nothing.
         if known.profile.kind.is_process() {
             let store = &self.supervisor.context.store;
             let options = store.recent_options(&known.deployment).await.map_err(unanswered)?;

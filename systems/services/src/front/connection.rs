@@ -52,6 +52,8 @@ struct Connection<'a> {
     own_bytes: usize,
     /// On a shared port, unless the program speaks TLS itself.
     framing: Option<Framing>,
+    /// The service had its port to itself when the client came.
+    was_alone: bool,
     routes: &'a watch::Receiver<Routes>,
     upload: Upload,
     /// For the client, not written yet.
@@ -87,6 +89,7 @@ pub(super) async fn serve(
         channel,
         exchange: Some(Exchange { answer, is_question: false }),
         framing: (is_shared && !is_tls(&first)).then(Framing::new),
+        was_alone: !is_shared,
         routes,
         input: first,
         own_bytes: 0,
@@ -180,6 +183,11 @@ impl Connection<'_> {
 
     /// Finds out how much of the input is for this service.
     fn check_input(&mut self) {
+        let has_news = self.input.len() > self.own_bytes;
+        if self.was_alone && has_news && matches!(*self.routes.borrow(), Routes::ByHost(_)) {
+            self.was_alone = false;
+            self.framing = Some(Framing::refusing());
+        }
         let Some(framing) = &mut self.framing else {
             self.own_bytes = self.input.len();
             return;

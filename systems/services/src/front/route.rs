@@ -34,6 +34,11 @@ impl Routes {
             Self::ByHost(hosts) => hosts.get(&host_of(authority?)?).cloned(),
         }
     }
+
+    /// The name by which [`find`](Self::find) goes. Where none counts, a client may name whichever node it reaches.
+    pub(super) fn host_name(&self, authority: Option<&[u8]>) -> Option<String> {
+        matches!(self, Self::ByHost(_)).then(|| host_of(authority?))?
+    }
 }
 
 fn host_of(authority: &[u8]) -> Option<String> {

@@ -26,6 +26,30 @@ struct Kept {
     lines: VecDeque<ServiceLine>,
     /// The latest first.
     options: VecDeque<ServiceOptions>,
+    /// The end of the last line, if that was too long to keep. The machine cuts such lines, also within a secret.
+    last_end: String,
+}
+
+impl Kept {
+    /// The length of the longest part of a secret that `text` begins with, and that the last line has left over.
+    fn rest_of_secret(&self, text: &str) -> usize {
+        if self.last_end.is_empty() {
+            return 0;
+        }
+        let secrets = self
+            .options
+            .iter()
+            .flat_map(|options| options.secrets.values().chain(options.secret_headers.values()));
+        let mut longest = 0;
+        for line in secrets.flat_map(|secret| secret.expose().lines()) {
+            for (cut, _) in line.char_indices().skip(1) {
+                if self.last_end.ends_with(&line[..cut]) && text.starts_with(&line[cut..]) {
+                    longest = longest.max(line.len() - cut);
+                }
+            }
+        }
+        longest
+    }
 }
 
 impl Lines {
@@ -52,7 +76,15 @@ impl Lines {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let time = Timestamp(since.as_millis() as u64);
         let mut kept = self.0.lock();
-        let mut text = text.to_owned();
+        let rest = kept.rest_of_secret(text);
+        let is_long = text.len() > LINE_BYTES_MAX;
+        let end = if is_long {
+            &text[text.floor_char_boundary(text.len() - LINE_BYTES_MAX)..]
+        } else {
+            ""
+        };
+        end.clone_into(&mut kept.last_end);
+        let mut text = if rest > 0 { format!("***{}", &text[rest..]) } else { text.to_owned() };
         for options in &kept.options {
             text = options.mask_secrets(&text);
         }
@@ -61,5 +93,26 @@ impl Lines {
             kept.lines.pop_front();
         }
         kept.lines.push_back(ServiceLine { time, text });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_secret(secret: &str) -> ServiceOptions {
+        serde_json::from_value(serde_json::json!({ "secrets": { "KEY": secret } })).unwrap()
+    }
+
+    #[test]
+    fn no_line_keeps_a_secret_or_the_part_behind_a_cut() {
+        let lines = Lines::default();
+        lines.add("early sesame");
+        lines.mask(with_secret("sesame"));
+        lines.mask(with_secret("barley"));
+        lines.add(&format!("{}s", "x".repeat(2 * LINE_BYTES_MAX)));
+        lines.add("esame, barley");
+        let texts = Vec::from_iter(lines.get().into_iter().map(|line| line.text));
+        assert_eq!([&texts[0], &texts[2]], ["early ***", "***, ***"]);
     }
 }

@@ -79,6 +79,9 @@ const SAFE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Pause between two looks at that.
 const SAFE_PAUSE: Duration = Duration::from_millis(2);
 
+/// Pause between two looks at whether a snapshot is written.
+const SAVED_PAUSE: Duration = Duration::from_millis(50);
+
 /// How long a node that stops waits for the program to end its event.
 const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 
@@ -123,6 +126,9 @@ pub(super) struct Counts {
     pub(super) connections: AtomicU64,
     pub(super) faults: AtomicU64,
     pub(super) snapshot_ms: AtomicU64,
+    /// Up to where the last snapshot has the log, and up to where somebody waits for one.
+    saved_position: AtomicU64,
+    wanted_position: AtomicU64,
     pub(super) module: Mutex<Option<ModuleId>>,
     pub(super) process: Mutex<Option<ProcessReport>>,
 }
@@ -471,11 +477,16 @@ impl Member {
         Some((view.epoch, last.ok()?))
     }
 
-    /// Has the log mask the secrets that the service has now, and those of the options that it is about to get.
-    pub(crate) async fn mask_secrets(&self, next: Option<ServiceOptions>) -> Result<(), KvError> {
-        self.lines.mask(self.context.store.options(&self.deployment).await?);
-        self.lines.mask(next.unwrap_or_default());
-        Ok(())
+    /// Has the log mask the secrets of some options.
+    pub(crate) fn mask(&self, options: ServiceOptions) {
+        self.lines.mask(options);
+    }
+
+    /// The same for the options that the service has now, which it returns.
+    pub(crate) async fn mask_stored(&self) -> Result<ServiceOptions, KvError> {
+        let stored = self.context.store.options(&self.deployment).await?;
+        self.mask(stored.clone());
+        Ok(stored)
     }
 
     /// The same for a replica that begins to lead, which does not wait for it.
@@ -483,7 +494,7 @@ impl Member {
         let member = Arc::clone(self);
         let learning = async move {
             let mut backoff = RetryPolicy::BACKGROUND.backoff();
-            while let Some(Err(error)) = member.unless_ended(member.mask_secrets(None)).await {
+            while let Some(Err(error)) = member.unless_ended(member.mask_stored()).await {
                 tracing::debug!(service = member.deployment.name, "reading its options: {error}");
                 tokio::time::sleep(backoff.next_pause()).await;
             }
@@ -497,8 +508,25 @@ impl Member {
     }
 
     /// When the state was last written to the cluster's files.
-    pub(crate) fn note_snapshot(&self, at: Timestamp) {
+    pub(crate) fn note_snapshot(&self, at: Timestamp, position: Position) {
+        self.counts.saved_position.store(position.0, Ordering::Relaxed);
         self.counts.snapshot_ms.store(at.get(), Ordering::Relaxed);
+    }
+
+    /// Whether somebody waits for a snapshot.
+    pub(crate) fn wants_snapshot(&self) -> bool {
+        let Counts { saved_position, wanted_position, .. } = &self.counts;
+        saved_position.load(Ordering::Relaxed) < wanted_position.load(Ordering::Relaxed)
+    }
+
+    /// Asks for a snapshot of the present state, and waits a while for it.
+    pub(crate) async fn until_saved(&self) {
+        let Counts { position, wanted_position, .. } = &self.counts;
+        wanted_position.store(position.load(Ordering::Relaxed), Ordering::Relaxed);
+        let until = Instant::now() + SAFE_TIMEOUT;
+        while self.wants_snapshot() && self.leads() && Instant::now() < until {
+            tokio::time::sleep(SAVED_PAUSE).await;
+        }
     }
 
     /// The module that runs.

@@ -18,6 +18,7 @@ use crate::modules::ModuleLoader;
 use crate::state::journal::Journal;
 use crate::state::{snapshots, transfer};
 use crate::store::Deployment;
+use crate::store::FAILS_AT_START;
 
 /// How long another node may take to say whether it has a replica.
 const HOLDS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -184,7 +185,7 @@ async fn initial_service(
         Ok(service)
     });
     let begun = beginning.await.map_err(|_| "the program could not be made".to_owned())?;
-    begun.map_err(|fault| format!("the program fails when it begins: {fault}"))
+    begun.map_err(|fault| format!("{FAILS_AT_START}: {fault}"))
 }
 
 /// The state that an epoch begins with: the local one or the last snapshot, and the durable log behind it.

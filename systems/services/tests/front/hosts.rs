@@ -67,7 +67,7 @@ async fn a_command_gets_the_whole_connection_until_it_is_removed() {
 }
 
 #[tokio::test]
-async fn a_reused_connection_leaves_a_command_for_the_next_host() {
+async fn a_command_does_not_get_the_next_request_for_another_host() {
     let port = shared_port().await.port;
     let mut client = Client::new(port.connect().await);
     let sent = ["GET / HTTP/1.1\r\n", "Host: chat.test\r\n", "\r\n"];
@@ -76,8 +76,10 @@ async fn a_reused_connection_leaves_a_command_for_the_next_host() {
     for line in sent {
         assert_eq!(client.line().await, line);
     }
-    // The command would send this request back.
-    assert_eq!(get(&mut client, "shop.test", "/sized").await.body, "abcd");
+    // The command would send this request back. Its answers are no HTTP, so the connection cannot go on.
+    client.send("GET /sized HTTP/1.1\r\nHost: shop.test\r\n\r\n").await;
+    let rest = client.rest().await.expect("the command closes the connection");
+    assert!(!rest.contains("shop"), "{rest:?}");
 }
 
 #[tokio::test]

@@ -9,6 +9,7 @@ mod disks;
 mod faults;
 mod nodes;
 mod notifications;
+mod rights;
 mod rollbacks;
 mod standby;
 
@@ -97,6 +98,8 @@ pub enum Episode {
     FallBack,
     /// An access key and a user are revoked while a node is away, and others get their names
     Revoke,
+    /// Imported users and their group lose rights, are removed and come back, while the import is repeated
+    Rights,
 }
 
 impl fmt::Display for Episode {
@@ -151,7 +154,8 @@ impl Episode {
             | Self::DamageBackup
             | Self::Retain
             | Self::FallBack
-            | Self::Revoke => 1,
+            | Self::Revoke
+            | Self::Rights => 1,
         }
     }
 
@@ -165,6 +169,7 @@ impl Episode {
                 | Self::LoseChunk
                 | Self::Undelete
                 | Self::Revoke
+                | Self::Rights
         )
     }
 
@@ -208,6 +213,7 @@ impl Episode {
             Self::Promote => standby::promote(run).await,
             Self::FallBack => standby::fall_back(run).await,
             Self::Revoke => access::revoke(run).await,
+            Self::Rights => rights::change(run).await,
         }
     }
 }

@@ -33,6 +33,11 @@ fn what_was_revoked_stays_so_and_any_name_is_text() {
 }
 
 #[test]
+fn a_second_import_gives_back_nothing_that_was_taken_away() {
+    run_script("second_import.py");
+}
+
+#[test]
 #[ignore = "needs kube-apiserver on the PATH; docs/testing.md"]
 fn a_pod_gets_a_key_for_its_service_account() {
     run_script("service_accounts.py");

@@ -147,3 +147,35 @@ fn commands_that_follow_changes_end_with_their_login() {
         ));
     }
 }
+
+#[simulated]
+#[test]
+fn a_restore_into_the_same_cluster_undoes_no_revocation() {
+    let mut site = Site::new();
+    site.found(1, "");
+    site.until("onefold upgrade finish");
+    site.must(
+        "onefold user add ann | onefold --login ann login; onefold user grant ann read:bucket/data
+         onefold user add bob | onefold --login bob login; onefold user grant bob read:bucket/data
+         onefold s3 kms create ledger; onefold fs mkdir /data; echo text | onefold fs put - /data/a
+         onefold backup create saved
+         onefold user revoke-login ann --all; onefold user revoke bob read:bucket/data
+         onefold s3 kms disable ledger; onefold s3 kms remove ledger; onefold fs rm -r /data
+         onefold backup restore saved 2>said; grep 'ledger was removed here' said
+         onefold fs cat /data/a | grep text; onefold s3 kms list >keys; fails grep ledger keys
+         fails onefold --login ann fs cat /data/a; fails onefold --login bob fs cat /data/a",
+    );
+}
+
+#[simulated]
+#[test]
+fn a_restore_ends_a_declared_key_whose_secret_the_backup_has_revoked() {
+    let (mut first, mut second) = (Site::new(), Site::new());
+    for site in [&mut first, &mut second] {
+        site.found(1, "--s3-key app:leaked-secret");
+        site.until("onefold upgrade finish; onefold s3 key list | grep app");
+    }
+    let folder = first.must("onefold s3 key remove app >&2; onefold backup create saved >&2; pwd");
+    second.must(&format!("onefold backup restore {}/saved", folder.trim()));
+    second.must("onefold s3 key list >keys; fails grep app keys");
+}

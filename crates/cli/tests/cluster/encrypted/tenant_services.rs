@@ -132,6 +132,11 @@ fn a_program_gets_its_options_shows_no_secret_and_loses_memory_only_with_consent
 
     site.refuses(&get(&site, "/exit"), "curl");
     site.refuses(&format!("{ANN} status ann-a"), "its program has failed");
+    add_user(&site, "olga", "operator");
+    site.refuses(
+        "onefold --login olga service status ann-a",
+        "its program has failed: see its log",
+    );
     site.must("onefold doctor --bundle bundle.tar.gz");
     site.refuses("onefold doctor", "the program of service ann-a has failed");
     site.must(&format!("{CURL} https://$HTTP1/metrics | grep '^onefold_service_failed.* 1$'"));

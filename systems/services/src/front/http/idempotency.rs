@@ -15,8 +15,8 @@ pub(super) const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempote
 
 /// A header with one of these in its name says who the client is. Others, such as dates and the ids of traces, may
 /// differ between two attempts.
-const CREDENTIAL_WORDS: [&str; 8] =
-    ["auth", "cookie", "key", "password", "secret", "session", "token", "user"];
+const CREDENTIAL_WORDS: &str = "account assertion auth cert cookie credential customer email identity jwt key login \
+    org password principal secret session signature subject tenant token user";
 
 pub(super) struct IdempotencyKey {
     given: Bytes,
@@ -26,7 +26,8 @@ pub(super) struct IdempotencyKey {
 }
 
 impl IdempotencyKey {
-    pub(super) fn of(head: &Parts) -> Result<Option<Self>, Refusal> {
+    /// `host` is the name by which the request has found its service, on a shared port.
+    pub(super) fn of(head: &Parts, host: &str) -> Result<Option<Self>, Refusal> {
         let mut keys = head.headers.get_all(&IDEMPOTENCY_KEY).iter();
         let Some(key) = keys.next() else { return Ok(None) };
         if key.is_empty() || key.len() > KEY_BYTES_MAX || keys.next().is_some() {
@@ -36,7 +37,7 @@ impl IdempotencyKey {
         }
 
         let target = head.uri.path_and_query().map_or("", |target| target.as_str());
-        let mut fingerprint = Sha256::new_with_prefix(format!("{} {target}\n", head.method));
+        let mut fingerprint = Sha256::new_with_prefix(format!("{} {host}{target}\n", head.method));
         let mut credentials =
             Vec::from_iter(head.headers.iter().filter(|(name, _)| is_credential(name)));
         credentials.sort_by_key(|(name, _)| name.as_str());
@@ -66,7 +67,7 @@ impl IdempotencyKey {
 }
 
 fn is_credential(name: &HeaderName) -> bool {
-    name != USER_AGENT && CREDENTIAL_WORDS.iter().any(|word| name.as_str().contains(word))
+    name != USER_AGENT && CREDENTIAL_WORDS.split(' ').any(|word| name.as_str().contains(word))
 }
 
 #[cfg(test)]
@@ -79,7 +80,7 @@ mod tests {
         let request =
             Request::post(target).header(IDEMPOTENCY_KEY, "one").header(CONTENT_LENGTH, body.len());
         let (head, ()) = request.header(header.0, header.1).body(()).unwrap().into_parts();
-        IdempotencyKey::of(&head).unwrap().unwrap().with_fingerprint(Some(body.as_bytes()))
+        IdempotencyKey::of(&head, "").unwrap().unwrap().with_fingerprint(Some(body.as_bytes()))
     }
 
     #[test]
@@ -88,7 +89,9 @@ mod tests {
         for name in ["host", "traceparent", "user-agent"] {
             assert_eq!(key("/a", (name, "other"), "tea"), first, "{name}");
         }
-        for name in ["authorization", "cookie", "x-api-key"] {
+        for name in
+            ["authorization", "cookie", "x-api-key", "cf-access-jwt-assertion", "client-cert"]
+        {
             assert_ne!(key("/a", (name, "ann"), "tea"), key("/a", (name, "bob"), "tea"), "{name}");
         }
         assert_ne!(key("/b", ("host", "node-1"), "tea"), first);

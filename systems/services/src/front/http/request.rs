@@ -53,11 +53,12 @@ impl PendingRequest {
     pub(super) fn new(
         request: Request<Incoming>,
         route: &Route,
+        host_name: &str,
         peer: Peer,
     ) -> Result<Self, Refusal> {
         let (head, body) = request.into_parts();
         let limits = route.limits();
-        let key = IdempotencyKey::of(&head)?.map(Box::new);
+        let key = IdempotencyKey::of(&head, host_name)?.map(Box::new);
         let is_for_handler = route.kind().is_some();
         let mut length = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
         if is_for_handler {

@@ -83,7 +83,8 @@ impl Session {
             let reason = "this service needs a connection of its own; connect again";
             return Err(Refusal::new(StatusCode::MISDIRECTED_REQUEST, reason));
         }
-        let request = PendingRequest::new(request, &route, self.peer)?;
+        let host_name = self.routes.borrow().host_name(host).unwrap_or_default();
+        let request = PendingRequest::new(request, &route, &host_name, self.peer)?;
         Ok((route, request))
     }
 

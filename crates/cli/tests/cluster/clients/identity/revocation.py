@@ -63,6 +63,25 @@ def narrowing_a_provider_ends_its_sign_ins():
     assert works(web_identity(token_of("ada"))) and not works(key)
 
 
+def a_longer_lifetime_revives_no_sign_in():
+    configure("--session-lifetime 5s")
+    web_identity(token_of("lee"))
+    key = create_key("create --user lee")
+    until(lambda: not works(key), "the sign-in expires")
+    configure()
+    assert not works(key)
+    web_identity(token_of("lee"))
+    until(lambda: works(key), "the next sign-in counts")
+
+
+def an_unbound_token_signs_nobody_in():
+    onefold("user add builder")
+    onefold("provider bind corp 'of ci' builder")
+    kept = token_of("ci")
+    onefold("provider unbind corp 'of ci'")
+    refused(lambda: web_identity(kept), "AccessDenied", "revoked")
+
+
 def keys_of_a_subject_do_not_return_with_its_binding():
     onefold("user add loader")
     onefold("group add staff loader")
@@ -91,6 +110,7 @@ def a_key_keeps_its_limits_and_its_temporary_keys_stay_ended():
     renewed = create_key("create --access-key app")
     assert works(renewed) and not works(renewed, "closed") and not works(key)
     assert works(create_key(same)) and not works(temporary)
+    assert not works(create_key(f"{same} --read-only"), "closed")
     assert listed("app")["name"] == "nightly report"
     until(lambda: listed("app")["last_used_s"], "another node tells of the key's use")
 
@@ -109,6 +129,7 @@ def a_successor_has_the_rights_of_its_key():
     second = create_key("rotate old")
     assert works(key) and works(second) and not works(second, "closed")
     fails("s3 key rotate old", "rotated already")
+    fails("s3 key create --access-key old", "ends with its overlap")
     third = create_key(f"rotate {second['AccessKeyId']} --overlap 0s")
     assert works(third) and not works(third, "closed") and not works(second)
     until(lambda: not listed(second["AccessKeyId"]), "the expired key is removed")
@@ -158,6 +179,8 @@ onefold("group grant staff read:bucket/logs")
 configure()
 old_tokens_end_with_their_person()
 narrowing_a_provider_ends_its_sign_ins()
+a_longer_lifetime_revives_no_sign_in()
+an_unbound_token_signs_nobody_in()
 keys_of_a_subject_do_not_return_with_its_binding()
 a_key_keeps_its_limits_and_its_temporary_keys_stay_ended()
 a_successor_has_the_rights_of_its_key()

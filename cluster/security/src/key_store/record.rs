@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::now;
 
-pub(super) const KEYS: Table<StoredKey> = schema::ACCESS_KEYS.of();
-pub(super) const USES: Table<u64> = schema::KEY_USES.of();
+pub(crate) const KEYS: Table<StoredKey> = schema::ACCESS_KEYS.of();
+pub(crate) const USES: Table<u64> = schema::KEY_USES.of();
 
 const ACCESS_KEY_CHARS: std::ops::RangeInclusive<usize> = 3..=128;
 const SECRET_KEY_CHARS: std::ops::RangeInclusive<usize> = 8..=128;
@@ -51,64 +51,64 @@ impl From<KeyError> for RemoteError {
 pub(crate) type KeyUser = (String, u64);
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct StoredKey {
-    pub(super) secret_key: String,
-    pub(super) loopback_only: bool,
+pub(crate) struct StoredKey {
+    pub(crate) secret_key: String,
+    pub(crate) loopback_only: bool,
     #[serde(default)]
-    pub(super) policy: Option<String>,
+    pub(crate) policy: Option<String>,
     /// Whose it is; the first account's without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) account: Option<String>,
+    pub(crate) account: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) user: Option<KeyUser>,
+    pub(crate) user: Option<KeyUser>,
     /// False for a key that a release up to 0.3.0 has made: its clients may have been sending a session token.
     #[serde(default)]
-    pub(super) refuses_tokens: bool,
+    pub(crate) refuses_tokens: bool,
     /// Drawn with each secret. A revocation names it.
     #[serde(default)]
-    number: u64,
+    pub(crate) number: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) name: Option<String>,
+    pub(crate) name: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) created_s: Option<u64>,
+    pub(crate) created_s: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) expires_s: Option<u64>,
+    pub(crate) expires_s: Option<u64>,
     /// The first of the keys that it has replaced. Bucket policies may name that one, also to deny it something.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) acts_as: Option<String>,
+    pub(crate) acts_as: Option<String>,
 }
 
 impl StoredKey {
     /// The same key with a new secret.
-    pub(super) fn with_secret(self, secret_key: String) -> Self {
+    pub(crate) fn with_secret(self, secret_key: String) -> Self {
         let created_s = Some(now().as_secs());
         Self { secret_key, refuses_tokens: true, number: rand::random(), created_s, ..self }
     }
 
     /// Whose it is.
-    pub(super) fn account(&self, access_key: &str) -> Result<Account, KeyError> {
+    pub(crate) fn account(&self, access_key: &str) -> Result<Account, KeyError> {
         let named = self.account.as_deref().map(Account::named).transpose();
         let named = named.map_err(|_| KeyError::Damaged { access_key: access_key.to_owned() })?;
         Ok(named.unwrap_or_default())
     }
 
-    pub(super) fn has_expired(&self) -> bool {
+    pub(crate) fn has_expired(&self) -> bool {
         self.expires_s.is_some_and(|expires_s| expires_s <= now().as_secs())
     }
 
     /// What the end of its secret revokes.
-    pub(super) fn revoked(&self, access_key: &str) -> Revoked {
+    pub(crate) fn revoked(&self, access_key: &str) -> Revoked {
         Revoked::access_key(access_key, &self.secret_key, self.number)
     }
 
-    pub(super) fn reveal(self, access_key: &str) -> S3Key {
+    pub(crate) fn reveal(self, access_key: &str) -> S3Key {
         let Self { secret_key, loopback_only, policy, .. } = self;
         S3Key { access_key: access_key.to_owned(), secret_key, loopback_only, policy }
     }
 }
 
 /// Checks what was given and draws what was not.
-pub(super) fn draw(new: NewS3Key) -> Result<S3Key, KeyError> {
+pub(crate) fn draw(new: NewS3Key) -> Result<S3Key, KeyError> {
     let NewS3Key { access_key, secret_key, loopback_only, policy } = new;
     let access_key = access_key.unwrap_or_else(|| random_text(DRAWN_ACCESS_KEY_CHARS));
     let secret_key = secret_key.unwrap_or_else(|| random_text(DRAWN_SECRET_KEY_CHARS));

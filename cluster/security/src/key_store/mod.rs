@@ -1,5 +1,8 @@
 //! Reading access keys. No S3 request asks the system keyspace for a key that this node's copy has.
 
+pub(crate) mod record;
+mod uses;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -12,7 +15,8 @@ use onefold_s3::{Account, ObjectOwnership, Secret};
 use onefold_types::Revision;
 use parking_lot::Mutex;
 
-use super::record::{KEYS, KeyError, KeyUser, StoredKey, USES, draw};
+use self::record::{KEYS, KeyError, KeyUser, StoredKey, USES, draw};
+use self::uses::Use;
 use crate::directory::Directory;
 
 const OWNERSHIP: Record<String> = schema::OBJECT_OWNERSHIP.of();
@@ -20,7 +24,7 @@ const FIRST_KEY: Record<String> = schema::FIRST_ACCESS_KEY.of();
 
 /// The records of all keys, by access key; none for one that is damaged.
 #[derive(Default)]
-pub(super) struct KeyCache(pub(super) BTreeMap<String, Option<StoredKey>>);
+struct KeyCache(BTreeMap<String, Option<StoredKey>>);
 
 impl View for KeyCache {
     /// Objects can be read while the system group has no majority.
@@ -32,21 +36,13 @@ impl View for KeyCache {
     }
 }
 
-/// What this node has seen of a key, in seconds since 1970.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Use {
-    pub(super) last_s: u64,
-    /// The last use that it has written to the system keyspace.
-    pub(super) written_s: u64,
-}
-
 /// The cluster's access keys.
 #[derive(Clone)]
 pub struct S3Keys {
     kv: Arc<dyn Kv>,
-    pub(super) cache: Arc<WatchedCopy<KeyCache>>,
+    cache: Arc<WatchedCopy<KeyCache>>,
     /// Only of keys that the copy has.
-    pub(super) uses: Arc<Mutex<BTreeMap<String, Use>>>,
+    uses: Arc<Mutex<BTreeMap<String, Use>>>,
 }
 
 impl S3Keys {
@@ -179,7 +175,7 @@ impl S3Keys {
     }
 
     /// A key that works.
-    async fn stored(&self, access_key: &str) -> Result<Option<StoredKey>, KeyError> {
+    pub(crate) async fn stored(&self, access_key: &str) -> Result<Option<StoredKey>, KeyError> {
         // Nearly every request names a key that this node's copy has; only for one that it lacks is it worth
         // asking whether there is a later state.
         let found = match self.cache.with(|cache| cache.0.get(access_key).cloned()) {
@@ -199,14 +195,12 @@ impl S3Keys {
         Ok(self.stored(access_key).await?.is_none_or(|stored| stored.refuses_tokens))
     }
 
-    /// A key as it was created, and its user.
-    pub(crate) async fn whole(
-        &self,
-        access_key: &str,
-    ) -> Result<Option<(S3Key, Option<KeyUser>)>, KeyError> {
-        let Some(mut stored) = self.stored(access_key).await? else { return Ok(None) };
-        let user = stored.user.take();
-        Ok(Some((stored.reveal(access_key), user)))
+    /// The keys in this node's copy whose overlap has ended.
+    pub(crate) fn expired(&self) -> Vec<String> {
+        let cache = self.cache.get();
+        let expired =
+            cache.0.iter().filter(|(_, key)| key.as_ref().is_some_and(StoredKey::has_expired));
+        expired.map(|(access_key, _)| access_key.clone()).collect()
     }
 
     /// Whether policies know a key without a user by this name.

@@ -1,0 +1,137 @@
+//! The cluster that takes an import, and adding users, groups and keys to it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use onefold_admin::{Holder, HolderInfo, NewS3Key, RightsChange, User};
+use onefold_client::{CallError, Client, ClientError, RemoteCode};
+use onefold_import::users::{PlannedGroup, PlannedKey};
+use onefold_tls::Role;
+
+/// Adding a user makes a token for a login, which nobody is shown.
+const TOKEN_LIFETIME: Duration = Duration::from_secs(1);
+
+/// Why one user, group or key is not imported; or why nothing more can be.
+pub(super) enum Stop {
+    Refused(String),
+    Cluster(ClientError),
+}
+
+impl From<ClientError> for Stop {
+    fn from(error: ClientError) -> Self {
+        match error {
+            ClientError::Call(CallError::Remote(error)) if error.code == RemoteCode::Invalid => {
+                Self::Refused(error.message)
+            }
+            error => Self::Cluster(error),
+        }
+    }
+}
+
+/// The cluster, with what it had before.
+pub(super) struct Target<'a> {
+    pub(super) client: &'a Client,
+    pub(super) holders: BTreeMap<Holder, HolderInfo>,
+    /// Each with its policy.
+    pub(super) access_keys: BTreeMap<String, Option<String>>,
+}
+
+impl<'a> Target<'a> {
+    pub(super) async fn read(client: &'a Client) -> Result<Self, ClientError> {
+        let holders = client.rights().await?.into_iter().map(|info| (info.holder.clone(), info));
+        let keys = client.s3_keys().await?.into_iter().map(|key| (key.access_key, key.policy));
+        Ok(Self { client, holders: holders.collect(), access_keys: keys.collect() })
+    }
+
+    pub(super) fn user(&self, name: &str) -> Option<&HolderInfo> {
+        self.holders.get(&Holder::User(name.to_owned()))
+    }
+
+    pub(super) fn is_key_of(&self, user: &str, access_key: &str) -> bool {
+        self.user(user).is_some_and(|info| info.access_keys.iter().any(|own| own == access_key))
+    }
+
+    /// A namesake with rights of its own may be somebody else. One without may be left of an interrupted run.
+    fn check_namesake(&self, holder: &Holder, policy: Option<&str>) -> Result<(), Stop> {
+        let Some(HolderInfo { role, rights, .. }) = self.holders.get(holder) else { return Ok(()) };
+        let has_other_policy = rights.policy.as_deref().is_some_and(|own| Some(own) != policy);
+        if has_other_policy
+            || !rights.grants.is_empty()
+            || role.is_some_and(|role| role != Role::Member)
+        {
+            let why = "one of that name has other rights here, and stays; remove it, and import again with --readmit";
+            return Err(Stop::Refused(why.to_owned()));
+        }
+        Ok(())
+    }
+
+    pub(super) async fn add_user(
+        &self,
+        name: &str,
+        policy: Option<String>,
+        groups: &BTreeMap<String, PlannedGroup>,
+    ) -> Result<(), Stop> {
+        let holder = Holder::User(name.to_owned());
+        self.check_namesake(&holder, policy.as_deref())?;
+        let is_planned = |group: &String| {
+            groups.get(group).is_some_and(|group| group.members.iter().any(|member| member == name))
+        };
+        let mut joined = self.holders.get(&holder).into_iter().flat_map(|info| &info.memberships);
+        if let Some(other) = joined.find(|group| !is_planned(group)) {
+            return Err(Stop::Refused(format!(
+                "one of that name is in the further group {other:?} here; take it out, and import again"
+            )));
+        }
+        if !self.holders.contains_key(&holder) {
+            let user = User { name: name.to_owned(), role: Role::Member };
+            self.client.add_user(user, TOKEN_LIFETIME).await?;
+        }
+        if policy.is_some() {
+            self.client.change_rights(holder, RightsChange::Policy(policy)).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn add_group(
+        &self,
+        name: &str,
+        group: &PlannedGroup,
+        joining: Vec<String>,
+    ) -> Result<(), Stop> {
+        let holder = Holder::Group(name.to_owned());
+        self.check_namesake(&holder, group.policy.as_deref())?;
+        let mut present = self.holders.get(&holder).into_iter().flat_map(|info| &info.memberships);
+        if let Some(other) = present.find(|member| !group.members.contains(member)) {
+            return Err(Stop::Refused(format!(
+                "one of that name has the further member {other:?} here; take that one out, and import again"
+            )));
+        }
+        self.client.change_rights(holder.clone(), RightsChange::Join(joining)).await?;
+        Ok(self.client.change_rights(holder, RightsChange::Policy(group.policy.clone())).await?)
+    }
+
+    pub(super) async fn add_key(&self, access_key: &str, key: PlannedKey) -> Result<(), Stop> {
+        // Nobody can tell here which of the two is the narrower one.
+        if self.access_keys.get(access_key).is_some_and(|own| own.is_some() && *own != key.policy) {
+            let why =
+                "it has another policy here, and stays; remove it, and import again with --readmit";
+            return Err(Stop::Refused(why.to_owned()));
+        }
+        let new = NewS3Key {
+            access_key: Some(access_key.to_owned()),
+            secret_key: Some(key.secret_key),
+            loopback_only: false,
+            policy: key.policy,
+        };
+        let Some(user) = key.user else {
+            self.client.create_s3_key(new).await?;
+            return Ok(());
+        };
+        if self.access_keys.contains_key(access_key) && !self.is_key_of(&user, access_key) {
+            let why = "it is somebody else's here, and stays; remove it, and import again";
+            return Err(Stop::Refused(why.to_owned()));
+        }
+        self.client.create_user_key(&user, new).await?;
+        Ok(())
+    }
+}
