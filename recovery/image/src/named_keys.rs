@@ -68,20 +68,6 @@ pub(crate) async fn restore_for_files(
     Ok(())
 }
 
-/// Names the keys of a cluster's own backup that it has removed since.
-pub(crate) fn warn_of_removed(backup: &BTreeMap<Bytes, Bytes>, present: &BTreeMap<Bytes, Bytes>) {
-    let removed = backup.keys().filter(|key| !present.contains_key(*key));
-    let paths =
-        removed.filter_map(|key| str::from_utf8(key).ok()?.strip_prefix(schema::NAMED_KEYS.prefix));
-    let names: BTreeSet<_> = paths.filter_map(|path| path.split('/').next()).collect();
-    for name in names {
-        tracing::warn!(
-            "the key {name} was removed here, so the files under it cannot be read; to bring it back, restore one of \
-             them with --path, --to and --restore-key {name}"
-        );
-    }
-}
-
 /// The ids of the versions that files need, by the names of their keys. A bucket's default key may need none.
 type Used = BTreeMap<String, BTreeSet<String>>;
 

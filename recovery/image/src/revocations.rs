@@ -4,7 +4,7 @@
 //! Revoked logins stand in a user's record, which `onefold-security` defines. A standby that replaced its record, or
 //! kept its own administrator's, would otherwise lose those of one site.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use onefold_authz::Revocations;
@@ -57,6 +57,20 @@ fn disable_removed_keys(wanted: &mut Records, removed: &RevocationList) {
         {
             *record = changed.into();
         }
+    }
+}
+
+/// Says which named keys of its own backup a cluster has removed since.
+pub(crate) fn warn_of_removed_keys(backup: &Records, present: &Records) {
+    let removed = backup.keys().filter(|key| !present.contains_key(*key));
+    let paths =
+        removed.filter_map(|key| str::from_utf8(key).ok()?.strip_prefix(schema::NAMED_KEYS.prefix));
+    let names: BTreeSet<_> = paths.filter_map(|path| path.split('/').next()).collect();
+    for name in names {
+        tracing::warn!(
+            "the key {name} was removed here, so the files under it cannot be read; to bring it back, restore one of \
+             them with --path, --to and --restore-key {name}"
+        );
     }
 }
 

@@ -18,7 +18,7 @@ pub use self::buckets::{has_same_bytes, is_within};
 pub(crate) use self::keyspaces::Wanted;
 use crate::changes::Positions;
 use crate::records::{self, held, is_among};
-use crate::{Copier, Damage, Image, ImageError, Sink, Source, Step, named_keys, revocations};
+use crate::{Copier, Damage, Image, ImageError, Sink, Source, Step, revocations};
 
 /// What a restore leaves of a target's records that its image lacks: the keys to the cluster.
 const LOGINS: [&str; 2] = ["s3/", "security/"];
@@ -153,7 +153,7 @@ impl Plan<'_> {
                 (records::read(self.source).await?, records::read(self.target).await?);
             let is_exact = load == RecordLoad::Standby;
             if load == RecordLoad::RestoreOfOwnPast {
-                named_keys::warn_of_removed(&wanted, &has);
+                revocations::warn_of_removed_keys(&wanted, &has);
                 wanted.retain(|key, _| !is_among(key, &ACCESS));
                 has.retain(|key, _| !is_among(key, &ACCESS));
             }
