@@ -4,18 +4,20 @@
 //! when the provider last vouched for the person, and gives no rights once that is too long ago.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 
 use onefold_admin::{Provider, Rights, User};
 use onefold_authz::revocation::Issued;
 use onefold_authz::{Role, Subject};
 use onefold_oidc::Claims;
+use onefold_records::Consistency::Linearizable;
 use onefold_transport::{RemoteCode, RemoteError};
 
 use crate::directory::{Directory, root};
 use crate::names::{self, is_name};
-use crate::record::{Federation, USERS, UserRecord};
+use crate::record::{Federation, LATEST_TOKENS, USERS, UserRecord};
 use crate::users::{HOLDERS_MAX, current, note_removal, update_with};
-use crate::{AccessControl, now, propagated};
+use crate::{AccessControl, now, propagated, unavailable};
 
 pub(crate) const REVOKED_TOKEN: &str =
     "the token was issued before its access was revoked; get a new one";
@@ -70,7 +72,10 @@ pub(crate) async fn admit(
         )
     })?;
     let user = match known.filter(|user| person.is_described_by(user)) {
-        Some(user) if person.is_recent_in(&user) => user,
+        Some(user) if person.is_recent_in(&user) => {
+            note_token(control, &person, &user).await;
+            user
+        }
         known => match propagated(control, store(control, &person)).await {
             // A standby takes no writes. Its copy of the last sign-in still counts.
             Err(error) if error.code == RemoteCode::Unavailable => {
@@ -83,13 +88,30 @@ pub(crate) async fn admit(
     Ok(SignedIn { ends_s: person.end_with(&user), user })
 }
 
+/// Keeps the time of a token that is not written into the user's record, so that no older token changes that.
+async fn note_token(control: &AccessControl, person: &Person<'_>, user: &UserRecord) {
+    let issued_s = person.federation.signed_in_s;
+    if issued_s <= signed_in_s(user) {
+        return;
+    }
+    let latest = |noted_s: Option<u64>| {
+        Ok::<_, Infallible>((issued_s.max(noted_s.unwrap_or(0)), Vec::new()))
+    };
+    // A standby takes no writes, and so no older token changes a record there either.
+    let _ = LATEST_TOKENS.record(user.number).update(&control.system, latest).await;
+}
+
 async fn store(control: &AccessControl, person: &Person<'_>) -> Result<UserRecord, RemoteError> {
     let directory = current(control).await?;
     person.check_not_revoked(&directory)?;
     let found = person.find_in(&directory);
-    let name = match found {
-        Some(known) => known.user.name.clone(),
-        None => new_name(control, person).await?,
+    let (name, noted_s) = match found {
+        Some(known) => {
+            let noted = LATEST_TOKENS.record(known.number);
+            let noted_s = noted.value(&control.system, Linearizable).await.map_err(unavailable)?;
+            (known.user.name.clone(), noted_s.unwrap_or(0))
+        }
+        None => (new_name(control, person).await?, 0),
     };
     let change = |known: Option<UserRecord>| {
         let mut record = match known {
@@ -114,7 +136,7 @@ async fn store(control: &AccessControl, person: &Person<'_>) -> Result<UserRecor
         }
         let mut notes = Vec::new();
         // An older token must not bring back a group that a newer one has taken away.
-        if signed_in_s(&record) <= person.federation.signed_in_s {
+        if signed_in_s(&record).max(noted_s) <= person.federation.signed_in_s {
             if person.role != Role::Admin {
                 notes = note_removal(&directory, &record);
             }

@@ -74,7 +74,7 @@ async fn add(
             invalid(format!("there is a provider {name} already; add --replace"))
         }
         Some(known) => {
-            let revocation = sign_ins_ended_by(&known.provider, &provider);
+            let revocation = access_ended_by(&known.provider, &provider);
             let writes =
                 revocation.map(|ended| revocations::add_dated(control, ended)).unwrap_or_default();
             Ok((ProviderRecord { provider: provider.clone(), ..known }, writes))
@@ -92,9 +92,12 @@ async fn add(
     Ok(())
 }
 
-/// The sign-ins that must not count under the next settings: all of them if those are narrower, and otherwise the
-/// expired ones that a longer lifetime would make valid again.
-fn sign_ins_ended_by(former: &Provider, next: &Provider) -> Option<Revocation> {
+/// What must not count under the next settings: all sign-ins if those are narrower, and otherwise the expired ones
+/// that a longer lifetime would make valid again.
+fn access_ended_by(former: &Provider, next: &Provider) -> Option<Revocation> {
+    if !takes_all_tokens(former, next) {
+        return Some(Revocation { at_s: now().as_secs(), revoked: all_access(&next.name) });
+    }
     let at_s = if narrows(former, next) {
         now().as_secs()
     } else if former.session_seconds < next.session_seconds {
@@ -114,13 +117,24 @@ fn narrows(former: &Provider, next: &Provider) -> bool {
         || !next.roles.starts_with(&former.roles)
         || former.groups_claim != next.groups_claim
         || former.prefix != next.prefix
-        || former.client_id.is_some() && next.client_id.is_none()
+}
+
+/// Whether the next settings accept the issuer and the audience of every token that the former do.
+fn takes_all_tokens(former: &Provider, next: &Provider) -> bool {
+    former.issuer == next.issuer
+        && (former.client_id.is_none() || former.client_id == next.client_id)
+        && former.audiences.iter().all(|audience| next.audiences.contains(audience))
+}
+
+/// The sign-ins of a provider's people, and the keys of its bound subjects.
+fn all_access(provider: &str) -> Vec<Revoked> {
+    let (pattern, spared) = ("*".to_owned(), Vec::new());
+    let bindings = Revoked::Binding { provider: provider.to_owned(), pattern, spared };
+    vec![bindings, Revoked::SignIns { provider: provider.to_owned() }]
 }
 
 async fn remove_provider(control: &AccessControl, name: String) -> Result<bool, RemoteError> {
-    let bindings =
-        Revoked::Binding { provider: name.clone(), pattern: "*".to_owned(), spared: Vec::new() };
-    let revoked = vec![bindings, Revoked::SignIns { provider: name.clone() }];
+    let revoked = all_access(&name);
     remove(control, PROVIDERS.record(name), revocations::add(control, revoked)).await
 }
 

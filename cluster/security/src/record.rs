@@ -12,6 +12,7 @@ pub(crate) const USERS: Table<UserRecord> = schema::USERS.of();
 /// The number of each administrator who was removed or demoted.
 pub(crate) const REMOVED: Table<u64> = schema::REMOVED_ADMINS.of();
 pub(crate) const REVOCATIONS: Table<Revocation> = schema::REVOCATIONS.of();
+pub(crate) const LATEST_TOKENS: Table<u64> = schema::LATEST_TOKENS.of();
 pub(crate) const GROUPS: Table<GroupRecord> = schema::USER_GROUPS.of();
 pub(crate) const PROVIDERS: Table<ProviderRecord> = schema::PROVIDERS.of();
 

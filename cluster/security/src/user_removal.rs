@@ -6,7 +6,7 @@ use onefold_admin::RemoveUser;
 use onefold_authz::revocation::Revoked;
 use onefold_transport::{RemoteError, Router};
 
-use crate::record::{Federation, USERS, UserRecord};
+use crate::record::{Federation, LATEST_TOKENS, USERS, UserRecord};
 use crate::users::{current, note_removal, remove};
 use crate::{AccessControl, access_keys, invalid, logins, propagated, revocations};
 
@@ -33,6 +33,7 @@ async fn remove_user(control: &AccessControl, name: &str) -> Result<bool, Remote
     if let Some(record) = directory.users.get(name).map(|it| &it.record) {
         changes = note_removal(&directory, record);
         changes.push(logins::of_user(record.number).delete_all());
+        changes.push(LATEST_TOKENS.record(record.number).delete());
         changes.extend(revocations::add(control, revoked_with(record)));
     }
     let existed = remove(control, USERS.record(name), changes).await?;

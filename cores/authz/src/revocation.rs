@@ -256,6 +256,13 @@ impl RevocationList {
         ended.iter().any(|key| key.digest == digest && is_meant(key))
     }
 
+    /// Whether an access key has lost this secret since it got it.
+    pub fn ends_secret(&self, access_key: &str, secret_key: &str, given: Issued) -> bool {
+        let Some(ended) = self.access_keys.get(access_key) else { return false };
+        let digest = digest(access_key, secret_key);
+        ended.iter().any(|key| key.digest == digest && key.moment.ends(given))
+    }
+
     /// Whether an access key has lost its secret since a temporary key came from it.
     pub fn ends_keys_from(&self, access_key: &str, issued: Issued) -> bool {
         self.access_keys.get(access_key).into_iter().flatten().any(|key| key.moment.ends(issued))

@@ -20,6 +20,9 @@ pub struct Origin {
     /// How many of its files and listings could not be read.
     #[serde(default)]
     pub missing: u64,
+    /// When the latest image of that cluster was taken whose users and access keys this one has got.
+    #[serde(default)]
+    pub access_taken: Option<Timestamp>,
 }
 
 impl Origin {
@@ -34,6 +37,11 @@ impl Origin {
     /// A damaged record vouches for no origin.
     pub(crate) async fn read(system: &dyn Kv) -> Result<Option<Self>, ImageError> {
         Ok(ORIGIN.value(system, Linearizable).await?)
+    }
+
+    /// When the users and access keys that came from this image's cluster were taken, if not before the image.
+    pub(crate) fn access_since(self, image: &Manifest) -> Option<Timestamp> {
+        self.access_taken.filter(|taken| self.cluster == image.cluster && *taken >= image.taken)
     }
 
     /// Whether it is this image, or a later one of the same cluster.

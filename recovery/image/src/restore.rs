@@ -260,17 +260,13 @@ impl Restore<'_> {
             loader.apply(Step::txn(vec![Unfinished::note(Some(Unfinished::Restore))])).await?;
             let plan = self.plan(&closed);
             plan.all(&wanted, &Alike::NOTHING, true, &mut loader).await?;
+            let mut access_taken = None;
             if has_records {
-                let own = kept_records(self.source, &closed, false, None).await?;
-                let load = match closed.has_in_its_past(self.source.manifest()).await? {
-                    true => RecordLoad::RestoreOfOwnPast,
-                    false => RecordLoad::Restore,
-                };
-                plan.records(&own, load, &mut loader).await?;
+                access_taken = Some(self.load_records(&closed, &mut loader).await?);
             }
             let &Manifest { cluster, taken, .. } = self.source.manifest();
             let missing = plan.damage.missing_count();
-            let origin = Origin::note(Some(Origin { cluster, taken, missing }));
+            let origin = Origin::note(Some(Origin { cluster, taken, missing, access_taken }));
             loader
                 .apply(Step::txn(vec![origin, Unfinished::note(Some(Unfinished::Opening))]))
                 .await?;
@@ -291,6 +287,21 @@ impl Restore<'_> {
             files: buckets.iter().map(|bucket| bucket.files).sum(),
             ..Loaded::default()
         })
+    }
+
+    /// Says of what time the users and access keys are that the target then has from the source's cluster.
+    async fn load_records(
+        &self,
+        closed: &Image,
+        loader: &mut Loader,
+    ) -> Result<Timestamp, ImageError> {
+        let image = self.source.manifest();
+        let own = kept_records(self.source, closed, false, None).await?;
+        let inherited = closed.origin().await?.and_then(|origin| origin.access_since(image));
+        let is_past = inherited.is_some() || closed.has_in_its_past(image).await?;
+        let load = if is_past { RecordLoad::RestoreOfOwnPast } else { RecordLoad::Restore };
+        self.plan(closed).records(&own, load, loader).await?;
+        Ok(inherited.unwrap_or(image.taken))
     }
 
     async fn keyspace(

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use onefold_authz::Revocations;
-use onefold_authz::revocation::{REVOCATIONS_MAX, RevocationList};
+use onefold_authz::revocation::{Issued, REVOCATIONS_MAX, RevocationList};
 use onefold_keyring::{disabled, key_record, version_record};
 use onefold_records::schema;
 use serde::Deserialize;
@@ -41,8 +41,38 @@ pub(crate) fn uphold(wanted: &mut Records, target: &Records) {
     let own =
         Vec::from_iter(own.take(REVOCATIONS_MAX).map(|(key, value)| (key.clone(), value.clone())));
     let news = Records::from_iter(own);
-    disable_removed_keys(wanted, &list_in(&news));
+    let unheard = list_in(&news);
+    wanted.retain(|key, value| !has_secret_from_before(&unheard, key, value, target));
+    disable_removed_keys(wanted, &unheard);
     wanted.extend(news);
+}
+
+/// Whether the source had given an access key its secret before the target revoked that. Two clusters that were each
+/// given the same secret have different numbers for it. A secret that the target uses again is no longer revoked.
+fn has_secret_from_before(
+    revoked: &RevocationList,
+    key: &[u8],
+    value: &[u8],
+    target: &Records,
+) -> bool {
+    let Some(access_key) = access_key_of(key) else { return false };
+    let record = json_of(value);
+    let secret_key = secret_of(&record);
+    let is_used = target.get(key).is_some_and(|own| secret_of(&json_of(own)) == secret_key);
+    let given = Issued::AtSecond(record["created_s"].as_u64().unwrap_or(0));
+    !is_used && revoked.ends_secret(access_key, secret_key, given)
+}
+
+fn access_key_of(key: &[u8]) -> Option<&str> {
+    str::from_utf8(key).ok()?.strip_prefix(schema::ACCESS_KEYS.prefix)
+}
+
+fn json_of(record: &[u8]) -> Value {
+    serde_json::from_slice(record).unwrap_or_default()
+}
+
+fn secret_of(record: &Value) -> &str {
+    record["secret_key"].as_str().unwrap_or_default()
 }
 
 /// The source has not heard that these named keys were removed, and may have written files under them since. So they
@@ -76,22 +106,18 @@ pub(crate) fn warn_of_removed_keys(backup: &Records, present: &Records) {
 
 /// Whether a record is that of an access key with a secret that another cluster has revoked.
 pub(crate) fn has_revoked_secret(list: &RevocationList, key: &[u8], value: &[u8]) -> bool {
-    let access_key = key.strip_prefix(schema::ACCESS_KEYS.prefix.as_bytes());
-    let Some(Ok(access_key)) = access_key.map(str::from_utf8) else { return false };
-    let record = serde_json::from_slice::<Value>(value).unwrap_or_default();
-    list.has_secret(access_key, record["secret_key"].as_str().unwrap_or_default(), None)
+    let Some(access_key) = access_key_of(key) else { return false };
+    list.has_secret(access_key, secret_of(&json_of(value)), None)
 }
 
 fn is_revoked(list: &RevocationList, key: &[u8], value: &[u8]) -> bool {
-    let Ok(key) = str::from_utf8(key) else { return false };
-    let record = || serde_json::from_slice::<Value>(value).unwrap_or_default();
-    if key.starts_with(schema::USERS.prefix) {
-        return record()["number"].as_u64().is_some_and(|number| list.has_user(number));
+    if key.starts_with(schema::USERS.prefix.as_bytes()) {
+        return json_of(value)["number"].as_u64().is_some_and(|number| list.has_user(number));
     }
-    let Some(access_key) = key.strip_prefix(schema::ACCESS_KEYS.prefix) else { return false };
-    let record = record();
+    let Some(access_key) = access_key_of(key) else { return false };
+    let record = json_of(value);
     let number = record["number"].as_u64().unwrap_or(0);
-    list.has_secret(access_key, record["secret_key"].as_str().unwrap_or_default(), Some(number))
+    list.has_secret(access_key, secret_of(&record), Some(number))
         || record["user"][1].as_u64().is_some_and(|user| list.has_user(user))
 }
 
@@ -175,6 +201,28 @@ mod tests {
         ]);
         uphold(&mut wanted, &records(std::slice::from_ref(&revocation)));
         assert_eq!(wanted, records(&[revocation, other]));
+    }
+
+    #[test]
+    fn a_secret_that_both_sites_were_given_stays_revoked_unless_it_was_given_again() {
+        let revoked = onefold_authz::revocation::Revoked::access_key("app", "secret", 3);
+        let revocation = json!({ "at_s": 100, "revoked": [revoked] }).to_string();
+        let list = Records::from([("security/user-revocations/1".into(), revocation.into())]);
+        for (created_s, has_heard, is_used_here, arrives) in [
+            (100, false, false, false),
+            (101, false, false, true),
+            (100, true, false, true),
+            (100, false, true, true),
+        ] {
+            let key = json!({ "secret_key": "secret", "number": 4, "created_s": created_s });
+            let key = (Bytes::from("s3/keys/app"), Bytes::from(key.to_string()));
+            let mut wanted = if has_heard { list.clone() } else { Records::new() };
+            wanted.extend([key.clone()]);
+            let mut target = list.clone();
+            target.extend(is_used_here.then(|| key.clone()));
+            uphold(&mut wanted, &target);
+            assert_eq!(wanted.contains_key(&key.0), arrives, "{created_s} {has_heard}");
+        }
     }
 
     #[test]

@@ -577,8 +577,8 @@ impl Follower {
                 (self.order.following.primary.cluster, self.state.holds.map(|it| it.there));
             let promotion = Some(Promotion { at: now(), from, is_planned, holds, revisions });
             let whole = holds.filter(|_| self.state.uncopied.is_empty());
-            let origin =
-                Origin::note(whole.map(|taken| Origin { cluster: from, taken, missing: 0 }));
+            let origin = |taken| Origin { cluster: from, taken, missing: 0, access_taken: holds };
+            let origin = Origin::note(whole.map(origin));
             self.save(State { promotion, problem: None, ..self.state.clone() }, vec![origin])
                 .await?;
         }

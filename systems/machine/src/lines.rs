@@ -2,10 +2,15 @@
 
 use crate::limits::LINE_BYTES_MAX;
 
+/// Stands for a line that was cut. The cut may lie within a secret, whose parts only the log can mask.
+const TOO_LONG: &str = "its last line is too long to quote; see its log";
+
 #[derive(Default)]
 pub(crate) struct Lines {
     /// What was printed since the last end of a line.
     partial: Vec<u8>,
+    /// The line goes on from one that was too long, and has been logged.
+    is_continued: bool,
     /// The last line, if it can be the reason for giving up.
     pub(crate) last: String,
 }
@@ -14,11 +19,12 @@ impl Lines {
     /// Takes text of any length as lines.
     pub(crate) fn log(&mut self, text: &[u8], sink: &mut impl FnMut(&str)) {
         for line in text.strip_suffix(b"\n").unwrap_or(text).split(|byte| *byte == b'\n') {
+            let is_cut = self.is_continued || line.len() >= LINE_BYTES_MAX;
             for part in line.chunks(LINE_BYTES_MAX) {
                 let line = String::from_utf8_lossy(part);
                 sink(&line);
                 if may_tell_why(&line, &self.last) {
-                    self.last = line.into_owned();
+                    self.last = if is_cut { TOO_LONG.to_owned() } else { line.into_owned() };
                 }
             }
         }
@@ -30,6 +36,7 @@ impl Lines {
             self.partial.extend_from_slice(piece);
             if piece.ends_with(b"\n") || self.partial.len() >= LINE_BYTES_MAX {
                 self.end_line(sink);
+                self.is_continued = !piece.ends_with(b"\n");
             }
         }
     }
@@ -38,6 +45,7 @@ impl Lines {
     pub(crate) fn end_line(&mut self, sink: &mut impl FnMut(&str)) {
         let line = std::mem::take(&mut self.partial);
         self.log(&line, sink);
+        self.is_continued = false;
     }
 }
 
@@ -56,4 +64,23 @@ fn may_tell_why(line: &str, last: &str) -> bool {
     let is_gos = |line: &str| line.starts_with("panic: ") || line.starts_with("fatal error: ");
     let follows = !last.is_empty() && AFTER_THE_REASON.iter().any(|start| line.starts_with(start));
     !follows && (is_gos(line) || !is_gos(last))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_part_of_a_line_that_was_cut_is_quoted() {
+        let long = "x".repeat(LINE_BYTES_MAX);
+        for pieces in [&[&long, "tail\n"][..], &[&format!("{long}tail\n")]] {
+            let mut lines = Lines::default();
+            for piece in pieces {
+                lines.print(piece.as_bytes(), &mut |_| {});
+            }
+            assert_eq!(lines.last, TOO_LONG);
+            lines.print(b"short\n", &mut |_| {});
+            assert_eq!(lines.last, "short");
+        }
+    }
 }

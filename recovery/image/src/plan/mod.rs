@@ -33,7 +33,8 @@ pub enum RecordLoad {
     Standby,
     /// They replace those of the same names. The other users and access keys stay.
     Restore,
-    /// The source is an earlier state of the target. The target's records of access are the later ones, and stay.
+    /// The source is an earlier state of the target, or of the cluster that the target was filled from. The target's
+    /// records of access are the later ones, and stay.
     RestoreOfOwnPast,
 }
 

@@ -66,6 +66,8 @@ schema! {
     REVOCATIONS: Prefix<Json> = "security/user-revocations/", Carried;
     /// When each access key was last used, in seconds since 1970.
     KEY_USES: Prefix<Text> = "security/key-use/", Stays;
+    /// When the latest token of each federated user was issued, by the user's number, if its record has an earlier one.
+    LATEST_TOKENS: Prefix<Text> = "security/latest-token/", Stays;
     /// The logins that were issued.
     LOGINS: Prefix<Json> = "security/logins/", Stays;
     /// Tokens that let a node or a login in, and their claims.

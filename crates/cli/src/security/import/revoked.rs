@@ -31,8 +31,6 @@ pub(super) async fn remove_ended_keys(
     target: &Target<'_>,
     plan: &mut Plan,
 ) -> anyhow::Result<Vec<String>> {
-    let details = if_supported(target.client.s3_key_details().await)?;
-    let details = details.map(|details| details.decode()).transpose()?.unwrap_or_default().keys;
     let mut ended = Vec::new();
     for (access_key, secret_key) in &plan.ended_keys {
         let found = match_key(target, access_key, secret_key).await?;
@@ -46,9 +44,8 @@ pub(super) async fn remove_ended_keys(
             continue;
         }
         if matches!(found, Some(S3KeyMatch::Current | S3KeyMatch::Revoked)) {
-            let successors =
-                details.iter().filter(|(_, key)| key.acts_as.as_ref() == Some(access_key));
-            ended.extend(successors.map(|(successor, _)| successor.clone()));
+            let is_successor = |key: &&String| target.predecessor_of(key) == Some(access_key);
+            ended.extend(target.access_keys.keys().filter(is_successor).cloned());
         }
     }
     for access_key in &ended {
@@ -66,7 +63,7 @@ fn warn_of_further_keys(target: &Target<'_>, plan: &mut Plan, ended: &[String]) 
             || plan.ended_keys.contains_key(name)
             || info.access_keys.contains(name);
         let is_further = |key: &&String| {
-            !plan.keys.contains_key(*key)
+            !plan.keys.contains_key(target.predecessor_of(key).unwrap_or(key))
                 && !plan.ended_keys.contains_key(*key)
                 && !ended.contains(key)
         };
@@ -102,6 +99,10 @@ pub(super) async fn leave_out(
         if found == Some(S3KeyMatch::Revoked) && !readmitted.contains(&access_key) {
             plan.warnings.push(format!(
                 "the access key {access_key:?} was revoked here, and is left out; --readmit brings it back"
+            ));
+        } else if found == Some(S3KeyMatch::Current) && target.is_rotated(&access_key) {
+            plan.warnings.push(format!(
+                "the access key {access_key:?} was rotated here, and ends with its overlap"
             ));
         } else {
             plan.keys.insert(access_key, key);

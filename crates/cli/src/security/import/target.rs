@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use onefold_admin::{Holder, HolderInfo, NewS3Key, RightsChange, User};
+use onefold_admin::{Holder, HolderInfo, NewS3Key, RightsChange, S3KeyDetails, User};
 use onefold_client::{CallError, Client, ClientError, RemoteCode};
 use onefold_import::users::{PlannedGroup, PlannedKey};
 use onefold_tls::Role;
+
+use crate::older_nodes::if_supported;
 
 /// Adding a user makes a token for a login, which nobody is shown.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(1);
@@ -34,13 +36,31 @@ pub(super) struct Target<'a> {
     pub(super) holders: BTreeMap<Holder, HolderInfo>,
     /// Each with its policy.
     pub(super) access_keys: BTreeMap<String, Option<String>>,
+    /// None from a node of release 0.4.0.
+    pub(super) key_details: BTreeMap<String, S3KeyDetails>,
 }
 
 impl<'a> Target<'a> {
-    pub(super) async fn read(client: &'a Client) -> Result<Self, ClientError> {
+    pub(super) async fn read(client: &'a Client) -> anyhow::Result<Self> {
         let holders = client.rights().await?.into_iter().map(|info| (info.holder.clone(), info));
         let keys = client.s3_keys().await?.into_iter().map(|key| (key.access_key, key.policy));
-        Ok(Self { client, holders: holders.collect(), access_keys: keys.collect() })
+        let details = if_supported(client.s3_key_details().await)?;
+        let details = details.map(|details| details.decode()).transpose()?;
+        Ok(Self {
+            client,
+            holders: holders.collect(),
+            access_keys: keys.collect(),
+            key_details: details.unwrap_or_default().keys,
+        })
+    }
+
+    /// The key that a rotation has replaced by this one, at first.
+    pub(super) fn predecessor_of(&self, access_key: &str) -> Option<&String> {
+        self.key_details.get(access_key)?.acts_as.as_ref()
+    }
+
+    pub(super) fn is_rotated(&self, access_key: &str) -> bool {
+        self.key_details.get(access_key).is_some_and(|key| key.expires_s.is_some())
     }
 
     pub(super) fn user(&self, name: &str) -> Option<&HolderInfo> {

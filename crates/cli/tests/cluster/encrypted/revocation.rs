@@ -179,3 +179,21 @@ fn a_restore_ends_a_declared_key_whose_secret_the_backup_has_revoked() {
     second.must(&format!("onefold backup restore {}/saved", folder.trim()));
     second.must("onefold s3 key list >keys; fails grep app keys");
 }
+
+#[simulated]
+#[test]
+fn a_second_restore_of_a_backup_gives_no_right_back() {
+    let (mut first, mut second) = (Site::new(), Site::new());
+    for site in [&mut first, &mut second] {
+        site.found(1, "");
+        site.until("onefold upgrade finish");
+    }
+    let folder = first.must(
+        "{ onefold user add ann; onefold user grant ann read:bucket/data; onefold backup create saved; } >&2; pwd",
+    );
+    let restore = format!("onefold backup restore {}/saved", folder.trim());
+    second.must(&format!(
+        "{restore}; onefold user can ann read bucket/data; onefold user revoke ann read:bucket/data
+         {restore}; fails onefold user can ann read bucket/data"
+    ));
+}

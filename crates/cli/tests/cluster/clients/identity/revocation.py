@@ -2,6 +2,7 @@
 
 import json
 import shlex
+import time
 from pathlib import Path
 
 from provider import CLIENT, SECRET, Provider
@@ -63,6 +64,18 @@ def narrowing_a_provider_ends_its_sign_ins():
     assert works(web_identity(token_of("ada"))) and not works(key)
 
 
+def an_older_token_brings_no_role_back():
+    configure("--role chiefs=admin")
+    tokens = []
+    for group in ["staff", "chiefs", "staff"]:
+        tokens.append(token_of("max", [group]))
+        time.sleep(1)
+    first, kept, last = tokens
+    for token in [first, last, kept]:
+        assert not works(web_identity(token), "closed")
+    configure()
+
+
 def a_longer_lifetime_revives_no_sign_in():
     configure("--session-lifetime 5s")
     web_identity(token_of("lee"))
@@ -88,7 +101,8 @@ def keys_of_a_subject_do_not_return_with_its_binding():
     add = f"provider add k8s {provider.issuer} --audience pods"
     onefold(add)
     onefold("provider bind k8s 'etl:*' loader")
-    for commands in [["provider unbind k8s 'etl:*'"], ["provider remove k8s", add]]:
+    other_audience = [f"{add}-only --replace", f"{add} --replace"]
+    for commands in [["provider unbind k8s 'etl:*'"], ["provider remove k8s", add], other_audience]:
         kept = provider.token(aud="pods", sub="etl:a")
         key = web_identity(kept)
         for command in [*commands, "provider bind k8s 'etl:*' loader"]:
@@ -179,6 +193,7 @@ onefold("group grant staff read:bucket/logs")
 configure()
 old_tokens_end_with_their_person()
 narrowing_a_provider_ends_its_sign_ins()
+an_older_token_brings_no_role_back()
 a_longer_lifetime_revives_no_sign_in()
 an_unbound_token_signs_nobody_in()
 keys_of_a_subject_do_not_return_with_its_binding()

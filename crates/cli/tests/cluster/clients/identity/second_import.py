@@ -54,6 +54,7 @@ onefold("user policy narrowed --none")
 onefold("group leave ops leaver")
 onefold("group remove old")
 successor = json.loads(onefold("s3 key rotate disabled --output json"))
+onefold("s3 key rotate stays")
 del users["deleted"]
 users["disabled"]["status"] = "disabled"
 for name in ["removed", "member"]:
@@ -64,6 +65,7 @@ assert [name for name in NAMES if works(name)] == ["deleted", "stays"], said
 assert works("member", "another-secret") and not works("removed", "another-secret")
 assert not works(successor["access_key"], successor["secret_key"])
 assert '"deleted" works here, and MinIO lacks it' in said, said
+assert said.count("MinIO lacks it") == 1 and '"stays" was rotated here' in said, said
 
 said = run_import(users, "--readmit removed --readmit ops")
 assert works("removed", "another-secret") and works("leaver")
