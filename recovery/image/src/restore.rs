@@ -1,6 +1,6 @@
 //! Loading an image, or a part of it, where nothing is.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::StreamExt;
 use onefold_admin::{KeyspaceLimits, NewKeyspace};
@@ -16,7 +16,7 @@ use crate::records::{self, Unfinished};
 use crate::take::is_blank;
 use crate::{
     Alike, Cluster, Copier, DEFAULT_KEYSPACE, Damage, Image, ImageError, Loader, Manifest, Missing,
-    MissingItem, Origin, Part, Plan, RecordLoad, Source, Step, is_within, named_keys,
+    MissingItem, Origin, Part, Plan, RecordLoad, Source, Step, is_within, named_keys, revocations,
 };
 
 /// What clients are told meanwhile.
@@ -84,6 +84,9 @@ pub struct Loaded {
     pub files: u64,
     /// Bytes of blobs that this run has copied.
     pub bytes: u64,
+    /// The named keys of the image that stay removed, so that the files under them cannot be read.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub removed_keys: BTreeSet<String>,
     /// What the image has lost, and the cluster therefore lacks.
     #[serde(skip_serializing_if = "Missing::is_empty")]
     pub missing: Missing,
@@ -273,6 +276,11 @@ impl Restore<'_> {
         }
         let filled = Image::look(self.target).await?;
         let buckets = filled.manifest().buckets.clone();
+        let mut removed_keys = BTreeSet::new();
+        if has_records {
+            let restored = records::read(&filled).await?;
+            removed_keys = revocations::removed_keys(&records::read(self.source).await?, &restored);
+        }
         filled.release().await;
         loader.open().await?;
         let done = TxnRequest { success: vec![Unfinished::note(None)], ..TxnRequest::default() };
@@ -285,6 +293,7 @@ impl Restore<'_> {
                 .collect(),
             buckets: buckets.len() as u64,
             files: buckets.iter().map(|bucket| bucket.files).sum(),
+            removed_keys,
             ..Loaded::default()
         })
     }

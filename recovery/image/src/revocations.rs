@@ -90,18 +90,12 @@ fn disable_removed_keys(wanted: &mut Records, removed: &RevocationList) {
     }
 }
 
-/// Says which named keys of its own backup a cluster has removed since.
-pub(crate) fn warn_of_removed_keys(backup: &Records, present: &Records) {
-    let removed = backup.keys().filter(|key| !present.contains_key(*key));
+/// The named keys of a backup that a cluster lacks after restoring it, since it has removed them.
+pub(crate) fn removed_keys(backup: &Records, restored: &Records) -> BTreeSet<String> {
+    let removed = backup.keys().filter(|key| !restored.contains_key(*key));
     let paths =
         removed.filter_map(|key| str::from_utf8(key).ok()?.strip_prefix(schema::NAMED_KEYS.prefix));
-    let names: BTreeSet<_> = paths.filter_map(|path| path.split('/').next()).collect();
-    for name in names {
-        tracing::warn!(
-            "the key {name} was removed here, so the files under it cannot be read; to bring it back, restore one of \
-             them with --path, --to and --restore-key {name}"
-        );
-    }
+    paths.filter_map(|path| path.split('/').next()).map(str::to_owned).collect()
 }
 
 /// Whether a record is that of an access key with a secret that another cluster has revoked.

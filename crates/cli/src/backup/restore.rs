@@ -111,6 +111,12 @@ pub async fn run(arguments: RestoreArgs, global: &Global) -> anyhow::Result<()> 
     let report = run_with_progress(&repository, Some(("restoring", &meter)), work).await;
     let report = report.with_context(|| format!("cannot restore from {}", place.target))?;
     print_outcome(global.format(), &report, &describe(&report))?;
+    for name in &report.loaded.removed_keys {
+        eprintln!(
+            "warning: the key {name} was removed here, so the files under it cannot be read; to bring it back, \
+             restore one of them with --path, --to and --restore-key {name}"
+        );
+    }
     let missing = &report.loaded.missing;
     ensure!(
         missing.is_empty(),

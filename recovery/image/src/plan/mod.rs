@@ -154,7 +154,6 @@ impl Plan<'_> {
                 (records::read(self.source).await?, records::read(self.target).await?);
             let is_exact = load == RecordLoad::Standby;
             if load == RecordLoad::RestoreOfOwnPast {
-                revocations::warn_of_removed_keys(&wanted, &has);
                 wanted.retain(|key, _| !is_among(key, &ACCESS));
                 has.retain(|key, _| !is_among(key, &ACCESS));
             }
