@@ -14,6 +14,8 @@ pub const GAP_EVENT: &str = "onefold:Gap";
 const FOLDER_REMOVED: &str = "onefold:FolderRemoved";
 
 const PUT: &str = "s3:ObjectCreated:Put";
+/// An upload by an HTML form.
+pub const POST: &str = "s3:ObjectCreated:Post";
 const COPY: &str = "s3:ObjectCreated:Copy";
 const MULTIPART: &str = "s3:ObjectCreated:CompleteMultipartUpload";
 const DELETE: &str = "s3:ObjectRemoved:Delete";
@@ -23,8 +25,19 @@ const EXPIRED_MARKER: &str = "s3:LifecycleExpiration:DeleteMarkerCreated";
 const TAGS_PUT: &str = "s3:ObjectTagging:Put";
 const TAGS_DELETED: &str = "s3:ObjectTagging:Delete";
 const ACL: &str = "s3:ObjectAcl:Put";
-const AWS_NAMES: [&str; 10] =
-    [PUT, COPY, MULTIPART, DELETE, MARKER, EXPIRED, EXPIRED_MARKER, TAGS_PUT, TAGS_DELETED, ACL];
+const AWS_NAMES: [&str; 11] = [
+    PUT,
+    POST,
+    COPY,
+    MULTIPART,
+    DELETE,
+    MARKER,
+    EXPIRED,
+    EXPIRED_MARKER,
+    TAGS_PUT,
+    TAGS_DELETED,
+    ACL,
+];
 
 const MINIO_TAGS_PUT: &str = "s3:ObjectCreated:PutTagging";
 const MINIO_TAGS_DELETED: &str = "s3:ObjectCreated:DeleteTagging";
@@ -34,14 +47,13 @@ const MINIO_NAMES: [&str; 4] =
     [MINIO_TAGS_PUT, MINIO_TAGS_DELETED, MINIO_RETENTION, MINIO_LEGAL_HOLD];
 
 /// How the names of the events begin that S3 or MinIO have, and Onefold does not.
-const NEVER_SENT: [&str; 13] = [
+const NEVER_SENT: [&str; 12] = [
     "s3:BucketCreated",
     "s3:BucketRemoved",
     "s3:IntelligentTiering",
     "s3:LifecycleDelMarkerExpiration:",
     "s3:LifecycleTransition",
     "s3:ObjectAccessed:",
-    "s3:ObjectCreated:Post",
     "s3:ObjectRemoved:NoOP",
     "s3:ObjectRestore:",
     "s3:ObjectTransition:",
@@ -96,6 +108,7 @@ fn aws_name(change: &FileChange) -> Option<&'static str> {
     Some(match (change.kind, change.cause) {
         (ChangeKind::Created, ChangeCause::Copy | ChangeCause::Rename) => COPY,
         (ChangeKind::Created, ChangeCause::Multipart) => MULTIPART,
+        (ChangeKind::Created, _) if change.details.is_form_upload => POST,
         (ChangeKind::Created, _) => PUT,
         (ChangeKind::Deleted | ChangeKind::VersionDeleted, ChangeCause::Expiry) => EXPIRED,
         (ChangeKind::Deleted | ChangeKind::VersionDeleted, _) => DELETE,
@@ -146,6 +159,9 @@ pub struct Filter {
     pub prefix: String,
     /// What keys end with.
     pub suffix: String,
+    /// Whether `s3:ObjectCreated:Put` leaves out uploads by forms. The rules that release 0.4.0 has stored could name
+    /// no other event for those, and go on getting them.
+    pub knows_post: bool,
 }
 
 impl Filter {
@@ -174,8 +190,13 @@ impl Filter {
     }
 
     fn wanted_name(&self, change: &FileChange) -> Option<&'static str> {
+        if change.details.is_replaced {
+            return None;
+        }
+        let of_aws =
+            aws_name(change).map(|name| if name == POST && !self.knows_post { PUT } else { name });
         let of_minio = minio_name(change).filter(|_| self.dialect == Dialect::Minio);
-        aws_name(change).into_iter().chain(of_minio).find(|name| self.wants(name))
+        of_aws.into_iter().chain(of_minio).find(|name| self.wants(name))
     }
 
     fn wants(&self, name: &str) -> bool {
@@ -191,7 +212,7 @@ mod tests {
 
     fn filter(dialect: Dialect) -> Filter {
         let events = ["s3:ObjectCreated:*", "s3:ObjectRemoved:*"].map(String::from).into();
-        Filter { dialect, events, prefix: "in/a".into(), suffix: ".jpg".into() }
+        Filter { dialect, events, prefix: "in/a".into(), suffix: ".jpg".into(), knows_post: true }
     }
 
     fn change(kind: ChangeKind, key: &str) -> FileChange {
@@ -212,6 +233,27 @@ mod tests {
             let name = |dialect| filter(dialect).select(&change).map(|event| event.name);
             assert_eq!([name(Dialect::Aws), name(Dialect::Minio)], [of_aws, of_minio]);
         }
+    }
+
+    #[test]
+    fn a_form_upload_is_a_post_except_for_rules_that_could_not_name_that() {
+        let mut upload = change(ChangeKind::Created, "in/a.jpg");
+        upload.details.is_form_upload = true;
+        let name = |wanted: &str, knows_post| {
+            let filter = Filter { events: [wanted.into()].into(), knows_post, ..Filter::default() };
+            filter.select(&upload).map(|event| event.name)
+        };
+        assert_eq!(name(POST, true), Some(POST));
+        assert_eq!(name(PUT, true), None);
+        assert_eq!(name(PUT, false), Some(PUT));
+    }
+
+    #[test]
+    fn a_version_that_gives_way_to_another_is_no_removal() {
+        let mut deletion = change(ChangeKind::VersionDeleted, "in/a.jpg");
+        assert!(filter(Dialect::Minio).select(&deletion).is_some());
+        deletion.details.is_replaced = true;
+        assert_eq!(filter(Dialect::Minio).select(&deletion), None);
     }
 
     #[test]

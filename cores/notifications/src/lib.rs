@@ -22,5 +22,5 @@ mod events;
 mod rules;
 
 pub use delivery::{Checkpoint, Delivery, GapCause, Gaps, Step};
-pub use events::{Dialect, Event, Filter, GAP_EVENT, Support};
+pub use events::{Dialect, Event, Filter, GAP_EVENT, POST, Support};
 pub use rules::{InvalidRules, Rule, Rules};

@@ -76,7 +76,7 @@ impl Rule {
     }
 
     fn check(&self) -> Result<(), InvalidRules> {
-        let Filter { dialect, events, prefix, suffix } = &self.filter;
+        let Filter { dialect, events, prefix, suffix, .. } = &self.filter;
         at_most(self.id.len().max(self.arn.len()), ID_BYTES_MAX, "bytes in an id or an ARN")?;
         at_most(prefix.len().max(suffix.len()), KEY_BYTES_MAX, "bytes in a prefix or suffix")?;
         at_most(events.len(), RULE_EVENTS_MAX, "events in a rule")?;

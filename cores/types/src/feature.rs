@@ -139,6 +139,8 @@ pub enum Feature {
     KeyRotation,
     /// The idempotency key of a request to a service comes with a fingerprint of that request.
     RequestFingerprints,
+    /// The journal keeps what events tell of a request and its object, and a new journal begins at a greater number.
+    EventDetails,
 }
 
 impl Feature {
@@ -203,7 +205,8 @@ impl Feature {
             | Self::RecoveredBuckets
             | Self::TextNames
             | Self::KeyRotation
-            | Self::RequestFingerprints => 5,
+            | Self::RequestFingerprints
+            | Self::EventDetails => 5,
         }
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use hyper::HeaderMap;
 use onefold_files::Attributes;
+use onefold_files::attributes::{Field, names};
 use s3s::dto::StorageClass;
 use s3s::{S3Result, s3_error};
 
@@ -11,13 +12,10 @@ use crate::checksums::{Algorithm, FULL_OBJECT, TYPE_HEADER};
 use crate::parts;
 use crate::tags::{self, Tags};
 
-/// System headers that are kept and given back as they came.
-pub(crate) const KEPT_HEADERS: [&str; 4] =
-    ["cache-control", "content-disposition", "content-language", "expires"];
 /// S3's bound on user metadata: names and values together.
 const METADATA_BYTES_MAX: usize = 2 << 10;
-/// Kept unless it is `STANDARD`. It is a label: all classes are stored alike.
-pub(crate) const CLASS_HEADER: &str = "x-amz-storage-class";
+/// Kept unless it is `STANDARD`.
+pub(crate) const CLASS_HEADER: &str = names::STORAGE_CLASS;
 /// What S3 answers for an object stored without a type.
 pub(crate) const DEFAULT_CONTENT_TYPE: &str = "binary/octet-stream";
 
@@ -32,13 +30,14 @@ pub(crate) fn from_request(
     metadata: Option<s3s::dto::Metadata>,
 ) -> S3Result<Attributes> {
     let mut kept = BTreeMap::new();
-    for name in KEPT_HEADERS {
-        if let Some(value) = header(headers, name)? {
-            kept.insert(name.to_owned(), value.to_owned());
-        }
-    }
-    if let Some(encoding) = header(headers, "content-encoding")?.and_then(without_framing) {
-        kept.insert("content-encoding".to_owned(), encoding);
+    for name in names::CONTENT {
+        let Some(value) = header(headers, name)? else { continue };
+        let value = if name == "content-encoding" {
+            without_framing(value)
+        } else {
+            Some(value.to_owned())
+        };
+        kept.extend(value.map(|value| (name.to_owned(), value)));
     }
     let metadata: BTreeMap<String, String> = metadata.unwrap_or_default().into_iter().collect();
     let bytes: usize = metadata.iter().map(|(name, value)| name.len() + value.len()).sum();
@@ -67,15 +66,6 @@ fn header<'a>(headers: &'a HeaderMap, name: &str) -> S3Result<Option<&'a str>> {
     Ok((!text.is_empty()).then_some(text))
 }
 
-/// What of an object's headers belongs to its bytes, and goes where they go.
-pub(crate) fn headers_of_bytes(attributes: &Attributes) -> BTreeMap<String, String> {
-    let mut headers = checksum_headers(attributes);
-    for name in parts::HEADERS {
-        headers.extend(attributes.headers.get(name).map(|kept| (name.to_owned(), kept.clone())));
-    }
-    headers
-}
-
 /// The tags that a request gives its object, as they are kept.
 ///
 /// # Errors
@@ -102,18 +92,11 @@ pub(crate) fn checksum(attributes: &Attributes) -> Option<(Algorithm, String)> {
     headers.find_map(|(name, value)| Some((Algorithm::of_header(name)?, value.clone())))
 }
 
-/// The checksum headers kept with an object.
-pub(crate) fn checksum_headers(attributes: &Attributes) -> BTreeMap<String, String> {
-    let is_checksum = |name: &str| name == TYPE_HEADER || Algorithm::of_header(name).is_some();
-    let headers = attributes.headers.iter().filter(|(name, _)| is_checksum(name));
-    headers.map(|(name, value)| (name.clone(), value.clone())).collect()
-}
-
 /// Gives an object a checksum of all its bytes, or none, in place of its former one and those of its parts.
 pub(crate) fn replace_checksum(attributes: &mut Attributes, new: Option<(Algorithm, String)>) {
-    let former = checksum_headers(attributes);
+    attributes.remove(Field::Checksum);
     let headers = &mut attributes.headers;
-    headers.retain(|name, _| !former.contains_key(name) && name != parts::CHECKSUMS_HEADER);
+    headers.remove(parts::CHECKSUMS_HEADER);
     if let Some((algorithm, value)) = new {
         headers.insert(algorithm.header().to_owned(), value);
         headers.insert(TYPE_HEADER.to_owned(), FULL_OBJECT.to_owned());

@@ -20,8 +20,6 @@ use crate::{AccessKeys, attributes, cors, lifecycle};
 
 /// The header among an object's attributes that has its tags.
 pub const TAGS_HEADER: &str = crate::tags::HEADER;
-/// The one that has its ACL.
-pub const GRANTS_HEADER: &str = crate::acl::GRANTS_HEADER;
 /// What the gateway answers for an object that has no type.
 pub const DEFAULT_CONTENT_TYPE: &str = attributes::DEFAULT_CONTENT_TYPE;
 

@@ -8,9 +8,8 @@ use memchr::memmem;
 use onefold_files::{FileInfo, content_types};
 
 use crate::access::{Rights, query};
-use crate::attributes::{DEFAULT_CONTENT_TYPE, KEPT_HEADERS};
+use crate::attributes::DEFAULT_CONTENT_TYPE;
 use crate::policy::Action;
-use crate::tags;
 
 /// Further elements for each object of a listing, in its order. Empty if the request wants none.
 #[derive(Clone, Debug)]
@@ -35,7 +34,7 @@ impl ListedMetadata {
             if !is_sealed && may(Action::GET_OBJECT) {
                 write_metadata(&mut elements, key, info);
             }
-            if let Some(tags) = info.attributes.headers.get(tags::HEADER)
+            if let Some(tags) = info.attributes.tags()
                 && may(Action::GET_TAGS)
             {
                 write_element(&mut elements, "UserTags", tags);
@@ -67,7 +66,7 @@ fn write_metadata(elements: &mut String, key: &str, info: &FileInfo) {
     elements.push_str("<UserMetadata>");
     let content_type = content_types::of_file(key, attributes).unwrap_or(DEFAULT_CONTENT_TYPE);
     write_element(elements, "content-type", content_type);
-    for name in KEPT_HEADERS.into_iter().chain(["content-encoding"]) {
+    for name in onefold_files::attributes::names::CONTENT {
         if let Some(value) = attributes.headers.get(name) {
             write_element(elements, name, value);
         }

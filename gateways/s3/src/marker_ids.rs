@@ -7,8 +7,8 @@ use onefold_files::FileInfo;
 use onefold_files::import::origin;
 use onefold_types::Timestamp;
 
-/// `MILLISECONDS=ID` for each delete marker between an imported version and the next, separated by spaces.
-pub const MARKER_IDS_HEADER: &str = "x-onefold-marker-ids";
+/// The header with the ids of the markers that hide a version.
+pub const MARKER_IDS_HEADER: &str = onefold_files::attributes::names::MARKER_IDS;
 
 /// The value of that header; none without markers. No id may contain a space.
 pub fn marker_ids_header(markers: &[(Timestamp, &str)]) -> Option<String> {

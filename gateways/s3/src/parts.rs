@@ -10,8 +10,6 @@ use crate::checksums::{Algorithm, encode};
 
 const SIZES_HEADER: &str = "x-onefold-part-sizes";
 pub(crate) const CHECKSUMS_HEADER: &str = "x-onefold-part-checksums";
-/// Both headers.
-pub(crate) const HEADERS: [&str; 2] = [SIZES_HEADER, CHECKSUMS_HEADER];
 
 /// Longest list of sizes that is kept.
 const SIZES_BYTES_MAX: usize = 4 << 10;

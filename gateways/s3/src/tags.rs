@@ -6,7 +6,7 @@ use s3s::dto::Tag;
 use s3s::{S3Error, S3Result, s3_error};
 
 /// The header that gives an object its tags, under which they are kept.
-pub(crate) const HEADER: &str = "x-amz-tagging";
+pub(crate) const HEADER: &str = onefold_files::attributes::names::TAGS;
 /// Most tags of an object.
 pub(crate) const OBJECT_TAGS_MAX: usize = 10;
 /// Most tags of a bucket.
@@ -57,7 +57,7 @@ impl Tags {
     /// # Errors
     /// `InternalError` if they are damaged.
     pub(crate) fn of_object(attributes: &Attributes) -> S3Result<Self> {
-        let Some(text) = attributes.headers.get(HEADER) else { return Ok(Self::default()) };
+        let Some(text) = attributes.tags() else { return Ok(Self::default()) };
         Self::from_header(text).map_err(|_| {
             s3_error!(InternalError, "the object's tags are damaged; replace or delete the object")
         })

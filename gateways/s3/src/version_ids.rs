@@ -13,9 +13,8 @@ use s3s::{S3Result, s3_error};
 use crate::errors::from_files;
 use crate::marker_ids::marker_time;
 
-/// The header that makes answers show the source's id of an imported version. Those that release 0.3.0 has
-/// imported lack it, and go on showing the ids that clients have seen since.
-pub const KEEPS_ID_HEADER: &str = "x-onefold-keeps-id";
+/// The header that makes answers show the source's id of an imported version.
+pub const KEEPS_ID_HEADER: &str = onefold_files::attributes::names::KEEPS_ID;
 
 /// Most keys have few versions. Later pages are larger.
 const FIRST_PAGE_ENTRIES: usize = 16;

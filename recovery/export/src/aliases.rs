@@ -24,7 +24,7 @@ impl Exporter {
         if other.is_empty() {
             return Ok(true);
         }
-        let upload = self.target.begin_upload(name, &Headers::new()).await?;
+        let (upload, _) = self.target.begin_upload(name, &Headers::new()).await?;
         let part =
             self.target.put_part(&other, &upload, 1, Body::new(Bytes::from_static(b"-"))).await;
         self.abort_upload(name, &upload).await;

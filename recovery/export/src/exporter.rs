@@ -12,11 +12,11 @@ use onefold_files::{FilePath, FileSystem, ListRequest, Versioning};
 use onefold_files_chunkserver::Throttle;
 use onefold_s3_client::{Client, Depth};
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
+use tokio::sync::{OnceCell, Semaphore};
 
 use crate::guard::{Counts, MARKER};
 use crate::listings::side_by_side;
-use crate::object::Difference;
+use crate::object::{Difference, Headers};
 use crate::overwrites::Overwrite;
 use crate::target::Target;
 use crate::upload::BUFFER_BYTES_MAX;
@@ -66,6 +66,8 @@ pub struct Exporter {
     /// Whether the target has given an object another ETag than its MD5, as under SSE-KMS: without and with
     /// being asked to encrypt.
     pub(crate) opaque_etags: [AtomicBool; 2],
+    /// The headers with which encrypted files are uploaded, once the target was asked for its default.
+    pub(crate) encryption: OnceCell<Headers>,
     /// What the target is known to make of some headers, so that uploading again would change nothing.
     pub(crate) rewritten: Mutex<BTreeSet<Difference>>,
     /// The overwrites that wait.
@@ -103,6 +105,7 @@ impl Exporter {
             buffers: Semaphore::new(BUFFER_BYTES_MAX as usize),
             uploads: Mutex::default(),
             opaque_etags: Default::default(),
+            encryption: OnceCell::new(),
             rewritten: Mutex::default(),
             overwrites: Mutex::default(),
             overwriting: Default::default(),
@@ -157,7 +160,7 @@ impl Exporter {
         }
         let within = folder.strip_prefix(&place.prefix).unwrap_or_default();
         let name = format!("{within}onefold-export-{}", std::process::id());
-        let upload = self.target.begin_upload(&name, &BTreeMap::new()).await?;
+        let (upload, _) = self.target.begin_upload(&name, &BTreeMap::new()).await?;
         let here = self.files.list_uploads(&place.bucket, &self.target.key(&name), None, 1).await;
         self.abort_upload(&name, &upload).await;
         if here?.uploads.is_empty() {

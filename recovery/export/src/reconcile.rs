@@ -8,7 +8,9 @@ use onefold_s3::import::TAGS_HEADER;
 use onefold_s3_client::FINDINGS_MAX;
 
 use crate::listings::Pair;
-use crate::object::{self, Headers, differences, has_bytes_of, header, headers_of};
+use crate::object::{
+    self, ENCRYPTION_HEADER, Headers, KEY_ID_HEADER, differences, has_bytes_of, header, headers_of,
+};
 use crate::{Deletions, Depth, Error, Exporter};
 
 const UNLISTED: &str = "the target serves objects that it does not list, as MinIO does with a/b beside an object a; \
@@ -76,6 +78,34 @@ impl Exporter {
         self.update(&pair.name, file, shown, depth).await
     }
 
+    /// The headers of a file's upload. An encrypted file gets the target's default key, or else its SSE-S3.
+    async fn headers_for(&self, name: &str, file: &FileInfo) -> Result<Headers, Error> {
+        let mut headers = headers_of(&file.attributes)?;
+        if file.attributes.is_encrypted() && !self.options.decrypts {
+            let probe = || Box::pin(self.find_encryption(name));
+            headers.extend(self.encryption.get_or_try_init(probe).await?.clone());
+        }
+        Ok(headers)
+    }
+
+    /// Asks with an upload that names no key, which takes no further right in the target.
+    async fn find_encryption(&self, name: &str) -> Result<Headers, Error> {
+        let mut headers = Headers::from([(ENCRYPTION_HEADER.to_owned(), "AES256".to_owned())]);
+        let (upload, answer) = match self.target.begin_upload(name, &Headers::new()).await {
+            // A policy may forbid uploads that ask for no encryption.
+            Err(Error::Target(error)) if error.refusal().0 == 403 => return Ok(headers),
+            begun => begun?,
+        };
+        self.abort_upload(name, &upload).await;
+        if header(&answer, ENCRYPTION_HEADER).starts_with("aws:kms") {
+            for name in [ENCRYPTION_HEADER, KEY_ID_HEADER] {
+                let value = Some(header(&answer, name)).filter(|value| !value.is_empty());
+                headers.extend(value.map(|value| (name.to_owned(), value.to_owned())));
+            }
+        }
+        Ok(headers)
+    }
+
     /// `shown` are the headers of the object in the target, if there is one.
     async fn update(
         &self,
@@ -84,7 +114,7 @@ impl Exporter {
         shown: Option<HeaderMap>,
         depth: Depth,
     ) -> Result<(), Error> {
-        let wanted = headers_of(&file.attributes, self.options.decrypts)?;
+        let wanted = self.headers_for(name, file).await?;
         let Some(shown) = shown else { return self.copy(name).await.map(drop) };
         if !has_bytes_of(file, &shown) {
             return self.overwrite(name, file, shown).await;
@@ -108,7 +138,7 @@ impl Exporter {
             self.report.lock().differences += 1;
             return Ok(None);
         };
-        let headers = headers_of(&reader.info().attributes, self.options.decrypts)?;
+        let headers = self.headers_for(name, reader.info()).await?;
         Box::pin(self.upload(name, &reader, headers.clone())).await?;
         let mut report = self.report.lock();
         report.copied += 1;

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use hyper::HeaderMap;
 use md5::{Digest, Md5};
-use onefold_s3::import::{TAGS_HEADER, object_attributes};
+use onefold_s3::import::object_attributes;
 use onefold_s3_client::{Client, Error as TargetError, Method, Request, next_bytes};
 use percent_encoding::percent_decode_str;
 use quick_xml::escape::escape;
@@ -149,11 +149,11 @@ impl Target {
     pub(crate) async fn tags(&self, name: &str) -> Result<String, Error> {
         let (_, document) =
             self.call(Method::GET, name, &[("tagging", "")], &Headers::new(), None).await?;
-        let mut attributes =
+        let attributes =
             object_attributes(&HeaderMap::new(), Some(&document)).map_err(|reason| {
                 Error::Refused(format!("its tags in the target cannot be read: {reason}"))
             })?;
-        Ok(attributes.headers.remove(TAGS_HEADER).unwrap_or_default())
+        Ok(attributes.tags().unwrap_or_default().to_owned())
     }
 
     pub(crate) async fn set_tags(&self, name: &str, tags: &str) -> Result<(), Error> {
@@ -168,18 +168,19 @@ impl Target {
         self.call(method, name, &[("tagging", "")], &Headers::new(), body).await.map(drop)
     }
 
-    /// Answers the upload's id.
+    /// Answers the upload's id, and the headers that say how it is encrypted.
     pub(crate) async fn begin_upload(
         &self,
         name: &str,
         headers: &Headers,
-    ) -> Result<String, Error> {
-        let (_, document) =
+    ) -> Result<(String, HeaderMap), Error> {
+        let (shown, document) =
             self.call(Method::POST, name, &[("uploads", "")], headers, None).await?;
         let answer: UploadAnswer = quick_xml::de::from_reader(&document[..]).unwrap_or_default();
         // With an empty id, aborting the upload could be taken for deleting the object.
         let upload = answer.upload_id.filter(|id| !id.is_empty());
-        upload.ok_or_else(|| TargetError::Malformed("answer lacks the upload's id".into()).into())
+        let lacking = || TargetError::Malformed("answer lacks the upload's id".into());
+        Ok((upload.ok_or_else(lacking)?, shown))
     }
 
     pub(crate) async fn put_part(

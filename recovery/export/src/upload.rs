@@ -81,7 +81,7 @@ impl Exporter {
         let parts =
             own_parts(reader.info()).or_else(|| (size > PART_BYTES).then(|| even_parts(size)));
         let (expected, receipt) = if let Some(parts) = parts {
-            let upload = self.target.begin_upload(name, headers).await?;
+            let (upload, _) = self.target.begin_upload(name, headers).await?;
             self.uploads.lock().insert(upload.clone(), name.to_owned());
             let sent = self.send_parts(name, &upload, reader, parts).await;
             if sent.is_err() {

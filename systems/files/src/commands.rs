@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use crate::api::FilesError;
 use crate::durations::{OperationHistograms, Timer};
 use crate::groups::NamespaceGroups;
-use crate::requester::with_requester;
+use crate::origin::with_origin;
 use crate::service_files::{self, ServiceFolders};
 use crate::sessions::Once;
 
@@ -130,8 +130,8 @@ impl Commands {
                     Command::RemoveVersions { bucket: bucket.clone(), targets: targets.clone() };
                 return self.run(&former).await;
             }
-            let requested = with_requester(|requester| command.requested_by(requester));
-            let requested = requested.filter(|_| self.groups().has(Feature::ChangeJournal));
+            let level = self.groups().known_level();
+            let requested = with_origin(|origin| command.with_origin(origin, level));
             let command = requested.as_ref().unwrap_or(command);
             if let Some(swap) = &self.swap {
                 let swap = GuardSwap::clone(swap);

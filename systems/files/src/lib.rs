@@ -58,10 +58,10 @@ mod local;
 #[cfg(feature = "node")]
 mod master;
 #[cfg(feature = "node")]
+mod origin;
+#[cfg(feature = "node")]
 mod read;
 mod remote;
-#[cfg(feature = "node")]
-mod requester;
 #[cfg(feature = "node")]
 mod service_files;
 mod sessions;
@@ -120,15 +120,15 @@ pub use onefold_files_api::mount;
 #[doc(hidden)]
 pub use onefold_files_api::settings::BucketSetting;
 #[doc(hidden)]
-pub use onefold_files_api::{content_types, posix};
+pub use onefold_files_api::{attributes, content_types, posix};
 #[doc(hidden)]
 pub use remote::{MountClient, MountError, StoredBytes};
 #[cfg(feature = "node")]
 #[doc(hidden)]
 pub use {
     local::JournalMetrics,
-    onefold_files_namespace::{Changed, PACKED_BYTES, Scope},
-    requester::on_behalf_of,
+    onefold_files_namespace::{Changed, Origin, PACKED_BYTES, Scope, UserAction},
+    origin::on_behalf_of,
     service_files::ServiceFolders,
 };
 #[cfg(feature = "node")]

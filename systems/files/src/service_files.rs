@@ -23,7 +23,7 @@ pub(crate) async fn check(
     folders: &dyn ServiceFolders,
     router: &Router<'_>,
 ) -> Result<(), FilesError> {
-    let command = unwrapped(command);
+    let command = command.operation();
     let mut endangered = endangered_by(command);
     endangered.extend(overwritten_by(command, router).await?);
     if endangered.is_empty() {
@@ -42,15 +42,6 @@ pub(crate) async fn check(
         }
     }
     Ok(())
-}
-
-fn unwrapped(command: &Command) -> &Command {
-    match command {
-        Command::Keeping(inner)
-        | Command::Guarded { command: inner, .. }
-        | Command::Requested { command: inner, .. } => unwrapped(inner),
-        _ => command,
-    }
 }
 
 /// The file in the services' bucket that a command replaces, unless the new one is known to have the same bytes.

@@ -300,7 +300,7 @@ pub(crate) async fn read_changes(
     loop {
         let found =
             files.look_up(Lookup::Changes(request.clone()), Consistency::Linearizable).await?;
-        if let Some(page) = Option::<ChangePage>::try_from(found)? {
+        if let Some(page) = found.into_changes()? {
             return Ok(page);
         }
         files.run(Command::Journal { bucket: request.bucket.clone(), reader: None }).await?;

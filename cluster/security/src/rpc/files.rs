@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use onefold_authz::Action::{Delete, Read, Write};
 use onefold_authz::{Action, Actor, Resource, s3};
+use onefold_files::attributes::{Field, Setter};
 use onefold_files::methods::*;
 use onefold_files::vouchers::Issuer;
 use onefold_files::{FilePath, Request, Response, WriteTarget};
@@ -326,7 +327,8 @@ impl UserCall<'_> {
 
     /// Owners, ACLs, locks and keys stand in such headers; only the S3 gateway knows which rights they take.
     fn check_headers(&self, headers: &BTreeMap<String, String>) -> Result<(), RemoteError> {
-        let reserved = headers.keys().find(|name| name.starts_with("x-"));
+        let reserved =
+            headers.keys().find(|name| Field::of(name).setter() == Setter::Administrator);
         reserved.map_or(Ok(()), |name| self.require_admin(&format!("setting {name:?}")))
     }
 

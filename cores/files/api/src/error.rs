@@ -11,6 +11,7 @@ use thiserror::Error;
 use super::versions::Version;
 
 const CLOSED: &str = "no writes are taken here: ";
+const NEEDS_DEFAULT_KEY: &str = "it has to be encrypted anew, under the default key of the bucket ";
 
 /// An error of the file system. It travels between processes unchanged.
 #[derive(Clone, Debug, Error, PartialEq, Eq, Serialize, Deserialize)]
@@ -256,6 +257,19 @@ impl FilesError {
     /// Whether it is such a refusal.
     pub fn is_closed(&self) -> bool {
         matches!(self, Self::Invalid { reason } if reason.starts_with(CLOSED))
+    }
+
+    /// The refusal to share a file's bytes with a bucket that encrypts otherwise.
+    #[doc(hidden)]
+    pub fn needs_default_key(bucket: &str) -> Self {
+        let advice = "; copy it with `onefold fs cp` of release 0.5.0 or later, or over S3";
+        Self::Invalid { reason: [NEEDS_DEFAULT_KEY, bucket, advice].concat() }
+    }
+
+    /// Whether it is such a refusal.
+    #[doc(hidden)]
+    pub fn is_for_default_key(&self) -> bool {
+        matches!(self, Self::Invalid { reason } if reason.starts_with(NEEDS_DEFAULT_KEY))
     }
 
     /// The stable kind.

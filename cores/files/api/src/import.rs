@@ -9,11 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::content::Content;
 use super::{Attributes, FileInfo, Version};
+use crate::attributes::names;
 use crate::etag::hexadecimal;
-
-/// `SEAL ORIGIN` among the headers of an imported file. The seal is a digest of its key, time and ETag, so a file
-/// that is copied, renamed or written to no longer counts as imported.
-const ORIGIN_HEADER: &str = "x-onefold-origin";
 
 /// Changes of one bucket. Each is made or refused by itself, in this order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,11 +86,11 @@ fn seal(key: &str, modified: Timestamp, etag: &str) -> String {
 /// The header that marks a file as imported. `origin` is the importer's name for it.
 pub fn origin_header(key: &str, identity: &Identity, origin: &str) -> (String, String) {
     let seal = seal(key, identity.modified, identity.etag.as_deref().unwrap_or_default());
-    (ORIGIN_HEADER.into(), format!("{seal} {origin}"))
+    (names::IMPORT_ORIGIN.into(), format!("{seal} {origin}"))
 }
 
 /// Where a file was imported from; none for one that was written here.
 pub fn origin<'a>(key: &str, info: &'a FileInfo) -> Option<&'a str> {
-    let (found, origin) = info.attributes.headers.get(ORIGIN_HEADER)?.split_once(' ')?;
+    let (found, origin) = info.attributes.headers.get(names::IMPORT_ORIGIN)?.split_once(' ')?;
     (found == seal(key, info.modified, &info.etag)).then_some(origin)
 }

@@ -8,59 +8,9 @@ use core::ops::{Add, Sub};
 use onefold_types::{NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use super::attributes::Attributes;
 use super::path::FilePath;
 use super::versions::Versioning;
-
-/// What is stored with a file besides its bytes. All of it counts towards
-/// [`ATTRIBUTE_BYTES_MAX`](super::limits::ATTRIBUTE_BYTES_MAX).
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Attributes {
-    /// MIME type.
-    pub content_type: Option<String>,
-    /// Headers that are returned as they were given: `cache-control`, `content-encoding`,
-    /// `x-amz-checksum-…`, …; names in lower case.
-    pub headers: BTreeMap<String, String>,
-    /// The user's own metadata; names in lower case, without `x-amz-meta-`.
-    pub metadata: BTreeMap<String, String>,
-}
-
-/// What the names of headers with checksums of the whole file start with.
-const CHECKSUM_HEADERS: &str = "x-amz-checksum-";
-
-impl Attributes {
-    /// What the names of the headers start with that say how a file is encrypted.
-    pub const ENCRYPTION_HEADERS: &str = "x-onefold-sse-";
-
-    /// Those headers.
-    pub fn encryption(&self) -> impl Iterator<Item = (String, String)> {
-        let headers =
-            self.headers.iter().filter(|(name, _)| name.starts_with(Self::ENCRYPTION_HEADERS));
-        headers.map(|(name, value)| (name.clone(), value.clone()))
-    }
-
-    /// Whether there are any.
-    pub fn is_encrypted(&self) -> bool {
-        self.encryption().next().is_some()
-    }
-
-    /// Removes them.
-    pub fn forget_encryption(&mut self) {
-        self.headers.retain(|name, _| !name.starts_with(Self::ENCRYPTION_HEADERS));
-    }
-
-    /// Forgets checksums of bytes that have changed.
-    #[doc(hidden)]
-    pub fn forget_checksums(&mut self) {
-        self.headers.retain(|name, _| !name.starts_with(CHECKSUM_HEADERS));
-    }
-
-    /// Bytes of all names and values.
-    pub fn size_bytes(&self) -> usize {
-        let pairs = self.headers.iter().chain(&self.metadata);
-        let content_type = self.content_type.as_ref().map_or(0, String::len);
-        content_type + pairs.map(|(name, value)| name.len() + value.len()).sum::<usize>()
-    }
-}
 
 /// One file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,10 +3,12 @@
 //! The order of variants and fields is the format of the wire and of the table, so new ones go last.
 
 use alloc::borrow::ToOwned;
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
+use core::net::IpAddr;
 use core::str::FromStr;
 use core::time::Duration;
 
@@ -222,6 +224,40 @@ pub struct FileChange {
     pub requester: String,
     /// For `FolderDeleted`: the files could not be looked up, so some or all have no change of their own.
     pub has_unnamed_files: bool,
+    /// It stays within the cluster, so it is no part of the message that clients get.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub details: ChangeDetails,
+}
+
+/// What the journal keeps of a change for S3's events, from level 5 on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[doc(hidden)]
+pub struct ChangeDetails {
+    /// The address of the client that asked for it over S3.
+    pub address: Option<IpAddr>,
+    /// The file came in an HTML form.
+    pub is_form_upload: bool,
+    /// The version was not deleted by name. It gave way to a new one, while versioning is suspended.
+    pub is_replaced: bool,
+    /// The file's type, if its bucket has a webhook.
+    pub content_type: Option<String>,
+    /// The file's user metadata, if its bucket has a webhook.
+    pub metadata: BTreeMap<String, String>,
+}
+
+impl ChangeDetails {
+    /// The bytes of the texts that users choose.
+    pub fn size_bytes(&self) -> usize {
+        let metadata = self.metadata.iter().map(|(name, value)| name.len() + value.len());
+        self.content_type.as_ref().map_or(0, String::len) + metadata.sum::<usize>()
+    }
+
+    /// Leaves out what a listing does not show of a file.
+    pub fn forget_attributes(&mut self) {
+        self.content_type = None;
+        self.metadata.clear();
+    }
 }
 
 impl FileChange {
@@ -238,10 +274,12 @@ impl FileChange {
             version: None,
             requester: String::new(),
             has_unnamed_files: false,
+            details: ChangeDetails::default(),
         }
     }
 
-    /// Of two changes of a key in one epoch, the later one has the greater number.
+    /// Of two changes of a key in one epoch, the later one has the greater number. From level 5 on, that also holds
+    /// after the bucket was deleted and created again.
     pub fn sequence(&self) -> u64 {
         self.cursor.row + u64::from(self.cursor.after.is_some())
     }

@@ -10,6 +10,8 @@
 
 extern crate alloc;
 
+#[doc(hidden)]
+pub mod attributes;
 pub mod check;
 mod compat;
 pub mod content;
@@ -42,15 +44,16 @@ pub mod settings;
 pub mod storage;
 mod versions;
 
+pub use attributes::Attributes;
 pub use compat::Setting;
 pub use disks::{DiskInfo, DiskState};
 pub use error::{ErrorKind, FilesError};
 pub use groups::{NamespaceGroupInfo, PlacedBucket};
 pub use info::{
-    AppendRequest, Appended, Attributes, BucketInfo, Condition, CopyOptions, CreateOptions,
-    FileInfo, FinishOptions, ListEntry, ListPage, ListRequest, PartInfo, PartPage, Quota,
-    RecordPage, Removal, RemovedInfo, Scrub, ServerUsage, Split, SplitPage, SplitRequest, Totals,
-    UploadInfo, UploadPage, Usage,
+    AppendRequest, Appended, BucketInfo, Condition, CopyOptions, CreateOptions, FileInfo,
+    FinishOptions, ListEntry, ListPage, ListRequest, PartInfo, PartPage, Quota, RecordPage,
+    Removal, RemovedInfo, Scrub, ServerUsage, Split, SplitPage, SplitRequest, Totals, UploadInfo,
+    UploadPage, Usage,
 };
 pub use metrics::FilesMetrics;
 pub use path::{FilePath, validate_bucket_name, validate_key};

@@ -7,16 +7,17 @@ use alloc::string::{String, ToString};
 use onefold_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::attributes::names;
 use super::{Attributes, FilesError};
 
 const DAY_S: u64 = 24 * 60 * 60;
 
 /// The header with the mode of a retention.
-pub const MODE_HEADER: &str = "x-amz-object-lock-mode";
+pub const MODE_HEADER: &str = names::LOCK_MODE;
 /// The header with the end of a retention, in seconds since the epoch.
-pub const UNTIL_HEADER: &str = "x-amz-object-lock-retain-until-date";
+pub const UNTIL_HEADER: &str = names::LOCK_UNTIL;
 /// The header that says whether there is a legal hold.
-pub const HOLD_HEADER: &str = "x-amz-object-lock-legal-hold";
+pub const HOLD_HEADER: &str = names::LEGAL_HOLD;
 /// Nobody ends the retention early.
 pub const COMPLIANCE: &str = "COMPLIANCE";
 /// Who asks for it may end the retention early.

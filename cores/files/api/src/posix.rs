@@ -3,19 +3,19 @@
 //! Only the namespace makes these headers (`cores/files/namespace/src/posix/header.rs`).
 
 use alloc::format;
-use alloc::string::String;
 
+use crate::attributes::names;
 use crate::mount::mode;
 use crate::{Attributes, FilesError};
 
-/// `SALT MODE UID GID RDEV ATIME MTIME CTIME HISTORY`, and for some directories `PLACE GENERATION`.
-pub const POSIX_HEADER: &str = "x-onefold-posix";
+/// The header that has a file's inode.
+pub const POSIX_HEADER: &str = names::INODE;
 /// In front of a header that was written from level 4 on. Only such a one can be damaged: the releases let
 /// administrators' programs store any text there, and showed those files. To them the mark is a part of the salt
 /// that changes nothing.
 pub const MARK: &str = "+0";
-/// Followed by the name of an extended attribute. Name and value are in hexadecimal.
-pub const XATTR_HEADERS: &str = "x-onefold-xattr-";
+/// What the headers of extended attributes begin with.
+pub const XATTR_HEADERS: &str = names::XATTR_PREFIX;
 
 /// The mode of a file that has none of its own.
 pub const DEFAULT_MODE: u32 = mode::FILE | 0o644;
@@ -52,16 +52,6 @@ pub fn refuse_symlink(bucket: &str, key: &str, attributes: &Attributes) -> Resul
     Err(FilesError::Invalid { reason })
 }
 
-/// The headers that give a copy the same kind, mode, owner, times and extended attributes.
-pub fn inode_headers(attributes: &Attributes) -> impl Iterator<Item = (String, String)> {
-    let is_of_inode = |name: &str| name == POSIX_HEADER || name.starts_with(XATTR_HEADERS);
-    let headers = attributes.headers.iter().filter(move |(name, _)| is_of_inode(name));
-    headers.map(|(name, value)| (name.clone(), value.clone()))
-}
-
-/// Holds a [`WantedMode`]. The name lacks the `x-` of reserved headers, since whoever may write a file may set its mode.
-const WANTED_MODE_HEADER: &str = "onefold-mode";
-
 /// The kind and the permissions that a put asks for. From level 4 on, the namespace makes a [`POSIX_HEADER`] of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WantedMode {
@@ -75,7 +65,7 @@ pub enum WantedMode {
 impl WantedMode {
     /// What these attributes ask for.
     pub fn of(attributes: &Attributes) -> Option<Self> {
-        let (word, mode) = attributes.headers.get(WANTED_MODE_HEADER)?.split_once(' ')?;
+        let (word, mode) = attributes.headers.get(names::WANTED_MODE)?.split_once(' ')?;
         let mode = u32::from_str_radix(mode, 8).ok()?;
         match word {
             "initial" => Some(Self::Initial(mode)),
@@ -87,7 +77,7 @@ impl WantedMode {
     /// The same, after which they ask for nothing.
     pub fn take(attributes: &mut Attributes) -> Option<Self> {
         let wanted = Self::of(attributes)?;
-        attributes.headers.remove(WANTED_MODE_HEADER);
+        attributes.headers.remove(names::WANTED_MODE);
         Some(wanted)
     }
 
@@ -97,7 +87,7 @@ impl WantedMode {
             Self::Initial(mode) => format!("initial {mode:o}"),
             Self::Exact(mode) => format!("exact {mode:o}"),
         };
-        attributes.headers.insert(WANTED_MODE_HEADER.into(), text);
+        attributes.headers.insert(names::WANTED_MODE.into(), text);
     }
 }
 

@@ -7,11 +7,12 @@ use core::fmt;
 use onefold_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::info::{Attributes, FileInfo};
+use super::Attributes;
+use super::info::FileInfo;
 
 /// The header among a file's attributes that names its version. The namespace writes it; files of
 /// buckets that never had versions have none.
-pub const VERSION_HEADER: &str = "x-amz-version-id";
+pub const VERSION_HEADER: &str = crate::attributes::names::VERSION;
 
 /// Whether a bucket keeps what is replaced and removed ("Using versioning in S3 buckets").
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

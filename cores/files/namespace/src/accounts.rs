@@ -15,8 +15,7 @@ use onefold_files_api::{FilesError, Quota, Totals};
 use onefold_table_core::{KeyRange, Order, TableError, View};
 use serde::{Deserialize, Serialize};
 
-use super::command::Command;
-use super::groups::{Declined, GroupCommand};
+use super::groups::Declined;
 use super::keys;
 use super::query::Query;
 use super::records::{BucketId, BucketRecord, decode, encode};
@@ -147,25 +146,14 @@ impl Ledger {
 }
 
 /// What it means for a quota that a command changes how much an account has in the group.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Cause {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Charge {
     /// Files were written or removed. Growth beyond the quota is refused.
     Files,
     /// A bucket has another owner, which may then be beyond its quota.
     Setting,
     /// Files came from another group or went there, so the account has as much as before.
     Transfer,
-}
-
-impl Cause {
-    pub(super) fn of(command: &Command) -> Self {
-        match command {
-            Command::Group(GroupCommand::Commit { .. }) => Self::Files,
-            Command::Group(_) => Self::Transfer,
-            Command::SetSetting { .. } => Self::Setting,
-            _ => Self::Files,
-        }
-    }
 }
 
 /// What the buckets of one account that a command has changed hold together.
@@ -213,7 +201,7 @@ impl Change<'_> {
     /// Enters into the ledgers what the command has done, unless that takes an account further beyond its quota.
     ///
     /// It compares the rows that were written with those in `before`, so no kind of command can pass it by.
-    pub(super) fn settle_accounts(&mut self, before: &dyn View, cause: Cause) -> Applied<()> {
+    pub(super) fn settle_accounts(&mut self, before: &dyn View, charge: Charge) -> Applied<()> {
         if self.table.get(keys::HAS_LEDGERS)?.is_none() {
             return Ok(());
         }
@@ -242,7 +230,7 @@ impl Change<'_> {
         let owners = self.table.keys().filter_map(keys::parse_owner);
         let with_new_owner = BTreeSet::from_iter(owners);
         for (account, difference) in differences {
-            self.charge(&account, difference, cause)?;
+            self.charge(&account, difference, charge)?;
         }
         // Such a row does not have its bucket's name. Only imports and loads change the owner of a bucket.
         if !with_new_owner.is_subset(&compared) {
@@ -251,7 +239,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    fn charge(&mut self, account: &str, difference: Difference, cause: Cause) -> Applied<()> {
+    fn charge(&mut self, account: &str, difference: Difference, charge: Charge) -> Applied<()> {
         if difference.after == difference.before {
             return Ok(());
         }
@@ -260,7 +248,7 @@ impl Change<'_> {
         let here_before = ledger.here;
         ledger.here = minus(plus(ledger.here, difference.after), difference.before);
         let growth = ledger.bounded(minus(difference.after, difference.before));
-        if cause == Cause::Files && !self.ignores_quota {
+        if charge == Charge::Files && !self.ignores_quota {
             if let Some(excess) = ledger.excess(here_before, ledger.here) {
                 return Err(exceeded(difference.grown_bucket, account, &excess).into());
             }
@@ -270,7 +258,7 @@ impl Change<'_> {
                 return Err(Declined::NoAllowance { account: account.to_owned(), growth }.into());
             }
         }
-        if cause == Cause::Transfer {
+        if charge == Charge::Transfer {
             ledger.elsewhere = minus(used_before, ledger.here);
         } else {
             ledger.spend(growth, minus(difference.before, difference.after));

@@ -12,6 +12,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use onefold_files_api::attributes::Operation;
 use onefold_files_api::content::{Content, Extent};
 use onefold_files_api::{
     Appended, CreateOptions, FileInfo, FilesError, RecordPage, Versioning, limits, validate_key,
@@ -137,7 +138,7 @@ impl Change<'_> {
         self.note_edit(bucket, key, &mut info)?;
         info.size = whole.size();
         info.modified = self.time;
-        info.attributes.forget_checksums();
+        info.attributes.keep_for(Operation::Append);
         info.etag = self.changed_etag(records.last().map_or(0, |run| run.end));
         check_size(&whole)?;
         let appended = Appended {
@@ -252,7 +253,7 @@ impl Change<'_> {
         self.fit_records(&mut records, before, info.size)?;
         self.note_edit(bucket, key, &mut info)?;
         info.modified = self.time;
-        info.attributes.forget_checksums();
+        info.attributes.keep_for(Operation::Append);
         info.etag = self.changed_etag(1);
         check_size(&content)?;
         self.enter_file(bucket, key, FileRecord { info: info.clone(), content, records })?;

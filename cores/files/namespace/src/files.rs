@@ -6,6 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use onefold_files_api::attributes::Field;
 use onefold_files_api::content::Content;
 use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::{
@@ -464,7 +465,7 @@ impl Change<'_> {
         if let Some(mut attributes) = options.attributes {
             // A key stays with its bytes.
             if !attributes.is_encrypted() {
-                attributes.headers.extend(file.info.attributes.encryption());
+                attributes.copy_field(Field::Encryption, &file.info.attributes);
             }
             check_attributes(&attributes)?;
             file.info.attributes = attributes;

@@ -12,15 +12,14 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use onefold_files_api::mount::Operation;
 use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::{FilePath, FilesError, FolderQuota, Quota, Totals};
 use onefold_table_core::{TableError, View};
 use serde::{Deserialize, Serialize};
 
-use super::command::{Command, Reply};
+use super::command::Reply;
 use super::files::invalid;
-use super::groups::{Access, GroupCommand};
+use super::groups::Access;
 use super::keys;
 use super::query::Query;
 use super::records::{BucketId, BucketRecord, decode, encode};
@@ -164,22 +163,6 @@ impl Growth {
         has_grown
             && !self.source.as_ref().is_some_and(|source| source.starts_with(folder))
             && self.carried.binary_search_by_key(&folder, String::as_str).is_err()
-    }
-}
-
-impl Command {
-    /// A load copies what another cluster has taken. Removing always works, although it may add a directory's marker
-    /// or uncover an older version.
-    pub(super) fn heeds_folder_quotas(&self) -> bool {
-        match self {
-            Self::Requested { command, .. } => command.heeds_folder_quotas(),
-            Self::Load(_) | Self::RemoveVersions { .. } | Self::Expire { .. } => false,
-            Self::Group(command) => matches!(command, GroupCommand::Commit { .. }),
-            Self::Mount(command) => {
-                !matches!(command.operation, Operation::Remove(_) | Operation::RemoveFiles { .. })
-            }
-            _ => true,
-        }
     }
 }
 

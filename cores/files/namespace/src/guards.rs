@@ -13,7 +13,6 @@ use onefold_files_api::settings::BucketSetting;
 use onefold_table_core::{TableError, View};
 use serde::{Deserialize, Serialize};
 
-use super::command::{Command, Reply};
 use super::keys;
 use super::query::Query;
 use super::records::{BucketId, decode, encode};
@@ -52,7 +51,7 @@ impl Query<'_> {
 }
 
 impl Change<'_> {
-    pub(super) fn guarded(&mut self, swap: GuardSwap, command: Command) -> Applied<Reply> {
+    pub(super) fn swap_guard(&mut self, swap: GuardSwap) -> Applied<()> {
         let GuardSwap { bucket, owner, expected, next } = swap;
         let id = self.bucket(&bucket)?.id;
         let mut guards = guards(&self.table, id)?;
@@ -69,6 +68,6 @@ impl Change<'_> {
         }
         guards.push((owner, next));
         self.table.put(keys::setting(id, BucketSetting::Guards), encode(&guards));
-        self.dispatch(command)
+        Ok(())
     }
 }

@@ -8,16 +8,16 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use md5::{Digest, Md5};
-use onefold_files_api::journal::{ChangeCause, ChangeCursor, ChangeKind, Gap};
+use onefold_files_api::journal::{ChangeCause, ChangeCursor, ChangeDetails, ChangeKind, Gap};
 use onefold_files_api::{FileInfo, FilesError, VERSION_HEADER, Version};
 use onefold_table_core::{KeyRange, Order, Overlay, Scan, TableError, View};
-use onefold_types::Timestamp;
+use onefold_types::{Feature, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::journal_readers::Readers;
 use super::keys;
 use super::query::Query;
-use super::records::{BucketId, BucketRecord, SharedId, corrupt, decode, encode};
+use super::records::{BucketId, BucketRecord, SharedId, corrupt, decode, decode_start, encode};
 use super::state::{Applied, Change};
 
 /// What every journal keeps. These constants decide which rows a replica has, so they belong to the format.
@@ -53,7 +53,7 @@ pub(super) struct Head {
     checksum: u32,
 }
 
-/// One change. In the table, the checksum of the rows before it follows.
+/// One change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Row {
     pub(super) time: Timestamp,
@@ -63,6 +63,40 @@ pub(super) struct Row {
     pub(super) subject: Subject,
     /// Empty if it is not known.
     pub(super) requester: String,
+    /// Release 0.4.0 has none, so [`Row::encode`] adds them only if they say anything.
+    #[serde(skip)]
+    pub(super) details: ChangeDetails,
+}
+
+/// The checksum of the rows before a row, with which its value ends.
+type ChecksumBytes = [u8; 4];
+
+impl Row {
+    /// The same change of one file.
+    pub(super) fn for_file(&self, key: String, info: &FileInfo) -> Self {
+        let mut row = Self { key, subject: Subject::of(self.kind, info), ..self.clone() };
+        if !self.kind.removes_file() {
+            row.details.content_type.clone_from(&info.attributes.content_type);
+            row.details.metadata.clone_from(&info.attributes.metadata);
+        }
+        row
+    }
+
+    fn encode(&self, checksum_before: u32) -> Vec<u8> {
+        let checksum: ChecksumBytes = checksum_before.to_be_bytes();
+        if self.details == ChangeDetails::default() {
+            return encode(&(self, checksum));
+        }
+        encode(&(self, &self.details, checksum))
+    }
+
+    pub(super) fn decode(value: &[u8]) -> Result<Self, TableError> {
+        let (mut row, rest): (Self, _) = decode_start("change", value)?;
+        if rest.len() > size_of::<ChecksumBytes>() {
+            row.details = postcard::from_bytes(rest).map_err(|error| corrupt("change", error))?;
+        }
+        Ok(row)
+    }
 }
 
 /// What a row is about.
@@ -282,11 +316,13 @@ impl Change<'_> {
 
     pub(super) fn new_journal(&mut self) -> Head {
         let epoch = self.new_epoch();
-        self.empty_journal(&ChangeCursor::new(epoch, 0))
+        // No bucket has a million changes a second, so the numbers pass those of any earlier one of its name.
+        let now_us = self.cluster_time.earliest().get().saturating_mul(1000);
+        let first = if self.has(Feature::EventDetails) { now_us } else { 0 };
+        self.empty_journal(&ChangeCursor::new(epoch, first))
     }
 
-    /// The first change at level 4 starts a journal. From then on it takes every change, whatever the command's time
-    /// says of the level.
+    /// The first change at level 4 starts a journal. From then on it takes every change, whatever the command's level.
     pub(super) fn append_to_journal(
         &mut self,
         bucket: &BucketRecord,
@@ -294,12 +330,12 @@ impl Change<'_> {
     ) -> Applied<()> {
         let mut head = match Head::read(&self.table, bucket.id)? {
             Some(head) => head,
-            None if self.is_at_level_4() => self.new_journal(),
+            None if self.has(Feature::ChangeJournal) => self.new_journal(),
             None => return Ok(()),
         };
         let before = head.next;
         for row in rows {
-            let value = encode(&(row, head.checksum.to_be_bytes()));
+            let value = row.encode(head.checksum);
             head.push(&mut self.table, value.into());
         }
         if head.next / TRIM_INTERVAL_ROWS != before / TRIM_INTERVAL_ROWS {

@@ -9,13 +9,12 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use onefold_files_api::image::HIDDEN;
-use onefold_files_api::journal::{ChangeCause, ChangeKind};
-use onefold_files_api::mount::Operation;
-use onefold_files_api::{FileInfo, HeaderChanges, Version, lock};
+use onefold_files_api::journal::{ChangeCause, ChangeDetails, ChangeKind};
+use onefold_files_api::{FileInfo, Version};
 use onefold_table_core::View;
+use onefold_types::Feature;
 
-use super::command::Command;
-use super::groups::GroupCommand;
+use super::command::{Description, Origin, UserAction};
 use super::journal::{Head, Row, Subject};
 use super::keys;
 use super::records::{BucketId, Directory, SharedId};
@@ -31,7 +30,7 @@ const NAMED_FOR_WEBHOOKS_MAX: u64 = if cfg!(test) { 4 } else { 10_000 };
 /// What one command has changed so far.
 pub(super) struct Notes {
     cause: ChangeCause,
-    pub(super) requester: String,
+    pub(super) origin: Origin,
     /// It writes a file that a mount keeps open.
     pub(super) stays_open: bool,
     buckets: BTreeMap<String, BucketNotes>,
@@ -48,14 +47,30 @@ struct BucketNotes {
 }
 
 impl Notes {
-    pub(super) fn new(command: &Command) -> Self {
-        let stays_open = matches!(command, Command::Mount(mount)
-            if matches!(mount.operation, Operation::CreateOpen { .. } | Operation::WriteOpen { .. }));
+    pub(super) fn new(operation: &Description<'_>) -> Self {
         Self {
-            cause: cause_of(command),
-            requester: String::new(),
-            stays_open,
+            cause: operation.cause,
+            origin: Origin::default(),
+            stays_open: operation.stays_open,
             buckets: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn set_origin(&mut self, origin: Origin) {
+        if origin.action == Some(UserAction::Copy) {
+            self.cause = ChangeCause::Copy;
+        }
+        self.origin = origin;
+    }
+
+    /// The version of a key whose deletion was noted last gives way to a new one.
+    pub(super) fn mark_replaced(&mut self, bucket: &str, key: &str) {
+        if let Some(notes) = self.buckets.get_mut(bucket)
+            && let Some(&place) = notes.files.get(key)
+            && let Some(row) = &mut notes.rows[place]
+            && row.kind == ChangeKind::VersionDeleted
+        {
+            row.details.is_replaced = true;
         }
     }
 
@@ -99,7 +114,8 @@ impl BucketNotes {
 
 impl Change<'_> {
     fn journal_row(&self, key: &str, kind: ChangeKind, subject: Subject) -> Row {
-        let requester = self.notes.requester.clone();
+        let Origin { requester, address, action } = self.notes.origin.clone();
+        let is_form_upload = action == Some(UserAction::FormUpload);
         Row {
             time: self.time,
             kind,
@@ -107,11 +123,15 @@ impl Change<'_> {
             key: key.to_owned(),
             subject,
             requester,
+            details: ChangeDetails { address, is_form_upload, ..ChangeDetails::default() },
         }
     }
 
-    fn note(&mut self, bucket: &str, key: &str, kind: ChangeKind, subject: Subject) {
-        let row = self.journal_row(key, kind, subject);
+    fn file_row(&self, key: &str, kind: ChangeKind, info: &FileInfo) -> Row {
+        self.journal_row("", kind, Subject::Name { version: None }).for_file(key.to_owned(), info)
+    }
+
+    fn note(&mut self, bucket: &str, row: Row) {
         if let Some(notes) = self.notes.of(bucket) {
             notes.push_file(row);
         }
@@ -122,12 +142,12 @@ impl Change<'_> {
         let is_partial =
             kind == ChangeKind::Created && self.notes.stays_open && !key.ends_with('/');
         let kind = if is_partial { ChangeKind::Written } else { kind };
-        self.note(bucket, key, kind, Subject::of(kind, info));
+        self.note(bucket, self.file_row(key, kind, info));
     }
 
     /// A mount has ended writing this file, whichever other one the command keeps open.
     pub(super) fn note_closed(&mut self, bucket: &str, key: &str, info: &FileInfo) {
-        self.note(bucket, key, ChangeKind::Created, Subject::of(ChangeKind::Created, info));
+        self.note(bucket, self.file_row(key, ChangeKind::Created, info));
     }
 
     pub(super) fn note_version(
@@ -137,7 +157,7 @@ impl Change<'_> {
         kind: ChangeKind,
         version: Version,
     ) {
-        self.note(bucket, key, kind, Subject::Name { version: Some(version) });
+        self.note(bucket, self.journal_row(key, kind, Subject::Name { version: Some(version) }));
     }
 
     /// All files of a directory were `Created` or `Deleted`.
@@ -159,8 +179,7 @@ impl Change<'_> {
         let mut walk = Walk::starting_at(&self.table, directory, b"")?;
         while let Some(found) = walk.next()? {
             let (name, info) = found.described()?;
-            let subject = Subject::of(kind, &info);
-            notes.push_file(Row { key: format!("{key}{name}"), subject, ..row.clone() });
+            notes.push_file(row.for_file(format!("{key}{name}"), &info));
         }
         Ok(())
     }
@@ -171,71 +190,43 @@ impl Change<'_> {
             return Ok(None);
         }
         let id = self.bucket(bucket)?.id;
-        let has_journal = self.is_at_level_4() || Head::read(&self.table, id)?.is_some();
+        let has_journal =
+            self.has(Feature::ChangeJournal) || Head::read(&self.table, id)?.is_some();
         Ok(has_journal.then_some(id))
     }
 
     fn named_files_max(&self, bucket: BucketId, kind: ChangeKind) -> Applied<u64> {
-        let readers = keys::journal_readers(bucket);
-        if kind == ChangeKind::Deleted && self.table.get(&readers)?.is_some() {
+        if kind == ChangeKind::Deleted && self.has_webhook(bucket)? {
             return Ok(NAMED_FOR_WEBHOOKS_MAX);
         }
         Ok(NAMED_FILES_MAX)
+    }
+
+    /// Only webhooks are named readers.
+    fn has_webhook(&self, bucket: BucketId) -> Applied<bool> {
+        Ok(self.table.get(&keys::journal_readers(bucket))?.is_some())
+    }
+
+    /// Leaves out the details that the level does not have, or that nobody would be sent.
+    fn drop_unused_details(&self, bucket: BucketId, rows: &mut [Row]) -> Applied<()> {
+        if !self.has(Feature::EventDetails) {
+            rows.iter_mut().for_each(|row| row.details = ChangeDetails::default());
+        } else if rows.iter().any(|row| row.details.size_bytes() > 0)
+            && !self.has_webhook(bucket)?
+        {
+            rows.iter_mut().for_each(|row| row.details.forget_attributes());
+        }
+        Ok(())
     }
 
     /// Writes the notes into the journals.
     pub(super) fn settle_journals(&mut self) -> Applied<()> {
         for (bucket, notes) in core::mem::take(&mut self.notes.buckets) {
             let bucket = self.bucket(&bucket)?;
-            self.append_to_journal(&bucket, notes.rows.into_iter().flatten())?;
+            let mut rows = Vec::from_iter(notes.rows.into_iter().flatten());
+            self.drop_unused_details(bucket.id, &mut rows)?;
+            self.append_to_journal(&bucket, rows)?;
         }
         Ok(())
-    }
-}
-
-fn cause_of(command: &Command) -> ChangeCause {
-    match command {
-        Command::Keeping(command)
-        | Command::Guarded { command, .. }
-        | Command::Requested { command, .. }
-        | Command::Group(GroupCommand::Commit { command, .. }) => cause_of(command),
-        Command::PutFile { .. } | Command::MakeDirectory { .. } => ChangeCause::Put,
-        Command::Copy { .. }
-        | Command::CopyVersion { .. }
-        | Command::CopyOntoItself { .. }
-        | Command::Snapshot { .. } => ChangeCause::Copy,
-        Command::CompleteUpload { .. } => ChangeCause::Multipart,
-        Command::Append { .. } | Command::WriteAt { .. } | Command::Truncate { .. } => {
-            ChangeCause::Write
-        }
-        Command::Rename { .. }
-        | Command::Replace { .. }
-        | Command::Publish { .. }
-        | Command::Group(GroupCommand::Finish { .. }) => ChangeCause::Rename,
-        Command::Remove { .. } | Command::RemovePrefix { .. } | Command::RemoveVersions { .. } => {
-            ChangeCause::Delete
-        }
-        Command::Expire { .. } => ChangeCause::Expiry,
-        Command::Restore { .. } | Command::Exchange(_) => ChangeCause::Undelete,
-        Command::ChangeHeaders { changes, .. } => cause_of_headers(changes),
-        Command::Mount(_) | Command::SeparateNames { .. } | Command::CloseAbandoned { .. } => {
-            ChangeCause::Mount
-        }
-        Command::Import(_) => ChangeCause::Import,
-        Command::Load(_) => ChangeCause::Load,
-        _ => ChangeCause::Other,
-    }
-}
-
-/// The S3 gateway changes the headers of one subject at a time.
-fn cause_of_headers(changes: &HeaderChanges) -> ChangeCause {
-    let Some((name, value)) = changes.first() else { return ChangeCause::Other };
-    match name.as_str() {
-        "x-amz-tagging" if value.is_some() => ChangeCause::TagsPut,
-        "x-amz-tagging" => ChangeCause::TagsDeleted,
-        "x-onefold-acl" => ChangeCause::Acl,
-        lock::MODE_HEADER | lock::UNTIL_HEADER => ChangeCause::Retention,
-        lock::HOLD_HEADER => ChangeCause::LegalHold,
-        _ => ChangeCause::Other,
     }
 }

@@ -24,7 +24,7 @@ use super::walk::Walk;
 
 /// Most rows that one page looks at, whether or not they are within its prefix.
 const PAGE_ROWS_MAX: usize = 4096;
-/// A page is full with so many bytes of keys.
+/// A page is full with so many bytes of keys and metadata.
 const PAGE_KEY_BYTES: usize = 256 << 10;
 /// The same for [`Changed`].
 const CHANGED_KEY_BYTES: usize = 32 << 20;
@@ -116,7 +116,7 @@ impl Pager<'_> {
         let prefix = &self.request.prefix;
         for pair in head.rows_from(self.view, self.page.next.row).take(PAGE_ROWS_MAX) {
             let (_, value) = pair?;
-            let row: Row = decode("change", &value)?;
+            let row = Row::decode(&value)?;
             let checksum = checksum_after(&value);
             let is_folder = matches!(row.subject, Subject::Folder { .. });
             let is_wanted =
@@ -149,11 +149,12 @@ impl Pager<'_> {
     }
 
     fn push(&mut self, row: Row) {
-        self.key_bytes += row.key.len();
+        self.key_bytes += row.key.len() + row.details.size_bytes();
         let mut change = FileChange::new(self.page.next.clone(), row.kind, row.key);
         change.time = row.time;
         change.cause = row.cause;
         change.requester = row.requester;
+        change.details = row.details;
         match row.subject {
             Subject::File { size, etag, version } => {
                 change.size = size;
@@ -183,7 +184,7 @@ impl Pager<'_> {
             let key = format!("{}{name}", row.key);
             self.page.next.after = Some(name);
             self.page.next.checksum = checksum;
-            self.push(Row { key, subject: Subject::of(row.kind, &info), ..row.clone() });
+            self.push(row.for_file(key, &info));
         }
         Ok(())
     }

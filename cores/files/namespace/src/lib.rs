@@ -48,7 +48,6 @@ mod extents;
 mod files;
 mod folder_quotas;
 mod groups;
-mod growth;
 mod guards;
 mod image;
 mod imported;
@@ -93,7 +92,9 @@ mod work;
 pub use accounts::{FIRST_ACCOUNT, Ledger, LedgerStep, Ledgers};
 pub use allowances::{AllLedgers, LedgerPlan};
 pub use chores::Chore;
-pub use command::{COMMAND_CHUNKS_MAX, Command, Reply, decode_answer};
+pub use command::{
+    COMMAND_CHUNKS_MAX, Command, Description, Need, Origin, Reply, UserAction, decode_answer,
+};
 pub use compat::not_yet;
 pub use extents::{ExtentsPage, FileExtents};
 pub use groups::{

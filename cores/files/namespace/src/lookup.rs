@@ -11,7 +11,9 @@ use core::time::Duration;
 use bytes::Bytes;
 use onefold_files_api::content::Content;
 use onefold_files_api::image::BucketPlace;
-use onefold_files_api::journal::{ChangeCursor, ChangePage, ChangesRequest, ReaderInfo};
+use onefold_files_api::journal::{
+    ChangeCursor, ChangeDetails, ChangePage, ChangesRequest, ReaderInfo,
+};
 use onefold_files_api::mount::{MountInfo, Outcome, Question, Target};
 use onefold_files_api::request::{Request, Response, WriteTarget};
 use onefold_files_api::settings::BucketSetting;
@@ -215,9 +217,31 @@ found! {
     Layouts(Vec<Layout>),
     Tombstone(Option<Tombstone>),
     RemovedBuckets(Vec<RemovedBucket>),
+    DetailedChanges((ChangePage, Vec<ChangeDetails>)),
 }
 
 impl Found {
+    /// The answer that takes a page to another node. The details of changes travel beside the page, whose released form
+    /// has no room for them.
+    pub fn changes(mut page: ChangePage) -> Self {
+        // Only a cluster of level 5 has details, so no earlier release gets the new form.
+        if page.changes.iter().all(|change| change.details == ChangeDetails::default()) {
+            return Self::Changes(Some(page));
+        }
+        let details = page.changes.iter_mut().map(|change| core::mem::take(&mut change.details));
+        let details = details.collect();
+        Self::DetailedChanges((page, details))
+    }
+
+    /// The page of either form; nothing if the bucket has no journal.
+    pub fn into_changes(self) -> Result<Option<ChangePage>, FilesError> {
+        let Self::DetailedChanges((mut page, details)) = self else { return self.try_into() };
+        for (change, details) in page.changes.iter_mut().zip(details) {
+            change.details = details;
+        }
+        Ok(Some(page))
+    }
+
     fn unexpected(&self) -> FilesError {
         FilesError::Internal { reason: format!("the namespace answered {self:?}") }
     }

@@ -242,6 +242,14 @@ pub(crate) fn decode<'a, T: Deserialize<'a>>(what: &str, bytes: &'a [u8]) -> Res
     postcard::from_bytes(body(what, bytes)?).map_err(|error| corrupt(what, error))
 }
 
+/// Reads the beginning of a value, and answers what follows it too.
+pub(crate) fn decode_start<'a, T: Deserialize<'a>>(
+    what: &str,
+    bytes: &'a [u8],
+) -> Result<(T, &'a [u8]), TableError> {
+    postcard::take_from_bytes(body(what, bytes)?).map_err(|error| corrupt(what, error))
+}
+
 const DIRECTORY: u8 = 0;
 const FILE: u8 = 1;
 const GONE: u8 = 2;

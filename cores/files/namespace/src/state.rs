@@ -13,8 +13,8 @@ use onefold_replica_core::{Apply, StateMachine};
 use onefold_table_core::{KEY_BYTES_MAX, Overlay, SpaceView, TableError, View};
 use onefold_types::{ClusterTime, Feature, GroupId, Term, Timestamp};
 
-use super::accounts::Cause;
-use super::command::{Command, DECLINED, Reply, encode_answer};
+use super::command::{Command, DECLINED, Description, Reply, encode_answer, enveloped};
+use super::compat::level_of;
 use super::folder_quotas::Growth;
 use super::groups::{Access, Declined, GroupState, ROOT, SessionSummary, is_internal};
 use super::journal_notes::Notes;
@@ -80,9 +80,9 @@ pub(super) fn excess(quota: Quota, before: Totals, used: Totals) -> Option<Strin
 pub(super) struct Change<'a> {
     pub(super) group: GroupId,
     pub(super) state: GroupState,
-    term: Term,
-    /// The level that the command names; 0 below level 5.
-    level: u32,
+    pub(super) term: Term,
+    /// The format level at which the command was made; 0 below level 4.
+    pub(super) level: u32,
     /// What records are dated with. What expires goes by the earliest of `cluster_time`.
     pub(super) time: Timestamp,
     pub(super) cluster_time: ClusterTime,
@@ -103,7 +103,7 @@ pub(super) struct Change<'a> {
 }
 
 impl Change<'_> {
-    /// Whether the command was made at a level that has a feature of level 5 or later.
+    /// Whether the command was made at a level that has a feature of level 4 or later.
     pub(super) fn has(&self, feature: Feature) -> bool {
         feature.is_in(self.level)
     }
@@ -189,25 +189,34 @@ impl Change<'_> {
 
     /// `before` is the state without anything that the command writes.
     fn carry_out(&mut self, command: Command, before: &dyn View) -> Applied<Reply> {
-        if command.is_of_user() {
+        let Description { is_of_user, charge, heeds_folder_quotas, .. } = command.describe();
+        if is_of_user {
             Fence::read(&self.table)?.check()?;
         }
-        self.admit(&command)?;
-        let cause = Cause::of(&command);
-        let heeds_folder_quotas = command.heeds_folder_quotas();
-        let reply = self.dispatch(command)?;
+        let reply = self.execute(command)?;
         self.settle_journals()?;
         self.settle_digests(before)?;
         self.settle_buckets()?;
         if heeds_folder_quotas {
             self.check_folder_quotas(before)?;
         }
-        self.settle_accounts(before, cause)?;
+        self.settle_accounts(before, charge)?;
         Ok(reply)
     }
 
-    pub(super) fn dispatch(&mut self, command: Command) -> Applied<Reply> {
-        match command {
+    /// Opens a command, and carries its operation out if this group may and the envelope's conditions hold.
+    pub(super) fn execute(&mut self, command: Command) -> Applied<Reply> {
+        let (envelope, operation) = command.open();
+        self.admit(&operation, envelope.guard.as_ref())?;
+        self.heed(envelope)?;
+        self.dispatch(operation)
+    }
+
+    fn dispatch(&mut self, operation: Command) -> Applied<Reply> {
+        match operation {
+            enveloped!(_) => {
+                unreachable!("an envelope is opened before its operation is carried out")
+            }
             Command::CreateBucket { bucket } => self.create_bucket(&bucket),
             Command::CreateBucketWith { bucket, settings } => {
                 self.create_bucket_with(&bucket, settings)
@@ -281,34 +290,20 @@ impl Change<'_> {
             Command::SetFolderQuota { folder, quota } => self.set_folder_quota(&folder, quota),
             Command::Restore { path, to } => self.restore(path.bucket(), path.key(), to.as_deref()),
             Command::Exchange(path) => self.exchange(path.bucket(), path.key()),
-            Command::Keeping(command) => {
-                self.replaced = Removal::Undoable;
-                self.dispatch(*command)
-            }
             Command::Purge { grace_ms, limit } => self.purge(grace_ms, limit),
             Command::Reclaim { limit } => self.reclaim(limit),
             Command::Merge { limit } => self.merge(limit),
-            Command::Decision { term, command } if term == self.term => self.dispatch(*command),
-            Command::Decision { .. } => {
-                let reason = "the leader that decided this was replaced".to_owned();
-                Err(FilesError::Unavailable { reason }.into())
-            }
             Command::Import(import) => self.import_versions(import),
             Command::Load(load) => self.load(load),
             Command::Group(command) => self.dispatch_group(command),
             Command::Storage(command) => self.dispatch_storage(command),
             Command::Mount(command) => self.dispatch_mount(*command),
-            Command::Guarded { swap, command } => self.guarded(swap, *command),
             Command::SeparateNames { bucket, file, kept } => {
                 self.separate_names(&bucket, &file, &kept)
             }
             Command::Journal { bucket, reader } => self.update_journal(&bucket, reader),
             Command::Pack(files) => self.pack(files),
             Command::AdvancePacking { bucket, progress } => self.advance_pass(&bucket, progress),
-            Command::Requested { requester, command } => {
-                self.notes.requester = requester;
-                self.dispatch(*command)
-            }
             Command::CloseAbandoned { bucket, mount } => {
                 self.close_open_files(&bucket, mount).map(|()| Reply::Done)
             }
@@ -377,7 +372,7 @@ pub fn apply_in(
         group,
         state,
         term,
-        level,
+        level: level_of(level, cluster_time),
         time: cluster_time.latest(),
         cluster_time,
         table: Overlay::new(&*table),
@@ -387,7 +382,7 @@ pub fn apply_in(
         buckets: BTreeMap::new(),
         touched: Vec::new(),
         growth: BTreeMap::new(),
-        notes: Notes::new(&command),
+        notes: Notes::new(&command.describe()),
     };
     let reply = match change.carry_out(command, &*table) {
         Ok(reply) => reply,

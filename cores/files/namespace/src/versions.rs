@@ -342,11 +342,15 @@ impl Change<'_> {
         match find_version(&self.table, &self.bucket(bucket)?, key, Version::Null)? {
             Some(Place::Tree(_)) if is_kept => self.drop_replaced(bucket, key),
             Some(Place::Tree(_)) => self.drop_file(bucket, key, Removal::Final).map(drop),
-            Some(Place::List(sequence, record)) if is_kept => {
+            Some(Place::List(sequence, record)) => {
                 let file = self.take_listed(bucket, key, sequence, record)?;
-                file.map_or(Ok(()), |file| self.dispose_replaced(bucket, key, file))
+                self.notes.mark_replaced(bucket, key);
+                match file {
+                    Some(file) if is_kept => self.dispose_replaced(bucket, key, file),
+                    Some(file) => self.give_up_file(&file),
+                    None => Ok(()),
+                }
             }
-            Some(Place::List(sequence, record)) => self.drop_listed(bucket, key, sequence, record),
             None => Ok(()),
         }
     }

@@ -10,6 +10,7 @@ use onefold_files_api::image::HIDDEN;
 use onefold_files_api::journal::{ReaderStep, WEBHOOK_READER};
 use onefold_files_api::settings::BucketSetting;
 use onefold_table_core::View;
+use onefold_types::Feature;
 use onefold_types::tagged::{self, Record};
 use serde::{Deserialize, Serialize};
 
@@ -66,7 +67,7 @@ impl Change<'_> {
     /// The same for a bucket that was loaded while hidden. Its journal does not tell of that, so they begin with a gap.
     pub(super) fn reveal_webhook_readers(&mut self, bucket: &str) -> Applied<()> {
         // A single bucket can be restored through a node of 0.3.0, whose replicas keep no readers.
-        if !self.is_at_level_4() {
+        if !self.has(Feature::Notifications) {
             return Ok(());
         }
         self.update_webhook_readers(bucket)?;

@@ -5,9 +5,10 @@ use std::path::Path;
 
 use anyhow::{Context, anyhow, bail, ensure};
 use futures::TryStreamExt;
+use onefold_files::limits::REMOVE_KEYS_MAX;
 use onefold_files::posix::is_symlink;
 use onefold_files::symlinks::Followed;
-use onefold_files::{Condition, CopyOptions, ErrorKind, FilePath, FilesError};
+use onefold_files::{Condition, CopyOptions, ErrorKind, FilePath, FilesError, Removal};
 
 use super::paths::{Target, as_folder, expand_all, file_exists, folder_exists, is_literal};
 use super::{Files, Native, uri};
@@ -256,19 +257,30 @@ async fn copy_folder(
     let outcome = native.snapshot(source, place).await;
     match outcome.as_ref().map_err(FilesError::kind) {
         Ok(_) => return Ok(()),
-        // Something is there, or a bucket has versions.
+        // Something is there, a bucket has versions, or the target has another default key.
         Err(ErrorKind::PreconditionFailed | ErrorKind::Invalid) => {}
         Err(_) => return Ok(outcome.map(drop)?),
     }
-    let keys: Vec<_> = transfer::keys_below(files, source).try_collect().await?;
-    let copies = keys.iter().map(|(key, _)| async move {
+    copy_each(files, source, place).await.map(drop)
+}
+
+/// Copies a folder file by file, and answers the keys that it had.
+async fn copy_each(
+    files: &Files,
+    source: &FilePath,
+    place: &FilePath,
+) -> anyhow::Result<Vec<String>> {
+    let keys = transfer::keys_below(files, source).map_ok(|(key, _)| key);
+    let keys: Vec<_> = keys.try_collect().await?;
+    let copies = keys.iter().map(|key| async move {
         let from = FilePath::new(source.bucket(), key)?;
         let to = place.join(&key[source.key().len()..])?;
         let options = CopyOptions { condition: Condition::InTree, ..CopyOptions::default() };
         let copied = files.copy(&from, &to, options).await;
         copied.map(drop).with_context(|| format!("cannot copy {from}"))
     });
-    transfer::all(copies, Failures::default()).await
+    transfer::all(copies, Failures::default()).await?;
+    Ok(keys)
 }
 
 pub(super) async fn rename(files: &Files, paths: &[String]) -> anyhow::Result<()> {
@@ -298,7 +310,20 @@ pub(super) async fn rename_one(
     let (folder, place) = (as_folder(source)?, target.folder(name(source), sources)?);
     ensure!(folder_exists(files, &folder).await?, "there is no file or folder {source}");
     check_no_file(files, &place).await?;
-    Ok(files.rename(&folder, &place, Condition::Always).await?)
+    match files.rename(&folder, &place, Condition::Always).await {
+        Err(error) if error.is_for_default_key() => move_each(files, &folder, &place).await,
+        renamed => Ok(renamed?),
+    }
+}
+
+/// Moves a folder whose files have to be encrypted anew. None is removed before all are copied.
+async fn move_each(files: &Files, folder: &FilePath, place: &FilePath) -> anyhow::Result<()> {
+    ensure!(!folder_exists(files, place).await?, "the folder {place} exists; name a new one");
+    let keys = copy_each(files, folder, place).await?;
+    for some in keys.chunks(REMOVE_KEYS_MAX) {
+        files.remove_many(folder.bucket(), some, Removal::Undoable).await?;
+    }
+    Ok(())
 }
 
 /// Refuses things of one name, as a pattern finds them in several folders: each would replace the one before.

@@ -25,6 +25,7 @@ mod etcdctl_same;
 mod explored;
 mod exporting;
 mod faults;
+mod fields;
 mod file_commands;
 #[path = "../../../client/examples/first_steps.rs"]
 #[allow(dead_code)]

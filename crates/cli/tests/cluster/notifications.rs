@@ -117,6 +117,48 @@ fn a_bucket_is_deleted_only_after_its_last_event() {
 }
 
 #[test]
+fn an_event_says_what_the_user_did() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let here = folder.path();
+    let Some(receiver) = Receiver::start(here, None) else { return };
+    let mut cluster = LocalCluster::start(here, 1);
+    let create = r#"onefold fs mkdir /data
+        s3 -X PUT "$data?notification=" -d '<NotificationConfiguration><QueueConfiguration>
+            <Queue>arn:minio:sqs::details:webhook</Queue><Event>s3:ObjectCreated:*</Event>
+            <Event>s3:ObjectRemoved:*</Event></QueueConfiguration></NotificationConfiguration>'"#;
+    receiver.run(
+        &cluster,
+        &format!(
+            "add details; {create}; put first; onefold fs rm /data/first; onefold fs rm -r /data"
+        ),
+    );
+    receiver.run(
+        &cluster,
+        &format!(
+            r#"{create}
+            for status in Enabled Suspended; do
+                s3 -X PUT "$data?versioning=" -d "<VersioningConfiguration><Status>$status</Status></VersioningConfiguration>"
+            done
+            s3 -X DELETE $data/a; s3 -X PUT $data/a -d x -H content-type:image/png -H x-amz-meta-album:spring
+            s3 -X PUT $data/b -H x-amz-copy-source:data/a -H x-amz-server-side-encryption:AES256
+            s3 -X PUT "$data?policy=" -d '{{"Statement": {{"Effect": "Allow", "Principal": "*",
+                "Action": "s3:PutObject", "Resource": "arn:aws:s3:::data/*"}}}}'
+            /usr/bin/curl -sSf $data -F key=form -F content-type=text/plain -F file=@port"#
+        ),
+    );
+    let expected = [
+        "s3:first 0.0.0.0",
+        "s3:ObjectRemoved:Delete first 0.0.0.0",
+        "s3:ObjectRemoved:DeleteMarkerCreated a 127.0.0.1",
+        "s3:a 127.0.0.1 spring image/png",
+        "s3:ObjectCreated:Copy b 127.0.0.1 spring image/png",
+        "s3:ObjectCreated:Post form 127.0.0.1 text/plain",
+    ];
+    receiver.expect(&mut cluster, "details", &expected);
+    receiver.run(&cluster, "LC_ALL=C sort --check sequencers");
+}
+
+#[test]
 fn events_outlast_an_outage_a_move_of_their_bucket_and_the_death_of_its_leader() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let here = folder.path();

@@ -9,7 +9,7 @@ use onefold_authz::s3::{
 };
 use onefold_authz::{self as authz, Actor, Context, Decision, Denial, decide};
 use onefold_files::lock::{HOLD_HEADER, MODE_HEADER, UNTIL_HEADER};
-use onefold_files::{FileInfo, FileReader, FilesError, Setting, VersionedFiles};
+use onefold_files::{FileInfo, FileReader, FilesError, Origin, Setting, VersionedFiles};
 use s3s::dto::{Timestamp, TimestampFormat};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
@@ -202,8 +202,10 @@ impl Rights {
     }
 
     /// The sender, as events name it.
-    pub(crate) fn principal_id(&self) -> String {
-        self.0.requester.access_key.as_deref().unwrap_or("Anonymous").to_owned()
+    pub(crate) fn origin(&self) -> Origin {
+        let requester = self.0.requester.access_key.as_deref().unwrap_or("Anonymous").to_owned();
+        let address = Some(self.0.attributes.address.to_canonical());
+        Origin { requester, address, action: None }
     }
 
     /// The same rights, with more known of tags.

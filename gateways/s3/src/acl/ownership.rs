@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use onefold_authz::s3::acl::Grants;
+use onefold_files::attributes::names;
 use onefold_files::{Attributes, Setting};
 use s3s::{S3Result, s3_error};
 use serde::de::DeserializeOwned;
@@ -10,12 +11,9 @@ use super::{Account, PublicAccess};
 use crate::object_ownership::ObjectOwnership;
 
 /// The header among an object's attributes that names its owner, if that is not the bucket's.
-pub(crate) const OWNER_HEADER: &str = "x-onefold-owner";
+pub(crate) const OWNER_HEADER: &str = names::OWNER;
 /// The one with its list, if that says more than that the owner has everything.
-pub(crate) const GRANTS_HEADER: &str = "x-onefold-acl";
-
-/// What an object keeps of both, and does not take along when it is copied.
-pub(crate) const HEADERS: [&str; 2] = [OWNER_HEADER, GRANTS_HEADER];
+pub(crate) const GRANTS_HEADER: &str = names::ACL;
 
 /// What says besides its policy who may do what with a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,11 +3,12 @@
 use std::ops::Range as Bytes;
 
 use futures::StreamExt as _;
+use onefold_files::attributes::{Fate, Field, Operation};
 use onefold_files::encryption::WHOLE;
 use onefold_files::limits::PART_BYTES_MAX;
 use onefold_files::{
-    Condition, CopyOptions, CreateOptions, FileInfo, FilePath, FileReader, FileWriter, FilesError,
-    FinishOptions, VERSION_HEADER, Version, lock, posix,
+    Attributes, Condition, CopyOptions, CreateOptions, FileInfo, FilePath, FileReader, FileWriter,
+    FilesError, FinishOptions, Version, posix,
 };
 use s3s::dto::*;
 use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
@@ -20,15 +21,13 @@ use super::listing::checksum_type;
 use super::lock::RequestedLock;
 use crate::access::{Opened, Rights, hide_missing_target};
 use crate::admission::Ticket;
-use crate::attributes::{self, CLASS_HEADER, headers_of_bytes};
+use crate::attributes::{self, CLASS_HEADER};
 use crate::checksums::{Algorithm, Announced, COMPOSITE, FULL_OBJECT, Hasher, TYPE_HEADER, encode};
 use crate::conditions::{ReadConditions, write_condition};
 use crate::convert::{etag, part_number, set_checksum, stored_upload_id, timestamp};
 use crate::errors::{from_files, from_read, not_implemented, too_large};
 use crate::version_ids::version_id;
-use crate::{acl, tags};
 
-const LOCK_HEADERS: [&str; 3] = [lock::MODE_HEADER, lock::UNTIL_HEADER, lock::HOLD_HEADER];
 /// The prefix of the headers that set conditions on a source.
 const OF_SOURCE: &str = "x-amz-copy-source-";
 /// How often a copy starts again because its source was replaced under it.
@@ -64,19 +63,20 @@ pub(super) async fn copy_object(
             "an object can be copied to itself only with its metadata, tags, class, checksum or encryption given"
         ));
     }
-    let replacement = if replaces {
-        Some(attributes::from_request(&headers, input.content_type, input.metadata)?)
-    } else {
-        None
-    };
+    let operation = if replaces { Operation::CopyReplacing } else { Operation::Copy };
+    let mut requested = Attributes::default();
+    if replaces {
+        requested = attributes::from_request(&headers, input.content_type, input.metadata)?;
+    }
+    requested.headers.extend(attributes::class_header(&headers));
     let asked_lock = RequestedLock {
         mode: input.object_lock_mode,
         until: input.object_lock_retain_until_date,
         hold: input.object_lock_legal_hold_status,
     };
-    let lock_headers = gateway.lock_headers(to.bucket(), asked_lock).await?;
+    requested.headers.extend(gateway.lock_headers(to.bucket(), asked_lock).await?);
     let conditions = ReadConditions::from_headers(&headers, OF_SOURCE);
-    let ownership = gateway.ownership_headers(&extensions, to.bucket(), &headers).await?;
+    requested.headers.extend(gateway.ownership_headers(&extensions, to.bucket(), &headers).await?);
     let rights = Rights::of(&extensions)?;
     let of_target = |error| hide_missing_target(error, rights, &to);
     let mut attempts = 1;
@@ -90,27 +90,12 @@ pub(super) async fn copy_object(
         let key = key_of(&source.attributes, &headers, encryption::OF_SOURCE)?;
         let key = gateway.unwrapped_key(&source.attributes).await?.or(key);
         conditions.require(&source)?;
-        // Neither a lock nor a list, an owner or a class goes along with a copy.
-        let is_own = |name: &str| {
-            LOCK_HEADERS.contains(&name) || acl::HEADERS.contains(&name) || name == CLASS_HEADER
-        };
-        let has_own = source.attributes.headers.keys().any(|name| is_own(name));
-        let gets_own = !lock_headers.is_empty() || !ownership.is_empty();
-        if changes || has_own || gets_own {
-            let kept = source.attributes.headers.get(tags::HEADER);
-            let tags = if replaces_tags { tags.as_ref() } else { kept };
-            // The bytes stay, and so does what belongs to them.
-            let mut attributes = replacement.clone().unwrap_or_else(|| source.attributes.clone());
-            attributes.headers.remove(VERSION_HEADER);
-            attributes.headers.remove(tags::HEADER);
-            attributes.headers.extend(tags.map(|tags| (tags::HEADER.to_owned(), tags.clone())));
-            attributes.headers.extend(headers_of_bytes(&source.attributes));
-            // No request can name these. Without them a private file would be open, and a link would be a file.
-            attributes.headers.extend(posix::inode_headers(&source.attributes));
-            attributes.headers.retain(|name, _| !is_own(name));
-            attributes.headers.extend(lock_headers.clone());
-            attributes.headers.extend(ownership.clone());
-            attributes.headers.extend(attributes::class_header(&headers));
+        let is_requested = |field: Field| field.fate(operation) == Fate::Requested;
+        if changes || source.attributes.fields().chain(requested.fields()).any(is_requested) {
+            let mut attributes = source.attributes.after(operation, &requested);
+            if replaces_tags {
+                attributes.set_tags(tags.clone());
+            }
             let former = attributes::checksum(&source.attributes).map(|(algorithm, _)| algorithm);
             // As with a put, an object under a customer's key keeps none.
             let algorithm = asked.or(former).unwrap_or(Announced::DEFAULT.algorithm);
@@ -151,7 +136,7 @@ pub(super) async fn copy_object(
             // The namespace takes a key along by itself. A wrapped one fits only these bytes, as their ETag does.
             attributes.forget_encryption();
             if let (Some(key), Some(customer)) = (key, encryption_mode.customer()) {
-                attributes.headers.extend(source.attributes.encryption());
+                attributes.copy_field(Field::Encryption, &source.attributes);
                 key.keep(&mut attributes, Some(customer));
             }
             options.attributes = Some(attributes);
@@ -220,8 +205,7 @@ async fn rewrite(
     let bytes = part_range(None, source.info().size)
         .map_err(|_| too_large("copy with another encryption", PART_BYTES_MAX))?;
     let _memory = ticket.transfer(bytes.end).await?;
-    let former = headers_of_bytes(&options.attributes);
-    options.attributes.headers.retain(|name, _| !former.contains_key(name));
+    options.attributes.keep_for(Operation::Reencrypt);
     options.attributes.headers.insert(TYPE_HEADER.to_owned(), FULL_OBJECT.to_owned());
     let key = encryption_mode.apply(&mut options.attributes);
     let writer = gateway

@@ -11,7 +11,7 @@ use super::Gateway;
 use crate::convert::{now, percent_encode, timestamp};
 use crate::lifecycle::rules::{Candidate, Rules, ScheduledAction};
 use crate::settings;
-use crate::tags::{self, Tags};
+use crate::tags::Tags;
 
 /// How long answers may go on to tell what was changed at another node.
 const LAG_MAX: Duration = Duration::from_secs(1);
@@ -30,7 +30,7 @@ impl Gateway {
         info: &FileInfo,
     ) -> Option<String> {
         let rules = self.recent_rules(bucket).await?;
-        let tags = info.attributes.headers.get(tags::HEADER);
+        let tags = info.attributes.tags();
         let tags = tags.and_then(|tags| Tags::from_header(tags).ok()).unwrap_or_default();
         let candidate = Candidate {
             key,

@@ -31,7 +31,7 @@ mod versions;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use onefold_files::{Setting, VersionedFiles, on_behalf_of};
+use onefold_files::{Origin, Setting, UserAction, VersionedFiles, on_behalf_of};
 use s3s::dto::*;
 use s3s::{S3, S3Request, S3Response, S3Result};
 
@@ -43,6 +43,7 @@ use crate::access::{Rights, SoughtObject};
 use crate::credentials::AccessKeys;
 use crate::destinations::Destinations;
 use crate::errors::from_files;
+use crate::forms::OfForm;
 use crate::verified::Verified;
 
 type Answer<T> = S3Result<S3Response<T>>;
@@ -65,6 +66,17 @@ impl Gateway {
     }
 }
 
+/// Where a request comes from, for the events of its changes.
+fn origin_of<Input>(request: &S3Request<Input>) -> Origin {
+    let mut origin = Rights::of(&request.extensions).map(Rights::origin).unwrap_or_default();
+    if request.extensions.get::<OfForm>().is_some() {
+        origin.action = Some(UserAction::FormUpload);
+    } else if request.headers.contains_key("x-amz-copy-source") {
+        origin.action = Some(UserAction::Copy);
+    }
+    origin
+}
+
 /// Makes a method of each line. What stands behind its `=` depends on the section:
 /// - `handled`: the module whose function of the same name answers;
 /// - `removing`: the [`Setting`] that is removed from the bucket;
@@ -79,10 +91,9 @@ macro_rules! operations {
         impl S3 for Gateway {
             $(async fn $name(&self, mut request: S3Request<$input>) -> Answer<$output> {
                 Verified::restore(&mut request);
-                let requester = Rights::of(&request.extensions).map(Rights::principal_id);
-                let requester = requester.unwrap_or_default();
+                let origin = origin_of(&request);
                 let sought = request.extensions.remove();
-                let answer = on_behalf_of(requester, $module::$name(self, request)).await;
+                let answer = on_behalf_of(origin, $module::$name(self, request)).await;
                 answer.map_err(|error| SoughtObject::hide_absence(sought, error))
             })*
 

@@ -1,7 +1,7 @@
 //! Which webhooks get a bucket's events: set and shown here, delivered by `onefold-webhooks`.
 
 use onefold_files::BucketSetting;
-use onefold_notifications::{Rule, Rules};
+use onefold_notifications::{POST, Rule, Rules};
 use onefold_types::{Feature, tagged};
 use s3s::dto::*;
 use s3s::{S3Request, S3Response, S3Result, s3_error};
@@ -36,6 +36,7 @@ pub(super) async fn put_bucket_notification_configuration(
     let rules = from_document(request.input.notification_configuration)?;
     let value = (!rules.all().is_empty()).then(|| tagged::encode(&rules));
     if can_have_rules(gateway, bucket).await? {
+        check_events(gateway, &rules).await?;
         for webhook in rules.webhooks() {
             check_destination(gateway, webhook, bucket).await?;
         }
@@ -54,6 +55,20 @@ pub(super) async fn put_bucket_notification_configuration(
 async fn can_have_rules(gateway: &Gateway, bucket: &str) -> S3Result<bool> {
     gateway.files.head_bucket(bucket).await.map_err(|error| from_files(&error))?;
     Ok(gateway.credentials.has_feature(Feature::Notifications).await)
+}
+
+/// Below level 5 a form upload is sent as a put, so a rule for posts alone would get nothing.
+async fn check_events(gateway: &Gateway, rules: &Rules) -> S3Result<()> {
+    let names_post = |rule: &Rule| rule.filter.events.iter().any(|event| event == POST);
+    if rules.all().iter().any(names_post)
+        && !gateway.credentials.has_feature(Feature::EventDetails).await
+    {
+        return Err(s3_error!(
+            NotImplemented,
+            "the event {POST} is off until all nodes are upgraded; then run `onefold upgrade finish`"
+        ));
+    }
+    Ok(())
 }
 
 async fn check_destination(gateway: &Gateway, webhook: &str, bucket: &str) -> S3Result<()> {
@@ -104,6 +119,7 @@ fn from_queue(queue: QueueConfiguration) -> S3Result<Rule> {
     rule.filter.events = queue.events.into_iter().map(String::from).collect();
     rule.filter.prefix = prefix.unwrap_or_default();
     rule.filter.suffix = suffix.unwrap_or_default();
+    rule.filter.knows_post = true;
     Ok(rule)
 }
 

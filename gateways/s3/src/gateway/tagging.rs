@@ -15,7 +15,7 @@ use crate::version_ids::version_id;
 
 /// How many tags an object has, for the header that tells it.
 pub(super) fn count(info: &FileInfo) -> Option<i32> {
-    let tags = info.attributes.headers.get(HEADER)?;
+    let tags = info.attributes.tags()?;
     i32::try_from(Tags::from_header(tags).ok()?.0.len()).ok()
 }
 
@@ -29,7 +29,7 @@ pub(super) async fn get_object_tagging(
         Opened::open(&request.extensions, &*gateway.files, (&input.bucket, &input.key), version)
             .await;
     let found = found.map_err(|error| from_read(&error, version))?;
-    let header = found.info().attributes.headers.get(HEADER);
+    let header = found.info().attributes.tags();
     let tags = header.map(|text| Tags::from_header(text)).transpose()?.unwrap_or_default();
     Ok(S3Response::new(GetObjectTaggingOutput {
         tag_set: tags.into_set(),

@@ -15,6 +15,7 @@ use super::encryption::{encrypting, with_encryption_headers};
 use super::lock::RequestedLock;
 use crate::access::Rights;
 use crate::admission::Ticket;
+use crate::attributes;
 use crate::checksums::{Algorithm, Announced, FULL_OBJECT, TYPE_HEADER, content_md5};
 use crate::conditions::write_condition;
 use crate::convert::{etag, part_number, set_checksum, stored_upload_id};
@@ -22,7 +23,6 @@ use crate::errors::{from_files, too_large};
 use crate::forms::OfForm;
 use crate::ingest::Ingest;
 use crate::version_ids::version_id;
-use crate::{attributes, tags};
 
 /// Most bytes in one PutObject (S3's bound; larger objects take a multipart upload).
 const PUT_BYTES_MAX: u64 = 5 << 30;
@@ -116,7 +116,7 @@ impl Gateway {
     ) -> S3Result<Attributes> {
         let mut attributes = attributes::from_request(headers, content_type, metadata)?;
         if let Some(tags) = attributes::tags(headers)? {
-            attributes.headers.insert(tags::HEADER.to_owned(), tags);
+            attributes.set_tags(Some(tags));
         }
         attributes.headers.extend(self.ownership_headers(extensions, bucket, headers).await?);
         attributes.headers.extend(attributes::class_header(headers));

@@ -14,7 +14,7 @@ use onefold_worker::Worker;
 use tokio_util::sync::CancellationToken;
 
 use super::rules::{Candidate, Noncurrent, Rules};
-use crate::tags::{self, Tags};
+use crate::tags::Tags;
 
 /// From the end of one sweep to the beginning of the next.
 const SWEEP_PERIOD: Duration = Duration::from_secs(60 * 60);
@@ -169,7 +169,7 @@ impl Bucket<'_> {
         seen.newer_ms = entry.modified.0;
         seen.noncurrent += usize::from(!entry.is_latest);
         let tags = entry.file.as_ref().and_then(|file| {
-            let header = file.attributes.headers.get(tags::HEADER)?;
+            let header = file.attributes.tags()?;
             Tags::from_header(header).ok()
         });
         let candidate = Candidate {

@@ -165,7 +165,7 @@ impl ListenRoute {
 /// Other parameters are refused: a `delimiter` could satisfy a policy's condition without narrowing the stream.
 fn parse_query(uri: &Uri) -> S3Result<(Filter, Duration)> {
     let pairs = query::pairs(uri);
-    let mut filter = Filter::default();
+    let mut filter = Filter { knows_post: true, ..Filter::default() };
     let mut ping = PING_DEFAULT;
     let mut never_sent = String::new();
     for (name, value) in &pairs {
@@ -290,7 +290,8 @@ impl Listener {
         if let Some(gap) = page.gap {
             lines += &gap_line(bucket, gap.into(), &page.next);
         }
-        for change in page.changes {
+        for mut change in page.changes {
+            change.details.forget_attributes();
             if let Some(event) = self.filter.select(&change) {
                 lines += &event_line(bucket, &event);
             }

@@ -1,8 +1,10 @@
 //! The JSON of events ("Event message structure", S3 user guide), and MinIO's variant of it.
 //!
-//! The journal does not know who made a change. Those fields are empty, since typed receivers require them.
+//! Typed receivers require all fields, so those that the journal does not know are empty.
 
-use onefold_files::journal::{ChangeCursor, ChangeKind, FileChange};
+use std::net::Ipv4Addr;
+
+use onefold_files::journal::{ChangeCursor, ChangeDetails, ChangeKind, FileChange};
 use onefold_notifications::{Dialect, Event, GAP_EVENT, GapCause};
 use s3s::dto::TimestampFormat;
 use serde_json::{Value, json};
@@ -77,6 +79,11 @@ fn record(bucket: &str, event: &Event, key: &str) -> Value {
     if let Some(version) = change.version {
         object["versionId"] = version.to_string().into();
     }
+    if event.dialect == Dialect::Minio {
+        add_attributes(&mut object, &change.details);
+    }
+    // Receivers that check this field take no empty text.
+    let address = change.details.address.unwrap_or(Ipv4Addr::UNSPECIFIED.into()).to_string();
     let mut time = Vec::new();
     if timestamp(change.time).format(TimestampFormat::DateTime, &mut time).is_err() {
         time.clear();
@@ -88,7 +95,7 @@ fn record(bucket: &str, event: &Event, key: &str) -> Value {
         "eventTime": String::from_utf8_lossy(&time),
         "eventName": event.name.trim_start_matches("s3:"),
         "userIdentity": { "principalId": change.requester },
-        "requestParameters": { "sourceIPAddress": "" },
+        "requestParameters": { "sourceIPAddress": address },
         "responseElements": { "x-amz-request-id": "", "x-amz-id-2": "" },
         "s3": {
             "s3SchemaVersion": "1.0",
@@ -108,9 +115,29 @@ fn record(bucket: &str, event: &Event, key: &str) -> Value {
         record["eventVersion"] = "2.0".into();
         record["eventSource"] = "minio:s3".into();
         record["eventName"] = event.name.into();
-        record["source"] = json!({ "host": "", "port": "", "userAgent": "" });
+        record["source"] = json!({ "host": address, "port": "", "userAgent": "" });
     }
     record
+}
+
+/// MinIO has the type among the metadata too, and spells the names of these as Go spells headers.
+fn add_attributes(object: &mut Value, details: &ChangeDetails) {
+    if let Some(content_type) = &details.content_type {
+        object["contentType"] = content_type.as_str().into();
+        object["userMetadata"]["content-type"] = content_type.as_str().into();
+    }
+    for (name, value) in &details.metadata {
+        object["userMetadata"][capitalized(&format!("x-amz-meta-{name}"))] = value.as_str().into();
+    }
+}
+
+fn capitalized(header: &str) -> String {
+    let mut text = String::with_capacity(header.len());
+    for letter in header.chars() {
+        let begins_word = text.is_empty() || text.ends_with('-');
+        text.push(if begins_word { letter.to_ascii_uppercase() } else { letter });
+    }
+    text
 }
 
 #[cfg(test)]
@@ -119,7 +146,9 @@ mod tests {
 
     fn sent(dialect: Dialect) -> Value {
         let key = "a/b c+ü~*.txt".to_owned();
-        let change = FileChange::new(ChangeCursor::new(1, 26), ChangeKind::Created, key);
+        let mut change = FileChange::new(ChangeCursor::new(1, 26), ChangeKind::Created, key);
+        change.details.content_type = Some("text/plain".into());
+        change.details.metadata.insert("first-name".into(), "Ada".into());
         let event = Event { name: "s3:ObjectCreated:Put", rule_id: String::new(), dialect, change };
         serde_json::from_str(&events_body("bkt", &[event])).unwrap()
     }
@@ -133,10 +162,17 @@ mod tests {
         assert_eq!([&minio["EventName"], &record["eventName"]], ["s3:ObjectCreated:Put"; 2]);
         assert_eq!(record["s3"]["object"]["key"], "a%2Fb+c%2B%C3%BC~%2A.txt");
         assert_eq!(record["s3"]["object"]["sequencer"], "000000000000001A");
+        assert_eq!(record["s3"]["object"]["contentType"], "text/plain");
+        assert_eq!(
+            record["s3"]["object"]["userMetadata"],
+            json!({ "content-type": "text/plain", "X-Amz-Meta-First-Name": "Ada" })
+        );
+        assert_eq!(record["requestParameters"]["sourceIPAddress"], "0.0.0.0");
         assert_eq!(record["eventTime"], "1970-01-01T00:00:00.000Z");
 
         let record = &sent(Dialect::Aws)["Records"][0];
         assert_eq!(record["eventName"], "ObjectCreated:Put");
+        assert_eq!(record["s3"]["object"].get("userMetadata"), None);
         assert_eq!(record["s3"]["object"]["key"], "a/b+c%2B%C3%BC~%2A.txt");
     }
 }

@@ -19,9 +19,10 @@ pub fn action_to_see_requesters() -> Action {
     Action::named("PutBucketNotification").expect("S3 has that action")
 }
 
-/// Leaves out who has made some changes: a listing names no user and no access key.
+/// Leaves out who has made some changes: a listing names no user, no access key and no address.
 pub fn hide_requesters(changes: &mut [FileChange]) {
     for change in changes {
         change.requester.clear();
+        change.details.address = None;
     }
 }

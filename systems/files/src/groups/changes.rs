@@ -40,5 +40,5 @@ pub(super) async fn await_changes(
         }
         is_first_look = false;
     }
-    Ok(Found::Changes(Some(page)))
+    Ok(Found::changes(page))
 }

@@ -37,7 +37,7 @@ impl NamespaceGroups {
         group: GroupId,
         command: &Command,
     ) -> Result<Option<Command>, FilesError> {
-        if !command.adds_data() {
+        if !command.describe().adds_data {
             return Ok(None);
         }
         let full: Vec<_> = self.blocked_by_full(group).iter().map(ToString::to_string).collect();

@@ -262,9 +262,14 @@ impl NamespaceGroups {
         })
     }
 
+    /// The cluster's level as far as this node has heard; 0 before it has.
+    pub(crate) fn known_level(&self) -> u32 {
+        self.level.borrow().unwrap_or_default()
+    }
+
     /// Whether the cluster's level has a feature, as far as this node has heard.
     pub(crate) fn has(&self, feature: Feature) -> bool {
-        self.level.borrow().is_some_and(|level| feature.is_in(level))
+        feature.is_in(self.known_level())
     }
 
     /// Whether the cluster's level has a feature, as soon as this node has heard of the level.
@@ -285,10 +290,7 @@ impl NamespaceGroups {
         if !self.has(Feature::Mounts) && command.is_of_mounts() {
             self.require(Feature::Mounts, "keeping the files of mounts").await?;
         }
-        if let Some(feature) = command.feature_of_settings() {
-            self.require(feature, "this setting of a bucket").await?;
-        }
-        if let Some((feature, what)) = command.further_feature() {
+        if let Some((feature, what)) = command.describe().needs {
             self.require(feature, what).await?;
         }
         match self.level().await? {
@@ -317,7 +319,7 @@ impl Groups for NamespaceGroups {
             }
             let refusal = self.refusal(group, command)?;
             let encoded = self.encode(refusal.as_ref().unwrap_or(command)).await?;
-            let size = answer_size(command.has_small_answer());
+            let size = answer_size(command.describe().has_small_answer);
             decode_answer(&access.propose(encoded, tag, size).await?)
         })
     }

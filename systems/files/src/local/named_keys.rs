@@ -12,9 +12,12 @@ use onefold_files_namespace::Lookup;
 
 use super::LocalFiles;
 use crate::api::settings::BucketSetting;
-use crate::api::{Attributes, CopyOptions, FileSystem, FilesError, Request, Response};
-use crate::encryption::{DefaultKey, FileKey, KeyError, Keyring, WrappedKey, WrappingKey, conceal};
-use crate::mount::Edit;
+use crate::api::{Attributes, CopyOptions, FilePath, FileSystem, FilesError, Request, Response};
+use crate::encryption::{
+    DefaultKey, FileKey, KeyError, Keyring, WrappedKey, WrappingKey, conceal, needs_customer_key,
+};
+use crate::mount::{Edit, mode};
+use crate::posix;
 
 /// The node's keyring, which is made after its files are opened.
 #[derive(Default)]
@@ -51,12 +54,67 @@ impl LocalFiles {
     /// `NoSuchBucket`, and when the key cannot be used.
     #[doc(hidden)]
     pub async fn default_key(&self, bucket: &str) -> Result<Option<WrappingKey>, FilesError> {
+        let setting = self.encryption_setting(bucket).await?;
+        let default = setting.and_then(|value| DefaultKey::from_setting(&value));
+        let Some(default) = default else { return Ok(None) };
+        Ok(Some(WrappingKey::new(&*self.keyring, default.key_id, None).await?))
+    }
+
+    async fn encryption_setting(&self, bucket: &str) -> Result<Option<Bytes>, FilesError> {
         let lookup = Lookup::Settings(bucket.to_owned(), vec![BucketSetting::Encryption]);
         let mut values: Vec<Option<Bytes>> =
             self.commands.look_up(lookup, self.settings_consistency()).await?;
-        let default = values.pop().flatten().and_then(|value| DefaultKey::from_setting(&value));
-        let Some(default) = default else { return Ok(None) };
-        Ok(Some(WrappingKey::new(&*self.keyring, default.key_id, None).await?))
+        Ok(values.pop().flatten())
+    }
+
+    /// Refuses a request that would bring bytes into a bucket which are not encrypted as its default says.
+    async fn check_default_key(&self, request: &Request) -> Result<(), FilesError> {
+        let (to, is_covered) = match request {
+            Request::Copy { from, to, .. } if from != to => (to, self.covers_file(from, to).await),
+            Request::Rename { from, to, .. }
+            | Request::Replace { from, to }
+            | Request::Snapshot { from, to }
+                if from.bucket() != to.bucket() =>
+            {
+                if from.is_directory() {
+                    (to, self.covers_folder(from, to).await)
+                } else {
+                    (to, self.covers_file(from, to).await)
+                }
+            }
+            _ => return Ok(()),
+        };
+        match is_covered {
+            Ok(false) => Err(FilesError::needs_default_key(to.bucket())),
+            // The command says what is missing, or repeats the answer of an attempt that has moved the file.
+            Ok(true) | Err(FilesError::NoSuchKey { .. } | FilesError::NoSuchBucket { .. }) => {
+                Ok(())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Whether a file can keep its bytes in the target's bucket.
+    async fn covers_file(&self, from: &FilePath, to: &FilePath) -> Result<bool, FilesError> {
+        if from.is_directory() || self.encryption_setting(to.bucket()).await?.is_none() {
+            return Ok(true);
+        }
+        let source = self.find(from.bucket(), from.key()).await?.info.attributes;
+        // Links and devices have no bytes to encrypt, and only its client has the key of a file under SSE-C.
+        let is_special = posix::kind_of(&source).is_some_and(|kind| kind != mode::FILE);
+        if is_special || needs_customer_key(&source) {
+            return Ok(true);
+        }
+        Ok(match self.default_key(to.bucket()).await? {
+            Some(wrapping) => wrapping.has_wrapped(&source),
+            None => source.is_encrypted(),
+        })
+    }
+
+    /// A folder moves in one step, without a look at its files. So its bucket's default has to be the target's.
+    async fn covers_folder(&self, from: &FilePath, to: &FilePath) -> Result<bool, FilesError> {
+        let Some(wanted) = self.encryption_setting(to.bucket()).await? else { return Ok(true) };
+        Ok(self.encryption_setting(from.bucket()).await? == Some(wanted))
     }
 
     /// [`FileSystem::call`] for a client, which gets the key of a file that it opens.
@@ -64,6 +122,7 @@ impl LocalFiles {
         &self,
         mut request: Request,
     ) -> Result<Response, FilesError> {
+        Box::pin(self.check_default_key(&request)).await?;
         match &mut request {
             Request::Copy { options: CopyOptions { attributes: Some(attributes), .. }, .. } => {
                 conceal(attributes)

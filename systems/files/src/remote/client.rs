@@ -16,8 +16,8 @@ use super::reader::{OpenFile, RemoteSource};
 use super::vouchers::Wallet;
 use super::writer::RemoteWriter;
 use crate::api::{
-    AppendRequest, Appended, FileInfo, FilePath, FileReader, FileSystem, FileWriter, FilesError,
-    NativeFiles, RangeSource, Request, Response, WriteTarget,
+    AppendRequest, Appended, Condition, CopyOptions, FileInfo, FilePath, FileReader, FileSystem,
+    FileWriter, FilesError, NativeFiles, RangeSource, Request, Response, WriteTarget,
 };
 use crate::content::Content;
 use crate::journal::{ChangePage, ChangesRequest};
@@ -154,6 +154,36 @@ impl RemoteFiles {
 impl FileSystem for RemoteFiles {
     async fn call(&self, request: Request) -> Result<Response, FilesError> {
         Ok(self.exchange(request).await?.0)
+    }
+
+    async fn copy(
+        &self,
+        from: &FilePath,
+        to: &FilePath,
+        options: CopyOptions,
+    ) -> Result<FileInfo, FilesError> {
+        let request =
+            Request::Copy { from: from.clone(), to: to.clone(), options: options.clone() };
+        match self.call(request).await {
+            Err(error) if error.is_for_default_key() => self.copy_anew(from, to, options).await,
+            response => response?.try_into(),
+        }
+    }
+
+    async fn rename(
+        &self,
+        from: &FilePath,
+        to: &FilePath,
+        condition: Condition,
+    ) -> Result<(), FilesError> {
+        let request =
+            Request::Rename { from: from.clone(), to: to.clone(), condition: condition.clone() };
+        match self.call(request).await {
+            Err(error) if error.is_for_default_key() && !from.is_directory() => {
+                self.move_anew(from, to, condition).await
+            }
+            response => response?.try_into(),
+        }
     }
 
     async fn open(&self, bucket: &str, key: &str) -> Result<FileReader, FilesError> {

@@ -7,6 +7,7 @@ mod failover;
 pub mod methods;
 mod mount;
 mod reader;
+mod reencrypt;
 mod upload;
 pub mod vouchers;
 mod writer;

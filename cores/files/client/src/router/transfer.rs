@@ -29,10 +29,7 @@ type Ends = (GroupId, GroupId);
 
 fn source_of(command: &Command) -> Option<(&FilePath, &FilePath, Prepare)> {
     let key = |from: &FilePath| from.key().to_owned();
-    Some(match command {
-        Command::Keeping(command) | Command::Requested { command, .. } => {
-            return source_of(command);
-        }
+    Some(match command.operation() {
         Command::Rename { from, to, .. } => (from, to, Prepare::Rename(key(from))),
         Command::Replace { from, to } => (from, to, Prepare::Replace(key(from))),
         Command::Copy { from, to, .. } => (from, to, Prepare::Copy(key(from), None)),

@@ -3,12 +3,9 @@
 use alloc::format;
 
 use onefold_files_api::FilesError;
-use onefold_files_api::image::LoadStep;
-use onefold_files_api::posix::WantedMode;
 use onefold_files_api::settings::BucketSetting;
-use onefold_types::Feature;
 
-use crate::{Command, GroupCommand};
+use crate::Command;
 
 /// The refusal of what needs a higher format level than the cluster has.
 pub fn not_yet(what: &str) -> FilesError {
@@ -20,51 +17,6 @@ pub fn not_yet(what: &str) -> FilesError {
 }
 
 impl Command {
-    /// What the cluster's level must have for the settings that it names. A replica stops at one that it does not know.
-    pub fn feature_of_settings(&self) -> Option<Feature> {
-        match self {
-            Self::SetSetting { setting, .. } => setting.feature(),
-            Self::CreateBucketWith { settings, .. }
-            | Self::Group(GroupCommand::Create { settings, .. }) => {
-                let features = settings.iter().filter_map(|(setting, _)| setting.feature());
-                features.max_by_key(|feature| feature.level())
-            }
-            _ => None,
-        }
-    }
-
-    /// What else the level must have for it to be heeded, and the words for that in a refusal.
-    pub fn further_feature(&self) -> Option<(Feature, &'static str)> {
-        const QUOTAS: (Feature, &str) = (Feature::FolderQuotas, "keeping quotas of folders");
-        match self {
-            Self::Keeping(command) => command.further_feature(),
-            Self::Pack(_) | Self::AdvancePacking { .. } => {
-                Some((Feature::PackedFiles, "packing small files"))
-            }
-            Self::RemoveBucket { .. } | Self::Inherit { .. } => {
-                Some((Feature::RemovedBuckets, "undeleting buckets"))
-            }
-            Self::Group(GroupCommand::SetAside { .. }) => {
-                Some((Feature::RecoveredBuckets, "keeping a second copy of a bucket"))
-            }
-            Self::SetFolderQuota { .. } => Some(QUOTAS),
-            Self::Journal { .. } | Self::Requested { .. } | Self::CloseAbandoned { .. } => {
-                Some((Feature::ChangeJournal, "the journal of changes"))
-            }
-            Self::Publish { .. } => Some((Feature::TableLoads, "adding to a table in one step")),
-            Self::Load(load) if loads(&load.steps, BucketSetting::FolderQuotas) => Some(QUOTAS),
-            Self::Load(load) if loads(&load.steps, BucketSetting::Notifications) => {
-                Some((Feature::Notifications, "keeping notification rules"))
-            }
-            Self::PutFile { options, .. } => {
-                let is_exact =
-                    matches!(WantedMode::of(&options.attributes), Some(WantedMode::Exact(_)));
-                is_exact.then_some((Feature::ModesOfPuts, "storing modes and links"))
-            }
-            _ => None,
-        }
-    }
-
     /// What release 0.1.0 would have done in its place.
     ///
     /// # Errors
@@ -104,13 +56,6 @@ impl Command {
     }
 }
 
-fn loads(steps: &[LoadStep], setting: BucketSetting) -> bool {
-    steps.iter().any(|step| {
-        let LoadStep::Settings(_, settings) = step else { return false };
-        settings.iter().any(|(number, _)| *number == setting.number())
-    })
-}
-
 /// The number of `Command::Decision`.
 const LAST_FORMER: u8 = 35;
 
@@ -119,7 +64,7 @@ mod tests {
     use alloc::boxed::Box;
 
     use onefold_files_api::{Condition, FilePath};
-    use onefold_types::Term;
+    use onefold_types::{Feature, Term};
 
     use super::*;
 
@@ -129,9 +74,9 @@ mod tests {
             bucket: "bucket".to_owned(),
             settings: vec![(BucketSetting::Cors, "".into()), (setting, "".into())],
         };
-        assert_eq!(create(BucketSetting::Encryption).feature_of_settings(), None);
-        let needed = create(BucketSetting::Storage).feature_of_settings();
-        assert_eq!(needed, Some(Feature::FurtherSettings));
+        let needed = |setting| create(setting).describe().needs.map(|(feature, _)| feature);
+        assert_eq!(needed(BucketSetting::Encryption), None);
+        assert_eq!(needed(BucketSetting::Storage), Some(Feature::FurtherSettings));
     }
 
     #[test]

@@ -12,7 +12,8 @@ use onefold_table_core::View;
 use onefold_types::GroupId;
 use serde::{Deserialize, Serialize};
 
-use super::super::command::Command;
+use super::super::command::{Command, enveloped};
+use super::super::guards::GuardSwap;
 use super::super::keys;
 use super::super::load::loaded_bucket;
 use super::super::publish::folder_of;
@@ -187,12 +188,7 @@ impl Command {
         let key = |bucket, key| vec![Access::key(bucket, key).write()];
         let write = |path| Access::path(path).write();
         match self {
-            Self::Keeping(command) | Self::Requested { command, .. } => command.accesses(),
-            Self::Guarded { swap, command } => {
-                let mut accesses = command.accesses();
-                accesses.push(Access::settings(&swap.bucket).write());
-                accesses
-            }
+            enveloped!(command) => command.accesses(),
             Self::SeparateNames { bucket, .. }
             | Self::Journal { bucket, .. }
             | Self::AdvancePacking { bucket, .. }
@@ -288,7 +284,6 @@ impl Command {
             | Self::Join { .. }
             | Self::Pack(_)
             | Self::Settle
-            | Self::Decision { .. }
             | Self::Storage(_)
             | Self::Group(_) => Vec::new(),
         }
@@ -298,32 +293,20 @@ impl Command {
     pub fn bucket(&self) -> Option<&str> {
         self.accesses().first().map(|access| access.bucket)
     }
-
-    /// Where it takes files from, if that is another bucket.
-    pub fn foreign_source(&self) -> Option<&FilePath> {
-        match self {
-            Self::Keeping(command) | Self::Requested { command, .. } => command.foreign_source(),
-            Self::Rename { from, to, .. }
-            | Self::Replace { from, to }
-            | Self::Copy { from, to, .. }
-            | Self::CopyVersion { from, to, .. }
-            | Self::Snapshot { from, to } => Some(from).filter(|_| from.bucket() != to.bucket()),
-            _ => None,
-        }
-    }
 }
 
 impl Change<'_> {
     /// Declines a command that this group cannot carry out now, and notes what it changes in a bucket that moves.
-    pub(crate) fn admit(&mut self, command: &Command) -> Applied<()> {
+    pub(crate) fn admit(&mut self, command: &Command, guard: Option<&GuardSwap>) -> Applied<()> {
         let mut accesses = command.accesses();
+        accesses.extend(guard.map(|swap| Access::settings(&swap.bucket).write()));
         for access in &accesses {
             access.check((self.group, &self.state), &self.table)?;
             if access.mode == Mode::Write {
                 self.journal(*access);
             }
         }
-        if command.heeds_exclusive_mounts() {
+        if command.describe().heeds_exclusive_mounts {
             accesses.retain(Access::writes_keys);
             accesses.dedup_by_key(|access| access.bucket);
             for access in accesses {

@@ -123,7 +123,7 @@ impl From<JournalPart> for Item {
 }
 
 impl Item {
-    pub(super) fn extents(&self) -> &[Extent] {
+    pub(crate) fn extents(&self) -> &[Extent] {
         match &self.0 {
             Step::Entry(_, BucketEntry::Version(version), _) => &version.content.extents,
             Step::Part(_, _, part) => &part.content.extents,

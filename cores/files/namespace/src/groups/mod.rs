@@ -172,23 +172,6 @@ impl GroupState {
     }
 }
 
-impl GroupCommand {
-    /// Whether a namespace that is closed refuses it: such a namespace ends transfers, and begins none.
-    pub(super) fn is_of_user(&self) -> bool {
-        matches!(
-            self,
-            Self::Enroll(_)
-                | Self::Open { .. }
-                | Self::Prepare { .. }
-                | Self::Create { .. }
-                | Self::Freeze(_)
-                | Self::Import { .. }
-                | Self::Commit { .. }
-                | Self::Arrive { .. }
-        )
-    }
-}
-
 impl Change<'_> {
     pub(super) fn dispatch_group(&mut self, command: GroupCommand) -> Applied<Reply> {
         use GroupCommand as C;

@@ -10,14 +10,10 @@
 //! Pins have rising numbers. An unpin names the one that the group has seen, and so spares a later pin; the group
 //! enters none that is older than one which it has given up.
 
-use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
 
 use onefold_files_api::FilesError;
-use onefold_files_api::content::Extent;
-use onefold_files_api::image::LoadStep;
-use onefold_files_api::import::ImportStep;
 use onefold_files_layout::{ChunkRecord, ChunkState};
 use onefold_table_core::{KeyRange, TableError, View};
 use onefold_types::limits::CHUNK_BYTES_MAX;
@@ -32,7 +28,7 @@ use super::super::query::Query;
 use super::super::records::{corrupt, encode};
 use super::super::state::{Applied, Change};
 use super::routes::enrolled;
-use super::{Declined, GroupCommand, Item, ROOT};
+use super::{Declined, ROOT};
 
 /// The open pins of groups that still exist.
 fn open_pins(view: &dyn View, chunk: ChunkId) -> Result<Vec<Pin>, TableError> {
@@ -59,62 +55,6 @@ impl Query<'_> {
             None => all,
         };
         Ok(pins_in(self.0, range, COMMAND_CHUNKS_MAX)?)
-    }
-}
-
-impl Command {
-    /// The chunks of the extents that it brings, each with the end of the last one.
-    pub fn chunks(&self) -> Vec<(ChunkId, u64)> {
-        let mut ends = BTreeMap::new();
-        self.visit_extents(&mut |extents| {
-            for extent in extents.iter().filter(|extent| !extent.is_zeros()) {
-                let end = ends.entry(extent.chunk).or_default();
-                *end = extent.end().max(*end);
-            }
-        });
-        Vec::from_iter(ends)
-    }
-
-    fn visit_extents(&self, visit: &mut dyn FnMut(&[Extent])) {
-        match self {
-            Self::Keeping(command)
-            | Self::Guarded { command, .. }
-            | Self::Requested { command, .. } => command.visit_extents(visit),
-            Self::PutFile { content, .. } | Self::PutPart { content, .. } => {
-                visit(&content.extents)
-            }
-            Self::Append { extents, .. } | Self::WriteAt { extents, .. } => visit(extents),
-            Self::Mount(command) => {
-                command.operation.pieces().iter().for_each(|it| visit(&it.extents))
-            }
-            Self::Join { joined, .. } => joined.values().for_each(|(_, to)| visit(to)),
-            Self::Relocate { moves, .. } => moves.iter().for_each(|(_, to)| visit(to)),
-            Self::Pack(files) => {
-                for file in files {
-                    visit(&file.extents);
-                }
-            }
-            Self::Import(import) => {
-                for (_, step) in &import.steps {
-                    if let ImportStep::Put { content, .. } = step {
-                        visit(&content.extents);
-                    }
-                }
-            }
-            Self::Load(load) => {
-                for step in &load.steps {
-                    if let LoadStep::Put(_, version) = step {
-                        visit(&version.content.extents);
-                    }
-                }
-            }
-            Self::Group(
-                GroupCommand::Import { items, .. } | GroupCommand::Commit { items, .. },
-            ) => {
-                items.iter().map(Item::extents).for_each(visit);
-            }
-            _ => {}
-        }
     }
 }
 

@@ -21,6 +21,7 @@ use onefold_table_core::{KeyRange, Order, View};
 use onefold_types::GroupId;
 use serde::{Deserialize, Serialize};
 
+use super::super::command::enveloped;
 use super::super::command::{COMMAND_CHUNKS_MAX, Command, Reply};
 use super::super::files::{invalid, no_folders_with_versions};
 use super::super::keys;
@@ -353,8 +354,7 @@ impl Change<'_> {
         let staging = staging(number);
         let source = command.take_from(&staging).ok_or_else(|| invalid("it has no source"))?;
         self.import(number, items)?;
-        self.admit(&command)?;
-        let reply = self.dispatch(command).map_err(|stop| match stop {
+        let reply = self.execute(command).map_err(|stop| match stop {
             Stop::Refused(FilesError::PreconditionFailed { bucket, key, reason })
                 if bucket == staging =>
             {
@@ -465,9 +465,7 @@ impl Command {
     /// Has it take its files from the same key of another bucket; answers the bucket that it named.
     fn take_from(&mut self, bucket: &str) -> Option<String> {
         let from = match self {
-            Self::Keeping(command) | Self::Requested { command, .. } => {
-                return command.take_from(bucket);
-            }
+            enveloped!(command) => return command.take_from(bucket),
             Self::CopyVersion { from, version, .. } => {
                 *version = None;
                 from

@@ -12,7 +12,6 @@ use onefold_table_core::{TableError, View};
 
 use super::leases::Lease;
 use super::require;
-use crate::command::Command;
 use crate::files::invalid;
 use crate::keys;
 use crate::records::{BucketId, decode, encode};
@@ -25,18 +24,6 @@ pub(super) fn exclusive_mount(
 ) -> Result<Option<MountId>, TableError> {
     let row = view.get(&keys::exclusive_mount(bucket))?;
     row.map(|row| decode("exclusive mount", &row)).transpose()
-}
-
-impl Command {
-    /// Lifecycle rules go on. They only remove, and a mount relies only on names staying absent. A load comes
-    /// while no user writes, and [ends the lease](Change::end_exclusive_lease).
-    pub(crate) fn heeds_exclusive_mounts(&self) -> bool {
-        match self {
-            Self::Requested { command, .. } => command.heeds_exclusive_mounts(),
-            Self::Expire { .. } | Self::AbortUpload { .. } | Self::Load(_) => false,
-            _ => true,
-        }
-    }
 }
 
 impl Change<'_> {

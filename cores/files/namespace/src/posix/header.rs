@@ -9,6 +9,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use onefold_files_api::attributes::{Field, names};
 use onefold_files_api::etag::hexadecimal;
 use onefold_files_api::mount::{Ino, Nanos, Posix, SECOND};
 use onefold_files_api::posix::{MARK, POSIX_HEADER, XATTR_HEADERS};
@@ -16,8 +17,6 @@ use onefold_files_api::{Attributes, FilesError};
 
 use super::compat;
 
-/// The inode number that a name had before it was [separated](super::separate), in hexadecimal.
-const FORMER_NUMBER_HEADER: &str = "x-onefold-former-inode";
 /// The metadata in which `onefold fs sync` and rclone keep a file's time.
 const MTIME: &str = "mtime";
 
@@ -133,29 +132,21 @@ pub(super) fn set_metadata_time(attributes: &mut Attributes, time: Nanos) {
 }
 
 pub(super) fn former_number(attributes: &Attributes) -> Result<Option<Ino>, Damaged<'_>> {
-    let Some(text) = attributes.headers.get(FORMER_NUMBER_HEADER) else { return Ok(None) };
+    let Some(text) = attributes.headers.get(names::FORMER_INODE) else { return Ok(None) };
     let number = u64::from_str_radix(text, 16).map_err(|_| Damaged(text))?;
     Ok(Some(Ino(number)))
 }
 
 pub(super) fn set_former_number(attributes: &mut Attributes, ino: Ino) {
-    attributes.headers.insert(FORMER_NUMBER_HEADER.to_owned(), format!("{:x}", ino.0));
+    attributes.headers.insert(names::FORMER_INODE.to_owned(), format!("{:x}", ino.0));
 }
 
 pub(super) fn xattr_header(name: &[u8]) -> String {
     [XATTR_HEADERS, &hexadecimal(name)].concat()
 }
 
-/// Gives a record the extended attributes of another one, in place of its own.
-pub(super) fn copy_xattrs(from: &Attributes, to: &mut Attributes) {
-    to.headers.retain(|name, _| !name.starts_with(XATTR_HEADERS));
-    for (name, value) in from.headers.iter().filter(|(name, _)| name.starts_with(XATTR_HEADERS)) {
-        to.headers.insert(name.clone(), value.clone());
-    }
-}
-
 pub(super) fn has_xattrs(attributes: &Attributes) -> bool {
-    attributes.headers.keys().any(|name| name.starts_with(XATTR_HEADERS))
+    attributes.has(Field::Xattrs)
 }
 
 /// The names and values of the extended attributes. A header that is not hexadecimal is a program's, and none of them.

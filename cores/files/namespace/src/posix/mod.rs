@@ -79,7 +79,7 @@ impl Change<'_> {
             operation,
             Operation::Begin { .. } | Operation::BeginExclusive { .. } | Operation::Evict(_)
         ) {
-            self.notes.requester = self.lease(bucket, mount)?.user().into();
+            self.notes.origin.requester = self.lease(bucket, mount)?.user().into();
         }
         self.check_exclusion(bucket, mount, &operation)?;
         let opening = Opening::of(&operation);

@@ -7,11 +7,12 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use onefold_files_api::attributes::Operation;
 use onefold_files_api::limits::INLINE_BYTES_MAX;
 use onefold_files_api::mount::{
     Nanos, NewFile, Outcome, Place, Posix, REMOVALS_MAX, Refusal, Rules, Stat, Target, Token, mode,
 };
-use onefold_files_api::{Attributes, FilePath, Removal, Versioning, lock};
+use onefold_files_api::{Attributes, FilePath, Removal, Versioning};
 
 use super::header::{Header, History, set_metadata_time};
 use super::nodes::{Node, hash};
@@ -86,9 +87,7 @@ impl Change<'_> {
 
     /// A new version has the bucket's default retention, and not that of the one before.
     pub(super) fn lock_anew(&self, bucket: &str, attributes: &mut Attributes) -> Applied<()> {
-        for name in [lock::MODE_HEADER, lock::UNTIL_HEADER, lock::HOLD_HEADER] {
-            attributes.headers.remove(name);
-        }
+        attributes.keep_for(Operation::NewVersion);
         self.lock_by_default(bucket, attributes)
     }
 

@@ -90,11 +90,12 @@ impl Change<'_> {
             return Ok(());
         }
         let user = self.find_lease(bucket, mount)?.map(|lease| lease.user().to_owned());
-        let requester = core::mem::replace(&mut self.notes.requester, user.unwrap_or_default());
+        let requester =
+            core::mem::replace(&mut self.notes.origin.requester, user.unwrap_or_default());
         for file in &files {
             self.close_if_there(bucket, file)?;
         }
-        self.notes.requester = requester;
+        self.notes.origin.requester = requester;
         self.put_open_files(bucket, mount, &[])
     }
 

@@ -6,15 +6,14 @@
 
 use alloc::vec::Vec;
 
+use onefold_files_api::attributes::Field;
 use onefold_files_api::posix::{mode_of, refuse_symlink};
 use onefold_files_api::{
     Attributes, CopyOptions, FileInfo, FilePath, RemoveTarget, Version, Versioning,
 };
 
 use super::compat::header_or_remains;
-use super::header::{
-    Header, History, copy_xattrs, damaged_attributes, metadata_time, set_metadata_time,
-};
+use super::header::{Header, History, damaged_attributes, metadata_time, set_metadata_time};
 use super::nodes::{file_header, nanos};
 use crate::command::Reply;
 use crate::files::check_attributes;
@@ -143,7 +142,7 @@ impl Change<'_> {
             header.posix.mtime = mtime;
         }
         self.store_header(header, attributes);
-        copy_xattrs(&source.attributes, attributes);
+        attributes.copy_field(Field::Xattrs, &source.attributes);
         check_attributes(attributes)?;
         Ok(Reply::File(self.place_same(bucket, key, file)?))
     }

@@ -3,12 +3,13 @@
 
 use alloc::format;
 
+use onefold_files_api::attributes::Field;
 use onefold_files_api::limits::INLINE_BYTES_MAX;
 use onefold_files_api::mount::{Posix, mode};
 use onefold_files_api::posix::{POSIX_HEADER, WantedMode};
 use onefold_files_api::{FileInfo, FilesError, Versioning};
 
-use super::header::{Header, copy_xattrs};
+use super::header::Header;
 use super::nodes::file_header;
 use crate::files::invalid;
 use crate::records::FileRecord;
@@ -121,7 +122,7 @@ impl Change<'_> {
         }
         self.store_header(header, &mut info.attributes);
         if let Some(former) = node.and_then(|node| node.info) {
-            copy_xattrs(&former.attributes, &mut info.attributes);
+            info.attributes.copy_field(Field::Xattrs, &former.attributes);
         }
         Ok(())
     }

@@ -5,6 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use onefold_files_api::FilesError;
+use onefold_files_api::attributes::Field;
 use onefold_files_api::mount::Target;
 use serde::{Deserialize, Serialize};
 
@@ -15,8 +16,8 @@ use crate::query::Query;
 use crate::state::{Applied, Change};
 use crate::tree::get_bucket;
 
-/// The headers in which the S3 gateway keeps an object's owner, ACL and tags.
-const ACCESS_HEADERS: [&str; 3] = ["x-onefold-owner", "x-onefold-acl", "x-amz-tagging"];
+/// The fields that S3's rights depend on.
+const ACCESS_FIELDS: [Field; 3] = [Field::Owner, Field::Acl, Field::Tags];
 
 /// Another name of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,8 +28,8 @@ pub struct OtherName {
     pub has_same_access: bool,
 }
 
-fn access_headers(node: &Node) -> [Option<&String>; 3] {
-    ACCESS_HEADERS.map(|name| node.info.as_ref()?.attributes.headers.get(name))
+fn access_headers(node: &Node) -> [Option<(&String, &String)>; 3] {
+    ACCESS_FIELDS.map(|field| node.info.as_ref()?.attributes.headers_of(field).next())
 }
 
 impl Query<'_> {

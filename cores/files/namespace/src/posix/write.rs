@@ -2,6 +2,7 @@
 
 use alloc::string::String;
 
+use onefold_files_api::attributes::Operation;
 use onefold_files_api::content::Content;
 use onefold_files_api::limits::ATTRIBUTE_BYTES_MAX;
 use onefold_files_api::mount::{
@@ -21,9 +22,6 @@ use crate::state::{Applied, Change};
 
 /// What extended attributes leave of a record's bound, for tags, locks and keys.
 const RESERVED_BYTES: usize = 4 << 10;
-
-/// What the names of headers start with that describe the parts of a multipart upload.
-const PART_HEADERS: &str = "x-onefold-part-";
 
 /// An edit, and what it makes of a file.
 struct Edited<'a> {
@@ -234,9 +232,7 @@ impl Change<'_> {
         (info.size, info.modified, info.etag) = (size, self.time, edited.etag.clone());
 
         let attributes = &mut info.attributes;
-        attributes.forget_checksums();
-        attributes.forget_encryption();
-        attributes.headers.retain(|name, _| !name.starts_with(PART_HEADERS));
+        attributes.keep_for(Operation::MountWrite);
         attributes.headers.extend(edit.encryption.iter().cloned());
         self.store_header(header, attributes);
         set_metadata_time(attributes, header.posix.mtime);

@@ -156,7 +156,7 @@ fn damaged_quotas_refuse_growth_until_one_is_set() {
         epoch: 1,
         steps: vec![LoadStep::Close("a test".into()), step, LoadStep::Open],
     });
-    assert!(matches!(load.further_feature(), Some((Feature::FolderQuotas, _))));
+    assert!(matches!(load.describe().needs, Some((Feature::FolderQuotas, _))));
     store.run(load).unwrap();
     assert!(store.fill("large/g", 1).unwrap_err().to_string().contains("damaged"));
     store.bound("large/", QUOTA).unwrap();

@@ -80,7 +80,7 @@ fn the_guard_that_was_unused_for_longest_gives_way() {
 fn a_full_group_refuses_a_guarded_write_and_takes_a_guarded_removal() {
     let adds_data = |command: Command| {
         let swap = GuardSwap { bucket: BUCKET.into(), owner: 7, expected: None, next: "1".into() };
-        Command::Guarded { swap, command: command.into() }.adds_data()
+        Command::Guarded { swap, command: command.into() }.describe().adds_data
     };
     assert!(adds_data(put("1")));
     let keys = vec!["out".to_owned()];

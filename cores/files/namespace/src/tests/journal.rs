@@ -5,7 +5,7 @@ use onefold_files_api::mount::{Edit, Mounted, Operation, Posix, Token, Update, m
 use onefold_types::GroupId;
 
 use super::*;
-use crate::{Chore, GroupCommand, Scope};
+use crate::{Chore, GroupCommand, Origin, Scope, UserAction};
 
 impl Store {
     pub(super) fn position(&self) -> ChangeCursor {
@@ -177,12 +177,39 @@ fn a_change_names_who_has_asked_for_it() {
     let mut store = with_large_folder();
     let start = store.position();
     let copy = Command::Copy { from: path("a/1"), to: path("b"), options: CopyOptions::default() };
-    store.run(copy.clone().keeping().requested_by("anna").unwrap()).unwrap();
+    let origin = Origin { requester: "anna".into(), ..Origin::default() };
+    store.run(copy.clone().keeping().with_origin(&origin, 4).unwrap()).unwrap();
     store.run(copy).unwrap();
     let changes = store.page("", &start).changes;
     let told =
         Vec::from_iter(changes.iter().map(|change| (change.cause.name(), &change.requester[..])));
     assert_eq!(told, [("copy", "anna"), ("copy", "")]);
+}
+
+#[test]
+fn a_row_has_details_from_level_5_on_and_metadata_only_for_a_webhook() {
+    let mut store = with_large_folder();
+    let address = Some([192, 0, 2, 7].into());
+    let origin = Origin { requester: "anna".into(), address, action: Some(UserAction::FormUpload) };
+    let mut options = CreateOptions::default();
+    options.attributes.metadata.insert("album".into(), "spring".into());
+    let put = Command::PutFile {
+        bucket: BUCKET.into(),
+        key: "b".into(),
+        content: Content::default(),
+        etag: "etag".into(),
+        options,
+    };
+    let details_at = |store: &mut Store, level| {
+        let start = store.position();
+        store.run_at(level, put.with_origin(&origin, level).unwrap()).unwrap();
+        let details = store.page("", &start).changes.remove(0).details;
+        (details.address, details.is_form_upload, details.metadata.len())
+    };
+    assert_eq!(details_at(&mut store, 5), (address, true, 0));
+    store.step_reader(ReaderStep::Register);
+    assert_eq!(details_at(&mut store, 4), (None, false, 0));
+    assert_eq!(details_at(&mut store, 5), (address, true, 1));
 }
 
 #[test]

@@ -69,7 +69,7 @@ impl Store {
         let batch = overlay.into_batch(b"");
         assert!(answer.is_ok() || batch.is_empty(), "a refused command changes nothing");
         let is_small = encode_answer(&answer).len() <= 8 << 10;
-        assert!(is_small || !command.has_small_answer(), "{command:?}");
+        assert!(is_small || !command.describe().has_small_answer, "{command:?}");
         self.table.write(batch).unwrap();
         answer
     }

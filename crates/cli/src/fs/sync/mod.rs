@@ -94,23 +94,45 @@ impl Tree {
         names: impl Iterator<Item = &'a String>,
         target: &FilePath,
     ) -> Vec<(FilePath, u32)> {
-        let mut above = BTreeSet::new();
-        for name in names {
-            above.insert("");
-            above.extend(name.match_indices('/').map(|(slash, _)| &name[..=slash]));
-        }
         let place =
             |name: &str| FilePath::existing(target.bucket(), &format!("{}{name}", target.key()));
-        above
+        folders_above(names)
             .into_iter()
             .filter_map(|name| Some((place(name), *self.folder_modes.get(name)?)))
             .collect()
+    }
+
+    /// The folders that some names are or lie in, and whose modes the target lacks. A target that exists keeps its own.
+    fn with_other_modes<'a>(
+        &self,
+        target: &Self,
+        names: impl Iterator<Item = &'a String>,
+    ) -> Vec<String> {
+        let mut folders = folders_above(names);
+        if target.folder_modes.contains_key("") {
+            folders.remove("");
+        }
+        folders.retain(|name| {
+            let mode = self.folder_modes.get(*name);
+            mode.is_some() && mode != target.folder_modes.get(*name)
+        });
+        folders.into_iter().map(str::to_owned).collect()
     }
 
     fn has_files_in(&self, folder: &str) -> bool {
         let next = self.files.range(folder.to_owned()..).next();
         next.is_some_and(|(name, _)| name.starts_with(folder))
     }
+}
+
+/// The folders that some names are or lie in.
+fn folders_above<'a>(names: impl Iterator<Item = &'a String>) -> BTreeSet<&'a str> {
+    let mut above = BTreeSet::new();
+    for name in names {
+        above.insert("");
+        above.extend(name.match_indices('/').map(|(slash, _)| &name[..=slash]));
+    }
+    above
 }
 
 /// One thing that is done to the target.
@@ -189,8 +211,11 @@ pub(super) async fn run(
     }
     let copied = changed.len() as u64;
     let is_bucket = matches!(&target, Side::Remote(folder) if folder.is_bucket());
-    let folders = from.folders.difference(&to.folders);
-    let folders = folders.filter(|name| !(name.is_empty() && is_bucket)).cloned().collect();
+    let mut folders = &from.folders - &to.folders;
+    if matches!((&source, &target), (Side::Remote(_), Side::Remote(_))) {
+        folders.extend(from.with_other_modes(&to, changed.iter().chain(&from.folders)));
+    }
+    let folders = folders.into_iter().filter(|name| !(name.is_empty() && is_bucket)).collect();
     copy(files, (&source, &target), changed, folders, from).await?;
     // Nothing is removed unless all else went well: what looks surplus may only have been unreadable.
     let removed = surplus.len() as u64;
@@ -361,12 +386,10 @@ async fn copy(
     folders: Vec<String>,
     mut from: Tree,
 ) -> anyhow::Result<()> {
-    if let Side::Remote(to) = target {
-        let filled = changed.iter().chain(&folders);
-        transfer::make_private_folders(files, from.modes_above(filled, to)).await?;
-    }
     match (source, target) {
         (Side::Local(folder), Side::Remote(to)) => {
+            let filled = changed.iter().chain(&folders);
+            transfer::make_private_folders(files, from.modes_above(filled, to)).await?;
             let pair = |name: &String| {
                 let bytes = from.files[name].bytes();
                 anyhow::Ok(Pair { local: folder.join(name), remote: to.join(name)?, bytes })
@@ -399,8 +422,11 @@ async fn copy(
             transfer::fetch_pairs(files, pairs, Times::Kept, from.failures).await
         }
         (Side::Remote(folder), Side::Remote(to)) => {
+            // A folder has its mode and owner before anything is in it.
             for name in folders {
-                files.make_directory(to.bucket(), to.join(&name)?.key()).await?;
+                let (marker, place) = (folder.join(&name)?, to.join(&name)?);
+                let copied = files.copy(&marker, &place, CopyOptions::default()).await;
+                copied.with_context(|| format!("cannot copy {marker}"))?;
             }
             let copies = changed.iter().map(|name| async move {
                 let (from, to) = (folder.join(name)?, to.join(name)?);

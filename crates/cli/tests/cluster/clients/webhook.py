@@ -38,6 +38,12 @@ class Receiver(BaseHTTPRequestHandler):
             words = [record["eventName"], about, *self.headers.get_all("Authorization", [])]
             if name == "who":
                 words.append(record["userIdentity"]["principalId"])
+            if name == "details":
+                found = record["s3"]["object"]
+                words.append(record["requestParameters"]["sourceIPAddress"])
+                words += found.get("userMetadata", {}).values()
+                with Path("sequencers").open("a") as sequencers:
+                    print(found["sequencer"], file=sequencers)
             lines += " ".join(words) + "\n"
         with Path(f"{name}.got").open("ab", buffering=0) as got:
             got.write(lines.encode())

@@ -1,5 +1,20 @@
 //! What the namespace's group replicates, and what it answers.
 
+/// The pattern of the variants that are [envelopes](envelope), with a pattern for the command inside.
+macro_rules! enveloped {
+    ($command:pat) => {
+        Command::Keeping($command)
+            | Command::Guarded { command: $command, .. }
+            | Command::Decision { command: $command, .. }
+            | Command::Requested { command: $command, .. }
+            | Command::Originated { command: $command, .. }
+    };
+}
+pub(crate) use enveloped;
+
+mod description;
+mod envelope;
+
 use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
@@ -21,6 +36,8 @@ use onefold_files_layout::ChunkRecord;
 use onefold_types::{ChunkId, ChunkVersion, Feature, NodeId, Term, serialize_after};
 use serde::{Deserialize, Serialize};
 
+pub use self::description::{Description, Need};
+pub use self::envelope::{Origin, UserAction};
 use super::groups::{Arrived, Declined, GroupCommand, SessionSummary};
 use super::guards::GuardSwap;
 use super::packed::{PackedFile, PassProgress};
@@ -342,6 +359,11 @@ pub enum Command {
         former: u64,
         with_settings: bool,
     },
+    /// As `Requested`, with all that events tell of a request. Of format level 5.
+    Originated {
+        origin: Origin,
+        command: Box<Command>,
+    },
 }
 
 /// What a command answers when it was carried out.
@@ -401,40 +423,7 @@ impl From<GroupCommand> for Command {
     }
 }
 
-/// Attributes of a file with which the answer to its creation is surely small.
-const SMALL_ATTRIBUTES_BYTES: usize = 4 << 10;
-
 impl Command {
-    /// The same command, which keeps the file that it replaces.
-    pub fn keeping(self) -> Self {
-        Self::Keeping(Box::new(self))
-    }
-
-    /// The form that names who has asked for it, if it is a client's change of files.
-    pub fn requested_by(&self, requester: &str) -> Option<Self> {
-        let requested =
-            || Self::Requested { requester: requester.into(), command: Box::new(self.clone()) };
-        self.has_requester().then(requested)
-    }
-
-    fn has_requester(&self) -> bool {
-        if let Self::Keeping(command) = self {
-            return command.has_requester();
-        }
-        matches!(
-            self,
-            Self::PutFile { .. }
-                | Self::Append { .. }
-                | Self::Copy { .. }
-                | Self::CopyVersion { .. }
-                | Self::CopyOntoItself { .. }
-                | Self::CompleteUpload { .. }
-                | Self::ChangeHeaders { .. }
-                | Self::Remove { .. }
-                | Self::RemoveVersions { .. }
-        )
-    }
-
     /// The form that keeps the inode, if it copies a file onto itself.
     pub fn as_copy_onto_itself(&self) -> Option<Self> {
         let (from, version, to, options) = match self {
@@ -448,65 +437,6 @@ impl Command {
             version,
             options: options.clone(),
         })
-    }
-
-    /// Whether it changes what users see, so that a namespace which is closed refuses it.
-    pub(crate) fn is_of_user(&self) -> bool {
-        if let Self::Group(command) = self {
-            return command.is_of_user();
-        }
-        if let Self::Storage(command) = self {
-            return matches!(command, StorageCommand::Set { .. });
-        }
-        !matches!(
-            self,
-            Self::Allocate { .. }
-                | Self::BeginSeal { .. }
-                | Self::FinishSeal { .. }
-                | Self::AddReplica { .. }
-                | Self::DropReplica { .. }
-                | Self::Touch { .. }
-                | Self::Collect { .. }
-                | Self::CollectEarly { .. }
-                | Self::Purge { .. }
-                | Self::Reclaim { .. }
-                | Self::Merge { .. }
-                | Self::Relocate { .. }
-                | Self::Join { .. }
-                | Self::Journal { .. }
-                | Self::Pack(_)
-                | Self::AdvancePacking { .. }
-                | Self::CloseAbandoned { .. }
-                | Self::Settle
-                | Self::Decision { .. }
-                | Self::Load(_)
-        )
-    }
-
-    /// Whether its answer is surely small: such commands share their way to the leader.
-    pub fn has_small_answer(&self) -> bool {
-        match self {
-            Self::Keeping(command)
-            | Self::Guarded { command, .. }
-            | Self::Requested { command, .. } => command.has_small_answer(),
-            Self::PutFile { options, .. }
-                if options.attributes.size_bytes() <= SMALL_ATTRIBUTES_BYTES =>
-            {
-                true
-            }
-            Self::MakeDirectory { .. }
-            | Self::Remove { .. }
-            | Self::RemovePrefix { .. }
-            | Self::Rename { .. }
-            | Self::Replace { .. }
-            | Self::Append { .. }
-            | Self::CreateUpload { .. }
-            | Self::AbortUpload { .. }
-            | Self::Journal { .. }
-            | Self::Mount(_)
-            | Self::Touch { .. } => true,
-            _ => false,
-        }
     }
 
     /// Its bytes in the log.
@@ -524,12 +454,13 @@ impl Command {
         bytes.expect("commands have no unserializable parts").into()
     }
 
-    /// Reads a command, and the level that it names; 0 if it names none.
-    pub(crate) fn decode_with_level(bytes: &[u8]) -> Result<(u32, Self), FilesError> {
-        match bytes.split_first() {
-            Some((&LEVELLED_FORMAT, body)) => decode_body("command", body),
-            _ => Ok((0, decode("command", bytes)?)),
-        }
+    /// Reads a command, and the level if it names one.
+    pub(crate) fn decode_with_level(bytes: &[u8]) -> Result<(Option<u32>, Self), FilesError> {
+        let Some((&LEVELLED_FORMAT, body)) = bytes.split_first() else {
+            return Ok((None, decode("command", bytes)?));
+        };
+        let (level, command) = decode_body("command", body)?;
+        Ok((Some(level), command))
     }
 }
 

@@ -1,0 +1,451 @@
+//! What each operation needs, costs and reports. The matches name every operation, so a new one does not compile until
+//! it is described here, and `groups/access.rs` says what it touches.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use onefold_files_api::attributes::Field;
+use onefold_files_api::content::Extent;
+use onefold_files_api::image::{Load, LoadStep};
+use onefold_files_api::import::ImportStep;
+use onefold_files_api::journal::ChangeCause;
+use onefold_files_api::mount::Operation;
+use onefold_files_api::posix::WantedMode;
+use onefold_files_api::settings::BucketSetting;
+use onefold_files_api::{Attributes, FilePath, HeaderChanges};
+use onefold_types::{ChunkId, Feature};
+
+use super::Command;
+use crate::accounts::Charge;
+use crate::groups::{GroupCommand, Item};
+use crate::storage::StorageCommand;
+
+/// Attributes of a file with which the answer to its creation is surely small.
+const SMALL_ATTRIBUTES_BYTES: usize = 4 << 10;
+
+/// A feature that the cluster's level must have, and the words for it in a refusal.
+pub type Need = (Feature, &'static str);
+
+const FOLDER_QUOTAS: Need = (Feature::FolderQuotas, "keeping quotas of folders");
+const JOURNAL: Need = (Feature::ChangeJournal, "the journal of changes");
+const PACKING: Need = (Feature::PackedFiles, "packing small files");
+const REMOVED_BUCKETS: Need = (Feature::RemovedBuckets, "undeleting buckets");
+
+/// The properties of one operation.
+///
+/// The fields that are private to this crate decide what replicas write. They must stay as the releases have them.
+#[derive(Clone, Copy, Debug)]
+pub struct Description<'a> {
+    /// A replica of an earlier release would stop at the operation, or carry it out wrongly.
+    pub needs: Option<Need>,
+    /// It is refused while the data directories of its group are full. What removes, renames or sets up adds none,
+    /// since that is how room is made.
+    pub adds_data: bool,
+    /// Its answer is surely small, so it can share its way to the leader.
+    pub has_small_answer: bool,
+    /// Where it takes files from, and where it puts them.
+    pub ends: Option<(&'a FilePath, &'a FilePath)>,
+    /// It changes what users see, so a namespace that is closed refuses it.
+    pub(crate) is_of_user: bool,
+    /// What journals give as the reason for its changes.
+    pub(crate) cause: ChangeCause,
+    /// Journals name the client that has asked for it.
+    pub(crate) names_origin: bool,
+    /// It writes a file that a mount keeps open.
+    pub(crate) stays_open: bool,
+    pub(crate) charge: Charge,
+    pub(crate) heeds_folder_quotas: bool,
+    pub(crate) heeds_exclusive_mounts: bool,
+}
+
+/// A user's operation, with no further property.
+const USER: Description<'static> = Description {
+    needs: None,
+    adds_data: false,
+    has_small_answer: false,
+    ends: None,
+    is_of_user: true,
+    cause: ChangeCause::Other,
+    names_origin: false,
+    stays_open: false,
+    charge: Charge::Files,
+    heeds_folder_quotas: true,
+    heeds_exclusive_mounts: true,
+};
+
+/// The cluster's own work.
+const UPKEEP: Description<'static> = Description { is_of_user: false, ..USER };
+
+/// A user's operation that takes room.
+const GROWTH: Description<'static> = Description { adds_data: true, ..USER };
+
+const COPY: Description<'static> =
+    Description { cause: ChangeCause::Copy, names_origin: true, ..GROWTH };
+
+const DELETION: Description<'static> = Description { cause: ChangeCause::Delete, ..USER };
+
+impl Command {
+    /// The properties of its operation.
+    pub fn describe(&self) -> Description<'_> {
+        use ChangeCause as Cause;
+        match self {
+            enveloped!(command) => command.describe(),
+
+            Self::CreateBucket { .. } => GROWTH,
+            Self::CreateBucketWith { settings, .. } => {
+                let needs = need_of_settings(settings.iter().map(|(setting, _)| *setting));
+                Description { needs, ..GROWTH }
+            }
+            Self::DeleteBucket { .. } | Self::SetVersioning { .. } | Self::SetQuota { .. } => USER,
+            Self::RemoveBucket { .. } | Self::Inherit { .. } => {
+                Description { needs: Some(REMOVED_BUCKETS), ..USER }
+            }
+            Self::SetSetting { setting, .. } => {
+                Description { needs: need_of_settings([*setting]), charge: Charge::Setting, ..USER }
+            }
+            Self::SetFolderQuota { .. } => Description { needs: Some(FOLDER_QUOTAS), ..USER },
+
+            Self::PutFile { options, .. } => describe_put(&options.attributes),
+            Self::MakeDirectory { .. } => {
+                Description { cause: Cause::Put, has_small_answer: true, ..GROWTH }
+            }
+            Self::Append { .. } => Description {
+                cause: Cause::Write,
+                names_origin: true,
+                has_small_answer: true,
+                ..GROWTH
+            },
+            Self::WriteAt { .. } => Description { cause: Cause::Write, ..GROWTH },
+            Self::Truncate { .. } => Description { cause: Cause::Write, ..USER },
+            Self::ChangeHeaders { changes, .. } => {
+                Description { cause: cause_of_headers(changes), names_origin: true, ..USER }
+            }
+
+            Self::CreateUpload { .. } => Description { has_small_answer: true, ..GROWTH },
+            Self::PutPart { .. } => GROWTH,
+            Self::CompleteUpload { .. } => {
+                Description { cause: Cause::Multipart, names_origin: true, ..USER }
+            }
+            // Lifecycle rules go on beside an exclusive mount, which relies only on names staying absent.
+            Self::AbortUpload { .. } => {
+                Description { has_small_answer: true, heeds_exclusive_mounts: false, ..USER }
+            }
+
+            Self::Copy { from, to, .. } | Self::CopyVersion { from, to, .. } => {
+                Description { ends: Some((from, to)), ..COPY }
+            }
+            Self::CopyOntoItself { .. } => COPY,
+            Self::Snapshot { from, to } => {
+                Description { ends: Some((from, to)), cause: Cause::Copy, ..GROWTH }
+            }
+            Self::Rename { from, to, .. } | Self::Replace { from, to } => Description {
+                ends: Some((from, to)),
+                cause: Cause::Rename,
+                has_small_answer: true,
+                ..USER
+            },
+            Self::Publish { .. } => {
+                let needs = Some((Feature::TableLoads, "adding to a table in one step"));
+                Description { needs, cause: Cause::Rename, ..USER }
+            }
+
+            Self::Remove { .. } => {
+                Description { names_origin: true, has_small_answer: true, ..DELETION }
+            }
+            Self::RemovePrefix { .. } => Description { has_small_answer: true, ..DELETION },
+            // Removing always works, although it may add a directory's marker or uncover an older version.
+            Self::RemoveVersions { .. } => {
+                Description { names_origin: true, heeds_folder_quotas: false, ..DELETION }
+            }
+            Self::Expire { .. } => Description {
+                cause: Cause::Expiry,
+                heeds_folder_quotas: false,
+                heeds_exclusive_mounts: false,
+                ..USER
+            },
+            Self::Restore { .. } | Self::Exchange(_) => {
+                Description { cause: Cause::Undelete, ..USER }
+            }
+
+            Self::Mount(command) => describe_mount(&command.operation),
+            Self::SeparateNames { .. } => Description { cause: Cause::Mount, ..USER },
+            Self::CloseAbandoned { .. } => {
+                Description { needs: Some(JOURNAL), cause: Cause::Mount, ..UPKEEP }
+            }
+
+            Self::Import(import) => {
+                let mut steps = import.steps.iter();
+                let adds_data = steps.any(|(_, step)| matches!(step, ImportStep::Put { .. }));
+                Description { adds_data, cause: Cause::Import, ..USER }
+            }
+            Self::Load(load) => describe_load(load),
+            Self::Group(command) => describe_group(command),
+            Self::Storage(command) => describe_storage(command),
+
+            Self::Journal { .. } => {
+                Description { needs: Some(JOURNAL), has_small_answer: true, ..UPKEEP }
+            }
+            Self::Pack(_) | Self::AdvancePacking { .. } => {
+                Description { needs: Some(PACKING), ..UPKEEP }
+            }
+            Self::Touch { .. } => Description { has_small_answer: true, ..UPKEEP },
+            Self::Allocate { .. }
+            | Self::BeginSeal { .. }
+            | Self::FinishSeal { .. }
+            | Self::AddReplica { .. }
+            | Self::DropReplica { .. }
+            | Self::Collect { .. }
+            | Self::CollectEarly { .. }
+            | Self::Purge { .. }
+            | Self::Reclaim { .. }
+            | Self::Merge { .. }
+            | Self::Relocate { .. }
+            | Self::Join { .. }
+            | Self::Settle => UPKEEP,
+        }
+    }
+
+    /// Where it takes files from, if that is another bucket.
+    pub fn foreign_source(&self) -> Option<&FilePath> {
+        let (from, to) = self.describe().ends?;
+        (from.bucket() != to.bucket()).then_some(from)
+    }
+
+    /// The chunks of the extents that it brings, each with the end of the last one.
+    pub fn chunks(&self) -> Vec<(ChunkId, u64)> {
+        let mut ends = BTreeMap::new();
+        self.visit_extents(&mut |extents| {
+            for extent in extents.iter().filter(|extent| !extent.is_zeros()) {
+                let end = ends.entry(extent.chunk).or_default();
+                *end = extent.end().max(*end);
+            }
+        });
+        Vec::from_iter(ends)
+    }
+
+    fn visit_extents(&self, visit: &mut dyn FnMut(&[Extent])) {
+        match self {
+            enveloped!(command) => command.visit_extents(visit),
+            Self::PutFile { content, .. } | Self::PutPart { content, .. } => {
+                visit(&content.extents)
+            }
+            Self::Append { extents, .. } | Self::WriteAt { extents, .. } => visit(extents),
+            Self::Mount(command) => {
+                command.operation.pieces().iter().for_each(|it| visit(&it.extents))
+            }
+            Self::Join { joined, .. } => joined.values().for_each(|(_, to)| visit(to)),
+            Self::Relocate { moves, .. } => moves.iter().for_each(|(_, to)| visit(to)),
+            Self::Pack(files) => files.iter().for_each(|file| visit(&file.extents)),
+            Self::Import(import) => {
+                for (_, step) in &import.steps {
+                    if let ImportStep::Put { content, .. } = step {
+                        visit(&content.extents);
+                    }
+                }
+            }
+            Self::Load(load) => {
+                for step in &load.steps {
+                    if let LoadStep::Put(_, version) = step {
+                        visit(&version.content.extents);
+                    }
+                }
+            }
+            Self::Group(command) => {
+                if let GroupCommand::Import { items, .. } | GroupCommand::Commit { items, .. } =
+                    command
+                {
+                    items.iter().map(Item::extents).for_each(visit);
+                }
+            }
+            Self::CreateBucket { .. }
+            | Self::CreateBucketWith { .. }
+            | Self::DeleteBucket { .. }
+            | Self::RemoveBucket { .. }
+            | Self::Inherit { .. }
+            | Self::SetVersioning { .. }
+            | Self::SetSetting { .. }
+            | Self::SetQuota { .. }
+            | Self::SetFolderQuota { .. }
+            | Self::MakeDirectory { .. }
+            | Self::Truncate { .. }
+            | Self::ChangeHeaders { .. }
+            | Self::CreateUpload { .. }
+            | Self::CompleteUpload { .. }
+            | Self::AbortUpload { .. }
+            | Self::Copy { .. }
+            | Self::CopyVersion { .. }
+            | Self::CopyOntoItself { .. }
+            | Self::Snapshot { .. }
+            | Self::Rename { .. }
+            | Self::Replace { .. }
+            | Self::Publish { .. }
+            | Self::Remove { .. }
+            | Self::RemovePrefix { .. }
+            | Self::RemoveVersions { .. }
+            | Self::Expire { .. }
+            | Self::Restore { .. }
+            | Self::Exchange(_)
+            | Self::SeparateNames { .. }
+            | Self::CloseAbandoned { .. }
+            | Self::Storage(_)
+            | Self::Journal { .. }
+            | Self::AdvancePacking { .. }
+            | Self::Touch { .. }
+            | Self::Allocate { .. }
+            | Self::BeginSeal { .. }
+            | Self::FinishSeal { .. }
+            | Self::AddReplica { .. }
+            | Self::DropReplica { .. }
+            | Self::Collect { .. }
+            | Self::CollectEarly { .. }
+            | Self::Purge { .. }
+            | Self::Reclaim { .. }
+            | Self::Merge { .. }
+            | Self::Settle => {}
+        }
+    }
+}
+
+/// The need of the newest of some settings. A replica stops at one that it does not know.
+fn need_of_settings(settings: impl IntoIterator<Item = BucketSetting>) -> Option<Need> {
+    let features = settings.into_iter().filter_map(|setting| setting.feature());
+    let newest = features.max_by_key(|feature| feature.level())?;
+    Some((newest, "this setting of a bucket"))
+}
+
+fn describe_put(attributes: &Attributes) -> Description<'static> {
+    let is_exact = matches!(WantedMode::of(attributes), Some(WantedMode::Exact(_)));
+    Description {
+        needs: is_exact.then_some((Feature::ModesOfPuts, "storing modes and links")),
+        has_small_answer: attributes.size_bytes() <= SMALL_ATTRIBUTES_BYTES,
+        cause: ChangeCause::Put,
+        names_origin: true,
+        ..GROWTH
+    }
+}
+
+/// The S3 gateway changes the headers of one field at a time.
+fn cause_of_headers(changes: &HeaderChanges) -> ChangeCause {
+    let Some((name, value)) = changes.first() else { return ChangeCause::Other };
+    match Field::of(name) {
+        Field::Tags if value.is_some() => ChangeCause::TagsPut,
+        Field::Tags => ChangeCause::TagsDeleted,
+        Field::Acl => ChangeCause::Acl,
+        Field::Retention => ChangeCause::Retention,
+        Field::LegalHold => ChangeCause::LegalHold,
+        _ => ChangeCause::Other,
+    }
+}
+
+fn describe_mount(operation: &Operation) -> Description<'static> {
+    let adds_data = match operation {
+        Operation::Create { .. }
+        | Operation::CreateOpen { .. }
+        | Operation::CreateWritten { .. }
+        | Operation::Link { .. } => true,
+        Operation::SetXattr { value, .. } => value.is_some(),
+        operation => !operation.pieces().is_empty(),
+    };
+    let removes = matches!(operation, Operation::Remove(_) | Operation::RemoveFiles { .. });
+    Description {
+        adds_data,
+        has_small_answer: true,
+        cause: ChangeCause::Mount,
+        stays_open: matches!(operation, Operation::CreateOpen { .. } | Operation::WriteOpen { .. }),
+        heeds_folder_quotas: !removes,
+        ..USER
+    }
+}
+
+/// A load copies what another cluster has taken. It comes while no user writes, and ends an exclusive mount's lease.
+fn describe_load(load: &Load) -> Description<'static> {
+    let has_setting = |setting: BucketSetting| {
+        load.steps.iter().any(|step| {
+            let LoadStep::Settings(_, settings) = step else { return false };
+            settings.iter().any(|(number, _)| *number == setting.number())
+        })
+    };
+    let needs = if has_setting(BucketSetting::FolderQuotas) {
+        Some(FOLDER_QUOTAS)
+    } else if has_setting(BucketSetting::Notifications) {
+        Some((Feature::Notifications, "keeping notification rules"))
+    } else {
+        None
+    };
+    let mut steps = load.steps.iter();
+    Description {
+        needs,
+        adds_data: steps.any(|step| matches!(step, LoadStep::Put(..) | LoadStep::Records(..))),
+        cause: ChangeCause::Load,
+        heeds_folder_quotas: false,
+        heeds_exclusive_mounts: false,
+        ..UPKEEP
+    }
+}
+
+/// A namespace that is closed ends transfers, and begins none.
+fn describe_group(command: &GroupCommand) -> Description<'static> {
+    const BEGINS: Description<'static> =
+        Description { charge: Charge::Transfer, heeds_folder_quotas: false, ..USER };
+    const ENDS: Description<'static> = Description { is_of_user: false, ..BEGINS };
+    match command {
+        GroupCommand::Commit { command, .. } => {
+            let Description { adds_data, cause, .. } = command.describe();
+            Description { adds_data, cause, ..USER }
+        }
+        GroupCommand::Import { .. } => Description { adds_data: true, ..BEGINS },
+        GroupCommand::Create { settings, .. } => {
+            let needs = need_of_settings(settings.iter().map(|(setting, _)| *setting));
+            Description { needs, ..BEGINS }
+        }
+        GroupCommand::Enroll(_)
+        | GroupCommand::Open { .. }
+        | GroupCommand::Prepare { .. }
+        | GroupCommand::Freeze(_)
+        | GroupCommand::Arrive { .. } => BEGINS,
+        GroupCommand::Finish { .. } => Description { cause: ChangeCause::Rename, ..ENDS },
+        GroupCommand::SetAside { .. } => {
+            let needs = Some((Feature::RecoveredBuckets, "keeping a second copy of a bucket"));
+            Description { needs, ..ENDS }
+        }
+        GroupCommand::Point { .. }
+        | GroupCommand::ExpireRoutes(_)
+        | GroupCommand::Dismiss(_)
+        | GroupCommand::Recover
+        | GroupCommand::Recovered
+        | GroupCommand::Pin { .. }
+        | GroupCommand::EnterPins(_)
+        | GroupCommand::ClosePin { .. }
+        | GroupCommand::BoundPin { .. }
+        | GroupCommand::DisownPins(_)
+        | GroupCommand::Unpin { .. }
+        | GroupCommand::Resolve(_)
+        | GroupCommand::Forget(_)
+        | GroupCommand::Discard(_)
+        | GroupCommand::Sweep { .. }
+        | GroupCommand::Probe
+        | GroupCommand::Refuse { .. }
+        | GroupCommand::Summarize
+        | GroupCommand::KeepSummary { .. }
+        | GroupCommand::UpdateLedgers(_) => ENDS,
+    }
+}
+
+fn describe_storage(command: &StorageCommand) -> Description<'static> {
+    match command {
+        StorageCommand::Set { .. } => USER,
+        StorageCommand::Enable
+        | StorageCommand::Allocate { .. }
+        | StorageCommand::FinishSeal { .. }
+        | StorageCommand::Claim { .. }
+        | StorageCommand::Switch { .. }
+        | StorageCommand::Move { .. }
+        | StorageCommand::BuildDigests { .. }
+        | StorageCommand::SetLost { .. }
+        | StorageCommand::SkipNumbers { .. }
+        | StorageCommand::NoteRollback { .. }
+        | StorageCommand::AcceptRollback
+        | StorageCommand::Adopt(_)
+        | StorageCommand::HoldDeletions => UPKEEP,
+    }
+}

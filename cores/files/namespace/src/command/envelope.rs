@@ -1,0 +1,129 @@
+//! What a command says beside its operation: who has asked for it, and on which conditions it counts.
+//!
+//! The log has each such field as a variant of [`Command`] that wraps another one. Only this file looks into those.
+
+use alloc::borrow::ToOwned;
+use alloc::boxed::Box;
+use alloc::string::String;
+use core::net::IpAddr;
+
+use onefold_files_api::FilesError;
+use onefold_files_api::Removal;
+use onefold_types::{Feature, Term};
+use serde::{Deserialize, Serialize};
+
+use super::Command;
+use crate::guards::GuardSwap;
+use crate::state::{Applied, Change};
+
+/// Where a change of files comes from.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Origin {
+    /// A user, an access key, or `Anonymous`. It is empty if it is not known.
+    pub requester: String,
+    /// The client's address.
+    pub address: Option<IpAddr>,
+    /// What the user did, if the operation alone does not tell.
+    pub action: Option<UserAction>,
+}
+
+/// A request that reaches the namespace as a put. New variants go last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum UserAction {
+    /// An upload by an HTML form.
+    FormUpload,
+    /// A copy, which writes its bytes anew if their encryption changes.
+    Copy,
+}
+
+/// All that wraps one operation.
+#[derive(Debug, Default)]
+pub(crate) struct Envelope {
+    pub(crate) origin: Option<Origin>,
+    /// A file that the operation replaces is kept as removed.
+    pub(crate) keeps_replaced: bool,
+    /// The operation is carried out together with this swap, or not at all.
+    pub(crate) guard: Option<GuardSwap>,
+    /// The operation counts only in the log of the leader of this term.
+    pub(crate) term: Option<Term>,
+}
+
+impl Command {
+    /// Takes it apart into its envelope and its operation.
+    pub(crate) fn open(self) -> (Envelope, Self) {
+        let mut envelope = Envelope::default();
+        let mut command = self;
+        loop {
+            command = match command {
+                Self::Keeping(command) => {
+                    envelope.keeps_replaced = true;
+                    *command
+                }
+                Self::Guarded { swap, command } => {
+                    envelope.guard = Some(swap);
+                    *command
+                }
+                Self::Decision { term, command } => {
+                    envelope.term = Some(term);
+                    *command
+                }
+                Self::Requested { requester, command } => {
+                    envelope.origin = Some(Origin { requester, ..Origin::default() });
+                    *command
+                }
+                Self::Originated { origin, command } => {
+                    envelope.origin = Some(origin);
+                    *command
+                }
+                operation => return (envelope, operation),
+            };
+        }
+    }
+
+    /// The command within its envelope.
+    pub fn operation(&self) -> &Self {
+        match self {
+            enveloped!(command) => command.operation(),
+            operation => operation,
+        }
+    }
+
+    /// The same command, which keeps the file that it replaces.
+    pub fn keeping(self) -> Self {
+        Self::Keeping(Box::new(self))
+    }
+
+    /// The form that names as much of its origin as a cluster of this level can keep, if it is a client's change of
+    /// files.
+    pub fn with_origin(&self, origin: &Origin, level: u32) -> Option<Self> {
+        if !Feature::ChangeJournal.is_in(level) || !self.describe().names_origin {
+            return None;
+        }
+        let command = Box::new(self.clone());
+        if Feature::EventDetails.is_in(level) {
+            return Some(Self::Originated { origin: origin.clone(), command });
+        }
+        Some(Self::Requested { requester: origin.requester.clone(), command })
+    }
+}
+
+impl Change<'_> {
+    /// Checks the conditions of an envelope, and notes what it says for the operation.
+    pub(crate) fn heed(&mut self, envelope: Envelope) -> Applied<()> {
+        let Envelope { origin, keeps_replaced, guard, term } = envelope;
+        if term.is_some_and(|term| term != self.term) {
+            let reason = "the leader that decided this was replaced".to_owned();
+            return Err(FilesError::Unavailable { reason }.into());
+        }
+        if let Some(swap) = guard {
+            self.swap_guard(swap)?;
+        }
+        if keeps_replaced {
+            self.replaced = Removal::Undoable;
+        }
+        if let Some(origin) = origin {
+            self.notes.set_origin(origin);
+        }
+        Ok(())
+    }
+}
