@@ -14,7 +14,8 @@ use onefold_files_api::{FileInfo, Version};
 use onefold_table_core::View;
 use onefold_types::Feature;
 
-use super::command::{Description, Origin, UserAction};
+use super::description::Description;
+use super::envelope::{Origin, UserAction};
 use super::journal::{Head, Row, Subject};
 use super::keys;
 use super::records::{BucketId, Directory, SharedId};

@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! Request ─▶ work               a Command, or a question for query
+//! Command ─▶ envelope           who has asked, and on which conditions; `description` says what the operation needs
 //! Command ─▶ apply ─┬─ tree     directories and their entries; `folder_quotas` bounds their totals
 //!                   ├─ files    put, remove, rename, copy
 //!                   ├─ replace  a folder in the place of another one
@@ -44,6 +45,8 @@ mod chores;
 mod chunks;
 mod command;
 mod compat;
+mod description;
+mod envelope;
 mod extents;
 mod files;
 mod folder_quotas;
@@ -92,10 +95,10 @@ mod work;
 pub use accounts::{FIRST_ACCOUNT, Ledger, LedgerStep, Ledgers};
 pub use allowances::{AllLedgers, LedgerPlan};
 pub use chores::Chore;
-pub use command::{
-    COMMAND_CHUNKS_MAX, Command, Description, Need, Origin, Reply, UserAction, decode_answer,
-};
+pub use command::{COMMAND_CHUNKS_MAX, Command, Reply, decode_answer};
 pub use compat::not_yet;
+pub use description::{Description, Need};
+pub use envelope::{Origin, UserAction};
 pub use extents::{ExtentsPage, FileExtents};
 pub use groups::{
     Arrival, Arrived, BucketSummary, Cursor, Declined, Enrolled, Export, FORMER_MS, GroupCommand,

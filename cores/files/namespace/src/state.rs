@@ -13,8 +13,9 @@ use onefold_replica_core::{Apply, StateMachine};
 use onefold_table_core::{KEY_BYTES_MAX, Overlay, SpaceView, TableError, View};
 use onefold_types::{ClusterTime, Feature, GroupId, Term, Timestamp};
 
-use super::command::{Command, DECLINED, Description, Reply, encode_answer, enveloped};
-use super::compat::level_of;
+use super::command::{Command, DECLINED, Reply, encode_answer};
+use super::description::Description;
+use super::envelope::{enveloped, level_of};
 use super::folder_quotas::Growth;
 use super::groups::{Access, Declined, GroupState, ROOT, SessionSummary, is_internal};
 use super::journal_notes::Notes;

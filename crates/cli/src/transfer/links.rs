@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use anyhow::{anyhow, bail, ensure};
 use futures::TryStreamExt;
+use futures::stream::BoxStream;
 use onefold_files::mount::mode;
 use onefold_files::posix::{is_symlink, kind_of};
 use onefold_files::symlinks::{self, Followed, LinkError};
@@ -106,13 +107,97 @@ pub struct Entry {
     pub info: FileInfo,
 }
 
-/// A folder that is still to be listed.
-struct Folder {
-    path: FilePath,
+/// The top of a walk, or a folder that a link has led to.
+struct Folder<'a> {
     /// Below the top of the walk.
     name: String,
+    /// The length of its key.
+    key_bytes: usize,
     /// The keys of the links that it was reached through.
     way: Vec<String>,
+    keys: BoxStream<'a, anyhow::Result<(String, FileInfo)>>,
+    /// What comes next in it.
+    head: Option<Entry>,
+}
+
+/// All below a folder, by ascending names.
+pub struct Walk<'a> {
+    files: &'a Arc<dyn FileSystem>,
+    top: &'a FilePath,
+    /// Other names can come between a link and those in its folder, so several are listed at once.
+    folders: Vec<Folder<'a>>,
+    folder_links: usize,
+    last: Option<String>,
+}
+
+impl<'a> Walk<'a> {
+    pub fn new(files: &'a Arc<dyn FileSystem>, top: &'a FilePath) -> Self {
+        let mut walk = Self { files, top, folders: Vec::new(), folder_links: 0, last: None };
+        walk.enter(top, String::new(), Vec::new());
+        walk
+    }
+
+    fn enter(&mut self, path: &FilePath, name: String, way: Vec<String>) {
+        let keys = keys_below(self.files, path);
+        self.folders.push(Folder { name, key_bytes: path.key().len(), way, keys, head: None });
+    }
+
+    /// The next entry as it is stored, and the links that have led to it.
+    async fn next_stored(&mut self) -> anyhow::Result<Option<(Entry, Vec<String>)>> {
+        for folder in self.folders.iter_mut().filter(|folder| folder.head.is_none()) {
+            if let Some((key, info)) = folder.keys.try_next().await? {
+                let name = format!("{}{}", folder.name, &key[folder.key_bytes..]);
+                let path = FilePath::existing(self.top.bucket(), &key);
+                folder.head = Some(Entry { name, path, info });
+            }
+        }
+        self.folders.retain(|folder| folder.head.is_some());
+        let name = |folder: &Folder<'_>| folder.head.as_ref().map(|entry| entry.name.clone());
+        let first = self.folders.iter_mut().min_by_key(|folder| name(folder));
+        Ok(first.and_then(|folder| Some((folder.head.take()?, folder.way.clone()))))
+    }
+
+    /// The inner error concerns one entry, and the outer one ends the walk.
+    pub async fn next(&mut self) -> anyhow::Result<Option<anyhow::Result<Entry>>> {
+        while let Some((Entry { name, path: stored, info }, mut way)) = self.next_stored().await? {
+            if self.last.replace(name.clone()).as_ref() == Some(&name) {
+                if name.ends_with('/') {
+                    continue;
+                }
+                return Ok(Some(Err(anyhow!(
+                    "{stored} is left out: a link gives another file its name"
+                ))));
+            }
+            let found = if is_symlink(&info.attributes) {
+                follow(self.files, &stored).await
+            } else {
+                Ok(Followed::File(stored.clone(), info))
+            };
+            match found {
+                Ok(Followed::File(_, info)) if is_special(&info) => {
+                    eprintln!("left out: {:?} is a pipe, a socket or a device", stored.to_string());
+                }
+                Ok(Followed::File(path, info)) => return Ok(Some(Ok(Entry { name, path, info }))),
+                Ok(Followed::Folder(path)) => {
+                    self.folder_links += 1;
+                    ensure!(
+                        self.folder_links <= FOLDER_LINKS_MAX,
+                        "more than {FOLDER_LINKS_MAX} links in {} lead to folders; copy it from a mount",
+                        self.top
+                    );
+                    way.push(stored.key().to_owned());
+                    if way.iter().any(|link| link.starts_with(path.key())) {
+                        return Ok(Some(Err(anyhow!(
+                            "{stored} leads back to a folder that it lies in"
+                        ))));
+                    }
+                    self.enter(&path, format!("{name}/"), way);
+                }
+                Err(error) => return Ok(Some(Err(error))),
+            }
+        }
+        Ok(None)
+    }
 }
 
 /// Visits all below a folder, each marker before what is in its folder. What is wrong with one entry is noted.
@@ -122,44 +207,10 @@ pub async fn walk(
     failures: &mut Failures,
     mut visit: impl FnMut(Entry) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let mut folders = vec![Folder { path: top.clone(), name: String::new(), way: Vec::new() }];
-    let mut folder_links: usize = 0;
-    while let Some(folder) = folders.pop() {
-        let mut keys = keys_below(files, &folder.path);
-        while let Some((key, info)) = keys.try_next().await? {
-            let name = format!("{}{}", folder.name, &key[folder.path.key().len()..]);
-            let stored = FilePath::existing(top.bucket(), &key);
-            let found = if is_symlink(&info.attributes) {
-                follow(files, &stored).await
-            } else {
-                Ok(Followed::File(stored.clone(), info))
-            };
-            match found {
-                Ok(Followed::File(_, info)) if is_special(&info) => {
-                    eprintln!("left out: {:?} is a pipe, a socket or a device", stored.to_string());
-                }
-                Ok(Followed::File(path, info)) => {
-                    if let Err(error) = visit(Entry { name, path, info }) {
-                        failures.note(error)?;
-                    }
-                }
-                Ok(Followed::Folder(path)) => {
-                    folder_links += 1;
-                    ensure!(
-                        folder_links <= FOLDER_LINKS_MAX,
-                        "more than {FOLDER_LINKS_MAX} links in {top} lead to folders; copy it from a mount"
-                    );
-                    let mut way = folder.way.clone();
-                    way.push(key);
-                    if way.iter().any(|link| link.starts_with(path.key())) {
-                        failures
-                            .note(anyhow!("{stored} leads back to a folder that it lies in"))?;
-                    } else {
-                        folders.push(Folder { path, name: format!("{name}/"), way });
-                    }
-                }
-                Err(error) => failures.note(error)?,
-            }
+    let mut walk = Walk::new(files, top);
+    while let Some(entry) = walk.next().await? {
+        if let Err(error) = entry.and_then(&mut visit) {
+            failures.note(error)?;
         }
     }
     Ok(())

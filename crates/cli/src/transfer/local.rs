@@ -5,7 +5,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow, bail, ensure};
 use onefold_files::FilePath;
 use onefold_files::mount::mode;
 
@@ -73,7 +73,7 @@ impl Found {
         } else if !metadata.is_dir() {
             self.files.push(Pair { local: local.to_owned(), remote, bytes: metadata.len() });
         } else if self.fidelity == Fidelity::Plain {
-            self.folder_modes.push((remote, metadata.mode() & (mode::KIND | INITIAL_PERMISSIONS)));
+            self.folder_modes.push((remote, initial_mode(&metadata)));
         } else if !remote.is_bucket() {
             self.archived.push(Archived { remote, metadata, target: Vec::new() });
         }
@@ -81,68 +81,128 @@ impl Found {
     }
 }
 
+/// The mode that something local gets when it is new in the cluster.
+pub fn initial_mode(metadata: &Metadata) -> u32 {
+    metadata.mode() & (mode::KIND | INITIAL_PERMISSIONS)
+}
+
+/// A file, a link or a folder below a local folder.
+pub struct LocalEntry {
+    /// Below the top of the walk. That of a folder is empty or ends in `/`.
+    pub name: String,
+    pub path: PathBuf,
+    pub metadata: Metadata,
+    pub is_empty_folder: bool,
+}
+
+impl LocalEntry {
+    /// Where it goes below a folder of the cluster.
+    pub fn place_below(&self, target: &FilePath) -> anyhow::Result<FilePath> {
+        if self.name.is_empty() { Ok(target.clone()) } else { Ok(target.join(&self.name)?) }
+    }
+}
+
 /// A folder that is being looked through.
 struct Folder {
     path: PathBuf,
-    /// Its key below the target; empty, or ends in `/`.
-    key: String,
-    /// Device and number of it and of those that it was reached through.
-    way: Vec<(u64, u64)>,
+    name: String,
+    /// Its device and number.
+    inode: (u64, u64),
+    /// The names in it that are still to come, the next one last. Those of folders end in `/`.
+    rest: Vec<Box<str>>,
+}
+
+/// A folder and all below it, in the order that their keys have. An error concerns one name.
+pub struct LocalWalk {
+    fidelity: Fidelity,
+    top: Option<PathBuf>,
+    /// The outermost comes first.
+    folders: Vec<Folder>,
+    failures: Vec<anyhow::Error>,
+}
+
+impl LocalWalk {
+    pub fn new(top: &Path, fidelity: Fidelity) -> Self {
+        Self { fidelity, top: Some(top.to_owned()), folders: Vec::new(), failures: Vec::new() }
+    }
+
+    fn enter(
+        &mut self,
+        name: String,
+        path: PathBuf,
+        metadata: Metadata,
+    ) -> anyhow::Result<LocalEntry> {
+        let inode = (metadata.dev(), metadata.ino());
+        if self.folders.iter().any(|folder| folder.inode == inode) {
+            bail!("{} leads back to a folder that it lies in", path.display());
+        }
+        let unreadable = |error| anyhow!("cannot read the folder {}: {error}", path.display());
+        let mut rest = Vec::new();
+        let mut is_empty_folder = true;
+        for entry in std::fs::read_dir(&path).map_err(unreadable)? {
+            is_empty_folder = false;
+            match name_and_metadata(&entry.map_err(unreadable)?.path(), self.fidelity) {
+                Ok((name, metadata)) if metadata.is_dir() => rest.push(format!("{name}/").into()),
+                Ok((name, _)) => rest.push(name.into_boxed_str()),
+                Err(error) => self.failures.push(error),
+            }
+        }
+        rest.sort_unstable_by(|a, b| b.cmp(a));
+        self.folders.push(Folder { path: path.clone(), name: name.clone(), inode, rest });
+        Ok(LocalEntry { name, path, metadata, is_empty_folder })
+    }
+
+    fn visit(&mut self, name: String, path: PathBuf) -> anyhow::Result<LocalEntry> {
+        let (_, metadata) = name_and_metadata(&path, self.fidelity)?;
+        ensure!(
+            metadata.is_dir() == name.ends_with('/'),
+            "{} was replaced meanwhile",
+            path.display()
+        );
+        if metadata.is_dir() {
+            return self.enter(name, path, metadata);
+        }
+        Ok(LocalEntry { name, path, metadata, is_empty_folder: false })
+    }
+}
+
+impl Iterator for LocalWalk {
+    type Item = anyhow::Result<LocalEntry>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        if let Some(top) = self.top.take() {
+            let metadata = std::fs::metadata(&top);
+            let metadata = metadata.with_context(|| format!("cannot read {}", top.display()));
+            return Some(metadata.and_then(|metadata| self.enter(String::new(), top, metadata)));
+        }
+        if let Some(failure) = self.failures.pop() {
+            return Some(Err(failure));
+        }
+        while self.folders.pop_if(|folder| folder.rest.is_empty()).is_some() {}
+        let folder = self.folders.last_mut()?;
+        let next = folder.rest.pop()?;
+        let path = folder.path.join(next.trim_end_matches('/'));
+        let name = format!("{}{next}", folder.name);
+        Some(self.visit(name, path))
+    }
 }
 
 /// Every file below a local folder with its place below `target`.
 pub fn find_below(folder: &Path, target: &FilePath, fidelity: Fidelity) -> anyhow::Result<Found> {
+    std::fs::metadata(folder).with_context(|| format!("cannot read {}", folder.display()))?;
     let mut found = Found { fidelity, ..Found::default() };
-    let top =
-        std::fs::metadata(folder).with_context(|| format!("cannot read {}", folder.display()))?;
-    let start = (top.dev(), top.ino());
-    if top.is_dir() {
-        found.add(folder, target.clone(), top)?;
-    }
-    let first = Folder { path: folder.to_owned(), key: String::new(), way: vec![start] };
-    let mut folders = vec![first];
-    while let Some(Folder { path, key, way }) = folders.pop() {
-        let entries = std::fs::read_dir(&path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-        let entries = match entries {
-            Ok(entries) => entries,
-            Err(error) => {
-                let error = anyhow!("cannot read the folder {}: {error}", path.display());
-                found.failures.note(error)?;
-                continue;
+    for entry in LocalWalk::new(folder, fidelity) {
+        let added = entry.and_then(|entry| {
+            let place = entry.place_below(target)?;
+            if entry.is_empty_folder && fidelity == Fidelity::Plain && !place.is_bucket() {
+                found.empty.push(place.clone());
             }
-        };
-        if entries.is_empty() && fidelity == Fidelity::Plain {
-            let place = if key.is_empty() { Ok(target.clone()) } else { target.join(&key) };
-            match place {
-                Ok(place) if place.is_bucket() => {}
-                Ok(place) => found.empty.push(place),
-                Err(error) => found.failures.note(error.into())?,
-            }
-        }
-        for entry in entries {
-            let inside = entry.path();
-            let outcome = (|| {
-                let (name, metadata) = name_and_metadata(&inside, fidelity)?;
-                let key = format!("{key}{name}");
-                if !metadata.is_dir() {
-                    return found.add(&inside, target.join(&key)?, metadata);
-                }
-                let own = (metadata.dev(), metadata.ino());
-                if way.contains(&own) {
-                    bail!("{} leads back to a folder that it lies in", inside.display());
-                }
-                let way = [&way[..], &[own]].concat();
-                let key = format!("{key}/");
-                found.add(&inside, target.join(&key)?, metadata)?;
-                folders.push(Folder { path: inside.clone(), key, way });
-                Ok(())
-            })();
-            if let Err(error) = outcome {
-                found.failures.note(error)?;
-            }
+            found.add(&entry.path, place, entry.metadata)
+        });
+        if let Err(error) = added {
+            found.failures.note(error)?;
         }
     }
-    found.files.sort_by(|a, b| a.remote.cmp(&b.remote));
     Ok(found)
 }
 

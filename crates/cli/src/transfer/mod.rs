@@ -19,8 +19,8 @@ use parking_lot::Mutex;
 pub use fetch::{
     Times, download, fetch_pairs, has_modified, local_name, make_folder, modified, pairs_in,
 };
-pub use local::{Fidelity, Found, find_below, pairs_below};
-pub use upload::{make_private_folders, upload, upload_all, upload_found, upload_until};
+pub use local::{Fidelity, Found, LocalEntry, LocalWalk, find_below, initial_mode, pairs_below};
+pub use upload::{upload, upload_all, upload_found, upload_until};
 
 use crate::output::{Progress, Unit};
 
@@ -164,20 +164,20 @@ fn is_for_all(error: &anyhow::Error) -> bool {
 /// All files whose keys start with the path's key, page by page.
 pub fn keys_below<'a>(
     files: &'a Arc<dyn FileSystem>,
-    path: &'a FilePath,
+    path: &FilePath,
 ) -> stream::BoxStream<'a, anyhow::Result<(String, FileInfo)>> {
-    let pages = stream::try_unfold(Some(None), move |cursor| async move {
-        let Some(start_after) = cursor else { return anyhow::Ok(None) };
-        let request = ListRequest {
-            bucket: path.bucket().to_owned(),
-            prefix: path.key().to_owned(),
-            start_after,
-            limit: usize::MAX,
-            ..ListRequest::default()
-        };
-        let page = files.list(request).await?;
+    let first = ListRequest {
+        bucket: path.bucket().to_owned(),
+        prefix: path.key().to_owned(),
+        limit: usize::MAX,
+        ..ListRequest::default()
+    };
+    let pages = stream::try_unfold(Some(first), move |request| async move {
+        let Some(request) = request else { return anyhow::Ok(None) };
+        let page = files.list(request.clone()).await?;
+        let next = page.next.map(|last| ListRequest { start_after: Some(last), ..request });
         let entries = page.entries.into_iter().map(|entry| Ok((entry.key, entry.info)));
-        Ok(Some((stream::iter(entries), page.next.map(Some))))
+        Ok(Some((stream::iter(entries), next)))
     });
     pages.try_flatten().boxed()
 }

@@ -80,7 +80,7 @@ pub async fn upload_found(files: &Arc<dyn FileSystem>, found: Found) -> anyhow::
 }
 
 /// Creates each missing folder whose mode keeps somebody out. Other folders need no marker.
-pub async fn make_private_folders(
+async fn make_private_folders(
     files: &Arc<dyn FileSystem>,
     mut folders: Vec<(FilePath, u32)>,
 ) -> anyhow::Result<()> {

@@ -41,13 +41,15 @@ fn every_field() -> Attributes {
     attributes
 }
 
-/// What can be compared of a field: a copy is another inode with the same mode.
+/// What can be compared of a field: a copy is another inode with the same mode, a write changes the time, and
+/// an export notes the ETag.
 fn value_of(field: Field, attributes: &Attributes) -> Attributes {
     if field == Field::Inode {
         return posix::mode_of(attributes).map(posix::example).unwrap_or_default();
     }
     let mut value = Attributes::default();
     value.copy_field(field, attributes);
+    value.metadata.retain(|name, _| name != "mtime" && name != "onefold-etag");
     value
 }
 

@@ -2,7 +2,7 @@
 
 use onefold_hypervisor::simulated;
 use std::fs;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::os::unix::net::UnixListener;
 use std::path::Path;
 
@@ -237,6 +237,21 @@ fn folders_are_kept_alike(workspace: &Workspace) {
     assert_eq!(counts(&sync(&["/box/s", "down", "--checksum"])), [1, 0, 1]);
     assert_eq!(counts(&sync(&up)), [1, 0, 1]);
     assert_eq!(workspace.fs(&["cat", "/box/s/a"]), "S/A");
+
+    // More names than one batch has, with a private folder and a surplus one across its end.
+    for number in 0..5100 {
+        workspace.write(&format!("many/private/{number:04}"), "");
+    }
+    let private = fs::Permissions::from_mode(0o700);
+    fs::set_permissions(workspace.path("many/private"), private).expect("it is there");
+    let last = ["many", "/box/many", "--exclude", "*", "--include", "*/5099"];
+    assert_eq!(counts(&sync(&last)), [1, 0, 0]);
+    sync(&["/box/many", "few"]);
+    assert_eq!(
+        fs::metadata(workspace.path("few/private")).expect("a folder").permissions().mode() & 0o777,
+        0o700
+    );
+    assert_eq!(counts(&sync(&["/box/many", "many", "--delete"])), [0, 5099, 1]);
 
     workspace.refused(&["sync", "none", "/box/s", "--delete"], "none");
     workspace.refused(&["sync", "/box/none", "down", "--delete"], "no folder");

@@ -129,7 +129,7 @@ fn an_event_says_what_the_user_did() {
     receiver.run(
         &cluster,
         &format!(
-            "add details; {create}; put first; onefold fs rm /data/first; onefold fs rm -r /data"
+            "add details; {create}; echo | onefold fs put - /data/first; onefold fs rm /data/first; onefold fs rm -r /data"
         ),
     );
     receiver.run(

@@ -12,7 +12,8 @@ use onefold_table_core::View;
 use onefold_types::GroupId;
 use serde::{Deserialize, Serialize};
 
-use super::super::command::{Command, enveloped};
+use super::super::command::Command;
+use super::super::envelope::enveloped;
 use super::super::guards::GuardSwap;
 use super::super::keys;
 use super::super::load::loaded_bucket;

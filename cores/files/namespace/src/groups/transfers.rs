@@ -21,8 +21,8 @@ use onefold_table_core::{KeyRange, Order, View};
 use onefold_types::GroupId;
 use serde::{Deserialize, Serialize};
 
-use super::super::command::enveloped;
 use super::super::command::{COMMAND_CHUNKS_MAX, Command, Reply};
+use super::super::envelope::enveloped;
 use super::super::files::{invalid, no_folders_with_versions};
 use super::super::keys;
 use super::super::query::text;

@@ -3,15 +3,10 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, bail, ensure};
-use futures::TryStreamExt;
-use onefold_files::posix::mode_of;
-use onefold_files::{FileInfo, FilePath, FilesError};
+use onefold_files::{FilePath, FilesError};
 
-use super::{Item, Tree};
 use crate::fs::Files;
 use crate::fs::paths::{as_folder, file_exists};
-use crate::transfer::links::{self, Entry};
-use crate::transfer::{self, Failures, Fidelity, Found, Pair};
 
 /// A folder.
 pub(super) enum Side {
@@ -105,8 +100,8 @@ impl Side {
         }
     }
 
-    /// What is below it, and must be there.
-    pub(super) async fn read(&self, files: &Files, other: &Self) -> anyhow::Result<Tree> {
+    /// Refuses a source that is missing, or is a file.
+    pub(super) async fn require_folder(&self, files: &Files) -> anyhow::Result<()> {
         match self {
             Self::Local(folder) => {
                 let metadata = std::fs::metadata(folder);
@@ -125,113 +120,6 @@ impl Side {
             }
             Self::Remote(_) => {}
         }
-        if let Self::Remote(folder) = self
-            && matches!(other, Self::Local(_))
-        {
-            return read_through_links(files, folder, other).await;
-        }
-        self.read_target(files, other).await
-    }
-
-    /// What is below it, which may be nothing.
-    pub(super) async fn read_target(&self, files: &Files, other: &Self) -> anyhow::Result<Tree> {
-        let mut tree = Tree::default();
-        match (self, other) {
-            (Self::Remote(folder), other) => {
-                let mut keys = transfer::keys_below(files, folder);
-                while let Some((key, info)) = keys.try_next().await? {
-                    let name = key[folder.key().len()..].to_owned();
-                    if let Err(error) = tree.add_remote(folder, name, info, other) {
-                        tree.failures.note(error)?;
-                    }
-                }
-            }
-            (Self::Local(folder), Self::Remote(place)) if folder.exists() => {
-                let Found { files, empty, failures, folder_modes, .. } =
-                    transfer::find_below(folder, place, Fidelity::Plain)?;
-                let name = |path: &FilePath| path.key()[place.key().len()..].to_owned();
-                tree.folders = empty.iter().map(name).collect();
-                tree.folder_modes =
-                    folder_modes.iter().map(|(path, mode)| (name(path), *mode)).collect();
-                let item = |Pair { local: path, remote, bytes }| {
-                    (name(&remote), Item::Local { path, bytes })
-                };
-                tree.files = files.into_iter().map(item).collect();
-                tree.failures = failures;
-            }
-            (Self::Local(_), _) => {}
-        }
-        Ok(tree)
-    }
-}
-
-/// What is below a folder of the cluster, as a local folder gets it.
-async fn read_through_links(
-    files: &Files,
-    folder: &FilePath,
-    local: &Side,
-) -> anyhow::Result<Tree> {
-    let mut tree = Tree::default();
-    let mut failures = Failures::default();
-    let visit = |Entry { name, path, info }: Entry| {
-        if path.key().strip_prefix(folder.key()) != Some(name.as_str()) {
-            tree.linked.insert(name.clone(), path);
-        }
-        tree.add_remote(folder, name, info, local)
-    };
-    links::walk(files, folder, &mut failures, visit).await?;
-    tree.failures = failures;
-    Ok(tree)
-}
-
-impl Tree {
-    /// Adds what lies under this name below a folder of the cluster.
-    fn add_remote(
-        &mut self,
-        folder: &FilePath,
-        name: String,
-        info: FileInfo,
-        other: &Side,
-    ) -> anyhow::Result<()> {
-        if matches!(other, Side::Local(_)) && transfer::local_name(&name).is_none() {
-            bail!("{folder}{name} is left out: its name cannot be that of a local file");
-        }
-        if !name.is_empty() && !name.ends_with('/') {
-            self.files.insert(name, Item::Remote(info));
-            return Ok(());
-        }
-        if let Some(mode) = mode_of(&info.attributes) {
-            self.folder_modes.insert(name.clone(), mode);
-        }
-        self.folders.insert(name);
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use onefold_files::mount::mode::DIRECTORY;
-
-    use super::*;
-    use crate::transfer::links::tests::{FILE, LINK, bucket_of};
-
-    #[tokio::test]
-    async fn links_are_followed_only_for_a_local_target() {
-        let files = bucket_of(&[
-            ("app/", DIRECTORY | 0o700, ""),
-            ("app/link", LINK, "../data"),
-            ("data", FILE, "1"),
-        ])
-        .await;
-        let folder: FilePath = "/bucket/app/".parse().unwrap();
-        let source = Side::Remote(folder.clone());
-
-        let tree = source.read(&files, &Side::Local("here".into())).await.unwrap();
-        assert_eq!(tree.files["link"].bytes(), 1);
-        assert_eq!(tree.path_of(&folder, "link").unwrap().key(), "data");
-        assert_eq!(tree.folder_modes[""], DIRECTORY | 0o700);
-
-        let tree = source.read(&files, &remote("/bucket/copy").unwrap()).await.unwrap();
-        assert_eq!(tree.path_of(&folder, "link").unwrap().key(), "app/link");
     }
 }

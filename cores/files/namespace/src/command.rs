@@ -1,20 +1,5 @@
 //! What the namespace's group replicates, and what it answers.
 
-/// The pattern of the variants that are [envelopes](envelope), with a pattern for the command inside.
-macro_rules! enveloped {
-    ($command:pat) => {
-        Command::Keeping($command)
-            | Command::Guarded { command: $command, .. }
-            | Command::Decision { command: $command, .. }
-            | Command::Requested { command: $command, .. }
-            | Command::Originated { command: $command, .. }
-    };
-}
-pub(crate) use enveloped;
-
-mod description;
-mod envelope;
-
 use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
@@ -36,8 +21,7 @@ use onefold_files_layout::ChunkRecord;
 use onefold_types::{ChunkId, ChunkVersion, Feature, NodeId, Term, serialize_after};
 use serde::{Deserialize, Serialize};
 
-pub use self::description::{Description, Need};
-pub use self::envelope::{Origin, UserAction};
+use super::envelope::Origin;
 use super::groups::{Arrived, Declined, GroupCommand, SessionSummary};
 use super::guards::GuardSwap;
 use super::packed::{PackedFile, PassProgress};

@@ -9,12 +9,24 @@ use core::net::IpAddr;
 
 use onefold_files_api::FilesError;
 use onefold_files_api::Removal;
-use onefold_types::{Feature, Term};
+use onefold_types::{ClusterTime, Feature, Term};
 use serde::{Deserialize, Serialize};
 
-use super::Command;
+use crate::command::Command;
 use crate::guards::GuardSwap;
 use crate::state::{Applied, Change};
+
+/// The pattern of the variants that are envelopes, with a pattern for the command inside.
+macro_rules! enveloped {
+    ($command:pat) => {
+        Command::Keeping($command)
+            | Command::Guarded { command: $command, .. }
+            | Command::Decision { command: $command, .. }
+            | Command::Requested { command: $command, .. }
+            | Command::Originated { command: $command, .. }
+    };
+}
+pub(crate) use enveloped;
 
 /// Where a change of files comes from.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +58,13 @@ pub(crate) struct Envelope {
     pub(crate) guard: Option<GuardSwap>,
     /// The operation counts only in the log of the leader of this term.
     pub(crate) term: Option<Term>,
+}
+
+/// The level of a command. Release 0.4.0 names none, but only its commands have a reversible time. Those of earlier
+/// releases cannot be told apart, and count as level 0.
+pub(crate) fn level_of(named: Option<u32>, time: ClusterTime) -> u32 {
+    let unnamed = if time.is_reversible { Feature::ReversibleTime.level() } else { 0 };
+    named.unwrap_or(unnamed)
 }
 
 impl Command {

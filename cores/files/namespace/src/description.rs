@@ -15,8 +15,9 @@ use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::{Attributes, FilePath, HeaderChanges};
 use onefold_types::{ChunkId, Feature};
 
-use super::Command;
 use crate::accounts::Charge;
+use crate::command::Command;
+use crate::envelope::enveloped;
 use crate::groups::{GroupCommand, Item};
 use crate::storage::StorageCommand;
 
