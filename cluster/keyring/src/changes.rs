@@ -101,7 +101,17 @@ impl NodeKeyring {
     async fn set_disabled(&self, name: &str, is_disabled: bool) -> Result<(), KeyError> {
         let key = self.read_key(name).await?;
         let record = KeyRecord { is_disabled, ..key.record.clone() };
-        self.change(name, &key, vec![key_of(name).put(&record)]).await
+        let mut writes = vec![key_of(name).put(&record)];
+        if is_disabled && !key.record.is_disabled {
+            writes.push(self.revocation(Revoked::record(key_of(name).key())));
+        }
+        self.change(name, &key, writes).await
+    }
+
+    fn revocation(&self, revoked: Revoked) -> Operation {
+        let at_s = self.member.time().latest().get() / 1000;
+        let revocation = Revocation { at_s, revoked: vec![revoked] };
+        schema::REVOCATIONS.of().record(revocation.record_name(rand::random())).put(&revocation)
     }
 
     async fn remove(&self, name: &str) -> Result<(), KeyError> {
@@ -113,10 +123,8 @@ impl NodeKeyring {
         }
         let removal = Operation::DeleteRange(DeleteRangeRequest::prefix(prefix_of(name)));
         let versions = key.versions.keys().cloned().collect();
-        let revoked = vec![Revoked::NamedKey { name: name.to_owned(), versions }];
-        let revocation = Revocation { at_s: self.member.time().latest().get() / 1000, revoked };
-        let record = schema::REVOCATIONS.of().record(revocation.record_name(rand::random()));
-        self.change(name, &key, vec![removal, record.put(&revocation)]).await
+        let revocation = self.revocation(Revoked::NamedKey { name: name.to_owned(), versions });
+        self.change(name, &key, vec![removal, revocation]).await
     }
 
     /// The operations that store a new version, and make it the current one.

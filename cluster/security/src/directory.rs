@@ -44,6 +44,8 @@ struct Members {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Worth {
     Damaged,
+    /// These matter only until the other site has heard of them.
+    Record,
     AccessKey,
     Other,
 }
@@ -57,7 +59,7 @@ pub(crate) struct Directory {
     pub(crate) users: BTreeMap<String, Entry>,
     pub(crate) groups: BTreeMap<String, GroupRecord>,
     pub(crate) providers: BTreeMap<String, ProviderRecord>,
-    /// The names of administrators who were removed or demoted, and when.
+    /// The names of users who were removed and of administrators who were demoted, and when.
     pub(crate) removed_admins: BTreeMap<String, Revision>,
     pub(crate) revocations: RevocationList,
     /// The names of their records, in the order in which they give way to new ones.
@@ -107,6 +109,7 @@ impl Directory {
             let revocation = serde_json::from_slice::<revocation::Revocation>(&stored.value);
             let worth = match revocation.as_ref().map(|revocation| &revocation.revoked[..]) {
                 Err(_) => Worth::Damaged,
+                Ok([Revoked::Record { .. }]) => Worth::Record,
                 Ok([Revoked::AccessKey { .. }]) => Worth::AccessKey,
                 Ok(_) => Worth::Other,
             };
@@ -189,12 +192,12 @@ impl Directory {
         let Some(record) = self.providers.get(name) else {
             return Some(format!("the user's identity provider {name} was removed"));
         };
-        if self.has_revoked_sign_in(user) {
-            return Some(format!("the user's sign-in at {name} was revoked; sign in there again"));
-        }
         let ends_s = federation.signed_in_s.saturating_add(record.provider.session_seconds);
-        (ends_s <= crate::now().as_secs())
-            .then(|| format!("the user's sign-in at {name} has expired; sign in there again"))
+        if ends_s <= crate::now().as_secs() {
+            return Some(format!("the user's sign-in at {name} has expired; sign in there again"));
+        }
+        self.has_revoked_sign_in(user)
+            .then(|| format!("the user's sign-in at {name} was revoked; sign in there again"))
     }
 
     /// Whether the user's provider was removed or narrowed since the last sign-in.

@@ -16,7 +16,7 @@ use onefold_transport::{RemoteCode, RemoteError};
 use crate::directory::{Directory, root};
 use crate::names::{self, is_name};
 use crate::record::{Federation, LATEST_TOKENS, USERS, UserRecord};
-use crate::users::{HOLDERS_MAX, current, note_removal, update_with};
+use crate::users::{HOLDERS_MAX, current, note_demotion, update_with};
 use crate::{AccessControl, now, propagated, unavailable};
 
 pub(crate) const REVOKED_TOKEN: &str =
@@ -138,7 +138,7 @@ async fn store(control: &AccessControl, person: &Person<'_>) -> Result<UserRecor
         // An older token must not bring back a group that a newer one has taken away.
         if signed_in_s(&record).max(noted_s) <= person.federation.signed_in_s {
             if person.role != Role::Admin {
-                notes = note_removal(&directory, &record);
+                notes = note_demotion(&directory, &record);
             }
             record.set_role(person.role);
             record.federation = Some(person.federation.clone());

@@ -15,7 +15,7 @@ use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use serde::{Deserialize, Serialize};
 
 use crate::record::{Federation, USERS, UserRecord};
-use crate::users::{absent, check_role, current, note_removal, update_with};
+use crate::users::{absent, check_role, current, note_demotion, update_with};
 use crate::{AccessControl, PEER_TIMEOUT, invalid, now, propagated, revocations, unavailable};
 
 pub(crate) const LOGIN_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -95,8 +95,11 @@ async fn set_role(control: &AccessControl, user: &User) -> Result<(), RemoteErro
             ));
         }
         // Other sites keep their administrators unless they hear that one has stopped being one.
-        let notes =
-            if *role == Role::Admin { Vec::new() } else { note_removal(&directory, &record) };
+        let mut notes =
+            if *role == Role::Admin { Vec::new() } else { note_demotion(&directory, &record) };
+        if *role != Role::Admin && *role != record.user.role {
+            notes.extend(revocations::of_record(control, &USERS.record(name)));
+        }
         record.set_role(*role);
         Ok((record, notes))
     };

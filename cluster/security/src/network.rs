@@ -13,8 +13,8 @@ use onefold_types::Feature;
 
 use crate::directory::Directory;
 use crate::record::{GROUPS, GroupRecord, USERS, UserRecord};
-use crate::users::{GRANTS_MAX, PAGE_BYTES, absent, current, update};
-use crate::{AccessControl, invalid, json, propagated};
+use crate::users::{GRANTS_MAX, PAGE_BYTES, absent, current, update_with};
+use crate::{AccessControl, invalid, json, propagated, revocations};
 
 pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
     router.answer(GrantNetwork, control, async |control, (holder, grants)| {
@@ -65,20 +65,23 @@ async fn change(
         }
         Ok(())
     };
+    let writes = || {
+        if revoked.is_empty() { Vec::new() } else { revocations::of_rights(control, holder, false) }
+    };
     match holder {
         Holder::User(name) => {
             let change = |known: Option<UserRecord>| {
                 let mut record = known.ok_or_else(|| absent("user", name))?;
-                apply(&mut record.network).map(|()| record)
+                apply(&mut record.network).map(|()| (record, writes()))
             };
-            update(control, USERS.record(name), change).await.map(drop)
+            update_with(control, USERS.record(name), change).await.map(drop)
         }
         Holder::Group(name) => {
             let change = |known: Option<GroupRecord>| {
                 let mut record = known.ok_or_else(|| absent("group", name))?;
-                apply(&mut record.network).map(|()| record)
+                apply(&mut record.network).map(|()| (record, writes()))
             };
-            update(control, GROUPS.record(name), change).await.map(drop)
+            update_with(control, GROUPS.record(name), change).await.map(drop)
         }
     }
 }

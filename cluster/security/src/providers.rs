@@ -67,7 +67,8 @@ async fn add(
     check(&provider).or_else(invalid)?;
     let tried = Client::new(provider.clone()).refresh(Duration::ZERO).await;
     tried.or_else(|error| invalid(error.to_string()))?;
-    let count = current(control).await?.providers.len();
+    let directory = current(control).await?;
+    let count = directory.providers.len();
     let name = &provider.name;
     let change = |known: Option<ProviderRecord>| match known {
         Some(known) if known.provider != provider && !may_replace => {
@@ -82,30 +83,41 @@ async fn add(
         None if count >= PROVIDERS_MAX => {
             invalid(format!("a cluster can have {PROVIDERS_MAX} providers; remove one"))
         }
-        None => Ok((
-            ProviderRecord { provider: provider.clone(), ..ProviderRecord::default() },
-            Vec::new(),
-        )),
+        None => {
+            let revocation = inherited_by(&provider, &directory);
+            let writes = revocation.map(|ended| revocations::add_dated(control, ended));
+            let record = ProviderRecord { provider: provider.clone(), ..ProviderRecord::default() };
+            Ok((record, writes.unwrap_or_default()))
+        }
     };
     update_with(control, PROVIDERS.record(name), change).await?;
     revocations::until_next_second(control).await;
     Ok(())
 }
 
+/// Revocations name their provider. So under a new name, no token counts from before the issuer's last revocation.
+fn inherited_by(new: &Provider, directory: &Directory) -> Option<Revocation> {
+    let all = directory.providers.values().map(|record| &record.provider);
+    let siblings = all.filter(|other| other.issuer == new.issuer).map(|other| other.name.as_str());
+    let at_s = directory.revocations.last_of_issuer(&new.issuer, siblings)?;
+    Some(Revocation { at_s, revoked: all_access(&new.name) })
+}
+
 /// What must not count under the next settings: all sign-ins if those are narrower, and otherwise the expired ones
 /// that a longer lifetime would make valid again.
 fn access_ended_by(former: &Provider, next: &Provider) -> Option<Revocation> {
+    let sign_ins = Revoked::SignIns { provider: next.name.clone() };
+    let now_s = now().as_secs();
     if !takes_all_tokens(former, next) {
-        return Some(Revocation { at_s: now().as_secs(), revoked: all_access(&next.name) });
+        return Some(Revocation { at_s: now_s, revoked: revoked_with(former) });
     }
-    let at_s = if narrows(former, next) {
-        now().as_secs()
-    } else if former.session_seconds < next.session_seconds {
-        now().as_secs().saturating_sub(former.session_seconds)
-    } else {
-        return None;
-    };
-    Some(Revocation { at_s, revoked: vec![Revoked::SignIns { provider: next.name.clone() }] })
+    if narrows(former, next) {
+        let record = Revoked::record(PROVIDERS.record(&next.name).key());
+        return Some(Revocation { at_s: now_s, revoked: vec![sign_ins, record] });
+    }
+    let at_s = now_s.saturating_sub(former.session_seconds);
+    (former.session_seconds < next.session_seconds)
+        .then(|| Revocation { at_s, revoked: vec![sign_ins] })
 }
 
 /// Whether somebody who has signed in under the former settings may get less, or nothing, under the next.
@@ -117,6 +129,7 @@ fn narrows(former: &Provider, next: &Provider) -> bool {
         || !next.roles.starts_with(&former.roles)
         || former.groups_claim != next.groups_claim
         || former.prefix != next.prefix
+        || former.session_seconds > next.session_seconds
 }
 
 /// Whether the next settings accept the issuer and the audience of every token that the former do.
@@ -133,8 +146,19 @@ fn all_access(provider: &str) -> Vec<Revoked> {
     vec![bindings, Revoked::SignIns { provider: provider.to_owned() }]
 }
 
+/// What ends when a provider is removed, or takes other tokens.
+fn revoked_with(provider: &Provider) -> Vec<Revoked> {
+    let mut revoked = all_access(&provider.name);
+    revoked.push(Revoked::Issuer { issuer: provider.issuer.clone() });
+    revoked.push(Revoked::record(PROVIDERS.record(&provider.name).key()));
+    revoked
+}
+
 async fn remove_provider(control: &AccessControl, name: String) -> Result<bool, RemoteError> {
-    let revoked = all_access(&name);
+    let directory = current(control).await?;
+    // A record that is damaged has no issuer to tell.
+    let known = directory.providers.get(&name);
+    let revoked = known.map_or_else(|| all_access(&name), |known| revoked_with(&known.provider));
     remove(control, PROVIDERS.record(name), revocations::add(control, revoked)).await
 }
 
@@ -187,9 +211,10 @@ async fn bind(control: &AccessControl, binding: SubjectBinding) -> Result<(), Re
         let mut writes = Vec::new();
         if former.is_some() && former != user {
             let spared = record.bindings.keys().filter(|other| is_more_specific(other, subject));
+            let narrowed = Revoked::record(PROVIDERS.record(provider).key());
             let (provider, pattern) = (provider.clone(), subject.clone());
             let ended = Revoked::Binding { provider, pattern, spared: spared.cloned().collect() };
-            writes = revocations::add(control, vec![ended]);
+            writes = revocations::add(control, vec![ended, narrowed]);
         }
         record.bindings.extend(user.clone().map(|user| (subject.clone(), user)));
         if record.bindings.len() > BINDINGS_MAX {

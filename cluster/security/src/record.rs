@@ -9,7 +9,7 @@ use onefold_records::{Table, schema};
 use serde::{Deserialize, Serialize};
 
 pub(crate) const USERS: Table<UserRecord> = schema::USERS.of();
-/// The number of each administrator who was removed or demoted.
+/// The number of each user who was removed, and of each administrator who was demoted.
 pub(crate) const REMOVED: Table<u64> = schema::REMOVED_ADMINS.of();
 pub(crate) const REVOCATIONS: Table<Revocation> = schema::REVOCATIONS.of();
 pub(crate) const LATEST_TOKENS: Table<u64> = schema::LATEST_TOKENS.of();

@@ -5,8 +5,9 @@ use std::time::Duration;
 use onefold_admin::Holder;
 use onefold_authz::revocation::{Revocation, Revoked};
 use onefold_kv::Operation;
+use onefold_records::Record;
 
-use crate::record::REVOCATIONS;
+use crate::record::{GROUPS, REVOCATIONS, USERS};
 use crate::{AccessControl, now};
 
 /// The writes that belong into the transaction which takes some access away.
@@ -25,20 +26,34 @@ pub(crate) fn add_dated(control: &AccessControl, revocation: Revocation) -> Vec<
     writes
 }
 
-/// The writes that go with a change by which a user or a group loses something that an import could give back. One
-/// revocation of a name is enough.
-pub(crate) fn of_rights(control: &AccessControl, holder: &Holder) -> Vec<Operation> {
-    if has_rights_of(control, holder) {
-        return Vec::new();
-    }
-    let revoked = match holder.clone() {
-        Holder::User(user) => Revoked::UserRights { user },
-        Holder::Group(group) => Revoked::GroupRights { group },
-    };
-    add(control, vec![revoked])
+/// The writes that go with a change by which a record allows less.
+pub(crate) fn of_record<T>(control: &AccessControl, record: &Record<T>) -> Vec<Operation> {
+    add(control, vec![Revoked::record(record.key())])
 }
 
-/// Whether this node knows of such a change.
+/// The same for a user or a group. If it loses something that an import could give back, its name is revoked too, for
+/// which one time is enough.
+pub(crate) fn of_rights(
+    control: &AccessControl,
+    holder: &Holder,
+    is_importable: bool,
+) -> Vec<Operation> {
+    let (record, name) = match holder.clone() {
+        Holder::User(user) => {
+            (Revoked::record(USERS.record(&user).key()), Revoked::UserRights { user })
+        }
+        Holder::Group(group) => {
+            (Revoked::record(GROUPS.record(&group).key()), Revoked::GroupRights { group })
+        }
+    };
+    let mut revoked = vec![record];
+    if is_importable && !has_rights_of(control, holder) {
+        revoked.push(name);
+    }
+    add(control, revoked)
+}
+
+/// Whether this node knows that a name was revoked so.
 pub(crate) fn has_rights_of(control: &AccessControl, holder: &Holder) -> bool {
     control.security.directory.with(|directory| match holder {
         Holder::User(name) => directory.revocations.has_rights_of_user(name),

@@ -40,6 +40,9 @@ struct Session {
     /// Up to which revision the node knew all revocations when it issued the first key of the chain.
     #[serde(default)]
     revision: u64,
+    /// When that was, in seconds since 1970. Release 0.4.0 did not say.
+    #[serde(default)]
+    issued_s: Option<u64>,
 }
 
 impl Record for Session {
@@ -74,7 +77,7 @@ pub(crate) async fn secret(
     let Some((seal, session)) = open(control, access_key, token).await? else {
         return permanent_secret(control, access_key).await;
     };
-    if session.expires_s <= now().as_secs() {
+    if session.has_expired(control) {
         return Err(KeyRefusal::ExpiredToken);
     }
     let (secret, principal) = rights_of(control, seal, &session).await?;
@@ -220,7 +223,27 @@ pub(crate) async fn issue(
 impl Session {
     /// One without a name yet, which cannot outlast `expires_s`.
     fn of(source: Source, expires_s: u64, revision: u64) -> Self {
-        Self { access_key: String::new(), source, policies: Vec::new(), expires_s, revision }
+        let issued_s = Some(now().as_secs());
+        Self {
+            access_key: String::new(),
+            source,
+            policies: Vec::new(),
+            expires_s,
+            revision,
+            issued_s,
+        }
+    }
+
+    /// A bound subject's key lasts as long as its provider allows now, which may be less than when it was issued.
+    fn has_expired(&self, control: &AccessControl) -> bool {
+        let mut ends_s = self.expires_s;
+        if let (Source::Binding { provider, .. }, Some(issued_s)) = (&self.source, self.issued_s) {
+            let lifetime_s = control.security.directory.with(|directory| {
+                directory.providers.get(provider).map(|known| known.provider.session_seconds)
+            });
+            ends_s = lifetime_s.map_or(ends_s, |lifetime_s| ends_s.min(issued_s + lifetime_s));
+        }
+        ends_s <= now().as_secs()
     }
 }
 

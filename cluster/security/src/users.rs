@@ -42,7 +42,7 @@ pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
         Ok(current(&control).await?.users.values().map(|it| it.record.user.clone()).collect())
     });
     router.answer(RemoveGroup, control, async |control, name| {
-        let writes = revocations::of_rights(&control, &Holder::Group(name.clone()));
+        let writes = revocations::of_rights(&control, &Holder::Group(name.clone()), true);
         propagated(&control, remove(&control, GROUPS.record(name), writes)).await
     });
     router.answer(MatchHolder, control, async |control, holder| {
@@ -114,11 +114,16 @@ pub(crate) async fn remove<T>(
     current(control).await.map(|_| existed)
 }
 
-/// The changes by which another site learns that an administrator was removed or demoted, and is not just
-/// unknown here.
-pub(crate) fn note_removal(directory: &Directory, admin: &UserRecord) -> Vec<Operation> {
-    let User { name, role: Role::Admin } = &admin.user else { return Vec::new() };
-    let note = REMOVED.record(name).put(&admin.number);
+/// As [`note_removal`], for a user who stops being an administrator. Nothing for any other user.
+pub(crate) fn note_demotion(directory: &Directory, user: &UserRecord) -> Vec<Operation> {
+    if user.user.role == Role::Admin { note_removal(directory, user) } else { Vec::new() }
+}
+
+/// The changes by which another site learns that a user was removed, and is not just unknown here. Whatever the role
+/// here, that person may be an administrator there.
+pub(crate) fn note_removal(directory: &Directory, user: &UserRecord) -> Vec<Operation> {
+    let name = &user.user.name;
+    let note = REMOVED.record(name).put(&user.number);
     let others = directory.removed_admins.iter().filter(|(other, _)| *other != name);
     let is_full = directory.removed_admins.len() >= HOLDERS_MAX;
     let oldest = others.min_by_key(|(_, revision)| **revision).filter(|_| is_full);
@@ -174,13 +179,13 @@ async fn change(
     if let RightsChange::Policy(policy) = wanted {
         control.check_level_for(policy.as_deref()).await?;
     }
-    let revocation = |former: &Rights| {
-        let narrows = match wanted {
-            RightsChange::Policy(policy) => former.policy.is_some() && former.policy != *policy,
-            RightsChange::Leave(_) => true,
-            RightsChange::Grant(_) | RightsChange::Revoke(_) | RightsChange::Join(_) => false,
-        };
-        if narrows { revocations::of_rights(control, holder) } else { Vec::new() }
+    let revocation = |former: &Rights| match wanted {
+        RightsChange::Policy(policy) if former.policy != *policy => {
+            revocations::of_rights(control, holder, former.policy.is_some())
+        }
+        RightsChange::Leave(_) => revocations::of_rights(control, holder, true),
+        RightsChange::Revoke(_) => revocations::of_rights(control, holder, false),
+        RightsChange::Policy(_) | RightsChange::Grant(_) | RightsChange::Join(_) => Vec::new(),
     };
     match holder {
         Holder::User(name) => {

@@ -100,6 +100,16 @@ pub enum Revoked {
         /// The name.
         group: String,
     },
+    /// What a record of the system keyspace allowed before it was narrowed or removed. Another site may still have it.
+    Record {
+        /// The record's key.
+        key: String,
+    },
+    /// The issuer of a provider that was removed, or has another one now. Its earlier tokens stay refused under any name.
+    Issuer {
+        /// Its URL.
+        issuer: String,
+    },
     /// One of a later release.
     #[serde(other)]
     Unknown,
@@ -174,6 +184,8 @@ pub struct RevocationList {
     named_keys: BTreeMap<String, Vec<String>>,
     narrowed_users: BTreeSet<String>,
     narrowed_groups: BTreeSet<String>,
+    records_s: BTreeMap<String, u64>,
+    issuers_s: BTreeMap<String, u64>,
 }
 
 impl RevocationList {
@@ -208,6 +220,8 @@ impl RevocationList {
                 }
                 Revoked::UserRights { user } => self.narrowed_users.extend([user]),
                 Revoked::GroupRights { group } => self.narrowed_groups.extend([group]),
+                Revoked::Record { key } => raise(self.records_s.entry(key).or_default()),
+                Revoked::Issuer { issuer } => raise(self.issuers_s.entry(issuer).or_default()),
                 Revoked::Unknown => {}
             }
         }
@@ -245,6 +259,26 @@ impl RevocationList {
     /// Whether a group of this name has ever lost a policy or a member, or was removed.
     pub fn has_rights_of_group(&self, name: &str) -> bool {
         self.narrowed_groups.contains(name)
+    }
+
+    /// The keys of the records that were narrowed or removed, each with the second of the last time.
+    pub fn narrowed_records(&self) -> &BTreeMap<String, u64> {
+        &self.records_s
+    }
+
+    /// The last second in which any token of an issuer was revoked. `providers` are those that have it now.
+    pub fn last_of_issuer<'a>(
+        &self,
+        issuer: &str,
+        providers: impl Iterator<Item = &'a str>,
+    ) -> Option<u64> {
+        let mut last_s = self.issuers_s.get(issuer).copied();
+        for known in providers.filter_map(|name| self.providers.get(name)) {
+            let bindings = known.bindings.iter().map(|binding| binding.moment.at_s);
+            let all = bindings.chain(known.people_s.values().copied()).chain(known.sign_ins_s);
+            last_s = last_s.max(all.max());
+        }
+        last_s
     }
 
     /// Whether an access key has had this secret, and has lost it. With a `number`, only that key counts, and no
@@ -292,6 +326,11 @@ impl RevocationList {
 }
 
 impl Revoked {
+    /// The narrowing or the removal of the record with this key.
+    pub fn record(key: &str) -> Self {
+        Self::Record { key: key.to_owned() }
+    }
+
     /// The end of an access key's secret.
     pub fn access_key(name: &str, secret_key: &str, number: u64) -> Self {
         Self::AccessKey { name: name.to_owned(), number, digest: digest(name, secret_key) }

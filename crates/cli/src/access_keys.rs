@@ -213,17 +213,45 @@ fn row(Listed { key, account, user, details }: &Listed) -> Vec<String> {
 
 /// A policy that allows only reading, or only some buckets. The limit that is not given stays as in the `former` one.
 fn limits(read_only: bool, buckets: &[String], former: Option<&str>) -> String {
+    let actions = json!(["s3:Get*", "s3:List*"]);
+    let of_bucket = |name| [format!("arn:aws:s3:::{name}"), format!("arn:aws:s3:::{name}/*")];
+    let resources: serde_json::Value = buckets.iter().flat_map(of_bucket).collect();
+    let simple = former.and_then(only_statement);
+    // In any other policy the two limits cannot be told apart, so the given one is added to it.
+    if simple.is_none()
+        && read_only == buckets.is_empty()
+        && let Some(former) = former
+    {
+        let denial = if read_only {
+            json!({ "Effect": "Deny", "NotAction": actions, "Resource": ["*"] })
+        } else {
+            json!({ "Effect": "Deny", "Action": ["s3:*"], "NotResource": resources })
+        };
+        return with_statement(former, denial);
+    }
     let everything = || json!({ "Effect": "Allow", "Action": ["s3:*"], "Resource": ["*"] });
-    let mut statement = former.and_then(only_statement).unwrap_or_else(everything);
+    let mut statement = simple.unwrap_or_else(everything);
     if read_only {
-        statement["Action"] = json!(["s3:Get*", "s3:List*"]);
+        statement["Action"] = actions;
     }
     if !buckets.is_empty() {
-        let of_bucket =
-            |name: &String| [format!("arn:aws:s3:::{name}"), format!("arn:aws:s3:::{name}/*")];
-        statement["Resource"] = buckets.iter().flat_map(of_bucket).collect();
+        statement["Resource"] = resources;
     }
     json!({ "Version": "2012-10-17", "Statement": [statement] }).to_string()
+}
+
+/// A policy with one more statement, unless it has that. One that cannot be read has no others.
+fn with_statement(policy: &str, statement: serde_json::Value) -> String {
+    let mut policy: serde_json::Map<_, _> = serde_json::from_str(policy).unwrap_or_default();
+    let mut statements = match policy.remove("Statement") {
+        Some(serde_json::Value::Array(statements)) => statements,
+        single => Vec::from_iter(single),
+    };
+    if !statements.contains(&statement) {
+        statements.push(statement);
+    }
+    policy.insert("Statement".to_owned(), statements.into());
+    serde_json::Value::Object(policy).to_string()
 }
 
 /// The statement of a policy that does no more than allow some actions on some resources.
@@ -232,4 +260,24 @@ fn only_statement(policy: &str) -> Option<serde_json::Value> {
     let [statement] = policy["Statement"].as_array()?.as_slice() else { return None };
     let has = |field: &str| statement.get(field).is_some();
     (statement["Effect"] == "Allow" && has("Action") && has("Resource")).then(|| statement.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_limit_only_narrows_a_policy_of_several_statements() {
+        let allow = |action| json!({ "Effect": "Allow", "Action": action, "Resource": "*" });
+        let former =
+            json!({ "Statement": [allow("s3:GetObject"), allow("s3:ListBucket")] }).to_string();
+        for (read_only, buckets) in [(true, vec![]), (false, vec!["logs".to_owned()])] {
+            let narrowed = limits(read_only, &buckets, Some(&former));
+            onefold_authz::s3::check_key_policy(&narrowed).unwrap();
+            assert_eq!(limits(read_only, &buckets, Some(&narrowed)), narrowed);
+            let policy: serde_json::Value = serde_json::from_str(&narrowed).unwrap();
+            assert_eq!(policy["Statement"][0], allow("s3:GetObject"));
+            assert_eq!(policy["Statement"][2]["Effect"], "Deny");
+        }
+    }
 }

@@ -1,8 +1,8 @@
 //! Which administrators a cluster keeps when it takes the users of another one.
 //!
 //! A standby or the target of a restore keeps its own administrators: without them nobody could log in there. But
-//! an administrator whom the other cluster lacks may also be one whom it has removed. So each removal of an
-//! administrator leaves a record, which images carry.
+//! an administrator whom the other cluster lacks may also be one whom it has removed. So each removal of a
+//! user leaves a record, which images carry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,8 +10,7 @@ use bytes::Bytes;
 use onefold_records::schema;
 use serde_json::Value;
 
-use crate::records;
-use crate::{ImageError, Source};
+use crate::{ImageError, Source, records, revocations};
 
 const USERS: &str = schema::USERS.prefix;
 const REMOVED: &str = schema::REMOVED_ADMINS.prefix;
@@ -21,7 +20,8 @@ type Records = BTreeMap<Bytes, Bytes>;
 /// The keys that a load from `source` must leave as they are in `target`.
 ///
 /// With `are_partners`, the two have served the same users before. Then a removal that is news to the target also
-/// removes its own administrator of that name, since each site may have its own record of one person.
+/// removes its own administrator of that name, since each site may have its own record of one person. And what
+/// the target has narrowed without the source hearing of it stays narrowed.
 ///
 /// A standby gives the keys that it has kept `before`, and keeps no others.
 ///
@@ -82,6 +82,9 @@ fn kept(
         if is_removed && !is_promoted {
             kept.extend([format!("{USERS}{name}"), format!("{REMOVED}{name}")]);
         }
+    }
+    if are_partners {
+        kept.extend(revocations::narrowed_unheard(source, target));
     }
     kept.retain(may_stay);
     Ok(kept)

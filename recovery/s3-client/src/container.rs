@@ -54,12 +54,12 @@ impl Container {
                 let read = tokio::fs::read_to_string(path).await;
                 read.map_err(|error| format!("cannot read the token in {path:?}: {error}"))?
             }
-            (None, Some(_)) if !is_protected(&self.url) => {
-                return Err("its token would cross the network in the clear; use https".to_owned());
-            }
             (None, Some(token)) => token.0.clone(),
             (None, None) => return Ok(None),
         };
+        if !is_protected(&self.url) {
+            return Err("its token would cross the network in the clear; use https".to_owned());
+        }
         let value = HeaderValue::from_str(token.trim_start_matches('\u{feff}').trim());
         let mut value =
             value.map_err(|_| "its token has a line end or another control character")?;

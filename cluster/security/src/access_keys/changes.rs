@@ -42,7 +42,11 @@ pub(super) async fn create(
         let found = record.get(&control.system, Linearizable).await.map_err(unavailable)?;
         let unchanged = record.is_at(found.as_ref().map_or(Revision::ZERO, |found| found.revision));
         let mut writes = Vec::new();
-        let mut key = match found.and_then(|found| found.value) {
+        let known = found.and_then(|found| found.value);
+        let keeps_secret = known
+            .as_ref()
+            .is_some_and(|known| known.secret_key == secret_key && !known.has_expired());
+        let mut key = match known {
             Some(known) if known.expires_s.is_some() && !known.has_expired() => {
                 return invalid(format!(
                     "{access_key:?} was rotated, and ends with its overlap; change its successor, or remove it first"
@@ -59,6 +63,7 @@ pub(super) async fn create(
             }
             None => StoredKey::default().with_secret(secret_key.clone()),
         };
+        let former = key.clone();
         key.loopback_only |= loopback_only;
         key.policy = policy.clone().or(key.policy);
         match &owner {
@@ -71,6 +76,10 @@ pub(super) async fn create(
                 key.user = Some(user.clone());
             }
             None => {}
+        }
+        // With a new secret, no other site's record of the key counts any more.
+        if keeps_secret && !key.has_limits_of(&former) {
+            writes = revocations::of_record(control, &record);
         }
         writes.push(record.put(&key));
         if commit(&control.system, vec![unchanged], writes).await.map_err(unavailable)? {
@@ -144,7 +153,9 @@ pub(super) async fn rotate(
         let mut successor = key.clone().with_secret(drawn.secret_key.clone());
         successor.acts_as.get_or_insert_with(|| access_key.to_owned());
         key.expires_s = Some(now().as_secs() + overlap_s);
-        Ok((key, vec![KEYS.record(&drawn.access_key).put(&successor)]))
+        let mut writes = revocations::of_record(control, &KEYS.record(access_key));
+        writes.push(KEYS.record(&drawn.access_key).put(&successor));
+        Ok((key, writes))
     };
     let rotated = update_with(control, KEYS.record(access_key), change).await?;
     Ok(S3Key { loopback_only: rotated.loopback_only, policy: rotated.policy, ..drawn })

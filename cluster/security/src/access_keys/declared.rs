@@ -37,6 +37,11 @@ impl DeclaredKey {
                 "--s3-key has a secret of {access_key} that was revoked, and is not heeded; give it another secret, \
                  or bring this one back with `onefold s3 key create`"
             ),
+            // Made anew after its overlap, it would have none of its limits.
+            _ if control.keys.is_rotated(&access_key).await? => tracing::warn!(
+                "--s3-key names {access_key}, which was rotated, and is not heeded; name its successor there, or leave \
+                 the flag out"
+            ),
             _ => {
                 let new = NewS3Key {
                     access_key: Some(access_key),

@@ -72,6 +72,14 @@ impl S3Keys {
             .collect())
     }
 
+    /// Whether a key has been rotated, and it or one of its successors is still there.
+    pub(crate) async fn is_rotated(&self, access_key: &str) -> Result<bool, KeyError> {
+        Ok(self.all().await?.iter().any(|(name, key)| {
+            key.acts_as.as_deref() == Some(access_key)
+                || name == access_key && key.expires_s.is_some()
+        }))
+    }
+
     /// Creates the cluster's first key, once in its life; `None` when that was done before or there
     /// are keys.
     ///

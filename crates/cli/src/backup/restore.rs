@@ -6,6 +6,7 @@ use anyhow::{Context, ensure};
 use clap::{ArgGroup, Args};
 use onefold_backup::{BackupName, Choice, Meter};
 use onefold_image::{At, LoadOptions, Loaded, Selection};
+use onefold_kv::AuthQuery;
 use onefold_types::{Revision, Timestamp};
 use serde::Serialize;
 
@@ -117,6 +118,7 @@ pub async fn run(arguments: RestoreArgs, global: &Global) -> anyhow::Result<()> 
              restore one of them with --path, --to and --restore-key {name}"
         );
     }
+    warn_of_etcd_users(global, &report.loaded).await;
     let missing = &report.loaded.missing;
     ensure!(
         missing.is_empty(),
@@ -124,6 +126,20 @@ pub async fn run(arguments: RestoreArgs, global: &Global) -> anyhow::Result<()> 
          with --backup and --path or --keyspace"
     );
     Ok(())
+}
+
+/// The users of etcd are data of their keyspace, so no list outside it knows what became of them after the backup.
+async fn warn_of_etcd_users(global: &Global, loaded: &Loaded) {
+    let Ok(client) = global.client().await else { return };
+    for name in loaded.keyspaces.keys() {
+        let Ok(keyspace) = client.keyspace(name).await else { continue };
+        if keyspace.auth().ask(AuthQuery::Status).await.is_ok_and(|status| status.is_enabled) {
+            eprintln!(
+                "warning: the keyspace {name:?} has the etcd users and passwords of the backup; repeat each later \
+                 `onefold kv user delete`, `passwd` and `revoke`"
+            );
+        }
+    }
 }
 
 fn describe(Report { backup, taken, loaded }: &Report) -> String {

@@ -1,13 +1,22 @@
 //! `onefold user logins` and `onefold user revoke-login`.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use onefold_admin::ReportParts;
 use onefold_admin::{LoginId, LoginInfo, Logins};
-use onefold_client::Client;
+use onefold_client::{Client, ClientError};
+use onefold_tls::Role;
 use serde_json::json;
+use tokio::time::timeout;
 
 use crate::output::{Format, print_outcome, print_rows, time};
+
+/// Most access keys that a warning names.
+const NAMED_KEYS_MAX: usize = 20;
+const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Which logins to revoke.
 #[derive(clap::Args)]
@@ -51,9 +60,65 @@ pub(super) async fn run(
         };
         (Logins::One(id), format!("the login {id} of {name} is revoked"))
     };
-    client.revoke_logins(&name, logins).await?;
+    client.revoke_logins(&name, logins).await.map_err(|error| advise_at_standby(error, &name))?;
+    warn_of_standbys(client, &name).await;
     let revoked = if let Logins::One(id) = logins { id.to_string() } else { "all".to_owned() };
     print_outcome(format, &json!({ "user": name, "revoked": revoked }), &text)
+}
+
+/// A standby takes no change of its own administrators, and its primary may not know them.
+pub(super) fn advise_at_standby(error: ClientError, user: &str) -> anyhow::Error {
+    if !error.to_string().contains("is a standby") {
+        return error.into();
+    }
+    let advice = format!(
+        "removing {user:?} at the primary also removes it here; if only this site has that user, first add it there"
+    );
+    anyhow::Error::new(error).context(advice)
+}
+
+/// The access keys without a user, if this user is an administrator and so may have made them. None if the cluster does
+/// not tell.
+pub(super) async fn keys_known_to(client: &Client, user: &str) -> Vec<String> {
+    let search = async {
+        let users = client.users().await?;
+        if !users.iter().any(|known| known.name == user && known.role == Role::Admin) {
+            return Ok(Vec::new());
+        }
+        let holders = client.rights().await?;
+        let owned = BTreeSet::from_iter(holders.into_iter().flat_map(|info| info.access_keys));
+        let keys = client.s3_keys().await?.into_iter().map(|key| key.access_key);
+        Ok::<_, ClientError>(keys.filter(|key| !owned.contains(key)).collect())
+    };
+    search.await.unwrap_or_default()
+}
+
+pub(super) fn warn_of_keys(user: &str, keys: &[String]) {
+    if keys.is_empty() {
+        return;
+    }
+    let named = &keys[..keys.len().min(NAMED_KEYS_MAX)];
+    let further = if named.len() < keys.len() { " and more" } else { "" };
+    eprintln!(
+        "warning: {user:?} was an administrator, and may know the secrets of access keys without a user, which go on \
+         working: {named:?}{further}. The audit log says who made each; end them with `onefold s3 key rotate` or `remove`"
+    );
+}
+
+/// A standby that follows with a login which has just ended never hears that it has.
+pub(super) async fn warn_of_standbys(client: &Client, user: &str) {
+    let mut parts = ReportParts::default();
+    parts.health = true;
+    // Who has ended their own login gets no report.
+    let Ok(Ok(report)) = timeout(REPORT_TIMEOUT, client.report(parts)).await else { return };
+    for lag in &report.standby_lags {
+        eprintln!(
+            "warning: {user:?} keeps access at the standby {} until its next round; see `onefold standby status` there. \
+             If it follows with a login of {user:?}, it has stopped, and needs `onefold standby follow --from-login` \
+             with another one",
+            lag.cluster
+        );
+    }
 }
 
 /// The cluster takes any identifier, so a typo would look like a login that is revoked.

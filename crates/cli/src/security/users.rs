@@ -190,7 +190,14 @@ pub async fn run(command: UserCommand, client: &Client, format: Format) -> anyho
         }
         UserCommand::Import(arguments) => import::run(arguments, client, format).await,
         UserCommand::Remove { name } => {
-            print_removal(client.remove_user(&name).await?, "user", &name, format)
+            // Asked first, since it may be the caller who is removed.
+            let known_keys = revoke::keys_known_to(client, &name).await;
+            let removed = client.remove_user(&name).await;
+            let was_there = removed.map_err(|error| revoke::advise_at_standby(error, &name))?;
+            print_removal(was_there, "user", &name, format)?;
+            revoke::warn_of_keys(&name, &known_keys);
+            revoke::warn_of_standbys(client, &name).await;
+            Ok(())
         }
         UserCommand::SetRole { name, role } => {
             client.set_role(&name, role).await?;

@@ -3,15 +3,15 @@
 use std::cmp::Ordering;
 use std::sync::OnceLock;
 
-use bytes::Bytes;
+use onefold_files::FileInfo;
 use onefold_files::image::{BucketEntry, BucketImage, HIDDEN, LoadStep, StoredVersion};
 use onefold_files::journal::ChangeCursor;
 use onefold_files::storage::Storage;
-use onefold_files::{BucketSetting, FileInfo};
 
 use super::Plan;
 use super::last_copies::LastCopies;
 use super::omissions::Planned;
+use super::settings::{self, Settings};
 use super::steps::{Later, Steps};
 use crate::changes::{Journals, Scope, Scopes};
 use crate::pages::{Entries, intact};
@@ -96,7 +96,7 @@ impl Plan<'_> {
         let gap = OnceLock::new();
         let (mut wanted, mut has) = self.listings(&bucket.name, name, scopes.as_ref(), &gap);
         let settings = self.settings(&bucket.name, &mut wanted, &gap).await?;
-        let settings = settings_under(name, bucket, settings);
+        let settings = self.settings_under(name, bucket, settings).await?;
         let storage = Storage::among(&settings);
         if !matches!(has.take().await?, Some(BucketEntry::Settings(present)) if present == settings)
         {
@@ -154,13 +154,35 @@ impl Plan<'_> {
         steps.finish().await
     }
 
+    /// The settings of a bucket that is loaded into a `place`, which may be the hidden form of a name.
+    async fn settings_under(
+        &self,
+        place: &str,
+        original: &BucketImage,
+        mut saved: Settings,
+    ) -> Result<Settings, ImageError> {
+        let name = place.trim_start_matches(HIDDEN).split(HIDDEN).next().unwrap_or(place);
+        if name == original.name {
+            return Ok(saved);
+        }
+        let live = self.target.manifest().bucket(&original.name);
+        if live.is_some_and(|live| live.created == original.created) {
+            let mut listing =
+                Listing::new(Some(self.target.pages(&Part::Bucket(original.name.clone()))));
+            if let Some(BucketEntry::Settings(present)) = listing.take().await? {
+                saved = settings::narrowed(saved, present);
+            }
+        }
+        Ok(settings::renamed(saved, &original.name, name))
+    }
+
     /// Takes the settings with which a listing begins. If their page is lost, the bucket gets none.
     async fn settings(
         &self,
         bucket: &str,
         wanted: &mut Listing<'_>,
         gap: &OnceLock<String>,
-    ) -> Result<Vec<(u8, Bytes)>, ImageError> {
+    ) -> Result<Settings, ImageError> {
         if let Some(BucketEntry::Settings(settings)) =
             wanted.take_if(|entry| entry.key().is_none()).await?
         {
@@ -234,35 +256,6 @@ impl Plan<'_> {
             }
         })
     }
-}
-
-/// A copy under another name must not call the webhooks of its original, and its policy has to be about itself.
-/// `place` may be the hidden form of a name.
-fn settings_under(
-    place: &str,
-    original: &BucketImage,
-    mut settings: Vec<(u8, Bytes)>,
-) -> Vec<(u8, Bytes)> {
-    let name = place.trim_start_matches(HIDDEN).split(HIDDEN).next().unwrap_or(place);
-    if name == original.name {
-        return settings;
-    }
-    settings.retain(|(number, _)| *number != BucketSetting::Notifications.number());
-    for (number, value) in &mut settings {
-        if *number == BucketSetting::Policy.number()
-            && let Some(policy) = renamed_policy(value, &original.name, name)
-        {
-            *value = policy.into();
-        }
-    }
-    settings
-}
-
-/// Nothing for a damaged policy. The resources of a bucket's policy can name no other bucket.
-fn renamed_policy(policy: &[u8], from: &str, to: &str) -> Option<String> {
-    // Written anew, no name has escapes.
-    let text = serde_json::from_slice::<serde_json::Value>(policy).ok()?.to_string();
-    Some(text.replace(&format!("\"arn:aws:s3:::{from}"), &format!("\"arn:aws:s3:::{to}")))
 }
 
 /// Whether a key is `path` itself, or lies in the folder of that name. All lie within the empty path.

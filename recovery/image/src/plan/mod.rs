@@ -5,6 +5,7 @@ mod deletions;
 mod keyspaces;
 mod last_copies;
 mod omissions;
+mod settings;
 mod steps;
 
 use std::collections::BTreeSet;

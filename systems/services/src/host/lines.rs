@@ -26,29 +26,50 @@ struct Kept {
     lines: VecDeque<ServiceLine>,
     /// The latest first.
     options: VecDeque<ServiceOptions>,
-    /// The end of the last line, if that was too long to keep. The machine cuts such lines, also within a secret.
+    /// The end of all text so far, unmasked. The machine cuts a line that is long or unfinished, also within a secret.
     last_end: String,
 }
 
 impl Kept {
-    /// The length of the longest part of a secret that `text` begins with, and that the last line has left over.
-    fn rest_of_secret(&self, text: &str) -> usize {
-        if self.last_end.is_empty() {
-            return 0;
-        }
+    /// If `text` completes a secret: the part before the cut, and the length of the part behind it.
+    fn cut_secret(&self, text: &str) -> Option<(String, usize)> {
         let secrets = self
             .options
             .iter()
             .flat_map(|options| options.secrets.values().chain(options.secret_headers.values()));
-        let mut longest = 0;
+        let mut found: Option<(&str, usize)> = None;
         for line in secrets.flat_map(|secret| secret.expose().lines()) {
             for (cut, _) in line.char_indices().skip(1) {
-                if self.last_end.ends_with(&line[..cut]) && text.starts_with(&line[cut..]) {
-                    longest = longest.max(line.len() - cut);
+                let (start, rest) = line.split_at(cut);
+                let is_longer = found.is_none_or(|(_, rest_bytes)| rest.len() > rest_bytes);
+                if is_longer && self.last_end.ends_with(start) && text.starts_with(rest) {
+                    found = Some((start, rest.len()));
                 }
             }
         }
-        longest
+        found.map(|(start, rest_bytes)| (start.to_owned(), rest_bytes))
+    }
+
+    /// Masks the start of a secret, with which the last lines end.
+    fn mask_end(&mut self, mut start: &str) {
+        for line in self.lines.iter_mut().rev() {
+            if let Some(before) = line.text.strip_suffix(start) {
+                line.text = format!("{before}***");
+                return;
+            }
+            let Some(earlier) = start.strip_suffix(line.text.as_str()) else { return };
+            start = earlier;
+            "***".clone_into(&mut line.text);
+        }
+    }
+
+    fn note_end(&mut self, text: &str) {
+        self.last_end.push_str(text);
+        // Only now and then, so that a short line moves few bytes.
+        if self.last_end.len() > 2 * LINE_BYTES_MAX {
+            let surplus = self.last_end.floor_char_boundary(self.last_end.len() - LINE_BYTES_MAX);
+            self.last_end.drain(..surplus);
+        }
     }
 }
 
@@ -76,15 +97,13 @@ impl Lines {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let time = Timestamp(since.as_millis() as u64);
         let mut kept = self.0.lock();
-        let rest = kept.rest_of_secret(text);
-        let is_long = text.len() > LINE_BYTES_MAX;
-        let end = if is_long {
-            &text[text.floor_char_boundary(text.len() - LINE_BYTES_MAX)..]
-        } else {
-            ""
-        };
-        end.clone_into(&mut kept.last_end);
-        let mut text = if rest > 0 { format!("***{}", &text[rest..]) } else { text.to_owned() };
+        let cut = kept.cut_secret(text);
+        kept.note_end(text);
+        let mut text = text.to_owned();
+        if let Some((start, rest_bytes)) = cut {
+            kept.mask_end(&start);
+            text.replace_range(..rest_bytes, "***");
+        }
         for options in &kept.options {
             text = options.mask_secrets(&text);
         }
@@ -114,5 +133,16 @@ mod tests {
         lines.add("esame, barley");
         let texts = Vec::from_iter(lines.get().into_iter().map(|line| line.text));
         assert_eq!([&texts[0], &texts[2]], ["early ***", "***, ***"]);
+    }
+
+    #[test]
+    fn a_secret_that_is_flushed_in_pieces_is_masked_in_each() {
+        let lines = Lines::default();
+        lines.mask(with_secret("sesame"));
+        for piece in ["open se", "sa", "me now"] {
+            lines.add(piece);
+        }
+        let texts = Vec::from_iter(lines.get().into_iter().map(|line| line.text));
+        assert_eq!(texts, ["open ***", "***", "*** now"]);
     }
 }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use clap::Args;
+use onefold_admin::S3KeyMatch;
 use onefold_client::Client;
 use onefold_import::users::{EXPORT_BYTES_MAX, Export, Plan};
 use serde::Serialize;
@@ -73,10 +74,16 @@ pub async fn run(arguments: ImportArgs, client: &Client, format: Format) -> anyh
                 "its user {user:?}, or a group of that user, is not imported"
             ))),
             None if target.access_keys.contains_key(&access_key) => {
-                let warning =
-                    format!("the access key {access_key:?} exists here, and stays as it is");
-                report.warnings.push(warning);
-                continue;
+                let found = revoked::match_key(&target, &access_key, &key.secret_key).await?;
+                if found == Some(S3KeyMatch::Unknown) {
+                    let advice = "it has another secret here, which goes on working; if it is the same key, remove it and import again";
+                    Err(Stop::Refused(advice.to_owned()))
+                } else {
+                    let warning =
+                        format!("the access key {access_key:?} exists here, and stays as it is");
+                    report.warnings.push(warning);
+                    continue;
+                }
             }
             _ => target.add_key(&access_key, key).await,
         };

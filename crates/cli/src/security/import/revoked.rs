@@ -17,8 +17,39 @@ pub(super) struct LeftOut {
     pub(super) groups: BTreeSet<String>,
 }
 
+/// What `--readmit` names.
+#[derive(Default)]
+struct Readmitted {
+    /// A user has an access key of its own name.
+    keys: BTreeSet<String>,
+    groups: BTreeSet<String>,
+}
+
+impl Readmitted {
+    fn of(names: &[String], plan: &Plan) -> anyhow::Result<Self> {
+        let mut readmitted = Self::default();
+        for name in names {
+            let key = name.strip_prefix("user:").unwrap_or(name);
+            let group = name.strip_prefix("group:").unwrap_or(name);
+            let is_key = plan.keys.contains_key(key);
+            let is_group = plan.groups.contains_key(group);
+            ensure!(is_key || is_group, "--readmit {name:?} names nothing that can be imported");
+            ensure!(
+                is_key != is_group,
+                "{name:?} is a user and a group; write --readmit user:NAME or --readmit group:NAME"
+            );
+            if is_key {
+                readmitted.keys.insert(key.to_owned());
+            } else {
+                readmitted.groups.insert(group.to_owned());
+            }
+        }
+        Ok(readmitted)
+    }
+}
+
 /// Nothing from a node of release 0.4.0, which cannot tell.
-async fn match_key(
+pub(super) async fn match_key(
     target: &Target<'_>,
     access_key: &str,
     secret_key: &str,
@@ -82,11 +113,8 @@ pub(super) async fn leave_out(
     plan: &mut Plan,
     readmitted: &[String],
 ) -> anyhow::Result<LeftOut> {
-    for name in readmitted {
-        let is_known = plan.keys.contains_key(name) || plan.groups.contains_key(name);
-        ensure!(is_known, "--readmit {name:?} names nothing that can be imported");
-    }
-    let left_out = revoked_holders(target, plan, readmitted).await?;
+    let readmitted = Readmitted::of(readmitted, plan)?;
+    let left_out = revoked_holders(target, plan, &readmitted).await?;
     for (access_key, key) in std::mem::take(&mut plan.keys) {
         // A key that such a user has here still gets its new secret, since the old one has ended in MinIO.
         if let Some(user) = &key.user
@@ -96,7 +124,12 @@ pub(super) async fn leave_out(
             continue;
         }
         let found = match_key(target, &access_key, &key.secret_key).await?;
-        if found == Some(S3KeyMatch::Revoked) && !readmitted.contains(&access_key) {
+        let is_revoked = found == Some(S3KeyMatch::Revoked);
+        if is_revoked && target.access_keys.contains_key(&access_key) {
+            plan.warnings.push(format!(
+                "the secret of the access key {access_key:?} was revoked here, and the key keeps its new one"
+            ));
+        } else if is_revoked && !readmitted.keys.contains(&access_key) {
             plan.warnings.push(format!(
                 "the access key {access_key:?} was revoked here, and is left out; --readmit brings it back"
             ));
@@ -114,7 +147,7 @@ pub(super) async fn leave_out(
 async fn revoked_holders(
     target: &Target<'_>,
     plan: &mut Plan,
-    readmitted: &[String],
+    readmitted: &Readmitted,
 ) -> Result<LeftOut, ClientError> {
     let match_holder = async |holder| if_supported(target.client.match_holder(&holder).await);
     let warning = |kind: &str, name: &str| {
@@ -128,14 +161,14 @@ async fn revoked_holders(
             Some(HolderMatch::Federated) => plan.failures.push(format!(
                 "the user {name:?}: one of that name signs in at an identity provider here, and stays"
             )),
-            Some(HolderMatch::Revoked) if !readmitted.contains(name) => {
+            Some(HolderMatch::Revoked) if !readmitted.keys.contains(name) => {
                 plan.warnings.push(warning("user", name));
             }
             _ => continue,
         }
         left_out.users.insert(name.clone());
     }
-    for (name, group) in plan.groups.iter().filter(|(name, _)| !readmitted.contains(name)) {
+    for (name, group) in plan.groups.iter().filter(|(name, _)| !readmitted.groups.contains(*name)) {
         if match_holder(Holder::Group(name.clone())).await? != Some(HolderMatch::Revoked) {
             continue;
         }

@@ -182,6 +182,52 @@ fn a_restore_ends_a_declared_key_whose_secret_the_backup_has_revoked() {
 
 #[simulated]
 #[test]
+fn a_former_primary_keeps_what_it_has_narrowed_and_a_removal_reaches_the_standby() {
+    let mut site = Site::new();
+    let start = |site: &mut Site, node: u16| {
+        site.start(node, "");
+        site.until(&format!("onefold --endpoint $PEER{node} upgrade finish"));
+    };
+    let at = |node: u16, commands: &str| format!("export ONEFOLD_ENDPOINT=$PEER{node}; {commands}");
+    start(&mut site, 1);
+    start(&mut site, 2);
+    site.must(&at(
+        1,
+        "for name in ann eve; do onefold user add $name; done; onefold user grant ann read:bucket/data
+         onefold s3 kms create ledger; onefold s3 key create --access-key app --secret-key app-secret",
+    ));
+    site.must(&at(
+        2,
+        "onefold user add eve --role admin; onefold standby follow --from $PEER1 --interval 200ms",
+    ));
+    site.until(&at(2, "onefold user can ann read bucket/data"));
+    site.until(&at(1, "onefold standby status | grep '^standby'"));
+    site.must(&at(1, "onefold user remove eve 2>said; grep 'at the standby' said"));
+    site.until(&at(2, "onefold user list >users; absent eve users"));
+
+    site.kill(2);
+    site.must(&at(
+        1,
+        "onefold user revoke ann read:bucket/data; onefold s3 kms disable ledger
+         onefold s3 key create --access-key app --secret-key app-secret --bucket narrow",
+    ));
+    site.kill(1);
+    site.start(2, "");
+    site.until(&at(2, "onefold standby promote"));
+    site.must(&at(2, "onefold kv put later 1"));
+    start(&mut site, 1);
+    site.must(&at(1, "onefold standby follow --from $PEER2 --interval 200ms --overwrite"));
+    site.until(&at(1, "onefold kv get later | grep 1"));
+    site.until(&at(1, "onefold standby switch"));
+    site.must(&at(
+        1,
+        "fails onefold user can ann read bucket/data; onefold s3 kms list | grep 'ledger.*disabled'
+         onefold s3 key list --output json | grep narrow",
+    ));
+}
+
+#[simulated]
+#[test]
 fn a_second_restore_of_a_backup_gives_no_right_back() {
     let (mut first, mut second) = (Site::new(), Site::new());
     for site in [&mut first, &mut second] {

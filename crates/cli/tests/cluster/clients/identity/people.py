@@ -125,6 +125,7 @@ def all_access_ends_with_the_sign_in():
             lambda: onefold("kv put colour blue") and "blue" in Path("watched").read_text(),
             "the watch begins",
         )
+        time.sleep(1)
         configure("--session-lifetime 1s")
         until(lambda: browser.ask(2, "session")[0] == 401, "the session ends")
         # The watch has lost its connection, and asks for a new one.
