@@ -88,7 +88,9 @@ impl UserCall<'_> {
             ListServices::ID => {
                 let filtered = call.run_and_amend::<ListServices>(|all, _| {
                     all.retain(|info| sees(&info.name));
-                    all.iter_mut().for_each(|info| self.withhold_problem(info));
+                    for info in all {
+                        self.withhold_problem(info);
+                    }
                 });
                 filtered.await
             }

@@ -18,7 +18,7 @@ use onefold_types::{ChunkId, Feature};
 use crate::accounts::Charge;
 use crate::command::Command;
 use crate::envelope::enveloped;
-use crate::groups::{GroupCommand, Item};
+use crate::groups::GroupCommand;
 use crate::storage::StorageCommand;
 
 /// Attributes of a file with which the answer to its creation is surely small.
@@ -232,11 +232,25 @@ impl Command {
             }
             Self::Append { extents, .. } | Self::WriteAt { extents, .. } => visit(extents),
             Self::Mount(command) => {
-                command.operation.pieces().iter().for_each(|it| visit(&it.extents))
+                for piece in command.operation.pieces() {
+                    visit(&piece.extents);
+                }
             }
-            Self::Join { joined, .. } => joined.values().for_each(|(_, to)| visit(to)),
-            Self::Relocate { moves, .. } => moves.iter().for_each(|(_, to)| visit(to)),
-            Self::Pack(files) => files.iter().for_each(|file| visit(&file.extents)),
+            Self::Join { joined, .. } => {
+                for (_, to) in joined.values() {
+                    visit(to);
+                }
+            }
+            Self::Relocate { moves, .. } => {
+                for (_, to) in moves {
+                    visit(to);
+                }
+            }
+            Self::Pack(files) => {
+                for file in files {
+                    visit(&file.extents);
+                }
+            }
             Self::Import(import) => {
                 for (_, step) in &import.steps {
                     if let ImportStep::Put { content, .. } = step {
@@ -255,7 +269,9 @@ impl Command {
                 if let GroupCommand::Import { items, .. } | GroupCommand::Commit { items, .. } =
                     command
                 {
-                    items.iter().map(Item::extents).for_each(visit);
+                    for item in items {
+                        visit(item.extents());
+                    }
                 }
             }
             Self::CreateBucket { .. }

@@ -211,11 +211,15 @@ impl Change<'_> {
     /// Leaves out the details that the level does not have, or that nobody would be sent.
     fn drop_unused_details(&self, bucket: BucketId, rows: &mut [Row]) -> Applied<()> {
         if !self.has(Feature::EventDetails) {
-            rows.iter_mut().for_each(|row| row.details = ChangeDetails::default());
+            for row in rows {
+                row.details = ChangeDetails::default();
+            }
         } else if rows.iter().any(|row| row.details.size_bytes() > 0)
             && !self.has_webhook(bucket)?
         {
-            rows.iter_mut().for_each(|row| row.details.forget_attributes());
+            for row in rows {
+                row.details.forget_attributes();
+            }
         }
         Ok(())
     }

@@ -30,7 +30,7 @@ pub(super) async fn get_object_tagging(
             .await;
     let found = found.map_err(|error| from_read(&error, version))?;
     let header = found.info().attributes.tags();
-    let tags = header.map(|text| Tags::from_header(text)).transpose()?.unwrap_or_default();
+    let tags = header.map(Tags::from_header).transpose()?.unwrap_or_default();
     Ok(S3Response::new(GetObjectTaggingOutput {
         tag_set: tags.into_set(),
         version_id: version_id(&input.key, found.info()),

@@ -104,7 +104,9 @@ impl Model {
             }
             (Step::RemoveGroup, _) if self.has_group => {
                 self.has_group = false;
-                self.users.values_mut().for_each(|user| user.is_member = false);
+                for user in self.users.values_mut() {
+                    user.is_member = false;
+                }
                 format!("group remove {group}")
             }
             (_, None) => {
@@ -113,7 +115,9 @@ impl Model {
             }
             (Step::RemoveOrAddUser, Some(_)) => {
                 self.users.remove(name);
-                self.owners(name).for_each(|(_, owner)| *owner = None);
+                for (_, owner) in self.owners(name) {
+                    *owner = None;
+                }
                 format!("user remove {name}")
             }
             (Step::CreateKey, Some(_)) => {

@@ -99,14 +99,15 @@ impl Batch {
     }
 
     /// The folders with a mode that some names are or lie in, ascending.
-    fn modes_above<'a>(&self, folders: impl Iterator<Item = &'a str>) -> BTreeMap<String, Modes> {
+    fn modes_above<'a>(
+        &'a self,
+        folders: impl Iterator<Item = &'a str>,
+    ) -> BTreeMap<String, Modes> {
         let mut above = BTreeSet::new();
-        let mut enter = |name: &str| {
+        for name in folders.chain(self.files.iter().map(|file| file.name.as_str())) {
             let ends = [0].into_iter().chain(name.match_indices('/').map(|(slash, _)| slash + 1));
             above.extend(ends.filter_map(|end| Some(self.modes.get_key_value(&name[..end])?.0)));
-        };
-        folders.for_each(&mut enter);
-        self.files.iter().for_each(|file| enter(&file.name));
+        }
         above.into_iter().map(|name| (name.clone(), self.modes[name])).collect()
     }
 

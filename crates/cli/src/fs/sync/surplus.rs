@@ -21,7 +21,7 @@ struct OpenFolder {
     /// The source has something in it.
     is_wanted: bool,
     /// It goes unless it is wanted.
-    is_doomed: bool,
+    is_removable: bool,
     /// Where the names in it begin in the file, and how many came before.
     offset: u64,
     count_before: u64,
@@ -57,18 +57,22 @@ impl<'a> Surplus<'a> {
             self.open.push(OpenFolder {
                 name: name.clone(),
                 is_wanted: false,
-                is_doomed: is_in_target,
+                is_removable: is_in_target,
                 offset,
                 count_before: self.count,
             });
         }
         if source.as_ref().is_some_and(takes_part) {
-            self.open.iter_mut().for_each(|folder| folder.is_wanted = true);
+            for folder in &mut self.open {
+                folder.is_wanted = true;
+            }
             return Ok(());
         }
         // Local folders stay when they become empty, so they have to be named.
         if is_in_target && matches!(self.target, Side::Local(_)) {
-            self.open.iter_mut().for_each(|folder| folder.is_doomed = true);
+            for folder in &mut self.open {
+                folder.is_removable = true;
+            }
         }
         match target {
             Some(Item::File(file)) if is_in_target => self.push(name, file.bytes()),
@@ -85,7 +89,7 @@ impl<'a> Surplus<'a> {
     }
 
     fn close(&mut self, folder: OpenFolder) -> io::Result<()> {
-        if folder.is_wanted || !folder.is_doomed {
+        if folder.is_wanted || !folder.is_removable {
             return Ok(());
         }
         let link = folder.name.trim_end_matches('/');
