@@ -103,7 +103,7 @@ impl NodeKeyring {
         let record = KeyRecord { is_disabled, ..key.record.clone() };
         let mut writes = vec![key_of(name).put(&record)];
         if is_disabled && !key.record.is_disabled {
-            writes.push(self.revocation(Revoked::record(key_of(name).key())));
+            writes.push(self.revocation(Revoked::record(key_of(name).key(), Vec::new())));
         }
         self.change(name, &key, writes).await
     }

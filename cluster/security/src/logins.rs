@@ -97,10 +97,11 @@ async fn set_role(control: &AccessControl, user: &User) -> Result<(), RemoteErro
         // Other sites keep their administrators unless they hear that one has stopped being one.
         let mut notes =
             if *role == Role::Admin { Vec::new() } else { note_demotion(&directory, &record) };
-        if *role != Role::Admin && *role != record.user.role {
-            notes.extend(revocations::of_record(control, &USERS.record(name)));
-        }
+        let former = record.clone();
         record.set_role(*role);
+        if *role != Role::Admin {
+            notes.extend(revocations::of_narrowing(control, &USERS.record(name), &former, &record));
+        }
         Ok((record, notes))
     };
     update_with(control, USERS.record(name), change).await.map(drop)

@@ -65,21 +65,32 @@ async fn change(
         }
         Ok(())
     };
-    let writes = || {
-        if revoked.is_empty() { Vec::new() } else { revocations::of_rights(control, holder, false) }
-    };
     match holder {
         Holder::User(name) => {
             let change = |known: Option<UserRecord>| {
-                let mut record = known.ok_or_else(|| absent("user", name))?;
-                apply(&mut record.network).map(|()| (record, writes()))
+                let former = known.ok_or_else(|| absent("user", name))?;
+                let mut record = former.clone();
+                apply(&mut record.network)?;
+                let mut writes = Vec::new();
+                if !revoked.is_empty() {
+                    writes =
+                        revocations::of_narrowing(control, &USERS.record(name), &former, &record);
+                }
+                Ok((record, writes))
             };
             update_with(control, USERS.record(name), change).await.map(drop)
         }
         Holder::Group(name) => {
             let change = |known: Option<GroupRecord>| {
-                let mut record = known.ok_or_else(|| absent("group", name))?;
-                apply(&mut record.network).map(|()| (record, writes()))
+                let former = known.ok_or_else(|| absent("group", name))?;
+                let mut record = former.clone();
+                apply(&mut record.network)?;
+                let mut writes = Vec::new();
+                if !revoked.is_empty() {
+                    writes =
+                        revocations::of_narrowing(control, &GROUPS.record(name), &former, &record);
+                }
+                Ok((record, writes))
             };
             update_with(control, GROUPS.record(name), change).await.map(drop)
         }

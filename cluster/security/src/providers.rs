@@ -76,9 +76,19 @@ async fn add(
         }
         Some(known) => {
             let revocation = access_ended_by(&known.provider, &provider);
-            let writes =
+            let mut writes =
                 revocation.map(|ended| revocations::add_dated(control, ended)).unwrap_or_default();
-            Ok((ProviderRecord { provider: provider.clone(), ..known }, writes))
+            let record = ProviderRecord { provider: provider.clone(), ..known.clone() };
+            if narrows(&known.provider, &provider) || !takes_all_tokens(&known.provider, &provider)
+            {
+                writes.extend(revocations::of_narrowing(
+                    control,
+                    &PROVIDERS.record(name),
+                    &known,
+                    &record,
+                ));
+            }
+            Ok((record, writes))
         }
         None if count >= PROVIDERS_MAX => {
             invalid(format!("a cluster can have {PROVIDERS_MAX} providers; remove one"))
@@ -112,8 +122,7 @@ fn access_ended_by(former: &Provider, next: &Provider) -> Option<Revocation> {
         return Some(Revocation { at_s: now_s, revoked: revoked_with(former) });
     }
     if narrows(former, next) {
-        let record = Revoked::record(PROVIDERS.record(&next.name).key());
-        return Some(Revocation { at_s: now_s, revoked: vec![sign_ins, record] });
+        return Some(Revocation { at_s: now_s, revoked: vec![sign_ins] });
     }
     let at_s = now_s.saturating_sub(former.session_seconds);
     (former.session_seconds < next.session_seconds)
@@ -150,7 +159,6 @@ fn all_access(provider: &str) -> Vec<Revoked> {
 fn revoked_with(provider: &Provider) -> Vec<Revoked> {
     let mut revoked = all_access(&provider.name);
     revoked.push(Revoked::Issuer { issuer: provider.issuer.clone() });
-    revoked.push(Revoked::record(PROVIDERS.record(&provider.name).key()));
     revoked
 }
 
@@ -159,7 +167,9 @@ async fn remove_provider(control: &AccessControl, name: String) -> Result<bool, 
     // A record that is damaged has no issuer to tell.
     let known = directory.providers.get(&name);
     let revoked = known.map_or_else(|| all_access(&name), |known| revoked_with(&known.provider));
-    remove(control, PROVIDERS.record(name), revocations::add(control, revoked)).await
+    let mut writes = revocations::add(control, revoked);
+    writes.extend(revocations::of_removal(control, &PROVIDERS.record(&name)));
+    remove(control, PROVIDERS.record(name), writes).await
 }
 
 fn check(provider: &Provider) -> Result<(), &'static str> {
@@ -204,6 +214,7 @@ async fn bind(control: &AccessControl, binding: SubjectBinding) -> Result<(), Re
     let user = user.as_ref().map(numbered).transpose()?;
     let change = |known: Option<ProviderRecord>| {
         let mut record = known.ok_or_else(|| absent("provider", provider))?;
+        let before = record.clone();
         let former = record.bindings.remove(subject);
         if former.is_none() && user.is_none() {
             return invalid(format!("{subject:?} is not bound; see `onefold provider list`"));
@@ -211,14 +222,21 @@ async fn bind(control: &AccessControl, binding: SubjectBinding) -> Result<(), Re
         let mut writes = Vec::new();
         if former.is_some() && former != user {
             let spared = record.bindings.keys().filter(|other| is_more_specific(other, subject));
-            let narrowed = Revoked::record(PROVIDERS.record(provider).key());
             let (provider, pattern) = (provider.clone(), subject.clone());
             let ended = Revoked::Binding { provider, pattern, spared: spared.cloned().collect() };
-            writes = revocations::add(control, vec![ended, narrowed]);
+            writes = revocations::add(control, vec![ended]);
         }
         record.bindings.extend(user.clone().map(|user| (subject.clone(), user)));
         if record.bindings.len() > BINDINGS_MAX {
             return invalid(format!("a provider can have {BINDINGS_MAX} bindings; use PREFIX*"));
+        }
+        if former.is_some() {
+            writes.extend(revocations::of_narrowing(
+                control,
+                &PROVIDERS.record(provider),
+                &before,
+                &record,
+            ));
         }
         Ok((record, writes))
     };

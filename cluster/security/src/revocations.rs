@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use onefold_admin::Holder;
+use onefold_authz::narrowing;
 use onefold_authz::revocation::{Revocation, Revoked};
 use onefold_kv::Operation;
 use onefold_records::Record;
+use serde::Serialize;
 
-use crate::record::{GROUPS, REVOCATIONS, USERS};
+use crate::record::REVOCATIONS;
 use crate::{AccessControl, now};
 
 /// The writes that belong into the transaction which takes some access away.
@@ -26,31 +28,37 @@ pub(crate) fn add_dated(control: &AccessControl, revocation: Revocation) -> Vec<
     writes
 }
 
-/// The writes that go with a change by which a record allows less.
-pub(crate) fn of_record<T>(control: &AccessControl, record: &Record<T>) -> Vec<Operation> {
-    add(control, vec![Revoked::record(record.key())])
+/// The writes that go with a change by which a record allows less, so that no other site's version of it undoes that.
+pub(crate) fn of_narrowing<T: Serialize>(
+    control: &AccessControl,
+    record: &Record<T>,
+    before: &T,
+    after: &T,
+) -> Vec<Operation> {
+    let json = |value| serde_json::to_value(value).expect("records are JSON");
+    let parts = narrowing::between(json(before), json(after));
+    if parts.is_empty() {
+        return Vec::new();
+    }
+    add(control, vec![Revoked::record(record.key(), parts)])
 }
 
-/// The same for a user or a group. If it loses something that an import could give back, its name is revoked too, for
-/// which one time is enough.
-pub(crate) fn of_rights(
-    control: &AccessControl,
-    holder: &Holder,
-    is_importable: bool,
-) -> Vec<Operation> {
-    let (record, name) = match holder.clone() {
-        Holder::User(user) => {
-            (Revoked::record(USERS.record(&user).key()), Revoked::UserRights { user })
-        }
-        Holder::Group(group) => {
-            (Revoked::record(GROUPS.record(&group).key()), Revoked::GroupRights { group })
-        }
-    };
-    let mut revoked = vec![record];
-    if is_importable && !has_rights_of(control, holder) {
-        revoked.push(name);
+/// The same for the removal of a group or a provider, which has no number to be known by.
+pub(crate) fn of_removal<T>(control: &AccessControl, record: &Record<T>) -> Vec<Operation> {
+    add(control, vec![Revoked::record(record.key(), Vec::new())])
+}
+
+/// The writes that go with a change by which a user or a group loses something that an import could give back. One
+/// revocation of a name is enough.
+pub(crate) fn of_rights(control: &AccessControl, holder: &Holder) -> Vec<Operation> {
+    if has_rights_of(control, holder) {
+        return Vec::new();
     }
-    add(control, revoked)
+    let revoked = match holder.clone() {
+        Holder::User(user) => Revoked::UserRights { user },
+        Holder::Group(group) => Revoked::GroupRights { group },
+    };
+    add(control, vec![revoked])
 }
 
 /// Whether this node knows that a name was revoked so.

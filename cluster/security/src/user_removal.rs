@@ -6,6 +6,7 @@ use onefold_admin::RemoveUser;
 use onefold_authz::revocation::Revoked;
 use onefold_transport::{RemoteError, Router};
 
+use crate::directory::Directory;
 use crate::record::{Federation, LATEST_TOKENS, USERS, UserRecord};
 use crate::users::{current, note_removal, remove};
 use crate::{AccessControl, access_keys, invalid, logins, propagated, revocations};
@@ -34,7 +35,7 @@ async fn remove_user(control: &AccessControl, name: &str) -> Result<bool, Remote
         changes = note_removal(&directory, record);
         changes.push(logins::of_user(record.number).delete_all());
         changes.push(LATEST_TOKENS.record(record.number).delete());
-        changes.extend(revocations::add(control, revoked_with(record)));
+        changes.extend(revocations::add(control, revoked_with(record, &directory)));
     }
     let existed = remove(control, USERS.record(name), changes).await?;
     revocations::until_next_second(control).await;
@@ -42,13 +43,20 @@ async fn remove_user(control: &AccessControl, name: &str) -> Result<bool, Remote
 }
 
 /// What ends with a user.
-fn revoked_with(record: &UserRecord) -> Vec<Revoked> {
+fn revoked_with(record: &UserRecord, directory: &Directory) -> Vec<Revoked> {
     let mut revoked = vec![
         Revoked::User { number: record.number },
         Revoked::Tokens { user: record.user.name.clone() },
         Revoked::UserRights { user: record.user.name.clone() },
     ];
     if let Some(Federation { provider, subject, .. }) = record.federation.clone() {
+        // The issuer may be known under further names, which take the same tokens.
+        let issuer = directory.providers.get(&provider).map(|known| &known.provider.issuer);
+        for (name, other) in &directory.providers {
+            if *name != provider && Some(&other.provider.issuer) == issuer {
+                revoked.push(Revoked::Person { provider: name.clone(), subject: subject.clone() });
+            }
+        }
         revoked.push(Revoked::Person { provider, subject });
     }
     revoked.extend(record.revocations.clone().map(|own| Revoked::Logins { ids: own.logins }));

@@ -42,7 +42,8 @@ pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
         Ok(current(&control).await?.users.values().map(|it| it.record.user.clone()).collect())
     });
     router.answer(RemoveGroup, control, async |control, name| {
-        let writes = revocations::of_rights(&control, &Holder::Group(name.clone()), true);
+        let mut writes = revocations::of_rights(&control, &Holder::Group(name.clone()));
+        writes.extend(revocations::of_removal(&control, &GROUPS.record(&name)));
         propagated(&control, remove(&control, GROUPS.record(name), writes)).await
     });
     router.answer(MatchHolder, control, async |control, holder| {
@@ -179,20 +180,26 @@ async fn change(
     if let RightsChange::Policy(policy) = wanted {
         control.check_level_for(policy.as_deref()).await?;
     }
-    let revocation = |former: &Rights| match wanted {
-        RightsChange::Policy(policy) if former.policy != *policy => {
-            revocations::of_rights(control, holder, former.policy.is_some())
-        }
-        RightsChange::Leave(_) => revocations::of_rights(control, holder, true),
-        RightsChange::Revoke(_) => revocations::of_rights(control, holder, false),
-        RightsChange::Policy(_) | RightsChange::Grant(_) | RightsChange::Join(_) => Vec::new(),
+    let bars_import = |former: &Rights| {
+        let loses_policy = matches!(wanted, RightsChange::Policy(policy) if former.policy.is_some() && former.policy != *policy);
+        let bars = loses_policy || matches!(wanted, RightsChange::Leave(_));
+        if bars { revocations::of_rights(control, holder) } else { Vec::new() }
     };
     match holder {
         Holder::User(name) => {
             let change = |known: Option<UserRecord>| {
-                let mut record = known.ok_or_else(|| absent("user", name))?;
-                let writes = revocation(&record.rights);
+                let former = known.ok_or_else(|| absent("user", name))?;
+                let mut record = former.clone();
                 change_rights(&mut record.rights, wanted)?;
+                let mut writes = bars_import(&former.rights);
+                if may_narrow(wanted, &former.rights) {
+                    writes.extend(revocations::of_narrowing(
+                        control,
+                        &USERS.record(name),
+                        &former,
+                        &record,
+                    ));
+                }
                 Ok((record, writes))
             };
             update_with(control, USERS.record(name), change).await.map(drop)
@@ -201,11 +208,30 @@ async fn change(
             names::check(control, "group", name).await?;
             let directory = current(control).await?;
             let change = |known: Option<GroupRecord>| {
-                let writes = known.iter().flat_map(|group| revocation(&group.rights)).collect();
-                Ok((change_group(&directory, name, known, wanted)?, writes))
+                let group = change_group(&directory, name, known.clone(), wanted)?;
+                let Some(former) = known else { return Ok((group, Vec::new())) };
+                let mut writes = bars_import(&former.rights);
+                if may_narrow(wanted, &former.rights) {
+                    writes.extend(revocations::of_narrowing(
+                        control,
+                        &GROUPS.record(name),
+                        &former,
+                        &group,
+                    ));
+                }
+                Ok((group, writes))
             };
             update_with(control, GROUPS.record(name), change).await.map(drop)
         }
+    }
+}
+
+/// Whether a change of a holder with these rights can leave somebody with less.
+fn may_narrow(wanted: &RightsChange, former: &Rights) -> bool {
+    match wanted {
+        RightsChange::Revoke(_) | RightsChange::Leave(_) | RightsChange::Policy(_) => true,
+        RightsChange::Join(_) => former.policy.as_ref().is_some_and(|it| it.contains("\"Deny\"")),
+        RightsChange::Grant(_) => false,
     }
 }
 

@@ -37,6 +37,8 @@ pub mod grants;
 mod iam;
 #[cfg(feature = "node")]
 mod links;
+#[cfg(feature = "node")]
+pub mod narrowing;
 mod network;
 #[cfg(feature = "node")]
 mod permissions;

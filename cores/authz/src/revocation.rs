@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::LoginId;
+use crate::narrowing::Narrowing;
 
 /// Every node has all revocations in memory. Beyond this count the oldest give way, first those of access keys.
 pub const REVOCATIONS_MAX: usize = 10_000;
@@ -101,9 +102,13 @@ pub enum Revoked {
         group: String,
     },
     /// What a record of the system keyspace allowed before it was narrowed or removed. Another site may still have it.
+    /// It stands alone in its revocation.
     Record {
         /// The record's key.
         key: String,
+        /// What has changed; nothing if the record was removed, or is that of a named key.
+        #[serde(default)]
+        parts: Vec<Narrowing>,
     },
     /// The issuer of a provider that was removed, or has another one now. Its earlier tokens stay refused under any name.
     Issuer {
@@ -184,7 +189,6 @@ pub struct RevocationList {
     named_keys: BTreeMap<String, Vec<String>>,
     narrowed_users: BTreeSet<String>,
     narrowed_groups: BTreeSet<String>,
-    records_s: BTreeMap<String, u64>,
     issuers_s: BTreeMap<String, u64>,
 }
 
@@ -220,9 +224,8 @@ impl RevocationList {
                 }
                 Revoked::UserRights { user } => self.narrowed_users.extend([user]),
                 Revoked::GroupRights { group } => self.narrowed_groups.extend([group]),
-                Revoked::Record { key } => raise(self.records_s.entry(key).or_default()),
                 Revoked::Issuer { issuer } => raise(self.issuers_s.entry(issuer).or_default()),
-                Revoked::Unknown => {}
+                Revoked::Record { .. } | Revoked::Unknown => {}
             }
         }
     }
@@ -259,11 +262,6 @@ impl RevocationList {
     /// Whether a group of this name has ever lost a policy or a member, or was removed.
     pub fn has_rights_of_group(&self, name: &str) -> bool {
         self.narrowed_groups.contains(name)
-    }
-
-    /// The keys of the records that were narrowed or removed, each with the second of the last time.
-    pub fn narrowed_records(&self) -> &BTreeMap<String, u64> {
-        &self.records_s
     }
 
     /// The last second in which any token of an issuer was revoked. `providers` are those that have it now.
@@ -327,8 +325,8 @@ impl RevocationList {
 
 impl Revoked {
     /// The narrowing or the removal of the record with this key.
-    pub fn record(key: &str) -> Self {
-        Self::Record { key: key.to_owned() }
+    pub fn record(key: &str, parts: Vec<Narrowing>) -> Self {
+        Self::Record { key: key.to_owned(), parts }
     }
 
     /// The end of an access key's secret.

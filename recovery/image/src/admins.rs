@@ -10,7 +10,8 @@ use bytes::Bytes;
 use onefold_records::schema;
 use serde_json::Value;
 
-use crate::{ImageError, Source, records, revocations};
+use crate::records;
+use crate::{ImageError, Source};
 
 const USERS: &str = schema::USERS.prefix;
 const REMOVED: &str = schema::REMOVED_ADMINS.prefix;
@@ -20,8 +21,7 @@ type Records = BTreeMap<Bytes, Bytes>;
 /// The keys that a load from `source` must leave as they are in `target`.
 ///
 /// With `are_partners`, the two have served the same users before. Then a removal that is news to the target also
-/// removes its own administrator of that name, since each site may have its own record of one person. And what
-/// the target has narrowed without the source hearing of it stays narrowed.
+/// removes its own administrator of that name, since each site may have its own record of one person.
 ///
 /// A standby gives the keys that it has kept `before`, and keeps no others.
 ///
@@ -82,9 +82,6 @@ fn kept(
         if is_removed && !is_promoted {
             kept.extend([format!("{USERS}{name}"), format!("{REMOVED}{name}")]);
         }
-    }
-    if are_partners {
-        kept.extend(revocations::narrowed_unheard(source, target));
     }
     kept.retain(may_stay);
     Ok(kept)

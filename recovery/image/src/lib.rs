@@ -32,6 +32,7 @@ pub mod methods;
 pub mod metrics;
 mod missing;
 mod named_keys;
+mod narrowed;
 mod origin;
 pub mod pages;
 mod plan;

@@ -14,6 +14,8 @@ use onefold_records::schema;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::narrowed;
+
 type Records = BTreeMap<Bytes, Bytes>;
 
 fn is_revocation(key: &[u8]) -> bool {
@@ -40,11 +42,11 @@ pub(crate) fn uphold(wanted: &mut Records, target: &Records) {
         target.iter().rev().filter(|(key, _)| is_revocation(key) && !wanted.contains_key(*key));
     let own =
         Vec::from_iter(own.take(REVOCATIONS_MAX).map(|(key, value)| (key.clone(), value.clone())));
-    let news = Records::from_iter(own);
+    let mut news = Records::from_iter(own);
     let unheard = list_in(&news);
     wanted.retain(|key, value| !has_secret_from_before(&unheard, key, value, target));
     disable_removed_keys(wanted, &unheard);
-    keep_keys_disabled(wanted, &unheard, target);
+    narrowed::apply(wanted, &mut news, target);
     wanted.extend(news);
 }
 
@@ -89,51 +91,6 @@ fn disable_removed_keys(wanted: &mut Records, removed: &RevocationList) {
             *record = changed.into();
         }
     }
-}
-
-/// The source has not heard that these named keys were disabled.
-fn keep_keys_disabled(wanted: &mut Records, unheard: &RevocationList, target: &Records) {
-    for key in unheard.narrowed_records().keys() {
-        let name =
-            key.strip_prefix(schema::NAMED_KEYS.prefix).and_then(|path| path.split('/').next());
-        let (Some(name), Some(own)) = (name, target.get(key.as_bytes())) else { continue };
-        let versions = version_record(name, "");
-        let is_shared =
-            |key: &Bytes| key.starts_with(versions.as_bytes()) && wanted.contains_key(key);
-        if disabled(own).is_some_and(|disabled| disabled == *own)
-            && target.keys().any(is_shared)
-            && let Some(record) = wanted.get_mut(key.as_bytes())
-            && let Some(changed) = disabled(record)
-        {
-            *record = changed.into();
-        }
-    }
-}
-
-/// The keys of the users, groups, providers and access keys that the target has narrowed or removed without the source
-/// hearing of it. A record that the source has narrowed since, removed, or made anew is not among them.
-pub(crate) fn narrowed_unheard(source: &Records, target: &Records) -> BTreeSet<String> {
-    let news = target.iter().filter(|(key, _)| is_revocation(key) && !source.contains_key(*key));
-    let unheard = list_in(&news.map(|(key, value)| (key.clone(), value.clone())).collect());
-    let of_source = list_in(source);
-    let mut keys = BTreeSet::new();
-    for (key, at_s) in unheard.narrowed_records() {
-        let Some(theirs) = source.get(key.as_bytes()) else { continue };
-        let is_namesake = target.get(key.as_bytes()).is_some_and(|ours| {
-            let (ours, theirs) = (json_of(ours), json_of(theirs));
-            ours["number"] != theirs["number"] || secret_of(&ours) != secret_of(&theirs)
-        });
-        // Users and access keys that the target has removed are left out by their numbers.
-        let is_numbered =
-            key.starts_with(schema::USERS.prefix) || access_key_of(key.as_bytes()).is_some();
-        let is_gone = is_numbered && !target.contains_key(key.as_bytes());
-        let is_overtaken = of_source.narrowed_records().get(key) > Some(at_s);
-        if !is_namesake && !is_gone && !is_overtaken && !key.starts_with(schema::NAMED_KEYS.prefix)
-        {
-            keys.insert(key.clone());
-        }
-    }
-    keys
 }
 
 /// The named keys of a backup that a cluster lacks after restoring it, since it has removed them.
@@ -280,32 +237,6 @@ mod tests {
             uphold(&mut wanted, &target);
             let record = &wanted[key_record("ledger").as_bytes()];
             assert_eq!(disabled(&enabled).unwrap() == *record, is_disabled, "{version}");
-        }
-    }
-
-    #[test]
-    fn a_record_that_only_the_target_has_narrowed_stays_until_the_source_decides_on_it() {
-        const KEY: &str = "s3/keys/app";
-        let site = |secret: Option<&str>, narrowed_s: &[u64]| {
-            let record = secret.map(|secret| (KEY.to_owned(), json!({ "secret_key": secret })));
-            let revocations = narrowed_s.iter().map(|at_s| {
-                let revocation =
-                    json!({ "at_s": at_s, "revoked": [{ "kind": "record", "key": KEY }] });
-                (format!("security/user-revocations/{at_s}"), revocation)
-            });
-            let all = record.into_iter().chain(revocations);
-            Records::from_iter(all.map(|(key, value)| (key.into(), value.to_string().into())))
-        };
-        for (case, source, stays) in [
-            ("unheard", site(Some("first"), &[]), true),
-            ("narrowed there before", site(Some("first"), &[4]), true),
-            ("heard", site(Some("first"), &[5]), false),
-            ("narrowed there since", site(Some("first"), &[6]), false),
-            ("removed there", site(None, &[]), false),
-            ("with another secret there", site(Some("second"), &[]), false),
-        ] {
-            let target = site(Some("first"), &[5]);
-            assert_eq!(narrowed_unheard(&source, &target).contains(KEY), stays, "{case}");
         }
     }
 

@@ -401,7 +401,7 @@ impl Follower {
         change(system, Revision::ZERO, vec![record.put(&true)]).await
     }
 
-    /// Decides which administrators and narrowed records stay as they are here. The first round chooses them; later ones only give up
+    /// Decides which administrators stay as they are here. The first round chooses them; later ones only give up
     /// those whom the primary has removed.
     async fn choose_own_records(&mut self, source: &Image, own: &Image) -> Outcome {
         let are_partners = self.state.holds.is_some() || {

@@ -20,7 +20,12 @@ impl Lines {
     pub(crate) fn log(&mut self, text: &[u8], sink: &mut impl FnMut(&str)) {
         for line in text.strip_suffix(b"\n").unwrap_or(text).split(|byte| *byte == b'\n') {
             let is_cut = self.is_continued || line.len() >= LINE_BYTES_MAX;
-            for part in line.chunks(LINE_BYTES_MAX) {
+            let mut rest = line;
+            while !rest.is_empty() {
+                let is_last = rest.len() <= LINE_BYTES_MAX;
+                let end =
+                    if is_last { rest.len() } else { whole_characters(&rest[..LINE_BYTES_MAX]) };
+                let part = rest.split_off(..end).expect("it is within the line");
                 let line = String::from_utf8_lossy(part);
                 sink(&line);
                 if may_tell_why(&line, &self.last) {
@@ -43,10 +48,21 @@ impl Lines {
 
     /// Logs what has no end of a line yet.
     pub(crate) fn end_line(&mut self, sink: &mut impl FnMut(&str)) {
-        let line = std::mem::take(&mut self.partial);
+        let unfinished = self.partial.split_off(whole_characters(&self.partial));
+        let line = std::mem::replace(&mut self.partial, unfinished);
         self.log(&line, sink);
         self.is_continued = false;
     }
+}
+
+/// The length of a text without a character that has only begun at its end. A secret that is cut within a character
+/// could not be masked.
+fn whole_characters(text: &[u8]) -> usize {
+    let is_unfinished = |start: &usize| {
+        let error = str::from_utf8(&text[*start..]).err();
+        error.is_some_and(|error| error.valid_up_to() == 0 && error.error_len().is_none())
+    };
+    (text.len().saturating_sub(3)..text.len()).find(is_unfinished).unwrap_or(text.len())
 }
 
 /// How lines begin that runtimes print after their reason: places, advice, and that they abort.
@@ -69,6 +85,19 @@ fn may_tell_why(line: &str, last: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_line_is_cut_within_a_character() {
+        let text = format!("{}ä.\n", "x".repeat(LINE_BYTES_MAX - 1));
+        for cut in [LINE_BYTES_MAX, text.len()] {
+            let (mut lines, mut logged) = (Lines::default(), String::new());
+            let (first, second) = text.as_bytes().split_at(cut);
+            for piece in [first, second] {
+                lines.print(piece, &mut |line| logged.push_str(line));
+            }
+            assert_eq!(logged, text.trim_end());
+        }
+    }
 
     #[test]
     fn no_part_of_a_line_that_was_cut_is_quoted() {

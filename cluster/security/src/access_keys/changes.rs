@@ -49,7 +49,7 @@ pub(super) async fn create(
         let mut key = match known {
             Some(known) if known.expires_s.is_some() && !known.has_expired() => {
                 return invalid(format!(
-                    "{access_key:?} was rotated, and ends with its overlap; change its successor, or remove it first"
+                    "{access_key:?} was rotated, and ends with its overlap; change its successor, rotate it again if it has none, or remove it first"
                 ));
             }
             Some(known) if known.has_expired() => {
@@ -78,8 +78,8 @@ pub(super) async fn create(
             None => {}
         }
         // With a new secret, no other site's record of the key counts any more.
-        if keeps_secret && !key.has_limits_of(&former) {
-            writes = revocations::of_record(control, &record);
+        if keeps_secret {
+            writes = revocations::of_narrowing(control, &record, &former, &key);
         }
         writes.push(record.put(&key));
         if commit(&control.system, vec![unchanged], writes).await.map_err(unavailable)? {
@@ -143,17 +143,23 @@ pub(super) async fn rotate(
         check_room(control, user).await?;
     }
     let drawn = draw(NewS3Key::default())?;
+    // A failover can keep the end of a key, and lose its successor.
+    let has_successor = control.keys.has_successor(access_key).await?;
     let change = |known: Option<StoredKey>| {
         let mut key = known.ok_or_else(|| absent(access_key))?;
-        if key.expires_s.is_some() {
+        if key.expires_s.is_some() && has_successor || key.has_expired() {
             return invalid(format!(
                 "{access_key:?} was rotated already; remove it to end it now, or rotate its successor"
             ));
         }
         let mut successor = key.clone().with_secret(drawn.secret_key.clone());
         successor.acts_as.get_or_insert_with(|| access_key.to_owned());
-        key.expires_s = Some(now().as_secs() + overlap_s);
-        let mut writes = revocations::of_record(control, &KEYS.record(access_key));
+        successor.expires_s = None;
+        let former = key.clone();
+        let ends_s = now().as_secs() + overlap_s;
+        key.expires_s = Some(former.expires_s.map_or(ends_s, |former_s| former_s.min(ends_s)));
+        let mut writes =
+            revocations::of_narrowing(control, &KEYS.record(access_key), &former, &key);
         writes.push(KEYS.record(&drawn.access_key).put(&successor));
         Ok((key, writes))
     };

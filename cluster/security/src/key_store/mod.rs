@@ -80,6 +80,16 @@ impl S3Keys {
         }))
     }
 
+    /// Whether another key acts as this one does.
+    pub(crate) async fn has_successor(&self, access_key: &str) -> Result<bool, KeyError> {
+        let all = self.all().await?;
+        let own = all.iter().find(|(name, _)| name == access_key);
+        let first = own.and_then(|(_, key)| key.acts_as.as_deref()).unwrap_or(access_key);
+        Ok(all
+            .iter()
+            .any(|(name, key)| name != access_key && key.acts_as.as_deref() == Some(first)))
+    }
+
     /// Creates the cluster's first key, once in its life; `None` when that was done before or there
     /// are keys.
     ///

@@ -79,14 +79,6 @@ pub(crate) struct StoredKey {
 }
 
 impl StoredKey {
-    /// Whether it has the owner and the limits of another key.
-    pub(crate) fn has_limits_of(&self, other: &Self) -> bool {
-        self.loopback_only == other.loopback_only
-            && self.policy == other.policy
-            && self.account == other.account
-            && self.user == other.user
-    }
-
     /// The same key with a new secret.
     pub(crate) fn with_secret(self, secret_key: String) -> Self {
         let created_s = Some(now().as_secs());

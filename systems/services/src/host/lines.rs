@@ -15,6 +15,9 @@ const LINES_MAX: usize = 2_000;
 /// Longest line that is kept whole.
 const LINE_BYTES_MAX: usize = 4 << 10;
 
+/// How far back the start of a secret is looked for.
+const END_BYTES: usize = 32 << 10;
+
 /// Of the options whose secrets are masked. A restart brings two: those of the process before, and its own.
 const OPTIONS_MAX: usize = 4;
 
@@ -66,8 +69,8 @@ impl Kept {
     fn note_end(&mut self, text: &str) {
         self.last_end.push_str(text);
         // Only now and then, so that a short line moves few bytes.
-        if self.last_end.len() > 2 * LINE_BYTES_MAX {
-            let surplus = self.last_end.floor_char_boundary(self.last_end.len() - LINE_BYTES_MAX);
+        if self.last_end.len() > 2 * END_BYTES {
+            let surplus = self.last_end.floor_char_boundary(self.last_end.len() - END_BYTES);
             self.last_end.drain(..surplus);
         }
     }

@@ -214,7 +214,7 @@ fn a_former_primary_keeps_what_it_has_narrowed_and_a_removal_reaches_the_standby
     site.kill(1);
     site.start(2, "");
     site.until(&at(2, "onefold standby promote"));
-    site.must(&at(2, "onefold kv put later 1"));
+    site.must(&at(2, "onefold user grant ann read:bucket/new; onefold kv put later 1"));
     start(&mut site, 1);
     site.must(&at(1, "onefold standby follow --from $PEER2 --interval 200ms --overwrite"));
     site.until(&at(1, "onefold kv get later | grep 1"));
@@ -222,7 +222,7 @@ fn a_former_primary_keeps_what_it_has_narrowed_and_a_removal_reaches_the_standby
     site.must(&at(
         1,
         "fails onefold user can ann read bucket/data; onefold s3 kms list | grep 'ledger.*disabled'
-         onefold s3 key list --output json | grep narrow",
+         onefold user can ann read bucket/new; onefold s3 key list --output json | grep narrow",
     ));
 }
 

@@ -124,7 +124,8 @@ impl Framing {
             let bytes = bytes.trim_ascii_start();
             let Some(end) = bytes.iter().position(|byte| *byte == b'\n') else { return Ok(None) };
             let line = bytes[..end].trim_ascii_end();
-            if line.ends_with(b" HTTP/1.1") || line.ends_with(b" HTTP/1.0") {
+            let version = line.rsplit(|byte| *byte == b' ').next().unwrap_or_default();
+            if version.starts_with(b"HTTP/1.") {
                 return Err(Malformed);
             }
         }

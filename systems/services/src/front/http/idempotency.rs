@@ -15,8 +15,8 @@ pub(super) const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempote
 
 /// A header with one of these in its name says who the client is. Others, such as dates and the ids of traces, may
 /// differ between two attempts.
-const CREDENTIAL_WORDS: &str = "account assertion auth cert cookie credential customer email identity jwt key login \
-    org password principal secret session signature subject tenant token user";
+const CREDENTIAL_WORDS: &str = "account assertion auth cert client-id consumer cookie credential customer email \
+    identity jwt key login oidc org password principal secret session signature ssl-client subject tenant token user";
 
 pub(super) struct IdempotencyKey {
     given: Bytes,
@@ -89,9 +89,14 @@ mod tests {
         for name in ["host", "traceparent", "user-agent"] {
             assert_eq!(key("/a", (name, "other"), "tea"), first, "{name}");
         }
-        for name in
-            ["authorization", "cookie", "x-api-key", "cf-access-jwt-assertion", "client-cert"]
-        {
+        for name in [
+            "authorization",
+            "cookie",
+            "x-api-key",
+            "cf-access-jwt-assertion",
+            "client-cert",
+            "x-ssl-client-dn",
+        ] {
             assert_ne!(key("/a", (name, "ann"), "tea"), key("/a", (name, "bob"), "tea"), "{name}");
         }
         assert_ne!(key("/b", ("host", "node-1"), "tea"), first);
