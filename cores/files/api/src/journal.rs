@@ -233,6 +233,7 @@ pub struct FileChange {
 /// What the journal keeps of a change for S3's events, from level 5 on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[doc(hidden)]
+#[non_exhaustive]
 pub struct ChangeDetails {
     /// The address of the client that asked for it over S3.
     pub address: Option<IpAddr>,

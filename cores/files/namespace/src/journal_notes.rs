@@ -116,7 +116,9 @@ impl BucketNotes {
 impl Change<'_> {
     fn journal_row(&self, key: &str, kind: ChangeKind, subject: Subject) -> Row {
         let Origin { requester, address, action } = self.notes.origin.clone();
-        let is_form_upload = action == Some(UserAction::FormUpload);
+        let mut details = ChangeDetails::default();
+        details.address = address;
+        details.is_form_upload = action == Some(UserAction::FormUpload);
         Row {
             time: self.time,
             kind,
@@ -124,7 +126,7 @@ impl Change<'_> {
             key: key.to_owned(),
             subject,
             requester,
-            details: ChangeDetails { address, is_form_upload, ..ChangeDetails::default() },
+            details,
         }
     }
 

@@ -4,6 +4,7 @@ use super::names;
 
 /// One thing that is stored with a file, in one or several of its headers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
 pub enum Field {
     /// The type, the user's metadata, and the headers that HTTP returns as they were given, such as `cache-control`.
     Content,
@@ -48,6 +49,7 @@ pub enum Field {
 /// All else leaves every field as it is, apart from the version: renames, `onefold fs cp`, snapshots, undeleting, moves
 /// between groups, backups and standbys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Operation {
     /// S3's CopyObject.
     Copy,
@@ -67,6 +69,7 @@ pub enum Operation {
 
 /// What an operation does with a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Fate {
     /// The result has it as the source did.
     Kept,
@@ -78,6 +81,7 @@ pub enum Fate {
 
 /// Who may name a field in a request to the peer port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Setter {
     /// Whoever may write the file.
     Writer,
