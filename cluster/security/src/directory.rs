@@ -44,7 +44,7 @@ struct Members {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Worth {
     Damaged,
-    /// These matter only until the other site has heard of them.
+    /// The narrowing of a record matters only until the other site has heard of it.
     Record,
     AccessKey,
     Other,

@@ -43,7 +43,7 @@ pub(crate) fn of_narrowing<T: Serialize>(
     add(control, vec![Revoked::record(record.key(), parts)])
 }
 
-/// The same for the removal of a group or a provider, which has no number to be known by.
+/// The writes that go with the removal of a group or a provider, which has no number to be known by.
 pub(crate) fn of_removal<T>(control: &AccessControl, record: &Record<T>) -> Vec<Operation> {
     add(control, vec![Revoked::record(record.key(), Vec::new())])
 }

@@ -115,7 +115,7 @@ pub(crate) async fn remove<T>(
     current(control).await.map(|_| existed)
 }
 
-/// As [`note_removal`], for a user who stops being an administrator. Nothing for any other user.
+/// The changes by which another site learns that an administrator has lost that role. There are none for other users.
 pub(crate) fn note_demotion(directory: &Directory, user: &UserRecord) -> Vec<Operation> {
     if user.user.role == Role::Admin { note_removal(directory, user) } else { Vec::new() }
 }

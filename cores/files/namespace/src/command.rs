@@ -343,7 +343,7 @@ pub enum Command {
         former: u64,
         with_settings: bool,
     },
-    /// As `Requested`, with all that events tell of a request. Of format level 5.
+    /// Carries out a command, and keeps its requester, address and action in the journal. It needs format level 5.
     Originated {
         origin: Origin,
         command: Box<Command>,

@@ -1,6 +1,6 @@
 //! What a command says beside its operation: who has asked for it, and on which conditions it counts.
 //!
-//! The log has each such field as a variant of [`Command`] that wraps another one. Only this file looks into those.
+//! The log has each such field as a variant of [`Command`] that wraps another one.
 
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;

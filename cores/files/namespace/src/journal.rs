@@ -72,7 +72,7 @@ pub(super) struct Row {
 type ChecksumBytes = [u8; 4];
 
 impl Row {
-    /// The same change of one file.
+    /// A copy of this row that is about one file.
     pub(super) fn for_file(&self, key: String, info: &FileInfo) -> Self {
         let mut row = Self { key, subject: Subject::of(self.kind, info), ..self.clone() };
         if !self.kind.removes_file() {

@@ -35,7 +35,8 @@ impl RemoteFiles {
         writer.finish(FinishOptions { etag, ..FinishOptions::default() }).await
     }
 
-    /// As `mv` does between file systems. The source can be undeleted, and stays if it has changed meanwhile.
+    /// Copies a file and then removes it, as `mv` does between file systems. The source stays if it has changed during
+    /// the copy, and can otherwise be undeleted.
     pub(super) async fn move_anew(
         &self,
         from: &FilePath,

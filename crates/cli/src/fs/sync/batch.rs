@@ -32,7 +32,7 @@ pub(super) struct Batch {
     pub(super) files: Vec<Candidate>,
     /// The folders that stand alone in the source, each with whether the target has it so.
     folders: Vec<(String, bool)>,
-    /// Of all folders that these names are or lie in, also those that the filters leave out.
+    /// The modes of all folders that these names are or lie in, even if the filters leave a folder out.
     modes: BTreeMap<String, Modes>,
 }
 

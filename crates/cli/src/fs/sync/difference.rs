@@ -63,8 +63,8 @@ pub(super) async fn compare(
     }
     let is_md5 = info.etag.len() == 32;
     if !is_md5 && !checksum {
-        // Of what was stored in parts only the times tell. What was changed in place differs from
-        // the file that it was stored from.
+        // A file that was stored in parts has no MD5, so only the times tell. A file that was changed in
+        // place differs from the one that it was stored from.
         let is_upload_time = !transfer::has_modified(info) && !has_appended(&info.etag);
         let is_older = is_upload && modified <= stored && is_upload_time;
         return Ok(Difference::content_if(!is_older));

@@ -1,6 +1,6 @@
 //! `onefold fs sync`: copies what is new or changed, and on request removes what is gone.
 //!
-//! Both sides are listed in the order of their names and taken in batches, so memory does not grow with the folder.
+//! Both sides are listed in the order of their names and taken in batches, so no whole listing is in memory.
 
 mod batch;
 mod difference;
@@ -81,7 +81,7 @@ struct Run<'a> {
     lost: Option<BTreeSet<String>>,
     /// How many files of the target take part.
     target_files: u64,
-    /// Only of a dry run.
+    /// The copies that a dry run would make.
     steps: Vec<Step>,
     totals: Totals,
     failures: Failures,
