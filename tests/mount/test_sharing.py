@@ -55,10 +55,13 @@ class Sharing(Rig):
         older = self.open(self.a / "older")
         os.write(older, b"one")
         os.fsync(older)
+        self.s3("PUT", "put", b"one")
+        put = self.open(self.a / "put")
+        os.lseek(put, 0, os.SEEK_END)
         self.s3("PUT", "?encryption=", ENCRYPTION)
         new = self.open(self.a / "new")
         os.write(new, b"one")
-        for name, file in {"older": older, "new": new}.items():
+        for name, file in {"older": older, "put": put, "new": new}.items():
             flags = ["-H", f"x-amz-copy-source: {self.bucket}/{name}"]
             self.s3("PUT", name, flags=[*flags, "-H", "x-amz-metadata-directive: REPLACE"])
             os.write(file, b"two")

@@ -141,6 +141,8 @@ pub enum Feature {
     RequestFingerprints,
     /// The journal keeps what events tell of a request and its object, and a new journal begins at a greater number.
     EventDetails,
+    /// A setting of a bucket can be replaced on the condition that nobody has changed it.
+    ReplacedSettings,
 }
 
 impl Feature {
@@ -206,7 +208,8 @@ impl Feature {
             | Self::TextNames
             | Self::KeyRotation
             | Self::RequestFingerprints
-            | Self::EventDetails => 5,
+            | Self::EventDetails
+            | Self::ReplacedSettings => 5,
         }
     }
 

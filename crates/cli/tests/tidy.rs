@@ -61,6 +61,40 @@ fn files_stay_short() {
     assert!(broken.is_empty(), "{}", broken.join("\n"));
 }
 
+/// All other code uses the typed values of `cores/files/api/src/attributes`.
+#[test]
+fn only_the_codecs_of_fields_reach_into_stored_headers() {
+    let codecs = [
+        "cores/files/api/src/attributes/",
+        "cores/files/api/src/import.rs",
+        "cores/files/api/src/lock.rs",
+        "cores/files/api/src/posix.rs",
+        "cores/files/namespace/src/posix/header.rs",
+        "gateways/s3/src/fields.rs",
+        "systems/files/src/encryption/",
+    ];
+    // These pass all headers on, whatever they are. S3's access rules have attributes of another type.
+    let others = [
+        "cluster/security/src/rpc/files.rs",
+        "crates/cli/src/fs/list.rs",
+        "gateways/s3/src/access/",
+        "testing/",
+        "/tests",
+    ];
+    let mut broken = Vec::new();
+    for (path, text) in sources() {
+        let name = path.strip_prefix(root()).expect("it is below the root").to_string_lossy();
+        let reaches_in =
+            ["attributes.headers.", "attributes.headers[", "attributes.headers;", ".stored_mut()"];
+        if reaches_in.iter().any(|form| text.contains(form))
+            && !codecs.iter().chain(&others).any(|own| name.contains(own))
+        {
+            broken.push(name.into_owned());
+        }
+    }
+    assert!(broken.is_empty(), "{broken:?}");
+}
+
 #[test]
 fn nothing_is_left_for_later() {
     let marks = [["TO", "DO"].concat(), ["FIX", "ME"].concat(), ["unimple", "mented!("].concat()];

@@ -4,17 +4,15 @@ use std::collections::BTreeMap;
 
 use hyper::HeaderMap;
 use onefold_files::Attributes;
-use onefold_files::attributes::{Field, names};
+use onefold_files::attributes::{ClassName, ContentHeader, EncodedTags, Value, names};
 use s3s::dto::StorageClass;
 use s3s::{S3Result, s3_error};
 
-use crate::checksums::{Algorithm, FULL_OBJECT, TYPE_HEADER};
-use crate::parts;
 use crate::tags::{self, Tags};
 
 /// S3's bound on user metadata: names and values together.
 const METADATA_BYTES_MAX: usize = 2 << 10;
-/// Kept unless it is `STANDARD`.
+/// The header in which a request names a storage class.
 pub(crate) const CLASS_HEADER: &str = names::STORAGE_CLASS;
 /// What S3 answers for an object stored without a type.
 pub(crate) const DEFAULT_CONTENT_TYPE: &str = "binary/octet-stream";
@@ -29,15 +27,14 @@ pub(crate) fn from_request(
     content_type: Option<String>,
     metadata: Option<s3s::dto::Metadata>,
 ) -> S3Result<Attributes> {
-    let mut kept = BTreeMap::new();
-    for name in names::CONTENT {
-        let Some(value) = header(headers, name)? else { continue };
-        let value = if name == "content-encoding" {
-            without_framing(value)
-        } else {
-            Some(value.to_owned())
-        };
-        kept.extend(value.map(|value| (name.to_owned(), value)));
+    let mut attributes = Attributes { content_type, ..Attributes::default() };
+    for kind in ContentHeader::ALL {
+        let Some(value) = header(headers, kind.name())? else { continue };
+        let is_encoding = kind == ContentHeader::Encoding;
+        let value = if is_encoding { without_framing(value) } else { Some(value.to_owned()) };
+        if let Some(value) = value {
+            kind.store(value, &mut attributes);
+        }
     }
     let metadata: BTreeMap<String, String> = metadata.unwrap_or_default().into_iter().collect();
     let bytes: usize = metadata.iter().map(|(name, value)| name.len() + value.len()).sum();
@@ -47,7 +44,7 @@ pub(crate) fn from_request(
             "user metadata has {bytes} bytes; at most {METADATA_BYTES_MAX} are allowed"
         ));
     }
-    Ok(Attributes { content_type, headers: kept, metadata })
+    Ok(Attributes { metadata, ..attributes })
 }
 
 /// The content encoding without the framing of the transfer, which is not the object's.
@@ -70,37 +67,20 @@ fn header<'a>(headers: &'a HeaderMap, name: &str) -> S3Result<Option<&'a str>> {
 ///
 /// # Errors
 /// `InvalidArgument`, `InvalidTag`.
-pub(crate) fn tags(headers: &HeaderMap) -> S3Result<Option<String>> {
+pub(crate) fn tags(headers: &HeaderMap) -> S3Result<Option<EncodedTags>> {
     let tags = header(headers, tags::HEADER)?.map(Tags::from_header).transpose()?;
-    Ok(tags.map(|tags| tags.to_header()).filter(|tags| !tags.is_empty()))
+    Ok(tags.map(|tags| tags.to_header()).filter(|tags| !tags.is_empty()).map(EncodedTags))
 }
 
 /// The storage class that a request gives its object, as it is kept.
-pub(crate) fn class_header(headers: &HeaderMap) -> Option<(String, String)> {
+pub(crate) fn requested_class(headers: &HeaderMap) -> Option<ClassName> {
     let class = headers.get(CLASS_HEADER)?.to_str().ok()?;
-    (class != StorageClass::STANDARD).then(|| (CLASS_HEADER.to_owned(), class.to_owned()))
+    (class != StorageClass::STANDARD).then(|| ClassName(class.to_owned()))
 }
 
 /// The storage class of an object.
 pub(crate) fn storage_class(attributes: &Attributes) -> String {
-    attributes.headers.get(CLASS_HEADER).map_or(StorageClass::STANDARD, String::as_str).to_owned()
-}
-
-/// The checksum kept with an object.
-pub(crate) fn checksum(attributes: &Attributes) -> Option<(Algorithm, String)> {
-    let mut headers = attributes.headers.iter();
-    headers.find_map(|(name, value)| Some((Algorithm::of_header(name)?, value.clone())))
-}
-
-/// Gives an object a checksum of all its bytes, or none, in place of its former one and those of its parts.
-pub(crate) fn replace_checksum(attributes: &mut Attributes, new: Option<(Algorithm, String)>) {
-    attributes.remove(Field::Checksum);
-    let headers = &mut attributes.headers;
-    headers.remove(parts::CHECKSUMS_HEADER);
-    if let Some((algorithm, value)) = new {
-        headers.insert(algorithm.header().to_owned(), value);
-        headers.insert(TYPE_HEADER.to_owned(), FULL_OBJECT.to_owned());
-    }
+    ClassName::of(attributes).map_or_else(|| StorageClass::STANDARD.to_owned(), |class| class.0)
 }
 
 #[cfg(test)]

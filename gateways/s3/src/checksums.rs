@@ -7,6 +7,7 @@ use bytes::Bytes;
 use crc_fast::CrcAlgorithm;
 use hyper::HeaderMap;
 use s3s::crypto::{Checksum as _, Md5, Sha1, Sha256};
+use s3s::dto::ChecksumType;
 use s3s::{S3Error, S3Result, s3_error};
 use sha2::{Digest as _, Sha512};
 use xxhash_rust::xxh3::Xxh3;
@@ -22,14 +23,38 @@ pub(crate) const TYPE_HEADER: &str = "x-amz-checksum-type";
 pub(crate) const ALGORITHM_HEADER: &str = "x-amz-checksum-algorithm";
 /// Header with which SDKs say that a checksum comes along.
 pub(crate) const SDK_ALGORITHM_HEADER: &str = "x-amz-sdk-checksum-algorithm";
-/// The checksum covers the object's bytes.
-pub(crate) const FULL_OBJECT: &str = "FULL_OBJECT";
-/// The checksum covers the checksums of the parts.
-pub(crate) const COMPOSITE: &str = "COMPOSITE";
 
 /// Hashing more bytes than this at once leaves the asynchronous thread, but for what runs at memory
 /// speed.
 const INLINE_HASH_BYTES_MAX: usize = 64 << 10;
+
+/// What the checksum of an object covers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ChecksumKind {
+    /// Its bytes.
+    FullObject,
+    /// The checksums of its parts.
+    Composite,
+}
+
+impl ChecksumKind {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::FullObject => "FULL_OBJECT",
+            Self::Composite => "COMPOSITE",
+        }
+    }
+
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
+        [Self::FullObject, Self::Composite].into_iter().find(|kind| kind.name() == name)
+    }
+}
+
+impl From<ChecksumKind> for ChecksumType {
+    fn from(kind: ChecksumKind) -> Self {
+        Self::from_static(kind.name())
+    }
+}
 
 /// A checksum that S3 knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -134,19 +159,18 @@ impl Algorithm {
     }
 
     /// The kind of checksum that a multipart object gets when the client does not choose.
-    pub(crate) const fn default_type(self) -> &'static str {
+    pub(crate) const fn default_type(self) -> ChecksumKind {
         match self {
-            Self::Crc64Nvme => FULL_OBJECT,
-            _ => COMPOSITE,
+            Self::Crc64Nvme => ChecksumKind::FullObject,
+            _ => ChecksumKind::Composite,
         }
     }
 
     /// Whether a multipart object can have this kind of checksum.
-    pub(crate) fn allows_type(self, kind: &str) -> bool {
+    pub(crate) fn allows_type(self, kind: ChecksumKind) -> bool {
         match kind {
-            FULL_OBJECT => self.crc().is_some(),
-            COMPOSITE => self != Self::Crc64Nvme,
-            _ => false,
+            ChecksumKind::FullObject => self.crc().is_some(),
+            ChecksumKind::Composite => self != Self::Crc64Nvme,
         }
     }
 
@@ -379,11 +403,15 @@ pub(crate) fn content_md5(value: &str) -> S3Result<[u8; 16]> {
 /// The checksum of the object that consists of the parts with these checksums (base 64) and sizes:
 /// the checksum of all bytes, or the checksum of the checksums with the number of parts behind it.
 /// `None` when a part's checksum is malformed.
-pub(crate) fn combine(algorithm: Algorithm, kind: &str, parts: &[(&str, u64)]) -> Option<String> {
+pub(crate) fn combine(
+    algorithm: Algorithm,
+    kind: ChecksumKind,
+    parts: &[(&str, u64)],
+) -> Option<String> {
     let decoded: Option<Vec<(Vec<u8>, u64)>> =
         parts.iter().map(|(value, size)| Some((algorithm.decode(value).ok()?, *size))).collect();
     let decoded = decoded?;
-    if kind == COMPOSITE {
+    if kind == ChecksumKind::Composite {
         let mut hasher = Hasher::new(algorithm);
         decoded.iter().for_each(|(value, _)| hasher.update(value));
         return Some(format!("{}-{}", encode(&hasher.finish()), parts.len()));
@@ -434,9 +462,12 @@ mod tests {
                 .collect();
             let parts: Vec<(&str, u64)> =
                 parts.iter().map(|(value, size)| (value.as_str(), *size)).collect();
-            assert_eq!(combine(algorithm, FULL_OBJECT, &parts), Some(of(algorithm, &bytes)));
+            assert_eq!(
+                combine(algorithm, ChecksumKind::FullObject, &parts),
+                Some(of(algorithm, &bytes))
+            );
         }
-        assert_eq!(combine(Algorithm::Sha1, FULL_OBJECT, &[("", 0)]), None);
+        assert_eq!(combine(Algorithm::Sha1, ChecksumKind::FullObject, &[("", 0)]), None);
     }
 
     #[test]

@@ -3,22 +3,23 @@
 
 use bytes::Bytes;
 use hyper::HeaderMap;
-use onefold_files::lock::{HOLD_HEADER, MODE_HEADER, UNTIL_HEADER};
+use onefold_files::attributes::{ClassName, EncodedTags, Operation, Value};
+use onefold_files::lock::{
+    HOLD_HEADER, LegalHold, MODE_HEADER, Retention, RetentionMode, UNTIL_HEADER,
+};
 use onefold_files::{Attributes, FileInfo, Setting, VersionedFiles};
 use s3s::dto::*;
 use s3s::xml::{Deserialize, Deserializer};
 use s3s::{S3Error, S3Result, s3_error};
 
-use crate::checksums::{Algorithm, FULL_OBJECT, TYPE_HEADER};
+use crate::checksums::{Algorithm, ChecksumKind};
 use crate::convert::epoch_seconds;
 use crate::gateway::{bucket_lock, bucket_tags, check_policy, public_access};
-pub use crate::marker_ids::{MARKER_IDS_HEADER, marker_ids_header};
 use crate::parts::PartSizes;
 use crate::tags::{OBJECT_TAGS_MAX, Tags};
-pub use crate::version_ids::KEEPS_ID_HEADER;
-use crate::{AccessKeys, attributes, cors, lifecycle};
+use crate::{AccessKeys, attributes, cors, fields, lifecycle};
 
-/// The header among an object's attributes that has its tags.
+/// The header in which a request names an object's tags.
 pub const TAGS_HEADER: &str = crate::tags::HEADER;
 /// What the gateway answers for an object that has no type.
 pub const DEFAULT_CONTENT_TYPE: &str = attributes::DEFAULT_CONTENT_TYPE;
@@ -53,25 +54,32 @@ fn read_attributes(headers: &HeaderMap, tagging: Option<&[u8]>) -> S3Result<Attr
             kept.metadata.insert(name.to_owned(), value());
         } else if name == "content-type" {
             kept.content_type = Some(value());
-        } else if name == UNTIL_HEADER {
-            let until = Timestamp::parse(TimestampFormat::DateTime, &value()).map_err(|_| {
-                s3_error!(InvalidArgument, "the end of its retention is not a date")
-            })?;
-            kept.headers.insert(name.to_owned(), epoch_seconds(&until)?.to_string());
-        } else if Algorithm::of_header(name).is_some() {
-            let kind = if value().contains('-') { ChecksumType::COMPOSITE } else { FULL_OBJECT };
-            kept.headers.extend([(name.into(), value()), (TYPE_HEADER.into(), kind.into())]);
-        } else if [MODE_HEADER, HOLD_HEADER].contains(&name) {
-            kept.headers.insert(name.to_owned(), value().to_uppercase());
+        } else if let Some(algorithm) = Algorithm::of_header(name) {
+            let is_composite = value().contains('-');
+            let kind =
+                if is_composite { ChecksumKind::Composite } else { ChecksumKind::FullObject };
+            fields::store_checksum(&(algorithm, value()), &mut kept);
+            kind.store(&mut kept);
         }
     }
+    let word = |name| headers.get(name).map(|value| text(value.as_bytes()).to_uppercase());
+    if let Some((mode, until)) = word(MODE_HEADER).zip(word(UNTIL_HEADER)) {
+        let until = Timestamp::parse(TimestampFormat::DateTime, &until)
+            .map_err(|_| s3_error!(InvalidArgument, "the end of its retention is not a date"))?;
+        Retention::new(RetentionMode::named(&mode), epoch_seconds(&until)?).store(&mut kept);
+    }
+    LegalHold::replace(word(HOLD_HEADER).and_then(|hold| LegalHold::decode([&hold])), &mut kept);
     // Clients would take other classes to mean that the object must be restored first.
-    let class = attributes::class_header(headers);
-    kept.headers.extend(class.filter(|(_, class)| class == StorageClass::REDUCED_REDUNDANCY));
+    let class = attributes::requested_class(headers);
+    ClassName::replace(
+        class.filter(|class| class.0 == StorageClass::REDUCED_REDUNDANCY),
+        &mut kept,
+    );
     if let Some(tagging) = tagging {
         let tags = Tags::from_set(sorted_tags(tagging)?, OBJECT_TAGS_MAX)?.to_header();
-        kept.headers.extend((!tags.is_empty()).then(|| (TAGS_HEADER.to_owned(), tags)));
+        EncodedTags::replace((!tags.is_empty()).then_some(EncodedTags(tags)), &mut kept);
     }
+    kept.keep_for(Operation::Import);
     Ok(kept)
 }
 
@@ -88,14 +96,15 @@ fn sorted_tags(document: &[u8]) -> S3Result<Vec<Tag>> {
     Ok(tags)
 }
 
-/// The header by which the parts of an object can be read by number; none if they are too irregular.
-pub fn part_sizes_header(sizes: &[u64]) -> Option<(String, String)> {
-    PartSizes::new(sizes.iter().copied()).to_header()
+/// Lets the parts of an object be read by number, unless they are too irregular.
+pub fn store_part_sizes(sizes: &[u64], attributes: &mut Attributes) {
+    let sizes = Some(PartSizes::new(sizes.iter().copied()));
+    PartSizes::replace(sizes.filter(PartSizes::is_storable), attributes);
 }
 
-/// The sizes that such a header has, if they still fit the object.
+/// The sizes of an object's parts, if they still fit the object.
 pub fn part_sizes(object: &FileInfo) -> Option<Vec<u64>> {
-    Some(PartSizes::of(object)?.sizes().to_vec())
+    Some(PartSizes::of_object(object)?.sizes().to_vec())
 }
 
 /// A setting of a bucket from its document, and what of it is left out.

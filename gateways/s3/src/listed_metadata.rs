@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use bytes::Bytes;
 use hyper::Uri;
 use memchr::memmem;
+use onefold_files::attributes::ContentHeader;
 use onefold_files::{FileInfo, content_types};
 
 use crate::access::{Rights, query};
@@ -66,9 +67,9 @@ fn write_metadata(elements: &mut String, key: &str, info: &FileInfo) {
     elements.push_str("<UserMetadata>");
     let content_type = content_types::of_file(key, attributes).unwrap_or(DEFAULT_CONTENT_TYPE);
     write_element(elements, "content-type", content_type);
-    for name in onefold_files::attributes::names::CONTENT {
-        if let Some(value) = attributes.headers.get(name) {
-            write_element(elements, name, value);
+    for header in ContentHeader::ALL {
+        if let Some(value) = header.of(attributes) {
+            write_element(elements, header.name(), value);
         }
     }
     // HTTP allows more signs in a name than XML does.

@@ -3,13 +3,11 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use onefold_files::attributes::{Value, names};
 use onefold_files::limits::PART_NUMBER_MAX;
 use onefold_files::{Attributes, FileInfo};
 
 use crate::checksums::{Algorithm, encode};
-
-const SIZES_HEADER: &str = "x-onefold-part-sizes";
-pub(crate) const CHECKSUMS_HEADER: &str = "x-onefold-part-checksums";
 
 /// Longest list of sizes that is kept.
 const SIZES_BYTES_MAX: usize = 4 << 10;
@@ -27,27 +25,23 @@ impl PartSizes {
     }
 
     /// As they were kept with an object, if they were, and nothing was appended to it since.
-    pub(crate) fn of(info: &FileInfo) -> Option<Self> {
-        let mut sizes = Vec::new();
-        for run in info.attributes.headers.get(SIZES_HEADER)?.split(',') {
-            let (size, count) = run.split_once('x').unwrap_or((run, "1"));
-            let (size, count): (u64, u16) = (size.parse().ok()?, count.parse().ok()?);
-            sizes.extend(std::iter::repeat_n(size, count.into()));
-        }
-        let is_all = sizes.iter().sum::<u64>() == info.size;
-        (is_all && sizes.len() <= PART_NUMBER_MAX.into()).then_some(Self(sizes))
+    pub(crate) fn of_object(info: &FileInfo) -> Option<Self> {
+        let sizes = Self::of(&info.attributes)?;
+        (sizes.0.iter().sum::<u64>() == info.size).then_some(sizes)
     }
 
-    /// As they are kept: runs of `SIZE` or `SIZExCOUNT`. `None` when that is long, as no client
-    /// makes it that does not mean to.
-    pub(crate) fn to_header(&self) -> Option<(String, String)> {
+    /// Whether they are regular enough to be kept, as those of any client are that does not mean otherwise.
+    pub(crate) fn is_storable(&self) -> bool {
+        self.runs().len() <= SIZES_BYTES_MAX
+    }
+
+    fn runs(&self) -> String {
         let runs = self.0.chunk_by(|left, right| left == right);
         let runs = runs.map(|run| match run.len() {
             1 => run[0].to_string(),
             count => format!("{}x{count}", run[0]),
         });
-        let text = runs.collect::<Vec<_>>().join(",");
-        (text.len() <= SIZES_BYTES_MAX).then(|| (SIZES_HEADER.to_owned(), text))
+        runs.collect::<Vec<_>>().join(",")
     }
 
     pub(crate) fn count(&self) -> usize {
@@ -67,6 +61,27 @@ impl PartSizes {
     }
 }
 
+impl Value<1> for PartSizes {
+    const HEADERS: [&'static str; 1] = [names::PART_SIZES];
+
+    fn decode([runs]: [&str; 1]) -> Option<Self> {
+        let mut sizes = Vec::new();
+        for run in runs.split(',') {
+            let (size, count) = run.split_once('x').unwrap_or((run, "1"));
+            let count: u16 = count.parse().ok()?;
+            sizes.extend(std::iter::repeat_n(size.parse::<u64>().ok()?, count.into()));
+            if sizes.len() > PART_NUMBER_MAX.into() {
+                return None;
+            }
+        }
+        Some(Self(sizes))
+    }
+
+    fn encode(self) -> [String; 1] {
+        [self.runs()]
+    }
+}
+
 /// The checksums of the parts of which an object was made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PartChecksums {
@@ -76,15 +91,6 @@ pub(crate) struct PartChecksums {
 }
 
 impl PartChecksums {
-    /// As they were kept with an object, if they were.
-    pub(crate) fn of(attributes: &Attributes) -> Option<Self> {
-        let (name, values) = attributes.headers.get(CHECKSUMS_HEADER)?.split_once(' ')?;
-        let algorithm = Algorithm::from_name(name)?;
-        let bytes = STANDARD.decode(values).ok()?;
-        let values = bytes.chunks_exact(algorithm.bytes()).map(encode).collect();
-        Some(Self { algorithm, values })
-    }
-
     /// The checksum of the part at this position, from 1, if it was kept.
     pub(crate) fn of_part(attributes: &Attributes, number: u16) -> Option<(Algorithm, String)> {
         let Self { algorithm, mut values } = Self::of(attributes)?;
@@ -92,12 +98,32 @@ impl PartChecksums {
         Some((algorithm, values.swap_remove(at)))
     }
 
-    /// As they are kept: the algorithm's name and all values as one. `None` when that is long.
-    pub(crate) fn to_header(&self) -> Option<(String, String)> {
+    /// Whether they are few enough to be kept.
+    pub(crate) fn is_storable(&self) -> bool {
+        self.text().is_some_and(|text| text.len() <= CHECKSUMS_BYTES_MAX)
+    }
+
+    /// The algorithm's name and all values as one, unless a value is malformed.
+    fn text(&self) -> Option<String> {
         let values = self.values.iter().map(|value| STANDARD.decode(value).ok());
         let bytes = values.collect::<Option<Vec<_>>>()?.concat();
-        let text = format!("{} {}", self.algorithm.name(), encode(&bytes));
-        (text.len() <= CHECKSUMS_BYTES_MAX).then(|| (CHECKSUMS_HEADER.to_owned(), text))
+        Some(format!("{} {}", self.algorithm.name(), encode(&bytes)))
+    }
+}
+
+impl Value<1> for PartChecksums {
+    const HEADERS: [&'static str; 1] = [names::PART_CHECKSUMS];
+
+    fn decode([text]: [&str; 1]) -> Option<Self> {
+        let (name, values) = text.split_once(' ')?;
+        let algorithm = Algorithm::from_name(name)?;
+        let bytes = STANDARD.decode(values).ok()?;
+        let values = bytes.chunks_exact(algorithm.bytes()).map(encode).collect();
+        Some(Self { algorithm, values })
+    }
+
+    fn encode(self) -> [String; 1] {
+        [self.text().unwrap_or_default()]
     }
 }
 
@@ -107,27 +133,28 @@ mod tests {
 
     use super::*;
 
-    fn kept(header: (String, String)) -> Attributes {
-        Attributes { headers: [header].into(), ..Attributes::default() }
+    fn kept(value: impl Value<1>) -> Attributes {
+        let mut attributes = Attributes::default();
+        value.store(&mut attributes);
+        attributes
     }
 
     #[test]
     fn part_sizes_are_kept_in_runs() {
         let sizes = PartSizes::new([8, 8, 8, 5]);
-        let header = sizes.to_header().unwrap();
-        assert_eq!(header.1, "8x3,5");
+        assert_eq!(sizes.runs(), "8x3,5");
         let info = |size: u64| FileInfo {
             size,
             etag: String::new(),
             modified: Timestamp(0),
-            attributes: kept(header.clone()),
+            attributes: kept(sizes.clone()),
         };
-        assert_eq!(PartSizes::of(&info(30)), None, "something was appended");
-        let kept = PartSizes::of(&info(29)).unwrap();
+        assert_eq!(PartSizes::of_object(&info(30)), None, "something was appended");
+        let kept = PartSizes::of_object(&info(29)).unwrap();
         assert_eq!(kept, sizes);
         assert_eq!((kept.range(1), kept.range(4)), (Some(0..8), Some(24..29)));
         assert_eq!((kept.range(0), kept.range(5)), (None, None));
-        assert_eq!(PartSizes::new(0..10_000).to_header(), None);
+        assert!(!PartSizes::new(0..10_000).is_storable());
     }
 
     #[test]
@@ -137,7 +164,7 @@ mod tests {
             values: (0..count).map(|at| encode(&(at as u32).to_be_bytes())).collect(),
         };
         let few = checksums(1000);
-        assert_eq!(PartChecksums::of(&kept(few.to_header().unwrap())), Some(few));
-        assert_eq!(checksums(2000).to_header(), None);
+        assert!(few.is_storable() && !checksums(2000).is_storable());
+        assert_eq!(PartChecksums::of(&kept(few.clone())), Some(few));
     }
 }

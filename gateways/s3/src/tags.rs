@@ -49,7 +49,7 @@ impl Tags {
         let is_copied = headers.contains_key("x-amz-copy-source")
             && headers.get("x-amz-tagging-directive").is_none_or(|it| it != "REPLACE");
         let text = if is_copied { None } else { crate::attributes::tags(headers)? };
-        Self::from_header(&text.unwrap_or_default())
+        Self::from_header(&text.map(|tags| tags.0).unwrap_or_default())
     }
 
     /// Those that an object has.

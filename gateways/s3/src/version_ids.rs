@@ -3,18 +3,14 @@
 //! An imported version has both, and either names it. The source's is found by a look through the versions of its
 //! key, so that no index has to follow moves, images and standbys.
 
-use onefold_files::import::origin;
+use onefold_files::attributes::Value;
+use onefold_files::import::{KeepsId, MarkerIds, origin};
 use onefold_files::limits::PAGE_ENTRIES_MAX;
-use onefold_files::{
-    FileInfo, FilesError, VERSION_HEADER, Version, VersionEntry, VersionedFiles, VersionsRequest,
-};
+use onefold_files::{FileInfo, FilesError, Version, VersionEntry, VersionedFiles, VersionsRequest};
+use onefold_types::Timestamp;
 use s3s::{S3Result, s3_error};
 
 use crate::errors::from_files;
-use crate::marker_ids::marker_time;
-
-/// The header that makes answers show the source's id of an imported version.
-pub const KEEPS_ID_HEADER: &str = onefold_files::attributes::names::KEEPS_ID;
 
 /// Most keys have few versions. Later pages are larger.
 const FIRST_PAGE_ENTRIES: usize = 16;
@@ -30,9 +26,15 @@ fn source_id<'a>(key: &str, info: &'a FileInfo) -> Option<&'a str> {
 
 /// The version id of an answer about a file; none in a bucket that never had versions.
 pub(crate) fn version_id(key: &str, info: &FileInfo) -> Option<String> {
-    let headers = &info.attributes.headers;
-    let kept = headers.get(KEEPS_ID_HEADER).and_then(|_| source_id(key, info));
-    kept.map(str::to_owned).or_else(|| headers.get(VERSION_HEADER).cloned())
+    let kept = KeepsId::of(&info.attributes).and_then(|_| source_id(key, info));
+    kept.map(str::to_owned).or_else(|| Some(Version::of(&info.attributes)?.to_string()))
+}
+
+/// When the imported delete marker with this id was made, if it hides this version.
+fn marker_time(key: &str, hidden: &FileInfo, id: &str) -> Option<Timestamp> {
+    // A copy may have the header of its original.
+    origin(key, hidden)?;
+    MarkerIds::of(&hidden.attributes)?.time_of(id)
 }
 
 /// The version or delete marker of a key that has this id.

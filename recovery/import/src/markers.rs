@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use onefold_s3::import::marker_ids_header;
+use onefold_files::import::MarkerIds;
 use onefold_s3_client::Listed;
 
 use crate::reconcile::{source_identity, version_id};
@@ -13,14 +13,14 @@ const ID_BYTES_MAX: usize = 80;
 
 /// The ids of a key's delete markers, as the versions below them list them.
 #[derive(Default)]
-pub(crate) struct MarkerIds {
+pub(crate) struct KeptMarkers {
     /// By the version's place in the key's history.
-    headers: BTreeMap<usize, String>,
+    above: BTreeMap<usize, MarkerIds>,
     /// Whether the id of some marker is not kept.
     pub(crate) is_incomplete: bool,
 }
 
-impl MarkerIds {
+impl KeptMarkers {
     /// `history` begins with the oldest version.
     pub(crate) fn of(history: &[Listed]) -> Self {
         let mut markers_at: BTreeMap<_, usize> = BTreeMap::new();
@@ -28,11 +28,12 @@ impl MarkerIds {
             *markers_at.entry(marker.modified_ms).or_default() += 1;
         }
         let mut ids = Self::default();
-        let mut above = Vec::new();
+        let mut above = MarkerIds::default();
         for (place, listed) in history.iter().enumerate().rev() {
             if listed.etag.is_some() {
-                ids.headers.extend(marker_ids_header(&above).map(|header| (place, header)));
-                above.clear();
+                if above.count() > 0 {
+                    ids.above.insert(place, std::mem::take(&mut above));
+                }
                 continue;
             }
             let identity = source_identity(listed);
@@ -41,20 +42,20 @@ impl MarkerIds {
             }
             let id = version_id(listed);
             let fits =
-                above.len() < MARKER_IDS_MAX && id.len() <= ID_BYTES_MAX && !id.contains(' ');
+                above.count() < MARKER_IDS_MAX && id.len() <= ID_BYTES_MAX && !id.contains(' ');
             // Only its time tells a marker from the others.
             if fits && markers_at[&listed.modified_ms] == 1 {
-                above.push((identity.modified, id));
+                above.push(identity.modified, id);
             } else {
                 ids.is_incomplete = true;
             }
         }
-        ids.is_incomplete |= !above.is_empty();
+        ids.is_incomplete |= above.count() > 0;
         ids
     }
 
-    /// The header of the version at this place in the history.
-    pub(crate) fn header(&self, place: usize) -> Option<&String> {
-        self.headers.get(&place)
+    /// The markers that hide the version at this place in the history.
+    pub(crate) fn above(&self, place: usize) -> Option<&MarkerIds> {
+        self.above.get(&place)
     }
 }

@@ -15,7 +15,7 @@ use onefold_files::limits::FILE_BYTES_MAX;
 use onefold_files::{Attributes, Content, Extent, Version, etag};
 use onefold_image::ImageError;
 use onefold_image::methods::Keep;
-use onefold_s3::import::part_sizes_header;
+use onefold_s3::import::store_part_sizes;
 use onefold_s3_client::{Backoff, Error as SourceError, Listed, Method, Response, next_bytes};
 use onefold_transport::Class;
 use onefold_types::ChunkId;
@@ -91,7 +91,7 @@ impl<'a> Download<'a> {
                 }
                 Ok(Some(bytes)) => {
                     self.range.start += bytes.len() as u64;
-                    self.job.throttle(bytes.len() as u64).await;
+                    self.job.run.throttle(bytes.len() as u64).await;
                     return Ok(bytes);
                 }
                 Ok(None) => SourceError::Connection("S3's answer ends too early".into()),
@@ -268,7 +268,7 @@ impl Job {
         let first = self.read(listed, encrypts).boxed().await?;
         let encryption = header(&first.headers, ENCRYPTION_HEADER);
         if encryption.is_some_and(|it| it.starts_with("aws:kms")) {
-            self.report.lock().warn("objects under SSE-KMS are encrypted with SSE-S3 here, unless the bucket here has a default key".into());
+            self.run.report().warn("objects under SSE-KMS are encrypted with SSE-S3 here, unless the bucket here has a default key");
         }
         if self.matches_etag(listed, &first) {
             return Ok((first.attributes, first.content));
@@ -293,9 +293,8 @@ impl Job {
             }
             agreed = third;
         }
-        self.report.lock().warn(
-            "some ETags are no MD5 of their objects; those objects were read twice and compared"
-                .into(),
+        self.run.report().warn(
+            "some ETags are no MD5 of their objects; those objects were read twice and compared",
         );
         Ok((agreed.attributes, agreed.content))
     }
@@ -346,7 +345,9 @@ impl Job {
                 .clone(),
         };
         let mut attributes = self.attributes(listed, &headers, false).await?;
-        attributes.headers.extend(sizes.as_deref().and_then(part_sizes_header));
+        if let Some(sizes) = &sizes {
+            store_part_sizes(sizes, &mut attributes);
+        }
         let cipher = (encrypts || headers.contains_key(ENCRYPTION_HEADER))
             .then(|| FileKey::create(&mut attributes, None).cipher());
         let transfer = Transfer { job: self, listed, cipher, chunks: Mutex::default() };

@@ -128,7 +128,7 @@ pub use remote::{MountClient, MountError, StoredBytes};
 pub use {
     local::JournalMetrics,
     onefold_files_namespace::{Changed, Origin, PACKED_BYTES, Scope, UserAction},
-    origin::on_behalf_of,
+    origin::{as_action, on_behalf_of},
     service_files::ServiceFolders,
 };
 #[cfg(feature = "node")]

@@ -1,7 +1,7 @@
 //! Versions that come from another S3 store, with the times and ETags that they have there.
 
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use onefold_types::Timestamp;
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::content::Content;
 use super::{Attributes, FileInfo, Version};
-use crate::attributes::names;
+use crate::attributes::{Value, names};
 use crate::etag::hexadecimal;
 
 /// Changes of one bucket. Each is made or refused by itself, in this order.
@@ -93,4 +93,63 @@ pub fn origin_header(key: &str, identity: &Identity, origin: &str) -> (String, S
 pub fn origin<'a>(key: &str, info: &'a FileInfo) -> Option<&'a str> {
     let (found, origin) = info.attributes.headers.get(names::IMPORT_ORIGIN)?.split_once(' ')?;
     (found == seal(key, info.modified, &info.etag)).then_some(origin)
+}
+
+/// Says that answers show the id which an imported version had in its source.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct KeepsId;
+
+impl Value<1> for KeepsId {
+    const HEADERS: [&'static str; 1] = [names::KEEPS_ID];
+
+    fn decode(_: [&str; 1]) -> Option<Self> {
+        Some(Self)
+    }
+
+    fn encode(self) -> [String; 1] {
+        [true.to_string()]
+    }
+}
+
+/// The ids that the delete markers above an imported version had in their source.
+///
+/// A delete marker has no headers, so the version that it hides lists its id, beside the time that tells it from the
+/// key's other markers.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MarkerIds(Vec<(Timestamp, String)>);
+
+impl MarkerIds {
+    /// Adds a marker, whose id must not contain a space.
+    pub fn push(&mut self, time: Timestamp, id: &str) {
+        self.0.push((time, id.into()));
+    }
+
+    /// How many markers it lists.
+    pub fn count(&self) -> usize {
+        self.0.len()
+    }
+
+    /// When the marker with this id was made.
+    pub fn time_of(&self, id: &str) -> Option<Timestamp> {
+        self.0.iter().find(|(_, listed)| listed == id).map(|(time, _)| *time)
+    }
+}
+
+impl Value<1> for MarkerIds {
+    const HEADERS: [&'static str; 1] = [names::MARKER_IDS];
+
+    fn decode([text]: [&str; 1]) -> Option<Self> {
+        let entry = |entry: &str| {
+            let (time, id) = entry.split_once('=')?;
+            Some((Timestamp(time.parse().ok()?), id.into()))
+        };
+        Some(Self(text.split(' ').filter_map(entry).collect()))
+    }
+
+    fn encode(self) -> [String; 1] {
+        [Vec::from_iter(self.0.iter().map(|(time, id)| format!("{}={id}", time.0))).join(" ")]
+    }
 }

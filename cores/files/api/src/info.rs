@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::attributes::Attributes;
 use super::path::FilePath;
 use super::versions::Versioning;
+use crate::attributes::{HasHeaders, Headers};
 
 /// One file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -111,6 +112,16 @@ pub struct FinishOptions {
     pub headers: BTreeMap<String, String>,
 }
 
+impl HasHeaders for FinishOptions {
+    fn stored(&self) -> &Headers {
+        &self.headers
+    }
+
+    fn stored_mut(&mut self) -> &mut Headers {
+        &mut self.headers
+    }
+}
+
 /// How a file is copied.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopyOptions {
@@ -173,6 +184,16 @@ pub struct PartInfo {
     pub modified: Timestamp,
     /// Headers given at the part's end, such as its checksum.
     pub headers: BTreeMap<String, String>,
+}
+
+impl HasHeaders for PartInfo {
+    fn stored(&self) -> &Headers {
+        &self.headers
+    }
+
+    fn stored_mut(&mut self) -> &mut Headers {
+        &mut self.headers
+    }
 }
 
 /// One page of parts.

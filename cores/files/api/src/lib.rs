@@ -44,7 +44,7 @@ pub mod settings;
 pub mod storage;
 mod versions;
 
-pub use attributes::Attributes;
+pub use attributes::{Attributes, HeaderChanges};
 pub use compat::Setting;
 pub use disks::{DiskInfo, DiskState};
 pub use error::{ErrorKind, FilesError};
@@ -60,6 +60,6 @@ pub use path::{FilePath, validate_bucket_name, validate_key};
 pub use quotas::FolderQuota;
 pub use removed::RemovedBucket;
 pub use versions::{
-    HeaderChanges, RemoveCondition, RemoveTarget, Removed, VERSION_HEADER, Version, VersionEntry,
-    VersionPage, Versioning, VersionsRequest,
+    RemoveCondition, RemoveTarget, Removed, VERSION_HEADER, Version, VersionEntry, VersionPage,
+    Versioning, VersionsRequest,
 };

@@ -7,7 +7,7 @@ use alloc::string::{String, ToString};
 use onefold_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::attributes::names;
+use super::attributes::{Value, names};
 use super::{Attributes, FilesError};
 
 const DAY_S: u64 = 24 * 60 * 60;
@@ -25,6 +25,107 @@ pub const GOVERNANCE: &str = "GOVERNANCE";
 /// There is a legal hold.
 pub const ON: &str = "ON";
 
+/// Who may end a retention early.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RetentionMode {
+    /// Whoever has the right, and asks for it.
+    Governance,
+    /// Nobody.
+    Compliance,
+    /// Nobody either. Another store or an administrator's program has chosen this name.
+    Unknown(String),
+}
+
+impl RetentionMode {
+    /// The mode that S3 calls so.
+    pub fn named(name: &str) -> Self {
+        match name {
+            GOVERNANCE => Self::Governance,
+            COMPLIANCE => Self::Compliance,
+            other => Self::Unknown(other.to_owned()),
+        }
+    }
+
+    /// Its name in S3.
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Governance => GOVERNANCE,
+            Self::Compliance => COMPLIANCE,
+            Self::Unknown(name) => name,
+        }
+    }
+}
+
+/// Until when a version cannot be removed.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Retention {
+    /// Who may end it early.
+    pub mode: RetentionMode,
+    /// Its end, in seconds since 1970.
+    pub until_s: u64,
+}
+
+impl Retention {
+    /// From its fields.
+    pub fn new(mode: RetentionMode, until_s: u64) -> Self {
+        Self { mode, until_s }
+    }
+
+    /// The retention of a version, unless it is over.
+    pub fn in_force(attributes: &Attributes, now: Timestamp) -> Option<Self> {
+        Self::of(attributes).filter(|retention| now.0 / 1000 < retention.until_s)
+    }
+}
+
+impl Value<2> for Retention {
+    const HEADERS: [&'static str; 2] = [MODE_HEADER, UNTIL_HEADER];
+
+    fn decode([mode, until_s]: [&str; 2]) -> Option<Self> {
+        Some(Self::new(RetentionMode::named(mode), until_s.parse().ok()?))
+    }
+
+    fn encode(self) -> [String; 2] {
+        [self.mode.name().to_owned(), self.until_s.to_string()]
+    }
+}
+
+/// Whether a version is kept until somebody says otherwise.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LegalHold {
+    /// It is.
+    On,
+    /// A hold was lifted, or was declined from the start.
+    Off,
+}
+
+impl LegalHold {
+    /// Its name in S3.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::On => ON,
+            Self::Off => "OFF",
+        }
+    }
+}
+
+impl Value<1> for LegalHold {
+    const HEADERS: [&'static str; 1] = [HOLD_HEADER];
+
+    fn decode([text]: [&str; 1]) -> Option<Self> {
+        Some(if text == ON { Self::On } else { Self::Off })
+    }
+
+    fn encode(self) -> [String; 1] {
+        [self.name().to_owned()]
+    }
+}
+
 /// Mode and end, in seconds since the epoch, of a retention that is not over.
 pub fn retention(attributes: &Attributes, now: Timestamp) -> Option<(&str, u64)> {
     let mode = attributes.headers.get(MODE_HEADER)?;
@@ -41,7 +142,7 @@ pub fn is_damaged(attributes: &Attributes) -> bool {
 
 /// Why a version cannot be removed now, if it cannot.
 pub fn reason(attributes: &Attributes, now: Timestamp, bypass: bool) -> Option<String> {
-    if attributes.headers.get(HOLD_HEADER).is_some_and(|hold| hold == ON) {
+    if LegalHold::of(attributes) == Some(LegalHold::On) {
         return Some("it is under a legal hold".to_owned());
     }
     let (mode, until_s) = retention(attributes, now)?;
@@ -77,11 +178,16 @@ impl DefaultLock {
         days.and_then(|days| u64::try_from(days).ok()).unwrap_or_default()
     }
 
+    /// The retention of a version that is made now.
+    #[doc(hidden)]
+    pub fn retention(&self, now: Timestamp) -> Retention {
+        Retention::new(RetentionMode::named(&self.mode), now.0 / 1000 + self.days_long() * DAY_S)
+    }
+
     /// The headers of a version that is made now.
     pub fn headers(&self, now: Timestamp) -> [(String, String); 2] {
-        let until_s = now.0 / 1000 + self.days_long() * DAY_S;
-        [(MODE_HEADER, self.mode.clone()), (UNTIL_HEADER, until_s.to_string())]
-            .map(|(name, value)| (name.to_owned(), value))
+        let [mode, until_s] = self.retention(now).encode();
+        [(MODE_HEADER.to_owned(), mode), (UNTIL_HEADER.to_owned(), until_s)]
     }
 }
 
@@ -103,7 +209,9 @@ pub fn apply_default(
         let reason = format!("the bucket's object lock is damaged, set it again: {error}");
         FilesError::Internal { reason }
     })?;
-    attributes.headers.extend(lock.default.iter().flat_map(|default| default.headers(now)));
+    if let Some(default) = lock.default {
+        default.retention(now).store(attributes);
+    }
     Ok(())
 }
 

@@ -1,6 +1,6 @@
 //! Versions of files: what only the S3 gateway asks for.
 
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
 
@@ -8,6 +8,7 @@ use onefold_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::Attributes;
+use super::attributes::Value;
 use super::info::FileInfo;
 
 /// The header among a file's attributes that names its version. The namespace writes it; files of
@@ -56,11 +57,22 @@ impl fmt::Display for Version {
     }
 }
 
+impl Value<1> for Version {
+    const HEADERS: [&'static str; 1] = [VERSION_HEADER];
+
+    fn decode([text]: [&str; 1]) -> Option<Self> {
+        Self::parse(text)
+    }
+
+    fn encode(self) -> [String; 1] {
+        [self.to_string()]
+    }
+}
+
 impl Attributes {
     /// Which version of its file these belong to.
     pub fn version(&self) -> Version {
-        let named = self.headers.get(VERSION_HEADER);
-        named.and_then(|text| Version::parse(text)).unwrap_or(Version::Null)
+        Version::of(self).unwrap_or(Version::Null)
     }
 }
 
@@ -155,7 +167,3 @@ pub struct Removed {
     /// Whether that version is (or was) a delete marker.
     pub is_marker: bool,
 }
-
-/// Headers among a file's attributes, changed or expected: `None` removes one, or means that there is
-/// none.
-pub type HeaderChanges = Vec<(String, Option<String>)>;

@@ -12,14 +12,14 @@ use alloc::vec::Vec;
 use onefold_files_api::image::HIDDEN;
 use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::{FilesError, Quota, Totals};
-use onefold_table_core::{KeyRange, Order, TableError, View};
+use onefold_table_core::{KeyRange, Order, Overlay, TableError, View};
 use serde::{Deserialize, Serialize};
 
 use super::groups::Declined;
 use super::keys;
 use super::query::Query;
 use super::records::{BucketId, BucketRecord, decode, encode};
-use super::state::{Applied, Change};
+use super::state::Applied;
 use super::tree::{get_any_bucket, get_bucket};
 
 /// The account of the buckets that name no owner.
@@ -165,13 +165,20 @@ struct Difference {
     grown_bucket: String,
 }
 
-impl Change<'_> {
+/// A command's access to the ledgers of its group.
+pub(super) struct Accounting<'c, 'a> {
+    pub(super) table: &'c mut Overlay<'a>,
+    /// Growth is counted, and never refused.
+    pub(super) ignores_quota: bool,
+}
+
+impl Accounting<'_, '_> {
     /// Takes these steps in the ledgers of their accounts. The group counts a new account's buckets itself.
     pub(super) fn update_ledgers(&mut self, steps: Vec<(String, LedgerStep)>) -> Applied<()> {
         let mut has_new = false;
         let mut has_closed = false;
         for (account, step) in steps {
-            if let Some(former) = get_ledger(&self.table, &account)? {
+            if let Some(former) = get_ledger(self.table, &account)? {
                 if let Some(ledger) = former.after(step) {
                     self.put_ledger(&account, ledger);
                 } else {
@@ -187,7 +194,7 @@ impl Change<'_> {
             self.table.put(keys::HAS_LEDGERS, Vec::new());
             self.recount()?;
         }
-        if has_closed && all_ledgers(&self.table)?.is_empty() {
+        if has_closed && all_ledgers(self.table)?.is_empty() {
             self.table.delete(keys::HAS_LEDGERS);
         }
         Ok(())
@@ -209,7 +216,7 @@ impl Change<'_> {
         let mut compared = BTreeSet::<BucketId>::new();
         for bucket in self.table.keys().filter_map(keys::parse_bucket) {
             let former = get_any_bucket(before, bucket)?;
-            let present = get_any_bucket(&self.table, bucket)?;
+            let present = get_any_bucket(self.table, bucket)?;
             compared.extend(former.iter().chain(&present).map(|record| record.id));
             if bucket.starts_with(HIDDEN) {
                 continue;
@@ -220,7 +227,7 @@ impl Change<'_> {
                 difference.before = plus(difference.before, former_used);
             }
             if let Some(record) = present {
-                let difference = differences.entry(owner(&self.table, record.id)?).or_default();
+                let difference = differences.entry(owner(self.table, record.id)?).or_default();
                 difference.after = plus(difference.after, record.used());
                 if minus(record.used(), former_used) != Totals::default() {
                     bucket.clone_into(&mut difference.grown_bucket);
@@ -243,7 +250,7 @@ impl Change<'_> {
         if difference.after == difference.before {
             return Ok(());
         }
-        let Some(mut ledger) = get_ledger(&self.table, account)? else { return Ok(()) };
+        let Some(mut ledger) = get_ledger(self.table, account)? else { return Ok(()) };
         let used_before = ledger.used();
         let here_before = ledger.here;
         ledger.here = minus(plus(ledger.here, difference.after), difference.before);
@@ -268,8 +275,8 @@ impl Change<'_> {
     }
 
     fn recount(&mut self) -> Applied<()> {
-        let counted = count(&self.table)?;
-        for (account, ledger) in all_ledgers(&self.table)? {
+        let counted = count(self.table)?;
+        for (account, ledger) in all_ledgers(self.table)? {
             let here = counted.get(&account).copied().unwrap_or_default();
             if here != ledger.here {
                 self.put_ledger(&account, Ledger { here, ..ledger });

@@ -133,9 +133,9 @@ impl Change<'_> {
         self.add_records(&mut records, info.size, lengths)?;
         for extent in content.extents {
             let is_joined = whole.push(extent);
-            self.reference_extent(&extent, is_joined)?;
+            self.chunks().reference_extent(&extent, is_joined)?;
         }
-        self.note_edit(bucket, key, &mut info)?;
+        self.posix().note_edit(bucket, key, &mut info)?;
         info.size = whole.size();
         info.modified = self.time;
         info.attributes.keep_for(Operation::Append);
@@ -251,7 +251,7 @@ impl Change<'_> {
         let content = self.replace_range(content, range, extents)?;
         let before = core::mem::replace(&mut info.size, content.size());
         self.fit_records(&mut records, before, info.size)?;
-        self.note_edit(bucket, key, &mut info)?;
+        self.posix().note_edit(bucket, key, &mut info)?;
         info.modified = self.time;
         info.attributes.keep_for(Operation::Append);
         info.etag = self.changed_etag(1);
@@ -356,16 +356,16 @@ impl Change<'_> {
             let is_whole = head == Some(extent) || tail == Some(extent);
             if !is_whole {
                 for part in head.iter().chain(&tail) {
-                    self.reference_extent(part, false)?;
+                    self.chunks().reference_extent(part, false)?;
                 }
-                self.unreference_extent(&extent)?;
+                self.chunks().unreference_extent(&extent)?;
             }
             before.extend(head);
             after.extend(tail);
             start = end;
         }
         for extent in &extents {
-            self.reference_extent(extent, false)?;
+            self.chunks().reference_extent(extent, false)?;
         }
         next.extents = [before, extents, after].concat();
         Ok(next)

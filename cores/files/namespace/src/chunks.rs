@@ -12,17 +12,17 @@ use alloc::vec::Vec;
 use onefold_files_api::FilesError;
 use onefold_files_api::content::{Content, Extent};
 use onefold_files_layout::{ChunkRecord, ChunkState};
-use onefold_table_core::{TableError, View};
+use onefold_table_core::{Overlay, TableError, View};
 use onefold_types::limits::{CHUNK_BYTES_MAX, CHUNK_REPLICAS};
-use onefold_types::{ChunkId, ChunkVersion, ClusterTime, NodeId, Timestamp};
+use onefold_types::{ChunkId, ChunkVersion, ClusterTime, GroupId, NodeId, Timestamp};
 
 use super::chores::due_garbage;
 use super::command::{COMMAND_CHUNKS_MAX, Reply};
 use super::files::invalid;
-use super::groups::ROOT;
+use super::groups::{GroupState, ROOT};
 use super::keys;
-use super::records::{corrupt, decode, encode};
-use super::state::{Applied, Change};
+use super::records::{Counters, corrupt, decode, encode};
+use super::state::Applied;
 use super::storage::layout_of;
 
 pub(super) fn get_chunk(
@@ -50,9 +50,19 @@ pub(super) fn check_holds(
     }
 }
 
-impl Change<'_> {
+/// A command's access to the chunks of its group: their records, layouts, pins and digests. It knows no bucket or file.
+pub(crate) struct Chunks<'c, 'a> {
+    pub(crate) group: GroupId,
+    pub(crate) time: Timestamp,
+    pub(crate) cluster_time: ClusterTime,
+    pub(crate) table: &'c mut Overlay<'a>,
+    pub(crate) counters: &'c mut Counters,
+    pub(crate) state: &'c mut GroupState,
+}
+
+impl Chunks<'_, '_> {
     pub(super) fn allocate(&mut self, replicas: Vec<NodeId>, writer: NodeId) -> Applied<Reply> {
-        let chunk = ChunkId(self.next_id());
+        let chunk = ChunkId(self.counters.next_id());
         self.open_chunk(chunk, replicas, writer)
     }
 
@@ -91,7 +101,7 @@ impl Change<'_> {
     }
 
     pub(super) fn begin_seal(&mut self, chunk: ChunkId) -> Applied<Reply> {
-        let mut record = get_chunk(&self.table, chunk)?;
+        let mut record = get_chunk(self.table, chunk)?;
         let mut changed = false;
         if let Some(record) = record.as_mut().filter(|record| record.state == ChunkState::Open) {
             record.version = record.version.next();
@@ -109,7 +119,7 @@ impl Change<'_> {
         length: u64,
         survivors: &[NodeId],
     ) -> Applied<Reply> {
-        let Some(mut record) = get_chunk(&self.table, chunk)? else {
+        let Some(mut record) = get_chunk(self.table, chunk)? else {
             return Ok(Reply::Chunk { chunk, record: None, changed: false });
         };
         if record.state != ChunkState::Sealing || record.version != version {
@@ -138,7 +148,7 @@ impl Change<'_> {
         self.table.delete(keys::open_chunk(chunk));
         self.index_under_replicated(chunk, &record);
         let record = self.set_length(chunk, record, length);
-        let layout = layout_of(&self.table, chunk, record.clone())?;
+        let layout = layout_of(self.table, chunk, record.clone())?;
         assert!(layout.coding.is_none(), "a coded chunk is sealed with its checksums");
         self.enter_class(&layout)?;
         Ok(Reply::Chunk { chunk, record: Some(record), changed: true })
@@ -208,13 +218,13 @@ impl Change<'_> {
         version: ChunkVersion,
         change: impl FnOnce(&mut Vec<NodeId>) -> bool,
     ) -> Applied<Reply> {
-        let Some(mut record) = get_chunk(&self.table, chunk)? else {
+        let Some(mut record) = get_chunk(self.table, chunk)? else {
             return Ok(Reply::Chunk { chunk, record: None, changed: false });
         };
         let before = record.replicas.clone();
         let changed = record.state == ChunkState::Sealed
             && record.version == version
-            && layout_of(&self.table, chunk, record.clone())?.coding.is_none()
+            && layout_of(self.table, chunk, record.clone())?.coding.is_none()
             && change(&mut record.replicas);
         if !changed {
             record.replicas = before;
@@ -238,7 +248,7 @@ impl Change<'_> {
             return Err(invalid(format!("{} chunks in one command", chunks.len())).into());
         }
         for &chunk in chunks {
-            if let Some(mut record) = get_chunk(&self.table, chunk)?
+            if let Some(mut record) = get_chunk(self.table, chunk)?
                 && record.state == ChunkState::Sealed
                 && record.references == 0
             {
@@ -262,16 +272,16 @@ impl Change<'_> {
         self.redate_garbage()?;
         let limit = (limit as usize).min(COMMAND_CHUNKS_MAX);
         let mut due = Vec::new();
-        for key in due_garbage(&self.table, now, grace_ms, limit)? {
+        for key in due_garbage(self.table, now, grace_ms, limit)? {
             due.push(keys::trailing_chunk(&key).ok_or_else(|| corrupt("garbage", "short key"))?);
         }
         let mut collected = Vec::new();
         for chunk in due {
-            let record = get_chunk(&self.table, chunk)?;
+            let record = get_chunk(self.table, chunk)?;
             let record = record.ok_or_else(|| corrupt("garbage", "a chunk without a record"))?;
             assert!(record.references == 0, "garbage has no references");
             self.leave_garbage(chunk, &record);
-            let layout = layout_of(&self.table, chunk, record)?;
+            let layout = layout_of(self.table, chunk, record)?;
             self.forget_layout(&layout)?;
             self.table.delete(keys::chunk(chunk));
             self.counters.chunks -= 1;
@@ -312,7 +322,7 @@ impl Change<'_> {
         if extent.length == 0 || extent.end() > CHUNK_BYTES_MAX {
             return Err(invalid(format!("{extent:?} lies outside of a chunk")).into());
         }
-        let mut record = check_holds(chunk, get_chunk(&self.table, chunk)?, extent.end())?;
+        let mut record = check_holds(chunk, get_chunk(self.table, chunk)?, extent.end())?;
         self.count_reference(chunk, &mut record, u64::from(!is_joined), extent.length);
         record.committed_end = record.committed_end.max(extent.end());
         self.put_chunk(chunk, &record);
@@ -348,7 +358,7 @@ impl Change<'_> {
 
     /// One reference to so many bytes is gone.
     pub(super) fn drop_reference(&mut self, chunk: ChunkId, bytes: u32) -> Applied<()> {
-        let record = get_chunk(&self.table, chunk)?;
+        let record = get_chunk(self.table, chunk)?;
         let mut record = record.ok_or_else(|| corrupt("file", "its chunk has no record"))?;
         assert!(record.references > 0, "a chunk in use has references");
         let was_sparse = record.is_sparse();

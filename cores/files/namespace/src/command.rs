@@ -348,6 +348,13 @@ pub enum Command {
         origin: Origin,
         command: Box<Command>,
     },
+    /// Sets or removes a setting, if it is still `former`. It needs format level 5.
+    ReplaceSetting {
+        bucket: String,
+        setting: BucketSetting,
+        former: Bytes,
+        value: Option<Bytes>,
+    },
 }
 
 /// What a command answers when it was carried out.

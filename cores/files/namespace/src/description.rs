@@ -2,6 +2,7 @@
 //! it is described here, and `groups/access.rs` says what it touches.
 
 use alloc::collections::BTreeMap;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use onefold_files_api::attributes::Field;
@@ -9,16 +10,16 @@ use onefold_files_api::content::Extent;
 use onefold_files_api::image::{Load, LoadStep};
 use onefold_files_api::import::ImportStep;
 use onefold_files_api::journal::ChangeCause;
-use onefold_files_api::mount::Operation;
+use onefold_files_api::mount::{MountCommand, Operation};
 use onefold_files_api::posix::WantedMode;
 use onefold_files_api::settings::BucketSetting;
-use onefold_files_api::{Attributes, FilePath, HeaderChanges};
+use onefold_files_api::{Attributes, FilePath, HeaderChanges, RemoveTarget};
 use onefold_types::{ChunkId, Feature};
 
 use crate::accounts::Charge;
 use crate::command::Command;
 use crate::envelope::enveloped;
-use crate::groups::GroupCommand;
+use crate::groups::{GroupCommand, Scope};
 use crate::storage::StorageCommand;
 
 /// Attributes of a file with which the answer to its creation is surely small.
@@ -46,6 +47,14 @@ pub struct Description<'a> {
     pub has_small_answer: bool,
     /// Where it takes files from, and where it puts them.
     pub ends: Option<(&'a FilePath, &'a FilePath)>,
+    /// The files that it removes, moves away or changes in place.
+    pub destroys: Destroys<'a>,
+    /// The file that it writes as a whole, in place of any that is there.
+    pub overwrites: Option<Overwrite<'a>>,
+    /// It ends a bucket, whose route the root then has to forget.
+    pub deletes_bucket: bool,
+    /// It goes to the group that has its bucket at the time, and not to one that its sender has chosen.
+    pub follows_bucket: bool,
     /// It changes what users see, so a namespace that is closed refuses it.
     pub(crate) is_of_user: bool,
     /// What journals give as the reason for its changes.
@@ -59,12 +68,91 @@ pub struct Description<'a> {
     pub(crate) heeds_exclusive_mounts: bool,
 }
 
+/// The files whose present bytes an operation takes from under their names.
+#[derive(Clone, Copy, Debug)]
+pub enum Destroys<'a> {
+    /// None.
+    Nothing,
+    /// One key of a bucket.
+    Key(&'a str, &'a str),
+    /// Some keys of a bucket.
+    Keys(&'a str, &'a [String]),
+    /// Versions of some keys of a bucket.
+    Versions(&'a str, &'a [RemoveTarget]),
+    /// All keys of a bucket that begin with a prefix.
+    Prefix(&'a str, &'a str),
+    /// A file or a folder.
+    Path(&'a FilePath),
+    /// Two of those.
+    Paths(&'a FilePath, &'a FilePath),
+}
+
+impl Destroys<'_> {
+    /// Those of one bucket.
+    pub fn scopes_in(self, bucket: &str) -> Vec<Scope> {
+        let of_paths = |paths: &[&FilePath]| {
+            let inside = paths.iter().filter(|path| path.bucket() == bucket);
+            inside.map(|path| Scope::of(path.key())).collect()
+        };
+        match self {
+            Self::Key(own, key) if own == bucket => Vec::from([Scope::Key(key.into())]),
+            Self::Keys(own, keys) if own == bucket => {
+                keys.iter().cloned().map(Scope::Key).collect()
+            }
+            Self::Versions(own, targets) if own == bucket => {
+                targets.iter().map(|target| Scope::Key(target.key.clone())).collect()
+            }
+            Self::Prefix(own, prefix) if own == bucket => Vec::from([Scope::Prefix(prefix.into())]),
+            Self::Path(path) => of_paths(&[path]),
+            Self::Paths(one, other) => of_paths(&[one, other]),
+            Self::Nothing
+            | Self::Key(..)
+            | Self::Keys(..)
+            | Self::Versions(..)
+            | Self::Prefix(..) => Vec::new(),
+        }
+    }
+}
+
+/// A file that is written as a whole.
+#[derive(Clone, Copy, Debug)]
+pub struct Overwrite<'a> {
+    /// Its bucket.
+    pub bucket: &'a str,
+    /// Its key.
+    pub key: &'a str,
+    /// What is known of its new bytes.
+    pub content: NewContent<'a>,
+}
+
+/// What an operation says of the bytes that it writes.
+#[derive(Clone, Copy, Debug)]
+pub enum NewContent<'a> {
+    /// They have this ETag.
+    WithEtag(&'a str),
+    /// They are those of this file.
+    OfFile(&'a FilePath),
+    /// Nothing.
+    Unknown,
+}
+
+impl<'a> Overwrite<'a> {
+    /// Nothing for a folder.
+    fn of(path: &'a FilePath, content: NewContent<'a>) -> Option<Self> {
+        (!path.is_directory()).then(|| Self { bucket: path.bucket(), key: path.key(), content })
+    }
+}
+
 /// A user's operation, with no further property.
 const USER: Description<'static> = Description {
     needs: None,
     adds_data: false,
     has_small_answer: false,
     ends: None,
+    destroys: Destroys::Nothing,
+    overwrites: None,
+    deletes_bucket: false,
+    follows_bucket: true,
     is_of_user: true,
     cause: ChangeCause::Other,
     names_origin: false,
@@ -83,6 +171,9 @@ const GROWTH: Description<'static> = Description { adds_data: true, ..USER };
 const COPY: Description<'static> =
     Description { cause: ChangeCause::Copy, names_origin: true, ..GROWTH };
 
+const RENAME: Description<'static> =
+    Description { cause: ChangeCause::Rename, has_small_answer: true, ..USER };
+
 const DELETION: Description<'static> = Description { cause: ChangeCause::Delete, ..USER };
 
 impl Command {
@@ -92,83 +183,128 @@ impl Command {
         match self {
             enveloped!(command) => command.describe(),
 
-            Self::CreateBucket { .. } => GROWTH,
+            Self::CreateBucket { .. } => Description { follows_bucket: false, ..GROWTH },
             Self::CreateBucketWith { settings, .. } => {
                 let needs = need_of_settings(settings.iter().map(|(setting, _)| *setting));
-                Description { needs, ..GROWTH }
+                Description { needs, follows_bucket: false, ..GROWTH }
             }
-            Self::DeleteBucket { .. } | Self::SetVersioning { .. } | Self::SetQuota { .. } => USER,
-            Self::RemoveBucket { .. } | Self::Inherit { .. } => {
-                Description { needs: Some(REMOVED_BUCKETS), ..USER }
+            Self::DeleteBucket { .. } => Description { deletes_bucket: true, ..USER },
+            Self::RemoveBucket { .. } => {
+                Description { needs: Some(REMOVED_BUCKETS), deletes_bucket: true, ..USER }
             }
+            Self::Inherit { .. } => Description { needs: Some(REMOVED_BUCKETS), ..USER },
+            Self::SetVersioning { .. } | Self::SetQuota { .. } => USER,
             Self::SetSetting { setting, .. } => {
                 Description { needs: need_of_settings([*setting]), charge: Charge::Setting, ..USER }
             }
+            Self::ReplaceSetting { .. } => {
+                let needs = Some((Feature::ReplacedSettings, "replacing a setting of a bucket"));
+                Description { needs, charge: Charge::Setting, ..USER }
+            }
             Self::SetFolderQuota { .. } => Description { needs: Some(FOLDER_QUOTAS), ..USER },
 
-            Self::PutFile { options, .. } => describe_put(&options.attributes),
+            Self::PutFile { bucket, key, etag, options, .. } => Description {
+                overwrites: Some(Overwrite { bucket, key, content: NewContent::WithEtag(etag) }),
+                ..describe_put(&options.attributes)
+            },
             Self::MakeDirectory { .. } => {
                 Description { cause: Cause::Put, has_small_answer: true, ..GROWTH }
             }
-            Self::Append { .. } => Description {
+            Self::Append { bucket, key, .. } => Description {
+                destroys: Destroys::Key(bucket, key),
                 cause: Cause::Write,
                 names_origin: true,
                 has_small_answer: true,
                 ..GROWTH
             },
-            Self::WriteAt { .. } => Description { cause: Cause::Write, ..GROWTH },
-            Self::Truncate { .. } => Description { cause: Cause::Write, ..USER },
+            Self::WriteAt { bucket, key, .. } => {
+                Description { destroys: Destroys::Key(bucket, key), cause: Cause::Write, ..GROWTH }
+            }
+            Self::Truncate { file, .. } => {
+                Description { destroys: Destroys::Path(file), cause: Cause::Write, ..USER }
+            }
             Self::ChangeHeaders { changes, .. } => {
                 Description { cause: cause_of_headers(changes), names_origin: true, ..USER }
             }
 
             Self::CreateUpload { .. } => Description { has_small_answer: true, ..GROWTH },
             Self::PutPart { .. } => GROWTH,
-            Self::CompleteUpload { .. } => {
-                Description { cause: Cause::Multipart, names_origin: true, ..USER }
+            Self::CompleteUpload { bucket, key, .. } => {
+                let overwrites = Some(Overwrite { bucket, key, content: NewContent::Unknown });
+                Description { overwrites, cause: Cause::Multipart, names_origin: true, ..USER }
             }
             // Lifecycle rules go on beside an exclusive mount, which relies only on names staying absent.
             Self::AbortUpload { .. } => {
                 Description { has_small_answer: true, heeds_exclusive_mounts: false, ..USER }
             }
 
-            Self::Copy { from, to, .. } | Self::CopyVersion { from, to, .. } => {
-                Description { ends: Some((from, to)), ..COPY }
+            Self::Copy { from, to, .. } | Self::CopyVersion { from, version: None, to, .. } => {
+                let overwrites = Overwrite::of(to, NewContent::OfFile(from));
+                Description { ends: Some((from, to)), overwrites, ..COPY }
             }
-            Self::CopyOntoItself { .. } => COPY,
+            Self::CopyVersion { from, to, .. } => {
+                let overwrites = Overwrite::of(to, NewContent::Unknown);
+                Description { ends: Some((from, to)), overwrites, ..COPY }
+            }
+            Self::CopyOntoItself { file, version, .. } => {
+                let overwrites = version.and(Overwrite::of(file, NewContent::Unknown));
+                Description { overwrites, ..COPY }
+            }
             Self::Snapshot { from, to } => {
                 Description { ends: Some((from, to)), cause: Cause::Copy, ..GROWTH }
             }
-            Self::Rename { from, to, .. } | Self::Replace { from, to } => Description {
+            Self::Rename { from, to, .. } => Description {
                 ends: Some((from, to)),
-                cause: Cause::Rename,
-                has_small_answer: true,
-                ..USER
+                destroys: Destroys::Path(from),
+                overwrites: Overwrite::of(to, NewContent::OfFile(from)),
+                ..RENAME
             },
-            Self::Publish { .. } => {
+            Self::Replace { from, to } => Description {
+                ends: Some((from, to)),
+                destroys: Destroys::Paths(from, to),
+                ..RENAME
+            },
+            Self::Publish { marker, to, replaces_folders } => {
+                let replaced = Destroys::Prefix(marker.bucket(), to);
+                let destroys = if *replaces_folders { replaced } else { Destroys::Nothing };
                 let needs = Some((Feature::TableLoads, "adding to a table in one step"));
-                Description { needs, cause: Cause::Rename, ..USER }
+                Description { needs, destroys, cause: Cause::Rename, ..USER }
             }
 
-            Self::Remove { .. } => {
-                Description { names_origin: true, has_small_answer: true, ..DELETION }
-            }
-            Self::RemovePrefix { .. } => Description { has_small_answer: true, ..DELETION },
+            Self::Remove { bucket, keys, .. } => Description {
+                destroys: Destroys::Keys(bucket, keys),
+                names_origin: true,
+                has_small_answer: true,
+                ..DELETION
+            },
+            Self::RemovePrefix { bucket, prefix, .. } => Description {
+                destroys: Destroys::Prefix(bucket, prefix),
+                has_small_answer: true,
+                ..DELETION
+            },
             // Removing always works, although it may add a directory's marker or uncover an older version.
-            Self::RemoveVersions { .. } => {
-                Description { names_origin: true, heeds_folder_quotas: false, ..DELETION }
-            }
-            Self::Expire { .. } => Description {
+            Self::RemoveVersions { bucket, targets } => Description {
+                destroys: Destroys::Versions(bucket, targets),
+                names_origin: true,
+                heeds_folder_quotas: false,
+                ..DELETION
+            },
+            Self::Expire { bucket, targets } => Description {
+                destroys: Destroys::Versions(bucket, targets),
                 cause: Cause::Expiry,
                 heeds_folder_quotas: false,
                 heeds_exclusive_mounts: false,
                 ..USER
             },
+            // All that a bucket has got since makes way for its former content.
+            Self::Exchange(path) if path.is_bucket() => {
+                Description { destroys: Destroys::Path(path), cause: Cause::Undelete, ..USER }
+            }
             Self::Restore { .. } | Self::Exchange(_) => {
                 Description { cause: Cause::Undelete, ..USER }
             }
 
-            Self::Mount(command) => describe_mount(&command.operation),
+            Self::Mount(command) => describe_mount(command),
             Self::SeparateNames { .. } => Description { cause: Cause::Mount, ..USER },
             Self::CloseAbandoned { .. } => {
                 Description { needs: Some(JOURNAL), cause: Cause::Mount, ..UPKEEP }
@@ -180,7 +316,9 @@ impl Command {
                 Description { adds_data, cause: Cause::Import, ..USER }
             }
             Self::Load(load) => describe_load(load),
-            Self::Group(command) => describe_group(command),
+            Self::Group(command) => {
+                Description { follows_bucket: false, ..describe_group(command) }
+            }
             Self::Storage(command) => describe_storage(command),
 
             Self::Journal { .. } => {
@@ -281,6 +419,7 @@ impl Command {
             | Self::Inherit { .. }
             | Self::SetVersioning { .. }
             | Self::SetSetting { .. }
+            | Self::ReplaceSetting { .. }
             | Self::SetQuota { .. }
             | Self::SetFolderQuota { .. }
             | Self::MakeDirectory { .. }
@@ -354,7 +493,20 @@ fn cause_of_headers(changes: &HeaderChanges) -> ChangeCause {
     }
 }
 
-fn describe_mount(operation: &Operation) -> Description<'static> {
+fn describe_mount(command: &MountCommand) -> Description<'_> {
+    let operation = &command.operation;
+    // Which keys an operation changes shows only while it runs.
+    let changes_no_file = matches!(
+        operation,
+        Operation::Begin { .. }
+            | Operation::Renew(_)
+            | Operation::End
+            | Operation::Evict(_)
+            | Operation::Lock { .. }
+            | Operation::Close(_)
+    );
+    let destroys =
+        if changes_no_file { Destroys::Nothing } else { Destroys::Prefix(&command.bucket, "") };
     let adds_data = match operation {
         Operation::Create { .. }
         | Operation::CreateOpen { .. }
@@ -366,6 +518,7 @@ fn describe_mount(operation: &Operation) -> Description<'static> {
     let removes = matches!(operation, Operation::Remove(_) | Operation::RemoveFiles { .. });
     Description {
         adds_data,
+        destroys,
         has_small_answer: true,
         cause: ChangeCause::Mount,
         stays_open: matches!(operation, Operation::CreateOpen { .. } | Operation::WriteOpen { .. }),
@@ -393,6 +546,8 @@ fn describe_load(load: &Load) -> Description<'static> {
     Description {
         needs,
         adds_data: steps.any(|step| matches!(step, LoadStep::Put(..) | LoadStep::Records(..))),
+        deletes_bucket: matches!(load.steps.last(), Some(LoadStep::DropBucket(_))),
+        follows_bucket: false,
         cause: ChangeCause::Load,
         heeds_folder_quotas: false,
         heeds_exclusive_mounts: false,

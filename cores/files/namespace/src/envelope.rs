@@ -46,6 +46,8 @@ pub enum UserAction {
     FormUpload,
     /// A copy, which writes its bytes anew if their encryption changes.
     Copy,
+    /// Such a copy, of the latest version of a file onto itself.
+    CopyOntoItself,
 }
 
 /// All that wraps one operation.

@@ -197,7 +197,7 @@ impl Change<'_> {
         }
         let record = self.bucket(bucket)?;
         self.forget_settings(record.id)?;
-        self.forget_mounts(record.id)?;
+        self.posix().forget_mounts(record.id)?;
         self.forget_journal(record.id)?;
         self.counters.buckets -= 1;
         if has_removed_files(&self.table, record.id)? {
@@ -233,14 +233,14 @@ impl Change<'_> {
         self.check_target((bucket, key), &conditions)?;
         let mut attributes = options.attributes;
         self.lock_by_default(bucket, &mut attributes)?;
-        self.reference(&content)?;
+        self.chunks().reference(&content)?;
         let info = FileInfo { size: content.size(), etag, modified: self.time, attributes };
         let mut file = FileRecord::new(info, content);
         let is_pinned = matches!(options.condition, Condition::IfMatch(_));
-        if is_pinned && self.continues_inode(bucket, key, &mut file.info.attributes)? {
+        if is_pinned && self.posix().continues_inode(bucket, key, &mut file.info.attributes)? {
             return Ok(Reply::File(self.place_same(bucket, key, file)?));
         }
-        Ok(Reply::File(self.place_put(bucket, key, file)?))
+        Ok(Reply::File(self.posix().place_put(bucket, key, file)?))
     }
 
     pub(super) fn check_target(
@@ -440,7 +440,7 @@ impl Change<'_> {
         options: CopyOptions,
     ) -> Applied<Reply> {
         let file = self.copied(from, version, to, options)?;
-        Ok(Reply::File(self.place_put(to.bucket(), to.key(), file)?))
+        Ok(Reply::File(self.posix().place_put(to.bucket(), to.key(), file)?))
     }
 
     /// The record of a copy, whose content is referenced.

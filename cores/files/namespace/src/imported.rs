@@ -1,13 +1,13 @@
 //! The steps of an import from another S3 store. None touches a file that was written here, or weakens a lock.
 
 use alloc::borrow::ToOwned;
-use alloc::string::ToString;
 use alloc::vec::Vec;
 
+use onefold_files_api::attributes::Value;
 use onefold_files_api::import::{Identity, Import, ImportStep, origin};
+use onefold_files_api::lock::{LegalHold, Retention, RetentionMode};
 use onefold_files_api::{
-    Attributes, FileInfo, FilesError, Removal, VERSION_HEADER, Version, Versioning, lock,
-    validate_key,
+    Attributes, FileInfo, FilesError, Removal, Version, Versioning, validate_key,
 };
 
 use super::command::Reply;
@@ -99,10 +99,7 @@ impl Change<'_> {
             ImportStep::Amend(version, identity, changes) => {
                 let file = existing(*version, Some(identity))?.file.ok_or_else(|| changed(path))?;
                 let mut amended = file.info.attributes.clone();
-                for (name, value) in changes {
-                    amended.headers.remove(name);
-                    amended.headers.extend(value.clone().map(|value| (name.clone(), value)));
-                }
+                amended.apply(changes.clone());
                 if self.weakens_lock(&file.info.attributes, &amended) {
                     return Err(protected(path, "an import never shortens or lifts a lock"));
                 }
@@ -135,11 +132,13 @@ impl Change<'_> {
     }
 
     fn weakens_lock(&self, before: &Attributes, after: &Attributes) -> bool {
-        let strength = |it: &Attributes| {
-            let (mode, until_s) =
-                lock::retention(it, self.cluster_time.earliest()).unwrap_or_default();
-            let is_held = it.headers.get(lock::HOLD_HEADER).is_some_and(|hold| hold == lock::ON);
-            [until_s, u64::from(mode == lock::COMPLIANCE), u64::from(is_held)]
+        let strength = |attributes: &Attributes| {
+            let retention = Retention::in_force(attributes, self.cluster_time.earliest());
+            let until_s = retention.as_ref().map_or(0, |retention| retention.until_s);
+            let is_final =
+                retention.is_some_and(|retention| retention.mode == RetentionMode::Compliance);
+            let is_held = LegalHold::of(attributes) == Some(LegalHold::On);
+            [until_s, u64::from(is_final), u64::from(is_held)]
         };
         strength(before).into_iter().zip(strength(after)).any(|(before, after)| after < before)
     }
@@ -160,7 +159,7 @@ impl Change<'_> {
                 if locks_by_default {
                     self.lock_by_default(bucket, &mut attributes)?;
                 }
-                self.reference(&content)?;
+                self.chunks().reference(&content)?;
                 let (size, modified) = (content.size(), identity.modified);
                 let info = FileInfo { size, etag, modified, attributes };
                 self.put_latest(path, &identity, Some(FileRecord::new(info, content)))
@@ -209,9 +208,7 @@ impl Change<'_> {
                 &VersionRecord { version, modified, file: None },
             );
         };
-        let headers = &mut file.info.attributes.headers;
-        headers.remove(VERSION_HEADER);
-        headers.extend(version.map(|version| (VERSION_HEADER.to_owned(), version.to_string())));
+        Version::replace(version, &mut file.info.attributes);
         self.enter_file(bucket, key, file)
     }
 }

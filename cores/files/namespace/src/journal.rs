@@ -8,8 +8,9 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use md5::{Digest, Md5};
+use onefold_files_api::attributes::Value;
 use onefold_files_api::journal::{ChangeCause, ChangeCursor, ChangeDetails, ChangeKind, Gap};
-use onefold_files_api::{FileInfo, FilesError, VERSION_HEADER, Version};
+use onefold_files_api::{FileInfo, FilesError, Version};
 use onefold_table_core::{KeyRange, Order, Overlay, Scan, TableError, View};
 use onefold_types::{Feature, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -113,8 +114,7 @@ pub(super) enum Subject {
 impl Subject {
     /// A file, as a change of this kind describes it.
     pub(super) fn of(kind: ChangeKind, info: &FileInfo) -> Self {
-        let version = info.attributes.headers.get(VERSION_HEADER);
-        let version = version.and_then(|text| Version::parse(text));
+        let version = Version::of(&info.attributes);
         if kind.removes_file() {
             return Self::Name { version };
         }

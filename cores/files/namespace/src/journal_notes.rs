@@ -58,7 +58,7 @@ impl Notes {
     }
 
     pub(super) fn set_origin(&mut self, origin: Origin) {
-        if origin.action == Some(UserAction::Copy) {
+        if matches!(origin.action, Some(UserAction::Copy | UserAction::CopyOntoItself)) {
             self.cause = ChangeCause::Copy;
         }
         self.origin = origin;

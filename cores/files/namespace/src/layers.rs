@@ -182,7 +182,7 @@ impl Change<'_> {
 
     /// A second record of the file is about to exist: it refers to the same bytes.
     pub(super) fn share_file(&mut self, file: &FileRecord) -> Applied<()> {
-        self.reference(&file.content)?;
+        self.chunks().reference(&file.content)?;
         for run in &file.records {
             self.share(run.id)?;
         }
@@ -191,7 +191,7 @@ impl Change<'_> {
 
     /// A record of the file is gone.
     pub(super) fn give_up_file(&mut self, file: &FileRecord) -> Applied<()> {
-        self.unreference(&file.content)?;
+        self.chunks().unreference(&file.content)?;
         for run in &file.records {
             self.release(run.id)?;
         }

@@ -97,7 +97,7 @@ pub use allowances::{AllLedgers, LedgerPlan};
 pub use chores::Chore;
 pub use command::{COMMAND_CHUNKS_MAX, Command, Reply, decode_answer};
 pub use compat::not_yet;
-pub use description::{Description, Need};
+pub use description::{Description, Destroys, Need, NewContent, Overwrite};
 pub use envelope::{Origin, UserAction};
 pub use extents::{ExtentsPage, FileExtents};
 pub use groups::{

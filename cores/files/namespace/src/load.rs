@@ -66,7 +66,7 @@ impl Change<'_> {
         for step in steps {
             self.check_loader(epoch, &step)?;
             if let Some(bucket) = bucket_of(&step) {
-                self.end_exclusive_lease(bucket)?;
+                self.posix().end_exclusive_lease(bucket)?;
             }
             let exists =
                 bucket_of(&step).map(|bucket| self.enter_any_bucket(bucket)).transpose()?;
@@ -159,7 +159,7 @@ impl Change<'_> {
         if let Some(marker) = info.as_ref().filter(|it| slot.key.is_empty() && it.size == 0)
             && self.is_at_level_3()?
         {
-            return self.put_top_marker(bucket, marker);
+            return self.posix().put_top_marker(bucket, marker);
         }
         let is_sound = !slot.key.is_empty()
             && info.as_ref().map_or(0, |info| info.size) == content.size()
@@ -167,7 +167,7 @@ impl Change<'_> {
         if !is_sound {
             return Err(invalid(format!("the image has {:?} as no file can be", slot.key)).into());
         }
-        self.reference(&content)?;
+        self.chunks().reference(&content)?;
         self.empty_slot(bucket, &slot)?;
         let file = info.map(|info| FileRecord { info, content, records: Vec::from_iter(naming) });
         self.fill_slot(bucket, &slot, VersionRecord { version, modified, file })
@@ -219,7 +219,7 @@ impl Change<'_> {
         match (slot.sequence, version) {
             (Some(sequence), version) => self.list_version(bucket, &slot.key, sequence, &version),
             (None, VersionRecord { file: Some(file), .. }) => {
-                self.enter_loaded(bucket, &slot.key, file)
+                self.posix().enter_loaded(bucket, &slot.key, file)
             }
             (None, _) => {
                 Err(invalid("the image has a delete marker in the place of a file").into())

@@ -109,13 +109,13 @@ impl Change<'_> {
     /// Replaces a content by another one, and counts the references of the extents in which they differ.
     pub(super) fn replace_content(&mut self, content: &mut Content, new: Content) -> Applied<()> {
         for extent in missing_from(&new, content) {
-            self.reference_extent(extent, false)?;
+            self.chunks().reference_extent(extent, false)?;
         }
         for extent in missing_from(content, &new) {
             if is_indirect(extent) {
                 return Err(invalid("the ranges of the write overlap").into());
             }
-            self.unreference_extent(extent)?;
+            self.chunks().unreference_extent(extent)?;
         }
         *content = new;
         Ok(())

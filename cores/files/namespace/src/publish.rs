@@ -50,7 +50,7 @@ impl Change<'_> {
                 if !has_versions && (replaces_folders || !self.has_folder_at(bucket, folder)?) {
                     let source = FilePath::existing(bucket, folder_of(&key));
                     self.replace(&source, &FilePath::existing(bucket, folder))?;
-                    self.renumber_at(bucket, folder)?;
+                    self.posix().renumber_at(bucket, folder)?;
                     continue;
                 }
                 if replaces_folders && folder != emptied {

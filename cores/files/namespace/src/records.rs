@@ -220,6 +220,14 @@ pub struct Counters {
     pub garbage_bytes: u64,
 }
 
+impl Counters {
+    /// A number that was never given out before.
+    pub(crate) fn next_id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
+    }
+}
+
 /// A value that no version of this program wrote.
 pub(crate) fn corrupt(what: &str, reason: impl core::fmt::Display) -> TableError {
     let file = "(record of the file system's namespace)".into();

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use onefold_table_core::{KeyRange, Order, TableError, View};
 use onefold_types::{ClusterTime, Timestamp};
 
-use super::chunks::get_chunk;
+use super::chunks::{Chunks, get_chunk};
 use super::records::{corrupt, encode};
 use super::state::{Applied, Change};
 use super::{COMMAND_CHUNKS_MAX, keys, removed};
@@ -45,12 +45,12 @@ impl Dated {
     }
 }
 
-impl Change<'_> {
+impl Chunks<'_, '_> {
     pub(super) fn redate_garbage(&mut self) -> Applied<()> {
-        for row in Dated::Garbage.in_future(&self.table, self.cluster_time, COMMAND_CHUNKS_MAX)? {
+        for row in Dated::Garbage.in_future(self.table, self.cluster_time, COMMAND_CHUNKS_MAX)? {
             let chunk =
                 keys::trailing_chunk(&row).ok_or_else(|| corrupt("garbage", "short key"))?;
-            let record = get_chunk(&self.table, chunk)?;
+            let record = get_chunk(self.table, chunk)?;
             let mut record =
                 record.ok_or_else(|| corrupt("garbage", "a chunk without a record"))?;
             self.leave_garbage(chunk, &record);
@@ -59,7 +59,9 @@ impl Change<'_> {
         }
         Ok(())
     }
+}
 
+impl Change<'_> {
     pub(super) fn redate_removed(&mut self) -> Applied<()> {
         for row in Dated::Removed.in_future(&self.table, self.cluster_time, COMMAND_CHUNKS_MAX)? {
             let (since, number) =

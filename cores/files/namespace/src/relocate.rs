@@ -136,8 +136,8 @@ impl Change<'_> {
             self.table.put(row, Entry::File(file).encode());
             return Ok(Reply::Done);
         }
-        self.reference(&after)?;
-        self.unreference(&before)?;
+        self.chunks().reference(&after)?;
+        self.chunks().unreference(&before)?;
         if row[0] == keys::VERSION_TAG {
             let mut version: VersionRecord = decode("version", &value)?;
             version.file.iter_mut().for_each(|file| file.content = after.clone());

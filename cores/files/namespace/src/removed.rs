@@ -218,7 +218,7 @@ impl Change<'_> {
             RemovedEntry::Directory(directory) => {
                 self.check_room_beside_versions(bucket, key)?;
                 self.enter_directory(bucket, key, directory)?;
-                self.renumber_at(bucket, key)?;
+                self.posix().renumber_at(bucket, key)?;
             }
         }
         Ok(Reply::Totals(totals))

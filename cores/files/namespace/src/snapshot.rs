@@ -65,7 +65,7 @@ impl Change<'_> {
         self.close_path(way, Totals::default(), Totals::default())?;
         let totals = copy.totals;
         self.enter_directory(to.bucket(), to.key(), copy)?;
-        self.renumber_at(to.bucket(), to.key())?;
+        self.posix().renumber_at(to.bucket(), to.key())?;
         Ok(Reply::Totals(totals))
     }
 

@@ -13,6 +13,8 @@ use onefold_replica_core::{Apply, StateMachine};
 use onefold_table_core::{KEY_BYTES_MAX, Overlay, SpaceView, TableError, View};
 use onefold_types::{ClusterTime, Feature, GroupId, Term, Timestamp};
 
+use super::accounts::Accounting;
+use super::chunks::Chunks;
 use super::command::{Command, DECLINED, Reply, encode_answer};
 use super::description::Description;
 use super::envelope::{enveloped, level_of};
@@ -103,7 +105,22 @@ pub(super) struct Change<'a> {
     pub(super) notes: Notes,
 }
 
-impl Change<'_> {
+impl<'a> Change<'a> {
+    pub(super) fn chunks(&mut self) -> Chunks<'_, 'a> {
+        Chunks {
+            group: self.group,
+            time: self.time,
+            cluster_time: self.cluster_time,
+            table: &mut self.table,
+            counters: &mut self.counters,
+            state: &mut self.state,
+        }
+    }
+
+    pub(super) fn accounting(&mut self) -> Accounting<'_, 'a> {
+        Accounting { table: &mut self.table, ignores_quota: self.ignores_quota }
+    }
+
     /// Whether the command was made at a level that has a feature of level 4 or later.
     pub(super) fn has(&self, feature: Feature) -> bool {
         feature.is_in(self.level)
@@ -111,8 +128,7 @@ impl Change<'_> {
 
     /// A number that was never given out before.
     pub(super) fn next_id(&mut self) -> u64 {
-        self.counters.last_id += 1;
-        self.counters.last_id
+        self.counters.next_id()
     }
 
     /// A number that no group has given out before, for what keeps its number when its bucket moves.
@@ -196,12 +212,12 @@ impl Change<'_> {
         }
         let reply = self.execute(command)?;
         self.settle_journals()?;
-        self.settle_digests(before)?;
+        self.chunks().settle_digests(before)?;
         self.settle_buckets()?;
         if heeds_folder_quotas {
             self.check_folder_quotas(before)?;
         }
-        self.settle_accounts(before, charge)?;
+        self.accounting().settle_accounts(before, charge)?;
         Ok(reply)
     }
 
@@ -238,10 +254,10 @@ impl Change<'_> {
                 self.remove_prefix(&bucket, &prefix, limit, removal)
             }
             Command::Rename { from, to, condition } => {
-                self.moving((&from, &to), |change| change.rename(&from, &to, &condition))
+                self.posix().moving((&from, &to), |change| change.rename(&from, &to, &condition))
             }
             Command::Replace { from, to } => {
-                self.moving((&from, &to), |change| change.replace(&from, &to))
+                self.posix().moving((&from, &to), |change| change.replace(&from, &to))
             }
             Command::Publish { marker, to, replaces_folders } => {
                 self.publish(&marker, &to, replaces_folders)
@@ -251,7 +267,7 @@ impl Change<'_> {
                 self.copy(&from, version, &to, options)
             }
             Command::CopyOntoItself { file, version, options } => {
-                self.copy_onto_itself(&file, version, options)
+                self.posix().copy_onto_itself(&file, version, options)
             }
             Command::CreateUpload { bucket, key, options } => {
                 self.create_upload(&bucket, &key, options)
@@ -265,23 +281,25 @@ impl Change<'_> {
             Command::AbortUpload { bucket, key, upload } => {
                 self.abort_upload((&bucket, &key, &upload))
             }
-            Command::Allocate { replicas, writer } => self.allocate(replicas, writer),
-            Command::BeginSeal { chunk } => self.begin_seal(chunk),
+            Command::Allocate { replicas, writer } => self.chunks().allocate(replicas, writer),
+            Command::BeginSeal { chunk } => self.chunks().begin_seal(chunk),
             Command::FinishSeal { chunk, version, length, survivors } => {
-                self.finish_seal(chunk, version, length, &survivors)
+                self.chunks().finish_seal(chunk, version, length, &survivors)
             }
             Command::AddReplica { chunk, version, node, instead_of } => {
-                self.add_replica(chunk, version, node, instead_of)
+                self.chunks().add_replica(chunk, version, node, instead_of)
             }
             Command::DropReplica { chunk, version, node } => {
-                self.drop_replica(chunk, version, node)
+                self.chunks().drop_replica(chunk, version, node)
             }
-            Command::Touch { chunks } => self.touch(&chunks),
+            Command::Touch { chunks } => self.chunks().touch(&chunks),
             Command::Collect { grace_ms, limit } => {
-                self.collect(self.cluster_time, grace_ms, limit)
+                let now = self.cluster_time;
+                self.chunks().collect(now, grace_ms, limit)
             }
             Command::CollectEarly { grace_ms, limit } => {
-                self.collect(self.cluster_time.latest().into(), grace_ms, limit)
+                let latest = self.cluster_time.latest().into();
+                self.chunks().collect(latest, grace_ms, limit)
             }
             Command::Snapshot { from, to } => self.snapshot(&from, &to),
             Command::SetQuota { bucket, quota } => {
@@ -298,15 +316,15 @@ impl Change<'_> {
             Command::Load(load) => self.load(load),
             Command::Group(command) => self.dispatch_group(command),
             Command::Storage(command) => self.dispatch_storage(command),
-            Command::Mount(command) => self.dispatch_mount(*command),
+            Command::Mount(command) => self.posix().dispatch_mount(*command),
             Command::SeparateNames { bucket, file, kept } => {
-                self.separate_names(&bucket, &file, &kept)
+                self.posix().separate_names(&bucket, &file, &kept)
             }
             Command::Journal { bucket, reader } => self.update_journal(&bucket, reader),
             Command::Pack(files) => self.pack(files),
             Command::AdvancePacking { bucket, progress } => self.advance_pass(&bucket, progress),
             Command::CloseAbandoned { bucket, mount } => {
-                self.close_open_files(&bucket, mount).map(|()| Reply::Done)
+                self.posix().close_open_files(&bucket, mount).map(|()| Reply::Done)
             }
             Command::Settle => Ok(Reply::Done),
             Command::Join { row, joined } => self.join(row, &joined),
@@ -324,8 +342,11 @@ impl Change<'_> {
             Command::SetSetting { bucket, setting, value } => {
                 self.set_setting(&bucket, setting, value)
             }
+            Command::ReplaceSetting { bucket, setting, former, value } => {
+                self.replace_setting(&bucket, setting, &former, value)
+            }
             Command::RemoveVersions { bucket, targets } => self.remove_versions(&bucket, &targets),
-            Command::Expire { bucket, targets } => self.expire(&bucket, targets),
+            Command::Expire { bucket, targets } => self.posix().expire(&bucket, targets),
             Command::ChangeHeaders { bucket, key, version, expected, changes } => {
                 self.change_headers((&bucket, &key), version, &expected, changes)
             }

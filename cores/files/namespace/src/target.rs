@@ -88,7 +88,7 @@ impl WriteTargetExt for WriteTarget {
         let etag = finish.etag.clone().unwrap_or_else(|| etag::plain(digest));
         Ok(match self {
             Self::File { bucket, key, mut options } => {
-                options.attributes.headers.extend(finish.headers);
+                options.attributes.complete(finish.headers);
                 Command::PutFile { bucket, key, content, etag, options }.keeping()
             }
             Self::Part { bucket, key, upload, number } => {

@@ -111,12 +111,12 @@ impl Change<'_> {
         if !content.inline.is_empty() {
             return Err(invalid_part(number, "its bytes belong in chunks").into());
         }
-        self.reference(&content)?;
+        self.chunks().reference(&content)?;
         let part_key = keys::part(id, number);
         self.change_bucket(path.0)?.part_bytes += size;
         if let Some(before) = self.table.get(&part_key)? {
             let before: PartRecord = decode("part", &before)?;
-            self.unreference(&before.content)?;
+            self.chunks().unreference(&before.content)?;
             self.change_bucket(path.0)?.part_bytes -= before.content.size();
         }
         let (modified, headers) = (self.time, options.headers);
@@ -146,7 +146,7 @@ impl Change<'_> {
         let etags = chosen.iter().map(|(_, etag)| etag.as_str());
         let etag = options.etag.unwrap_or_else(|| etag::multipart(etags));
         let CreateOptions { mut attributes, condition: created_with } = upload.options;
-        attributes.headers.extend(options.headers);
+        attributes.complete(options.headers);
         check_attributes(&attributes)?;
         self.check_target((bucket, key), &[&created_with, condition])?;
         // The references of the parts pass to the file.
@@ -154,11 +154,11 @@ impl Change<'_> {
         let content = Content::in_chunks(extents);
         check_size(&content)?;
         for part in &unused {
-            self.unreference(&part.content)?;
+            self.chunks().unreference(&part.content)?;
         }
         self.forget_upload(path, id)?;
         let info = FileInfo { size: content.size(), etag, modified: self.time, attributes };
-        Ok(Reply::File(self.place_put(bucket, key, FileRecord::new(info, content))?))
+        Ok(Reply::File(self.posix().place_put(bucket, key, FileRecord::new(info, content))?))
     }
 
     /// Splits an upload's parts into those that were chosen, in order, and the others.
@@ -197,7 +197,7 @@ impl Change<'_> {
         let (_, id, _) = self.find_upload(path)?;
         let records: Result<Vec<_>, TableError> = parts(&self.table, id, 0).collect();
         for (_, part) in records? {
-            self.unreference(&part.content)?;
+            self.chunks().unreference(&part.content)?;
         }
         self.forget_upload(path, id)?;
         Ok(Reply::Done)

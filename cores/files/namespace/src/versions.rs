@@ -11,11 +11,12 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
+use onefold_files_api::attributes::Value;
 use onefold_files_api::journal::ChangeKind;
 use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::{
-    Attributes, FileInfo, FilesError, HeaderChanges, Removal, RemoveTarget, Removed,
-    VERSION_HEADER, Version, Versioning, limits, lock,
+    Attributes, FileInfo, FilesError, HeaderChanges, Removal, RemoveTarget, Removed, Version,
+    Versioning, limits, lock,
 };
 use onefold_table_core::{KeyRange, Order, TableError, View};
 use onefold_types::{Feature, Timestamp};
@@ -202,6 +203,20 @@ impl Change<'_> {
         Ok(Reply::Done)
     }
 
+    pub(super) fn replace_setting(
+        &mut self,
+        bucket: &str,
+        setting: BucketSetting,
+        former: &[u8],
+        value: Option<bytes::Bytes>,
+    ) -> Applied<Reply> {
+        let present = self.table.get(&keys::setting(self.bucket(bucket)?.id, setting))?;
+        if present.as_deref() != Some(former) {
+            return Err(precondition_failed(bucket, "", "its setting was changed meanwhile").into());
+        }
+        self.set_setting(bucket, setting, value)
+    }
+
     /// Why a version cannot be removed now, if it cannot.
     pub(super) fn why_locked(&self, attributes: &Attributes, bypass: bool) -> Option<String> {
         if self.sees_damage() && lock::is_damaged(attributes) {
@@ -229,7 +244,7 @@ impl Change<'_> {
         key: &str,
         mut file: FileRecord,
     ) -> Applied<FileInfo> {
-        self.renumber(&mut file.info.attributes);
+        self.posix().renumber(&mut file.info.attributes);
         self.place_same(bucket, key, file)
     }
 
@@ -252,11 +267,7 @@ impl Change<'_> {
         key: &str,
         mut file: FileRecord,
     ) -> Applied<FileInfo> {
-        let headers = &mut file.info.attributes.headers;
-        match version {
-            Some(version) => headers.insert(VERSION_HEADER.to_owned(), version.to_string()),
-            None => headers.remove(VERSION_HEADER),
-        };
+        Version::replace(version, &mut file.info.attributes);
         let info = file.info.clone();
         self.enter_file(bucket, key, file)?;
         Ok(info)
@@ -456,7 +467,7 @@ impl Change<'_> {
             self.forget_listed(bucket, key, sequence, &newest)?;
             let file = newest.file.expect("it was looked at just now");
             self.enter_noted(bucket, key, ChangeKind::Revealed, file)?;
-            self.renumber_at(bucket, key)?;
+            self.posix().renumber_at(bucket, key)?;
         }
         Ok(removed)
     }
@@ -529,23 +540,16 @@ impl Change<'_> {
         let (bucket, key) = path;
         let record = self.bucket(bucket)?;
         let mut file = get_version(&self.table, &record, path, version)?;
-        let headers = &file.info.attributes.headers;
-        if expected.iter().any(|(name, value)| headers.get(name) != value.as_ref()) {
+        let attributes = &mut file.info.attributes;
+        if !attributes.matches(expected) {
             let reason = "its headers were changed meanwhile";
             return Err(precondition_failed(bucket, key, reason).into());
         }
-        let kept = file.info.attributes.headers.get(VERSION_HEADER).cloned();
-        for (name, value) in changes {
-            match value {
-                Some(value) => file.info.attributes.headers.insert(name, value),
-                None => file.info.attributes.headers.remove(&name),
-            };
-        }
-        file.info.attributes.headers.remove(VERSION_HEADER);
-        check_attributes(&file.info.attributes)?;
-        if let Some(kept) = kept {
-            file.info.attributes.headers.insert(VERSION_HEADER.to_owned(), kept);
-        }
+        let own_version = Version::as_stored(attributes);
+        attributes.apply(changes);
+        Version::replace(None, attributes);
+        check_attributes(attributes)?;
+        attributes.apply(own_version);
         let info = file.info.clone();
         match find_version(&self.table, &record, key, info.attributes.version())? {
             Some(Place::List(sequence, listed)) => {

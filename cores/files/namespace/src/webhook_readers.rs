@@ -81,7 +81,7 @@ impl Change<'_> {
     /// The journal goes with its bucket, and nothing would be left to announce a gap. So a user's deletion waits.
     pub(super) fn delete_bucket_after_its_events(&mut self, bucket: &str) -> Applied<Reply> {
         self.check_bucket_is_empty(bucket)?;
-        self.check_not_exclusive(bucket)?;
+        self.posix().check_not_exclusive(bucket)?;
         for reader in Query(&self.table).journal_readers(bucket)? {
             if let Some(webhook) = reader.name.strip_prefix(WEBHOOK_READER)
                 && reader.rows_behind > 0

@@ -3,8 +3,9 @@
 //! Clients name these only when they create the upload. A policy that requires one would refuse every part.
 
 use onefold_authz::s3::RequestedLock;
+use onefold_files::attributes::Value;
 use onefold_files::encryption::{WrappedKey, needs_customer_key};
-use onefold_files::lock::{HOLD_HEADER, MODE_HEADER, UNTIL_HEADER};
+use onefold_files::lock::{LegalHold, Retention};
 use onefold_files::{Attributes, VersionedFiles};
 use s3s::S3Result;
 
@@ -55,9 +56,10 @@ pub(super) async fn rights_of_upload(
 }
 
 fn lock_of(upload: &Attributes) -> RequestedLock {
+    let retention = Retention::of(upload);
     RequestedLock {
-        mode: upload.headers.get(MODE_HEADER).cloned(),
-        until_s: upload.headers.get(UNTIL_HEADER).and_then(|seconds| seconds.parse().ok()),
-        hold: upload.headers.get(HOLD_HEADER).cloned(),
+        mode: retention.as_ref().map(|retention| retention.mode.name().to_owned()),
+        until_s: retention.map(|retention| retention.until_s),
+        hold: LegalHold::of(upload).map(|hold| hold.name().to_owned()),
     }
 }

@@ -16,7 +16,7 @@ mod requested;
 
 pub(crate) use onefold_authz::s3::acl::Grants;
 pub use onefold_authz::s3::{Account, InvalidAccount};
-pub(crate) use ownership::{GRANTS_HEADER, OWNER_HEADER, Ownership, owner_of};
+pub(crate) use ownership::{Ownership, owner_of};
 pub(crate) use public_access::PublicAccess;
 pub(crate) use requested::{Directory, RequestedAcl, document};
 

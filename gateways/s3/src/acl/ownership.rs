@@ -2,18 +2,14 @@
 
 use bytes::Bytes;
 use onefold_authz::s3::acl::Grants;
-use onefold_files::attributes::names;
+use onefold_files::attributes::Value;
 use onefold_files::{Attributes, Setting};
 use s3s::{S3Result, s3_error};
 use serde::de::DeserializeOwned;
 
 use super::{Account, PublicAccess};
+use crate::fields::{ObjectAcl, ObjectOwner};
 use crate::object_ownership::ObjectOwnership;
-
-/// The header among an object's attributes that names its owner, if that is not the bucket's.
-pub(crate) const OWNER_HEADER: &str = names::OWNER;
-/// The one with its list, if that says more than that the owner has everything.
-pub(crate) const GRANTS_HEADER: &str = names::ACL;
 
 /// What says besides its policy who may do what with a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,14 +69,13 @@ impl Ownership {
 
     /// Whose an object with these attributes is.
     pub(crate) fn owner_of(&self, object: &Attributes) -> Account {
-        let named = object.headers.get(OWNER_HEADER).filter(|_| self.has_lists());
-        let named = named.and_then(|name| Account::named(name).ok());
-        named.unwrap_or_else(|| self.owner.clone())
+        let named = ObjectOwner::of(object).filter(|_| self.has_lists());
+        named.map_or_else(|| self.owner.clone(), |owner| owner.0)
     }
 
     /// Its list, as far as it counts.
     pub(crate) fn grants_of(&self, object: &Attributes) -> Grants {
-        let kept = object.headers.get(GRANTS_HEADER).and_then(|text| Grants::parse(text));
+        let kept = ObjectAcl::of(object).map(|acl| acl.0);
         self.in_force(kept, &self.owner_of(object))
     }
 

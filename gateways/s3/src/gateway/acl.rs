@@ -1,21 +1,19 @@
 //! Access control lists and object ownership: set and shown here, applied by [`crate::access`].
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use hyper::http::Extensions;
 use hyper::{HeaderMap, StatusCode};
+use onefold_files::Attributes;
 use onefold_files::Setting;
+use onefold_files::attributes::Value;
 use s3s::dto::*;
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
 use crate::access::{Opened, Rights};
-use crate::acl::{
-    Account, Directory, GRANTS_HEADER, Grants, OWNER_HEADER, Ownership, RequestedAcl, ToOwner,
-    document,
-};
+use crate::acl::{Account, Directory, Grants, Ownership, RequestedAcl, ToOwner, document};
 use crate::errors::{custom, from_files, from_read};
+use crate::fields::{ObjectAcl, ObjectOwner};
 use crate::object_ownership::ObjectOwnership;
 use crate::settings;
 
@@ -75,23 +73,23 @@ impl Gateway {
     /// # Errors
     /// `AccessControlListNotSupported` where lists do not count; `InvalidArgument` and others for what is
     /// no list.
-    pub(super) async fn ownership_headers(
+    pub(super) async fn store_ownership(
         &self,
         extensions: &Extensions,
         bucket: &str,
         headers: &HeaderMap,
-    ) -> S3Result<BTreeMap<String, String>> {
+        attributes: &mut Attributes,
+    ) -> S3Result<()> {
         let rights = Rights::of(extensions)?;
-        let mut kept = BTreeMap::new();
         let Some(asked) = RequestedAcl::from_headers(headers)? else {
             let writer = rights.account().filter(|_| rights.ownership().has_lists());
             let writer = writer.filter(|writer| **writer != rights.ownership().owner);
-            kept.extend(writer.map(|writer| (OWNER_HEADER.to_owned(), writer.name().to_owned())));
-            return Ok(kept);
+            ObjectOwner::replace(writer.cloned().map(ObjectOwner), attributes);
+            return Ok(());
         };
         let ownership = self.ownership(bucket).await?;
         if !ownership.has_lists() {
-            return asked.is_owner_only(&ownership.owner).then_some(kept).ok_or_else(not_supported);
+            return asked.is_owner_only(&ownership.owner).then_some(()).ok_or_else(not_supported);
         }
         if asked.is_for_buckets() {
             return Err(s3_error!(InvalidArgument, "objects cannot have this ACL"));
@@ -101,12 +99,10 @@ impl Gateway {
         let owner = rights.account().filter(|_| !is_given).unwrap_or(&ownership.owner);
         let grants = self.grants(asked, owner, &ownership).await?;
         if *owner != ownership.owner {
-            kept.insert(OWNER_HEADER.to_owned(), owner.name().to_owned());
+            ObjectOwner(owner.clone()).store(attributes);
         }
-        if grants != Grants::of_owner(owner) {
-            kept.insert(GRANTS_HEADER.to_owned(), grants.to_string());
-        }
-        Ok(kept)
+        ObjectAcl::replace(ObjectAcl::new(grants, owner), attributes);
+        Ok(())
     }
 
     /// The settings that a bucket has from its beginning: whose it is, and how it treats lists.
@@ -253,10 +249,9 @@ pub(super) async fn put_object_acl(
     let owner = ownership.owner_of(attributes);
     check_owner(named_owner.as_deref(), &owner)?;
     let grants = gateway.grants(asked, &owner, &ownership).await?;
-    let kept = (grants != Grants::of_owner(&owner)).then(|| grants.to_string());
     // Another owner's object may have come in its place.
-    let expected = vec![(OWNER_HEADER.to_owned(), attributes.headers.get(OWNER_HEADER).cloned())];
-    let changes = vec![(GRANTS_HEADER.to_owned(), kept)];
+    let expected = ObjectOwner::as_stored(attributes);
+    let changes = ObjectAcl::change_to(ObjectAcl::new(grants, &owner));
     let changed = gateway.files.change_headers(bucket, key, version, expected, changes).await;
     changed.map_err(|error| from_read(&error, version))?;
     Ok(S3Response::new(PutObjectAclOutput::default()))

@@ -3,12 +3,12 @@
 use std::ops::Range as Bytes;
 
 use futures::StreamExt as _;
-use onefold_files::attributes::{Fate, Field, Operation};
+use onefold_files::attributes::{ClassName, EncodedTags, Fate, Field, Operation, Value};
 use onefold_files::encryption::WHOLE;
 use onefold_files::limits::PART_BYTES_MAX;
 use onefold_files::{
     Attributes, Condition, CopyOptions, CreateOptions, FileInfo, FilePath, FileReader, FileWriter,
-    FilesError, FinishOptions, Version, posix,
+    FilesError, FinishOptions, UserAction, Version, as_action,
 };
 use s3s::dto::*;
 use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
@@ -22,10 +22,11 @@ use super::lock::RequestedLock;
 use crate::access::{Opened, Rights, hide_missing_target};
 use crate::admission::Ticket;
 use crate::attributes::{self, CLASS_HEADER};
-use crate::checksums::{Algorithm, Announced, COMPOSITE, FULL_OBJECT, Hasher, TYPE_HEADER, encode};
+use crate::checksums::{Algorithm, Announced, ChecksumKind, Hasher, encode};
 use crate::conditions::{ReadConditions, write_condition};
 use crate::convert::{etag, part_number, set_checksum, stored_upload_id, timestamp};
 use crate::errors::{from_files, from_read, not_implemented, too_large};
+use crate::fields;
 use crate::version_ids::version_id;
 
 /// The prefix of the headers that set conditions on a source.
@@ -68,15 +69,15 @@ pub(super) async fn copy_object(
     if replaces {
         requested = attributes::from_request(&headers, input.content_type, input.metadata)?;
     }
-    requested.headers.extend(attributes::class_header(&headers));
+    ClassName::replace(attributes::requested_class(&headers), &mut requested);
     let asked_lock = RequestedLock {
         mode: input.object_lock_mode,
         until: input.object_lock_retain_until_date,
         hold: input.object_lock_legal_hold_status,
     };
-    requested.headers.extend(gateway.lock_headers(to.bucket(), asked_lock).await?);
+    gateway.store_lock(to.bucket(), asked_lock, &mut requested).await?;
     let conditions = ReadConditions::from_headers(&headers, OF_SOURCE);
-    requested.headers.extend(gateway.ownership_headers(&extensions, to.bucket(), &headers).await?);
+    gateway.store_ownership(&extensions, to.bucket(), &headers, &mut requested).await?;
     let rights = Rights::of(&extensions)?;
     let of_target = |error| hide_missing_target(error, rights, &to);
     let mut attempts = 1;
@@ -94,16 +95,15 @@ pub(super) async fn copy_object(
         if changes || source.attributes.fields().chain(requested.fields()).any(is_requested) {
             let mut attributes = source.attributes.after(operation, &requested);
             if replaces_tags {
-                attributes.set_tags(tags.clone());
+                EncodedTags::replace(tags.clone(), &mut attributes);
             }
-            let former = attributes::checksum(&source.attributes).map(|(algorithm, _)| algorithm);
+            let former = fields::checksum(&source.attributes).map(|(algorithm, _)| algorithm);
             // As with a put, an object under a customer's key keeps none.
             let algorithm = asked.or(former).unwrap_or(Announced::DEFAULT.algorithm);
             let algorithm = encryption_mode.customer().is_none().then_some(algorithm);
             if !encryption_mode.can_share(&source.attributes) {
                 // A mount may have it open. The condition keeps its inode, and whatever is synced meanwhile.
-                let is_in_place =
-                    from == to && version.is_none() && posix::mode_of(&attributes).is_some();
+                let is_in_place = from == to && is_latest(gateway, &from, version).await;
                 if is_in_place && options.condition == Condition::Always {
                     options.condition = Condition::IfMatch(source.etag.clone());
                     options.source_etag = Some(source.etag.clone());
@@ -111,7 +111,9 @@ pub(super) async fn copy_object(
                 let put = CreateOptions { attributes, condition: options.condition.clone() };
                 let reader = reader.with_key(key);
                 let copy = rewrite(gateway, ticket, &reader, &to, put, &encryption_mode, algorithm);
-                let copied = copy.await;
+                let action =
+                    if is_in_place { UserAction::CopyOntoItself } else { UserAction::Copy };
+                let copied = as_action(action, copy).await;
                 let is_overtaken = copied
                     .as_ref()
                     .is_err_and(|error| *error.code() == S3ErrorCode::PreconditionFailed);
@@ -124,14 +126,13 @@ pub(super) async fn copy_object(
                 }
                 break (copied.map_err(of_target)?, source);
             }
-            let is_composite =
-                attributes.headers.get(TYPE_HEADER).is_some_and(|it| it == COMPOSITE);
+            let is_composite = ChecksumKind::of(&attributes) == Some(ChecksumKind::Composite);
             if asked.is_some() && (algorithm != former || is_composite) {
                 let checksum = match algorithm {
                     Some(wanted) => Some((wanted, checksum_of(ticket, &reader, wanted).await?)),
                     None => None,
                 };
-                attributes::replace_checksum(&mut attributes, checksum);
+                fields::replace_checksum(&mut attributes, checksum);
             }
             // The namespace takes a key along by itself. A wrapped one fits only these bytes, as their ETag does.
             attributes.forget_encryption();
@@ -164,7 +165,7 @@ pub(super) async fn copy_object(
         ..CopyObjectResult::default()
     };
     result.checksum_type = checksum_type(&info);
-    set_checksum!(result, attributes::checksum(&info.attributes));
+    set_checksum!(result, fields::checksum(&info.attributes));
     let output = CopyObjectOutput {
         copy_object_result: Some(result),
         expiration,
@@ -173,6 +174,12 @@ pub(super) async fn copy_object(
         ..CopyObjectOutput::default()
     };
     Ok(with_encryption_headers(S3Response::new(output), &info.attributes, &headers))
+}
+
+async fn is_latest(gateway: &Gateway, file: &FilePath, version: Option<Version>) -> bool {
+    let Some(version) = version else { return true };
+    let latest = gateway.files.stat(file.bucket(), file.key()).await;
+    latest.is_ok_and(|latest| latest.attributes.version() == version)
 }
 
 async fn checksum_of(
@@ -206,7 +213,7 @@ async fn rewrite(
         .map_err(|_| too_large("copy with another encryption", PART_BYTES_MAX))?;
     let _memory = ticket.transfer(bytes.end).await?;
     options.attributes.keep_for(Operation::Reencrypt);
-    options.attributes.headers.insert(TYPE_HEADER.to_owned(), FULL_OBJECT.to_owned());
+    ChecksumKind::FullObject.store(&mut options.attributes);
     let key = encryption_mode.apply(&mut options.attributes);
     let writer = gateway
         .files
@@ -299,11 +306,10 @@ async fn copy_bytes(
     }
     ticket.resume().await?;
     let checksum = algorithm.zip(hasher.map(|it| encode(&it.finish())));
-    let headers = checksum
-        .iter()
-        .map(|(algorithm, value)| (algorithm.header().to_owned(), value.clone()))
-        .collect();
-    let options = FinishOptions { headers, ..FinishOptions::default() };
+    let mut options = FinishOptions::default();
+    if let Some(checksum) = &checksum {
+        fields::store_checksum(checksum, &mut options);
+    }
     Ok((writer.finish(options).await.map_err(failed)?, checksum))
 }
 

@@ -1,5 +1,6 @@
 //! GetObjectAttributes: what is known of an object, without its bytes.
 
+use onefold_files::attributes::Value;
 use s3s::dto::*;
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
@@ -7,10 +8,11 @@ use super::Gateway;
 use super::encryption::{OF_OBJECT, key_of};
 use super::listing::checksum_type;
 use crate::access::Opened;
-use crate::attributes;
+
 use crate::checksums::Algorithm;
 use crate::convert::{page_limit, set_checksum, size, timestamp};
 use crate::errors::from_read;
+use crate::fields;
 use crate::parts::{PartChecksums, PartSizes};
 use crate::response_patch::ResponsePatch;
 use crate::version_ids::version_id;
@@ -48,7 +50,7 @@ pub(super) async fn get_object_attributes(
             ObjectAttributes::OBJECT_PARTS => {
                 let limit = page_limit(input.max_parts, "max-parts")?;
                 let after = input.part_number_marker.unwrap_or_default();
-                let sizes = PartSizes::of(info);
+                let sizes = PartSizes::of_object(info);
                 let checksums = PartChecksums::of(&info.attributes);
                 output.object_parts = sizes.map(|sizes| parts(&sizes, checksums, after, limit));
             }
@@ -59,7 +61,7 @@ pub(super) async fn get_object_attributes(
 }
 
 fn checksum(info: &onefold_files::FileInfo) -> Option<Checksum> {
-    let value = attributes::checksum(&info.attributes)?;
+    let value = fields::checksum(&info.attributes)?;
     let mut checksum = Checksum { checksum_type: checksum_type(info), ..Checksum::default() };
     set_checksum!(checksum, Some(value));
     Some(checksum)

@@ -1,5 +1,6 @@
 //! ListObjectsV2 and its predecessor.
 
+use onefold_files::attributes::Value;
 use onefold_files::{FileInfo, ListEntry, ListPage, ListRequest};
 use s3s::dto::*;
 use s3s::{S3Request, S3Response, S3Result};
@@ -7,10 +8,11 @@ use s3s::{S3Request, S3Response, S3Result};
 use super::Gateway;
 use crate::access::Rights;
 use crate::acl::{Ownership, ToOwner};
-use crate::attributes;
-use crate::checksums::TYPE_HEADER;
+
+use crate::checksums::ChecksumKind;
 use crate::convert::{KeyEncoding, cursor, etag, page_limit, size, timestamp, token};
 use crate::errors::from_files;
+use crate::fields;
 use crate::listed_metadata::ListedMetadata;
 use crate::response_patch::ResponsePatch;
 
@@ -122,14 +124,14 @@ fn entries(
 
 /// Which checksum an object has, as listings tell it.
 pub(super) fn checksum_algorithm(info: &FileInfo) -> Option<ChecksumAlgorithmList> {
-    let (algorithm, _) = attributes::checksum(&info.attributes)?;
+    let (algorithm, _) = fields::checksum(&info.attributes)?;
     Some(vec![ChecksumAlgorithm::from_static(algorithm.name())])
 }
 
 /// Of what that checksum is.
 pub(super) fn checksum_type(info: &FileInfo) -> Option<ChecksumType> {
-    attributes::checksum(&info.attributes)?;
-    info.attributes.headers.get(TYPE_HEADER).cloned().map(ChecksumType::from)
+    fields::checksum(&info.attributes)?;
+    ChecksumKind::of(&info.attributes).map(ChecksumType::from)
 }
 
 pub(super) fn common_prefixes(prefixes: Vec<String>, encoding: KeyEncoding) -> CommonPrefixList {

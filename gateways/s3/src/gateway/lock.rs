@@ -1,15 +1,12 @@
 //! Object lock: retention and legal holds, which keep versions from being removed. The namespace
 //! enforces them; this is where they are set and shown.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
 use hyper::StatusCode;
 use onefold_authz::s3 as authz;
-use onefold_files::lock::{
-    self, BucketLock, COMPLIANCE, DefaultLock, GOVERNANCE, HOLD_HEADER, MODE_HEADER, ON,
-    UNTIL_HEADER,
-};
+use onefold_files::attributes::{HasHeaders, Value};
+use onefold_files::lock::{BucketLock, DefaultLock, LegalHold, Retention, RetentionMode};
 use onefold_files::{Attributes, FilesError, HeaderChanges, Setting, Versioning};
 use onefold_types::{ClusterTime, Timestamp as Time};
 use s3s::dto::*;
@@ -35,7 +32,7 @@ pub(crate) fn bucket_lock(configuration: ObjectLockConfiguration) -> S3Result<Bu
 fn default_lock(retention: DefaultRetention) -> S3Result<DefaultLock> {
     let DefaultRetention { days, mode, years } = retention;
     let mode = mode.ok_or_else(|| s3_error!(MalformedXML, "DefaultRetention needs a Mode"))?;
-    let default = DefaultLock { mode: known_mode(mode.as_str())?, days, years };
+    let default = DefaultLock { mode: known_mode(mode.as_str())?.name().to_owned(), days, years };
     if days.is_some() == years.is_some() {
         return Err(s3_error!(MalformedXML, "DefaultRetention has either Days or Years"));
     }
@@ -48,11 +45,12 @@ fn default_lock(retention: DefaultRetention) -> S3Result<DefaultLock> {
     Ok(default)
 }
 
-fn known_mode(mode: &str) -> S3Result<String> {
-    match mode {
-        COMPLIANCE | GOVERNANCE => Ok(mode.to_owned()),
-        _ => Err(s3_error!(MalformedXML, "a retention's mode is GOVERNANCE or COMPLIANCE")),
+fn known_mode(name: &str) -> S3Result<RetentionMode> {
+    let mode = RetentionMode::named(name);
+    if matches!(mode, RetentionMode::Unknown(_)) {
+        return Err(s3_error!(MalformedXML, "a retention's mode is GOVERNANCE or COMPLIANCE"));
     }
+    Ok(mode)
 }
 
 /// What is `MalformedXML` in a document has another code in a header.
@@ -81,11 +79,12 @@ pub(super) struct LockStatus {
 }
 
 pub(super) fn lock_status(attributes: &Attributes) -> LockStatus {
-    let header = |name: &str| attributes.headers.get(name).cloned();
+    let retention = Retention::of(attributes);
     LockStatus {
-        mode: header(MODE_HEADER).map(ObjectLockMode::from),
-        until: header(UNTIL_HEADER).and_then(|text| text.parse().ok()).map(date),
-        hold: header(HOLD_HEADER).map(ObjectLockLegalHoldStatus::from),
+        mode: retention.as_ref().map(|retention| retention.mode.name().to_owned().into()),
+        until: retention.map(|retention| date(retention.until_s)),
+        hold: LegalHold::of(attributes)
+            .map(|hold| ObjectLockLegalHoldStatus::from_static(hold.name())),
     }
 }
 
@@ -109,12 +108,13 @@ impl Gateway {
         self.files.time().await.map_err(|error| from_files(&error))
     }
 
-    /// The headers that lock a new version: what was asked for, else what the bucket says.
-    pub(super) async fn lock_headers(
+    /// Locks a new version as was asked for, else as its bucket says.
+    pub(super) async fn store_lock(
         &self,
         bucket: &str,
         asked: RequestedLock,
-    ) -> S3Result<BTreeMap<String, String>> {
+        version: &mut (impl HasHeaders + Send),
+    ) -> S3Result<()> {
         let asks = asked.is_given();
         let RequestedLock { mode, until, hold } = asked;
         let setting: Option<BucketLock> =
@@ -123,17 +123,15 @@ impl Gateway {
             if asks {
                 return Err(missing_configuration());
             }
-            return Ok(BTreeMap::new());
+            return Ok(());
         };
-        let mut headers = BTreeMap::new();
         match (mode, until, setting.default) {
             (Some(mode), Some(until), _) => {
-                headers
-                    .insert(MODE_HEADER.to_owned(), known_mode(mode.as_str()).map_err(in_header)?);
-                headers.insert(UNTIL_HEADER.to_owned(), future_seconds(&until)?.to_string());
+                let mode = known_mode(mode.as_str()).map_err(in_header)?;
+                Retention::new(mode, future_seconds(&until)?).store(version);
             }
             (None, None, Some(default)) => {
-                headers.extend(default.headers(self.time().await?.latest()));
+                default.retention(self.time().await?.latest()).store(version);
             }
             (None, None, None) => {}
             _ => {
@@ -145,9 +143,9 @@ impl Gateway {
             }
         }
         if let Some(hold) = hold {
-            headers.insert(HOLD_HEADER.to_owned(), known_hold(&hold).map_err(in_header)?);
+            known_hold(&hold).map_err(in_header)?.store(version);
         }
-        Ok(headers)
+        Ok(())
     }
 
     /// Makes the versions of a bucket lockable, for good.
@@ -195,8 +193,8 @@ impl Gateway {
             let found = found.map_err(|error| from_read(&error, version))?;
             let attributes = &found.info().attributes;
             let changes = decide(attributes)?;
-            let current = |name: &str| (name.to_owned(), attributes.headers.get(name).cloned());
-            let expected = [MODE_HEADER, UNTIL_HEADER, HOLD_HEADER].map(current).to_vec();
+            let expected =
+                [Retention::as_stored(attributes), LegalHold::as_stored(attributes)].concat();
             match self.files.change_headers(bucket, key, version, expected, changes).await {
                 Ok(_) => return Ok(()),
                 Err(FilesError::PreconditionFailed { .. }) if attempts < ATTEMPTS_MAX => {
@@ -212,10 +210,10 @@ fn missing_configuration() -> S3Error {
     s3_error!(InvalidRequest, "bucket is missing Object Lock Configuration")
 }
 
-fn known_hold(hold: &ObjectLockLegalHoldStatus) -> S3Result<String> {
+fn known_hold(hold: &ObjectLockLegalHoldStatus) -> S3Result<LegalHold> {
     match hold.as_str() {
-        ObjectLockLegalHoldStatus::ON => Ok(ON.to_owned()),
-        ObjectLockLegalHoldStatus::OFF => Ok(ObjectLockLegalHoldStatus::OFF.to_owned()),
+        ObjectLockLegalHoldStatus::ON => Ok(LegalHold::On),
+        ObjectLockLegalHoldStatus::OFF => Ok(LegalHold::Off),
         _ => Err(s3_error!(MalformedXML, "a legal hold is ON or OFF")),
     }
 }
@@ -330,11 +328,14 @@ pub(super) async fn put_object_retention(
         && Rights::of(&extensions)?.may(Action::BYPASS_GOVERNANCE, &resource);
     let ObjectLockRetention { mode, retain_until_date } = input.retention.unwrap_or_default();
     let wanted = match (mode, retain_until_date) {
-        (Some(mode), Some(until)) => Some((known_mode(mode.as_str())?, future_seconds(&until)?)),
+        (Some(mode), Some(until)) => {
+            Some(Retention::new(known_mode(mode.as_str())?, future_seconds(&until)?))
+        }
         (None, None) => None,
         _ => return Err(s3_error!(MalformedXML, "a retention has a Mode and a RetainUntilDate")),
     };
-    let (mode, until_s) = wanted.clone().unzip();
+    let mode = wanted.as_ref().map(|wanted| wanted.mode.name().to_owned());
+    let until_s = wanted.as_ref().map(|wanted| wanted.until_s);
     let asked = authz::RequestedLock { mode, until_s, hold: None };
     let path = (input.bucket.as_str(), input.key.as_str(), input.version_id.as_deref());
     gateway.admit_lock(Rights::of(&extensions)?, Action::PUT_RETENTION, path, asked).await?;
@@ -343,9 +344,7 @@ pub(super) async fn put_object_retention(
         if overrides(attributes, wanted.as_ref(), bypass, now) {
             return Err(s3_error!(AccessDenied, "the object is protected by its retention"));
         }
-        let (mode, until) =
-            wanted.clone().map(|(mode, until_s)| (mode, until_s.to_string())).unzip();
-        Ok(vec![(MODE_HEADER.to_owned(), mode), (UNTIL_HEADER.to_owned(), until)])
+        Ok(Retention::change_to(wanted.clone()))
     };
     gateway.change_lock(path, decide).await?;
     Ok(S3Response::new(PutObjectRetentionOutput::default()))
@@ -354,17 +353,12 @@ pub(super) async fn put_object_retention(
 /// Whether a new retention would do more than prolong the one that is there. Nobody may do that in
 /// compliance mode, and in governance mode who asks to bypass it: a change to compliance mode, too,
 /// since it cannot be taken back.
-fn overrides(
-    attributes: &Attributes,
-    wanted: Option<&(String, u64)>,
-    bypass: bool,
-    now: Time,
-) -> bool {
-    let Some((mode, until_s)) = lock::retention(attributes, now) else { return false };
-    if mode == GOVERNANCE && bypass {
+fn overrides(attributes: &Attributes, wanted: Option<&Retention>, bypass: bool, now: Time) -> bool {
+    let Some(present) = Retention::in_force(attributes, now) else { return false };
+    if present.mode == RetentionMode::Governance && bypass {
         return false;
     }
-    wanted.is_none_or(|(new_mode, new_until_s)| *new_until_s < until_s || *new_mode != mode)
+    wanted.is_none_or(|wanted| wanted.until_s < present.until_s || wanted.mode != present.mode)
 }
 
 pub(super) async fn put_object_legal_hold(
@@ -375,9 +369,9 @@ pub(super) async fn put_object_legal_hold(
     let status = input.legal_hold.and_then(|hold| hold.status);
     let status = status.ok_or_else(|| s3_error!(MalformedXML, "a legal hold has a Status"))?;
     let hold = known_hold(&status)?;
-    let decide = |_: &Attributes| Ok(vec![(HOLD_HEADER.to_owned(), Some(hold.clone()))]);
+    let decide = |_: &Attributes| Ok(LegalHold::change_to(Some(hold)));
     let path = (input.bucket.as_str(), input.key.as_str(), input.version_id.as_deref());
-    let asked = authz::RequestedLock { hold: Some(hold.clone()), ..Default::default() };
+    let asked = authz::RequestedLock { hold: Some(hold.name().to_owned()), ..Default::default() };
     gateway.admit_lock(Rights::of(&extensions)?, Action::PUT_LEGAL_HOLD, path, asked).await?;
     gateway.change_lock(path, decide).await?;
     Ok(S3Response::new(PutObjectLegalHoldOutput::default()))

@@ -1,6 +1,7 @@
 //! Multipart uploads, except for receiving the bytes of parts.
 
 use hyper::header::HOST;
+use onefold_files::attributes::Value;
 use onefold_files::encryption::parts_header;
 use onefold_files::limits::{ATTRIBUTE_BYTES_MAX, PAGE_ENTRIES_MAX};
 use onefold_files::{Attributes, CreateOptions, FileInfo, FilesError, FinishOptions, PartInfo};
@@ -13,9 +14,7 @@ use super::lock::RequestedLock;
 use super::{Gateway, upload_id};
 use crate::access::Rights;
 use crate::acl::ToOwner;
-use crate::checksums::{
-    ALGORITHM_HEADER, Algorithm, Announced, FULL_OBJECT, TYPE_HEADER, bad_digest, combine,
-};
+use crate::checksums::{Algorithm, Announced, ChecksumKind, bad_digest, combine};
 use crate::conditions::write_condition;
 use crate::convert::{
     KeyEncoding, etag, initiator, page_limit, part_number, set_checksum, size, stored_upload_id,
@@ -23,6 +22,7 @@ use crate::convert::{
 };
 use crate::credentials::Peer;
 use crate::errors::from_files;
+use crate::fields::{self, UploadChecksum};
 use crate::parts::{PartChecksums, PartSizes};
 use crate::response_patch::ResponsePatch;
 use crate::version_ids::version_id;
@@ -44,15 +44,12 @@ pub(super) async fn create_multipart_upload(
         until: input.object_lock_retain_until_date,
         hold: input.object_lock_legal_hold_status,
     };
-    attributes.headers.extend(gateway.lock_headers(&input.bucket, asked).await?);
+    gateway.store_lock(&input.bucket, asked, &mut attributes).await?;
     let checksum = UploadChecksum::from_request(
         input.checksum_algorithm.as_ref().map(ChecksumAlgorithm::as_str),
         input.checksum_type.as_ref().map(ChecksumType::as_str),
     )?;
-    let wanted = checksum.clone().unwrap_or_else(UploadChecksum::fallback);
-    let algorithm = wanted.algorithm.name().to_owned();
-    attributes.headers.insert(ALGORITHM_HEADER.to_owned(), algorithm);
-    attributes.headers.insert(TYPE_HEADER.to_owned(), wanted.kind);
+    checksum.unwrap_or_else(UploadChecksum::fallback).store(&mut attributes);
     gateway.encryption(&headers, &extensions).await?.apply(&mut attributes);
     let options = CreateOptions { attributes: attributes.clone(), ..CreateOptions::default() };
     let upload = gateway.files.create_upload(&input.bucket, &input.key, options).await;
@@ -74,17 +71,10 @@ pub(super) async fn create_multipart_upload(
     Ok(with_encryption_headers(ResponsePatch::Keys.of(output), &attributes, &headers))
 }
 
-/// The checksum that an upload's object is to have.
-#[derive(Clone)]
-struct UploadChecksum {
-    algorithm: Algorithm,
-    kind: String,
-}
-
 impl UploadChecksum {
     /// What an object gets of which nobody said anything.
     fn fallback() -> Self {
-        Self { algorithm: Announced::DEFAULT.algorithm, kind: FULL_OBJECT.to_owned() }
+        Self { algorithm: Announced::DEFAULT.algorithm, kind: ChecksumKind::FullObject }
     }
 
     fn from_request(algorithm: Option<&str>, kind: Option<&str>) -> S3Result<Option<Self>> {
@@ -98,20 +88,15 @@ impl UploadChecksum {
             };
         };
         let algorithm = Algorithm::requested(name)?;
-        let kind = kind.unwrap_or(algorithm.default_type());
-        if !algorithm.allows_type(kind) {
+        let kind = kind.unwrap_or(algorithm.default_type().name());
+        let Some(kind) = ChecksumKind::from_name(kind).filter(|kind| algorithm.allows_type(*kind))
+        else {
             return Err(s3_error!(
                 InvalidRequest,
                 "the checksum type {kind} cannot be used with the algorithm {name}"
             ));
-        }
-        Ok(Some(Self { algorithm, kind: kind.to_owned() }))
-    }
-
-    fn from_upload(options: &CreateOptions) -> Option<Self> {
-        let header = |name: &str| options.attributes.headers.get(name);
-        let algorithm = Algorithm::from_name(header(ALGORITHM_HEADER)?)?;
-        Some(Self { algorithm, kind: header(TYPE_HEADER)?.clone() })
+        };
+        Ok(Some(Self { algorithm, kind }))
     }
 }
 
@@ -132,36 +117,21 @@ pub(super) async fn complete_multipart_upload(
         upload: stored_upload_id(&input.upload_id),
         location,
     };
-    let (checksum, kept) = match gateway.uploaded(&target).await {
-        Ok((mut options, uploaded)) => {
-            let chosen = chosen_parts(&named, &parts, &uploaded)?;
-            check_size(input.mpu_object_size, &chosen)?;
-            let announced = Announced::of_parts(&headers)?;
-            let wanted = UploadChecksum::from_upload(&options);
-            check_type(input.checksum_type.as_ref(), wanted.as_ref())?;
-            let checksum = object_checksum(wanted.as_ref(), announced.as_ref(), &chosen)?;
-            let layout = options
-                .attributes
-                .is_encrypted()
-                .then(|| parts_header(&chosen))
-                .transpose()
-                .map_err(|error| from_files(&error))?;
-            options.attributes.headers.extend(layout.clone());
-            (
-                checksum,
-                part_headers(wanted.as_ref(), &chosen, &options.attributes)
-                    .into_iter()
-                    .chain(layout),
-            )
-        }
+    let (upload, uploaded) = match gateway.uploaded(&target).await {
+        Ok(found) => found,
         Err(error) => return repeated(gateway, &target, &parts, error).await,
     };
-    let header = |(algorithm, value): &(Algorithm, String)| {
-        let name = algorithm.header().to_owned();
-        (name, value.clone())
-    };
-    let headers = checksum.iter().map(header).chain(kept).collect();
-    let options = FinishOptions { headers, ..FinishOptions::default() };
+    let chosen = chosen_parts(&named, &parts, &uploaded)?;
+    check_size(input.mpu_object_size, &chosen)?;
+    let announced = Announced::of_parts(&headers)?;
+    let wanted = UploadChecksum::of(&upload.attributes);
+    check_type(input.checksum_type.as_ref(), wanted.as_ref())?;
+    let checksum = object_checksum(wanted.as_ref(), announced.as_ref(), &chosen)?;
+    let mut added = part_attributes(wanted, &chosen, &upload.attributes)?;
+    if let Some(checksum) = &checksum {
+        fields::store_checksum(checksum, &mut added);
+    }
+    let options = FinishOptions { headers: added.headers, ..FinishOptions::default() };
     let completed = gateway
         .files
         .complete_upload(target.bucket, target.key, target.upload, &parts, condition, options)
@@ -172,22 +142,28 @@ pub(super) async fn complete_multipart_upload(
     }
 }
 
-/// The headers that tell of the parts later. Their checksums are left out where there is no room.
-fn part_headers(
-    wanted: Option<&UploadChecksum>,
+/// What the object of an upload keeps of its parts. Their checksums are left out where there is no room.
+fn part_attributes(
+    wanted: Option<UploadChecksum>,
     parts: &[&PartInfo],
-    attributes: &Attributes,
-) -> Vec<(String, String)> {
-    let sizes = PartSizes::new(parts.iter().map(|part| part.size)).to_header();
-    let checksums = wanted.and_then(|wanted| {
-        let algorithm = wanted.algorithm;
-        let values = parts.iter().map(|part| part.headers.get(algorithm.header()).cloned());
-        PartChecksums { algorithm, values: values.collect::<Option<_>>()? }.to_header()
+    upload: &Attributes,
+) -> S3Result<Attributes> {
+    let mut added = Attributes::default();
+    if upload.is_encrypted() {
+        added.complete([parts_header(parts).map_err(|error| from_files(&error))?]);
+    }
+    let sizes = Some(PartSizes::new(parts.iter().map(|part| part.size)));
+    PartSizes::replace(sizes.filter(PartSizes::is_storable), &mut added);
+    let checksums = wanted.and_then(|UploadChecksum { algorithm, .. }| {
+        let values =
+            parts.iter().map(|part| fields::checksum_by(algorithm, *part).map(str::to_owned));
+        Some(PartChecksums { algorithm, values: values.collect::<Option<_>>()? })
     });
-    let bytes = |header: &(String, String)| header.0.len() + header.1.len();
-    let taken = attributes.size_bytes() + sizes.as_ref().map_or(0, bytes) + CHECKSUM_BYTES_MAX;
-    let has_room = |header: &_| taken + bytes(header) <= ATTRIBUTE_BYTES_MAX;
-    sizes.into_iter().chain(checksums.filter(has_room)).collect()
+    PartChecksums::replace(checksums.filter(PartChecksums::is_storable), &mut added);
+    if upload.size_bytes() + added.size_bytes() + CHECKSUM_BYTES_MAX > ATTRIBUTE_BYTES_MAX {
+        PartChecksums::replace(None, &mut added);
+    }
+    Ok(added)
 }
 
 /// What a request about an upload names.
@@ -213,10 +189,9 @@ async fn completed_output(
         version_id: version_id(target.key, info),
         ..CompleteMultipartUploadOutput::default()
     };
-    let checksum = attributes::checksum(&info.attributes);
+    let checksum = fields::checksum(&info.attributes);
     if checksum.is_some() {
-        let kind = info.attributes.headers.get(TYPE_HEADER).cloned();
-        output.checksum_type = kind.map(ChecksumType::from);
+        output.checksum_type = ChecksumKind::of(&info.attributes).map(ChecksumType::from);
     }
     set_checksum!(output, checksum);
     with_encryption_headers(S3Response::new(output), &info.attributes, &Default::default())
@@ -292,7 +267,7 @@ fn has_checksums(named: &CompletedPart, part: &PartInfo) -> bool {
     let given = given.into_iter().filter_map(|(algorithm, given)| Some((algorithm, given?)));
     given.chain(named.checksum_sha256.as_deref().map(extra_checksums::read)).all(
         |(algorithm, given)| {
-            let kept = part.headers.get(algorithm.header());
+            let kept = fields::checksum_by(algorithm, part);
             kept.is_none_or(|kept| kept == given)
         },
     )
@@ -300,10 +275,10 @@ fn has_checksums(named: &CompletedPart, part: &PartInfo) -> bool {
 
 fn check_type(given: Option<&ChecksumType>, wanted: Option<&UploadChecksum>) -> S3Result<()> {
     match (given, wanted) {
-        (Some(given), Some(wanted)) if given.as_str() != wanted.kind => Err(s3_error!(
+        (Some(given), Some(wanted)) if given.as_str() != wanted.kind.name() => Err(s3_error!(
             InvalidRequest,
             "the upload was created with the checksum type {}, not {}",
-            wanted.kind,
+            wanted.kind.name(),
             given.as_str()
         )),
         _ => Ok(()),
@@ -330,10 +305,11 @@ fn object_checksum(
     parts: &[&PartInfo],
 ) -> S3Result<Option<(Algorithm, String)>> {
     let checksum = wanted.and_then(|wanted| {
-        let name = wanted.algorithm.header();
-        let values: Option<Vec<(&str, u64)>> =
-            parts.iter().map(|part| Some((part.headers.get(name)?.as_str(), part.size))).collect();
-        Some((wanted.algorithm, combine(wanted.algorithm, &wanted.kind, &values?)?))
+        let values: Option<Vec<(&str, u64)>> = parts
+            .iter()
+            .map(|part| Some((fields::checksum_by(wanted.algorithm, *part)?, part.size)))
+            .collect();
+        Some((wanted.algorithm, combine(wanted.algorithm, wanted.kind, &values?)?))
     });
     let Some((algorithm, expected)) = announced else { return Ok(checksum) };
     match &checksum {
@@ -366,7 +342,7 @@ impl Gateway {
             .list_parts(bucket, key, upload, 0, 1)
             .await
             .map_err(|error| from_files(&error))?;
-        let algorithm = UploadChecksum::from_upload(&page.options)
+        let algorithm = UploadChecksum::of(&page.options.attributes)
             .unwrap_or_else(UploadChecksum::fallback)
             .algorithm;
         Ok((page.options.attributes, algorithm))
@@ -423,16 +399,13 @@ pub(super) async fn list_parts(
         )
         .await
         .map_err(|error| from_files(&error))?;
-    let wanted = UploadChecksum::from_upload(&page.options);
+    let wanted = UploadChecksum::of(&page.options.attributes);
     let owner = ownership.owner_of(&page.options.attributes).to_owner();
     let mut parts = page.parts;
     parts.truncate(limit);
     let last = parts.last().map_or(0, |part| part.number);
     let parts = parts.into_iter().map(|info| {
-        let checksum = info
-            .headers
-            .iter()
-            .find_map(|(name, value)| Some((Algorithm::of_header(name)?, value.clone())));
+        let checksum = fields::checksum(&info);
         let mut part = Part {
             e_tag: Some(etag(&info.etag)),
             last_modified: Some(timestamp(info.modified)),

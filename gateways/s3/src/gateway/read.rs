@@ -6,6 +6,7 @@ use hyper::StatusCode;
 use hyper::header::{
     CONTENT_RANGE, ETAG, EXPIRES, HeaderMap, HeaderName, HeaderValue, LAST_MODIFIED,
 };
+use onefold_files::attributes::{ClassName, ContentHeader, Value};
 use onefold_files::{FileInfo, content_types};
 use s3s::dto::*;
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
@@ -16,11 +17,12 @@ use super::listing::checksum_type;
 use super::{Gateway, lock, pacing, tagging};
 use crate::access::{Opened, Rights};
 use crate::admission::Ticket;
-use crate::attributes::{self, DEFAULT_CONTENT_TYPE};
+use crate::attributes::DEFAULT_CONTENT_TYPE;
 use crate::checksums::Algorithm;
 use crate::conditions::{ReadConditions, Verdict};
 use crate::convert::{etag, http_date, part_number, set_checksum, size};
 use crate::errors::{custom, from_files, from_read};
+use crate::fields;
 use crate::parts::{PartChecksums, PartSizes};
 use crate::response_patch::ResponsePatch;
 use crate::version_ids::version_id;
@@ -55,16 +57,16 @@ macro_rules! describe {
         check(&ReadConditions::from_headers(headers, ""), info)?;
         let range = input.range.filter(|_| ReadConditions::allow_range(headers, info));
         let selection = select(range, input.part_number, info)?;
-        let header = |name: &str| info.attributes.headers.get(name).cloned();
+        let header = |header: ContentHeader| header.of(&info.attributes).map(str::to_owned);
         let content_type = content_types::of_file(&input.key, &info.attributes);
         let locked = lock::lock_status(&info.attributes);
         let metadata: Metadata = info.attributes.metadata.clone().into_iter().collect();
         let mut output = $output {
             accept_ranges: Some("bytes".to_owned()),
-            cache_control: header("cache-control"),
-            content_disposition: header("content-disposition"),
-            content_encoding: header("content-encoding"),
-            content_language: header("content-language"),
+            cache_control: header(ContentHeader::CacheControl),
+            content_disposition: header(ContentHeader::Disposition),
+            content_encoding: header(ContentHeader::Encoding),
+            content_language: header(ContentHeader::Language),
             content_length: Some(size(selection.bytes.end - selection.bytes.start)),
             content_range: selection.header.clone(),
             content_type: Some(content_type.unwrap_or(DEFAULT_CONTENT_TYPE).to_owned()),
@@ -75,7 +77,7 @@ macro_rules! describe {
             object_lock_mode: locked.mode,
             object_lock_retain_until_date: locked.until,
             parts_count: selection.parts,
-            storage_class: header(attributes::CLASS_HEADER).map(StorageClass::from),
+            storage_class: ClassName::of(&info.attributes).map(|class| StorageClass::from(class.0)),
             version_id: version_id(&input.key, info),
             ..$output::default()
         };
@@ -137,7 +139,7 @@ pub(super) async fn head_object(
 
 /// When an object expires, as whoever stored it said it. Not everything that is said there is a date.
 fn expires(info: &FileInfo) -> Option<(HeaderName, HeaderValue)> {
-    let kept = info.attributes.headers.get(EXPIRES.as_str())?;
+    let kept = ContentHeader::Expires.of(&info.attributes)?;
     Some((EXPIRES, HeaderValue::from_str(kept).ok()?))
 }
 
@@ -174,7 +176,7 @@ fn check(conditions: &ReadConditions, info: &FileInfo) -> S3Result<()> {
 fn select(range: Option<Range>, part: Option<i32>, info: &FileInfo) -> S3Result<Selection> {
     let selection = match (range, part) {
         (None, None) => {
-            let checksum = attributes::checksum(&info.attributes);
+            let checksum = fields::checksum(&info.attributes);
             return Ok(Selection { bytes: 0..info.size, header: None, parts: None, checksum });
         }
         (Some(_), Some(_)) => {
@@ -200,10 +202,10 @@ fn select(range: Option<Range>, part: Option<i32>, info: &FileInfo) -> S3Result<
 /// A part; an object that was not made of parts is one.
 fn part_of(number: i32, info: &FileInfo) -> S3Result<Selection> {
     let number = part_number(number)?;
-    let sizes = PartSizes::of(info);
+    let sizes = PartSizes::of_object(info);
     let (bytes, checksum) = match &sizes {
         Some(sizes) => (sizes.range(number), PartChecksums::of_part(&info.attributes, number)),
-        None => ((number == 1).then_some(0..info.size), attributes::checksum(&info.attributes)),
+        None => ((number == 1).then_some(0..info.size), fields::checksum(&info.attributes)),
     };
     let bytes = bytes.ok_or_else(|| {
         let status = StatusCode::RANGE_NOT_SATISFIABLE;

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use hyper::StatusCode;
+use onefold_files::attributes::{EncodedTags, Value};
 use onefold_files::{FileInfo, Setting};
 use s3s::dto::*;
 use s3s::{S3Request, S3Response, S3Result, s3_error};
@@ -10,7 +11,7 @@ use super::Gateway;
 use crate::access::{Opened, Rights};
 use crate::errors::{custom, from_files, from_read};
 use crate::policy::{Action, Needed, Resource};
-use crate::tags::{BUCKET_TAGS_MAX, HEADER, OBJECT_TAGS_MAX, Tags};
+use crate::tags::{BUCKET_TAGS_MAX, OBJECT_TAGS_MAX, Tags};
 use crate::version_ids::version_id;
 
 /// How many tags an object has, for the header that tells it.
@@ -74,7 +75,7 @@ async fn change(
     tags: Option<String>,
 ) -> S3Result<Option<String>> {
     let version = gateway.version(bucket, key, version).await?;
-    let changes = vec![(HEADER.to_owned(), tags)];
+    let changes = EncodedTags::change_to(tags.map(EncodedTags));
     let changed = gateway.files.change_headers(bucket, key, version, Vec::new(), changes).await;
     Ok(version_id(key, &changed.map_err(|error| from_read(&error, version))?))
 }

@@ -1,9 +1,8 @@
 //! PutObject and UploadPart.
 
-use std::collections::BTreeMap;
-
 use hyper::HeaderMap;
 use hyper::http::Extensions;
+use onefold_files::attributes::{ClassName, EncodedTags, Value};
 use onefold_files::encryption::{WHOLE, no_appends};
 use onefold_files::limits::PART_BYTES_MAX;
 use onefold_files::{Attributes, CreateOptions, FinishOptions};
@@ -15,14 +14,14 @@ use super::encryption::{encrypting, with_encryption_headers};
 use super::lock::RequestedLock;
 use crate::access::Rights;
 use crate::admission::Ticket;
-use crate::attributes;
-use crate::checksums::{Algorithm, Announced, FULL_OBJECT, TYPE_HEADER, content_md5};
+use crate::checksums::{Algorithm, Announced, ChecksumKind, content_md5};
 use crate::conditions::write_condition;
 use crate::convert::{etag, part_number, set_checksum, stored_upload_id};
 use crate::errors::{from_files, too_large};
 use crate::forms::OfForm;
 use crate::ingest::Ingest;
 use crate::version_ids::version_id;
+use crate::{attributes, fields};
 
 /// Most bytes in one PutObject (S3's bound; larger objects take a multipart upload).
 const PUT_BYTES_MAX: u64 = 5 << 30;
@@ -70,23 +69,20 @@ pub(super) async fn put_object(
         writer = ingest.charging(writer);
     }
     let writer = encrypting(key, writer, WHOLE, expected_md5);
-    let lock = async {
+    let mut finish = FinishOptions { expected_md5, ..FinishOptions::default() };
+    let locking = async {
         // Who asks for nothing gets the bucket's retention from the namespace, without a question.
-        let is_asked = asked.is_given();
-        if is_asked {
-            gateway.lock_headers(&input.bucket, asked).await
-        } else {
-            Ok(BTreeMap::new())
+        if asked.is_given() {
+            gateway.store_lock(&input.bucket, asked, &mut finish).await?;
         }
+        Ok(())
     };
-    let ((writer, checksum), lock) = tokio::try_join!(ingest.store(writer), lock)?;
-    let mut kept = lock;
+    let ((writer, checksum), ()) = tokio::try_join!(ingest.store(writer), locking)?;
     // A checksum would give a short object away to whoever lacks its key.
     if encryption_mode.customer().is_none() {
-        kept.extend(checksum_header(&checksum));
-        kept.insert(TYPE_HEADER.to_owned(), FULL_OBJECT.to_owned());
+        fields::store_checksum(&checksum, &mut finish);
+        ChecksumKind::FullObject.store(&mut finish);
     }
-    let finish = FinishOptions { expected_md5, headers: kept, ..FinishOptions::default() };
     let info = writer.finish(finish).await.map_err(|error| from_files(&error))?;
     let mut output =
         PutObjectOutput { e_tag: Some(etag(&info.etag)), ..PutObjectOutput::default() };
@@ -115,11 +111,9 @@ impl Gateway {
         metadata: Option<Metadata>,
     ) -> S3Result<Attributes> {
         let mut attributes = attributes::from_request(headers, content_type, metadata)?;
-        if let Some(tags) = attributes::tags(headers)? {
-            attributes.set_tags(Some(tags));
-        }
-        attributes.headers.extend(self.ownership_headers(extensions, bucket, headers).await?);
-        attributes.headers.extend(attributes::class_header(headers));
+        EncodedTags::replace(attributes::tags(headers)?, &mut attributes);
+        ClassName::replace(attributes::requested_class(headers), &mut attributes);
+        self.store_ownership(extensions, bucket, headers, &mut attributes).await?;
         Ok(attributes)
     }
 }
@@ -150,11 +144,8 @@ pub(super) async fn upload_part(
     }
     let writer = encrypting(key, writer, number, expected_md5);
     let (writer, checksum) = ingest.store(writer).await?;
-    let finish = FinishOptions {
-        expected_md5,
-        headers: checksum_header(&checksum),
-        ..FinishOptions::default()
-    };
+    let mut finish = FinishOptions { expected_md5, ..FinishOptions::default() };
+    fields::store_checksum(&checksum, &mut finish);
     let info = writer.finish(finish).await.map_err(|error| from_files(&error))?;
     let mut output =
         UploadPartOutput { e_tag: Some(etag(&info.etag)), ..UploadPartOutput::default() };
@@ -169,10 +160,6 @@ fn write_offset(headers: &HeaderMap) -> S3Result<Option<u64>> {
     let not_a_number =
         || s3_error!(InvalidArgument, "x-amz-write-offset-bytes must be a number of bytes");
     offset.map(Some).ok_or_else(not_a_number)
-}
-
-fn checksum_header((algorithm, value): &(Algorithm, String)) -> BTreeMap<String, String> {
-    BTreeMap::from([(algorithm.header().to_owned(), value.clone())])
 }
 
 fn ingest(

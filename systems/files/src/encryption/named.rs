@@ -209,6 +209,12 @@ impl WrappingKey {
         }
     }
 
+    /// Whether a file is under this named key, in whichever version.
+    pub fn is_key_of(&self, attributes: &Attributes) -> bool {
+        let own = key_name(&self.key_id).ok();
+        WrappedKey::of(attributes).is_some_and(|wrapped| key_name(wrapped.key_id).ok() == own)
+    }
+
     /// Whether a file's key is wrapped just as this would wrap it.
     pub fn has_wrapped(&self, attributes: &Attributes) -> bool {
         WrappedKey::of(attributes).is_some_and(|wrapped| {

@@ -50,24 +50,14 @@ impl NamespaceGroups {
         if !self.has(Feature::LoggedRefusals) {
             return Err(error);
         }
-        let bucket = command.bucket().filter(|_| is_routed(command)).map(str::to_owned);
+        let bucket =
+            command.bucket().filter(|_| command.describe().follows_bucket).map(str::to_owned);
         Ok(Some(GroupCommand::Refuse { bucket, error }.into()))
     }
 }
 
 fn leaves_no_majority(full: usize, holders: usize) -> bool {
     holders.saturating_sub(full) <= holders / 2
-}
-
-/// Whether a command goes to the group that has its bucket, which may be another one by now.
-fn is_routed(command: &Command) -> bool {
-    !matches!(
-        command,
-        Command::CreateBucket { .. }
-            | Command::CreateBucketWith { .. }
-            | Command::Load(_)
-            | Command::Group(_)
-    )
 }
 
 /// A small file lies in its record, so removing it frees nothing until it is purged. Never ends.

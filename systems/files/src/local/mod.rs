@@ -20,6 +20,7 @@ mod quotas;
 mod removed_buckets;
 mod salvage;
 mod service;
+mod settings;
 mod storage;
 mod uploads;
 

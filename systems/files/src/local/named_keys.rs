@@ -12,7 +12,9 @@ use onefold_files_namespace::Lookup;
 
 use super::LocalFiles;
 use crate::api::settings::BucketSetting;
-use crate::api::{Attributes, CopyOptions, FilePath, FileSystem, FilesError, Request, Response};
+use crate::api::{
+    Attributes, CopyOptions, FilePath, FileSystem, FilesError, ListRequest, Request, Response,
+};
 use crate::encryption::{
     DefaultKey, FileKey, KeyError, Keyring, WrappedKey, WrappingKey, conceal, needs_customer_key,
 };
@@ -69,22 +71,18 @@ impl LocalFiles {
 
     /// Refuses a request that would bring bytes into a bucket which are not encrypted as its default says.
     async fn check_default_key(&self, request: &Request) -> Result<(), FilesError> {
-        let (to, is_covered) = match request {
-            Request::Copy { from, to, .. } if from != to => (to, self.covers_file(from, to).await),
+        let (from, to, is_folder) = match request {
+            Request::Copy { from, to, .. } if from != to => (from, to, false),
             Request::Rename { from, to, .. }
             | Request::Replace { from, to }
             | Request::Snapshot { from, to }
                 if from.bucket() != to.bucket() =>
             {
-                if from.is_directory() {
-                    (to, self.covers_folder(from, to).await)
-                } else {
-                    (to, self.covers_file(from, to).await)
-                }
+                (from, to, from.is_directory())
             }
             _ => return Ok(()),
         };
-        match is_covered {
+        match self.is_under_default_key(from, to, is_folder).await {
             Ok(false) => Err(FilesError::needs_default_key(to.bucket())),
             // The command says what is missing, or repeats the answer of an attempt that has moved the file.
             Ok(true) | Err(FilesError::NoSuchKey { .. } | FilesError::NoSuchBucket { .. }) => {
@@ -94,27 +92,42 @@ impl LocalFiles {
         }
     }
 
-    /// Whether a file can keep its bytes in the target's bucket.
-    async fn covers_file(&self, from: &FilePath, to: &FilePath) -> Result<bool, FilesError> {
-        if from.is_directory() || self.encryption_setting(to.bucket()).await?.is_none() {
+    /// Whether a file, or all files of a folder, can keep their bytes in the target's bucket.
+    async fn is_under_default_key(
+        &self,
+        from: &FilePath,
+        to: &FilePath,
+        is_folder: bool,
+    ) -> Result<bool, FilesError> {
+        if self.encryption_setting(to.bucket()).await?.is_none() {
             return Ok(true);
         }
-        let source = self.find(from.bucket(), from.key()).await?.info.attributes;
-        // Links and devices have no bytes to encrypt, and only its client has the key of a file under SSE-C.
-        let is_special = posix::kind_of(&source).is_some_and(|kind| kind != mode::FILE);
-        if is_special || needs_customer_key(&source) {
-            return Ok(true);
+        let named = self.default_key(to.bucket()).await?;
+        let is_covered = |key: &str, source: &Attributes| {
+            // Folders, links and devices have no bytes to encrypt, and only its client has the key of a file under SSE-C.
+            let is_special = posix::kind_of(source).is_some_and(|kind| kind != mode::FILE);
+            if key.ends_with('/') || is_special || needs_customer_key(source) {
+                return true;
+            }
+            named.as_ref().map_or_else(|| source.is_encrypted(), |named| named.is_key_of(source))
+        };
+        if !is_folder {
+            let source = self.find(from.bucket(), from.key()).await?.info.attributes;
+            return Ok(is_covered(from.key(), &source));
         }
-        Ok(match self.default_key(to.bucket()).await? {
-            Some(wrapping) => wrapping.has_wrapped(&source),
-            None => source.is_encrypted(),
-        })
-    }
-
-    /// A folder moves in one step, without a look at its files. So its bucket's default has to be the target's.
-    async fn covers_folder(&self, from: &FilePath, to: &FilePath) -> Result<bool, FilesError> {
-        let Some(wanted) = self.encryption_setting(to.bucket()).await? else { return Ok(true) };
-        Ok(self.encryption_setting(from.bucket()).await? == Some(wanted))
+        // Some files may be older than the default of their bucket, or have named another key.
+        let bucket = from.bucket().to_owned();
+        let prefix = from.key().to_owned();
+        let mut request =
+            ListRequest { bucket, prefix, limit: usize::MAX, ..ListRequest::default() };
+        loop {
+            let page = self.list(request.clone()).await?;
+            if !page.entries.iter().all(|entry| is_covered(&entry.key, &entry.info.attributes)) {
+                return Ok(false);
+            }
+            let Some(last) = page.next else { return Ok(true) };
+            request.start_after = Some(last);
+        }
     }
 
     /// [`FileSystem::call`] for a client, which gets the key of a file that it opens.
@@ -174,13 +187,13 @@ impl LocalFiles {
         };
         if let Some(wrapping) = wrapping {
             let mut attributes = Attributes::default();
-            attributes.headers.extend(edit.encryption.drain(..));
+            attributes.complete(edit.encryption.drain(..));
             if FileKey::of(&attributes, None).is_none() {
                 let reason = "the mount has sent no key that a named key could wrap".to_owned();
                 return Err(FilesError::Invalid { reason });
             }
             wrapping.protect(&mut attributes);
-            edit.encryption.extend(attributes.headers);
+            edit.encryption.extend(attributes.encryption());
         }
         Ok(())
     }

@@ -65,6 +65,8 @@ pub enum Operation {
     NewVersion,
     /// The file is sent to another store.
     Export,
+    /// The object of another store becomes a file.
+    Import,
 }
 
 /// What an operation does with a field.
@@ -140,29 +142,29 @@ impl Field {
     ///
     /// Replicas apply `Append`, `MountWrite` and `NewVersion`, so those columns are part of the format.
     #[rustfmt::skip]
-    const fn row(self) -> (Setter, [Fate; 7]) {
+    const fn row(self) -> (Setter, [Fate; 8]) {
         use Fate::{Dropped, Kept, Requested};
         use Setter::{Administrator, Writer};
         match self {
-            //                                    Copy       Replacing  Reencrypt Append   Mount    Version  Export
-            Self::Content      => (Writer,        [Kept,      Requested, Kept,     Kept,    Kept,    Kept,    Kept]),
-            Self::Tags         => (Administrator, [Kept,      Kept,      Kept,     Kept,    Kept,    Kept,    Kept]),
-            Self::StorageClass => (Administrator, [Requested, Requested, Kept,     Kept,    Kept,    Kept,    Dropped]),
-            Self::Owner        => (Administrator, [Requested, Requested, Kept,     Kept,    Kept,    Kept,    Dropped]),
-            Self::Acl          => (Administrator, [Requested, Requested, Kept,     Kept,    Kept,    Kept,    Dropped]),
-            Self::Retention    => (Administrator, [Requested, Requested, Kept,     Kept,    Kept,    Dropped, Dropped]),
-            Self::LegalHold    => (Administrator, [Requested, Requested, Kept,     Kept,    Kept,    Dropped, Dropped]),
-            Self::Version      => (Administrator, [Dropped,   Dropped,   Dropped,  Kept,    Kept,    Kept,    Dropped]),
-            Self::Checksum     => (Administrator, [Kept,      Kept,      Dropped,  Dropped, Dropped, Kept,    Dropped]),
-            Self::Parts        => (Administrator, [Kept,      Kept,      Dropped,  Kept,    Dropped, Kept,    Dropped]),
-            Self::Encryption   => (Administrator, [Kept,      Kept,      Dropped,  Kept,    Dropped, Kept,    Dropped]),
-            Self::Inode        => (Administrator, [Kept,      Kept,      Kept,     Kept,    Kept,    Kept,    Dropped]),
-            Self::Xattrs       => (Administrator, [Kept,      Kept,      Kept,     Kept,    Kept,    Kept,    Dropped]),
-            Self::FormerInode  => (Administrator, [Kept,      Kept,      Kept,     Kept,    Kept,    Kept,    Dropped]),
-            Self::WantedMode   => (Writer,        [Kept,      Dropped,   Kept,     Kept,    Kept,    Kept,    Dropped]),
-            Self::ImportOrigin => (Administrator, [Kept,      Dropped,   Dropped,  Kept,    Kept,    Kept,    Dropped]),
-            Self::Reserved     => (Administrator, [Kept,      Dropped,   Kept,     Kept,    Kept,    Kept,    Dropped]),
-            Self::Custom       => (Writer,        [Kept,      Dropped,   Kept,     Kept,    Kept,    Kept,    Dropped]),
+            //                                    Copy       Replacing  Reencrypt Append   Mount    Version  Export   Import
+            Self::Content      => (Writer,        [Kept,      Requested, Kept,     Kept,    Kept,    Kept,    Kept,    Kept]),
+            Self::Tags         => (Administrator, [Kept,      Kept,      Kept,     Kept,    Kept,    Kept,    Kept,    Kept]),
+            Self::StorageClass => (Administrator, [Requested, Requested, Kept,     Kept,    Kept,    Kept,    Dropped, Kept]),
+            Self::Owner        => (Administrator, [Requested, Requested, Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
+            Self::Acl          => (Administrator, [Requested, Requested, Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
+            Self::Retention    => (Administrator, [Requested, Requested, Kept,     Kept,    Kept,    Dropped, Dropped, Kept]),
+            Self::LegalHold    => (Administrator, [Requested, Requested, Kept,     Kept,    Kept,    Dropped, Dropped, Kept]),
+            Self::Version      => (Administrator, [Dropped,   Dropped,   Dropped,  Kept,    Kept,    Kept,    Dropped, Dropped]),
+            Self::Checksum     => (Administrator, [Kept,      Kept,      Dropped,  Dropped, Dropped, Kept,    Dropped, Kept]),
+            Self::Parts        => (Administrator, [Kept,      Kept,      Dropped,  Kept,    Dropped, Kept,    Dropped, Dropped]),
+            Self::Encryption   => (Administrator, [Kept,      Kept,      Dropped,  Kept,    Dropped, Kept,    Dropped, Dropped]),
+            Self::Inode        => (Administrator, [Kept,      Kept,      Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
+            Self::Xattrs       => (Administrator, [Kept,      Kept,      Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
+            Self::FormerInode  => (Administrator, [Kept,      Kept,      Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
+            Self::WantedMode   => (Writer,        [Kept,      Dropped,   Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
+            Self::ImportOrigin => (Administrator, [Kept,      Dropped,   Dropped,  Kept,    Kept,    Kept,    Dropped, Dropped]),
+            Self::Reserved     => (Administrator, [Kept,      Dropped,   Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
+            Self::Custom       => (Writer,        [Kept,      Dropped,   Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
         }
     }
 
@@ -173,7 +175,8 @@ impl Field {
 
     /// What an operation does with it.
     pub const fn fate(self, operation: Operation) -> Fate {
-        let [copy, replacing, reencrypt, append, mount_write, new_version, export] = self.row().1;
+        let [copy, replacing, reencrypt, append, mount_write, new_version, export, import] =
+            self.row().1;
         match operation {
             Operation::Copy => copy,
             Operation::CopyReplacing => replacing,
@@ -182,6 +185,7 @@ impl Field {
             Operation::MountWrite => mount_write,
             Operation::NewVersion => new_version,
             Operation::Export => export,
+            Operation::Import => import,
         }
     }
 }

@@ -1,10 +1,11 @@
 //! What is stored with a file besides its bytes (`docs/decisions/0115-fields-and-descriptions.md`).
 //!
-//! The stored form is a map of headers, so that a node keeps what it does not know. Code decides by [`Field`], and one
-//! table says what each [`Operation`] does with each field.
+//! The stored form is a map of headers, so that a node keeps what it does not know. Code reads and writes it as
+//! typed [values](Value), and one table says what each [`Operation`] does with each [`Field`].
 
 mod field;
 pub mod names;
+mod value;
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -12,6 +13,9 @@ use alloc::string::String;
 use serde::{Deserialize, Serialize};
 
 pub use self::field::{Fate, Field, Operation, Setter};
+pub use self::value::{
+    ClassName, ContentHeader, EncodedTags, HasHeaders, HeaderChanges, Headers, Value,
+};
 
 /// What is stored with a file besides its bytes. All of it counts towards
 /// [`ATTRIBUTE_BYTES_MAX`](super::limits::ATTRIBUTE_BYTES_MAX).
@@ -109,15 +113,29 @@ impl Attributes {
         result
     }
 
-    /// The tags, encoded as a query.
+    /// The text of its [`EncodedTags`].
     pub fn tags(&self) -> Option<&str> {
         self.headers.get(names::TAGS).map(String::as_str)
     }
 
-    /// Replaces the tags by some that are encoded as a query.
-    pub fn set_tags(&mut self, tags: Option<String>) {
-        self.remove(Field::Tags);
-        self.headers.extend(tags.map(|tags| (names::TAGS.into(), tags)));
+    /// Sets and removes single headers.
+    pub fn apply(&mut self, changes: HeaderChanges) {
+        for (name, value) in changes {
+            match value {
+                Some(value) => self.headers.insert(name, value),
+                None => self.headers.remove(&name),
+            };
+        }
+    }
+
+    /// Whether single headers are as expected, absent ones included.
+    pub fn matches(&self, expected: &HeaderChanges) -> bool {
+        expected.iter().all(|(name, value)| self.headers.get(name) == value.as_ref())
+    }
+
+    /// Adds the headers that come with the end of a write.
+    pub fn complete(&mut self, headers: impl IntoIterator<Item = (String, String)>) {
+        self.headers.extend(headers);
     }
 
     fn retain(&mut self, is_kept: impl Fn(Field) -> bool) {

@@ -33,6 +33,10 @@ pub const IMPORT_ORIGIN: &str = "x-onefold-origin";
 pub const KEEPS_ID: &str = "x-onefold-keeps-id";
 /// `MILLISECONDS=ID` for each delete marker between an imported version and the next, separated by spaces.
 pub const MARKER_IDS: &str = "x-onefold-marker-ids";
+/// Runs of `SIZE` or `SIZExCOUNT`, separated by commas.
+pub const PART_SIZES: &str = "x-onefold-part-sizes";
+/// An algorithm, and the checksums of all parts as one value in base 64.
+pub const PART_CHECKSUMS: &str = "x-onefold-part-checksums";
 
 /// Followed by an algorithm, `type` or `algorithm`.
 pub const CHECKSUM_PREFIX: &str = "x-amz-checksum-";

@@ -9,7 +9,6 @@ use alloc::sync::Arc;
 use core::time::Duration;
 
 use onefold_files_api::FilesError;
-use onefold_files_api::image::LoadStep;
 use onefold_files_namespace::{
     Command, Declined, FORMER_MS, Found, GroupCommand, Located, Lookup, ROOT, Reply, Route,
 };
@@ -174,7 +173,7 @@ impl Router<'_> {
             };
             let why = match attempt.await {
                 Ok(reply) => {
-                    if route.group != ROOT && deletes_bucket(command) {
+                    if route.group != ROOT && command.describe().deletes_bucket {
                         // This drops the route. If it fails, that is left to the balancer or the next request.
                         let _ = Box::pin(self.is_name_free(bucket)).await;
                     }
@@ -227,13 +226,5 @@ impl Router<'_> {
         }
         self.run_in(group, &GroupCommand::Refuse { bucket: None, error }.into(), Some(name.tag))
             .await
-    }
-}
-
-fn deletes_bucket(command: &Command) -> bool {
-    match command {
-        Command::DeleteBucket { .. } | Command::RemoveBucket { .. } => true,
-        Command::Load(load) => matches!(load.steps.last(), Some(LoadStep::DropBucket(_))),
-        _ => false,
     }
 }

@@ -37,7 +37,10 @@ fn source_of(command: &Command) -> Option<(&FilePath, &FilePath, Prepare)> {
             (from, to, Prepare::Copy(key(from), *version))
         }
         Command::Snapshot { from, to } => (from, to, Prepare::Snapshot(key(from))),
-        _ => return None,
+        other => {
+            assert!(other.describe().ends.is_none(), "an operation with two ends has a transfer");
+            return None;
+        }
     })
 }
 

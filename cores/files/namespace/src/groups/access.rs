@@ -245,6 +245,7 @@ impl Command {
             Self::Mount(command) => vec![Access::settings(&command.bucket)],
             Self::Exchange(path) => vec![write(path)],
             Self::SetSetting { bucket, .. }
+            | Self::ReplaceSetting { bucket, .. }
             | Self::SetQuota { bucket, .. }
             | Self::Storage(StorageCommand::Set { bucket, .. }) => {
                 vec![Access::settings(bucket).write()]
@@ -311,10 +312,10 @@ impl Change<'_> {
             accesses.retain(Access::writes_keys);
             accesses.dedup_by_key(|access| access.bucket);
             for access in accesses {
-                self.check_not_exclusive(access.bucket)?;
+                self.posix().check_not_exclusive(access.bucket)?;
             }
         }
-        self.check_pins(command)
+        self.chunks().check_pins(command)
     }
 
     /// [Admits](Self::admit) a write that the command did not name.

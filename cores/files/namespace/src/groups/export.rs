@@ -10,9 +10,10 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use onefold_files_api::attributes::Value;
 use onefold_files_api::content::Extent;
 use onefold_files_api::image::{BucketEntry, BucketImage, BucketPlace, Slot};
-use onefold_files_api::{FilesError, VERSION_HEADER, Version};
+use onefold_files_api::{FilesError, Version};
 use onefold_table_core::{KeyRange, Order};
 use onefold_types::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -271,10 +272,9 @@ impl Exporter<'_> {
             BucketEntry::Version(version) => {
                 if self.selection != Selection::Everything {
                     version.version = Version::Null;
-                    version
-                        .info
-                        .iter_mut()
-                        .for_each(|it| drop(it.attributes.headers.remove(VERSION_HEADER)));
+                    if let Some(info) = &mut version.info {
+                        Version::replace(None, &mut info.attributes);
+                    }
                 }
                 &mut version.slot
             }

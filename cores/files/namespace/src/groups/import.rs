@@ -51,11 +51,11 @@ impl Change<'_> {
                     self.table.put(keys::upload(bucket, &key, upload), encode(&record));
                 }
                 Step::Part(upload, number, part) => {
-                    self.reference(&part.content)?;
+                    self.chunks().reference(&part.content)?;
                     self.change_bucket(&staging)?.part_bytes += part.content.size();
                     self.table.put(keys::part(upload, number), encode(&part));
                 }
-                Step::Leases(rows) => self.import_leases(&staging, rows)?,
+                Step::Leases(rows) => self.posix().import_leases(&staging, rows)?,
                 Step::Journal(part) => self.import_journal(&staging, part)?,
                 Step::BeginRemoved => {
                     self.enter_internal_bucket(&scratch)?;

@@ -182,14 +182,16 @@ impl Change<'_> {
             C::Dismiss(lost) => self.dismiss(&lost)?,
             C::Recover => self.recover()?,
             C::Recovered => self.state.is_recovering = false,
-            C::Pin { group, chunks } => return self.pin(group, &chunks).map(Reply::Pinned),
-            C::EnterPins(pins) => self.enter_pins(pins)?,
-            C::ClosePin { chunk, number } => {
-                return self.close_pin(chunk, number).map(Reply::Number);
+            C::Pin { group, chunks } => {
+                return self.chunks().pin(group, &chunks).map(Reply::Pinned);
             }
-            C::BoundPin { chunk, group, end } => self.bound_pin(chunk, group, end)?,
-            C::DisownPins(pins) => return self.disown_pins(pins).map(Reply::Unpinned),
-            C::Unpin { group, pins } => self.unpin(group, &pins)?,
+            C::EnterPins(pins) => self.chunks().enter_pins(pins)?,
+            C::ClosePin { chunk, number } => {
+                return self.chunks().close_pin(chunk, number).map(Reply::Number);
+            }
+            C::BoundPin { chunk, group, end } => self.chunks().bound_pin(chunk, group, end)?,
+            C::DisownPins(pins) => return self.chunks().disown_pins(pins).map(Reply::Unpinned),
+            C::Unpin { group, pins } => self.chunks().unpin(group, &pins)?,
             C::Open { source, is_move } => return self.open(source, is_move).map(Reply::Number),
             C::Prepare { id, bucket, what } => self.prepare(id, bucket, what)?,
             C::Create { id, bucket, settings } => self.create_frozen(id, bucket, settings)?,
@@ -217,7 +219,7 @@ impl Change<'_> {
             // Sessions are not in this key space; the state machine fills it in.
             C::Summarize => return Ok(Reply::Summary(None)),
             C::KeepSummary { group, as_of, summary } => self.keep_summary(group, as_of, summary)?,
-            C::UpdateLedgers(steps) => self.update_ledgers(steps)?,
+            C::UpdateLedgers(steps) => self.accounting().update_ledgers(steps)?,
         }
         Ok(Reply::Done)
     }

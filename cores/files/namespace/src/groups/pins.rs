@@ -26,9 +26,10 @@ use super::super::keys;
 use super::super::pin::{Pin, get_pin, pins_in, pins_of};
 use super::super::query::Query;
 use super::super::records::{corrupt, encode};
-use super::super::state::{Applied, Change};
+use super::super::state::Applied;
 use super::routes::enrolled;
 use super::{Declined, ROOT};
+use crate::chunks::Chunks;
 
 /// The open pins of groups that still exist.
 fn open_pins(view: &dyn View, chunk: ChunkId) -> Result<Vec<Pin>, TableError> {
@@ -58,7 +59,7 @@ impl Query<'_> {
     }
 }
 
-impl Change<'_> {
+impl Chunks<'_, '_> {
     /// Declines a command that refers to bytes which the root does not keep for this group.
     pub(super) fn check_pins(&self, command: &Command) -> Applied<()> {
         if self.group == ROOT {
@@ -66,7 +67,7 @@ impl Change<'_> {
         }
         for (chunk, end) in command.chunks() {
             let is_covered = |it: ChunkRecord| it.state == ChunkState::Open || end <= it.length;
-            if !get_chunk(&self.table, chunk)?.is_some_and(is_covered) {
+            if !get_chunk(self.table, chunk)?.is_some_and(is_covered) {
                 return Err(Declined::Unpinned.into());
             }
         }
@@ -74,7 +75,7 @@ impl Change<'_> {
     }
 
     pub(crate) fn check_pins_closed(&self, chunk: ChunkId) -> Applied<()> {
-        let Some(pin) = open_pins(&self.table, chunk)?.pop() else { return Ok(()) };
+        let Some(pin) = open_pins(self.table, chunk)?.pop() else { return Ok(()) };
         let reason =
             format!("the group {} has not said how much of chunk {chunk} it uses", pin.group);
         Err(FilesError::Unavailable { reason }.into())
@@ -84,10 +85,10 @@ impl Change<'_> {
         if chunks.len() > COMMAND_CHUNKS_MAX || chunks.iter().any(|it| it.1 > CHUNK_BYTES_MAX) {
             return Err(invalid("too many chunks are pinned, or bytes outside of one").into());
         }
-        let (number, mut pins) = (self.next_id(), Vec::with_capacity(chunks.len()));
+        let (number, mut pins) = (self.counters.next_id(), Vec::with_capacity(chunks.len()));
         for &(chunk, end) in chunks {
-            let mut record = check_holds(chunk, get_chunk(&self.table, chunk)?, end)?;
-            let before = get_pin(&self.table, chunk, group)?;
+            let mut record = check_holds(chunk, get_chunk(self.table, chunk)?, end)?;
+            let before = get_pin(self.table, chunk, group)?;
             if before.is_none() {
                 self.count_reference(chunk, &mut record, 1, 0);
             }
@@ -104,10 +105,10 @@ impl Change<'_> {
     }
 
     pub(super) fn bound_pin(&mut self, chunk: ChunkId, group: GroupId, end: u64) -> Applied<()> {
-        let Some(pin) = get_pin(&self.table, chunk, group)?.filter(|pin| pin.is_open) else {
+        let Some(pin) = get_pin(self.table, chunk, group)?.filter(|pin| pin.is_open) else {
             return Ok(());
         };
-        let record = get_chunk(&self.table, chunk)?;
+        let record = get_chunk(self.table, chunk)?;
         let mut record = record.ok_or_else(|| corrupt("pin", "its chunk has no record"))?;
         record.committed_end = record.committed_end.max(end);
         self.put_chunk(chunk, &record);
@@ -117,7 +118,7 @@ impl Change<'_> {
 
     pub(super) fn unpin(&mut self, group: GroupId, pins: &[(ChunkId, u64)]) -> Applied<()> {
         for &(chunk, number) in pins {
-            if get_pin(&self.table, chunk, group)?.is_some_and(|pin| pin.number <= number) {
+            if get_pin(self.table, chunk, group)?.is_some_and(|pin| pin.number <= number) {
                 self.table.delete(keys::pin(chunk, group));
                 self.drop_reference(chunk, 0)?;
             }
@@ -128,7 +129,7 @@ impl Change<'_> {
     pub(super) fn enter_pins(&mut self, pins: Vec<Pin>) -> Applied<()> {
         for pin in pins {
             assert_eq!(pin.group, self.group, "a pin is entered by its own group");
-            match get_chunk(&self.table, pin.chunk)? {
+            match get_chunk(self.table, pin.chunk)? {
                 Some(record) => self.extend_pin(pin, record)?,
                 None if pin.number <= self.state.pin_floor => continue,
                 None => self.begin_pin(pin),
@@ -178,12 +179,12 @@ impl Change<'_> {
     }
 
     fn own_pin(&self, chunk: ChunkId) -> Applied<Pin> {
-        let pin = get_pin(&self.table, chunk, self.group)?;
+        let pin = get_pin(self.table, chunk, self.group)?;
         Ok(pin.ok_or_else(|| corrupt("chunk", "it has no pin"))?)
     }
 
     pub(super) fn close_pin(&mut self, chunk: ChunkId, number: u64) -> Applied<u64> {
-        let Some(record) = get_chunk(&self.table, chunk)? else {
+        let Some(record) = get_chunk(self.table, chunk)? else {
             self.state.pin_floor = self.state.pin_floor.max(number);
             return Ok(0);
         };
@@ -201,7 +202,7 @@ impl Change<'_> {
     ) -> Applied<Vec<(ChunkId, u64)>> {
         let mut disowned = Vec::new();
         for (chunk, number) in pins {
-            if get_chunk(&self.table, chunk)?.is_none() {
+            if get_chunk(self.table, chunk)?.is_none() {
                 self.state.pin_floor = self.state.pin_floor.max(number);
                 disowned.push((chunk, number));
             }

@@ -210,7 +210,7 @@ impl Change<'_> {
 
     /// Checks now whatever could keep the file or folder from being removed later. A file is frozen at once.
     fn hold(&mut self, bucket: &str, key: String, replaces: bool) -> Applied<(IntentKind, bool)> {
-        self.check_not_exclusive(bucket)?;
+        self.posix().check_not_exclusive(bucket)?;
         let (record, path) = (self.bucket(bucket)?, FilePath::existing(bucket, &key));
         if path.is_bucket() {
             return Err(invalid("a file is renamed to a file, a folder to a folder").into());

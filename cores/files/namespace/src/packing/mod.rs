@@ -107,7 +107,7 @@ impl Change<'_> {
             if content.size() != file.content.size() {
                 return Err(invalid("a packed file keeps its size").into());
             }
-            self.reference(&content)?;
+            self.chunks().reference(&content)?;
             file.content = content;
             packed = packed + file.totals();
             self.table.put(row, found.encode());

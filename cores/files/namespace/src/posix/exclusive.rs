@@ -10,12 +10,13 @@ use onefold_files_api::FilesError;
 use onefold_files_api::mount::{MountId, Mounted, Operation, Outcome, Refusal, Token};
 use onefold_table_core::{TableError, View};
 
+use super::Inodes;
 use super::leases::Lease;
 use super::require;
 use crate::files::invalid;
 use crate::keys;
 use crate::records::{BucketId, decode, encode};
-use crate::state::{Applied, Change};
+use crate::state::Applied;
 use crate::tree::get_bucket;
 
 pub(super) fn exclusive_mount(
@@ -26,15 +27,15 @@ pub(super) fn exclusive_mount(
     row.map(|row| decode("exclusive mount", &row)).transpose()
 }
 
-impl Change<'_> {
+impl Inodes<'_, '_> {
     /// A refusal changes nothing, so it could not correct the date of a postdated lease.
     fn is_live(&self, lease: &Lease) -> bool {
-        lease.info.until >= self.time && !self.is_postdated(lease)
+        lease.info.until >= self.change.time && !self.is_postdated(lease)
     }
 
     fn exclusive_lease(&self, bucket: &str) -> Applied<Option<Lease>> {
-        let Some(record) = get_bucket(&self.table, bucket)? else { return Ok(None) };
-        let Some(mount) = exclusive_mount(&self.table, record.id)? else { return Ok(None) };
+        let Some(record) = get_bucket(&self.change.table, bucket)? else { return Ok(None) };
+        let Some(mount) = exclusive_mount(&self.change.table, record.id)? else { return Ok(None) };
         self.find_lease(bucket, mount)
     }
 
@@ -65,7 +66,7 @@ impl Change<'_> {
         mount: MountId,
         operation: &Operation,
     ) -> Applied<()> {
-        let holder = exclusive_mount(&self.table, self.bucket(bucket)?.id)?;
+        let holder = exclusive_mount(&self.change.table, self.change.bucket(bucket)?.id)?;
         let is_holder = holder == Some(mount);
         match operation {
             Operation::RenewExclusive
@@ -110,7 +111,7 @@ impl Change<'_> {
             }
             self.end_lease(bucket, other)?;
         }
-        self.table.put(keys::exclusive_mount(id), encode(&mount));
+        self.change.table.put(keys::exclusive_mount(id), encode(&mount));
         Ok(Outcome::Done)
     }
 }

@@ -141,8 +141,17 @@ pub(super) fn set_former_number(attributes: &mut Attributes, ino: Ino) {
     attributes.headers.insert(names::FORMER_INODE.to_owned(), format!("{:x}", ino.0));
 }
 
-pub(super) fn xattr_header(name: &[u8]) -> String {
+fn xattr_header(name: &[u8]) -> String {
     [XATTR_HEADERS, &hexadecimal(name)].concat()
+}
+
+pub(super) fn has_xattr(attributes: &Attributes, name: &[u8]) -> bool {
+    attributes.headers.contains_key(&xattr_header(name))
+}
+
+/// Sets an extended attribute, or removes it.
+pub(super) fn store_xattr(attributes: &mut Attributes, name: &[u8], value: Option<&[u8]>) {
+    attributes.apply(Vec::from([(xattr_header(name), value.map(hexadecimal))]));
 }
 
 pub(super) fn has_xattrs(attributes: &Attributes) -> bool {

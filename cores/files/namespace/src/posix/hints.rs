@@ -14,10 +14,11 @@ use bytes::Bytes;
 use onefold_files_api::mount::Ino;
 use onefold_table_core::{KeyRange, Order, View};
 
+use super::Inodes;
 use super::nodes::{Node, Tree};
 use crate::keys;
 use crate::records::{corrupt, encode};
-use crate::state::{Applied, Change};
+use crate::state::Applied;
 
 /// Hints that are checked with each renewal of a lease.
 const SWEPT_MAX: usize = 64;
@@ -66,39 +67,39 @@ impl Tree<'_> {
     }
 }
 
-impl Change<'_> {
+impl Inodes<'_, '_> {
     /// Whether anything in a bucket may have a number from another place.
     pub(super) fn has_hints(&self, bucket: &str) -> Applied<bool> {
-        let all = KeyRange::prefix(&keys::hints(self.bucket(bucket)?.id));
-        Ok(self.table.scan(all, Order::Ascending).next().transpose()?.is_some())
+        let all = KeyRange::prefix(&keys::hints(self.change.bucket(bucket)?.id));
+        Ok(self.change.table.scan(all, Order::Ascending).next().transpose()?.is_some())
     }
 
     /// Lets hints lead to what is at a key.
     pub(super) fn add_hints(&mut self, bucket: &str, key: &str) -> Applied<()> {
-        let id = self.bucket(bucket)?.id;
+        let id = self.change.bucket(bucket)?.id;
         for node in self.tree(bucket)?.path(key)?.iter().skip(1) {
             let row = keys::hint(id, node.ino, node.parent, node.name());
-            if self.table.get(&row)?.is_some() {
+            if self.change.table.get(&row)?.is_some() {
                 continue;
             }
             if node.directory.is_some() {
                 let former: Vec<_> = self.tree(bucket)?.hints(node.ino).collect::<Applied<_>>()?;
-                former.into_iter().for_each(|row| self.table.delete(row));
+                former.into_iter().for_each(|row| self.change.table.delete(row));
             }
-            self.table.put(row, Vec::new());
+            self.change.table.put(row, Vec::new());
             if let Some((place, next)) = node.header.vacated
                 && self.tree(bucket)?.generation(place)? < next
             {
-                self.table.put(keys::generation(id, place), encode(&next));
+                self.change.table.put(keys::generation(id, place), encode(&next));
             }
         }
         Ok(())
     }
 
     pub(super) fn drop_hint(&mut self, bucket: &str, node: &Node) -> Applied<()> {
-        let row = keys::hint(self.bucket(bucket)?.id, node.ino, node.parent, node.name());
-        if self.table.get(&row)?.is_some() {
-            self.table.delete(row);
+        let row = keys::hint(self.change.bucket(bucket)?.id, node.ino, node.parent, node.name());
+        if self.change.table.get(&row)?.is_some() {
+            self.change.table.delete(row);
         }
         Ok(())
     }
@@ -106,16 +107,16 @@ impl Change<'_> {
     /// Removes those that lead nowhere among a few hints, which the time picks.
     pub(super) fn sweep_hints(&mut self, bucket: &str) -> Applied<()> {
         let tree = self.tree(bucket)?;
-        let first = keys::hints_of(tree.bucket.id, Ino(super::nodes::hash(self.time.0, "")));
+        let first = keys::hints_of(tree.bucket.id, Ino(super::nodes::hash(self.change.time.0, "")));
         let range = KeyRange::prefix(&keys::hints(tree.bucket.id)).rest_after(first);
         let (mut stale, mut known) = (Vec::new(), BTreeMap::new());
-        for pair in self.table.scan(range, Order::Ascending).take(SWEPT_MAX) {
+        for pair in self.change.table.scan(range, Order::Ascending).take(SWEPT_MAX) {
             let (row, _) = pair?;
             if tree.follow(&row, &mut known)?.is_none() {
                 stale.push(row);
             }
         }
-        stale.into_iter().for_each(|row| self.table.delete(row));
+        stale.into_iter().for_each(|row| self.change.table.delete(row));
         Ok(())
     }
 }

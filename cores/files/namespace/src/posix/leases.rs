@@ -20,6 +20,7 @@ use onefold_types::{ClusterTime, Timestamp};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::Inodes;
 use super::exclusive::exclusive_mount;
 use super::require;
 use crate::files::invalid;
@@ -27,7 +28,7 @@ use crate::groups::Access;
 use crate::keys;
 use crate::query::Query;
 use crate::records::{BucketId, SharedId, decode, encode};
-use crate::state::{Applied, Change};
+use crate::state::Applied;
 use crate::tree::get_bucket;
 
 /// Most leases and locks of a bucket, and bytes in which a mount describes itself. A move puts all into one command.
@@ -116,15 +117,15 @@ impl Query<'_> {
     }
 }
 
-impl Change<'_> {
+impl Inodes<'_, '_> {
     /// Replaces a bucket's leases and locks by those that it has in another group.
     pub(crate) fn import_leases(&mut self, bucket: &str, rows: Vec<(Bytes, Bytes)>) -> Applied<()> {
-        let id = self.bucket(bucket)?.id;
-        for (row, _) in Query(&self.table).lease_rows(id)? {
-            self.table.delete(row);
+        let id = self.change.bucket(bucket)?.id;
+        for (row, _) in Query(&self.change.table).lease_rows(id)? {
+            self.change.table.delete(row);
         }
         for (row, value) in rows {
-            self.table.put(keys::in_bucket(&row, id), value);
+            self.change.table.put(keys::in_bucket(&row, id), value);
         }
         Ok(())
     }
@@ -133,30 +134,31 @@ impl Change<'_> {
     pub(crate) fn forget_mounts(&mut self, bucket: BucketId) -> Applied<()> {
         for prefix in keys::of_mounts(bucket) {
             if self
+                .change
                 .table
                 .scan(KeyRange::prefix(&prefix), Order::Ascending)
                 .next()
                 .transpose()?
                 .is_some()
             {
-                return self.release(SharedId(bucket.0));
+                return self.change.release(SharedId(bucket.0));
             }
         }
         Ok(())
     }
 
     fn is_forgotten(&self, lease: &Lease) -> bool {
-        self.time.0 > lease.info.until.0 + FORGOTTEN_AFTER_MS
+        self.change.time.0 > lease.info.until.0 + FORGOTTEN_AFTER_MS
     }
 
     /// Whether some mount may have files of a bucket open.
     pub(super) fn is_mounted(&self, bucket: &str) -> Applied<bool> {
-        let id = self.bucket(bucket)?.id;
+        let id = self.change.bucket(bucket)?.id;
         // Each append asks, and this costs less than a scan.
-        if self.table.get(&keys::lock_count(id))?.is_none() {
+        if self.change.table.get(&keys::lock_count(id))?.is_none() {
             return Ok(false);
         }
-        for pair in rows::<Lease>(&self.table, &keys::leases(id)) {
+        for pair in rows::<Lease>(&self.change.table, &keys::leases(id)) {
             let (_, lease) = pair?;
             if !lease.is_evicted && !self.is_forgotten(&lease) {
                 return Ok(true);
@@ -166,15 +168,15 @@ impl Change<'_> {
     }
 
     fn row_or_none<T: DeserializeOwned>(&self, row: &[u8]) -> Applied<Option<T>> {
-        Ok(self.table.get(row)?.map(|value| decode("lease", &value)).transpose()?)
+        Ok(self.change.table.get(row)?.map(|value| decode("lease", &value)).transpose()?)
     }
 
     pub(super) fn find_lease(&self, bucket: &str, mount: MountId) -> Applied<Option<Lease>> {
-        self.row_or_none(&keys::lease(self.bucket(bucket)?.id, mount))
+        self.row_or_none(&keys::lease(self.change.bucket(bucket)?.id, mount))
     }
 
     pub(super) fn leases(&self, bucket: BucketId) -> Applied<Vec<Lease>> {
-        rows(&self.table, &keys::leases(bucket)).map(|pair| Ok(pair?.1)).collect()
+        rows(&self.change.table, &keys::leases(bucket)).map(|pair| Ok(pair?.1)).collect()
     }
 
     /// A lease that has not been ended.
@@ -186,16 +188,16 @@ impl Change<'_> {
 
     /// The bucket whose leases or locks are about to change. Images do not have them, so it keeps its stamp.
     pub(super) fn claim_leases(&mut self, bucket: &str) -> Applied<BucketId> {
-        if self.is_moving(bucket) {
-            self.claim(Access::settings(bucket))?;
+        if self.change.is_moving(bucket) {
+            self.change.claim(Access::settings(bucket))?;
         }
-        Ok(self.bucket(bucket)?.id)
+        Ok(self.change.bucket(bucket)?.id)
     }
 
     fn put_lease(&mut self, bucket: &str, mut lease: Lease) -> Applied<Outcome> {
-        lease.info.until = Timestamp(self.time.0 + u64::from(lease.info.mounted.lease_ms));
+        lease.info.until = Timestamp(self.change.time.0 + u64::from(lease.info.mounted.lease_ms));
         let row = keys::lease(self.claim_leases(bucket)?, lease.info.id);
-        self.table.put(row, encode(&lease));
+        self.change.table.put(row, encode(&lease));
         Ok(Outcome::Done)
     }
 
@@ -217,12 +219,12 @@ impl Change<'_> {
                 self.end_lease(bucket, former)?;
             }
         }
-        let of_bucket = self.bucket(bucket)?.id;
+        let of_bucket = self.change.bucket(bucket)?.id;
         let all = self.leases(of_bucket)?;
         let is_full = all.len() >= MOUNTS_MAX;
         match all.iter().min_by_key(|it| it.info.until) {
             Some(oldest)
-                if self.is_forgotten(oldest) || is_full && oldest.info.until < self.time =>
+                if self.is_forgotten(oldest) || is_full && oldest.info.until < self.change.time =>
             {
                 drop(self.end_lease(bucket, oldest.info.id)?)
             }
@@ -239,8 +241,8 @@ impl Change<'_> {
             id,
             bucket: bucket.to_owned(),
             mounted,
-            since: self.time,
-            until: self.time,
+            since: self.change.time,
+            until: self.change.time,
         };
         self.put_lease(bucket, Lease { info, is_evicted: false })
     }
@@ -260,12 +262,12 @@ impl Change<'_> {
     pub(super) fn end_lease(&mut self, bucket: &str, mount: MountId) -> Applied<Outcome> {
         self.close_open_files(bucket, mount)?;
         let id = self.claim_leases(bucket)?;
-        self.table.delete(keys::lease(id, mount));
-        if exclusive_mount(&self.table, id)? == Some(mount) {
-            self.table.delete(keys::exclusive_mount(id));
+        self.change.table.delete(keys::lease(id, mount));
+        if exclusive_mount(&self.change.table, id)? == Some(mount) {
+            self.change.table.delete(keys::exclusive_mount(id));
         }
         let files: Vec<(_, Vec<Holder>)> =
-            rows(&self.table, &keys::locks(id)).collect::<Result<_, _>>()?;
+            rows(&self.change.table, &keys::locks(id)).collect::<Result<_, _>>()?;
         for (row, before) in files {
             let after: Vec<_> = before.iter().filter(|it| it.mount != mount).cloned().collect();
             self.put_holders(id, &row, &before, &after)?;
@@ -281,7 +283,7 @@ impl Change<'_> {
 
     fn count_locks(&mut self, bucket: BucketId, less: u64, more: u64) -> Applied<u64> {
         let count = self.row_or_none::<u64>(&keys::lock_count(bucket))?.unwrap_or(0) + more - less;
-        self.table.put(keys::lock_count(bucket), encode(&count));
+        self.change.table.put(keys::lock_count(bucket), encode(&count));
         Ok(count)
     }
 
@@ -294,8 +296,8 @@ impl Change<'_> {
     ) -> Applied<()> {
         match after {
             _ if after == before => return Ok(()),
-            [] => self.table.delete(row.to_vec()),
-            _ => self.table.put(row.to_vec(), encode(&after)),
+            [] => self.change.table.delete(row.to_vec()),
+            _ => self.change.table.put(row.to_vec(), encode(&after)),
         }
         require(
             self.count_locks(bucket, weight(before), weight(after))? <= LOCKS_MAX,
@@ -307,7 +309,7 @@ impl Change<'_> {
     /// runs from now: a mount that died meanwhile would else keep its locks until that date.
     fn review_lease(&mut self, bucket: &str, mount: MountId) -> Applied<Outcome> {
         let lease = self.find_lease(bucket, mount)?;
-        let Some(lease) = lease.filter(|lease| lease.info.until >= self.time) else {
+        let Some(lease) = lease.filter(|lease| lease.info.until >= self.change.time) else {
             return self.end_lease(bucket, mount);
         };
         if self.is_postdated(&lease) {
@@ -317,9 +319,9 @@ impl Change<'_> {
     }
 
     pub(super) fn is_postdated(&self, lease: &Lease) -> bool {
-        let left_ms = lease.info.until.0.saturating_sub(self.time.0);
+        let left_ms = lease.info.until.0.saturating_sub(self.change.time.0);
         let left_ms_max = u64::from(lease.info.mounted.lease_ms) + ClusterTime::TOLERANCE_MS;
-        self.cluster_time.is_reversible && left_ms > left_ms_max
+        self.change.cluster_time.is_reversible && left_ms > left_ms_max
     }
 
     /// Gives a mount the locks `held` in place of those it has, if no other mount's are in the way of `wanted`.

@@ -70,8 +70,19 @@ pub(super) fn question_access<'a>(bucket: &'a str, question: &'a Question) -> Ac
     }
 }
 
-impl Change<'_> {
-    /// Which keys a command changes shows only while it runs: each is [claimed](Self::claim) then.
+/// A command's access to what mounts add to files: inodes, links, leases and locks.
+pub(crate) struct Inodes<'c, 'a> {
+    change: &'c mut Change<'a>,
+}
+
+impl<'a> Change<'a> {
+    pub(crate) fn posix(&mut self) -> Inodes<'_, 'a> {
+        Inodes { change: self }
+    }
+}
+
+impl Inodes<'_, '_> {
+    /// Which keys a command changes shows only while it runs: each is [claimed](Change::claim) then.
     pub(super) fn dispatch_mount(&mut self, command: MountCommand) -> Applied<Reply> {
         let MountCommand { bucket, token, now, operation } = command;
         let (bucket, mount) = (&bucket[..], token.id());
@@ -79,7 +90,7 @@ impl Change<'_> {
             operation,
             Operation::Begin { .. } | Operation::BeginExclusive { .. } | Operation::Evict(_)
         ) {
-            self.notes.origin.requester = self.lease(bucket, mount)?.user().into();
+            self.change.notes.origin.requester = self.lease(bucket, mount)?.user().into();
         }
         self.check_exclusion(bucket, mount, &operation)?;
         let opening = Opening::of(&operation);
@@ -111,7 +122,7 @@ impl Change<'_> {
             }
             Operation::CreateWritten { file, update, edit, stays_open } => {
                 let file = self.create_numbered(bucket, token, file)?;
-                self.notes.stays_open = stays_open;
+                self.change.notes.stays_open = stays_open;
                 self.write_node(bucket, &file, update, edit)
             }
             Operation::RemoveFiles { directory, names, time } => {

@@ -14,12 +14,13 @@ use onefold_files_api::mount::{
 };
 use onefold_files_api::{Attributes, FilePath, Removal, Versioning};
 
+use super::Inodes;
 use super::header::{Header, History, set_metadata_time};
 use super::nodes::{Node, hash};
 use super::require;
 use crate::groups::Access;
 use crate::records::FileRecord;
-use crate::state::{Applied, Change};
+use crate::state::Applied;
 use crate::tree::find_file;
 
 /// Twice `PATH_MAX`, since escapes make names longer.
@@ -48,7 +49,7 @@ fn check_new_name(place: &Place) -> Applied<String> {
     Ok(key)
 }
 
-impl Change<'_> {
+impl Inodes<'_, '_> {
     fn slot(&self, bucket: &str, place: &Place) -> Applied<Slot> {
         let bare = place.name.strip_suffix('/');
         require(!bare.unwrap_or(&place.name).contains('/'), Refusal::Invalid)?;
@@ -61,7 +62,7 @@ impl Change<'_> {
 
     /// The directory of a name that nothing has.
     fn vacant(&mut self, bucket: &str, place: &Place) -> Applied<Node> {
-        self.claim(Access::key(bucket, &check_new_name(place)?))?;
+        self.change.claim(Access::key(bucket, &check_new_name(place)?))?;
         let slot = self.slot(bucket, place)?;
         require(slot.same.is_none() && !slot.has_other, Refusal::Exists)?;
         Ok(slot.directory)
@@ -81,14 +82,14 @@ impl Change<'_> {
     }
 
     pub(super) fn record_of(&self, bucket: &str, node: &Node) -> Applied<FileRecord> {
-        let file = find_file(&self.table, &self.bucket(bucket)?.tree, &node.key)?;
+        let file = find_file(&self.change.table, &self.change.bucket(bucket)?.tree, &node.key)?;
         Ok(file.ok_or(Refusal::NotFound)?)
     }
 
     /// A new version has the bucket's default retention, and not that of the one before.
     pub(super) fn lock_anew(&self, bucket: &str, attributes: &mut Attributes) -> Applied<()> {
         attributes.keep_for(Operation::NewVersion);
-        self.lock_by_default(bucket, attributes)
+        self.change.lock_by_default(bucket, attributes)
     }
 
     fn entered(
@@ -141,7 +142,7 @@ impl Change<'_> {
         let mut directory = self.vacant(bucket, &place)?;
         let file = Target { key: place.key(), ino: token.ino(serial) };
         let salt = file.ino.0 ^ hash(directory.ino.0, &place.name);
-        self.notes.stays_open = true;
+        self.change.notes.stays_open = true;
         self.place_new(
             bucket,
             &file.key,
@@ -164,9 +165,9 @@ impl Change<'_> {
         self.store_header(header, attributes);
         if !header.posix.is(mode::DIRECTORY) {
             set_metadata_time(attributes, header.posix.mtime);
-            self.lock_by_default(bucket, attributes)?;
+            self.change.lock_by_default(bucket, attributes)?;
         }
-        self.place_same(bucket, key, file).map(drop)
+        self.change.place_same(bucket, key, file).map(drop)
     }
 
     pub(super) fn link(
@@ -189,9 +190,9 @@ impl Change<'_> {
         let salt = node.ino.0 ^ hash(directory.ino.0, &to.name);
         self.store_header(Header { salt, ..node.header }, &mut copy.info.attributes);
         self.lock_anew(bucket, &mut copy.info.attributes)?;
-        copy.info.modified = self.time;
-        self.share_file(&copy)?;
-        self.place_same(bucket, &key, copy)?;
+        copy.info.modified = self.change.time;
+        self.change.share_file(&copy)?;
+        self.change.place_same(bucket, &key, copy)?;
         let directory = self.touch_directory(bucket, &mut directory, now)?;
         for key in [&node.key, &key] {
             self.fix_path(bucket, key)?;
@@ -212,12 +213,12 @@ impl Change<'_> {
             let is_bare = node.info.is_some() && directory.totals.bytes == 0;
             require(directory.totals.files == 1 && is_bare, Refusal::NotEmpty)?;
         }
-        self.claim(Access::key(bucket, &node.key))?;
+        self.change.claim(Access::key(bucket, &node.key))?;
         // A new version needs no delete marker below it.
-        if !is_replaced || self.bucket(bucket)?.versioning == Versioning::Never {
-            self.remove_latest(bucket, &node.key, false, Removal::Undoable)?;
+        if !is_replaced || self.change.bucket(bucket)?.versioning == Versioning::Never {
+            self.change.remove_latest(bucket, &node.key, false, Removal::Undoable)?;
             // SQLite removes a journal for each transaction.
-            self.trim_removed(bucket, &node.key)?;
+            self.change.trim_removed(bucket, &node.key)?;
         }
         self.drop_hint(bucket, node)?;
         let mut others = self.tree(bucket)?.other_names(node)?;
@@ -237,7 +238,7 @@ impl Change<'_> {
         let Slot { mut directory, same, has_other } = self.slot(bucket, place)?;
         let node = same.ok_or(if has_other { wrong_kind(place) } else { Refusal::NotFound })?;
         // The marker that the directory may get must not keep anybody from making room.
-        self.ignores_quota = true;
+        self.change.ignores_quota = true;
         let entry = self.unlink(bucket, &node, false, now)?;
         directory.info.take_if(|_| node.is_marker());
         let directories = vec![self.touch_directory(bucket, &mut directory, now)?];
@@ -260,7 +261,7 @@ impl Change<'_> {
             files.insert(name, tree.child(&directory, name)?);
         }
         // As for a single name.
-        self.ignores_quota = true;
+        self.change.ignores_quota = true;
         for file in files.values().flatten() {
             self.unlink(bucket, file, false, time)?;
         }
@@ -288,18 +289,18 @@ impl Change<'_> {
             return self.entered(bucket, &key, Vec::new(), None);
         }
         require(node.directory.is_none() || !key.starts_with(&node.key), Refusal::Invalid)?;
-        self.claim(Access::file_or_folder(bucket, &node.key))?;
-        self.claim(Access::file_or_folder(bucket, &key))?;
+        self.change.claim(Access::file_or_folder(bucket, &node.key))?;
+        self.change.claim(Access::file_or_folder(bucket, &key))?;
 
         // Without versions, a rename adds at most the markers of its directories, which a full quota must not refuse.
-        self.ignores_quota = self.bucket(bucket)?.versioning == Versioning::Never;
+        self.change.ignores_quota = self.change.bucket(bucket)?.versioning == Versioning::Never;
         let mut directories = vec![self.touch_directory(bucket, &mut source.directory, now)?];
         if target.directory.ino != source.directory.ino {
             directories.push(self.touch_directory(bucket, &mut target.directory, now)?);
         }
         let replaced = target.same.map(|it| self.unlink(bucket, &it, true, now)).transpose()?;
         self.move_entry(bucket, &node, &key)?;
-        self.carry_quotas(
+        self.change.carry_quotas(
             &FilePath::existing(bucket, &node.key),
             &FilePath::existing(bucket, &key),
         )?;
@@ -312,22 +313,23 @@ impl Change<'_> {
     }
 
     fn move_entry(&mut self, bucket: &str, node: &Node, to: &str) -> Applied<()> {
-        let has_versions = self.bucket(bucket)?.versioning != Versioning::Never;
+        let has_versions = self.change.bucket(bucket)?.versioning != Versioning::Never;
         if node.directory.is_some() {
             require(!has_versions, Refusal::NotRenamable)?;
-            let directory = self.take_directory(bucket, &node.key)?.ok_or(Refusal::NotFound)?;
-            return self.enter_directory(bucket, to, directory);
+            let directory =
+                self.change.take_directory(bucket, &node.key)?.ok_or(Refusal::NotFound)?;
+            return self.change.enter_directory(bucket, to, directory);
         }
         if !has_versions {
-            let file = self.take_file(bucket, &node.key)?.ok_or(Refusal::NotFound)?;
-            return self.enter_file(bucket, to, file);
+            let file = self.change.take_file(bucket, &node.key)?.ok_or(Refusal::NotFound)?;
+            return self.change.enter_file(bucket, to, file);
         }
         let mut file = self.record_of(bucket, node)?;
-        file.info.modified = self.time;
+        file.info.modified = self.change.time;
         self.lock_anew(bucket, &mut file.info.attributes)?;
-        self.share_file(&file)?;
-        self.place_same(bucket, to, file)?;
-        self.remove_latest(bucket, &node.key, false, Removal::Final).map(drop)
+        self.change.share_file(&file)?;
+        self.change.place_same(bucket, to, file)?;
+        self.change.remove_latest(bucket, &node.key, false, Removal::Final).map(drop)
     }
 
     /// Gives what has moved to a key the number that it had `before`.

@@ -19,13 +19,14 @@ use onefold_files_api::{Attributes, FileInfo, Versioning, etag};
 use onefold_table_core::{TableError, View};
 use onefold_types::Timestamp;
 
+use super::Inodes;
 use super::compat;
 use super::header::{Header, History, damaged_attributes, has_xattrs, metadata_time};
 use super::require;
 use crate::groups::Access;
 use crate::keys;
 use crate::records::{BucketRecord, Directory, EntryHead, FileRecord, decode, encode};
-use crate::state::{Applied, Change};
+use crate::state::Applied;
 
 /// Part of the format: inode numbers follow from it.
 pub(super) fn hash(number: u64, text: &str) -> u64 {
@@ -307,26 +308,27 @@ impl Tree<'_> {
     }
 }
 
-impl Change<'_> {
+impl Inodes<'_, '_> {
     pub(super) fn tree(&self, bucket: &str) -> Applied<Tree<'_>> {
-        let sees_damage = self.sees_damage();
-        Ok(Tree { view: &self.table, bucket: self.bucket(bucket)?, sees_damage })
+        let sees_damage = self.change.sees_damage();
+        Ok(Tree { view: &self.change.table, bucket: self.change.bucket(bucket)?, sees_damage })
     }
 
     /// Writes a header in the form of this command's level.
     pub(super) fn store_header(&self, header: Header, attributes: &mut Attributes) {
-        header.store(attributes, self.sees_damage());
+        header.store(attributes, self.change.sees_damage());
     }
 
     /// The time is in it because a restored bucket has salts from another cluster's counter.
     pub(super) fn new_salt(&mut self) -> u64 {
-        hash(self.next_global_id(), &format!("{}", self.time.0))
+        hash(self.change.next_global_id(), &format!("{}", self.change.time.0))
     }
 
     /// The record of a file whose few bytes are all in it.
     pub(super) fn small_file(&self, bytes: bytes::Bytes) -> FileRecord {
         let (size, etag) = (bytes.len() as u64, etag::plain(Md5::digest(&bytes).into()));
-        let info = FileInfo { size, etag, modified: self.time, attributes: Attributes::default() };
+        let info =
+            FileInfo { size, etag, modified: self.change.time, attributes: Attributes::default() };
         FileRecord::new(info, Content::inline(bytes))
     }
 
@@ -347,25 +349,28 @@ impl Change<'_> {
         self.store_header(node.header, &mut info.attributes);
         amend(&mut info.attributes);
         if node.key.is_empty() {
-            self.claim(Access::settings(bucket))?;
+            self.change.claim(Access::settings(bucket))?;
             return self.put_top_marker(bucket, info);
         }
-        self.claim(Access::key(bucket, &node.key))?;
+        self.change.claim(Access::key(bucket, &node.key))?;
         if has_record {
-            return self.change_in_place(bucket, &node.key, |_, file| {
+            return self.change.change_in_place(bucket, &node.key, |_, file| {
                 info.attributes.clone_into(&mut file.info.attributes);
                 Ok(())
             });
         }
-        *info =
-            self.place_same(bucket, &node.key, FileRecord::new(info.clone(), Content::default()))?;
+        *info = self.change.place_same(
+            bucket,
+            &node.key,
+            FileRecord::new(info.clone(), Content::default()),
+        )?;
         Ok(())
     }
 
     /// Gives the top directory of a bucket the attributes of this marker.
     pub(crate) fn put_top_marker(&mut self, bucket: &str, marker: &FileInfo) -> Applied<()> {
-        let key = keys::setting(self.bucket(bucket)?.id, BucketSetting::TopDirectory);
-        self.table.put(key, encode(marker));
+        let key = keys::setting(self.change.bucket(bucket)?.id, BucketSetting::TopDirectory);
+        self.change.table.put(key, encode(marker));
         Ok(())
     }
 

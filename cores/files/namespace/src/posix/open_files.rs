@@ -7,9 +7,10 @@ use alloc::vec::Vec;
 use onefold_files_api::mount::{Ino, MountId, Operation, Outcome, Target};
 use onefold_table_core::View;
 
+use super::Inodes;
 use crate::keys;
 use crate::records::{decode, encode};
-use crate::state::{Applied, Change};
+use crate::state::Applied;
 
 /// What the list of one mount may take, since a move puts all lists into one command. Beyond it, the file that was
 /// opened first counts as closed.
@@ -40,18 +41,19 @@ impl Opening {
     }
 }
 
-impl Change<'_> {
+impl Inodes<'_, '_> {
     fn open_files(&self, bucket: &str, mount: MountId) -> Applied<Vec<Target>> {
-        let row = self.table.get(&keys::open_files(self.bucket(bucket)?.id, mount))?;
+        let row =
+            self.change.table.get(&keys::open_files(self.change.bucket(bucket)?.id, mount))?;
         Ok(row.map_or(Ok(Vec::new()), |row| decode("open files", &row))?)
     }
 
     fn put_open_files(&mut self, bucket: &str, mount: MountId, files: &[Target]) -> Applied<()> {
         let row = keys::open_files(self.claim_leases(bucket)?, mount);
         if files.is_empty() {
-            self.table.delete(row);
+            self.change.table.delete(row);
         } else {
-            self.table.put(row, encode(&files));
+            self.change.table.put(row, encode(&files));
         }
         Ok(())
     }
@@ -91,11 +93,11 @@ impl Change<'_> {
         }
         let user = self.find_lease(bucket, mount)?.map(|lease| lease.user().to_owned());
         let requester =
-            core::mem::replace(&mut self.notes.origin.requester, user.unwrap_or_default());
+            core::mem::replace(&mut self.change.notes.origin.requester, user.unwrap_or_default());
         for file in &files {
             self.close_if_there(bucket, file)?;
         }
-        self.notes.origin.requester = requester;
+        self.change.notes.origin.requester = requester;
         self.put_open_files(bucket, mount, &[])
     }
 

@@ -12,19 +12,21 @@ use onefold_files_api::{
     Attributes, CopyOptions, FileInfo, FilePath, RemoveTarget, Version, Versioning,
 };
 
+use super::Inodes;
 use super::compat::header_or_remains;
 use super::header::{Header, History, damaged_attributes, metadata_time, set_metadata_time};
 use super::nodes::{file_header, nanos};
 use crate::command::Reply;
+use crate::envelope::UserAction;
 use crate::files::check_attributes;
 use crate::groups::Access;
 use crate::records::FileRecord;
 use crate::state::{Applied, Change};
 use crate::tree::find_file;
 
-impl Change<'_> {
+impl Inodes<'_, '_> {
     fn is_damaged(&self, attributes: &Attributes) -> bool {
-        self.sees_damage() && Header::of(attributes).is_err()
+        self.change.sees_damage() && Header::of(attributes).is_err()
     }
 
     /// Makes a record that of a new inode with the same attributes. Damaged ones stay as they are.
@@ -42,18 +44,18 @@ impl Change<'_> {
     pub(crate) fn renumber_at(&mut self, bucket: &str, key: &str) -> Applied<()> {
         // One that holds bytes stays, or a rename would lose them.
         let has_bare_marker = key.is_empty()
-            && self.is_at_level_3()?
-            && find_file(&self.table, &self.bucket(bucket)?.tree, key)?
+            && self.change.is_at_level_3()?
+            && find_file(&self.change.table, &self.change.bucket(bucket)?.tree, key)?
                 .is_some_and(|it| it.info.size == 0);
         if !has_bare_marker && self.header_at(bucket, key)?.is_none() && !self.has_hints(bucket)? {
             return Ok(());
         }
         if key.is_empty() {
             // A folder has become a bucket, in which no key is empty.
-            let Some(marker) = self.take_file(bucket, key)? else { return Ok(()) };
-            self.claim(Access::settings(bucket))?;
+            let Some(marker) = self.change.take_file(bucket, key)? else { return Ok(()) };
+            self.change.claim(Access::settings(bucket))?;
             self.put_top_marker(bucket, &marker.info)?;
-            return self.give_up_file(&marker);
+            return self.change.give_up_file(&marker);
         }
         let mut node = self.tree(bucket)?.existing(key)?;
         node.header =
@@ -62,7 +64,7 @@ impl Change<'_> {
     }
 
     fn header_at(&self, bucket: &str, key: &str) -> Applied<Option<Header>> {
-        let file = find_file(&self.table, &self.bucket(bucket)?.tree, key)?;
+        let file = find_file(&self.change.table, &self.change.bucket(bucket)?.tree, key)?;
         Ok(file.and_then(|file| header_or_remains(&file.info.attributes)))
     }
 
@@ -72,7 +74,7 @@ impl Change<'_> {
             return Ok(true);
         }
         let Some(header) = self.header_at(path.bucket(), path.key())? else { return Ok(false) };
-        if !self.is_at_level_4() || header.history != History::Created {
+        if !self.change.is_at_level_4() || header.history != History::Created {
             return Ok(true);
         }
         // Puts have headers too, and only mounts sweep hints. So none is added unless hard links may need it.
@@ -83,12 +85,12 @@ impl Change<'_> {
     pub(crate) fn moving(
         &mut self,
         (from, to): (&FilePath, &FilePath),
-        command: impl FnOnce(&mut Self) -> Applied<Reply>,
+        command: impl FnOnce(&mut Change<'_>) -> Applied<Reply>,
     ) -> Applied<Reply> {
         let bucket = to.bucket();
         if from.bucket() != bucket {
-            let reply = command(self)?;
-            self.carry_quotas(from, to)?;
+            let reply = command(self.change)?;
+            self.change.carry_quotas(from, to)?;
             return self.renumber_at(bucket, to.key()).map(|()| reply);
         }
         let is_followed = from != to && self.keeps_number(from)?;
@@ -96,11 +98,11 @@ impl Change<'_> {
         if let Some(node) = &before {
             node.check_sound()?;
         }
-        let reply = command(self)?;
-        self.carry_quotas(from, to)?;
-        let has_versions = self.bucket(bucket)?.versioning != Versioning::Never;
+        let reply = command(self.change)?;
+        self.change.carry_quotas(from, to)?;
+        let has_versions = self.change.bucket(bucket)?.versioning != Versioning::Never;
         // No quota refuses a rename for the marker that its folder may get.
-        self.ignores_quota |= !has_versions;
+        self.change.ignores_quota |= !has_versions;
         // In a bucket with versions a folder moves file by file, and each is a new one.
         if let Some(before) = before
             && !(before.directory.is_some() && has_versions)
@@ -121,20 +123,33 @@ impl Change<'_> {
         options: CopyOptions,
     ) -> Applied<Reply> {
         let (bucket, key) = (path.bucket(), path.key());
-        let latest = find_file(&self.table, &self.bucket(bucket)?.tree, key)?.map(|it| it.info);
+        let latest = find_file(&self.change.table, &self.change.bucket(bucket)?.tree, key)?
+            .map(|it| it.info);
         let source = latest.filter(|info| version.is_none_or(|it| it == info.attributes.version()));
-        let Some(source) = source else { return self.copy(path, version, path, options) };
-        let mut header = match Header::of(&source.attributes) {
-            Ok(Some(header)) => header,
-            Ok(None) if !path.is_directory() && self.is_mounted(bucket)? => {
-                file_header(&source, None)
+        let Some(source) = source else { return self.change.copy(path, version, path, options) };
+        let Some(header) = self.inode_to_keep(bucket, key, &source)? else {
+            return self.change.copy(path, version, path, options);
+        };
+        let mut file = self.change.copied(path, version, path, options)?;
+        let attributes = &mut file.info.attributes;
+        self.continue_inode(header, &source, attributes);
+        check_attributes(attributes)?;
+        Ok(Reply::File(self.change.place_same(bucket, key, file)?))
+    }
+
+    /// The inode that a copy of a file onto itself goes on with, if mounts can know the file by one.
+    fn inode_to_keep(&self, bucket: &str, key: &str, file: &FileInfo) -> Applied<Option<Header>> {
+        Ok(match Header::of(&file.attributes) {
+            Ok(Some(header)) => Some(header),
+            Ok(None) if !key.ends_with('/') && self.is_mounted(bucket)? => {
+                Some(file_header(file, None))
             }
             // No mount can open a file with damaged attributes, so a put may replace it.
-            Ok(None) | Err(_) => return self.copy(path, version, path, options),
-        };
+            Ok(None) | Err(_) => None,
+        })
+    }
 
-        let mut file = self.copied(path, version, path, options)?;
-        let attributes = &mut file.info.attributes;
+    fn continue_inode(&self, mut header: Header, source: &FileInfo, attributes: &mut Attributes) {
         // rclone sets a file's time in this way. All names of a file have the same time, and this changes only one.
         if let Some(mtime) = metadata_time(attributes)
             && header.history != History::Linked
@@ -143,11 +158,10 @@ impl Change<'_> {
         }
         self.store_header(header, attributes);
         attributes.copy_field(Field::Xattrs, &source.attributes);
-        check_attributes(attributes)?;
-        Ok(Reply::File(self.place_same(bucket, key, file)?))
     }
 
-    /// A copy onto itself that changes the encryption is a put with the header of the file that it replaces. Says
+    /// A copy onto itself that changes the encryption is a put. From level 5 on its envelope says so, and before
+    /// that it has the header of the file that it replaces. Says
     /// whether these are the attributes of such a put, and then brings that header up to date.
     pub(crate) fn continues_inode(
         &self,
@@ -155,11 +169,21 @@ impl Change<'_> {
         key: &str,
         attributes: &mut Attributes,
     ) -> Applied<bool> {
+        if self.change.notes.origin.action == Some(UserAction::CopyOntoItself)
+            && let Some(source) =
+                find_file(&self.change.table, &self.change.bucket(bucket)?.tree, key)?
+            && let Some(header) = self.inode_to_keep(bucket, key, &source.info)?
+            && header.history != History::Linked
+        {
+            self.continue_inode(header, &source.info, attributes);
+            check_attributes(attributes)?;
+            return Ok(true);
+        }
         let Ok(Some(copied)) = Header::of(attributes) else { return Ok(false) };
         let Some(header) = self.header_at(bucket, key)? else { return Ok(false) };
         // All names of a file have the same ETag, and this may change that of one.
         let is_same = header.salt == copied.salt && header.history != History::Linked;
-        if !is_same || !self.is_at_level_4() {
+        if !is_same || !self.change.is_at_level_4() {
             return Ok(false);
         }
         self.store_header(header, attributes);
@@ -181,11 +205,11 @@ impl Change<'_> {
             return Err(damaged_attributes(key).into());
         }
         // Replicas of 0.3.0 change the target of the link, so below level 4 all must.
-        if self.sees_damage() {
+        if self.change.sees_damage() {
             refuse_symlink(bucket, key, &info.attributes)?;
         }
         let mut header = file_header(info, stored);
-        let now = nanos(self.time);
+        let now = nanos(self.change.time);
         (header.posix.mtime, header.posix.ctime) = (now, now);
         self.store_header(header, &mut info.attributes);
         set_metadata_time(&mut info.attributes, now);
@@ -203,7 +227,7 @@ impl Change<'_> {
                 targets.push(target);
             }
         }
-        self.remove_versions(bucket, &targets)
+        self.change.remove_versions(bucket, &targets)
     }
 
     fn is_marker_in_use(&self, bucket: &str, key: &str) -> Applied<bool> {
@@ -223,7 +247,7 @@ impl Change<'_> {
         file: FileRecord,
     ) -> Applied<()> {
         let history = header_or_remains(&file.info.attributes).unwrap_or_default().history;
-        self.enter_file(bucket, key, file)?;
+        self.change.enter_file(bucket, key, file)?;
         if history == History::Created { Ok(()) } else { self.add_hints(bucket, key) }
     }
 }

@@ -6,14 +6,15 @@ use alloc::format;
 use onefold_files_api::attributes::Field;
 use onefold_files_api::limits::INLINE_BYTES_MAX;
 use onefold_files_api::mount::{Posix, mode};
-use onefold_files_api::posix::{POSIX_HEADER, WantedMode};
+use onefold_files_api::posix::WantedMode;
 use onefold_files_api::{FileInfo, FilesError, Versioning};
 
+use super::Inodes;
 use super::header::Header;
 use super::nodes::file_header;
 use crate::files::invalid;
 use crate::records::FileRecord;
-use crate::state::{Applied, Change};
+use crate::state::Applied;
 use crate::tree::find_file;
 
 /// The permissions of the group and of others.
@@ -51,16 +52,16 @@ fn mode_after(former: Option<u32>, wanted: Option<WantedMode>) -> Option<u32> {
     }
 }
 
-impl Change<'_> {
-    /// As [`place`](Self::place), for a put, a completed upload or a copy.
+impl Inodes<'_, '_> {
+    /// As [`place`](crate::state::Change::place), for a put, a completed upload or a copy.
     pub(crate) fn place_put(
         &mut self,
         bucket: &str,
         key: &str,
         mut file: FileRecord,
     ) -> Applied<FileInfo> {
-        if !self.is_at_level_4() || file.info.attributes.headers.contains_key(POSIX_HEADER) {
-            return self.place(bucket, key, file);
+        if !self.change.is_at_level_4() || file.info.attributes.has(Field::Inode) {
+            return self.change.place(bucket, key, file);
         }
         let wanted = WantedMode::take(&mut file.info.attributes);
         if let Some(wanted) = wanted {
@@ -68,21 +69,21 @@ impl Change<'_> {
         }
         if key.ends_with('/') {
             self.describe_marker(bucket, key, &mut file.info, wanted)?;
-            return self.place_same(bucket, key, file);
+            return self.change.place_same(bucket, key, file);
         }
-        let record = self.bucket(bucket)?;
+        let record = self.change.bucket(bucket)?;
         if record.versioning != Versioning::Never {
-            let former = find_file(&self.table, &record.tree, key)?;
+            let former = find_file(&self.change.table, &record.tree, key)?;
             self.describe_file(&mut file.info, former.as_ref(), wanted);
-            return self.place_same(bucket, key, file);
+            return self.change.place_same(bucket, key, file);
         }
         // The usual put looks its key up only once.
-        let former = self.take_file(bucket, key)?;
+        let former = self.change.take_file(bucket, key)?;
         self.describe_file(&mut file.info, former.as_ref(), wanted);
         if let Some(former) = former {
-            self.dispose_replaced(bucket, key, former)?;
+            self.change.dispose_replaced(bucket, key, former)?;
         }
-        self.enter_as(None, bucket, key, file)
+        self.change.enter_as(None, bucket, key, file)
     }
 
     /// The file is a new inode.

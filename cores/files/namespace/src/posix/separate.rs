@@ -9,11 +9,12 @@ use onefold_files_api::attributes::Field;
 use onefold_files_api::mount::Target;
 use serde::{Deserialize, Serialize};
 
+use super::Inodes;
 use super::header::{Header, History, set_former_number};
 use super::nodes::{Node, Tree};
 use crate::command::Reply;
 use crate::query::Query;
-use crate::state::{Applied, Change};
+use crate::state::Applied;
 use crate::tree::get_bucket;
 
 /// The fields that S3's rights depend on.
@@ -50,7 +51,7 @@ impl Query<'_> {
     }
 }
 
-impl Change<'_> {
+impl Inodes<'_, '_> {
     /// The command lists the names that stay, so that one which is renamed meanwhile does not escape it.
     pub(crate) fn separate_names(
         &mut self,

@@ -2,6 +2,7 @@
 
 use alloc::string::String;
 
+use onefold_files_api::attributes::Field;
 use onefold_files_api::attributes::Operation;
 use onefold_files_api::content::Content;
 use onefold_files_api::limits::ATTRIBUTE_BYTES_MAX;
@@ -10,15 +11,16 @@ use onefold_files_api::mount::{
 };
 use onefold_files_api::{Attributes, Removal, Versioning, etag, lock};
 
+use super::Inodes;
 use super::compat::header_or_remains;
-use super::header::{Header, set_metadata_time, xattr_header};
+use super::header::{Header, has_xattr, set_metadata_time, store_xattr};
 use super::nodes::Node;
 use super::require;
 use super::splice::{splice, touched_by};
 use crate::groups::Access;
 use crate::pages::extent_count;
 use crate::records::FileRecord;
-use crate::state::{Applied, Change};
+use crate::state::Applied;
 
 /// What extended attributes leave of a record's bound, for tags, locks and keys.
 const RESERVED_BYTES: usize = 4 << 10;
@@ -44,7 +46,7 @@ impl Edited<'_> {
     }
 }
 
-impl Change<'_> {
+impl Inodes<'_, '_> {
     /// [Saves](Self::save_with) a node, and gives its other names the same attributes.
     pub(super) fn save_all(
         &mut self,
@@ -67,10 +69,9 @@ impl Change<'_> {
         exists: Option<bool>,
         now: Nanos,
     ) -> Applied<Outcome> {
-        let (mut node, header) = (self.tree(bucket)?.target(file)?, xattr_header(name));
+        let mut node = self.tree(bucket)?.target(file)?;
         node.check_sound()?;
-        let is_there =
-            node.info.as_ref().is_some_and(|it| it.attributes.headers.contains_key(&header));
+        let is_there = node.info.as_ref().is_some_and(|info| has_xattr(&info.attributes, name));
         require(
             exists != Some(!is_there),
             if is_there { Refusal::Exists } else { Refusal::NoXattr },
@@ -80,10 +81,7 @@ impl Change<'_> {
             Refusal::RecordFull,
         )?;
         node.header.posix.ctime = now;
-        self.save_all(bucket, &mut node, |attributes| {
-            attributes.headers.remove(&header);
-            attributes.headers.extend(value.map(|it| (header.clone(), etag::hexadecimal(it))));
-        })?;
+        self.save_all(bucket, &mut node, |attributes| store_xattr(attributes, name, value))?;
         let bytes = node.info.as_ref().map_or(0, |it| it.attributes.size_bytes());
         require(
             value.is_none() || bytes + RESERVED_BYTES <= ATTRIBUTE_BYTES_MAX,
@@ -98,7 +96,7 @@ impl Change<'_> {
         require(node.directory.is_none(), Refusal::IsDirectory)?;
         for name in tree.other_names(&node)?.iter().chain([&node]) {
             if let Some(info) = &name.info {
-                self.note_closed(bucket, &name.key, info);
+                self.change.note_closed(bucket, &name.key, info);
             }
         }
         Ok(Outcome::Done)
@@ -125,7 +123,8 @@ impl Change<'_> {
         let posix = update.applied_to(node.header.posix);
         node.header.posix = posix;
         let Some(edit) = edit else {
-            let (mtime, now) = (update.mtime.filter(|_| node.directory.is_none()), self.time);
+            let (mtime, now) =
+                (update.mtime.filter(|_| node.directory.is_none()), self.change.time);
             self.save_all(bucket, &mut node, |attributes| {
                 // Nothing that S3 shows of a locked version changes.
                 if let Some(mtime) = mtime
@@ -165,16 +164,16 @@ impl Change<'_> {
         if edit.encryption.is_empty() {
             require(!self.tree(bucket)?.rules(node)?.encrypts, Refusal::MustEncrypt)?;
         } else {
-            let mut headers = Attributes::default();
-            headers.headers.extend(edit.encryption.iter().cloned());
-            let is_small = headers.size_bytes() <= RESERVED_BYTES;
-            headers.forget_encryption();
-            require(is_whole && is_small && headers.headers.is_empty(), Refusal::Invalid)?;
+            let mut sent = Attributes::default();
+            sent.complete(edit.encryption.iter().cloned());
+            let is_small = sent.size_bytes() <= RESERVED_BYTES;
+            let is_only_key = sent.fields().all(|field| field == Field::Encryption);
+            require(is_whole && is_small && is_only_key, Refusal::Invalid)?;
             require(is_base, Refusal::Changed)?;
         }
         let etag = match edit.md5.filter(|_| is_base || is_whole) {
             Some(digest) => etag::plain(digest),
-            None => self.changed_etag(1),
+            None => self.change.changed_etag(1),
         };
         Ok(Edited { edit, etag, shared: None, size: 0, extents: 0 })
     }
@@ -188,34 +187,34 @@ impl Change<'_> {
         header: Header,
         edited: &mut Edited<'_>,
     ) -> Applied<()> {
-        self.claim(Access::key(bucket, &node.key))?;
-        let has_versions = self.bucket(bucket)?.versioning != Versioning::Never;
+        self.change.claim(Access::key(bucket, &node.key))?;
+        let has_versions = self.change.bucket(bucket)?.versioning != Versioning::Never;
         let is_empty = node.stat_with(1).size == 0;
         if !has_versions && (is_empty || edited.edit.cut != Some(0)) {
-            return self.change_in_place(bucket, &node.key, |change, file| {
+            return self.change.change_in_place(bucket, &node.key, |change, file| {
                 let (is_shared, is_touched) = (edited.shared.is_some(), touched_by(edited.edit));
                 change.edit_paged(&mut file.content, &|it| is_shared || is_touched(it), |old| {
                     edited.content_after(old)
                 })?;
-                change.describe_edited(file, header, edited)
+                change.posix().describe_edited(file, header, edited)
             });
         }
         let mut file = self.record_of(bucket, node)?;
-        self.share_file(&file)?;
-        let is_locked = self.why_locked(&file.info.attributes, false).is_some();
+        self.change.share_file(&file)?;
+        let is_locked = self.change.why_locked(&file.info.attributes, false).is_some();
         if edited.edit.is_first
             && is_empty
             && !is_locked
             && header_or_remains(&file.info.attributes).is_some()
         {
-            self.drop_file(bucket, &node.key, Removal::Final)?;
+            self.change.drop_file(bucket, &node.key, Removal::Final)?;
         }
         let content = edited.content_after(&file.content)?;
-        self.replace_content(&mut file.content, content)?;
+        self.change.replace_content(&mut file.content, content)?;
         self.describe_edited(&mut file, header, edited)?;
         self.lock_anew(bucket, &mut file.info.attributes)?;
-        self.replaced = Removal::Undoable;
-        self.place_same(bucket, &node.key, file).map(drop)
+        self.change.replaced = Removal::Undoable;
+        self.change.place_same(bucket, &node.key, file).map(drop)
     }
 
     /// Brings the rest of a record in line with its new content.
@@ -227,13 +226,13 @@ impl Change<'_> {
     ) -> Applied<()> {
         let (FileRecord { info, content, records }, edit) = (file, edited.edit);
         let (kept, size) = (info.size.min(edit.cut.unwrap_or(u64::MAX)), content.size());
-        self.fit_records(records, info.size, kept)?;
-        self.fit_records(records, kept, size)?;
-        (info.size, info.modified, info.etag) = (size, self.time, edited.etag.clone());
+        self.change.fit_records(records, info.size, kept)?;
+        self.change.fit_records(records, kept, size)?;
+        (info.size, info.modified, info.etag) = (size, self.change.time, edited.etag.clone());
 
         let attributes = &mut info.attributes;
         attributes.keep_for(Operation::MountWrite);
-        attributes.headers.extend(edit.encryption.iter().cloned());
+        attributes.complete(edit.encryption.iter().cloned());
         self.store_header(header, attributes);
         set_metadata_time(attributes, header.posix.mtime);
         Ok(())

@@ -13,11 +13,12 @@ use onefold_types::{ChunkId, ChunkVersion, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::{Adoption, Holders};
+use crate::chunks::Chunks;
 use crate::chunks::get_chunk;
 use crate::files::invalid;
 use crate::pin::pins_of;
 use crate::records::{decode, encode};
-use crate::state::{Applied, Change};
+use crate::state::Applied;
 use crate::{Query, ROOT, Reply, keys};
 
 /// What is stored beside a chunk's record.
@@ -96,7 +97,7 @@ impl Query<'_> {
     }
 }
 
-impl Change<'_> {
+impl Chunks<'_, '_> {
     pub(super) fn allocate_for(
         &mut self,
         holders: Holders,
@@ -122,7 +123,7 @@ impl Change<'_> {
         let Adoption { chunk, holders, length, pins } = adoption;
         let (nodes, coding) = holders.into_parts();
         let length = length.map(|length| length.min(CHUNK_BYTES_MAX));
-        let may_adopt = match get_chunk(&self.table, chunk)? {
+        let may_adopt = match get_chunk(self.table, chunk)? {
             Some(record) => {
                 record.state != ChunkState::Sealed && length >= Some(record.committed_end)
             }
@@ -210,13 +211,13 @@ impl Change<'_> {
         chunk: ChunkId,
         claim: Option<(GroupId, Wanted)>,
     ) -> Applied<()> {
-        let mut row = Row::read(&self.table, chunk)?;
+        let mut row = Row::read(self.table, chunk)?;
         row.claims.splice(..0, claim);
         if row.claims.is_empty() {
             return Ok(());
         }
-        let Some(before) = get_layout(&self.table, chunk)? else { return Ok(()) };
-        let pinning = pins_of(&self.table, chunk)?.into_iter().map(|pin| pin.group);
+        let Some(before) = get_layout(self.table, chunk)? else { return Ok(()) };
+        let pinning = pins_of(self.table, chunk)?.into_iter().map(|pin| pin.group);
         let groups = pinning.chain((before.record.referenced_bytes > 0).then_some(ROOT));
         row.claims = groups.map(|group| (group, row.claim_of(group))).collect();
         row.wanted =
@@ -233,7 +234,7 @@ impl Change<'_> {
         chunk: ChunkId,
         change: impl FnOnce(&mut Self, &mut Layout) -> Applied<bool>,
     ) -> Applied<Reply> {
-        let Some(before) = get_layout(&self.table, chunk)? else {
+        let Some(before) = get_layout(self.table, chunk)? else {
             return Ok(Reply::Chunk { chunk, record: None, changed: false });
         };
         let mut after = before.clone();
@@ -247,7 +248,7 @@ impl Change<'_> {
         after.record.replicas.sort_unstable();
         after.record.replicas.dedup();
         assert!(!after.record.replicas.is_empty(), "a chunk keeps at least one replica");
-        let claims = Row::read(&self.table, chunk)?.claims;
+        let claims = Row::read(self.table, chunk)?.claims;
         self.forget_layout(&before)?;
         for (file, node) in after.files() {
             self.table.put(keys::replica(node, file), Vec::new());

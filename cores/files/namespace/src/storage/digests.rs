@@ -16,9 +16,10 @@ use onefold_types::{ChunkId, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::chunks::get_layout;
+use crate::chunks::Chunks;
 use crate::files::invalid;
 use crate::records::{corrupt, decode, encode};
-use crate::state::{Applied, Change};
+use crate::state::Applied;
 use crate::{COMMAND_CHUNKS_MAX, Query, ROOT, Reply, keys};
 
 /// Beyond the id of every chunk.
@@ -130,10 +131,10 @@ impl Query<'_> {
     }
 }
 
-impl Change<'_> {
+impl Chunks<'_, '_> {
     /// Enters up to `limit` further chunks into the digests.
     pub(super) fn build_digests(&mut self, limit: u32) -> Applied<Reply> {
-        let mut state = DigestState::read(&self.table)?;
+        let mut state = DigestState::read(self.table)?;
         let limit = (limit as usize).min(COMMAND_CHUNKS_MAX);
         let rest = KeyRange::half_open(keys::chunk(state.covered_below), keys::chunk(END));
         let mut deltas = Deltas::default();
@@ -144,7 +145,7 @@ impl Change<'_> {
                 state.covered_below = chunk;
                 break;
             }
-            let layout = get_layout(&self.table, chunk)?.expect("its record was just read");
+            let layout = get_layout(self.table, chunk)?.expect("its record was just read");
             for (file, node) in layout.files() {
                 deltas.add(node, file, &layout);
             }
@@ -161,7 +162,7 @@ impl Change<'_> {
         files: &[ChunkId],
         is_lost: bool,
     ) -> Applied<()> {
-        let mut state = DigestState::read(&self.table)?;
+        let mut state = DigestState::read(self.table)?;
         if files.len() > COMMAND_CHUNKS_MAX {
             return Err(invalid(format!("{} files in one command", files.len())).into());
         }
@@ -170,9 +171,9 @@ impl Change<'_> {
         }
         let mut deltas = Deltas::default();
         for &file in files {
-            let Some(layout) = get_layout(&self.table, chunk_of(file))? else { continue };
+            let Some(layout) = get_layout(self.table, chunk_of(file))? else { continue };
             let is_sealed = layout.record.state == ChunkState::Sealed;
-            let is_news = state.is_lost(&self.table, node, file)? != is_lost;
+            let is_news = state.is_lost(self.table, node, file)? != is_lost;
             if !is_sealed || !is_news || !layout.files().contains(&(file, node)) {
                 continue;
             }
@@ -209,12 +210,12 @@ impl Change<'_> {
         if chunks.is_empty() {
             return Ok(());
         }
-        let state_before = DigestState::read(&self.table)?;
+        let state_before = DigestState::read(self.table)?;
         let mut state = state_before.clone();
         let mut deltas = Deltas::default();
         for &chunk in chunks.range(..state.covered_below) {
             let mut listed = Vec::new();
-            if let Some(layout) = get_layout(&self.table, chunk)? {
+            if let Some(layout) = get_layout(self.table, chunk)? {
                 listed = layout.files();
                 for &(file, node) in &listed {
                     if !state.is_lost(before, node, file)? {
@@ -242,7 +243,7 @@ impl Change<'_> {
             if delta == Digest::default() {
                 continue;
             }
-            let mut digest = get_digest(&self.table, node, range)?;
+            let mut digest = get_digest(self.table, node, range)?;
             digest += delta;
             if digest == Digest::default() {
                 self.table.delete(keys::digest(node, range));

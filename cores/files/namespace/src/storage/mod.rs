@@ -196,25 +196,27 @@ impl Change<'_> {
                 self.table.put(keys::STORAGE, encode(&(changes(&self.table)? + 1)));
             }
             C::Allocate { holders, writer, storage } => {
-                return self.allocate_for(holders, writer, storage.into());
+                return self.chunks().allocate_for(holders, writer, storage.into());
             }
             C::FinishSeal { chunk, version, length, checksums } => {
-                return self.finish_coded_seal(chunk, version, length, checksums);
+                return self.chunks().finish_coded_seal(chunk, version, length, checksums);
             }
             C::Claim { group, chunks } => {
                 for (chunk, wanted) in chunks {
-                    self.settle_claims(chunk, Some((group, wanted)))?;
+                    self.chunks().settle_claims(chunk, Some((group, wanted)))?;
                 }
             }
-            C::Switch { chunk, holders } => return self.switch(chunk, holders),
-            C::Move { file, node, checksum } => return self.move_fragment(file, node, checksum),
-            C::BuildDigests { limit } => return self.build_digests(limit),
-            C::SetLost { node, files, is_lost } => self.set_lost(node, &files, is_lost)?,
+            C::Switch { chunk, holders } => return self.chunks().switch(chunk, holders),
+            C::Move { file, node, checksum } => {
+                return self.chunks().move_fragment(file, node, checksum);
+            }
+            C::BuildDigests { limit } => return self.chunks().build_digests(limit),
+            C::SetLost { node, files, is_lost } => self.chunks().set_lost(node, &files, is_lost)?,
             C::SkipNumbers { random } => self.skip_numbers(random)?,
             C::NoteRollback { chunk } => self.note_rollback(chunk)?,
             C::HoldDeletions => self.hold_deletions()?,
             C::AcceptRollback => return Ok(Reply::Number(self.accept_rollback()?.into())),
-            C::Adopt(adoption) => self.adopt(adoption)?,
+            C::Adopt(adoption) => self.chunks().adopt(adoption)?,
         }
         Ok(Reply::Done)
     }

@@ -115,6 +115,28 @@ fn a_damaged_storage_setting_is_an_error_and_changes_no_code() {
 }
 
 #[test]
+fn a_setting_is_replaced_only_if_it_is_the_expected_one() {
+    let mut store = with_bucket();
+    let setting = BucketSetting::Policy;
+    let replace = |former: &'static str, value: &'static str| Command::ReplaceSetting {
+        bucket: BUCKET.to_owned(),
+        setting,
+        former: former.into(),
+        value: Some(value.into()),
+    };
+    store
+        .run(Command::SetSetting {
+            bucket: BUCKET.to_owned(),
+            setting,
+            value: Some("first".into()),
+        })
+        .unwrap();
+    store.run(replace("first", "second")).unwrap();
+    assert!(store.run(replace("first", "third")).is_err());
+    store.run(replace("second", "third")).unwrap();
+}
+
+#[test]
 fn a_setting_with_a_command_of_its_own_takes_no_bytes() {
     let mut store = with_bucket();
     for setting in [BucketSetting::Storage, BucketSetting::TopDirectory, BucketSetting::Guards] {
