@@ -16,6 +16,7 @@ use onefold_kv::{Keyspaces, LocalKv};
 use onefold_log::Log;
 use onefold_membership::placement::LocalNode;
 use onefold_membership::{Membership, STATUS_TIMEOUT};
+use onefold_node_core::catalog::KeyspaceRecord;
 use onefold_node_core::grants::service_log_name;
 use onefold_node_core::placement::Contents;
 use onefold_node_core::registry::{NodeRecord, Registry};
@@ -199,6 +200,10 @@ impl LocalNode for LocalStatus {
                 false => self.stores.until_released(group).await,
             }
         })
+    }
+
+    fn keep_etcd_users<'a>(&'a self, keyspace: &'a KeyspaceRecord) -> BoxFuture<'a, ()> {
+        Box::pin(onefold_image::server::keep_etcd_users(&self.member, &self.stores, keyspace))
     }
 
     fn check_writable(&self) -> BoxFuture<'_, Result<(), RemoteError>> {

@@ -207,6 +207,14 @@ impl Directory {
         })
     }
 
+    /// Whether the provider of the user with this name was removed or narrowed since a second, if that is known.
+    pub(crate) fn has_revoked_sign_in_at(&self, name: &str, issued_s: Option<u64>) -> bool {
+        let federation = self.users.get(name).and_then(|entry| entry.record.federation.as_ref());
+        federation.zip(issued_s).is_some_and(|(person, issued_s)| {
+            self.revocations.ends_sign_in(&person.provider, &person.subject, issued_s)
+        })
+    }
+
     /// As [`lapse_of`](Self::lapse_of), for the holder of a certificate or a session.
     pub(crate) fn lapse_against(&self, subject: &Subject) -> Option<String> {
         self.lapse_of(&self.entry_of(subject)?.record)

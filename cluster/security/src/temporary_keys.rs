@@ -116,7 +116,7 @@ async fn permanent_secret(control: &AccessControl, access_key: &str) -> Result<S
 async fn rights_of(
     control: &AccessControl,
     seal: &Seal,
-    Session { source, revision, .. }: &Session,
+    Session { source, revision, issued_s, .. }: &Session,
 ) -> Result<(Secret, String), KeyRefusal> {
     let issued = Issued::AtRevision(*revision);
     let (user, generation) = match source {
@@ -129,6 +129,11 @@ async fn rights_of(
             let is_revoked =
                 directory.with(|known| known.revocations.ends_keys_from(access_key, issued));
             let secret = secret.filter(|_| !is_revoked).ok_or_else(gone)?;
+            if let Some(user) = secret.user()
+                && directory.with(|known| known.has_revoked_sign_in_at(&user.name, *issued_s))
+            {
+                return Err(invalid_token("the sign-in that this key came from was revoked"));
+            }
             let of_key = secret.principal().unwrap_or(access_key);
             let principal = secret.user().map_or(of_key, |user| &user.name).to_owned();
             return Ok((secret, principal));

@@ -1,15 +1,28 @@
 //! Removing a user, with all that it holds.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use onefold_admin::RemoveUser;
+use onefold_authz::Role;
 use onefold_authz::revocation::Revoked;
-use onefold_transport::{RemoteError, Router};
+use onefold_authz::s3::{PolicyWithoutUser, without_user};
+use onefold_files::BucketSetting;
+use onefold_files::{FilesError, Setting, VersionedFiles};
+use onefold_records::commit;
+use onefold_standby::propagation::{has_standbys, until_standbys_have_followed};
+use onefold_transport::{RemoteCode, RemoteError, Router};
+use onefold_types::Feature;
+use tokio::time::timeout;
 
 use crate::directory::Directory;
 use crate::record::{Federation, LATEST_TOKENS, USERS, UserRecord};
 use crate::users::{current, note_removal, remove};
-use crate::{AccessControl, access_keys, invalid, logins, propagated, revocations};
+use crate::{AccessControl, access_keys, invalid, logins, propagated, revocations, unavailable};
+
+/// How long a removal waits for standbys, and then for the policies of buckets. Its client waits for 10 seconds.
+const STANDBY_TIMEOUT: Duration = Duration::from_secs(5);
+const POLICIES_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
     router.answer(RemoveUser, control, async |control, name| {
@@ -31,7 +44,8 @@ async fn remove_user(control: &AccessControl, name: &str) -> Result<bool, Remote
     }
     let directory = current(control).await?;
     let mut changes = Vec::new();
-    if let Some(record) = directory.users.get(name).map(|it| &it.record) {
+    if let Some(record) = directory.users.get(name).map(|entry| &entry.record) {
+        tell_standbys(control, &directory, record).await?;
         changes = note_removal(&directory, record);
         changes.push(logins::of_user(record.number).delete_all());
         changes.push(LATEST_TOKENS.record(record.number).delete());
@@ -39,7 +53,65 @@ async fn remove_user(control: &AccessControl, name: &str) -> Result<bool, Remote
     }
     let existed = remove(control, USERS.record(name), changes).await?;
     revocations::until_next_second(control).await;
+    // The command is run again if this part has failed.
+    if existed || directory.removed_admins.contains_key(name) {
+        let narrowing = timeout(POLICIES_TIMEOUT, remove_from_bucket_policies(control, name)).await;
+        let outcome = narrowing.map_err(|elapsed| elapsed.to_string());
+        if let Err(reason) = outcome.and_then(|done| done.map_err(|error| error.to_string())) {
+            return Err(RemoteError::new(
+                RemoteCode::Conflict,
+                format!(
+                    "{name} is removed, but bucket policies may still name that user: {reason}; run the command again"
+                ),
+            ));
+        }
+    }
     Ok(existed)
+}
+
+/// A standby may follow with a login of this administrator, and would then never hear of the removal. So it is told
+/// while that login still works.
+async fn tell_standbys(
+    control: &AccessControl,
+    directory: &Directory,
+    record: &UserRecord,
+) -> Result<(), RemoteError> {
+    let system = &control.system;
+    if record.user.role != Role::Admin || !has_standbys(system).await.map_err(unavailable)? {
+        return Ok(());
+    }
+    let mut writes = note_removal(directory, record);
+    writes.extend(revocations::add(control, revoked_with(record, directory)));
+    commit(system, Vec::new(), writes).await.map_err(unavailable)?;
+    if !until_standbys_have_followed(system, STANDBY_TIMEOUT).await {
+        tracing::warn!("a standby has not heard yet that {:?} is removed", record.user.name);
+    }
+    Ok(())
+}
+
+/// Takes a name out of what bucket policies allow, unless an access key goes by it.
+async fn remove_from_bucket_policies(
+    control: &AccessControl,
+    name: &str,
+) -> Result<(), FilesError> {
+    if control.keys.has_principal(name)
+        || !control.cluster.has_feature(Feature::ReplacedSettings).await
+    {
+        return Ok(());
+    }
+    for (bucket, policy) in control.files.buckets_with(Setting::Policy).await? {
+        let Some(policy) = policy else { continue };
+        let narrowed = match without_user(&policy, name) {
+            PolicyWithoutUser::Narrowed(text) => Some(text.into()),
+            PolicyWithoutUser::Empty => None,
+            _ => continue,
+        };
+        control
+            .files
+            .replace_setting(&bucket.name, BucketSetting::Policy, policy, narrowed)
+            .await?;
+    }
+    Ok(())
 }
 
 /// What ends with a user.

@@ -16,8 +16,8 @@ use alloc::vec::Vec;
 use crate::grants::RESERVED_NAME;
 use crate::iam::acl::{Grants, Permission};
 pub use crate::iam::{
-    Account, Action, Attributes, InvalidAccount, Level, Policy, PolicyError, Purpose,
-    RequestedLock, Resource, Tags, acl, check_key_policy, minio,
+    Account, Action, Attributes, InvalidAccount, Level, Policy, PolicyError, PolicyWithoutUser,
+    Purpose, RequestedLock, Resource, Tags, acl, check_key_policy, minio, without_user,
 };
 use crate::iam::{FIRST_ACCOUNT, Facts, Verdict};
 use crate::{Basis, Decision, Permissions, Source};

@@ -11,6 +11,7 @@ use onefold_types::{Revision, Timestamp};
 use serde::Serialize;
 
 use crate::admins::kept_records;
+use crate::etcd_users;
 use crate::plan::Wanted;
 use crate::records::{self, Unfinished};
 use crate::take::is_blank;
@@ -45,7 +46,7 @@ pub enum Selection {
         name: String,
         /// Another name for it; then it gets no port of its own.
         to: Option<String>,
-        /// An earlier state than the image's. Users and roles are the image's all the same.
+        /// An earlier state of its keys than the image's. Users and roles are never older than the image.
         at: Option<At>,
     },
     /// A bucket's settings and the files in one of its folders, into a bucket that does not exist.
@@ -75,6 +76,9 @@ pub enum At {
 pub struct Loaded {
     /// The keyspaces, with their revisions.
     pub keyspaces: BTreeMap<String, Revision>,
+    /// The keyspaces that have got the etcd users which they had last, and not those of the image.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub with_later_users: BTreeSet<String>,
     /// Of a keyspace that was asked for by a [moment](At::Moment): when it was noted to have that revision.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub as_of: Option<Timestamp>,
@@ -235,7 +239,9 @@ impl Restore<'_> {
         let mut wanted = Vec::new();
         for keyspace in &self.source.manifest().keyspaces {
             if self.is_intact(Part::Keyspace(keyspace.name.clone())).await? {
-                wanted.push(Wanted::same(keyspace));
+                let mut one = Wanted::same(keyspace);
+                one.accounts = self.later_accounts(&keyspace.name, &before).await?;
+                wanted.push(one);
             }
         }
         if let Some(by) = self.bump {
@@ -287,6 +293,7 @@ impl Restore<'_> {
         self.target.system().txn(done).await?;
         closed.release().await;
         Ok(Loaded {
+            with_later_users: with_later_users(&wanted),
             keyspaces: wanted
                 .into_iter()
                 .map(|it| (it.keyspace.name, it.keyspace.head.revision))
@@ -321,6 +328,7 @@ impl Restore<'_> {
         at: Option<At>,
     ) -> Result<Loaded, ImageError> {
         let (mut wanted, as_of) = rewound(self.source.manifest(), from, at)?;
+        wanted.accounts = self.later_accounts(from, &before).await?;
         let name = to.unwrap_or(from);
         if let Some(by) = self.bump {
             wanted.bump(by)?;
@@ -357,7 +365,16 @@ impl Restore<'_> {
         loader.apply(Step::Keys(name.to_owned(), LoadStep::Open(rand::random()))).await?;
         closed.release().await;
         let keyspaces = [(name.to_owned(), wanted.keyspace.head.revision)].into();
-        checked.map(|()| Loaded { keyspaces, as_of, ..Loaded::default() })
+        let with_later_users = with_later_users(&[wanted]);
+        checked.map(|()| Loaded { keyspaces, with_later_users, as_of, ..Loaded::default() })
+    }
+
+    async fn later_accounts(
+        &self,
+        keyspace: &str,
+        target: &Image,
+    ) -> Result<Option<etcd_users::Accounts>, ImageError> {
+        etcd_users::later_than(self.source.manifest(), keyspace, self.target, target).await
     }
 
     /// Gives the keyspace `name` the number of replicas that `from` had, unless one was chosen for it here.
@@ -430,6 +447,11 @@ impl Restore<'_> {
         futures::join!(before.release(), after.release());
         Ok(Loaded { buckets: 1, files, ..Loaded::default() })
     }
+}
+
+fn with_later_users(keyspaces: &[Wanted]) -> BTreeSet<String> {
+    let found = keyspaces.iter().filter(|wanted| wanted.accounts.is_some());
+    found.map(|wanted| wanted.keyspace.name.clone()).collect()
 }
 
 /// A keyspace of an image as it was at some point, and the time of the note by which a moment was found.

@@ -37,6 +37,9 @@ pub(crate) fn list_in(records: &Records) -> RevocationList {
 pub(crate) fn uphold(wanted: &mut Records, target: &Records) {
     let list = list_in(target);
     wanted.retain(|key, value| !is_revoked(&list, key, value));
+    // A primary revokes an administrator before it removes the record, since a standby may follow with that login.
+    let announced = list_in(wanted);
+    wanted.retain(|key, value| !is_revoked_user(&announced, key, value));
     // A standby never makes room in its list, so it keeps only so many of those that its primary lacks.
     let own =
         target.iter().rev().filter(|(key, _)| is_revocation(key) && !wanted.contains_key(*key));
@@ -107,11 +110,13 @@ pub(crate) fn has_revoked_secret(list: &RevocationList, key: &[u8], value: &[u8]
     list.has_secret(access_key, secret_of(&json_of(value)), None)
 }
 
+fn is_revoked_user(list: &RevocationList, key: &[u8], value: &[u8]) -> bool {
+    key.starts_with(schema::USERS.prefix.as_bytes())
+        && json_of(value)["number"].as_u64().is_some_and(|number| list.has_user(number))
+}
+
 fn is_revoked(list: &RevocationList, key: &[u8], value: &[u8]) -> bool {
-    if key.starts_with(schema::USERS.prefix.as_bytes()) {
-        return json_of(value)["number"].as_u64().is_some_and(|number| list.has_user(number));
-    }
-    let Some(access_key) = access_key_of(key) else { return false };
+    let Some(access_key) = access_key_of(key) else { return is_revoked_user(list, key, value) };
     let record = json_of(value);
     let number = record["number"].as_u64().unwrap_or(0);
     list.has_secret(access_key, secret_of(&record), Some(number))

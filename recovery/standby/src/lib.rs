@@ -26,6 +26,7 @@ mod mark;
 pub mod metrics;
 pub mod missing;
 pub mod orders;
+pub mod propagation;
 mod server;
 mod site;
 mod stage;

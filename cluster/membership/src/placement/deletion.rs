@@ -77,8 +77,10 @@ async fn delete_keyspace(
             );
             return Err(RemoteError::new(RemoteCode::Conflict, reason));
         }
-        // A keyspace without a leader is deleted in order to be restored, so its copies have to stay.
-        if remains != Remains::Leader {
+        if remains == Remains::Leader {
+            placement.local.keep_etcd_users(record).await;
+        } else {
+            // A keyspace without a leader is deleted in order to be restored, so its copies have to stay.
             let loss = format!("the keyspace {name:?} was deleted while it had no leader");
             losses::note(&placement.member, loss).await?;
         }

@@ -27,6 +27,7 @@ use onefold_admin::{
     GetKeyspaceUsage, GetNodeStatus, GetScopedStatus, KeyspaceUsage, NodeStatus, PlacementStatus,
     StatusScope,
 };
+use onefold_node_core::catalog::KeyspaceRecord;
 use onefold_node_core::placement::{Contents, World};
 use onefold_node_core::registry::Registry;
 use onefold_part::Part;
@@ -65,6 +66,9 @@ pub trait LocalNode: Send + Sync {
         &'a self,
         keyspace: &'a str,
     ) -> BoxFuture<'a, Result<Option<String>, RemoteError>>;
+
+    /// Keeps the etcd users of a keyspace that is about to be deleted, if that is possible now.
+    fn keep_etcd_users<'a>(&'a self, keyspace: &'a KeyspaceRecord) -> BoxFuture<'a, ()>;
 
     /// Checks that the cluster takes writes.
     ///

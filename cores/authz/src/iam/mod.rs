@@ -4,6 +4,7 @@
 //! policy       what one policy says of a request;  document, conditions, facts, tags: its parts
 //! granted      a grant on buckets, as a policy
 //! minio        a policy of MinIO, rewritten to mean the same here
+//! removal      a bucket's policy without a user who was removed
 //! acl          access control lists
 //! account      who owns buckets, objects and access keys
 //! ```
@@ -16,6 +17,7 @@ mod facts;
 mod granted;
 pub mod minio;
 mod policy;
+mod removal;
 mod tags;
 
 pub(crate) use account::FIRST_ACCOUNT;
@@ -24,6 +26,7 @@ pub(crate) use facts::Facts;
 pub use facts::{Attributes, Purpose, RequestedLock};
 pub(crate) use policy::Verdict;
 pub use policy::{Policy, PolicyError, Resource, check_key_policy};
+pub use removal::{PolicyWithoutUser, without_user};
 pub use tags::Tags;
 
 pub use crate::s3_action::{Action, Level};

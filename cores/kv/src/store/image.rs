@@ -7,6 +7,7 @@ use onefold_table_core::{KeyRange, TableError, View};
 use onefold_types::Revision;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::auth::Switch;
 use super::error::StoreError;
 use super::export::event;
 use super::keys::{self, EventId};
@@ -21,6 +22,15 @@ type Visitor<'a> = &'a mut dyn FnMut(StoreEntry) -> bool;
 
 /// A view of a keyspace, also of one that is being filled. Reading it blocks.
 pub struct StoreImage<'a>(pub &'a dyn View);
+
+impl StoreEntry {
+    /// Whether it is the switch of authentication, and that is on.
+    #[doc(hidden)]
+    pub fn enables_authentication(&self) -> bool {
+        let Self::Account(key, value) = self else { return false };
+        key == keys::AUTH_SWITCH && Switch::decode(value).is_ok_and(|switch| switch.is_enabled)
+    }
+}
 
 impl StoreImage<'_> {
     /// How it stands.

@@ -128,10 +128,16 @@ pub async fn run(arguments: RestoreArgs, global: &Global) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// The users of etcd are data of their keyspace, so no list outside it knows what became of them after the backup.
+/// Only the cluster that a keyspace was in knows what became of its etcd users after the backup.
 async fn warn_of_etcd_users(global: &Global, loaded: &Loaded) {
     let Ok(client) = global.client().await else { return };
     for name in loaded.keyspaces.keys() {
+        if loaded.with_later_users.contains(name) {
+            eprintln!(
+                "the keyspace {name:?} has the etcd users and roles that it had last, and not those of the backup"
+            );
+            continue;
+        }
         let Ok(keyspace) = client.keyspace(name).await else { continue };
         if keyspace.auth().ask(AuthQuery::Status).await.is_ok_and(|status| status.is_enabled) {
             eprintln!(

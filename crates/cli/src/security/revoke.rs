@@ -9,6 +9,7 @@ use onefold_admin::ReportParts;
 use onefold_admin::{LoginId, LoginInfo, Logins};
 use onefold_client::{Client, ClientError};
 use onefold_tls::Role;
+use onefold_types::ClusterId;
 use serde_json::json;
 use tokio::time::timeout;
 
@@ -105,27 +106,38 @@ pub(super) fn warn_of_keys(user: &str, keys: &[String]) {
     );
 }
 
-/// A standby that follows with a login which has just ended never hears that it has.
+/// A standby that follows with a login which has just ended hears of no later change.
 pub(super) async fn warn_of_standbys(client: &Client, user: &str) {
-    let mut parts = ReportParts::default();
-    parts.health = true;
-    // Who has ended their own login gets no report.
-    let Ok(Ok(report)) = timeout(REPORT_TIMEOUT, client.report(parts)).await else { return };
-    for lag in &report.standby_lags {
+    for standby in standbys(client).await {
         eprintln!(
-            "warning: {user:?} keeps access at the standby {} until its next round; see `onefold standby status` there. \
-             If it follows with a login of {user:?}, it has stopped, and needs `onefold standby follow --from-login` \
-             with another one",
-            lag.cluster
+            "warning: the standby {standby} follows within a round, also for its own administrator {user:?} if it has \
+             one; see `onefold standby status` there. If it follows with a login of {user:?}, it has stopped, and needs \
+             `onefold standby follow --from-login` with another one"
         );
     }
 }
 
+/// The standbys of the cluster. Who has ended their own login is told of none.
+async fn standbys(client: &Client) -> Vec<ClusterId> {
+    let mut parts = ReportParts::default();
+    parts.health = true;
+    let Ok(Ok(report)) = timeout(REPORT_TIMEOUT, client.report(parts)).await else {
+        return Vec::new();
+    };
+    report.standby_lags.iter().map(|lag| lag.cluster).collect()
+}
+
 /// The cluster takes any identifier, so a typo would look like a login that is revoked.
 async fn listed(client: &Client, user: &str, id: LoginId) -> anyhow::Result<LoginId> {
+    if client.logins(user).await?.iter().any(|login| login.id == id) {
+        return Ok(id);
+    }
     ensure!(
-        client.logins(user).await?.iter().any(|login| login.id == id),
+        !standbys(client).await.is_empty(),
         "{user} has no login {id}; see `onefold user logins {user}`, or give --certificate or --all"
+    );
+    eprintln!(
+        "warning: this cluster has not issued {id}; check with `onefold user logins {user}` at the standby"
     );
     Ok(id)
 }

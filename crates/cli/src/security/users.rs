@@ -201,6 +201,9 @@ pub async fn run(command: UserCommand, client: &Client, format: Format) -> anyho
         }
         UserCommand::SetRole { name, role } => {
             client.set_role(&name, role).await?;
+            if role != Role::Admin {
+                revoke::warn_of_standbys(client, &name).await;
+            }
             let text = format!("{name} has the role {}", role.name());
             print_outcome(format, &json!({ "user": name, "role": role }), &text)
         }

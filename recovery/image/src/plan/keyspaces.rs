@@ -10,6 +10,7 @@ use onefold_types::Revision;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Plan;
+use crate::etcd_users::Accounts;
 use crate::loader::STEP_BYTES;
 use crate::pages::Entries;
 use crate::{ImageError, KeyspaceImage, Part, Sink, Source, Step};
@@ -27,12 +28,15 @@ pub(crate) struct Wanted {
     pub(crate) keyspace: KeyspaceImage,
     /// Records of later revisions are left out.
     until: Option<Revision>,
+    /// The users and roles that it gets in place of the source's.
+    pub(crate) accounts: Option<Accounts>,
 }
 
 impl Wanted {
     /// As the source has it.
     pub(crate) fn same(keyspace: &KeyspaceImage) -> Self {
-        Self { from: keyspace.name.clone(), keyspace: keyspace.clone(), until: None }
+        let from = keyspace.name.clone();
+        Self { from, keyspace: keyspace.clone(), until: None, accounts: None }
     }
 
     /// As it was at a revision.
@@ -122,7 +126,9 @@ impl Plan<'_> {
     ) -> Result<(), ImageError> {
         let (head, begun) = (&wanted.keyspace.head, self.begun(wanted));
         let state = |head: &StoreHead| (head.line, head.revision, head.digest);
-        if begun.is_some_and(|has| state(has) == state(head) && has.compacted >= head.compacted) {
+        let is_filled =
+            |has: &StoreHead| state(has) == state(head) && has.compacted >= head.compacted;
+        if wanted.accounts.is_none() && begun.is_some_and(is_filled) {
             return Ok(());
         }
         let mut has = self.others(wanted, begun.is_some()).await?;
@@ -131,7 +137,17 @@ impl Plan<'_> {
             since.map_or_else(|| self.source.pages(&part), |it| self.source.pages_since(&part, it));
         let mut entries = Entries::<StoreEntry>::new(Some(pages));
         let (mut batch, mut leases) = (Batch::default(), BTreeSet::new());
-        while let Some(entry) = entries.take().await? {
+        let mut own_accounts = wanted.accounts.clone().unwrap_or_default();
+        loop {
+            let entry = if let Some((key, value)) = own_accounts.pop_first() {
+                StoreEntry::Account(key, value)
+            } else {
+                match entries.take().await? {
+                    Some(StoreEntry::Account(..)) if wanted.accounts.is_some() => continue,
+                    Some(entry) => entry,
+                    None => break,
+                }
+            };
             let is_new = match &entry {
                 StoreEntry::Account(key, value) => has.accounts.remove(key).as_ref() != Some(value),
                 StoreEntry::Lease(id, seconds) => {
@@ -201,7 +217,7 @@ impl Plan<'_> {
 
 #[derive(Default)]
 struct Others {
-    accounts: BTreeMap<Bytes, Bytes>,
+    accounts: Accounts,
     leases: BTreeMap<LeaseId, i64>,
 }
 

@@ -93,7 +93,8 @@ async fn apply(
         }
         Step::DeleteKeyspace(name) => {
             check_epoch(server, epoch).await?;
-            if server.member.catalog.read().await?.all.contains_key(&name) {
+            if let Some(keyspace) = server.member.catalog.read().await?.all.get(&name) {
+                super::keep_etcd_users(&server.member, &server.stores, keyspace).await;
                 server.member.catalog.change(|catalog| change::delete(catalog, &name)).await?;
             }
         }

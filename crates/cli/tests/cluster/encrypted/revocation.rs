@@ -202,7 +202,7 @@ fn a_former_primary_keeps_what_it_has_narrowed_and_a_removal_reaches_the_standby
     ));
     site.until(&at(2, "onefold user can ann read bucket/data"));
     site.until(&at(1, "onefold standby status | grep '^standby'"));
-    site.must(&at(1, "onefold user remove eve 2>said; grep 'at the standby' said"));
+    site.must(&at(1, "onefold user remove eve 2>said; grep 'its own administrator' said"));
     site.until(&at(2, "onefold user list >users; absent eve users"));
 
     site.kill(2);
@@ -242,4 +242,65 @@ fn a_second_restore_of_a_backup_gives_no_right_back() {
         "{restore}; onefold user can ann read bucket/data; onefold user revoke ann read:bucket/data
          {restore}; fails onefold user can ann read bucket/data"
     ));
+}
+
+#[simulated]
+#[test]
+fn a_standby_that_follows_with_a_leavers_login_hears_of_the_removal() {
+    let mut site = Site::new();
+    for node in [1, 2] {
+        site.start(node, "--tls");
+        site.until(&format!(
+            "onefold --endpoint $PEER{node} --login n{node}/tls/admin.pem upgrade finish"
+        ));
+    }
+    let must = |commands: &str| {
+        format!(
+            r#"a() {{ onefold --endpoint $PEER1 --login n1/tls/admin.pem "$@"; }}
+           b() {{ onefold --endpoint $PEER2 --login n2/tls/admin.pem "$@"; }}; {commands}"#
+        )
+    };
+    site.must(&must(
+        "a user add eve --role admin | onefold --endpoint $PEER1 --login eve login
+         b user add eve --role admin; b standby follow --from $PEER1 --from-login eve --interval 200ms",
+    ));
+    site.until(&must("a standby status | grep '^standby'"));
+    site.must(&must("a user remove eve"));
+    site.until(&must("b user list >users; absent eve users"));
+}
+
+#[simulated]
+#[test]
+fn a_namesake_gets_nothing_from_a_buckets_policy() {
+    if !has(&["curl"]) {
+        return;
+    }
+    let site = Site::of_three("");
+    let key = "onefold s3 key create --user ann --access-key ann --secret-key ann-secret";
+    site.must(&format!(
+        r#"{S3} onefold user add ann; {key}; onefold s3 key create --access-key owner --secret-key owner-secret
+           s3 owner PUT data; s3 owner PUT data/a -d pay
+           s3 owner PUT data?policy= -d '{{"Statement":{{"Effect":"Allow","Action":"s3:GetObject",
+             "Principal":{{"AWS":"arn:aws:iam::onefold:user/ann"}},"Resource":"arn:aws:s3:::data/*"}}}}'
+           s3 ann GET data/a; onefold user remove ann; onefold user add ann; {key}
+           (s3 ann GET data/a || true) | grep AccessDenied"#
+    ));
+}
+
+#[simulated]
+#[test]
+fn a_restored_keyspace_has_the_etcd_users_that_it_had_last() {
+    let mut site = Site::new();
+    site.start(1, "--tls");
+    site.until("onefold upgrade finish");
+    site.must(
+        "onefold kv keyspace create app; kv() { onefold kv \"$@\" --keyspace app; }; kv put a 1
+         for name in root leaver; do echo first | kv user add $name; kv user grant $name root; done
+         kv auth enable; onefold backup create backups; kv user delete leaver
+         onefold backup restore backups --keyspace app --to copy
+         onefold kv user list --keyspace copy >users; grep root users; absent leaver users
+         onefold kv keyspace delete app --force",
+    );
+    site.until("onefold backup restore backups --keyspace app 2>said; grep 'had last' said");
+    site.must("onefold kv user list --keyspace app >users; grep root users; absent leaver users");
 }
