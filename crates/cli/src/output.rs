@@ -9,6 +9,7 @@ use comfy_table::{ContentArrangement, Table, presets};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use jiff::Timestamp;
 pub use onefold_admin::words::{bytes, counted};
+pub use onefold_copy::Unit;
 use serde::Serialize;
 
 use crate::terminal::{escaped, is_obeyed};
@@ -126,15 +127,6 @@ pub struct Progress {
     plain: Option<Instant>,
 }
 
-/// What is counted.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Unit {
-    /// Bytes.
-    Bytes,
-    /// Tasks, files and the like.
-    Items,
-}
-
 impl Progress {
     /// Starts a progress display on standard error.
     pub fn new(what: &str, unit: Unit, total: u64) -> Self {
@@ -176,7 +168,7 @@ impl Progress {
 
     /// Removes the bar.
     pub fn finish(self) {
-        self.bar.finish_and_clear();
+        drop(self);
     }
 
     fn print_line(&mut self) {
@@ -190,6 +182,12 @@ impl Progress {
             Unit::Bytes => eprintln!("{}: {} of {}", self.what, bytes(done), bytes(total)),
             Unit::Items => eprintln!("{}: {done} of {total}", self.what),
         }
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        self.bar.finish_and_clear();
     }
 }
 

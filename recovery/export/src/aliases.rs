@@ -14,7 +14,8 @@ fn normalized(name: &str) -> String {
 impl Exporter {
     /// Whether a request for this name would reach another object in the target.
     ///
-    /// It begins an upload under the name, and tries to go on under the other. No object changes by that.
+    /// It begins an upload under the name, and tries to go on under the other. No object changes by that, but a dry run
+    /// does not even ask.
     pub(crate) async fn is_alias(&self, name: &str) -> Result<bool, Error> {
         let other = normalized(name);
         if other == name {
@@ -23,6 +24,9 @@ impl Exporter {
         // Such a request could reach the bucket itself.
         if other.is_empty() {
             return Ok(true);
+        }
+        if self.run.options.is_dry_run {
+            return Ok(false);
         }
         let (upload, _) = self.target.begin_upload(name, &Headers::new()).await?;
         let part =

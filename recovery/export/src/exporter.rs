@@ -1,64 +1,42 @@
 //! Which keys an export looks at, and what it does when one fails.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::Duration;
 
-use futures::future::LocalBoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
+use onefold_copy::{Action, Census, Deletions, Depth, Direction, Report, Run};
 use onefold_files::journal::{ChangeKind, FileChange};
 use onefold_files::{FilePath, FileSystem, ListRequest, Versioning};
-use onefold_files_chunkserver::Throttle;
-use onefold_s3_client::{Client, Depth};
+use onefold_s3_client::Client;
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, Semaphore};
 
-use crate::guard::{Counts, MARKER};
+use crate::follower::Position;
+use crate::guard::MARKER;
 use crate::listings::side_by_side;
 use crate::object::{Difference, Headers};
 use crate::overwrites::Overwrite;
 use crate::target::Target;
 use crate::upload::BUFFER_BYTES_MAX;
-use crate::{Error, LossWitness, Report};
+use crate::{Error, LossWitness};
 
-/// A verifying pass mends what it finds, and then another one has to find nothing.
-const VERIFYING_PASSES_MAX: usize = 3;
 /// When the target fails or forbids so many keys in a row, the fault is not with those keys.
 const FAILURES_IN_A_ROW_MAX: u32 = 20;
-
-/// What becomes of objects that have no file here.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Deletions {
-    /// They stay.
-    Keep,
-    /// They are removed, unless a comparison finds that they are more than a quarter of the target, or the cluster was rolled back.
-    UnlessMany,
-    /// They are removed, however many they are.
-    Always,
-}
-
-/// How a bucket is exported.
-#[derive(Clone, Copy, Debug)]
-pub struct Options {
-    /// Keys that are worked on at once; at least 1.
-    pub parallel: usize,
-    /// Of reading files; 0 for no bound.
-    pub bytes_per_second: u64,
-    /// What becomes of objects that have no file here.
-    pub deletions: Deletions,
-    /// Whether files under SSE-S3 are stored without asking the target to encrypt them.
-    pub decrypts: bool,
-}
 
 /// Exports one bucket or folder. A *name* is a key without the folder here, or without the prefix there.
 pub struct Exporter {
     pub(crate) files: Arc<dyn FileSystem>,
     pub(crate) source: FilePath,
     pub(crate) target: Target,
-    pub(crate) options: Options,
+    pub(crate) run: Run,
+    /// Whether files under SSE-S3 are stored without asking the target to encrypt them.
+    pub(crate) decrypts: bool,
     pub(crate) witness: Box<dyn LossWitness>,
-    pub(crate) report: Mutex<Report>,
+    /// Nothing unless it follows the journal, and while a comparison is due.
+    pub(crate) position: Mutex<Option<Position>>,
     /// A permit for each byte.
     pub(crate) buffers: Semaphore,
     /// The name of each multipart upload in progress, by its id.
@@ -79,11 +57,7 @@ pub struct Exporter {
     /// Whether the target records that removals wait for a person.
     pub(crate) has_marker: AtomicBool,
     failures_in_a_row: AtomicU32,
-    throttle: Mutex<Throttle>,
-    began: Instant,
 }
-
-type Outcome<'a> = LocalBoxFuture<'a, Result<(), Error>>;
 
 impl Exporter {
     /// One that copies what is in the folder `source` to the target's prefix.
@@ -91,7 +65,8 @@ impl Exporter {
         files: Arc<dyn FileSystem>,
         source: FilePath,
         target: Client,
-        options: Options,
+        run: Run,
+        decrypts: bool,
         witness: Box<dyn LossWitness>,
     ) -> Self {
         assert!(source.is_directory(), "names follow a slash");
@@ -99,9 +74,10 @@ impl Exporter {
             files,
             source,
             target: Target(target),
-            options,
+            run,
+            decrypts,
             witness,
-            report: Mutex::default(),
+            position: Mutex::default(),
             buffers: Semaphore::new(BUFFER_BYTES_MAX as usize),
             uploads: Mutex::default(),
             opaque_etags: Default::default(),
@@ -112,41 +88,7 @@ impl Exporter {
             is_guard_armed: false.into(),
             has_marker: false.into(),
             failures_in_a_row: 0.into(),
-            throttle: Throttle::new(options.bytes_per_second).into(),
-            began: Instant::now(),
         }
-    }
-
-    /// How it stands now.
-    pub fn report(&self) -> Report {
-        self.report.lock().clone()
-    }
-
-    /// Looks at both sides, and creates the target's bucket if it is absent.
-    ///
-    /// # Errors
-    /// When either side fails, the source is missing, or the target is the source itself.
-    pub fn prepare(&self) -> Outcome<'_> {
-        Box::pin(async move {
-            let may_be_empty =
-                self.source.is_bucket() || self.options.deletions == Deletions::Always;
-            if !self.has_files().await? && !may_be_empty {
-                return Err(Error::Refused("there is no such folder; check its name".into()));
-            }
-            let bucket = self.files.head_bucket(self.source.bucket()).await?;
-            if bucket.versioning != Versioning::Never {
-                self.report
-                    .lock()
-                    .warn("the bucket has versions; only the latest of each file is exported");
-            }
-            match self.target.0.probe().await {
-                Err(error) if error.refusal().1 == "NoSuchBucket" => {
-                    self.target.create_bucket().await
-                }
-                Err(error) => Err(error.into()),
-                Ok(()) => self.refuse_itself().await,
-            }
-        })
     }
 
     /// An export into its own source would copy its copies, or remove its files. Addresses do not tell, so this looks
@@ -171,122 +113,58 @@ impl Exporter {
         ))
     }
 
-    /// Compares both listings once, and copies what differs.
-    ///
-    /// # Errors
-    /// When either side fails as a whole. What concerns one key goes to the [report](Self::report).
-    pub fn pass(&self, depth: Depth) -> Outcome<'_> {
-        Box::pin(async move {
-            self.arm_guard().await?;
-            self.report.lock().begin_pass();
-            let mut objects = 0;
-            let pairs = side_by_side(self, "", &self.target.0.target().prefix);
-            pairs
-                .try_for_each_concurrent(self.options.parallel, |pair| {
-                    objects += u64::from(pair.object.is_some());
-                    async move {
-                        self.record(&pair.name, self.reconcile_pair(&pair, depth).await).await?;
-                        self.limit_overwrites().await
-                    }
-                })
-                .await?;
-            self.finish_overwrites().await?;
-            let Report { surplus, files, .. } = self.report();
-            if self.options.deletions == Deletions::Keep {
-                return Ok(());
-            }
-            if surplus == 0 {
-                return self.lift_stop().await;
-            }
-            self.stop_if_surprising(Counts { files, objects, surplus }).await?;
-            if self.is_stopped() {
-                self.report.lock().is_removal_stopped = true;
-                return Ok(());
-            }
-            self.remove_surplus("", surplus).await?;
-            self.report.lock().surplus = 0;
-            self.lift_stop().await
-        })
-    }
-
     /// Removes up to so many objects of a folder that have no file. It lists again, to hold no names in memory.
     async fn remove_surplus(&self, folder: &str, count: u64) -> Result<(), Error> {
         let begun = &AtomicU64::new(0);
         let prefix = self.target.key(folder);
         side_by_side(self, folder, &prefix)
-            .try_for_each_concurrent(self.options.parallel, |pair| async move {
-                let is_surplus = pair.file.is_none() && self.stat(&pair.name).await?.is_none();
+            .try_for_each_concurrent(self.run.options.parallel, |pair| async move {
+                let is_surplus = pair.source.is_none() && self.stat(&pair.name).await?.is_none();
                 if !is_surplus || begun.fetch_add(1, Ordering::Relaxed) >= count {
                     return Ok(());
                 }
-                self.record(&pair.name, self.remove(&pair.name).await).await
+                let bytes = pair.target.map_or(0, |object| object.size);
+                self.record(&pair.name, self.remove(&pair.name, bytes).await).await
             })
             .await
     }
 
-    /// Verifies. If the source still changes, the report has differences.
-    ///
-    /// # Errors
-    /// As [`pass`](Self::pass).
-    pub fn finish(&self, depth: Depth) -> Outcome<'_> {
-        Box::pin(async move {
-            for _ in 0..VERIFYING_PASSES_MAX {
-                self.pass(depth).await?;
-                if self.report.lock().differences == 0 {
-                    break;
-                }
-            }
-            Ok(())
-        })
-    }
-
     /// Brings the keys of some changes from the journal up to date. It may be repeated.
-    ///
-    /// # Errors
-    /// As [`pass`](Self::pass).
-    pub fn apply<'a>(&'a self, changes: &'a [FileChange]) -> Outcome<'a> {
-        Box::pin(async move {
-            let mut keys = BTreeMap::new();
-            let mut folders = BTreeSet::new();
-            for change in changes {
-                if change.kind == ChangeKind::FolderDeleted {
-                    folders.extend(change.key.strip_prefix(self.source.key()));
-                } else {
-                    keys.insert(change.key.as_str(), change.kind.removes_file());
-                }
+    pub(crate) async fn apply(&self, changes: &[FileChange]) -> Result<(), Error> {
+        let mut keys = BTreeMap::new();
+        let mut folders = BTreeSet::new();
+        for change in changes {
+            if change.kind == ChangeKind::FolderDeleted {
+                folders.extend(change.key.strip_prefix(self.source.key()));
+            } else {
+                keys.insert(change.key.as_str(), change.kind.removes_file());
             }
-            // Removals come last, so that a file which these changes rename is not missing under both names.
-            let (gone, present): (Vec<&str>, Vec<&str>) =
-                keys.keys().copied().partition(|key| keys[key]);
-            self.reconcile_keys(present).await?;
-            self.reconcile_keys(gone).await?;
-            // A folder in the target may hold the very objects that the guard protects.
-            if self.options.deletions != Deletions::Keep && !self.is_stopped() {
-                for folder in folders {
-                    self.remove_surplus(folder, u64::MAX).await?;
-                }
+        }
+        // Removals come last, so that a file which these changes rename is not missing under both names.
+        let (gone, present): (Vec<&str>, Vec<&str>) =
+            keys.keys().copied().partition(|key| keys[key]);
+        self.reconcile_keys(present).await?;
+        self.reconcile_keys(gone).await?;
+        // A folder in the target may hold the very objects that the guard protects.
+        if self.run.options.deletions != Deletions::Keep && !self.is_stopped() {
+            for folder in folders {
+                self.remove_surplus(folder, u64::MAX).await?;
             }
-            Ok(())
-        })
+        }
+        Ok(())
     }
 
     /// Tries those of the report's failures again that may pass.
-    ///
-    /// # Errors
-    /// As [`pass`](Self::pass).
-    pub fn retry(&self) -> Outcome<'_> {
-        Box::pin(async move {
-            let mut failures = self.report().failures;
-            failures.retain(|finding| finding.may_pass);
-            self.reconcile_keys(failures.iter().map(|finding| finding.key.as_str()).collect()).await
-        })
+    pub(crate) async fn retry(&self) -> Result<(), Error> {
+        let keys = self.run.report().failed_keys(|finding| finding.may_pass);
+        self.reconcile_keys(keys.iter().map(String::as_str).collect()).await
     }
 
     async fn reconcile_keys(&self, keys: Vec<&str>) -> Result<(), Error> {
         let names = keys.into_iter().filter_map(|key| key.strip_prefix(self.source.key()));
         stream::iter(names.filter(|name| self.is_exported(name)))
             .map(Ok)
-            .try_for_each_concurrent(self.options.parallel, |name| async move {
+            .try_for_each_concurrent(self.run.options.parallel, |name| async move {
                 self.record(name, self.reconcile(name).await).await?;
                 self.limit_overwrites().await
             })
@@ -298,7 +176,7 @@ impl Exporter {
     pub(crate) async fn record(&self, name: &str, outcome: Result<(), Error>) -> Result<(), Error> {
         let Err(error) = outcome else {
             self.failures_in_a_row.store(0, Ordering::Relaxed);
-            self.report.lock().succeed(&self.key(name));
+            self.run.report().forget_failure(&self.key(name));
             return Ok(());
         };
         match &error {
@@ -318,23 +196,23 @@ impl Exporter {
             }
             _ => {}
         }
-        self.report.lock().fail(&self.key(name), &error);
+        let mut report = self.run.report();
+        report.forget_failure(&self.key(name));
+        report.add_failure(error.finding(self.key(name)));
         Ok(())
     }
 
     async fn has_files(&self) -> Result<bool, Error> {
-        let page = self.files.list(ListRequest { limit: 1, ..self.list_request("") }).await?;
-        Ok(!page.entries.is_empty())
+        let bucket = self.source.bucket().to_owned();
+        let first =
+            ListRequest { bucket, prefix: self.key(""), limit: 1, ..ListRequest::default() };
+        Ok(!self.files.list(first).await?.entries.is_empty())
     }
 
-    pub(crate) fn list_request(&self, folder: &str) -> ListRequest {
-        let bucket = self.source.bucket().to_owned();
-        ListRequest {
-            bucket,
-            prefix: self.key(folder),
-            limit: usize::MAX,
-            ..ListRequest::default()
-        }
+    /// Whether a change of the object with this name is made, and not just planned.
+    pub(crate) fn may_change(&self, action: Action, name: &str, bytes: u64) -> bool {
+        let path = || format!("s3://{}/{}", self.target.0.target().bucket, self.target.key(name));
+        self.run.may_change(action, bytes, path)
     }
 
     /// The key of a name here.
@@ -349,13 +227,82 @@ impl Exporter {
         }
         !name.is_empty() || !self.source.is_bucket() && !self.target.0.target().prefix.is_empty()
     }
+}
 
-    /// Waits for the turn of these bytes, and counts them.
-    pub(crate) async fn throttle(&self, bytes: u64) {
-        let pause = self.throttle.lock().take(self.began.elapsed(), bytes);
-        if !pause.is_zero() {
-            tokio::time::sleep(pause).await;
+impl Direction for Exporter {
+    type Error = Error;
+
+    const ITEMS: &'static str = "files";
+
+    fn run(&self) -> &Run {
+        &self.run
+    }
+
+    /// Creates the target's bucket if it is absent. Refuses a source that is missing, or is the target itself.
+    async fn prepare(&self) -> Result<(), Error> {
+        let options = self.run.options;
+        let may_be_empty = self.source.is_bucket() || options.deletions == Deletions::Always;
+        if !self.has_files().await? && !may_be_empty {
+            return Err(Error::Refused("there is no such folder; check its name".into()));
         }
-        self.report.lock().read_bytes += bytes;
+        let bucket = self.files.head_bucket(self.source.bucket()).await?;
+        if bucket.versioning != Versioning::Never {
+            self.run
+                .report()
+                .warn("the bucket has versions; only the latest of each file is exported");
+        }
+        let is_absent = match self.target.0.probe().await {
+            Err(error) if error.refusal().1 == "NoSuchBucket" => true,
+            probed => probed.map(|()| false)?,
+        };
+        if options.is_dry_run {
+            return Ok(());
+        }
+        if is_absent { self.target.create_bucket().await } else { self.refuse_itself().await }
+    }
+
+    async fn reconcile_all(&self, depth: Depth) -> Result<(), Error> {
+        self.arm_guard().await?;
+        let mut objects = 0;
+        side_by_side(self, "", &self.target.0.target().prefix)
+            .try_for_each_concurrent(self.run.options.parallel, |pair| {
+                objects += u64::from(pair.target.is_some());
+                async move {
+                    self.record(&pair.name, self.reconcile_pair(&pair, depth).await).await?;
+                    self.run.report().done += u64::from(pair.source.is_some());
+                    self.limit_overwrites().await
+                }
+            })
+            .await?;
+        self.finish_overwrites().await?;
+        let Report { surplus, listed, .. } = *self.run.report();
+        if self.run.options.deletions == Deletions::Keep {
+            return Ok(());
+        }
+        if surplus == 0 {
+            return self.lift_stop().await;
+        }
+        self.stop_if_surprising(Census { source: listed, target: objects, surplus }).await?;
+        if self.is_stopped() {
+            self.run.report().is_removal_stopped = true;
+            return Ok(());
+        }
+        self.remove_surplus("", surplus).await?;
+        self.run.report().surplus = 0;
+        self.lift_stop().await
+    }
+
+    async fn catch_up(&self, depth: Depth, interval: Duration) -> Result<(), Error> {
+        while self.position.lock().is_none() {
+            self.advance(depth.min(Depth::Metadata), interval).await?;
+        }
+        Ok(())
+    }
+
+    async fn follow(&self, interval: Duration) -> Result<Infallible, Error> {
+        loop {
+            // Changes of tags and headers that a gap has swallowed show in no listing.
+            self.advance(Depth::Metadata, interval).await?;
+        }
     }
 }

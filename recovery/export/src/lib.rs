@@ -1,8 +1,9 @@
-//! Keeping a copy of a bucket in another S3 store.
+//! Keeping a copy of a bucket in another S3 store: a direction of the engine in [`onefold_copy`].
 //!
 //! ```text
 //! exporter    which keys to look at: those of both listings, or those that the journal names
-//!   listings    both listings side by side
+//!   listings    the listings of both sides
+//!   follower    the journal, between comparisons
 //!   reconcile   makes one key in the target what it is here now
 //!     aliases     keys that the target takes for others
 //!     object      what a file looks like as an object
@@ -20,17 +21,17 @@
 //! Internal to Onefold: this crate has no stable API.
 
 mod aliases;
+mod error;
 mod exporter;
+mod follower;
 mod guard;
 mod listings;
 mod object;
 mod overwrites;
 mod reconcile;
-mod report;
 mod target;
 mod upload;
 
-pub use exporter::{Deletions, Exporter, Options};
-pub use guard::LossWitness;
-pub use onefold_s3_client::Depth;
-pub use report::{Error, Finding, Report};
+pub use error::Error;
+pub use exporter::Exporter;
+pub use guard::{LossWitness, describe_stop};

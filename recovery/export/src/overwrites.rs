@@ -71,15 +71,18 @@ impl Exporter {
         };
         stream::iter(waiting.iter().filter(may_be_renamed))
             .map(Ok)
-            .try_for_each_concurrent(self.options.parallel, |Overwrite { name, .. }| async move {
-                self.record(name, self.read_through(name).await).await
-            })
+            .try_for_each_concurrent(
+                self.run.options.parallel,
+                |Overwrite { name, .. }| async move {
+                    self.record(name, self.read_through(name).await).await
+                },
+            )
             .await?;
 
         let unreadable = &self.unreadable_files().await?;
         stream::iter(&waiting)
             .map(Ok)
-            .try_for_each_concurrent(self.options.parallel, |overwrite| async move {
+            .try_for_each_concurrent(self.run.options.parallel, |overwrite| async move {
                 let outcome = self.overwrite_unless_last_copy(overwrite, unreadable).await;
                 self.record(&overwrite.name, outcome).await
             })
@@ -100,7 +103,7 @@ impl Exporter {
     /// The files that this cluster has failed to read, with their names.
     async fn unreadable_files(&self) -> Result<Vec<(String, FileInfo)>, Error> {
         let mut files = Vec::new();
-        let keys = self.report.lock().unreadable_keys();
+        let keys = self.run.report().failed_keys(|finding| finding.is_unreadable);
         for name in keys.iter().filter_map(|key| key.strip_prefix(self.source.key())) {
             files.extend(self.stat(name).await?.map(|file| (name.to_owned(), file)));
         }

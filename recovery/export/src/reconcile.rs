@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 
 use hyper::HeaderMap;
+use onefold_copy::{Action, Deletions, Depth, FINDINGS_MAX};
 use onefold_files::{FileInfo, FileReader, FilesError};
 use onefold_s3::import::TAGS_HEADER;
-use onefold_s3_client::FINDINGS_MAX;
 
 use crate::listings::Pair;
 use crate::object::{
     self, ENCRYPTION_HEADER, Headers, KEY_ID_HEADER, differences, has_bytes_of, header, headers_of,
 };
-use crate::{Deletions, Depth, Error, Exporter};
+use crate::{Error, Exporter};
 
 const UNLISTED: &str = "the target serves objects that it does not list, as MinIO does with a/b beside an object a; \
                         comparing listings cannot delete those";
@@ -41,39 +41,39 @@ impl Exporter {
             return self.update(name, &file, shown, Depth::Metadata).await;
         }
         // In a bucket with versions, each further removal would leave a delete marker.
-        if self.options.deletions != Deletions::Keep
+        if self.run.options.deletions != Deletions::Keep
             && self.target.head(name).await?.is_some()
             && !self.is_alias(name).await?
         {
-            self.remove(name).await?;
+            self.remove(name, 0).await?;
         }
         Ok(())
     }
 
     /// For a key that a listing names. An object without a file is only counted.
     pub(crate) async fn reconcile_pair(&self, pair: &Pair, depth: Depth) -> Result<(), Error> {
-        let Some(file) = &pair.file else {
+        let Some(file) = &pair.source else {
             let is_surplus = self.stat(&pair.name).await?.is_none();
-            self.report.lock().surplus += u64::from(is_surplus);
+            self.run.report().surplus += u64::from(is_surplus);
             return Ok(());
         };
-        self.count(file);
+        self.run.report().list(file.size);
         self.warn_of_losses(file);
-        if pair.object.is_none() {
+        if pair.target.is_none() {
             self.refuse_alias(&pair.name).await?;
         }
         if pair.is_target_empty {
             return self.copy(&pair.name).await.map(drop);
         }
-        let is_listed_alike = pair.object.as_ref().is_some_and(|object| {
+        let is_listed_alike = pair.target.as_ref().is_some_and(|object| {
             object.size == file.size && object.etag.as_ref() == Some(&file.etag)
         });
         if is_listed_alike && depth == Depth::Listing {
             return Ok(());
         }
         let shown = self.target.head(&pair.name).await?;
-        if shown.is_some() && pair.object.is_none() {
-            self.report.lock().warn(UNLISTED);
+        if shown.is_some() && pair.target.is_none() {
+            self.run.report().warn(UNLISTED);
         }
         self.update(&pair.name, file, shown, depth).await
     }
@@ -81,7 +81,7 @@ impl Exporter {
     /// The headers of a file's upload. An encrypted file gets the target's default key, or else its SSE-S3.
     async fn headers_for(&self, name: &str, file: &FileInfo) -> Result<Headers, Error> {
         let mut headers = headers_of(&file.attributes)?;
-        if file.attributes.is_encrypted() && !self.options.decrypts {
+        if file.attributes.is_encrypted() && !self.decrypts && !self.run.options.is_dry_run {
             let probe = || Box::pin(self.find_encryption(name));
             headers.extend(self.encryption.get_or_try_init(probe).await?.clone());
         }
@@ -131,18 +131,19 @@ impl Exporter {
         self.update_tags(name, &wanted, &shown).await
     }
 
-    /// Uploads the file as it is now, which may be later than its listing. Answers the headers, unless it is gone.
+    /// Uploads the file as it is now, which may be later than its listing. Answers the headers, if it has sent any.
     pub(crate) async fn copy(&self, name: &str) -> Result<Option<Headers>, Error> {
         let Some(reader) = self.open(name).await? else {
             // It may have been renamed to where this pass has already been.
-            self.report.lock().differences += 1;
+            self.run.report().differences += 1;
             return Ok(None);
         };
         let headers = self.headers_for(name, reader.info()).await?;
+        if !self.may_change(Action::Copy, name, reader.info().size) {
+            return Ok(None);
+        }
         Box::pin(self.upload(name, &reader, headers.clone())).await?;
-        let mut report = self.report.lock();
-        report.copied += 1;
-        report.differences += 1;
+        self.run.report().count(Action::Copy);
         Ok(Some(headers))
     }
 
@@ -157,7 +158,7 @@ impl Exporter {
             if rewritten.len() >= FINDINGS_MAX {
                 return Err(Error::Refused(finding));
             }
-            self.report.lock().warn(&finding);
+            self.run.report().warn(&finding);
             rewritten.insert(difference);
         }
         Ok(())
@@ -175,38 +176,32 @@ impl Exporter {
             return Ok(());
         }
         let present = self.target.tags(name).await?;
-        if BTreeSet::from_iter(present.split('&')) != BTreeSet::from_iter(wanted.split('&')) {
+        if BTreeSet::from_iter(present.split('&')) != BTreeSet::from_iter(wanted.split('&'))
+            && self.may_change(Action::Update, name, 0)
+        {
             self.target.set_tags(name, wanted).await?;
-            let mut report = self.report.lock();
-            report.updated += 1;
-            report.differences += 1;
+            self.run.report().count(Action::Update);
         }
         Ok(())
     }
 
     /// The caller has just been told that there is no such file.
-    pub(crate) async fn remove(&self, name: &str) -> Result<(), Error> {
-        assert_ne!(self.options.deletions, Deletions::Keep, "deletions travel only on request");
+    pub(crate) async fn remove(&self, name: &str, bytes: u64) -> Result<(), Error> {
+        assert_ne!(self.run.options.deletions, Deletions::Keep, "deletions travel only on request");
         // The unreadable file may have had this name. A script that always forces deletions has not decided about that.
-        if self.report.lock().has_unreadable() {
+        if self.run.report().has_unreadable() {
             return Err(Error::Spared);
         }
-        self.target.delete(name).await?;
-        let mut report = self.report.lock();
-        report.removed += 1;
-        report.differences += 1;
+        if self.may_change(Action::Remove, name, bytes) {
+            self.target.delete(name).await?;
+            self.run.report().count(Action::Remove);
+        }
         Ok(())
-    }
-
-    fn count(&self, file: &FileInfo) {
-        let mut report = self.report.lock();
-        report.files += 1;
-        report.bytes += file.size;
     }
 
     fn warn_of_losses(&self, file: &FileInfo) {
         for warning in object::losses(&file.attributes) {
-            self.report.lock().warn(warning);
+            self.run.report().warn(warning);
         }
     }
 }

@@ -132,7 +132,7 @@ impl Exporter {
     ) -> Result<(Body, SemaphorePermit<'_>), Error> {
         let length = range.end - range.start;
         let buffer = self.buffers.acquire_many(length.min(BUFFER_BYTES_MAX) as u32).await;
-        self.throttle(length).await;
+        self.run.throttle(length).await;
         let bytes = reader.read_bytes(range).await?;
         assert_eq!(bytes.len() as u64, length, "a read that ends without an error is complete");
         Ok((blocking(move || Body::new(bytes)).await, buffer.expect("it is never closed")))
@@ -178,8 +178,8 @@ impl Exporter {
         let aborted =
             tokio::time::timeout(ABORT_TIMEOUT, self.target.abort_upload(name, upload)).await;
         if !matches!(aborted, Ok(Ok(()))) {
-            self.report
-                .lock()
+            self.run
+                .report()
                 .warn("unfinished multipart uploads are left in the target; abort them there");
         }
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use onefold_copy::Action;
 use onefold_files::import::{Import, ImportStep};
 use onefold_files::limits::INLINE_BYTES_MAX;
 use onefold_files::{Content, pieces};
@@ -23,6 +24,15 @@ const GATHER_TIME: Duration = Duration::from_millis(20);
 
 /// A key and its step. The content of a put may have more inline bytes than a record takes.
 pub(crate) type Pending = (String, ImportStep);
+
+/// What a step does, as reports count it.
+pub(crate) fn action_of(step: &ImportStep) -> Action {
+    match step {
+        ImportStep::Put { .. } => Action::Copy,
+        ImportStep::Remove(..) => Action::Remove,
+        _ => Action::Update,
+    }
+}
 
 impl Job {
     /// Ends when all senders have. One batch is stored while the one before it is committed.
@@ -80,18 +90,13 @@ impl Job {
         let turn = self.sessions.turn();
         let request = (turn.tag(), Import::new(self.bucket.clone(), !mode.has_locks, steps));
         let (refused, _) = self.cluster.call::<Commit>(Class::Bulk, &request, Bytes::new()).await?;
-        let (mut report, mut refused) = (self.report.lock(), refused.into_iter().peekable());
+        let (mut report, mut refused) = (self.run.report(), refused.into_iter().peekable());
         for (at, (key, step)) in (0..).zip(&request.1.steps) {
             if let Some((_, error)) = refused.next_if(|(refused, _)| *refused == at) {
                 report.fail(Some(key), None, error.to_string());
                 continue;
             }
-            report.differences += 1;
-            match step {
-                ImportStep::Put { .. } => report.copied += 1,
-                ImportStep::Remove(..) => report.removed += 1,
-                _ => report.updated += 1,
-            }
+            report.count(action_of(step));
         }
         Ok(())
     }

@@ -43,12 +43,11 @@ impl Job {
 
     /// Says what to set. `has_cors` is about the bucket here.
     pub(crate) fn warn_of_defaults(&self, defaults: Defaults, has_cors: bool) {
-        let mut report = self.report.lock();
+        let mut report = self.run.report();
         if defaults.allows_every_origin && !has_cors {
             report.warn(
                 "the source lets web pages of any origin in, and this bucket lets none in; if browsers use it, \
-                 give it CORS rules with `aws s3api put-bucket-cors`"
-                    .into(),
+                 give it CORS rules with `aws s3api put-bucket-cors`",
             );
         }
         if !defaults.is_minio {
@@ -62,7 +61,7 @@ impl Job {
             "MinIO removes unfinished multipart uploads after a day; here that needs a lifecycle rule with \
              AbortIncompleteMultipartUpload",
         ] {
-            report.warn(warning.into());
+            report.warn(warning);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Importing a bucket from another S3 store.
+//! Importing a bucket from another S3 store: a direction of the engine in [`onefold_copy`].
 //!
 //! ```text
 //! histories   both listings side by side, key by key
@@ -6,6 +6,7 @@
 //!     transfer    the bytes of a version, checked against its ETag
 //!     markers     the ids of delete markers
 //!   commit      steps of many keys in one command, and their small files in one write
+//! follower    further passes, and what `onefold status` is told
 //! origin      which files here came from this source
 //! settings    versioning, object lock, policy, lifecycle and the like
 //! defaults    what the source does without being told, and this cluster does not
@@ -22,6 +23,8 @@
 
 mod commit;
 mod defaults;
+mod error;
+mod follower;
 mod histories;
 mod importer;
 mod markers;
@@ -29,7 +32,6 @@ pub mod methods;
 mod origin;
 mod reconcile;
 mod removals;
-mod report;
 pub mod server;
 mod settings;
 mod source;
@@ -37,7 +39,6 @@ mod stops;
 mod transfer;
 pub mod users;
 
-pub use importer::{Importer, Options};
-pub use onefold_s3_client::Depth;
-pub use removals::Deletions;
-pub use report::{Error, Finding, Report};
+pub use error::Error;
+pub use follower::describe_stop;
+pub use importer::Importer;

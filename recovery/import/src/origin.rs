@@ -1,11 +1,12 @@
 //! Which files of the bucket here are this import's own.
 
+use futures::TryStreamExt;
 use onefold_files::VersionEntry;
 use onefold_files::import::origin;
 use onefold_s3_client::Listing;
 
 use crate::Error;
-use crate::histories::TargetListing;
+use crate::histories::versions_here;
 use crate::importer::Job;
 
 /// What the bucket held when the import began.
@@ -40,13 +41,14 @@ impl Job {
     /// Looks at both sides before anything is changed.
     pub(crate) async fn survey(&self, has_versions: bool) -> Result<Contents, Error> {
         let prefix = &self.source.target().prefix;
-        if !prefix.is_empty() && TargetListing::new(self, prefix).next().await?.is_none() {
+        if !prefix.is_empty() && versions_here(self, prefix).try_next().await?.is_none() {
             let mut listing = Listing::new(&self.source, prefix, has_versions);
             let missing = || Error::Refused("the source has no such folder; check its name".into());
             while listing.next_page().await?.ok_or_else(missing)?.is_empty() {}
         }
-        let (mut listing, mut contents) = (TargetListing::new(self, ""), Contents::Nothing);
-        while let Some(entry) = listing.next().await? {
+        let mut listing = versions_here(self, "");
+        let mut contents = Contents::Nothing;
+        while let Some(entry) = listing.try_next().await? {
             match self.origin_of(&entry) {
                 Some((store, _)) if store == self.store_name() => contents = Contents::Imported,
                 _ if entry.file.is_some() => return Ok(Contents::Foreign),

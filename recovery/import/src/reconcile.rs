@@ -5,18 +5,20 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::Ordering;
 
 use futures::FutureExt;
-use onefold_files::import::{Identity, ImportStep, origin_header};
-use onefold_files::lock::{HOLD_HEADER, MODE_HEADER, UNTIL_HEADER};
+use onefold_copy::{Deletions, Depth};
+use onefold_files::attributes::{EncodedTags, Field, Value};
+use onefold_files::import::{Identity, ImportStep, KeepsId, MarkerIds, origin_header};
+use onefold_files::lock::{LegalHold, Retention};
 use onefold_files::{Version, VersionEntry};
-use onefold_s3::import::{KEEPS_ID_HEADER, MARKER_IDS_HEADER, TAGS_HEADER};
 use onefold_s3_client::{Error as SourceError, Listed};
 use onefold_types::Timestamp;
 
+use crate::Error;
+use crate::commit::action_of;
 use crate::histories::History;
 use crate::importer::Pass;
-use crate::markers::MarkerIds;
+use crate::markers::KeptMarkers;
 use crate::source::VersionError;
-use crate::{Deletions, Depth, Error};
 
 /// With more versions that fail all retries in one pass, the source as a whole counts as failed.
 const EXHAUSTED_MAX: u32 = 20;
@@ -39,7 +41,7 @@ fn target_identity(entry: &VersionEntry) -> Identity {
 impl Pass {
     pub(crate) async fn reconcile(
         &self,
-        History { key, source, target }: History,
+        History { key, source, target, .. }: History,
     ) -> Result<(), Error> {
         if target.iter().any(|it| it.file.is_some() && self.source_id(it).is_none()) {
             let reason = "a file that was not imported from there has this key, and stays; move it away to get the source's";
@@ -50,7 +52,7 @@ impl Pass {
             let reason = format!(
                 "what was imported from {store} is neither replaced nor removed; if that is the same store, use that address"
             );
-            self.job.report.lock().warn(reason.clone());
+            self.job.run.report().warn(&reason);
             self.leave(&key, &source, reason);
             return Ok(());
         }
@@ -75,7 +77,7 @@ impl Pass {
                         let compared = self.compare(listed, &target[at]).boxed().await;
                         self.judge(&key, listed.version.as_deref(), compared).await?;
                     }
-                    self.update_marker_ids(&target[at], marker_ids.header(place)).await;
+                    self.update_marker_ids(&target[at], marker_ids.above(place)).await;
                     floor = floor.max(at);
                     (at < floor).then(|| ImportStep::Promote {
                         after: latest.clone(),
@@ -83,7 +85,7 @@ impl Pass {
                     })
                 }
                 None => {
-                    let put = self.put(listed, latest.clone(), marker_ids.header(place)).await;
+                    let put = self.put(listed, latest.clone(), marker_ids.above(place)).await;
                     if put.is_err() {
                         self.removals.lock().note_unfetched(listed.size);
                     }
@@ -91,10 +93,10 @@ impl Pass {
                 }
             };
             if let Some(step) = step {
-                self.submit(&key, step).await;
+                self.submit(&key, step, listed.size).await;
                 (latest, floor) = (Some(wanted.0), target.len());
             }
-            self.job.report.lock().done += 1;
+            self.job.run.report().done += 1;
         }
         // A new null version replaces the old one.
         let has_null = source.iter().any(|it| version_id(it) == NULL);
@@ -104,7 +106,7 @@ impl Pass {
     }
 
     fn leave(&self, key: &str, source: &[Listed], reason: String) {
-        let mut report = self.job.report.lock();
+        let mut report = self.job.run.report();
         report.done += source.len() as u64;
         if !source.is_empty() {
             report.fail(Some(key), None, reason);
@@ -121,7 +123,11 @@ impl Pass {
         })
     }
 
-    pub(crate) async fn submit(&self, key: &str, step: ImportStep) {
+    pub(crate) async fn submit(&self, key: &str, step: ImportStep, bytes: u64) {
+        let path = || format!("/{}/{key}", self.job.bucket);
+        if !self.job.run.may_change(action_of(&step), bytes, path) {
+            return;
+        }
         // Without a receiver the pass has failed, and this task is about to be dropped.
         drop(self.steps.send((key.to_owned(), step)).await);
     }
@@ -131,26 +137,26 @@ impl Pass {
         self.job.origin_of(entry).map(|(_, id)| id)
     }
 
-    fn marker_ids(&self, source: &[Listed]) -> MarkerIds {
+    fn marker_ids(&self, source: &[Listed]) -> KeptMarkers {
         if !self.mode.keeps_ids {
-            return MarkerIds::default();
+            return KeptMarkers::default();
         }
-        let ids = MarkerIds::of(source);
+        let ids = KeptMarkers::of(source);
         if ids.is_incomplete {
             let warning = "some delete markers lose their version ids, such as those that hide no version; list a key's versions for the new ids";
-            self.job.report.lock().warn(warning.into());
+            self.job.run.report().warn(warning);
         }
         ids
     }
 
     /// Delete markers come and go after the version below them was imported.
-    async fn update_marker_ids(&self, entry: &VersionEntry, wanted: Option<&String>) {
+    async fn update_marker_ids(&self, entry: &VersionEntry, wanted: Option<&MarkerIds>) {
         let Some(file) = &entry.file else { return };
         // Without any in the source, those that stay here keep their ids.
-        if wanted.is_some() && wanted != file.attributes.headers.get(MARKER_IDS_HEADER) {
-            let changes = vec![(MARKER_IDS_HEADER.to_owned(), wanted.cloned())];
+        if wanted.is_some() && wanted != MarkerIds::of(&file.attributes).as_ref() {
+            let changes = MarkerIds::change_to(wanted.cloned());
             let step = ImportStep::Amend(entry.version, target_identity(entry), changes);
-            self.submit(&entry.key, step).await;
+            self.submit(&entry.key, step, 0).await;
         }
     }
 
@@ -158,24 +164,22 @@ impl Pass {
         &self,
         listed: &Listed,
         after: Option<Identity>,
-        marker_ids: Option<&String>,
+        marker_ids: Option<&MarkerIds>,
     ) -> Result<ImportStep, VersionError> {
         let (identity, (mut attributes, mut content)) =
             (source_identity(listed), Default::default());
-        if listed.etag.is_some() {
+        if listed.etag.is_some() && !self.job.run.options.is_dry_run {
             (attributes, content) = self.job.transfer(listed, self.mode.encrypts).await?;
             let origin = self.job.origin(version_id(listed));
-            attributes.headers.extend([origin_header(&listed.key, &identity, &origin)]);
-            if let Some(ids) = marker_ids {
-                attributes.headers.insert(MARKER_IDS_HEADER.to_owned(), ids.clone());
-            }
+            attributes.complete([origin_header(&listed.key, &identity, &origin)]);
+            MarkerIds::replace(marker_ids.cloned(), &mut attributes);
         }
         if self.mode.keeps_ids && !identity.is_null && listed.etag.is_some() {
             if Version::parse(version_id(listed)).is_some() {
                 let warning = "the source's version ids have the form of this cluster's own and are not kept, so a stored one may name another version here; between clusters of Onefold, use a backup or a standby";
-                self.job.report.lock().warn(warning.into());
+                self.job.run.report().warn(warning);
             } else {
-                attributes.headers.insert(KEEPS_ID_HEADER.to_owned(), "true".to_owned());
+                KeepsId::default().store(&mut attributes);
             }
         }
         Ok(ImportStep::Put { after, identity, attributes, content })
@@ -185,8 +189,7 @@ impl Pass {
     async fn compare(&self, listed: &Listed, entry: &VersionEntry) -> Result<(), VersionError> {
         let Some(file) = &entry.file else { return Ok(()) };
         let (here, headers) = (&file.attributes, self.job.head(listed).await?);
-        let there =
-            self.job.attributes(listed, &headers, here.headers.contains_key(TAGS_HEADER)).await?;
+        let there = self.job.attributes(listed, &headers, here.has(Field::Tags)).await?;
         if (file.size, &here.content_type, &here.metadata)
             != (listed.size, &there.content_type, &there.metadata)
         {
@@ -199,28 +202,19 @@ impl Pass {
             self.job.compare_content(listed, entry.version).await?;
         }
         // A policy may hide the locks of only some keys.
-        for (header, name) in [(MODE_HEADER, "retention"), (HOLD_HEADER, "legal-hold")] {
-            if self.mode.has_locks
-                && !there.headers.contains_key(header)
-                && self.job.is_hidden(listed, name).await
-            {
+        for (field, name) in [(Field::Retention, "retention"), (Field::LegalHold, "legal-hold")] {
+            if self.mode.has_locks && !there.has(field) && self.job.is_hidden(listed, name).await {
                 return Err(VersionError::Unfit(format!("the access key may not read its {name}")));
             }
         }
         // A step for each, since a weaker lock is refused.
-        let kinds: [&[&str]; 3] = [&[TAGS_HEADER], &[MODE_HEADER, UNTIL_HEADER], &[HOLD_HEADER]];
-        for names in if self.mode.has_locks { &kinds[..] } else { &kinds[..1] } {
-            if names.iter().any(|name| here.headers.get(*name) != there.headers.get(*name)) {
-                let changes = names
-                    .iter()
-                    .map(|name| ((*name).to_owned(), there.headers.get(*name).cloned()))
-                    .collect();
-                self.submit(
-                    &entry.key,
-                    ImportStep::Amend(entry.version, target_identity(entry), changes),
-                )
-                .await;
-            }
+        let mut wanted = vec![EncodedTags::as_stored(&there)];
+        if self.mode.has_locks {
+            wanted.extend([Retention::as_stored(&there), LegalHold::as_stored(&there)]);
+        }
+        for changes in wanted.into_iter().filter(|changes| !here.matches(changes)) {
+            let step = ImportStep::Amend(entry.version, target_identity(entry), changes);
+            self.submit(&entry.key, step, 0).await;
         }
         Ok(())
     }
@@ -245,7 +239,9 @@ impl Pass {
             let is_gone = self.job.is_gone(key, id).boxed().await.map_err(Into::into);
             match self.judge(key, id, is_gone).await? {
                 Some(is_gone) if is_gone == entry.file.is_some() => continue,
-                Some(_) => self.job.report.lock().unlisted += 1,
+                Some(_) => {
+                    self.unlisted.fetch_add(1, Ordering::Relaxed);
+                }
                 None => {}
             }
             return Ok(());
@@ -253,19 +249,19 @@ impl Pass {
         let count = surplus.len() as u64;
         let removal =
             |entry: &VersionEntry| ImportStep::Remove(entry.version, target_identity(entry));
-        match self.job.options.deletions {
-            Deletions::Keep => self.job.report.lock().surplus += count,
+        let size_of = |entry: &VersionEntry| entry.file.as_ref().map_or(0, |file| file.size);
+        match self.job.run.options.deletions {
+            Deletions::Keep => self.job.run.report().surplus += count,
             Deletions::Always => {
                 for entry in surplus {
-                    self.submit(key, removal(entry)).await;
+                    self.submit(key, removal(entry), size_of(entry)).await;
                 }
             }
-            Deletions::UnlessMany | Deletions::UnlessSourceIsEmpty => {
+            Deletions::UnlessMany | Deletions::UnlessManyOrAll | Deletions::UnlessSourceIsEmpty => {
                 let mut removals = self.removals.lock();
                 removals.missing += count;
                 for entry in surplus {
-                    let size = entry.file.as_ref().map_or(0, |file| file.size);
-                    removals.waiting.push(((key.to_owned(), removal(entry)), size));
+                    removals.waiting.push(((key.to_owned(), removal(entry)), size_of(entry)));
                 }
             }
         }
@@ -295,7 +291,7 @@ impl Pass {
                 (status != 404).then(|| error.to_string())
             }
         };
-        let mut report = self.job.report.lock();
+        let mut report = self.job.run.report();
         report.differences += u64::from(reason.is_none());
         report.fail(
             Some(key),

@@ -5,26 +5,12 @@
 
 use std::collections::BTreeSet;
 
+use onefold_copy::{Census, Deletions};
+
 use crate::commit::Pending;
 
 /// Removals that wait in memory. Further ones are left to the next pass.
 const WAITING_MAX: usize = 100_000;
-
-/// Fewer missing versions than this are no surprise, unless nothing else is left.
-const SURPRISE_VERSIONS_MIN: u64 = 10;
-
-/// What becomes of imported versions that the source no longer has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Deletions {
-    /// They stay.
-    Keep,
-    /// They are removed, unless they are more than a quarter of the versions here: for an import that nobody watches.
-    UnlessMany,
-    /// They are removed, unless the source lists nothing at all.
-    UnlessSourceIsEmpty,
-    /// They are removed, however many they are.
-    Always,
-}
 
 /// The removals of one pass.
 #[derive(Default)]
@@ -68,18 +54,11 @@ impl Removals {
         listed: u64,
         present_then: Option<u64>,
     ) -> bool {
-        let present = self.present.min(present_then.unwrap_or(u64::MAX));
-        let is_several = self.missing >= SURPRISE_VERSIONS_MIN;
-        match deletions {
-            Deletions::Keep | Deletions::Always => false,
-            Deletions::UnlessSourceIsEmpty if present_then.is_none() => {
-                listed == 0 && self.missing > 1
-            }
-            Deletions::UnlessSourceIsEmpty | Deletions::UnlessMany => {
-                let is_everything = self.missing > 1 && self.missing >= present;
-                is_everything || is_several && self.missing > present / 4
-            }
-        }
+        let target = self.present.min(present_then.unwrap_or(u64::MAX));
+        // A stop ends only when most of what was missing is back.
+        let is_stopped = present_then.is_some() && deletions == Deletions::UnlessSourceIsEmpty;
+        let deletions = if is_stopped { Deletions::UnlessManyOrAll } else { deletions };
+        deletions.need_confirmation(Census { source: listed, target, surplus: self.missing })
     }
 }
 
@@ -112,24 +91,9 @@ mod tests {
     }
 
     #[test]
-    fn following_stops_at_more_than_a_quarter_or_everything() {
-        let stops = |missing, present| stops(Deletions::UnlessMany, missing, present, None);
-        assert!(!stops(0, 0) && !stops(1, 1) && !stops(9, 10) && !stops(250, 1000));
-        assert!(stops(2, 2) && stops(10, 11) && stops(251, 1000));
-    }
-
-    #[test]
     fn a_source_that_fills_with_other_objects_lifts_no_stop() {
-        assert!(stops(Deletions::UnlessMany, 100, 5000, Some(100)));
+        assert!(stops(Deletions::UnlessManyOrAll, 100, 5000, Some(100)));
         assert!(stops(Deletions::UnlessSourceIsEmpty, 100, 101, Some(100)));
-        assert!(!stops(Deletions::UnlessMany, 3, 5000, Some(100)), "its objects are back");
-    }
-
-    #[test]
-    fn who_asks_for_deletions_is_stopped_only_by_an_empty_source() {
-        assert!(stops(Deletions::UnlessSourceIsEmpty, 100, 100, None));
-        assert!(stops(Deletions::UnlessSourceIsEmpty, 2, 2, None));
-        assert!(!stops(Deletions::UnlessSourceIsEmpty, 99, 100, None));
-        assert!(!stops(Deletions::Always, 100, 100, None));
+        assert!(!stops(Deletions::UnlessManyOrAll, 3, 5000, Some(100)), "its objects are back");
     }
 }

@@ -2,17 +2,18 @@
 
 use bytes::Bytes;
 use onefold_authz::s3::minio::Translation;
+use onefold_copy::Report;
 use onefold_files::{Setting, Versioning};
 use onefold_image::ImageError;
 use onefold_s3_client::{Error as SourceError, Request};
 
+use crate::Error;
 use crate::importer::Job;
 use crate::methods::{
     BeginImport, Beginning, HasFeature, ImportFeature, ImportSetting, SettingChange, SettingOutcome,
 };
 use crate::origin::Contents;
 use crate::source::DOCUMENT_BYTES_MAX;
-use crate::{Error, Report};
 
 /// Each with its subresource. They come before any object, and the block before the policy that it may forbid.
 const FIRST: [(Setting, &str); 6] = [
@@ -68,9 +69,9 @@ impl Job {
         let defaults = *self.defaults.get_or_try_init(|| self.find_defaults()).await?;
         let document = self.document("versioning").await;
         if matches!(&document, Ok(Some(it)) if it.contains("<Exclude")) {
-            self.report.lock().warn(
-                "the source excludes some keys from versioning; here all keep versions".into(),
-            );
+            self.run
+                .report()
+                .warn("the source excludes some keys from versioning; here all keep versions");
         }
         let versioning = match document {
             Ok(Some(it)) if it.contains("<Status>Enabled<") => Versioning::Enabled,
@@ -90,14 +91,18 @@ impl Job {
         {
             self.check_lock_of_shared_bucket().await?;
             if mode.has_versions {
-                self.report.lock().warn("the source has versions, so the other files of the bucket here keep theirs too".into());
+                self.run.report().warn("the source has versions, so the other files of the bucket here keep theirs too");
             }
         }
-        self.cluster.ask::<BeginImport>(&Beginning { bucket, source, versioning }).await?;
         mode.keeps_ids = mode.has_versions && self.has_feature(ImportFeature::VersionIds).await?;
+        if self.run.options.is_dry_run {
+            mode.has_locks = matches!(self.document(FIRST[0].1).await, Ok(Some(_)));
+            return Ok(mode);
+        }
+        self.cluster.ask::<BeginImport>(&Beginning { bucket, source, versioning }).await?;
         if mode.has_versions && !mode.keeps_ids {
             let warning = "versions get new ids, and the source's work only at upgraded nodes; to keep them, run `onefold upgrade finish` before you import";
-            self.report.lock().warn(warning.into());
+            self.run.report().warn(warning);
         }
         let mut has_cors = false;
         for (setting, name) in FIRST {
@@ -125,11 +130,11 @@ impl Job {
         }
         if !self.has_feature(ImportFeature::Policies).await? {
             let warning = "the bucket's policy has S3's meaning here, which is stricter than MinIO's; to keep MinIO's, import again after `onefold upgrade finish`";
-            self.report.lock().warn(warning.into());
+            self.run.report().warn(warning);
             return Ok(Some(policy));
         }
         let warning = "the bucket's policy is rewritten to mean what it does in MinIO, where it denies nothing to a request with a key";
-        self.report.lock().warn(warning.into());
+        self.run.report().warn(warning);
         // The cluster says what is wrong with one that cannot be read.
         Ok(Translation::of_bucket(&policy).unwrap_or(Some(policy)))
     }
@@ -166,11 +171,11 @@ impl Job {
 
     /// Lifecycle rules come last: what they expire here, the next pass would copy again.
     pub(crate) async fn finish_bucket(&self) -> Result<(), Error> {
-        let Report { differences, failed, is_removal_stopped, .. } = *self.report.lock();
+        let Report { differences, failed, is_removal_stopped, .. } = *self.run.report();
         let has_no_locks = self.settings.lock().get(&Setting::ObjectLock) == Some(&None);
         if failed > 0 && !has_no_locks {
             let reason = "lifecycle rules are not imported while a lock may be missing";
-            self.report.lock().warn(reason.into());
+            self.run.report().warn(reason);
         } else if differences == 0 && !is_removal_stopped {
             self.import_setting(Setting::Lifecycle, "lifecycle").await?;
         }
@@ -185,7 +190,7 @@ impl Job {
                     warning +=
                         "; after the last import, run `onefold s3 webhook add` and set it again";
                 }
-                self.report.lock().warn(warning);
+                self.run.report().warn(&warning);
             }
         }
         Ok(())
@@ -198,7 +203,7 @@ impl Job {
         name: &'static str,
     ) -> Result<(bool, bool), Error> {
         let about = |text: &str| format!("the bucket's {name} setting: {text}");
-        let fail = |reason: &str| self.report.lock().fail(None, None, about(reason));
+        let fail = |reason: &str| self.run.report().fail(None, None, about(reason));
         let (document, mut replaces) = match self.document(name).await {
             Ok(document) => (document, self.settings.lock().get(&setting).cloned().flatten()),
             Err(error) if matches!(error.refusal().0, 400 | 403) => {
@@ -230,7 +235,7 @@ impl Job {
             Ok(SettingOutcome::Imported(value, left_out)) => {
                 self.settings.lock().insert(setting, value);
                 if let Some(left_out) = left_out {
-                    self.report.lock().warn(about(&left_out));
+                    self.run.report().warn(&about(&left_out));
                 }
                 return Ok((is_there, is_there));
             }
@@ -247,7 +252,7 @@ impl Job {
                 "the source has none, and the one here stays; delete it through S3, unless you have put it",
             ),
             Ok(SettingOutcome::Kept) => {
-                self.report.lock().warn(about("the one here stays, although the source shows none"))
+                self.run.report().warn(&about("the one here stays, although the source shows none"))
             }
             Err(reason) => fail(&reason),
         }

@@ -69,7 +69,7 @@ impl Job {
             .chain(["retention", "legal-hold"].into_iter().filter(|_| has_locks))
         {
             if self.is_hidden(sample, name).await {
-                self.report.lock().fail(
+                self.run.report().fail(
                     None,
                     None,
                     format!("the access key may not read the {name} of objects"),
@@ -102,12 +102,12 @@ impl Job {
             if has_tags { Some(self.subresource(listed, "tagging").await?) } else { None };
         for name in ["x-amz-website-redirect-location", "x-amz-missing-meta"] {
             if headers.contains_key(name) {
-                self.report.lock().warn(format!("some objects have {name}, which is not imported"));
+                self.run.report().warn(&format!("some objects have {name}, which is not imported"));
             }
         }
         if headers.keys().any(|name| name.as_str().starts_with("x-minio-meta-")) {
             let warning = "some objects have metadata under x-minio-meta-, which is not imported";
-            self.report.lock().warn(warning.into());
+            self.run.report().warn(warning);
         }
         object_attributes(headers, tagging.as_deref()).map_err(VersionError::Unfit)
     }

@@ -32,7 +32,11 @@ async fn read(files: &LocalFiles, bucket: &str, source: &str) -> Result<Option<u
     if !files.groups().confirm(Feature::GuardedOrders).await? {
         return Ok(None);
     }
-    let value = files.guard(bucket, owner(source)).await?.unwrap_or_default();
+    let value = match files.guard(bucket, owner(source)).await {
+        // A dry run has not created the bucket.
+        Err(FilesError::NoSuchBucket { .. }) => return Ok(None),
+        value => value?.unwrap_or_default(),
+    };
     Ok(value.first_chunk().copied().map(u64::from_be_bytes))
 }
 
@@ -67,6 +71,9 @@ impl Job {
     }
 
     pub(crate) async fn set_stop(&self, present: Option<u64>) -> Result<(), Error> {
+        if self.run.options.is_dry_run {
+            return Ok(());
+        }
         *self.present_at_stop.lock() = present;
         match self.cluster.ask::<SetStop>(&(self.bucket.clone(), self.source_name(), present)).await
         {

@@ -6,7 +6,6 @@
 //! renewal             a role's credentials while its service is down
 //! client              addresses, signatures, redirects, retries                   object_store, reqwest
 //! listing             objects and versions, page by page
-//! comparison          what imports and exports share
 //! ```
 //!
 //! What this crate must never do: show a secret in an error, leave HTTPS for HTTP, or ask a metadata service that
@@ -15,7 +14,6 @@
 //! Internal to Onefold: this crate has no stable API.
 
 mod client;
-mod comparison;
 mod container;
 mod credentials;
 mod error;
@@ -26,7 +24,6 @@ mod renewal;
 mod settings;
 
 pub use client::{Client, Request, next_bytes};
-pub use comparison::{Depth, FINDINGS_MAX, Warnings};
 pub use credentials::Role;
 pub use error::{Backoff, Error};
 pub use hyper::Method;

@@ -4,9 +4,9 @@ use std::cmp::Reverse;
 
 use anyhow::Context;
 use onefold_torture::word_count::Counts;
+use onefold_transfer::Pair;
 
 use crate::output::{Progress, Unit};
-use crate::transfer::Pair;
 
 /// Counts the words of local files, one after the other.
 pub async fn from_files(pairs: Vec<Pair>) -> anyhow::Result<Counts> {

@@ -8,8 +8,10 @@ use anyhow::{Context, ensure};
 use onefold_files::FilePath;
 use onefold_mapreduce::leads_through_hidden;
 
+use onefold_transfer::{Fidelity, Found, Pair};
+
+use crate::observer::terminal;
 use crate::output::bytes;
-use crate::transfer::{Pair, pairs_below};
 
 /// Enough that the job is under way for a while on a fast machine.
 const TEXT_BYTES_MAX: u64 = 256 << 20;
@@ -173,6 +175,16 @@ fn make(folder: &Path) -> std::io::Result<()> {
         file.flush()?;
     }
     Ok(())
+}
+
+/// Every file below a local folder with its place below `target`. What cannot be read is named and left out.
+fn pairs_below(folder: &Path, target: &FilePath) -> anyhow::Result<Vec<Pair>> {
+    let mut found = Found::new(Fidelity::Plain, terminal());
+    found.add_below(folder, target)?;
+    if let Err(error) = found.failures.end() {
+        eprintln!("left out: {:#}", anyhow::Error::new(error));
+    }
+    Ok(found.files)
 }
 
 #[cfg(test)]

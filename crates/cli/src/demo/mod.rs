@@ -20,11 +20,12 @@ use onefold_local::{ClusterOptions, LocalCluster, Ports, StopSignals, free_base_
 use onefold_mapreduce::limits::SPLIT_BYTES_MAX;
 use onefold_mapreduce::{InputFormat, JobId, JobSpec, JobStatus, Phase, Program, Words};
 use onefold_torture::word_count;
+use onefold_transfer::{self as transfer, Fidelity, Found, Pair};
 use onefold_types::{GroupId, NodeId};
 
 use crate::etcd_options::EtcdArgs;
+use crate::observer::terminal;
 use crate::output::{Progress, Unit, bytes};
-use crate::transfer::{self, Pair};
 use input::{Input, total_bytes};
 use pace::Pace;
 use probe::Probe;
@@ -128,10 +129,13 @@ async fn demonstrate(
     let began = Instant::now();
     let storing = async {
         if may_shrink {
-            let stored = transfer::upload_until(&files, &pairs, began + STORE_TIME).await?;
+            let stored =
+                transfer::upload_until(&files, &pairs, began + STORE_TIME, terminal()).await?;
             pairs.truncate(stored);
         } else {
-            transfer::upload_all(&files, pairs.clone()).await?;
+            let mut found = Found::new(Fidelity::Plain, terminal());
+            found.files.clone_from(&pairs);
+            transfer::upload_found(&files, found).await?;
         }
         anyhow::Ok(began.elapsed())
     };

@@ -6,9 +6,9 @@ use std::io::Read;
 use std::time::{Duration, Instant};
 
 use onefold_torture::word_count::Counts;
+use onefold_transfer::Pair;
 
 use super::count::add_words;
-use crate::transfer::Pair;
 
 /// How long the measurement takes.
 const SAMPLE_TIME: Duration = Duration::from_millis(300);

@@ -4,15 +4,18 @@ use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
 use anyhow::{Context, anyhow, bail, ensure};
-use futures::TryStreamExt;
-use onefold_files::limits::REMOVE_KEYS_MAX;
 use onefold_files::posix::is_symlink;
 use onefold_files::symlinks::Followed;
-use onefold_files::{Condition, CopyOptions, ErrorKind, FilePath, FilesError, Removal};
+use onefold_files::{Condition, CopyOptions, ErrorKind, FilePath, FilesError};
+use onefold_transfer::{self as transfer, Failures, Fidelity, Found, Pair, Times, folders, links};
 
 use super::paths::{Target, as_folder, expand_all, file_exists, folder_exists, is_literal};
 use super::{Files, Native, uri};
-use crate::transfer::{self, Failures, Fidelity, Found, Pair, Times, links};
+use crate::observer::{self, files_error, terminal};
+
+fn failures() -> Failures<anyhow::Error> {
+    observer::failures()
+}
 
 /// The arguments before the last one, and that.
 fn sources_and_target<T>(paths: &[T]) -> anyhow::Result<(&[T], &T)> {
@@ -39,8 +42,10 @@ pub(super) async fn explain_if_folder<T>(
 ) -> anyhow::Result<T> {
     match outcome {
         Err(error)
-            if matches!(error.downcast_ref(), Some(FilesError::NoSuchKey { .. }))
-                && !path.is_directory()
+            if matches!(
+                error.chain().find_map(files_error),
+                Some(FilesError::NoSuchKey { .. })
+            ) && !path.is_directory()
                 && folder_exists(files, &path.join("/")?).await? =>
         {
             bail!("{path} is a folder; {advice}")
@@ -57,19 +62,23 @@ pub(super) async fn put(
 ) -> anyhow::Result<()> {
     let (sources, target) = sources_and_target(paths)?;
     let target = Target::find(files, uri::without_scheme(&text(target)?), sources.len()).await?;
-    let mut all = Found { fidelity, ..Found::default() };
+    let mut all = Found::new(fidelity, terminal());
+    let mut failures = failures();
     for source in sources {
         if source == "-" {
             ensure!(!target.is_folder(), "standard input has no name; give the target one");
             ensure!(fidelity == Fidelity::Plain, "standard input has no mode; leave out --archive");
-            transfer::upload(files, tokio::io::stdin(), &target.file("")?).await?;
+            transfer::upload(files, tokio::io::stdin(), &target.file("")?, &*terminal()).await?;
         } else if let Err(error) =
             find_local(Path::new(source), sources.len(), &target, recursive, &mut all)
         {
-            all.failures.note(error)?;
+            failures.note(error)?;
         }
     }
-    transfer::upload_found(files, all).await
+    if let Err(error) = transfer::upload_found(files, all).await {
+        failures.note(error)?;
+    }
+    failures.end()
 }
 
 /// Adds what a local path means.
@@ -90,7 +99,7 @@ fn find_local(
     };
     if !kind.is_dir() {
         let remote = if target.is_folder() { target.file(&name()?)? } else { target.file("")? };
-        return all.add(local, remote, kind);
+        return Ok(all.add(local, remote, kind)?);
     }
     ensure!(recursive, "{shown} is a folder; store it with -r");
     // Several folders keep their names, so that their files don't replace each other.
@@ -98,13 +107,7 @@ fn find_local(
         1 => target.content()?,
         _ => target.folder(&name()?, sources)?,
     };
-    let found = transfer::find_below(local, &below, all.fidelity)?;
-    all.files.extend(found.files);
-    all.empty.extend(found.empty);
-    all.archived.extend(found.archived);
-    all.folder_modes.extend(found.folder_modes);
-    all.failures.join(found.failures);
-    Ok(())
+    Ok(all.add_below(local, &below)?)
 }
 
 pub(super) async fn get(files: &Files, paths: &[OsString], recursive: bool) -> anyhow::Result<()> {
@@ -132,7 +135,9 @@ pub(super) async fn get(files: &Files, paths: &[OsString], recursive: bool) -> a
     );
     // Of one folder the content is fetched, of several or of a pattern's each under its name.
     let is_named = found.len() == 1 && is_literal(&found[0], &sources[0]);
-    let (mut pairs, mut failures) = (Vec::new(), Failures::default());
+    let mut pairs = Vec::new();
+    let mut failures = failures();
+    let mut in_folders = observer::failures();
     for path in &found {
         let source = find_source(files, path, recursive).await;
         let outcome = match explain_if_folder(files, path, source, "fetch it with -r").await {
@@ -143,8 +148,8 @@ pub(super) async fn get(files: &Files, paths: &[OsString], recursive: bool) -> a
             }
             Ok(Followed::Folder(folder)) if recursive => {
                 let place = if is_named { local.to_owned() } else { local.join(name(path)) };
-                let inside = transfer::pairs_in(files, &folder, &place, &mut failures).await;
-                inside.map(|inside| pairs.extend(inside))
+                let inside = transfer::pairs_in(files, &folder, &place, &mut in_folders).await;
+                inside.map(|inside| pairs.extend(inside)).map_err(Into::into)
             }
             Ok(Followed::Folder(_)) => Err(anyhow!("{path} is a folder; fetch it with -r")),
             Err(error) => Err(error),
@@ -153,7 +158,10 @@ pub(super) async fn get(files: &Files, paths: &[OsString], recursive: bool) -> a
             failures.note(error)?;
         }
     }
-    transfer::fetch_pairs(files, pairs, Times::New, failures).await
+    if let Err(error) = transfer::fetch_pairs(files, pairs, Times::New, in_folders).await {
+        failures.note(error)?;
+    }
+    failures.end()
 }
 
 /// What a path that is to be fetched means.
@@ -163,7 +171,7 @@ async fn find_source(files: &Files, path: &FilePath, recursive: bool) -> anyhow:
         return Ok(Followed::Folder(path.clone()));
     }
     match files.stat(path.bucket(), path.key()).await {
-        Ok(info) if is_symlink(&info.attributes) => links::follow(files, path).await,
+        Ok(info) if is_symlink(&info.attributes) => Ok(links::follow(files, path).await?),
         Ok(info) => Ok(Followed::File(path.clone(), info)),
         Err(FilesError::NoSuchKey { .. }) if recursive => Ok(Followed::Folder(as_folder(path)?)),
         Err(error) => Err(error.into()),
@@ -172,11 +180,12 @@ async fn find_source(files: &Files, path: &FilePath, recursive: bool) -> anyhow:
 
 /// Writes files to standard output, one after the other.
 pub(super) async fn print(files: &Files, paths: &[FilePath]) -> anyhow::Result<()> {
-    let (mut out, mut failures) = (tokio::io::stdout(), Failures::default());
+    let mut out = tokio::io::stdout();
+    let mut failures = failures();
     for path in paths {
         let done = match path.is_directory() {
             true => Err(anyhow!("{path} is a folder; name a file in it")),
-            false => transfer::download(files, path, &mut out).await,
+            false => transfer::download(files, path, &mut out).await.map_err(Into::into),
         };
         if let Err(error) = explain_if_folder(files, path, done, "name a file in it").await {
             // Whoever reads along may have gone, and the others would not reach him either.
@@ -209,7 +218,7 @@ pub(super) async fn copy(
     let sources = expand_all(files, sources).await?;
     let target = Target::find(files, target, sources.len()).await?;
     check_names(&sources, &target)?;
-    let mut failures = Failures::default();
+    let mut failures = failures();
     for source in &sources {
         if let Err(error) =
             copy_one(files, native, (source, sources.len()), &target, recursive).await
@@ -261,26 +270,7 @@ async fn copy_folder(
         Err(ErrorKind::PreconditionFailed | ErrorKind::Invalid) => {}
         Err(_) => return Ok(outcome.map(drop)?),
     }
-    copy_each(files, source, place).await.map(drop)
-}
-
-/// Copies a folder file by file, and answers the keys that it had.
-async fn copy_each(
-    files: &Files,
-    source: &FilePath,
-    place: &FilePath,
-) -> anyhow::Result<Vec<String>> {
-    let keys = transfer::keys_below(files, source).map_ok(|(key, _)| key);
-    let keys: Vec<_> = keys.try_collect().await?;
-    let copies = keys.iter().map(|key| async move {
-        let from = FilePath::new(source.bucket(), key)?;
-        let to = place.join(&key[source.key().len()..])?;
-        let options = CopyOptions { condition: Condition::InTree, ..CopyOptions::default() };
-        let copied = files.copy(&from, &to, options).await;
-        copied.map(drop).with_context(|| format!("cannot copy {from}"))
-    });
-    transfer::all(copies, Failures::default()).await?;
-    Ok(keys)
+    Ok(folders::copy_each(files, source, place, terminal()).await?)
 }
 
 pub(super) async fn rename(files: &Files, paths: &[String]) -> anyhow::Result<()> {
@@ -288,7 +278,7 @@ pub(super) async fn rename(files: &Files, paths: &[String]) -> anyhow::Result<()
     let sources = expand_all(files, sources).await?;
     let target = Target::find(files, target, sources.len()).await?;
     check_names(&sources, &target)?;
-    let mut failures = Failures::default();
+    let mut failures = failures();
     for source in &sources {
         if let Err(error) = rename_one(files, (source, sources.len()), &target).await {
             failures.note(error)?;
@@ -311,26 +301,22 @@ pub(super) async fn rename_one(
     ensure!(folder_exists(files, &folder).await?, "there is no file or folder {source}");
     check_no_file(files, &place).await?;
     match files.rename(&folder, &place, Condition::Always).await {
-        Err(error) if error.is_for_default_key() => move_each(files, &folder, &place).await,
+        Err(error) if error.is_for_default_key() => {
+            ensure!(
+                !folder_exists(files, &place).await?,
+                "the folder {place} exists; name a new one"
+            );
+            Ok(folders::move_each(files, &folder, &place, terminal()).await?)
+        }
         renamed => Ok(renamed?),
     }
-}
-
-/// Moves a folder whose files have to be encrypted anew. None is removed before all are copied.
-async fn move_each(files: &Files, folder: &FilePath, place: &FilePath) -> anyhow::Result<()> {
-    ensure!(!folder_exists(files, place).await?, "the folder {place} exists; name a new one");
-    let keys = copy_each(files, folder, place).await?;
-    for some in keys.chunks(REMOVE_KEYS_MAX) {
-        files.remove_many(folder.bucket(), some, Removal::Undoable).await?;
-    }
-    Ok(())
 }
 
 /// Refuses things of one name, as a pattern finds them in several folders: each would replace the one before.
 fn check_names(sources: &[FilePath], target: &Target) -> anyhow::Result<()> {
     let place = |source| anyhow::Ok((source, target.file(name(source))?));
     let places = sources.iter().map(place).collect::<Result<Vec<_>, _>>()?;
-    transfer::check_distinct(places.into_iter())
+    Ok(transfer::check_distinct(places.into_iter())?)
 }
 
 /// Refuses a place for a folder where a file is.

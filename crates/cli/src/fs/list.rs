@@ -7,8 +7,8 @@ use serde::Serialize;
 
 use super::paths::{as_folder, expand, expand_all};
 use super::{Files, Native};
+use crate::observer;
 use crate::output::{Format, bytes, counted, plain, print_json, print_rows, time};
-use crate::transfer::Failures;
 
 #[derive(Serialize)]
 struct Row {
@@ -60,7 +60,8 @@ pub(super) async fn list(
     depth: Depth,
     format: Format,
 ) -> anyhow::Result<()> {
-    let (mut rows, mut failures) = (Vec::new(), Failures::default());
+    let mut rows = Vec::new();
+    let mut failures = observer::failures::<anyhow::Error>();
     if paths.is_empty() {
         rows = buckets(files).await?;
     }

@@ -30,10 +30,10 @@ use anyhow::ensure;
 use clap::{Arg, ArgAction, Subcommand};
 use onefold_client::Client;
 use onefold_files::{FilePath, FileSystem, FilesError, NativeFiles, Quota, Removal};
+use onefold_transfer::Fidelity;
 
 use crate::output::{Format, parse_bytes};
 use crate::reach::while_logged_in;
-use crate::transfer::Fidelity;
 
 /// `-f`, as people type it who know other programs: what is there is replaced without it too.
 fn force() -> Arg {

@@ -1,17 +1,18 @@
-//! What `fs import` and `fs export` share: the way to another S3 store, flags, signals, progress and the report.
+//! What `fs import` and `fs export` share: the way to another S3 store, flags, signals and the report.
 
+use std::task::Poll;
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use clap::{Args, ValueEnum};
+use futures::{Stream, stream};
 use onefold_admin::words::counted;
-use onefold_s3_client::{Client, Depth, S3Flags, Settings, Warnings, environment};
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use onefold_copy::{Deletions, Depth, Options, Report, Schedule};
+use onefold_s3_client::{Client, S3Flags, Settings, environment};
+use tokio::signal::unix::{SignalKind, signal};
 
-use crate::output::{Progress, Unit, parse_bytes};
-
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
-pub(super) const INTERRUPTED: &str = "interrupted";
+use crate::observer::Terminal;
+use crate::output::{Format, bytes, parse_bytes, plain, print_outcome};
 
 #[derive(Args)]
 pub(super) struct CopyArgs {
@@ -20,10 +21,13 @@ pub(super) struct CopyArgs {
     verify: Verify,
     /// Objects that are copied at once.
     #[arg(long, value_name = "N", default_value = "32", value_parser = clap::value_parser!(u16).range(1..=512))]
-    pub(super) parallel: u16,
+    parallel: u16,
     /// Copy at most so much a second, like 50M; 0 for no limit.
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes, default_value = "0")]
-    pub(super) bytes_per_second: u64,
+    bytes_per_second: u64,
+    /// Show what would be copied, updated and removed, and change nothing on either side.
+    #[arg(short = 'n', long, conflicts_with = "follow")]
+    pub(super) dry_run: bool,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -37,12 +41,19 @@ enum Verify {
 }
 
 impl CopyArgs {
-    pub(super) fn depth(&self) -> Depth {
-        match self.verify {
+    pub(super) fn options(&self, deletions: Deletions) -> Options {
+        let Self { parallel, bytes_per_second, dry_run, .. } = *self;
+        Options { parallel: parallel.into(), bytes_per_second, deletions, is_dry_run: dry_run }
+    }
+
+    /// `follow` is the pause of a run that follows.
+    pub(super) fn schedule(&self, follow: Option<Duration>) -> Schedule {
+        let depth = match self.verify {
             Verify::Listing => Depth::Listing,
             Verify::Metadata => Depth::Metadata,
             Verify::Content => Depth::Content,
-        }
+        };
+        Schedule { depth, follow }
     }
 }
 
@@ -72,56 +83,31 @@ impl StoreArgs {
     }
 }
 
-/// Ctrl-C and SIGTERM.
-pub(super) struct Signals(Signal, Signal);
-
-impl Signals {
-    pub(super) fn new() -> std::io::Result<Self> {
-        Ok(Self(signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?))
-    }
-
-    /// Does work until one comes.
-    pub(super) async fn unless_received<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
-        tokio::select! {
-            outcome = work => Some(outcome),
-            _ = self.0.recv() => None,
-            _ = self.1.recv() => None,
-        }
-    }
-}
-
-/// Shows what `state` answers while the work lasts: a label, the items that are done, and all that are known.
-pub(super) async fn with_progress<T>(
-    what: &str,
-    state: impl Fn() -> (String, u64, u64),
-    work: impl Future<Output = T>,
-) -> T {
-    let mut progress = Progress::new(what, Unit::Items, 0);
-    let show = async {
-        loop {
-            tokio::time::sleep(PROGRESS_INTERVAL).await;
-            let (label, done, total) = state();
-            progress.rename(&label);
-            progress.set(done, total);
-        }
-    };
-    let outcome = tokio::select! {
-        outcome = work => outcome,
-        never = show => never,
-    };
-    progress.finish();
-    outcome
+/// An item for each Ctrl-C and SIGTERM.
+pub(super) fn signals() -> std::io::Result<impl Stream<Item = ()> + Unpin> {
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    Ok(stream::poll_fn(move |context| match interrupt.poll_recv(context) {
+        Poll::Pending => terminate.poll_recv(context),
+        received => received,
+    }))
 }
 
 /// The words in which the reports of the two commands differ.
-pub(super) struct Direction {
+pub(super) struct Wording {
     /// `import` or `export`.
     pub(super) verb: &'static str,
     /// What it copies, in the singular.
     pub(super) item: &'static str,
+    /// What can fail, in the plural.
+    pub(super) fallible: &'static str,
+    /// The line on what the source lacks and the target has kept, if any is due.
+    pub(super) describe_surplus: fn(&Report) -> Option<String>,
+    /// Why the guard has kept so many items.
+    pub(super) describe_stop: fn(u64) -> String,
 }
 
-impl Direction {
+impl Wording {
     /// Adds to the error of a run how far it got.
     pub(super) fn explain(
         &self,
@@ -129,40 +115,80 @@ impl Direction {
         source: &str,
         copied: u64,
     ) -> anyhow::Result<()> {
-        let Self { verb, item } = self;
+        let Self { verb, item, .. } = self;
         let items = counted(copied, item);
         match outcome {
-            Err(error) if copied > 0 => bail!(
-                "the {verb} of {source} stopped after {items}, and goes on when it is run again: {error}"
-            ),
+            Err(error) if copied > 0 => {
+                bail!(
+                    "the {verb} of {source} stopped after {items}, and goes on when it is run again: {error}"
+                )
+            }
             Err(error) => bail!("cannot {verb} {source}: {error}"),
             Ok(()) => Ok(()),
         }
     }
 
-    /// The first lines of a report. `failed` includes the failures that are only counted.
-    pub(super) fn findings(
-        &self,
-        warnings: &Warnings,
-        failures: Vec<String>,
-        failed: u64,
-    ) -> Vec<String> {
-        let warnings = warnings.as_slice().iter();
-        let mut lines = Vec::from_iter(warnings.map(|warning| format!("warning: {warning}")));
-        let unlisted = failed - failures.len() as u64;
-        lines.extend(failures);
-        if unlisted > 0 {
-            lines.push(format!("not {}ed: {unlisted} more", self.verb));
-        }
-        lines
+    /// Prints the report of a run that has ended, and fails unless the target is like the source.
+    pub(super) fn conclude(&self, report: &Report, format: Format) -> anyhow::Result<()> {
+        let mut fields = serde_json::to_value(report)?;
+        fields[format!("{}s", self.item)] = report.listed.into();
+        print_outcome(format, &fields, &self.describe(report))?;
+        ensure!(!report.is_removal_stopped, "{}", (self.describe_stop)(report.surplus));
+        ensure!(
+            report.differences == 0,
+            "the source is still changing; stop its writers and run this again, or use --follow"
+        );
+        self.require_no_failure(report)
     }
-}
 
-/// Fails if the last comparison still found differences.
-pub(super) fn require_settled(differences: u64) -> anyhow::Result<()> {
-    ensure!(
-        differences == 0,
-        "the source is still changing; stop its writers and run this again, or use --follow"
-    );
-    Ok(())
+    /// Ends the steps of a dry run, and fails if the run would.
+    pub(super) fn conclude_dry_run(
+        &self,
+        outcome: anyhow::Result<()>,
+        source: &str,
+        report: &Report,
+        terminal: &Terminal,
+    ) -> anyhow::Result<()> {
+        terminal.end_steps()?;
+        self.explain(outcome, source, 0)?;
+        eprintln!("{}\nthis was a dry run, which has changed nothing", self.describe(report));
+        ensure!(!report.is_removal_stopped, "{}", (self.describe_stop)(report.surplus));
+        ensure!(
+            report.failed == 0,
+            "{} of the {} would not be {}ed",
+            report.failed,
+            self.fallible,
+            self.verb
+        );
+        Ok(())
+    }
+
+    fn require_no_failure(&self, report: &Report) -> anyhow::Result<()> {
+        let Self { verb, fallible, .. } = self;
+        ensure!(
+            report.failed == 0,
+            "{} of the {fallible} could not be {verb}ed; all else was",
+            report.failed
+        );
+        Ok(())
+    }
+
+    /// The report as text.
+    pub(super) fn describe(&self, report: &Report) -> String {
+        let Report { listed, copied, updated, removed, failed, failures, .. } = report;
+        let verb = self.verb;
+        let warnings = report.warnings.as_slice().iter();
+        let mut lines = Vec::from_iter(warnings.map(|warning| format!("warning: {warning}")));
+        lines.extend(failures.iter().map(|failure| plain(format!("not {verb}ed: {failure}"))));
+        if let unlisted @ 1.. = failed - failures.len() as u64 {
+            lines.push(format!("not {verb}ed: {unlisted} more"));
+        }
+        lines.extend((self.describe_surplus)(report));
+        let items = counted(*listed, self.item);
+        let size = bytes(report.bytes);
+        lines.push(format!(
+            "the source has {items}, {size}: {copied} copied, {updated} updated, {removed} removed"
+        ));
+        lines.join("\n")
+    }
 }

@@ -8,7 +8,6 @@ use globset::{GlobBuilder, GlobMatcher};
 use onefold_files::{FilePath, FilesError, ListRequest};
 
 use super::Files;
-use crate::transfer;
 
 /// Characters that make a pattern of a path, as for `hdfs dfs`; `**` also leads through folders.
 const WILDCARDS: [char; 4] = ['*', '?', '[', '{'];
@@ -232,7 +231,7 @@ async fn list(files: &Files, folder: &FilePath, name: &str) -> anyhow::Result<Ve
 /// A folder and all folders below it.
 async fn all_folders(files: &Files, folder: &FilePath) -> anyhow::Result<BTreeSet<FilePath>> {
     let mut folders = BTreeSet::from([folder.clone()]);
-    let mut keys = transfer::keys_below(files, folder);
+    let mut keys = onefold_copy::files_below(&**files, folder);
     while let Some((key, _)) = keys.try_next().await? {
         for (slash, _) in key[folder.key().len()..].match_indices('/') {
             folders.insert(FilePath::new(folder.bucket(), &key[..=folder.key().len() + slash])?);
@@ -310,7 +309,9 @@ mod tests {
                 ["mon/a.log", "mon/b.gz", "tue/a.log", "tue/deep/c.log", "x[1]", "x1", "top"];
             for key in keys {
                 let path = FilePath::new(bucket, key).unwrap();
-                transfer::upload(&files, key.as_bytes(), &path).await.unwrap();
+                onefold_transfer::upload(&files, key.as_bytes(), &path, &onefold_copy::Silent)
+                    .await
+                    .unwrap();
             }
         }
         files

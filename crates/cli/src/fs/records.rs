@@ -9,6 +9,7 @@ use futures::TryStreamExt;
 use onefold_files::limits::{APPEND_BYTES_MAX, APPEND_RECORDS_MAX};
 use onefold_files::posix::is_symlink;
 use onefold_files::{AppendRequest, Appended, Condition, CreateOptions, FilePath, FilesError};
+use onefold_transfer::links;
 use onefold_worker::spawn;
 use serde::Serialize;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -16,7 +17,6 @@ use tokio::sync::mpsc;
 
 use super::{Files, Native};
 use crate::output::{Format, print_json};
-use crate::transfer::links;
 
 /// Lines that were read and wait for the append before them.
 const LINES_WAITING: usize = APPEND_RECORDS_MAX;
@@ -184,7 +184,7 @@ pub(super) async fn truncate(files: &Native, path: &str, size: u64) -> anyhow::R
 
 async fn file_to_change(files: &Native, path: &str) -> anyhow::Result<FilePath> {
     let plain: Files = files.clone();
-    links::file_to_change(&plain, &path.parse()?).await
+    Ok(links::file_to_change(&plain, &path.parse()?).await?)
 }
 
 /// Where the end of a file begins.

@@ -7,7 +7,7 @@ use onefold_files::{FilePath, FilesError, Removal, Versioning};
 
 use super::Files;
 use super::paths::{NothingMatches, as_folder, expand, folder_exists, is_literal};
-use crate::transfer::Failures;
+use crate::observer;
 
 /// Which things are removed, and how.
 #[derive(Clone, Copy)]
@@ -24,7 +24,7 @@ pub(super) async fn remove_all(
     paths: &[String],
     how: RemoveOptions,
 ) -> anyhow::Result<()> {
-    let mut failures = Failures::default();
+    let mut failures = observer::failures::<anyhow::Error>();
     for argument in paths {
         if let Err(error) = remove(client, files, argument, how).await
             && !(how.force && is_missing(&error))

@@ -9,12 +9,12 @@ use onefold_files::posix::is_symlink;
 use onefold_files::{FilePath, FileSystem, Removal};
 use onefold_mapreduce::limits::SHIPPED_BYTES_MAX;
 use onefold_mapreduce::{JobDefinition, JobSettings, ShippedFile, local_etag};
+use onefold_transfer as transfer;
 use tempfile::NamedTempFile;
 
 use super::RunArgs;
 use super::words::quote;
 use crate::fs::uri;
-use crate::transfer;
 
 /// What the commands find a Python environment as.
 pub(super) const PYTHON_ENVIRONMENT: &str = ".python-env";
@@ -247,9 +247,13 @@ fn is_interpreter(program: &str) -> bool {
 
 async fn store(staged: &Staged, spec: &mut JobDefinition, file: &SideFile) -> anyhow::Result<()> {
     let target = staged.folder.join(&file.name)?;
-    let info =
-        transfer::upload(&staged.files, tokio::fs::File::open(file.content()).await?, &target)
-            .await?;
+    let info = transfer::upload(
+        &staged.files,
+        tokio::fs::File::open(file.content()).await?,
+        &target,
+        &*crate::observer::terminal(),
+    )
+    .await?;
     spec.add_side_file(&file.name, &target.to_string(), &info.etag);
     Ok(())
 }

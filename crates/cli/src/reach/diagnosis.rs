@@ -3,7 +3,7 @@
 
 use anyhow::anyhow;
 use onefold_client::{CallError, Client, ClientError, RemoteCode};
-use onefold_files::{ErrorKind, FilesError};
+use onefold_files::ErrorKind;
 use onefold_kv::{AuthError, KvError};
 use onefold_mapreduce::MapReduceError;
 use onefold_types::GroupId;
@@ -58,7 +58,7 @@ fn silence(error: &anyhow::Error) -> Option<Silence> {
                 _ => None,
             };
         }
-        if let Some(error) = cause.downcast_ref::<FilesError>() {
+        if let Some(error) = crate::observer::files_error(cause) {
             return match error.kind() {
                 ErrorKind::Unavailable => Some(Silence::Harmless),
                 ErrorKind::Unknown => Some(Silence::Doubtful),

@@ -7,6 +7,7 @@ use onefold_files::{Attributes, CreateOptions, FinishOptions, posix};
 
 use crate::images::{client, s3};
 use crate::local_cluster::LocalCluster;
+use crate::mount::has_fuse;
 use crate::namespace_groups::{places, with_groups};
 use crate::readme::must;
 use crate::standby::{caught_up, follow, until};
@@ -29,6 +30,7 @@ fn every_field() -> Attributes {
         (names::LOCK_UNTIL, "1"),
         (names::LEGAL_HOLD, "OFF"),
         ("x-amz-checksum-sha1", "NyBDWAgeMGLiUmRQNHaEhpbFhSc="),
+        ("x-amz-checksum-type", "FULL_OBJECT"),
         ("x-onefold-part-sizes", "5"),
         ("x-onefold-xattr-757365722e61", "62"),
         (names::FORMER_INODE, "ff"),
@@ -154,6 +156,24 @@ async fn each_field_has_its_fate_in_each_operation() {
     );
     files.check(&source, &export, "vault/exported/a", &[Operation::Export]).await;
 
+    let import = format!(
+        "unset ${{!AWS_@}}; AWS_ACCESS_KEY_ID=onefold AWS_SECRET_ACCESS_KEY=onefold-secret \
+         onefold fs import s3://data/in /imported --s3-endpoint http://{}",
+        cluster.nodes[0].s3
+    );
+    files.check(&source, &import, "imported/in/a", &[Operation::Import]).await;
+
+    // A file that is older than its bucket's default gets the key too when its folder moves.
+    must(
+        &cluster,
+        folder,
+        &format!(
+            r#"{s3} onefold fs mkdir /late; echo bytes | onefold fs put - /late/in/older
+               set -- vault; s3 PUT "late?encryption=" -d "{default}"
+               onefold fs mv /late/in /vault/late; onefold fs stat /vault/late/older | grep 'with vault'"#
+        ),
+    );
+
     let group = if places(&cluster)["data"] == "files/1" { "files/2" } else { "files/1" };
     until(&mut cluster, folder, &format!("onefold fs groups --move /data --to {group}"));
     let files = Files { cluster: &cluster, folder };
@@ -167,6 +187,55 @@ async fn each_field_has_its_fate_in_each_operation() {
     must(&standby, folder, &follow(&cluster, ""));
     caught_up(&mut standby, folder);
     Files { cluster: &standby, folder }.check(&source, "true", "data/in/a", &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root"]
+async fn each_field_has_its_fate_in_a_mount() {
+    if !has_fuse() {
+        return;
+    }
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let cluster = LocalCluster::start(folder.path(), 1);
+    must(&cluster, folder.path(), "onefold fs mkdir /data; mkdir mounted");
+    let files = Files { cluster: &cluster, folder: folder.path() };
+    let source = files.create("data").await;
+    let mounted = |commands: &str| {
+        format!(
+            "onefold fs mount /data mounted & trap 'umount mounted; wait' EXIT
+             until [ -e mounted/in ]; do kill -0 $!; sleep 0.1; done; {commands}"
+        )
+    };
+    files.check(&source, &mounted("mv mounted/in/a mounted/in/b"), "data/in/b", &[]).await;
+    let append = mounted("echo more >>mounted/in/b");
+    files.check(&source, &append, "data/in/b", &[Operation::MountWrite]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dry_run_names_the_steps_of_an_import_or_an_export_and_takes_none() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let cluster = LocalCluster::start(folder.path(), 1);
+    let commands = format!(
+        r#"unset ${{!AWS_@}}; export AWS_ACCESS_KEY_ID=onefold AWS_SECRET_ACCESS_KEY=onefold-secret AWS_ENDPOINT_URL=http://{}
+           onefold fs mkdir /data; for name in a b c; do echo $name | onefold fs put - /data/$name; done
+           export_it() {{ onefold fs export /data s3://exported --delete "$@"; }}
+           import_it() {{ onefold fs import s3://data /imported --delete "$@"; }}
+           steps() {{ "$@" --dry-run | awk 'NR > 1 {{ print $1, $2, $3 }}' | sort | paste -sd,; }}
+           steps export_it; steps import_it; onefold fs ls / | grep -cE 'exported|imported' || true
+           export_it >&2; import_it >&2
+           onefold fs rm /data/a >&2; echo new | onefold fs put - /data/b
+           steps export_it; steps import_it; onefold fs cat /exported/a /exported/b /imported/a /imported/b | paste -sd,"#,
+        cluster.nodes[0].s3
+    );
+    let expected = [
+        "copy 2 s3://exported/a,copy 2 s3://exported/b,copy 2 s3://exported/c",
+        "copy 2 /imported/a,copy 2 /imported/b,copy 2 /imported/c",
+        "0",
+        "copy 4 s3://exported/b,remove 2 s3://exported/a",
+        "copy 4 /imported/b,remove 2 /imported/a",
+        "a,b,a,b",
+    ];
+    assert_eq!(Vec::from_iter(must(&cluster, folder.path(), &commands).lines()), expected);
 }
 
 #[tokio::test(flavor = "multi_thread")]

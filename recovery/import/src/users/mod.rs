@@ -1,9 +1,12 @@
-//! MinIO's users, groups and access keys, as this cluster is to have them. This only plans; the command line
-//! carries it out.
+//! MinIO's users, groups and access keys, as this cluster is to have them. A [`Plan`] is made from MinIO's export alone,
+//! and [`apply`] carries it out.
 //!
 //! Nobody gets a right that it lacked there: whom a policy reaches that cannot be translated is left out.
 
+mod apply;
 mod export;
+mod revoked;
+mod target;
 #[cfg(test)]
 mod tests;
 
@@ -11,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use onefold_authz::s3::minio::Translation;
 
+pub use self::apply::{ApplyError, Report, apply};
 pub use self::export::{EXPORT_BYTES_MAX, Export, NoExport};
 use self::export::{Mapping, ServiceAccount};
 

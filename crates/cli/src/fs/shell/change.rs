@@ -4,14 +4,13 @@ use std::path::Path;
 
 use anyhow::{Context, bail, ensure};
 use onefold_files::{FilePath, Removal};
+use onefold_transfer::{self as transfer, Fidelity};
 
 use super::Shell;
 use super::item::{Item, missing};
 use crate::fs::paths::{Target, has_wildcards};
 use crate::fs::remove::{RemoveOptions, remove_path};
 use crate::fs::{copies, ensure_bucket, mkdir, records, uri};
-use crate::transfer;
-use crate::transfer::Fidelity;
 
 impl Shell<'_> {
     pub(super) async fn make_folder(&self, typed: &str) -> anyhow::Result<()> {
@@ -86,9 +85,9 @@ impl Shell<'_> {
             item.file()?;
             ensure!(item.size == 0, "`{typed}': Not a zero-length file");
         }
-        transfer::upload(&self.files, tokio::io::empty(), &self.prepare(&path, false).await?)
-            .await
-            .map(drop)
+        let path = self.prepare(&path, false).await?;
+        transfer::upload(&self.files, tokio::io::empty(), &path, &onefold_copy::Silent).await?;
+        Ok(())
     }
 
     pub(super) async fn append(&self, typed: &str) -> anyhow::Result<()> {

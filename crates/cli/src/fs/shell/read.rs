@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, ensure};
 use futures::TryStreamExt;
 use onefold_mapreduce::{decompress, open_in_task};
+use onefold_transfer as transfer;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio_util::io::StreamReader;
 
@@ -13,7 +14,6 @@ use super::item::{Item, missing};
 use super::{Call, Shell};
 use crate::fs::home::Home;
 use crate::fs::{copies, interruptible, records, uri};
-use crate::transfer;
 
 /// What `-head` and `-tail` print.
 const END_BYTES: u64 = 1024;

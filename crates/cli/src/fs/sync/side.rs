@@ -1,19 +1,13 @@
-//! The two folders of a comparison: in the cluster, or here.
+//! Whether each of the two paths of a sync is in the cluster or here.
 
 use std::path::PathBuf;
 
 use anyhow::{Context, bail, ensure};
 use onefold_files::{FilePath, FilesError};
+use onefold_transfer::sync::Side;
 
 use crate::fs::Files;
 use crate::fs::paths::{as_folder, file_exists};
-
-/// A folder.
-pub(super) enum Side {
-    Local(PathBuf),
-    /// Its key is empty or ends in `/`.
-    Remote(FilePath),
-}
 
 /// What a path is as far as its form tells.
 enum Form {
@@ -91,35 +85,24 @@ async fn decide(files: &Files, form: Form) -> anyhow::Result<Side> {
     }
 }
 
-impl Side {
-    /// How a file below it is shown.
-    pub(super) fn show(&self, name: &str) -> String {
-        match self {
-            Self::Local(folder) => folder.join(name).display().to_string(),
-            Self::Remote(folder) => format!("{folder}{name}"),
+/// Refuses a source that is missing, or is a file.
+pub(super) async fn require_folder(files: &Files, source: &Side) -> anyhow::Result<()> {
+    match source {
+        Side::Local(folder) => {
+            let metadata = std::fs::metadata(folder);
+            let metadata = metadata.with_context(|| format!("cannot read {}", folder.display()))?;
+            ensure!(metadata.is_dir(), "{} is a file; store it with put", folder.display());
         }
-    }
-
-    /// Refuses a source that is missing, or is a file.
-    pub(super) async fn require_folder(&self, files: &Files) -> anyhow::Result<()> {
-        match self {
-            Self::Local(folder) => {
-                let metadata = std::fs::metadata(folder);
-                let metadata =
-                    metadata.with_context(|| format!("cannot read {}", folder.display()))?;
-                ensure!(metadata.is_dir(), "{} is a file; store it with put", folder.display());
-            }
-            Self::Remote(folder) if !folder.is_bucket() => {
-                let file = FilePath::new(folder.bucket(), folder.key().trim_end_matches('/'))?;
-                let is_folder = crate::fs::paths::folder_exists(files, folder).await?;
-                ensure!(
-                    is_folder || !file_exists(files, &file).await?,
-                    "{file} is a file; copy it with get or cp"
-                );
-                ensure!(is_folder, "there is no folder {folder}");
-            }
-            Self::Remote(_) => {}
+        Side::Remote(folder) if !folder.is_bucket() => {
+            let file = FilePath::new(folder.bucket(), folder.key().trim_end_matches('/'))?;
+            let is_folder = crate::fs::paths::folder_exists(files, folder).await?;
+            ensure!(
+                is_folder || !file_exists(files, &file).await?,
+                "{file} is a file; copy it with get or cp"
+            );
+            ensure!(is_folder, "there is no folder {folder}");
         }
-        Ok(())
+        Side::Remote(_) => {}
     }
+    Ok(())
 }

@@ -9,10 +9,11 @@ use onefold_client::Client;
 use onefold_etcd::proto::etcdserverpb::SnapshotRequest;
 use onefold_etcd::proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use onefold_kv::Kv;
+use onefold_mirror::endpoint::{EtcdEndpoint, MESSAGE_BYTES_MAX, status_error};
 use serde::Serialize;
 use tokio::io::AsyncWriteExt;
 
-use super::endpoint::{EtcdEndpoint, MESSAGE_BYTES_MAX, TlsArgs, status_error};
+use super::endpoint::{self, TlsArgs};
 use super::import::{self, Revisions};
 use crate::output::{Format, Progress, Unit, bytes, print_json};
 
@@ -54,9 +55,7 @@ pub async fn run(
 ) -> anyhow::Result<()> {
     match command {
         SnapshotCommand::Save { file, user, tls } => {
-            let source =
-                EtcdEndpoint::of_cluster(client, tls.connector()?, keyspace, user.as_deref())
-                    .await?;
+            let source = endpoint::of_cluster(client, &tls, keyspace, user.as_deref()).await?;
             save(&source, &file).await?;
             status(file, format).await
         }

@@ -1,0 +1,174 @@
+//! Making one folder like another: what is new or changed is copied, and on request what is gone is removed.
+//!
+//! Both sides are listed in the order of their names and taken in batches, so no whole listing is in memory.
+
+mod batch;
+mod difference;
+mod listing;
+mod mass_removal;
+mod side;
+mod surplus;
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::io;
+
+use futures::future::LocalBoxFuture;
+use onefold_copy::{Action, Census, Deletions, Run};
+use onefold_files::FilePath;
+
+use self::batch::Batch;
+use self::difference::Difference;
+use self::listing::Item;
+pub use self::side::Side;
+use self::surplus::Surplus;
+use crate::{Error, Failures, Files, Result};
+
+/// Names that are compared and copied together.
+const BATCH_NAMES: usize = 5000;
+
+/// Says whether a file of this name below the folder takes part.
+pub type Filter<'a> = &'a dyn Fn(&str) -> bool;
+
+/// Knows which files of a cluster have lost their bytes, which no listing shows.
+pub trait FileCheck {
+    /// Their names below a folder; nothing if the cluster cannot tell.
+    fn unreadable_below<'a>(
+        &'a self,
+        folder: &'a FilePath,
+    ) -> LocalBoxFuture<'a, Option<BTreeSet<String>>>;
+}
+
+/// One sync.
+pub struct FolderSync<'a> {
+    /// The files of the cluster.
+    pub files: &'a Files,
+    /// Finds the files of the target that have to be copied although they look unchanged.
+    pub check: &'a dyn FileCheck,
+    /// The folder that is copied, which has to exist.
+    pub source: &'a Side,
+    /// The folder that becomes like it.
+    pub target: &'a Side,
+    /// Which files take part.
+    pub filter: Filter<'a>,
+    /// Whether checksums are compared also where size and time are the same.
+    pub compares_checksums: bool,
+    /// Its options and its report. Where the guard would ask a person, a sync warns: released scripts rely on that.
+    pub run: &'a Run,
+}
+
+fn no_room(error: io::Error) -> Error {
+    Error::Stream("keep the names that are to be removed; set TMPDIR to a folder with room", error)
+}
+
+impl FolderSync<'_> {
+    /// Carries it out.
+    ///
+    /// # Errors
+    /// When a file could not be copied. The others were, and nothing is removed.
+    pub async fn run(&self) -> Result<()> {
+        let Self { files, run, target, .. } = *self;
+        let mut surplus = Surplus::new(target, self.filter);
+        let (census, failures) = self.copy_all(&mut surplus).await?;
+        let is_surprising = run.options.deletions.need_confirmation(census);
+        if is_surprising {
+            run.observer.notice(&mass_removal::warning(self.source, target, census));
+        }
+        if run.options.is_dry_run {
+            for entry in surplus.read().map_err(no_room)? {
+                let (name, bytes) = entry.map_err(no_room)?;
+                run.may_change(Action::Remove, bytes, || target.show(&name));
+            }
+            return failures.end();
+        }
+        // Nothing is removed unless all else went well: what looks surplus may only have been unreadable.
+        failures.end()?;
+        if is_surprising
+            && let Some(way_back) = mass_removal::keep(files, target, census, &mut surplus).await
+        {
+            run.observer.notice(&way_back);
+        }
+        surplus.remove(files).await?;
+        run.report().removed = surplus.count;
+        Ok(())
+    }
+
+    /// Copies what differs, and notes what only the target has if that is to go.
+    async fn copy_all(&self, surplus: &mut Surplus<'_>) -> Result<(Census, Failures)> {
+        let failures = RefCell::new(Failures::new(self.run.observer.clone()));
+        let mut census = Census::default();
+        // The names that the target cannot read, once a file has looked unchanged.
+        let mut lost = None;
+        let mut pairs = listing::side_by_side(self.files, self.source, self.target, &failures);
+        let mut batch = Batch::default();
+        let mut names: usize = 0;
+        while let Some(pair) = pairs.next_pair().await? {
+            let takes_part = |item: &Option<Item>| {
+                matches!(item, Some(Item::File(_))) && (self.filter)(&pair.name)
+            };
+            census.source += u64::from(takes_part(&pair.source));
+            census.target += u64::from(takes_part(&pair.target));
+            census.surplus += u64::from(takes_part(&pair.target) && !takes_part(&pair.source));
+            if self.run.options.deletions != Deletions::Keep {
+                surplus.add(&pair).map_err(no_room)?;
+            }
+            names += 1;
+            let last = names.is_multiple_of(BATCH_NAMES).then(|| pair.name.clone());
+            batch.add(pair, self.filter);
+            if let Some(last) = last {
+                self.copy(&mut batch, &mut lost, &failures).await?;
+                batch.clear(&last);
+            }
+        }
+        drop(pairs);
+        self.copy(&mut batch, &mut lost, &failures).await?;
+        surplus.finish().map_err(no_room)?;
+        Ok((census, failures.into_inner()))
+    }
+
+    async fn copy(
+        &self,
+        batch: &mut Batch,
+        lost: &mut Option<BTreeSet<String>>,
+        failures: &RefCell<Failures>,
+    ) -> Result<()> {
+        let Self { files, run, .. } = *self;
+        let differences = batch.compare(files, self.compares_checksums).await;
+        for (file, difference) in std::mem::take(&mut batch.files).into_iter().zip(differences) {
+            let bytes = file.source.bytes();
+            run.report().list(bytes);
+            let differs = matches!(difference, Difference::Content);
+            if !differs && lost.is_none() {
+                *lost = Some(self.find_lost().await.unwrap_or_default());
+            }
+            if !differs && lost.as_ref().is_none_or(|lost| !lost.contains(&file.name)) {
+                if !run.options.is_dry_run {
+                    difference.settle_time();
+                }
+            } else if run.may_change(Action::Copy, bytes, || self.target.show(&file.name)) {
+                let mut report = run.report();
+                report.count(Action::Copy);
+                report.read_bytes += bytes;
+                batch.files.push(file);
+            }
+        }
+        if !run.options.is_dry_run
+            && let Err(error) = batch.copy(files, self.source, self.target, &run.observer).await
+        {
+            failures.borrow_mut().note(error)?;
+        }
+        Ok(())
+    }
+
+    /// The names of files that the target cannot read, and the source can.
+    async fn find_lost(&self) -> Option<BTreeSet<String>> {
+        let Side::Remote(target) = self.target else { return None };
+        let lost = self.check.unreadable_below(target).await?;
+        match self.source {
+            Side::Remote(source) if !lost.is_empty() => {
+                Some(&lost - &self.check.unreadable_below(source).await?)
+            }
+            _ => Some(lost),
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! What only the target has. It is removed last, so its names wait in a temporary file.
+
+use std::io::{self, BufReader, ErrorKind, Seek, SeekFrom, Write};
+
+use onefold_files::Removal;
+use onefold_files::limits::REMOVE_KEYS_MAX;
+use tempfile::SpooledTempFile;
+
+use super::listing::{Item, Pair};
+use super::side::Side;
+use super::{Filter, no_room};
+use crate::{Error, Files, Result};
+
+/// Names beyond this go to the disk.
+const MEMORY_BYTES_MAX: usize = 4 << 20;
+
+/// A folder of the target whose names are still being listed.
+struct OpenFolder {
+    name: String,
+    /// The source has something in it.
+    is_wanted: bool,
+    /// It goes unless it is wanted.
+    is_removable: bool,
+    /// Where the names in it begin in the file, and how many came before.
+    offset: u64,
+    count_before: u64,
+}
+
+/// The names to remove, each with its bytes. What is in a folder comes before the folder.
+pub(super) struct Surplus<'a> {
+    target: &'a Side,
+    filter: Filter<'a>,
+    /// The outermost comes first.
+    open: Vec<OpenFolder>,
+    names: SpooledTempFile,
+    pub(super) count: u64,
+}
+
+impl<'a> Surplus<'a> {
+    pub(super) fn new(target: &'a Side, filter: Filter<'a>) -> Self {
+        let names = SpooledTempFile::new(MEMORY_BYTES_MAX);
+        Self { target, filter, open: Vec::new(), names, count: 0 }
+    }
+
+    /// Takes the pairs in ascending order.
+    pub(super) fn add(&mut self, pair: &Pair) -> io::Result<()> {
+        let Pair { name, source, target, .. } = pair;
+        while let Some(folder) = self.open.pop_if(|folder| !name.starts_with(&folder.name)) {
+            self.close(folder)?;
+        }
+        let filter = self.filter;
+        let takes_part = |item: &Item| item.is_copied() && filter(name);
+        let is_in_target = target.as_ref().is_some_and(takes_part);
+        if matches!(target, Some(Item::Folder(_))) && !name.is_empty() {
+            let offset = self.names.stream_position()?;
+            self.open.push(OpenFolder {
+                name: name.clone(),
+                is_wanted: false,
+                is_removable: is_in_target,
+                offset,
+                count_before: self.count,
+            });
+        }
+        if source.as_ref().is_some_and(takes_part) {
+            for folder in &mut self.open {
+                folder.is_wanted = true;
+            }
+            return Ok(());
+        }
+        // Local folders stay when they become empty, so they have to be named.
+        if is_in_target && matches!(self.target, Side::Local(_)) {
+            for folder in &mut self.open {
+                folder.is_removable = true;
+            }
+        }
+        match target {
+            Some(Item::File(file)) if is_in_target => self.push(name, file.bytes()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Is called after the last pair.
+    pub(super) fn finish(&mut self) -> io::Result<()> {
+        while let Some(folder) = self.open.pop() {
+            self.close(folder)?;
+        }
+        Ok(())
+    }
+
+    fn close(&mut self, folder: OpenFolder) -> io::Result<()> {
+        if folder.is_wanted || !folder.is_removable {
+            return Ok(());
+        }
+        let link = folder.name.trim_end_matches('/');
+        if !matches!(self.target, Side::Local(top) if top.join(link).is_symlink()) {
+            return self.push(&folder.name, 0);
+        }
+        // The files behind a symbolic link lie outside the target, so only the link goes.
+        self.names.set_len(folder.offset)?;
+        self.names.seek(SeekFrom::Start(folder.offset))?;
+        self.count = folder.count_before;
+        self.push(link, 0)
+    }
+
+    fn push(&mut self, name: &str, bytes: u64) -> io::Result<()> {
+        self.count += 1;
+        self.names.write_all(&serde_json::to_vec(&(name, bytes))?)
+    }
+
+    /// Reads all names from the beginning.
+    pub(super) fn read(&mut self) -> io::Result<impl Iterator<Item = io::Result<(String, u64)>>> {
+        self.names.rewind()?;
+        let reader = serde_json::Deserializer::from_reader(BufReader::new(&mut self.names));
+        Ok(reader.into_iter().map(|entry| entry.map_err(io::Error::from)))
+    }
+
+    pub(super) async fn remove(&mut self, files: &Files) -> Result<()> {
+        let target = self.target;
+        let mut names = self.read().map_err(no_room)?.peekable();
+        while names.peek().is_some() {
+            let some = names
+                .by_ref()
+                .take(REMOVE_KEYS_MAX)
+                .collect::<io::Result<Vec<_>>>()
+                .map_err(no_room)?;
+            match target {
+                Side::Remote(folder) => {
+                    let key = |(name, _)| format!("{}{name}", folder.key());
+                    let keys = Vec::from_iter(some.into_iter().map(key));
+                    files.remove_many(folder.bucket(), &keys, Removal::Undoable).await?;
+                }
+                Side::Local(folder) => {
+                    for (name, _) in some {
+                        let path = folder.join(&name);
+                        remove_local(&path, name.ends_with('/'))
+                            .map_err(Error::local("remove", &path))?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn remove_local(path: &std::path::Path, is_folder: bool) -> io::Result<()> {
+    let removed = if is_folder { std::fs::remove_dir(path) } else { std::fs::remove_file(path) };
+    match removed {
+        // Something that takes no part is in it.
+        Err(error) if error.kind() == ErrorKind::DirectoryNotEmpty => Ok(()),
+        removed => removed,
+    }
+}
