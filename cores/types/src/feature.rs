@@ -143,6 +143,8 @@ pub enum Feature {
     EventDetails,
     /// A setting of a bucket can be replaced on the condition that nobody has changed it.
     ReplacedSettings,
+    /// A copy takes no ACL or lock from its source, and a copied or renamed version gets its bucket's retention.
+    RightsOfCopies,
 }
 
 impl Feature {
@@ -209,7 +211,8 @@ impl Feature {
             | Self::KeyRotation
             | Self::RequestFingerprints
             | Self::EventDetails
-            | Self::ReplacedSettings => 5,
+            | Self::ReplacedSettings
+            | Self::RightsOfCopies => 5,
         }
     }
 

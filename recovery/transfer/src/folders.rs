@@ -1,11 +1,13 @@
 //! Copying and moving a folder within the cluster file by file, where the cluster cannot do it in one step.
 
+use std::future::ready;
+use std::pin::pin;
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt};
-use onefold_copy::{Merge, Observer, files_below};
+use onefold_copy::{Observer, files_below};
 use onefold_files::limits::REMOVE_KEYS_MAX;
-use onefold_files::{Condition, CopyOptions, FileInfo, FilePath, Removal};
+use onefold_files::{Condition, CopyOptions, FilePath, Removal};
 
 use crate::{Error, Failures, Files, PARALLEL, Result};
 
@@ -50,43 +52,55 @@ pub async fn copy_each(
     failures.end()
 }
 
-/// Moves a folder into another bucket. No file is removed before all are copied, and none that differs from its copy.
+/// Moves a folder into another bucket, each file by itself. A file that is written meanwhile stays.
 ///
 /// # Errors
-/// When any file could not be copied, or was written meanwhile.
+/// When any file stays. The others were moved.
 pub async fn move_each(
     files: &Files,
     source: &FilePath,
     place: &FilePath,
     observer: Arc<dyn Observer>,
 ) -> Result<()> {
-    let advice =
-        format!("`onefold fs sync s3:/{source} s3:/{place}` copies the rest; then remove {source}");
-    let copied = copy_each(files, source, place, observer).await;
-    copied.map_err(|error| error.during(format!("nothing is removed; {advice}")))?;
-
-    let names = |folder: &FilePath| {
-        let key_bytes = folder.key().len();
-        files_below(&**files, folder).map_ok(move |(key, info)| (key[key_bytes..].to_owned(), info))
+    let keys = || files_below(&**files, source).map_ok(|(key, _)| key);
+    let markers = || keys().try_filter(|key| ready(key.ends_with('/')));
+    let names = || keys().try_filter(|key| ready(!key.ends_with('/')));
+    let ends = |key: &str| {
+        let moved = format!("{}{}", place.key(), &key[source.key().len()..]);
+        (FilePath::existing(source.bucket(), key), FilePath::existing(place.bucket(), &moved))
     };
-    let mut pairs = Merge::new(names(source), names(place)).pairs().try_chunks(REMOVE_KEYS_MAX);
-    let mut changed = 0;
-    while let Some(some) = pairs.try_next().await.map_err(|failed| failed.1)? {
-        let mut keys = Vec::new();
-        for pair in some {
-            let Some(file) = pair.source else { continue };
-            if pair.target.is_some_and(|copy: FileInfo| copy.etag == file.etag) {
-                keys.push(format!("{}{}", source.key(), pair.name));
-            } else {
-                changed += 1;
-            }
-        }
-        files.remove_many(source.bucket(), &keys, Removal::Undoable).await?;
+
+    // A marker has its folder's mode and owner, so it comes before the files and goes after them.
+    let mut folders = pin!(markers());
+    while let Some(key) = folders.try_next().await? {
+        let (from, to) = ends(&key);
+        files.copy(&from, &to, CopyOptions::default()).await?;
     }
-    if changed > 0 {
+
+    let move_file = |key: String| async move {
+        let (from, to) = ends(&key);
+        let moved = files.rename(&from, &to, Condition::IfAbsent).await;
+        Ok(moved.map_err(|error| Error::from(error).during(format!("cannot move {from}"))))
+    };
+    let mut moves = pin!(names().map_ok(move_file).try_buffer_unordered(PARALLEL));
+    let mut failures = Failures::<Error>::new(observer);
+    while let Some(moved) = moves.try_next().await? {
+        if let Err(error) = moved {
+            failures.note(error)?;
+        }
+    }
+    let advice =
+        format!("`onefold fs sync s3:/{source} s3:/{place}` copies those; then remove {source}");
+    failures.end().map_err(|error| error.during(format!("some files stay; {advice}")))?;
+    if pin!(names()).try_next().await?.is_some() {
         return Err(Error::Unfit(format!(
-            "{changed} of the files were written during the move, and stay; {advice}"
+            "files were written during the move, and stay; {advice}"
         )));
+    }
+
+    let mut emptied = pin!(markers().try_chunks(REMOVE_KEYS_MAX));
+    while let Some(keys) = emptied.try_next().await.map_err(|failed| failed.1)? {
+        files.remove_many(source.bucket(), &keys, Removal::Undoable).await?;
     }
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! What is below a local folder.
 
-use std::fs::Metadata;
+use std::fs::{DirEntry, Metadata};
 use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
@@ -79,7 +79,7 @@ impl Found {
     /// When the folder cannot be read. What is wrong with something in it is noted.
     pub fn add_below(&mut self, folder: &Path, target: &FilePath) -> Result<()> {
         std::fs::metadata(folder).map_err(Error::local("read", folder))?;
-        for entry in LocalWalk::new(folder, self.fidelity) {
+        for entry in LocalWalk::new(folder, self.fidelity, &|_| true) {
             let added = entry.and_then(|entry| {
                 let place = entry.place_below(target)?;
                 if entry.is_empty_folder && self.fidelity == Fidelity::Plain && !place.is_bucket() {
@@ -146,17 +146,25 @@ struct Folder {
 }
 
 /// A folder and all below it, in the order that their keys have. An error concerns one name.
-pub(crate) struct LocalWalk {
+pub(crate) struct LocalWalk<'a> {
     fidelity: Fidelity,
+    /// Says whether a name is wanted. Pipes and links that lead nowhere are errors only then.
+    is_wanted: &'a dyn Fn(&str) -> bool,
     top: Option<PathBuf>,
     /// The outermost comes first.
     folders: Vec<Folder>,
     failures: Vec<Error>,
 }
 
-impl LocalWalk {
-    pub(crate) fn new(top: &Path, fidelity: Fidelity) -> Self {
-        Self { fidelity, top: Some(top.to_owned()), folders: Vec::new(), failures: Vec::new() }
+impl<'a> LocalWalk<'a> {
+    pub(crate) fn new(top: &Path, fidelity: Fidelity, is_wanted: &'a dyn Fn(&str) -> bool) -> Self {
+        Self {
+            fidelity,
+            is_wanted,
+            top: Some(top.to_owned()),
+            folders: Vec::new(),
+            failures: Vec::new(),
+        }
     }
 
     fn enter(&mut self, name: String, path: PathBuf, metadata: Metadata) -> Result<LocalEntry> {
@@ -172,15 +180,23 @@ impl LocalWalk {
         let mut is_empty_folder = true;
         for entry in std::fs::read_dir(&path).map_err(unreadable)? {
             is_empty_folder = false;
-            match name_and_metadata(&entry.map_err(unreadable)?.path(), self.fidelity) {
+            let entry = entry.map_err(unreadable)?;
+            match name_and_metadata(&entry.path(), self.fidelity) {
                 Ok((name, metadata)) if metadata.is_dir() => rest.push(format!("{name}/").into()),
                 Ok((name, _)) => rest.push(name.into_boxed_str()),
+                Err(_) if !self.is_missed(&name, &entry) => {}
                 Err(error) => self.failures.push(error),
             }
         }
         rest.sort_unstable_by(|a, b| b.cmp(a));
         self.folders.push(Folder { path: path.clone(), name: name.clone(), inode, rest });
         Ok(LocalEntry { name, path: path.clone(), metadata, is_empty_folder })
+    }
+
+    /// Whether something in a folder that cannot be stored is wanted, or may hold what is.
+    fn is_missed(&self, folder: &str, entry: &DirEntry) -> bool {
+        let name = format!("{folder}{}", entry.file_name().display());
+        (self.is_wanted)(&name) || entry.file_type().is_ok_and(|kind| kind.is_dir())
     }
 
     fn visit(&mut self, name: String, path: PathBuf) -> Result<LocalEntry> {
@@ -195,7 +211,7 @@ impl LocalWalk {
     }
 }
 
-impl Iterator for LocalWalk {
+impl Iterator for LocalWalk<'_> {
     type Item = Result<LocalEntry>;
 
     fn next(&mut self) -> Option<Self::Item> {

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use onefold_authz::Action::{Delete, Read, Write};
 use onefold_authz::{Action, Actor, Resource, s3};
-use onefold_files::attributes::{Field, Setter};
+use onefold_files::attributes::{CopySource, Field, Operation, Setter, Value};
 use onefold_files::methods::*;
 use onefold_files::vouchers::Issuer;
-use onefold_files::{FilePath, Request, Response, WriteTarget};
+use onefold_files::{Attributes, FilePath, FileSystem, Request, Response, WriteTarget};
 use onefold_records::schema;
 use onefold_transport::{EncodedAnswer, Method, PendingCall, RemoteCode, RemoteError};
 
@@ -163,6 +163,15 @@ impl UserCall<'_> {
                 self.require_files(Needed::OnBucket(s3::Action::DELETE_BUCKET, &bucket, ""))
                     .await?;
             }
+            RemoveUnchanged::ID => {
+                let (path, _) = call.request::<RemoveUnchanged>()?;
+                self.require_files(Needed::One(Delete, file(path.bucket(), path.key()))).await?;
+            }
+            CanShare::ID => {
+                let (from, to) = call.request::<CanShare>()?;
+                self.require_files(Needed::One(Read, below(&from))).await?;
+                self.require_files(Needed::One(Write, below(&to))).await?;
+            }
             ResumeWriter::ID => {
                 let ResumeCall { target, checkpoint, .. } = call.request::<ResumeWriter>()?;
                 self.require_target(&target).await?;
@@ -255,8 +264,11 @@ impl UserCall<'_> {
 
     async fn require_target(&self, target: &WriteTarget) -> Result<(), RemoteError> {
         let (bucket, key) = match target {
-            WriteTarget::File { bucket, key, options }
-            | WriteTarget::Record { bucket, key, options, .. } => {
+            WriteTarget::File { bucket, key, options } => {
+                self.check_put(&options.attributes).await?;
+                (bucket, key)
+            }
+            WriteTarget::Record { bucket, key, options, .. } => {
                 self.check_headers(&options.attributes.headers)?;
                 (bucket, key)
             }
@@ -323,6 +335,33 @@ impl UserCall<'_> {
                 .try_for_each(|key| rules.decide(actor, Delete, file(bucket, key)).into_result()),
         };
         decision.map_err(to_remote)
+    }
+
+    /// A put that writes a file anew may have the fields that a copy or a move of that file would keep.
+    async fn check_put(&self, attributes: &Attributes) -> Result<(), RemoteError> {
+        let Some(from) = CopySource::of(attributes) else {
+            return self.check_headers(&attributes.headers);
+        };
+        let source = file(&from.bucket, &from.key);
+        self.require_files(Needed::One(Read, source)).await?;
+        let found = self.control.files.stat(&from.bucket, &from.key).await.map_err(|error| {
+            let code =
+                if error.is_retryable() { RemoteCode::Unavailable } else { RemoteCode::Denied };
+            RemoteError::new(code, error.to_string())
+        })?;
+        let may_move = self.require_files(Needed::One(Delete, source)).await.is_ok();
+        let mut inherited = found.attributes;
+        inherited.keep_for(if may_move { Operation::NewVersion } else { Operation::NativeCopy });
+        inherited.keep_for(Operation::Reencrypt);
+
+        let mut own = attributes.clone();
+        own.remove(Field::CopySource);
+        for field in inherited.fields() {
+            if own.headers_of(field).eq(inherited.headers_of(field)) {
+                own.remove(field);
+            }
+        }
+        self.check_headers(&own.headers)
     }
 
     /// Owners, ACLs, locks and keys stand in such headers; only the S3 gateway knows which rights they take.

@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use onefold_files_api::attributes::Field;
+use onefold_files_api::attributes::{Field, Operation};
 use onefold_files_api::content::Content;
 use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::{
@@ -14,6 +14,7 @@ use onefold_files_api::{
     Removal, Totals, Version, Versioning, limits, validate_bucket_name, validate_key,
 };
 use onefold_table_core::{KeyRange, Order, TableError, View};
+use onefold_types::Feature;
 
 use super::command::Reply;
 use super::groups::Declined;
@@ -397,9 +398,12 @@ impl Change<'_> {
             self.enter_file(to.bucket(), to.key(), file)?;
             return Ok(Reply::Done);
         }
-        let file = find_file(&self.table, &source.tree, from.key())?.ok_or_else(no_source)?;
+        let mut file = find_file(&self.table, &source.tree, from.key())?.ok_or_else(no_source)?;
         self.check_target((to.bucket(), to.key()), &[condition])?;
         if from != to {
+            if self.has(Feature::RightsOfCopies) && target.versioning != Versioning::Never {
+                self.lock_anew(to.bucket(), &mut file.info.attributes)?;
+            }
             self.share_file(&file)?;
             self.place(to.bucket(), to.key(), file)?;
             self.remove_latest(from.bucket(), from.key(), false, Removal::Final)?;
@@ -469,6 +473,11 @@ impl Change<'_> {
             }
             check_attributes(&attributes)?;
             file.info.attributes = attributes;
+        } else if self.has(Feature::RightsOfCopies) {
+            file.info.attributes.keep_for(Operation::NativeCopy);
+        }
+        if self.has(Feature::RightsOfCopies) {
+            self.lock_by_default(to.bucket(), &mut file.info.attributes)?;
         }
         self.share_file(&file)?;
         Ok(file)

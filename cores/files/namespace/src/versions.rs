@@ -11,7 +11,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use onefold_files_api::attributes::Value;
+use onefold_files_api::attributes::{Operation, Value};
 use onefold_files_api::journal::ChangeKind;
 use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::{
@@ -234,6 +234,12 @@ impl Change<'_> {
         let setting = self.table.get(&keys::setting(record.id, BucketSetting::ObjectLock))?;
         Ok(setting
             .map_or(Ok(()), |setting| lock::apply_default(attributes, &setting, self.time))?)
+    }
+
+    /// A new version has the bucket's default retention, and not that of the one before.
+    pub(super) fn lock_anew(&self, bucket: &str, attributes: &mut Attributes) -> Applied<()> {
+        attributes.keep_for(Operation::NewVersion);
+        self.lock_by_default(bucket, attributes)
     }
 
     /// Puts a file, whose content is referenced already, in the place of what was there, as the

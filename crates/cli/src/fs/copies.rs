@@ -263,12 +263,20 @@ async fn copy_folder(
 ) -> anyhow::Result<()> {
     ensure!(source != place, "{source} would be copied onto itself");
     check_no_file(files, place).await?;
-    let outcome = native.snapshot(source, place).await;
-    match outcome.as_ref().map_err(FilesError::kind) {
-        Ok(_) => return Ok(()),
-        // Something is there, a bucket has versions, or the target has another default key.
-        Err(ErrorKind::PreconditionFailed | ErrorKind::Invalid) => {}
-        Err(_) => return Ok(outcome.map(drop)?),
+    let snapshot = async {
+        let is_shared = native.can_share(source, place).await?;
+        if is_shared {
+            native.snapshot(source, place).await?;
+        }
+        Ok::<_, FilesError>(is_shared)
+    };
+    match snapshot.await {
+        Ok(true) => return Ok(()),
+        Ok(false) => {}
+        // Something is there, a bucket has versions, or the user may copy only some of the files.
+        Err(error)
+            if matches!(error.kind(), ErrorKind::PreconditionFailed | ErrorKind::Invalid) => {}
+        Err(error) => return Err(error.into()),
     }
     Ok(folders::copy_each(files, source, place, terminal()).await?)
 }

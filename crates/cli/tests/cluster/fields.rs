@@ -12,8 +12,8 @@ use crate::namespace_groups::{places, with_groups};
 use crate::readme::must;
 use crate::standby::{caught_up, follow, until};
 
-/// These fields are left out of the file: its bucket gives the version, and the mode that a put asks for is not stored.
-const ASSIGNED: [Field; 2] = [Field::Version, Field::WantedMode];
+/// These fields are left out of the file: its bucket gives the version, and the others of a put are not stored.
+const ASSIGNED: [Field; 3] = [Field::Version, Field::WantedMode, Field::CopySource];
 
 /// All fields, except for those that are [`ASSIGNED`], and the key that a bucket adds.
 fn every_field() -> Attributes {
@@ -29,7 +29,7 @@ fn every_field() -> Attributes {
         (names::LOCK_MODE, "GOVERNANCE"),
         (names::LOCK_UNTIL, "1"),
         (names::LEGAL_HOLD, "OFF"),
-        ("x-amz-checksum-sha1", "NyBDWAgeMGLiUmRQNHaEhpbFhSc="),
+        ("x-amz-checksum-sha1", "2vUppzEBwr5ia5n8aTgWPnonYgs="),
         ("x-amz-checksum-type", "FULL_OBJECT"),
         ("x-onefold-part-sizes", "5"),
         ("x-onefold-xattr-757365722e61", "62"),
@@ -107,14 +107,19 @@ async fn each_field_has_its_fate_in_each_operation() {
     let lacking = Vec::from_iter(Field::ALL.into_iter().filter(|field| !source.has(*field)));
     assert_eq!(lacking, ASSIGNED, "the file has every other field");
 
-    for (commands, result) in [
-        ("onefold fs cp /data/in/a /data/copied", "data/copied"),
-        ("onefold fs mv /data/copied /other/moved", "other/moved"),
-        ("onefold fs snapshot /data/in /other/snapshot", "other/snapshot/a"),
-        ("onefold fs sync s3://data/in s3://other/synced", "other/synced/a"),
-        ("onefold fs rm /other/moved; onefold fs undelete /other/moved", "other/moved"),
+    let copied = &[Operation::NativeCopy][..];
+    for (commands, result, done) in [
+        ("onefold fs cp /data/in/a /data/copied", "data/copied", copied),
+        ("onefold fs sync s3://data/in s3://other/synced", "other/synced/a", copied),
+        ("onefold fs snapshot /data/in /other/snapshot", "other/snapshot/a", &[]),
+        (
+            "onefold fs snapshot /data/in /data/twin; onefold fs mv /data/twin/a /other/moved",
+            "other/moved",
+            &[],
+        ),
+        ("onefold fs rm /other/moved; onefold fs undelete /other/moved", "other/moved", &[]),
     ] {
-        files.check(&source, commands, result, &[]).await;
+        files.check(&source, commands, result, done).await;
     }
 
     let copy = |to: &str| format!("{s3} s3 PUT {to} -H x-amz-copy-source:data/in/a");
@@ -125,17 +130,21 @@ async fn each_field_has_its_fate_in_each_operation() {
     files.check(&source, &copy("vault/copy"), "vault/copy", &rewritten).await;
 
     // Whichever way a file takes into a bucket, it is under that bucket's key.
-    for (commands, result) in [
-        ("onefold fs cp /data/in/a /vault/copied", "vault/copied"),
-        ("onefold fs cp -r /data/in /vault/folder", "vault/folder/a"),
-        ("onefold fs mv /other/moved /vault/moved", "vault/moved"),
-        ("onefold fs mv /other/snapshot /vault/snapshot", "vault/snapshot/a"),
-        ("onefold fs sync s3://data/in s3://vault/synced", "vault/synced/a"),
+    for (commands, result, first) in [
+        ("onefold fs cp /data/in/a /vault/copied", "vault/copied", Operation::NativeCopy),
+        ("onefold fs cp -r /data/in /vault/folder", "vault/folder/a", Operation::NativeCopy),
+        ("onefold fs mv /other/moved /vault/moved", "vault/moved", Operation::NewVersion),
+        (
+            "onefold fs mv /other/snapshot /vault/snapshot",
+            "vault/snapshot/a",
+            Operation::NewVersion,
+        ),
+        ("onefold fs sync s3://data/in s3://vault/synced", "vault/synced/a", Operation::NativeCopy),
     ] {
         let commands = format!(
             "{commands}; onefold fs stat /{result} | grep 'with vault'; [ $(onefold fs cat /{result}) = bytes ]"
         );
-        files.check(&source, &commands, result, &[Operation::Reencrypt]).await;
+        files.check(&source, &commands, result, &[first, Operation::Reencrypt]).await;
     }
     must(
         &cluster,
@@ -163,13 +172,14 @@ async fn each_field_has_its_fate_in_each_operation() {
     );
     files.check(&source, &import, "imported/in/a", &[Operation::Import]).await;
 
-    // A file that is older than its bucket's default gets the key too when its folder moves.
+    // A file that is older than its bucket's default gets the key too when its folder is copied or moved.
     must(
         &cluster,
         folder,
         &format!(
             r#"{s3} onefold fs mkdir /late; echo bytes | onefold fs put - /late/in/older
                set -- vault; s3 PUT "late?encryption=" -d "{default}"
+               onefold fs cp -r /late/in /late/copy; onefold fs stat /late/copy/older | grep 'with vault'
                onefold fs mv /late/in /vault/late; onefold fs stat /vault/late/older | grep 'with vault'"#
         ),
     );

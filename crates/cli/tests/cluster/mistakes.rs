@@ -152,6 +152,20 @@ fn a_sync_deletes_a_link_in_its_target_and_not_the_files_behind_it() {
     site.must(
         "onefold fs sync --delete /site www; test -e home/deep/thesis; test ! -L www/uploads",
     );
+    site.must(
+        "ln -s ../home www/uploads; echo | onefold fs put - /site/uploads/new
+         onefold fs sync --delete /site www 2>said; test -e home/deep/thesis; test -e home/new
+         grep 'nothing is removed behind' said",
+    );
+}
+
+#[simulated]
+#[test]
+fn a_sync_does_not_fail_at_what_it_leaves_out() {
+    let site = with_one_node("");
+    site.must("onefold fs mkdir /site; mkdir www; echo >www/index; ln -s nowhere www/broken");
+    site.refuses("onefold fs sync www /site", "leads nowhere");
+    site.must("onefold fs sync www /site --exclude broken");
 }
 
 #[simulated]

@@ -213,6 +213,8 @@ async fn rewrite(
         .map_err(|_| too_large("copy with another encryption", PART_BYTES_MAX))?;
     let _memory = ticket.transfer(bytes.end).await?;
     options.attributes.keep_for(Operation::Reencrypt);
+    // The checksum is made anew, perhaps of another kind.
+    options.attributes.remove(Field::Checksum);
     ChecksumKind::FullObject.store(&mut options.attributes);
     let key = encryption_mode.apply(&mut options.attributes);
     let writer = gateway

@@ -10,6 +10,7 @@ use onefold_copy::{Merge, files_below};
 use onefold_files::posix::mode_of;
 use onefold_files::{FileInfo, FilePath};
 
+use super::Filter;
 use super::side::Side;
 use crate::fetch::local_name;
 use crate::links::{self, Entry};
@@ -72,6 +73,7 @@ pub(super) fn side_by_side<'a>(
     files: &'a Files,
     source: &'a Side,
     target: &'a Side,
+    filter: Filter<'a>,
     failures: &'a RefCell<Failures>,
 ) -> Merge<'a, Item, Item, Error> {
     let observer = failures.borrow().observer().clone();
@@ -84,12 +86,12 @@ pub(super) fn side_by_side<'a>(
             };
             stream::try_unfold(walk, next).map_ok(|entry| remote_item(entry?, target)).boxed_local()
         }
-        _ => items_below(files, source, target),
+        _ => items_below(files, source, target, filter),
     };
     let from = from.try_filter_map(|item| ready(unless_failed(item, &mut failures.borrow_mut())));
     // What cannot be read in the target is in nobody's way until a file is to take its place.
     let mut ignored = Failures::new(observer);
-    let to = items_below(files, target, source)
+    let to = items_below(files, target, source, filter)
         .try_filter_map(move |item| ready(unless_failed(item, &mut ignored)));
     Merge::new(from, to)
 }
@@ -103,6 +105,7 @@ fn items_below<'a>(
     files: &'a Files,
     side: &'a Side,
     other: &'a Side,
+    filter: Filter<'a>,
 ) -> LocalBoxStream<'a, Listed> {
     match (side, other) {
         (Side::Remote(folder), other) => {
@@ -114,7 +117,7 @@ fn items_below<'a>(
             entries.boxed_local()
         }
         (Side::Local(folder), Side::Remote(place)) if folder.exists() => {
-            let walk = LocalWalk::new(folder, Fidelity::Plain);
+            let walk = LocalWalk::new(folder, Fidelity::Plain, filter);
             let items = walk.map(move |entry| Ok(entry.and_then(|entry| local_item(entry, place))));
             stream::iter(items).boxed_local()
         }
@@ -156,7 +159,7 @@ mod tests {
 
     async fn listed(files: &Files, source: &Side, target: &Side) -> Vec<String> {
         let failures = RefCell::new(no_failures());
-        let mut pairs = side_by_side(files, source, target, &failures);
+        let mut pairs = side_by_side(files, source, target, &|_| true, &failures);
         let mut lines = Vec::new();
         while let Some(pair) = pairs.next_pair().await.unwrap() {
             let stored = match &pair.source {

@@ -74,6 +74,12 @@ impl FolderSync<'_> {
         if is_surprising {
             run.observer.notice(&mass_removal::warning(self.source, target, census));
         }
+        if let Some(link) = &surplus.spared_link {
+            let link = target.show(link);
+            run.observer.notice(&format!(
+                "warning: nothing is removed behind symbolic links such as {link}; sync what they lead to by itself"
+            ));
+        }
         if run.options.is_dry_run {
             for entry in surplus.read().map_err(no_room)? {
                 let (name, bytes) = entry.map_err(no_room)?;
@@ -99,7 +105,8 @@ impl FolderSync<'_> {
         let mut census = Census::default();
         // The names that the target cannot read, once a file has looked unchanged.
         let mut lost = None;
-        let mut pairs = listing::side_by_side(self.files, self.source, self.target, &failures);
+        let mut pairs =
+            listing::side_by_side(self.files, self.source, self.target, self.filter, &failures);
         let mut batch = Batch::default();
         let mut names: usize = 0;
         while let Some(pair) = pairs.next_pair().await? {

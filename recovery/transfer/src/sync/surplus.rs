@@ -34,12 +34,14 @@ pub(super) struct Surplus<'a> {
     open: Vec<OpenFolder>,
     names: SpooledTempFile,
     pub(super) count: u64,
+    /// A link that stays, with files behind it that the source lacks.
+    pub(super) spared_link: Option<String>,
 }
 
 impl<'a> Surplus<'a> {
     pub(super) fn new(target: &'a Side, filter: Filter<'a>) -> Self {
         let names = SpooledTempFile::new(MEMORY_BYTES_MAX);
-        Self { target, filter, open: Vec::new(), names, count: 0 }
+        Self { target, filter, open: Vec::new(), names, count: 0, spared_link: None }
     }
 
     /// Takes the pairs in ascending order.
@@ -88,18 +90,19 @@ impl<'a> Surplus<'a> {
     }
 
     fn close(&mut self, folder: OpenFolder) -> io::Result<()> {
-        if folder.is_wanted || !folder.is_removable {
-            return Ok(());
-        }
+        let goes = folder.is_removable && !folder.is_wanted;
         let link = folder.name.trim_end_matches('/');
         if !matches!(self.target, Side::Local(top) if top.join(link).is_symlink()) {
-            return self.push(&folder.name, 0);
+            return if goes { self.push(&folder.name, 0) } else { Ok(()) };
         }
-        // The files behind a symbolic link lie outside the target, so only the link goes.
+        // The files behind a symbolic link lie outside the target, so at most the link goes.
+        if !goes && self.count > folder.count_before {
+            self.spared_link = Some(link.to_owned());
+        }
         self.names.set_len(folder.offset)?;
         self.names.seek(SeekFrom::Start(folder.offset))?;
         self.count = folder.count_before;
-        self.push(link, 0)
+        if goes { self.push(link, 0) } else { Ok(()) }
     }
 
     fn push(&mut self, name: &str, bytes: u64) -> io::Result<()> {

@@ -74,6 +74,16 @@ pub trait NativeFiles: FileSystem {
         self.call(Request::Snapshot { from: from.clone(), to: to.clone() }).await?.try_into()
     }
 
+    /// Whether a [`snapshot`](Self::snapshot) of a folder is what copies of its files would be. Those come under the
+    /// default key of their bucket, and get no ACL.
+    ///
+    /// # Errors
+    /// `NoSuchBucket`.
+    #[doc(hidden)]
+    async fn can_share(&self, _from: &FilePath, _to: &FilePath) -> Result<bool, FilesError> {
+        Ok(true)
+    }
+
     /// How much is below a folder, or in a bucket without its older versions, in constant time.
     ///
     /// # Errors

@@ -3,6 +3,7 @@
 mod check;
 mod check_rounds;
 mod compact;
+mod copies;
 mod delays;
 mod files;
 mod folder_quotas;

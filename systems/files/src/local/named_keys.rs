@@ -12,14 +12,9 @@ use onefold_files_namespace::Lookup;
 
 use super::LocalFiles;
 use crate::api::settings::BucketSetting;
-use crate::api::{
-    Attributes, CopyOptions, FilePath, FileSystem, FilesError, ListRequest, Request, Response,
-};
-use crate::encryption::{
-    DefaultKey, FileKey, KeyError, Keyring, WrappedKey, WrappingKey, conceal, needs_customer_key,
-};
-use crate::mount::{Edit, mode};
-use crate::posix;
+use crate::api::{Attributes, CopyOptions, FileSystem, FilesError, Request, Response};
+use crate::encryption::{DefaultKey, FileKey, KeyError, Keyring, WrappedKey, WrappingKey, conceal};
+use crate::mount::Edit;
 
 /// The node's keyring, which is made after its files are opened.
 #[derive(Default)]
@@ -56,78 +51,22 @@ impl LocalFiles {
     /// `NoSuchBucket`, and when the key cannot be used.
     #[doc(hidden)]
     pub async fn default_key(&self, bucket: &str) -> Result<Option<WrappingKey>, FilesError> {
-        let setting = self.encryption_setting(bucket).await?;
+        let setting = self.recent_setting(bucket, BucketSetting::Encryption).await?;
         let default = setting.and_then(|value| DefaultKey::from_setting(&value));
         let Some(default) = default else { return Ok(None) };
         Ok(Some(WrappingKey::new(&*self.keyring, default.key_id, None).await?))
     }
 
-    async fn encryption_setting(&self, bucket: &str) -> Result<Option<Bytes>, FilesError> {
-        let lookup = Lookup::Settings(bucket.to_owned(), vec![BucketSetting::Encryption]);
+    /// A setting of a bucket, as recent as writers know it.
+    pub(super) async fn recent_setting(
+        &self,
+        bucket: &str,
+        setting: BucketSetting,
+    ) -> Result<Option<Bytes>, FilesError> {
+        let lookup = Lookup::Settings(bucket.to_owned(), vec![setting]);
         let mut values: Vec<Option<Bytes>> =
             self.commands.look_up(lookup, self.settings_consistency()).await?;
         Ok(values.pop().flatten())
-    }
-
-    /// Refuses a request that would bring bytes into a bucket which are not encrypted as its default says.
-    async fn check_default_key(&self, request: &Request) -> Result<(), FilesError> {
-        let (from, to, is_folder) = match request {
-            Request::Copy { from, to, .. } if from != to => (from, to, false),
-            Request::Rename { from, to, .. }
-            | Request::Replace { from, to }
-            | Request::Snapshot { from, to }
-                if from.bucket() != to.bucket() =>
-            {
-                (from, to, from.is_directory())
-            }
-            _ => return Ok(()),
-        };
-        match self.is_under_default_key(from, to, is_folder).await {
-            Ok(false) => Err(FilesError::needs_default_key(to.bucket())),
-            // The command says what is missing, or repeats the answer of an attempt that has moved the file.
-            Ok(true) | Err(FilesError::NoSuchKey { .. } | FilesError::NoSuchBucket { .. }) => {
-                Ok(())
-            }
-            Err(error) => Err(error),
-        }
-    }
-
-    /// Whether a file, or all files of a folder, can keep their bytes in the target's bucket.
-    async fn is_under_default_key(
-        &self,
-        from: &FilePath,
-        to: &FilePath,
-        is_folder: bool,
-    ) -> Result<bool, FilesError> {
-        if self.encryption_setting(to.bucket()).await?.is_none() {
-            return Ok(true);
-        }
-        let named = self.default_key(to.bucket()).await?;
-        let is_covered = |key: &str, source: &Attributes| {
-            // Folders, links and devices have no bytes to encrypt, and only its client has the key of a file under SSE-C.
-            let is_special = posix::kind_of(source).is_some_and(|kind| kind != mode::FILE);
-            if key.ends_with('/') || is_special || needs_customer_key(source) {
-                return true;
-            }
-            named.as_ref().map_or_else(|| source.is_encrypted(), |named| named.is_key_of(source))
-        };
-        if !is_folder {
-            let source = self.find(from.bucket(), from.key()).await?.info.attributes;
-            return Ok(is_covered(from.key(), &source));
-        }
-        // Some files may be older than the default of their bucket, or have named another key.
-        let bucket = from.bucket().to_owned();
-        let prefix = from.key().to_owned();
-        let mut request =
-            ListRequest { bucket, prefix, limit: usize::MAX, ..ListRequest::default() };
-        loop {
-            let page = self.list(request.clone()).await?;
-            if !page.entries.iter().all(|entry| is_covered(&entry.key, &entry.info.attributes)) {
-                return Ok(false);
-            }
-            let Some(last) = page.next else { return Ok(true) };
-            request.start_after = Some(last);
-        }
     }
 
     /// [`FileSystem::call`] for a client, which gets the key of a file that it opens.

@@ -237,6 +237,7 @@ impl FilesNode {
         self.files.register_folder_quotas(router);
         self.files.register_journal(router);
         self.files.register_removed_buckets(router);
+        self.files.register_copies(router);
         self.remote.register(router);
         MountService::new(self.files.clone()).register(router);
     }

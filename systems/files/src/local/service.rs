@@ -7,9 +7,11 @@ use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, TryStreamExt};
+use onefold_files_api::attributes::{CopySource, Value};
 use onefold_files_client::read::keep_chunks;
 use onefold_files_client::write::Unconfirmed;
 use onefold_files_host::Host;
+use onefold_files_namespace::UserAction;
 use onefold_transport::Router;
 use onefold_types::ClusterId;
 use onefold_types::limits::CHUNK_BYTES_MAX;
@@ -24,6 +26,7 @@ use crate::api::{
 use crate::content::{Content, Extent, PIECES_AHEAD};
 use crate::encryption::FileKey;
 use crate::hasher::Hasher;
+use crate::origin::as_action;
 use crate::remote::methods::{
     AbortWriter, Advance, Answer, Append, CALL_EXTENTS_MAX, Call, Checkpoint, ChunkHolders,
     FinishWriter, KeepExtents, ListGroups, LocateChunk, MoveBucket, OpenWriter, Piece,
@@ -59,6 +62,8 @@ struct Writer {
     /// `None` when it was finished, or an error ended it.
     sink: Option<Sink>,
     next: u64,
+    /// The client writes another file anew.
+    is_copy: bool,
 }
 
 /// Where the pieces of a file go.
@@ -92,6 +97,13 @@ impl Sink {
     }
 }
 
+fn take_copy_source(target: &mut WriteTarget) -> Option<CopySource> {
+    let WriteTarget::File { options, .. } = target else { return None };
+    let source = CopySource::of(&options.attributes);
+    CopySource::replace(None, &mut options.attributes);
+    source
+}
+
 fn no_such_writer() -> FilesError {
     let reason = "the node does not know this writer: it was finished, idle for too long, or the \
                   node was restarted; write the file again";
@@ -122,12 +134,14 @@ impl RemoteService {
         }
     }
 
-    async fn open_writer(&self, target: WriteTarget, once: Once) -> Result<u64, FilesError> {
-        self.enter(Sink::Plain(self.0.files.named(once).writer(target).await?))
+    async fn open_writer(&self, mut target: WriteTarget, once: Once) -> Result<u64, FilesError> {
+        let is_copy = take_copy_source(&mut target).is_some();
+        self.enter(Sink::Plain(self.0.files.named(once).writer(target).await?), is_copy)
     }
 
     async fn resume_writer(&self, call: ResumeCall) -> Result<Resumed, FilesError> {
-        let ResumeCall { target, checkpoint: Checkpoint { content, digest }, key, once } = call;
+        let ResumeCall { mut target, checkpoint: Checkpoint { content, digest }, key, once } = call;
+        let is_copy = take_copy_source(&mut target).is_some();
         let key = key.as_deref().map(FileKey::parse).transpose()?;
         let (mut writer, key) = self.0.files.named(once).open_writer(target, key).await?;
         if !content.extents.is_empty() {
@@ -142,19 +156,20 @@ impl RemoteService {
                 resumed => resumed?,
             }
         }
-        let writer = self.enter(Sink::Resumable { writer: Box::new(writer), kept: 0 })?;
+        let writer = self.enter(Sink::Resumable { writer: Box::new(writer), kept: 0 }, is_copy)?;
         Ok(Resumed::Writer { writer, key: key.as_ref().map(FileKey::reveal) })
     }
 
     /// Gives a writer the number by which its client names it.
-    fn enter(&self, sink: Sink) -> Result<u64, FilesError> {
+    fn enter(&self, sink: Sink, is_copy: bool) -> Result<u64, FilesError> {
         let mut writers = self.0.writers.lock();
         if writers.len() >= WRITERS_MAX {
             let reason = format!("{WRITERS_MAX} files are being written through this node");
             return Err(FilesError::Overloaded { reason });
         }
         let id = rand::random();
-        let writer = Arc::new(tokio::sync::Mutex::new(Writer { sink: Some(sink), next: 0 }));
+        let writer =
+            Arc::new(tokio::sync::Mutex::new(Writer { sink: Some(sink), next: 0, is_copy }));
         writers.insert(id, Entry { used: Instant::now(), writer });
         Ok(id)
     }
@@ -186,9 +201,13 @@ impl RemoteService {
 
     async fn finish(&self, id: u64, options: FinishOptions) -> Result<FileInfo, FilesError> {
         let writer = self.writer(id)?;
-        let sink = writer.lock().await.sink.take().ok_or_else(no_such_writer)?;
+        let mut writer = writer.lock().await;
+        let sink = writer.sink.take().ok_or_else(no_such_writer)?;
+        let is_copy = writer.is_copy;
+        drop(writer);
         self.0.writers.lock().remove(&id);
-        sink.into_writer().finish(options).await
+        let finishing = sink.into_writer().finish(options);
+        if is_copy { as_action(UserAction::Copy, finishing).await } else { finishing.await }
     }
 
     async fn abort(&self, id: u64) {

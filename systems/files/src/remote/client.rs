@@ -11,7 +11,9 @@ use onefold_transport::{
 
 use super::direct::DirectReads;
 use super::failover::Failover;
-use super::methods::{Answer, Append, AppendCall, Call, ReadChanges, WriteAt, WriteAtCall};
+use super::methods::{
+    Answer, Append, AppendCall, Call, CanShare, ReadChanges, WriteAt, WriteAtCall,
+};
 use super::reader::{OpenFile, RemoteSource};
 use super::vouchers::Wallet;
 use super::writer::RemoteWriter;
@@ -232,6 +234,17 @@ impl NativeFiles for RemoteFiles {
         let turn = self.sessions.turn();
         let call = WriteAtCall { file: file.clone(), offset, once: Once::from(&turn) };
         self.failover.change::<WriteAt, _>(call, bytes, |_| false).await
+    }
+
+    async fn can_share(&self, from: &FilePath, to: &FilePath) -> Result<bool, FilesError> {
+        check_addresses(&self.leader)?;
+        let folders = (from.clone(), to.clone());
+        match self.leader.call::<CanShare>(&folders, Bytes::new(), SMALL).await {
+            Ok(reply) => reply.response,
+            // The copies of nodes up to 0.4.0 keep everything.
+            Err(error) if error.remote_code() == Some(RemoteCode::Unsupported) => Ok(true),
+            Err(error) => Err(files_error(&error)),
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! The calls of a client of the file system. Numbers 158 to 175. Those of mounts have 200 to 204, and quotas of folders
-//! 205 and 206. The journal has 207, the check 217, direct reads 218 and 219, and removed buckets 235 to 237.
+//! 205 and 206. The journal has 207, the check 217, direct reads 218 and 219, removed buckets 235 to 237, and copies
+//! 238 and 239.
 
 use bytes::Bytes;
 use onefold_transport::methods;
@@ -162,6 +163,13 @@ methods! {
     236 pub UndeleteBucket "files.undelete_bucket" String => Result<bool, FilesError>, Own on Files;
     /// Deletes an empty bucket with all that was removed from it. A bucket that does not exist is no error.
     237 pub PurgeBucket "files.purge_bucket" String => Result<(), FilesError>, Own on Files;
+}
+
+methods! {
+    /// Removes a file if it has this ETag, so that it can be undeleted. A file that is gone is no error.
+    238 pub RemoveUnchanged "files.remove_unchanged" (FilePath, String) => Result<(), FilesError>, Own on Files;
+    /// Whether a snapshot of the first folder at the second place is what copies of its files would be.
+    239 pub CanShare "files.can_share" (FilePath, FilePath) => Result<bool, FilesError>, Read on Files;
 }
 
 /// What a node answers to a mount.

@@ -1,85 +1,81 @@
 //! Copies and moves into a bucket whose default key the source is not under. The bytes cannot be shared then, so the
 //! node refuses, and the client writes them anew.
 
+use bytes::Bytes;
 use futures::TryStreamExt;
-use onefold_files_api::attributes::{Field, Operation, Setter};
-use onefold_files_api::posix::{self, WantedMode};
+use onefold_files_api::attributes::{CopySource, Operation, Value};
 
 use super::RemoteFiles;
+use super::client::{SMALL, ask_any_release};
+use super::methods::RemoveUnchanged;
 use crate::api::{
-    Attributes, Condition, CopyOptions, CreateOptions, FileInfo, FilePath, FileSystem, FileWriter,
-    FilesError, FinishOptions,
+    Condition, CopyOptions, CreateOptions, FileInfo, FilePath, FileReader, FileSystem, FilesError,
+    FinishOptions,
 };
 
 impl RemoteFiles {
-    /// The copy keeps the source's ETag, by which `fs sync` knows it.
     pub(super) async fn copy_anew(
         &self,
         from: &FilePath,
         to: &FilePath,
         options: CopyOptions,
     ) -> Result<FileInfo, FilesError> {
+        let CopyOptions { attributes, condition, source_etag } = options;
         let reader = self.open(from.bucket(), from.key()).await?;
-        let source = reader.info();
-        if options.source_etag.is_some_and(|etag| etag != source.etag) {
+        if source_etag.is_some_and(|etag| etag != reader.info().etag) {
             return Err(replaced(from));
         }
-        let mut attributes = options.attributes.unwrap_or_else(|| source.attributes.clone());
-        attributes.keep_for(Operation::Reencrypt);
-        let mut writer = self.create_copy(to, attributes, options.condition).await?;
-        let mut pieces = reader.read(0..source.size);
-        while let Some(piece) = pieces.try_next().await? {
-            writer.write(piece).await?;
-        }
-        let etag = Some(source.etag.clone());
-        writer.finish(FinishOptions { etag, ..FinishOptions::default() }).await
+        let mut copied = reader.info().attributes.clone();
+        copied.keep_for(Operation::NativeCopy);
+        let attributes = attributes.unwrap_or(copied);
+        self.write_anew(from, &reader, to, CreateOptions { attributes, condition }).await
     }
 
-    /// Copies a file and then removes it, as `mv` does between file systems. The source stays if it has changed during
-    /// the copy, and can otherwise be undeleted.
+    /// Copies a file and then removes it, as `mv` does between file systems. The source stays if it has changed
+    /// meanwhile.
     pub(super) async fn move_anew(
         &self,
         from: &FilePath,
         to: &FilePath,
         condition: Condition,
     ) -> Result<(), FilesError> {
-        let options = CopyOptions { condition, ..CopyOptions::default() };
-        let copy = self.copy_anew(from, to, options).await?;
-        if self.stat(from.bucket(), from.key()).await?.etag != copy.etag {
-            return Err(replaced(from));
+        let reader = self.open(from.bucket(), from.key()).await?;
+        let mut attributes = reader.info().attributes.clone();
+        attributes.keep_for(Operation::NewVersion);
+        self.write_anew(from, &reader, to, CreateOptions { attributes, condition }).await?;
+
+        let mut source = (from.clone(), reader.info().etag.clone());
+        let removal = ask_any_release::<RemoveUnchanged>(
+            &self.leader,
+            &mut source,
+            Bytes::new(),
+            SMALL,
+            |_| false,
+        );
+        match removal.await?.response {
+            Err(FilesError::PreconditionFailed { .. }) => Err(replaced(from)),
+            removed => removed,
         }
-        self.remove(from.bucket(), from.key()).await.map(drop)
     }
 
-    /// Only administrators may set most fields. The copy of anybody else keeps its mode in place of its whole inode,
-    /// and is refused if it would lose more.
-    async fn create_copy(
+    /// The new file keeps the source's ETag, by which `fs sync` knows it.
+    async fn write_anew(
         &self,
+        from: &FilePath,
+        reader: &FileReader,
         to: &FilePath,
-        attributes: Attributes,
-        condition: Condition,
-    ) -> Result<Box<dyn FileWriter>, FilesError> {
-        let create = |attributes| {
-            let options = CreateOptions { attributes, condition: condition.clone() };
-            self.create(to.bucket(), to.key(), options)
-        };
-        let reduced = without_inode(&attributes);
-        match (create(attributes).await, reduced) {
-            (Err(error), Some(reduced)) if !error.is_retryable() => create(reduced).await,
-            (created, _) => created,
+        mut options: CreateOptions,
+    ) -> Result<FileInfo, FilesError> {
+        options.attributes.keep_for(Operation::Reencrypt);
+        CopySource::new(from.bucket(), from.key()).store(&mut options.attributes);
+        let mut writer = self.create(to.bucket(), to.key(), options).await?;
+        let mut pieces = reader.read(0..reader.info().size);
+        while let Some(piece) = pieces.try_next().await? {
+            writer.write(piece).await?;
         }
+        let etag = Some(reader.info().etag.clone());
+        writer.finish(FinishOptions { etag, ..FinishOptions::default() }).await
     }
-}
-
-/// The attributes with a mode in place of the inode, if every writer may set those.
-fn without_inode(attributes: &Attributes) -> Option<Attributes> {
-    let mode = posix::mode_of(attributes)?;
-    let mut reduced = attributes.clone();
-    reduced.remove(Field::Inode);
-    reduced.remove(Field::FormerInode);
-    WantedMode::Exact(mode).store(&mut reduced);
-    let is_allowed = reduced.fields().all(|field| field.setter() == Setter::Writer);
-    is_allowed.then_some(reduced)
 }
 
 fn replaced(source: &FilePath) -> FilesError {

@@ -38,6 +38,8 @@ pub enum Field {
     WantedMode,
     /// Where an import has found it, and the ids that it had there. A seal voids this in a copy.
     ImportOrigin,
+    /// The file that a put writes anew. The node that takes the put removes it.
+    CopySource,
     /// Any other name that begins with `x-`. A later release may give it a meaning.
     Reserved,
     /// Any other name, which a program has chosen.
@@ -46,8 +48,8 @@ pub enum Field {
 
 /// What is done to a file.
 ///
-/// All else leaves every field as it is, apart from the version: renames, `onefold fs cp`, snapshots, undeleting, moves
-/// between groups, backups and standbys.
+/// All else leaves every field as it is, apart from the version: renames, snapshots, undeleting, moves between
+/// groups, backups and standbys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Operation {
@@ -55,13 +57,15 @@ pub enum Operation {
     Copy,
     /// CopyObject with the metadata directive `REPLACE`.
     CopyReplacing,
+    /// A copy that names no attributes, as `onefold fs cp` and `sync` make it.
+    NativeCopy,
     /// A copy gets bytes of its own, under another key.
     Reencrypt,
     /// Bytes are appended, written in place or cut off without a mount.
     Append,
     /// A mount changes the bytes.
     MountWrite,
-    /// A mount's change becomes a new version.
+    /// A rename or a mount's change makes a new version.
     NewVersion,
     /// The file is sent to another store.
     Export,
@@ -93,7 +97,7 @@ pub enum Setter {
 
 impl Field {
     /// All of them.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::Content,
         Self::Tags,
         Self::StorageClass,
@@ -110,6 +114,7 @@ impl Field {
         Self::FormerInode,
         Self::WantedMode,
         Self::ImportOrigin,
+        Self::CopySource,
         Self::Reserved,
         Self::Custom,
     ];
@@ -128,6 +133,7 @@ impl Field {
             names::FORMER_INODE => Self::FormerInode,
             names::WANTED_MODE => Self::WantedMode,
             names::IMPORT_ORIGIN | names::KEEPS_ID | names::MARKER_IDS => Self::ImportOrigin,
+            names::COPY_SOURCE => Self::CopySource,
             _ if names::CONTENT.contains(&header) => Self::Content,
             _ if header.starts_with(names::CHECKSUM_PREFIX) => Self::Checksum,
             _ if header.starts_with(names::PART_PREFIX) => Self::Parts,
@@ -140,31 +146,32 @@ impl Field {
 
     /// Who may set it, and its fates in the order of [`Operation`].
     ///
-    /// Replicas apply `Append`, `MountWrite` and `NewVersion`, so those columns are part of the format.
+    /// Replicas apply `NativeCopy`, `Append`, `MountWrite` and `NewVersion`, so those columns are part of the format.
     #[rustfmt::skip]
-    const fn row(self) -> (Setter, [Fate; 8]) {
+    const fn row(self) -> (Setter, [Fate; 9]) {
         use Fate::{Dropped, Kept, Requested};
         use Setter::{Administrator, Writer};
         match self {
-            //                                    Copy       Replacing  Reencrypt Append   Mount    Version  Export   Import
-            Self::Content      => (Writer,        [Kept,      Requested, Kept,     Kept,    Kept,    Kept,    Kept,    Kept]),
-            Self::Tags         => (Administrator, [Kept,      Kept,      Kept,     Kept,    Kept,    Kept,    Kept,    Kept]),
-            Self::StorageClass => (Administrator, [Requested, Requested, Kept,     Kept,    Kept,    Kept,    Dropped, Kept]),
-            Self::Owner        => (Administrator, [Requested, Requested, Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
-            Self::Acl          => (Administrator, [Requested, Requested, Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
-            Self::Retention    => (Administrator, [Requested, Requested, Kept,     Kept,    Kept,    Dropped, Dropped, Kept]),
-            Self::LegalHold    => (Administrator, [Requested, Requested, Kept,     Kept,    Kept,    Dropped, Dropped, Kept]),
-            Self::Version      => (Administrator, [Dropped,   Dropped,   Dropped,  Kept,    Kept,    Kept,    Dropped, Dropped]),
-            Self::Checksum     => (Administrator, [Kept,      Kept,      Dropped,  Dropped, Dropped, Kept,    Dropped, Kept]),
-            Self::Parts        => (Administrator, [Kept,      Kept,      Dropped,  Kept,    Dropped, Kept,    Dropped, Dropped]),
-            Self::Encryption   => (Administrator, [Kept,      Kept,      Dropped,  Kept,    Dropped, Kept,    Dropped, Dropped]),
-            Self::Inode        => (Administrator, [Kept,      Kept,      Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
-            Self::Xattrs       => (Administrator, [Kept,      Kept,      Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
-            Self::FormerInode  => (Administrator, [Kept,      Kept,      Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
-            Self::WantedMode   => (Writer,        [Kept,      Dropped,   Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
-            Self::ImportOrigin => (Administrator, [Kept,      Dropped,   Dropped,  Kept,    Kept,    Kept,    Dropped, Dropped]),
-            Self::Reserved     => (Administrator, [Kept,      Dropped,   Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
-            Self::Custom       => (Writer,        [Kept,      Dropped,   Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
+            //                                    Copy       Replacing  Native   Reencrypt Append   Mount    Version  Export   Import
+            Self::Content      => (Writer,        [Kept,      Requested, Kept,    Kept,     Kept,    Kept,    Kept,    Kept,    Kept]),
+            Self::Tags         => (Administrator, [Kept,      Kept,      Kept,    Kept,     Kept,    Kept,    Kept,    Kept,    Kept]),
+            Self::StorageClass => (Administrator, [Requested, Requested, Kept,    Kept,     Kept,    Kept,    Kept,    Dropped, Kept]),
+            Self::Owner        => (Administrator, [Requested, Requested, Dropped, Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
+            Self::Acl          => (Administrator, [Requested, Requested, Dropped, Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
+            Self::Retention    => (Administrator, [Requested, Requested, Dropped, Kept,     Kept,    Kept,    Dropped, Dropped, Kept]),
+            Self::LegalHold    => (Administrator, [Requested, Requested, Dropped, Kept,     Kept,    Kept,    Dropped, Dropped, Kept]),
+            Self::Version      => (Administrator, [Dropped,   Dropped,   Kept,    Dropped,  Kept,    Kept,    Kept,    Dropped, Dropped]),
+            Self::Checksum     => (Administrator, [Kept,      Kept,      Kept,    Kept,     Dropped, Dropped, Kept,    Dropped, Kept]),
+            Self::Parts        => (Administrator, [Kept,      Kept,      Kept,    Dropped,  Kept,    Dropped, Kept,    Dropped, Dropped]),
+            Self::Encryption   => (Administrator, [Kept,      Kept,      Kept,    Dropped,  Kept,    Dropped, Kept,    Dropped, Dropped]),
+            Self::Inode        => (Administrator, [Kept,      Kept,      Kept,    Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
+            Self::Xattrs       => (Administrator, [Kept,      Kept,      Kept,    Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
+            Self::FormerInode  => (Administrator, [Kept,      Kept,      Kept,    Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
+            Self::WantedMode   => (Writer,        [Kept,      Dropped,   Kept,    Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
+            Self::ImportOrigin => (Administrator, [Kept,      Dropped,   Kept,    Dropped,  Kept,    Kept,    Kept,    Dropped, Dropped]),
+            Self::CopySource   => (Administrator, [Dropped,   Dropped,   Dropped, Dropped,  Kept,    Kept,    Kept,    Dropped, Dropped]),
+            Self::Reserved     => (Administrator, [Kept,      Dropped,   Kept,    Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
+            Self::Custom       => (Writer,        [Kept,      Dropped,   Kept,    Kept,     Kept,    Kept,    Kept,    Dropped, Dropped]),
         }
     }
 
@@ -175,11 +182,12 @@ impl Field {
 
     /// What an operation does with it.
     pub const fn fate(self, operation: Operation) -> Fate {
-        let [copy, replacing, reencrypt, append, mount_write, new_version, export, import] =
+        let [copy, replacing, native, reencrypt, append, mount_write, new_version, export, import] =
             self.row().1;
         match operation {
             Operation::Copy => copy,
             Operation::CopyReplacing => replacing,
+            Operation::NativeCopy => native,
             Operation::Reencrypt => reencrypt,
             Operation::Append => append,
             Operation::MountWrite => mount_write,

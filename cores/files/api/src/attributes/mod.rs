@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::field::{Fate, Field, Operation, Setter};
 pub use self::value::{
-    ClassName, ContentHeader, EncodedTags, HasHeaders, HeaderChanges, Headers, Value,
+    ClassName, ContentHeader, CopySource, EncodedTags, HasHeaders, HeaderChanges, Headers, Value,
 };
 
 /// What is stored with a file besides its bytes. All of it counts towards

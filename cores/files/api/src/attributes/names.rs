@@ -33,6 +33,8 @@ pub const IMPORT_ORIGIN: &str = "x-onefold-origin";
 pub const KEEPS_ID: &str = "x-onefold-keeps-id";
 /// `MILLISECONDS=ID` for each delete marker between an imported version and the next, separated by spaces.
 pub const MARKER_IDS: &str = "x-onefold-marker-ids";
+/// `/BUCKET/KEY`.
+pub const COPY_SOURCE: &str = "x-onefold-copy-source";
 /// Runs of `SIZE` or `SIZExCOUNT`, separated by commas.
 pub const PART_SIZES: &str = "x-onefold-part-sizes";
 /// An algorithm, and the checksums of all parts as one value in base 64.

@@ -2,6 +2,7 @@
 
 use alloc::borrow::ToOwned;
 use alloc::collections::BTreeMap;
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -108,6 +109,36 @@ texts! {
     EncodedTags = names::TAGS;
     /// The name of a storage class other than `STANDARD`.
     ClassName = names::STORAGE_CLASS;
+}
+
+/// The file that a put writes anew under another key. Whoever may read that file may give the put its fields.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CopySource {
+    /// Its bucket.
+    pub bucket: String,
+    /// Its key.
+    pub key: String,
+}
+
+impl CopySource {
+    /// From its fields.
+    pub fn new(bucket: &str, key: &str) -> Self {
+        Self { bucket: bucket.to_owned(), key: key.to_owned() }
+    }
+}
+
+impl Value<1> for CopySource {
+    const HEADERS: [&'static str; 1] = [names::COPY_SOURCE];
+
+    fn decode([text]: [&str; 1]) -> Option<Self> {
+        let (bucket, key) = text.strip_prefix('/')?.split_once('/')?;
+        Some(Self::new(bucket, key))
+    }
+
+    fn encode(self) -> [String; 1] {
+        [format!("/{}/{}", self.bucket, self.key)]
+    }
 }
 
 /// One of the headers that HTTP returns as they were given.

@@ -7,12 +7,11 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use onefold_files_api::attributes::Operation;
 use onefold_files_api::limits::INLINE_BYTES_MAX;
 use onefold_files_api::mount::{
     Nanos, NewFile, Outcome, Place, Posix, REMOVALS_MAX, Refusal, Rules, Stat, Target, Token, mode,
 };
-use onefold_files_api::{Attributes, FilePath, Removal, Versioning};
+use onefold_files_api::{FilePath, Removal, Versioning};
 
 use super::Inodes;
 use super::header::{Header, History, set_metadata_time};
@@ -84,12 +83,6 @@ impl Inodes<'_, '_> {
     pub(super) fn record_of(&self, bucket: &str, node: &Node) -> Applied<FileRecord> {
         let file = find_file(&self.change.table, &self.change.bucket(bucket)?.tree, &node.key)?;
         Ok(file.ok_or(Refusal::NotFound)?)
-    }
-
-    /// A new version has the bucket's default retention, and not that of the one before.
-    pub(super) fn lock_anew(&self, bucket: &str, attributes: &mut Attributes) -> Applied<()> {
-        attributes.keep_for(Operation::NewVersion);
-        self.change.lock_by_default(bucket, attributes)
     }
 
     fn entered(
@@ -189,7 +182,7 @@ impl Inodes<'_, '_> {
         let (key, mut copy) = (to.key(), self.record_of(bucket, &node)?);
         let salt = node.ino.0 ^ hash(directory.ino.0, &to.name);
         self.store_header(Header { salt, ..node.header }, &mut copy.info.attributes);
-        self.lock_anew(bucket, &mut copy.info.attributes)?;
+        self.change.lock_anew(bucket, &mut copy.info.attributes)?;
         copy.info.modified = self.change.time;
         self.change.share_file(&copy)?;
         self.change.place_same(bucket, &key, copy)?;
@@ -326,7 +319,7 @@ impl Inodes<'_, '_> {
         }
         let mut file = self.record_of(bucket, node)?;
         file.info.modified = self.change.time;
-        self.lock_anew(bucket, &mut file.info.attributes)?;
+        self.change.lock_anew(bucket, &mut file.info.attributes)?;
         self.change.share_file(&file)?;
         self.change.place_same(bucket, to, file)?;
         self.change.remove_latest(bucket, &node.key, false, Removal::Final).map(drop)

@@ -212,7 +212,7 @@ impl Inodes<'_, '_> {
         let content = edited.content_after(&file.content)?;
         self.change.replace_content(&mut file.content, content)?;
         self.describe_edited(&mut file, header, edited)?;
-        self.lock_anew(bucket, &mut file.info.attributes)?;
+        self.change.lock_anew(bucket, &mut file.info.attributes)?;
         self.change.replaced = Removal::Undoable;
         self.change.place_same(bucket, &node.key, file).map(drop)
     }

@@ -4,6 +4,7 @@ mod at_rest;
 mod bad_input;
 mod claim;
 mod console;
+mod copies;
 mod entry_points;
 mod hadoop;
 mod https;
