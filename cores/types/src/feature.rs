@@ -143,7 +143,8 @@ pub enum Feature {
     EventDetails,
     /// A setting of a bucket can be replaced on the condition that nobody has changed it.
     ReplacedSettings,
-    /// A copy takes no ACL or lock from its source, and a copied or renamed version gets its bucket's retention.
+    /// A file that is copied, or moved into another bucket, has no ACL or lock but its bucket's default retention.
+    /// A move that writes a file anew removes only what it has read.
     RightsOfCopies,
 }
 

@@ -59,11 +59,6 @@ pub(crate) fn modified(info: &FileInfo) -> SystemTime {
     changed_before(info).unwrap_or(stored)
 }
 
-/// Whether it is known when a file was changed before it was stored.
-pub(crate) fn has_modified(info: &FileInfo) -> bool {
-    changed_before(info).is_some()
-}
-
 fn changed_before(info: &FileInfo) -> Option<SystemTime> {
     // A change in place leaves the metadata as it was, and with it the time of the content before.
     if has_appended(&info.etag) {

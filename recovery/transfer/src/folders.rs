@@ -82,16 +82,19 @@ pub async fn move_each(
         let moved = files.rename(&from, &to, Condition::IfAbsent).await;
         Ok(moved.map_err(|error| Error::from(error).during(format!("cannot move {from}"))))
     };
-    let mut moves = pin!(names().map_ok(move_file).try_buffer_unordered(PARALLEL));
-    let mut failures = Failures::<Error>::new(observer);
-    while let Some(moved) = moves.try_next().await? {
-        if let Err(error) = moved {
-            failures.note(error)?;
+    let move_all = async {
+        let mut moves = pin!(names().map_ok(move_file).try_buffer_unordered(PARALLEL));
+        let mut failures = Failures::<Error>::new(observer);
+        while let Some(moved) = moves.try_next().await? {
+            if let Err(error) = moved {
+                failures.note(error)?;
+            }
         }
-    }
+        failures.end()
+    };
     let advice =
         format!("`onefold fs sync s3:/{source} s3:/{place}` copies those; then remove {source}");
-    failures.end().map_err(|error| error.during(format!("some files stay; {advice}")))?;
+    move_all.await.map_err(|error| error.during(format!("some files stay; {advice}")))?;
     if pin!(names()).try_next().await?.is_some() {
         return Err(Error::Unfit(format!(
             "files were written during the move, and stay; {advice}"

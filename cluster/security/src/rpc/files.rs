@@ -337,21 +337,19 @@ impl UserCall<'_> {
         decision.map_err(to_remote)
     }
 
-    /// A put that writes a file anew may have the fields that a copy or a move of that file would keep.
+    /// A put that writes a file anew may have the fields that a copy of that file would keep.
     async fn check_put(&self, attributes: &Attributes) -> Result<(), RemoteError> {
         let Some(from) = CopySource::of(attributes) else {
             return self.check_headers(&attributes.headers);
         };
-        let source = file(&from.bucket, &from.key);
-        self.require_files(Needed::One(Read, source)).await?;
+        self.require_files(Needed::One(Read, file(&from.bucket, &from.key))).await?;
         let found = self.control.files.stat(&from.bucket, &from.key).await.map_err(|error| {
             let code =
                 if error.is_retryable() { RemoteCode::Unavailable } else { RemoteCode::Denied };
             RemoteError::new(code, error.to_string())
         })?;
-        let may_move = self.require_files(Needed::One(Delete, source)).await.is_ok();
         let mut inherited = found.attributes;
-        inherited.keep_for(if may_move { Operation::NewVersion } else { Operation::NativeCopy });
+        inherited.keep_for(Operation::NativeCopy);
         inherited.keep_for(Operation::Reencrypt);
 
         let mut own = attributes.clone();

@@ -247,7 +247,23 @@ pub enum ErrorKind {
     WrongOffset,
 }
 
+/// Ends the reason of [`FilesError::brings_acls`].
+const ACLS_ADVICE: &str =
+    "have ACLs, which do not go into another bucket; copy them with `onefold fs cp -r`";
+
 impl FilesError {
+    /// A folder cannot come into another bucket in one step, since some of its files have ACLs.
+    #[doc(hidden)]
+    pub fn brings_acls(folder: &impl core::fmt::Display) -> Self {
+        Self::Invalid { reason: alloc::format!("files in {folder} {ACLS_ADVICE}") }
+    }
+
+    /// Whether this is [that refusal](Self::brings_acls). Clients of all releases can read it, as it is no new variant.
+    #[doc(hidden)]
+    pub fn is_for_acls(&self) -> bool {
+        matches!(self, Self::Invalid { reason } if reason.ends_with(ACLS_ADVICE))
+    }
+
     /// The refusal of a write by a cluster that is a standby, or is being restored. Not a variant of its own,
     /// which programs of before would neither match nor decode.
     pub fn closed(reason: &str) -> Self {

@@ -27,6 +27,19 @@ pub struct FileInfo {
     pub attributes: Attributes,
 }
 
+impl FileInfo {
+    /// Whether a file still has the bytes and the fields that a reader has seen. Readers get its key in another form.
+    #[doc(hidden)]
+    pub fn is_as_read(&self, read: &Self) -> bool {
+        let visible = |file: &Self| {
+            let mut attributes = file.attributes.clone();
+            attributes.forget_encryption();
+            attributes
+        };
+        self.etag == read.etag && visible(self) == visible(read)
+    }
+}
+
 /// How many files there are, and how many bytes they have. Bytes that files share count for each.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Totals {

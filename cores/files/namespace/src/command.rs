@@ -355,6 +355,11 @@ pub enum Command {
         former: Bytes,
         value: Option<Bytes>,
     },
+    /// Removes a file if it is still as it was read. It needs format level 5.
+    RemoveUnchanged {
+        file: FilePath,
+        read: FileInfo,
+    },
 }
 
 /// What a command answers when it was carried out.

@@ -277,6 +277,12 @@ impl Command {
                 has_small_answer: true,
                 ..DELETION
             },
+            Self::RemoveUnchanged { file, .. } => Description {
+                needs: Some((Feature::RightsOfCopies, "removing a file that has not changed")),
+                destroys: Destroys::Key(file.bucket(), file.key()),
+                has_small_answer: true,
+                ..DELETION
+            },
             Self::RemovePrefix { bucket, prefix, .. } => Description {
                 destroys: Destroys::Prefix(bucket, prefix),
                 has_small_answer: true,
@@ -438,6 +444,7 @@ impl Command {
             | Self::Remove { .. }
             | Self::RemovePrefix { .. }
             | Self::RemoveVersions { .. }
+            | Self::RemoveUnchanged { .. }
             | Self::Expire { .. }
             | Self::Restore { .. }
             | Self::Exchange(_)

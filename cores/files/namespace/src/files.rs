@@ -332,6 +332,19 @@ impl Change<'_> {
         Ok(Reply::Removed(removed))
     }
 
+    /// A file that is gone is no error: the client may have repeated its call.
+    pub(super) fn remove_unchanged(&mut self, path: &FilePath, read: &FileInfo) -> Applied<Reply> {
+        let (bucket, key) = (path.bucket(), path.key());
+        let Some(file) = find_file(&self.table, &self.bucket(bucket)?.tree, key)? else {
+            return Ok(Reply::Done);
+        };
+        if !file.info.is_as_read(read) {
+            return Err(precondition_failed(bucket, key, "it was changed meanwhile").into());
+        }
+        self.remove_latest(bucket, key, false, Removal::Undoable)?;
+        Ok(Reply::Done)
+    }
+
     pub(super) fn remove_prefix(
         &mut self,
         bucket: &str,
@@ -392,8 +405,9 @@ impl Change<'_> {
         }
         let no_source = || no_such_key(from.bucket(), from.key());
         if !has_versions && from != to {
-            let file = self.take_file(from.bucket(), from.key())?.ok_or_else(no_source)?;
+            let mut file = self.take_file(from.bucket(), from.key())?.ok_or_else(no_source)?;
             self.check_target((to.bucket(), to.key()), &[condition])?;
+            self.set_rights_of_renamed(from, to, &mut file.info.attributes)?;
             self.drop_replaced(to.bucket(), to.key())?;
             self.enter_file(to.bucket(), to.key(), file)?;
             return Ok(Reply::Done);
@@ -401,14 +415,28 @@ impl Change<'_> {
         let mut file = find_file(&self.table, &source.tree, from.key())?.ok_or_else(no_source)?;
         self.check_target((to.bucket(), to.key()), &[condition])?;
         if from != to {
-            if self.has(Feature::RightsOfCopies) && target.versioning != Versioning::Never {
-                self.lock_anew(to.bucket(), &mut file.info.attributes)?;
-            }
+            self.set_rights_of_renamed(from, to, &mut file.info.attributes)?;
             self.share_file(&file)?;
             self.place(to.bucket(), to.key(), file)?;
             self.remove_latest(from.bucket(), from.key(), false, Removal::Final)?;
         }
         Ok(Reply::Done)
+    }
+
+    /// A file keeps its ACL and its lock only within its bucket: whoever moves it may have no right to set them in another.
+    fn set_rights_of_renamed(
+        &self,
+        from: &FilePath,
+        to: &FilePath,
+        attributes: &mut Attributes,
+    ) -> Applied<()> {
+        if !self.has(Feature::RightsOfCopies) {
+            return Ok(());
+        }
+        if from.bucket() != to.bucket() {
+            attributes.keep_for(Operation::NativeCopy);
+        }
+        self.lock_by_default(to.bucket(), attributes)
     }
 
     fn rename_directory(

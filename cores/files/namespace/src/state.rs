@@ -346,6 +346,7 @@ impl<'a> Change<'a> {
                 self.replace_setting(&bucket, setting, &former, value)
             }
             Command::RemoveVersions { bucket, targets } => self.remove_versions(&bucket, &targets),
+            Command::RemoveUnchanged { file, read } => self.remove_unchanged(&file, &read),
             Command::Expire { bucket, targets } => self.posix().expire(&bucket, targets),
             Command::ChangeHeaders { bucket, key, version, expected, changes } => {
                 self.change_headers((&bucket, &key), version, &expected, changes)

@@ -309,7 +309,7 @@ pub(super) async fn rename_one(
     ensure!(folder_exists(files, &folder).await?, "there is no file or folder {source}");
     check_no_file(files, &place).await?;
     match files.rename(&folder, &place, Condition::Always).await {
-        Err(error) if error.is_for_default_key() => {
+        Err(error) if error.is_for_default_key() || error.is_for_acls() => {
             ensure!(
                 !folder_exists(files, &place).await?,
                 "the folder {place} exists; name a new one"

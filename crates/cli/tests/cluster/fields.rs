@@ -113,11 +113,12 @@ async fn each_field_has_its_fate_in_each_operation() {
         ("onefold fs sync s3://data/in s3://other/synced", "other/synced/a", copied),
         ("onefold fs snapshot /data/in /other/snapshot", "other/snapshot/a", &[]),
         (
-            "onefold fs snapshot /data/in /data/twin; onefold fs mv /data/twin/a /other/moved",
-            "other/moved",
+            "onefold fs snapshot /data/in /data/twin; onefold fs mv /data/twin/a /data/moved",
+            "data/moved",
             &[],
         ),
-        ("onefold fs rm /other/moved; onefold fs undelete /other/moved", "other/moved", &[]),
+        ("onefold fs rm /data/moved; onefold fs undelete /data/moved", "data/moved", &[]),
+        ("onefold fs mv /data/moved /other/moved", "other/moved", copied),
     ] {
         files.check(&source, commands, result, done).await;
     }
@@ -130,21 +131,19 @@ async fn each_field_has_its_fate_in_each_operation() {
     files.check(&source, &copy("vault/copy"), "vault/copy", &rewritten).await;
 
     // Whichever way a file takes into a bucket, it is under that bucket's key.
-    for (commands, result, first) in [
-        ("onefold fs cp /data/in/a /vault/copied", "vault/copied", Operation::NativeCopy),
-        ("onefold fs cp -r /data/in /vault/folder", "vault/folder/a", Operation::NativeCopy),
-        ("onefold fs mv /other/moved /vault/moved", "vault/moved", Operation::NewVersion),
-        (
-            "onefold fs mv /other/snapshot /vault/snapshot",
-            "vault/snapshot/a",
-            Operation::NewVersion,
-        ),
-        ("onefold fs sync s3://data/in s3://vault/synced", "vault/synced/a", Operation::NativeCopy),
+    for (commands, result) in [
+        ("onefold fs cp /data/in/a /vault/copied", "vault/copied"),
+        ("onefold fs cp -r /data/in /vault/folder", "vault/folder/a"),
+        ("onefold fs mv /other/moved /vault/moved", "vault/moved"),
+        ("onefold fs mv /other/snapshot /vault/snapshot", "vault/snapshot/a"),
+        ("onefold fs sync s3://data/in s3://vault/synced", "vault/synced/a"),
     ] {
         let commands = format!(
             "{commands}; onefold fs stat /{result} | grep 'with vault'; [ $(onefold fs cat /{result}) = bytes ]"
         );
-        files.check(&source, &commands, result, &[first, Operation::Reencrypt]).await;
+        files
+            .check(&source, &commands, result, &[Operation::NativeCopy, Operation::Reencrypt])
+            .await;
     }
     must(
         &cluster,

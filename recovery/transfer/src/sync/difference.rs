@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime};
 
 use futures::TryStreamExt;
 use md5::{Digest, Md5};
+use onefold_files::FilePath;
 use onefold_files::posix::mode_of;
-use onefold_files::{FilePath, has_appended};
 
 use super::listing::File;
 use crate::{Files, Result, fetch};
@@ -71,11 +71,8 @@ pub(super) async fn compare(
     }
     let is_md5 = info.etag.len() == 32;
     if !is_md5 && !checksum {
-        // A file that was stored in parts has no MD5, so only the times tell. A file that was changed in
-        // place differs from the one that it was stored from.
-        let is_upload_time = !fetch::has_modified(info) && !has_appended(&info.etag);
-        let is_older = is_upload && modified <= stored && is_upload_time;
-        return Difference::content_if(!is_older);
+        // A file that was stored in parts has no MD5. It is copied once, and its time tells from then on.
+        return Difference::Content;
     }
     let there = if is_md5 { Some(info.etag.clone()) } else { stored_md5(files, remote).await.ok() };
     let read = local.clone();

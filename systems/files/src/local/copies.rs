@@ -1,13 +1,15 @@
 //! When a client's copy or move can share the bytes of its source, and the calls for those that cannot.
 
 use onefold_files_api::attributes::{Fate, Operation};
+use onefold_files_namespace::Command;
 use onefold_transport::Router;
+use onefold_types::Feature;
 
 use super::LocalFiles;
 use crate::api::settings::BucketSetting;
 use crate::api::{
-    Attributes, FilePath, FileSystem, FilesError, ListEntry, ListRequest, RemoveCondition,
-    RemoveTarget, Request, VersionedFiles,
+    Attributes, FileInfo, FilePath, FileSystem, FilesError, ListEntry, ListRequest,
+    RemoveCondition, RemoveTarget, Request, VersionedFiles,
 };
 use crate::encryption::needs_customer_key;
 use crate::mount::mode;
@@ -15,8 +17,9 @@ use crate::posix;
 use crate::remote::methods::{CanShare, RemoveUnchanged};
 
 impl LocalFiles {
-    /// Refuses a request that would bring bytes into a bucket which are not encrypted as its default says.
-    pub(super) async fn check_default_key(&self, request: &Request) -> Result<(), FilesError> {
+    /// Refuses a request that would bring bytes into a bucket which are not encrypted as its default says, or a folder
+    /// with ACLs from another bucket.
+    pub(super) async fn check_sharing(&self, request: &Request) -> Result<(), FilesError> {
         let (from, to, is_folder) = match request {
             Request::Copy { from, to, .. } if from != to => (from, to, false),
             Request::Rename { from, to, .. }
@@ -28,13 +31,19 @@ impl LocalFiles {
             }
             _ => return Ok(()),
         };
-        match self.is_under_default_key(from, to, is_folder).await {
-            Ok(false) => Err(FilesError::needs_default_key(to.bucket())),
-            // The command says what is missing, or repeats the answer of an attempt that has moved the file.
-            Ok(true) | Err(FilesError::NoSuchKey { .. } | FilesError::NoSuchBucket { .. }) => {
-                Ok(())
+        let check = async {
+            if !self.is_under_default_key(from, to, is_folder).await? {
+                return Err(FilesError::needs_default_key(to.bucket()));
             }
-            Err(error) => Err(error),
+            if is_folder && self.brings_acls(from, to).await? {
+                return Err(FilesError::brings_acls(from));
+            }
+            Ok(())
+        };
+        match check.await {
+            // The command says what is missing, or repeats the answer of an attempt that has moved the file.
+            Err(FilesError::NoSuchKey { .. } | FilesError::NoSuchBucket { .. }) => Ok(()),
+            checked => checked,
         }
     }
 
@@ -67,17 +76,19 @@ impl LocalFiles {
 
     /// A snapshot keeps its files as they are. Copies come under the default key, and have no ACL where ACLs count.
     async fn can_share(&self, from: &FilePath, to: &FilePath) -> Result<bool, FilesError> {
-        if !self.is_under_default_key(from, to, true).await? {
-            return Ok(false);
-        }
+        Ok(self.is_under_default_key(from, to, true).await? && !self.brings_acls(from, to).await?)
+    }
+
+    /// Whether a folder has files with rights of their own that would count in the target's bucket.
+    async fn brings_acls(&self, from: &FilePath, to: &FilePath) -> Result<bool, FilesError> {
         if self.recent_setting(to.bucket(), BucketSetting::Ownership).await?.is_none() {
-            return Ok(true);
+            return Ok(false);
         }
         let keeps_all = |entry: &ListEntry| {
             let mut fields = entry.info.attributes.fields();
             fields.all(|field| field.fate(Operation::NativeCopy) == Fate::Kept)
         };
-        self.all_below(from, keeps_all).await
+        Ok(!self.all_below(from, keeps_all).await?)
     }
 
     async fn all_below(
@@ -99,20 +110,24 @@ impl LocalFiles {
         }
     }
 
-    async fn remove_unchanged(&self, file: &FilePath, etag: String) -> Result<(), FilesError> {
-        let condition = RemoveCondition { etag: Some(etag), ..RemoveCondition::default() };
-        let key = file.key().to_owned();
-        let target = RemoveTarget { key, condition, ..RemoveTarget::default() };
-        match self.remove_versions(file.bucket(), &[target]).await?.pop() {
-            // The client may have repeated the call.
-            Some(Ok(_) | Err(FilesError::NoSuchKey { .. })) | None => Ok(()),
-            Some(Err(refusal)) => Err(refusal),
+    async fn remove_unchanged(&self, file: FilePath, read: FileInfo) -> Result<(), FilesError> {
+        if self.groups().confirm(Feature::RightsOfCopies).await? {
+            return self.commands.run(&Command::RemoveUnchanged { file, read }).await.map(drop);
         }
+        // Replicas of 0.4.0 compare only the ETag, so the fields are compared just before.
+        let (bucket, key) = (file.bucket().to_owned(), file.key().to_owned());
+        if !self.stat(&bucket, &key).await?.is_as_read(&read) {
+            let reason = "it was changed meanwhile".to_owned();
+            return Err(FilesError::PreconditionFailed { bucket, key, reason });
+        }
+        let condition = RemoveCondition { etag: Some(read.etag), ..RemoveCondition::default() };
+        let target = RemoveTarget { key, condition, ..RemoveTarget::default() };
+        self.remove_versions(&bucket, &[target]).await?.pop().transpose().map(drop)
     }
 
     pub(super) fn register_copies(&self, router: &mut Router) {
-        router.answer(RemoveUnchanged, self, async |files, (file, etag)| {
-            Ok(files.remove_unchanged(&file, etag).await)
+        router.answer(RemoveUnchanged, self, async |files, (file, read)| {
+            Ok(files.remove_unchanged(file, read).await)
         });
         router.answer(CanShare, self, async |files, (from, to)| {
             Ok(files.can_share(&from, &to).await)

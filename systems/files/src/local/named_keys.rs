@@ -74,7 +74,7 @@ impl LocalFiles {
         &self,
         mut request: Request,
     ) -> Result<Response, FilesError> {
-        Box::pin(self.check_default_key(&request)).await?;
+        Box::pin(self.check_sharing(&request)).await?;
         match &mut request {
             Request::Copy { options: CopyOptions { attributes: Some(attributes), .. }, .. } => {
                 conceal(attributes)

@@ -41,10 +41,12 @@ impl RemoteFiles {
     ) -> Result<(), FilesError> {
         let reader = self.open(from.bucket(), from.key()).await?;
         let mut attributes = reader.info().attributes.clone();
-        attributes.keep_for(Operation::NewVersion);
+        attributes.keep_for(Operation::NativeCopy);
         self.write_anew(from, &reader, to, CreateOptions { attributes, condition }).await?;
 
-        let mut source = (from.clone(), reader.info().etag.clone());
+        let mut read = reader.info().clone();
+        read.attributes.forget_encryption();
+        let mut source = (from.clone(), read);
         let removal = ask_any_release::<RemoveUnchanged>(
             &self.leader,
             &mut source,
@@ -53,7 +55,16 @@ impl RemoteFiles {
             |_| false,
         );
         match removal.await?.response {
-            Err(FilesError::PreconditionFailed { .. }) => Err(replaced(from)),
+            Err(FilesError::PreconditionFailed { .. }) => {
+                let reason = format!(
+                    "it was changed during the move, and stays; {to} is a copy from before that; try again"
+                );
+                Err(FilesError::PreconditionFailed {
+                    bucket: from.bucket().to_owned(),
+                    key: from.key().to_owned(),
+                    reason,
+                })
+            }
             removed => removed,
         }
     }

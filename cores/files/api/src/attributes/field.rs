@@ -48,8 +48,8 @@ pub enum Field {
 
 /// What is done to a file.
 ///
-/// All else leaves every field as it is, apart from the version: renames, snapshots, undeleting, moves between
-/// groups, backups and standbys.
+/// All else leaves every field as it is, apart from the version: renames within a bucket, snapshots, undeleting,
+/// moves between groups, backups and standbys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Operation {
@@ -57,7 +57,7 @@ pub enum Operation {
     Copy,
     /// CopyObject with the metadata directive `REPLACE`.
     CopyReplacing,
-    /// A copy that names no attributes, as `onefold fs cp` and `sync` make it.
+    /// A copy that names no attributes, as `onefold fs cp` and `sync` make it, or a file's move into another bucket.
     NativeCopy,
     /// A copy gets bytes of its own, under another key.
     Reencrypt,
@@ -65,7 +65,7 @@ pub enum Operation {
     Append,
     /// A mount changes the bytes.
     MountWrite,
-    /// A rename or a mount's change makes a new version.
+    /// A mount's change becomes a new version.
     NewVersion,
     /// The file is sent to another store.
     Export,

@@ -205,9 +205,9 @@ impl Command {
             | Self::ChangeHeaders { bucket, key: name, .. }
             | Self::Append { bucket, key: name, .. }
             | Self::WriteAt { bucket, key: name, .. } => key(bucket, name),
-            Self::Truncate { file, .. } | Self::CopyOntoItself { file, .. } => {
-                key(file.bucket(), file.key())
-            }
+            Self::Truncate { file, .. }
+            | Self::CopyOntoItself { file, .. }
+            | Self::RemoveUnchanged { file, .. } => key(file.bucket(), file.key()),
             Self::Remove { bucket, keys, .. } => {
                 let keys = keys.iter().map(|key| Access::key(bucket, key).write());
                 [Access::settings(bucket)].into_iter().chain(keys).collect()

@@ -2,7 +2,7 @@
 
 use onefold_client::files::attributes::{CopySource, Value, names};
 use onefold_client::files::methods::RemoveUnchanged;
-use onefold_client::files::{CreateOptions, FilePath, FilesError, FinishOptions};
+use onefold_client::files::{CreateOptions, FileInfo, FilePath, FilesError, FinishOptions};
 use onefold_client::{Bytes, Client, Login};
 use onefold_transport::{Attempts, Class, Persistence};
 
@@ -52,7 +52,9 @@ fn a_copy_has_the_lock_of_its_bucket_and_no_acl() {
              s3 GET 'source/in/a?acl=' | grep AllUsers
              ann() {{ onefold --login ann fs \"$@\"; }}
              ann cp /source/in/a /drop/file; ann cp -r /source/in /drop/folder; ann sync /source/in /drop/synced
-             for key in file folder/a synced/a; do s3 GET \"drop/$key?acl=\" >acl; absent AllUsers acl; done
+             onefold fs snapshot /source/in /source/twin; onefold fs mv /source/twin /drop/moved
+             {{ ann snapshot /source/in /drop/snapshot 2>&1 || true; }} | grep 'have ACLs'
+             for key in file folder/a synced/a moved/a; do s3 GET \"drop/$key?acl=\" >acl; absent AllUsers acl; done
              ann cp /source/in/a /target/copied; ann sync /source/in /target/synced; ann mv /drop/file /target/moved
              for key in copied synced/a moved; do s3 GET \"target/$key?retention=\" | grep COMPLIANCE; done"
         ),
@@ -121,17 +123,19 @@ fn a_file_that_is_written_anew_keeps_its_fields_and_no_later_write_is_lost() {
             persistence: Persistence::AtLeast { rounds: 1, time: std::time::Duration::ZERO },
             is_final: |_| true,
         };
-        let remove = async |path: &str, etag: &str| {
-            let request = (path.parse::<FilePath>().unwrap(), etag.to_owned());
+        let remove = async |path: &str, read: &FileInfo| {
+            let request = (path.parse::<FilePath>().unwrap(), read.clone());
             let reply =
                 ann.any_node().call::<RemoveUnchanged>(&request, Bytes::new(), attempts).await;
             reply.map(|reply| reply.response)
         };
-        let etag = admin.files().stat("drop", "b").await.unwrap().etag;
-        assert!(remove("/source/a", &etag).await.is_err(), "she only reads that");
-        let changed = remove("/drop/b", "former").await.unwrap();
+        let read = admin.files().stat("drop", "b").await.unwrap();
+        let mut with_former_tags = read.clone();
+        with_former_tags.attributes.headers.remove(names::TAGS);
+        assert!(remove("/source/a", &read).await.is_err(), "she only reads that");
+        let changed = remove("/drop/b", &with_former_tags).await.unwrap();
         assert!(matches!(changed, Err(FilesError::PreconditionFailed { .. })), "{changed:?}");
-        assert_eq!(remove("/drop/b", &etag).await.unwrap(), Ok(()));
+        assert_eq!(remove("/drop/b", &read).await.unwrap(), Ok(()));
         assert!(admin.files().stat("drop", "b").await.is_err());
     });
 }
