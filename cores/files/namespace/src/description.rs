@@ -83,12 +83,12 @@ pub enum Destroys<'a> {
     Prefix(&'a str, &'a str),
     /// A file or a folder.
     Path(&'a FilePath),
-    /// Two of those.
+    /// Two files or folders.
     Paths(&'a FilePath, &'a FilePath),
 }
 
 impl Destroys<'_> {
-    /// Those of one bucket.
+    /// The keys and prefixes that it destroys in one bucket.
     pub fn scopes_in(self, bucket: &str) -> Vec<Scope> {
         let of_paths = |paths: &[&FilePath]| {
             let inside = paths.iter().filter(|path| path.bucket() == bucket);

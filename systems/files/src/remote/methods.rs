@@ -166,7 +166,8 @@ methods! {
 }
 
 methods! {
-    /// Removes a file if it is still as it was read, so that it can be undeleted. A file that is gone is no error.
+    /// Removes a file if it is still as it was read, so that it can be undeleted.
+    /// From level 5 on, a file that is gone is no error.
     238 pub RemoveUnchanged "files.remove_unchanged" (FilePath, FileInfo) => Result<(), FilesError>, Own on Files;
     /// Whether a snapshot of the first folder at the second place is what copies of its files would be.
     239 pub CanShare "files.can_share" (FilePath, FilePath) => Result<bool, FilesError>, Read on Files;
