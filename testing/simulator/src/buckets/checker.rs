@@ -37,6 +37,8 @@ impl World {
         ensure(first == group, "a command is carried out once", || {
             format!("in {first} and {group}: {command:?}")
         })?;
+        let is_recovery = matches!(command, Command::Group(GroupCommand::Recover));
+        ensure(!is_recovery, "only a rollback starts a recovery", || format!("in {group}"))?;
         if self.commands.is_multiple_of(RECOUNT_EVERY) && self.has_faults {
             check_invariants(&self.view(group));
         }

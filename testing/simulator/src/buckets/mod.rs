@@ -18,7 +18,7 @@
 //! | --- | --- |
 //! | puts, reads and renames across groups are linearizable | [`tokens`] |
 //! | every command does what it does in a namespace of one group, and a move loses nothing | [`script`] |
-//! | a command is carried out once; no chunk is collected or cut that a group refers to; an image shows no half of a transfer | [`checker`] |
+//! | a command is carried out once; no chunk is collected or cut that a group refers to; an image shows no half of a transfer; no move is taken for a rollback | [`checker`] |
 //! | a replay of a bucket's journal gives its listing, and stored cursors move with it | [`listener`] |
 //! | in the end no pin, chunk, intent or hidden bucket is left | [`run`] |
 

@@ -141,27 +141,25 @@ async fn has_lost_routes(
     router: Router<'_>,
     groups: &BTreeSet<GroupId>,
 ) -> Result<bool, FilesError> {
-    let suspects = unrouted_buckets(router, groups).await?;
-    if suspects.is_empty() {
-        return Ok(false);
+    for (bucket, group) in suspects(router, groups).await? {
+        if router.glance(group, is_unrouted(router, &bucket, group)).await == Ok(true) {
+            return Ok(true);
+        }
     }
-    // A bucket may have moved or gone between the reads.
-    Ok(!unrouted_buckets(router, groups).await?.is_disjoint(&suspects))
+    Ok(false)
 }
 
-async fn unrouted_buckets(
+/// The buckets whose routes lead to other groups than have them. Some have only moved or gone between the reads.
+async fn suspects(
     router: Router<'_>,
     groups: &BTreeSet<GroupId>,
 ) -> Result<BTreeSet<(String, GroupId)>, FilesError> {
-    let settled_buckets = |group| async move {
+    let buckets_of = |group| async move {
         let buckets: Vec<BucketSummary> = router.read(group, Lookup::Summaries).await?;
-        // The route is set before a move ends.
-        let state: GroupState = router.read(group, Lookup::State).await?;
-        let settled = buckets.into_iter().filter(|_| !state.has_move());
-        Ok::<_, FilesError>(Vec::from_iter(settled.map(|bucket| (bucket.name, group))))
+        Ok::<_, FilesError>(Vec::from_iter(buckets.into_iter().map(|bucket| (bucket.name, group))))
     };
     let answers =
-        join_all(groups.iter().map(|group| router.glance(*group, settled_buckets(*group)))).await;
+        join_all(groups.iter().map(|group| router.glance(*group, buckets_of(*group)))).await;
     let mut found = BTreeSet::from_iter(answers.into_iter().flatten().flatten());
     if !found.is_empty() {
         let directory: Directory = router.read(ROOT, Lookup::Directory(None)).await?;
@@ -170,6 +168,21 @@ async fn unrouted_buckets(
         }
     }
     Ok(found)
+}
+
+/// Whether a group has a bucket at rest while its route leads elsewhere.
+///
+/// The order of the reads rules out a move. Its source has the bucket and its intent until after the route has changed,
+/// which the first look at the state sees. Its target has both before the route changes, which the second look sees.
+async fn is_unrouted(router: Router<'_>, bucket: &str, group: GroupId) -> Result<bool, FilesError> {
+    let route_before = router.locate(bucket).await?;
+    let state_before: GroupState = router.read(group, Lookup::State).await?;
+    let buckets: Vec<BucketSummary> = router.read(group, Lookup::Summaries).await?;
+    let state_after: GroupState = router.read(group, Lookup::State).await?;
+    let route_after = router.locate(bucket).await?;
+    let leads_elsewhere = route_before.group != group && route_before == route_after;
+    let is_at_rest = !state_before.has_move() && !state_after.has_move();
+    Ok(leads_elsewhere && is_at_rest && buckets.iter().any(|summary| summary.name == bucket))
 }
 
 /// Has the groups summarized that a bucket has left since their last summary.
