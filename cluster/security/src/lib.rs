@@ -5,7 +5,7 @@
 //! records         record, users, logins, tokens,   users, groups, logins and access keys in the system keyspace
 //!                 user_removal, access_keys,
 //!                 key_store, names, propagation
-//!                 revocations                      what was taken away, and so must not come back
+//!                 revocations, standbys            what was taken away, and so must not come back
 //!                 directory                        this node's view of them; ends connections that lose rights
 //! authentication  authentication, console          who is behind a certificate, an access key or a session
 //!                 temporary_keys, web_identity     STS's keys, and whom a provider's token stands for
@@ -50,6 +50,7 @@ mod rpc;
 mod seal;
 mod secrets;
 mod sign_in;
+mod standbys;
 mod temporary_keys;
 mod tokens;
 mod user_removal;

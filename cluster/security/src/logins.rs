@@ -16,7 +16,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::record::{Federation, USERS, UserRecord};
 use crate::users::{absent, check_role, current, note_demotion, update_with};
-use crate::{AccessControl, PEER_TIMEOUT, invalid, now, propagated, revocations, unavailable};
+use crate::{
+    AccessControl, PEER_TIMEOUT, invalid, now, propagated, revocations, standbys, unavailable,
+};
 
 pub(crate) const LOGIN_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
 /// Of one user's listed logins, where the oldest gives way, and of its revoked ones.
@@ -104,6 +106,7 @@ async fn set_role(control: &AccessControl, user: &User) -> Result<(), RemoteErro
         }
         Ok((record, notes))
     };
+    standbys::announce_amendment(control, name, &change).await?;
     update_with(control, USERS.record(name), change).await.map(drop)
 }
 
@@ -141,6 +144,7 @@ async fn revoke(control: &AccessControl, name: &str, logins: Logins) -> Result<(
         }
         Ok((record, Vec::new()))
     };
+    standbys::announce_amendment(control, name, &change).await?;
     update_with(control, USERS.record(name), change).await?;
     revocations::until_next_second(control).await;
     Ok(())

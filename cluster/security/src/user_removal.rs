@@ -4,13 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_admin::RemoveUser;
-use onefold_authz::Role;
 use onefold_authz::revocation::Revoked;
 use onefold_authz::s3::{PolicyWithoutUser, without_user};
 use onefold_files::BucketSetting;
 use onefold_files::{FilesError, Setting, VersionedFiles};
-use onefold_records::commit;
-use onefold_standby::propagation::{has_standbys, until_standbys_have_followed};
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::Feature;
 use tokio::time::timeout;
@@ -18,10 +15,9 @@ use tokio::time::timeout;
 use crate::directory::Directory;
 use crate::record::{Federation, LATEST_TOKENS, USERS, UserRecord};
 use crate::users::{current, note_removal, remove};
-use crate::{AccessControl, access_keys, invalid, logins, propagated, revocations, unavailable};
+use crate::{AccessControl, access_keys, invalid, logins, propagated, revocations, standbys};
 
-/// How long a removal waits for standbys, and then for the policies of buckets. Its client waits for 10 seconds.
-const STANDBY_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a removal waits for the policies of buckets, after its wait for standbys.
 const POLICIES_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
@@ -45,10 +41,12 @@ async fn remove_user(control: &AccessControl, name: &str) -> Result<bool, Remote
     let directory = current(control).await?;
     let mut changes = Vec::new();
     if let Some(record) = directory.users.get(name).map(|entry| &entry.record) {
-        tell_standbys(control, &directory, record).await?;
         changes = note_removal(&directory, record);
+        let announced = revocations::add(control, revoked_with(record, &directory));
+        standbys::announce(control, record, [changes.clone(), announced].concat()).await?;
         changes.push(logins::of_user(record.number).delete_all());
         changes.push(LATEST_TOKENS.record(record.number).delete());
+        // A second entry also ends the tokens that were issued during the wait for standbys.
         changes.extend(revocations::add(control, revoked_with(record, &directory)));
     }
     let existed = remove(control, USERS.record(name), changes).await?;
@@ -67,26 +65,6 @@ async fn remove_user(control: &AccessControl, name: &str) -> Result<bool, Remote
         }
     }
     Ok(existed)
-}
-
-/// A standby may follow with a login of this administrator, and would then never hear of the removal. So it is told
-/// while that login still works.
-async fn tell_standbys(
-    control: &AccessControl,
-    directory: &Directory,
-    record: &UserRecord,
-) -> Result<(), RemoteError> {
-    let system = &control.system;
-    if record.user.role != Role::Admin || !has_standbys(system).await.map_err(unavailable)? {
-        return Ok(());
-    }
-    let mut writes = note_removal(directory, record);
-    writes.extend(revocations::add(control, revoked_with(record, directory)));
-    commit(system, Vec::new(), writes).await.map_err(unavailable)?;
-    if !until_standbys_have_followed(system, STANDBY_TIMEOUT).await {
-        tracing::warn!("a standby has not heard yet that {:?} is removed", record.user.name);
-    }
-    Ok(())
 }
 
 /// Takes a name out of what bucket policies allow, unless an access key goes by it.

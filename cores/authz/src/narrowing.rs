@@ -79,8 +79,8 @@ fn digest_of(value: &Value) -> String {
     digest("", &value.to_string())
 }
 
-/// Makes a narrowing in `theirs`, as far as `ours` still has it. What they have changed themselves stays: a value that
-/// is not the former one, and the elements in their `later` narrowings. Says whether `theirs` has changed.
+/// Makes a narrowing in `theirs`, as far as `ours` still has it. What they have changed themselves stays: whatever
+/// their `later` narrowings name, and a value other than a policy or a role that is not the former one. Says whether `theirs` has changed.
 pub fn apply(
     narrowing: &Narrowing,
     later: &[&Narrowing],
@@ -95,6 +95,7 @@ pub fn apply(
     let is_open = |element: &&Value| !later.iter().any(|other| other.names(path, element));
     let wanted = match change {
         Change::Replaced(former) if *former == digest_of(present) => ours.clone(),
+        Change::Replaced(_) if is_outdated(path, present, later) => ours.clone(),
         Change::Replaced(_) => return false,
         Change::Removed(removed) => {
             let gone = removed.iter().filter(is_open).filter(|one| !elements(ours).contains(one));
@@ -115,6 +116,13 @@ pub fn apply(
     }
     *theirs = stored(record);
     true
+}
+
+/// Whether the other site has replaced a policy or a role too, but earlier. Each such change leaves a narrowing, except
+/// for a promotion to administrator.
+fn is_outdated(path: &[String], present: &Value, later: &[&Narrowing]) -> bool {
+    let is_tracked = path.last().is_some_and(|name| name == "policy" || name == "role");
+    is_tracked && present != "admin" && !later.iter().any(|other| other.path == path)
 }
 
 impl Narrowing {
@@ -195,13 +203,15 @@ mod tests {
     }
 
     #[test]
-    fn a_value_is_replaced_only_if_it_is_the_former_one_and_no_narrowing_shows_it() {
+    fn the_later_of_two_policies_counts_and_no_narrowing_shows_either() {
         let before = json!({ "policy": "first secret" });
         let ours = json!({ "policy": "second secret", "expires_s": 9 });
         assert_eq!(merged(&before, &ours, before.clone(), &[]), ours);
         let theirs = json!({ "policy": "theirs" });
+        assert_eq!(merged(&before, &ours, theirs.clone(), &[]), ours);
+        let later = between(before.clone(), theirs.clone());
         assert_eq!(
-            merged(&before, &ours, theirs, &[]),
+            merged(&before, &ours, theirs, &[&later[0]]),
             json!({ "policy": "theirs", "expires_s": 9 })
         );
         assert!(!serde_json::to_string(&between(before, ours)).unwrap().contains("secret"));

@@ -12,8 +12,8 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::LoginId;
 use crate::narrowing::Narrowing;
+use crate::{LoginId, Revocations, Role};
 
 /// Every node has all revocations in memory. Beyond this count the oldest give way, first those of access keys.
 pub const REVOCATIONS_MAX: usize = 10_000;
@@ -115,9 +115,37 @@ pub enum Revoked {
         /// Its URL.
         issuer: String,
     },
+    /// What an administrator's record is about to get. A standby that follows with that person's login hears no more.
+    Amendment(Amendment),
     /// One of a later release.
     #[serde(other)]
     Unknown,
+}
+
+/// A user's role and revoked logins after a command.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Amendment {
+    /// The number of the user's record.
+    pub number: u64,
+    /// The role.
+    pub role: Role,
+    /// The logins that are void, and the count of the role's changes.
+    pub revocations: Revocations,
+}
+
+impl Amendment {
+    /// Changes the role and the revocations of a record, as far as it has nothing later.
+    pub fn apply(&self, role: &mut Role, present: &mut Revocations) {
+        let announced = &self.revocations;
+        if announced.role_changes > present.role_changes {
+            *role = self.role;
+            present.role_changes = announced.role_changes;
+        }
+        if announced.generation >= present.generation {
+            present.generation = announced.generation;
+            present.logins.extend(&announced.logins);
+        }
+    }
 }
 
 /// Recognises an access key with a secret, without telling the secret.
@@ -190,6 +218,7 @@ pub struct RevocationList {
     narrowed_users: BTreeSet<String>,
     narrowed_groups: BTreeSet<String>,
     issuers_s: BTreeMap<String, u64>,
+    amendments: BTreeMap<u64, Vec<Amendment>>,
 }
 
 impl RevocationList {
@@ -225,6 +254,9 @@ impl RevocationList {
                 Revoked::UserRights { user } => self.narrowed_users.extend([user]),
                 Revoked::GroupRights { group } => self.narrowed_groups.extend([group]),
                 Revoked::Issuer { issuer } => raise(self.issuers_s.entry(issuer).or_default()),
+                Revoked::Amendment(amendment) => {
+                    self.amendments.entry(amendment.number).or_default().push(amendment);
+                }
                 Revoked::Record { .. } | Revoked::Unknown => {}
             }
         }
@@ -237,6 +269,11 @@ impl RevocationList {
     /// Whether the user of this number was removed.
     pub fn has_user(&self, number: u64) -> bool {
         self.users.contains(&number)
+    }
+
+    /// What was announced for the user of this number.
+    pub fn amendments_of(&self, number: u64) -> &[Amendment] {
+        self.amendments.get(&number).map_or(&[], Vec::as_slice)
     }
 
     /// Whether a certificate was revoked before its user was removed.

@@ -25,7 +25,7 @@ mod cluster;
 mod copier;
 mod damage;
 mod error;
-pub mod etcd_users;
+mod etcd_users;
 mod lineage;
 mod loader;
 mod manifest;

@@ -44,13 +44,17 @@ pub(crate) fn apply(wanted: &mut Records, unheard: &mut Records, target: &Record
     }
     unheard.retain(|name, value| {
         let Some(entry) = Entry::of(name, value) else { return true };
-        let theirs = of_source.get(&entry.key).into_iter().flatten();
-        let later = Vec::from_iter(theirs.filter(|other| other.at_s > entry.at_s));
+        let mut theirs = of_source.get(&entry.key).into_iter().flatten();
+        let later = Vec::from_iter(theirs.clone().filter(|other| other.at_s > entry.at_s));
         if let Some(path) = entry.key.strip_prefix(schema::NAMED_KEYS.prefix) {
             let key_name = path.split('/').next().unwrap_or_default();
             return later.is_empty() && disable(wanted, &entry.key, key_name, target);
         }
-        are_related && narrow(wanted, &entry, &later, target)
+        let is_removed_there = theirs.any(|other| other.parts.is_empty());
+        let brings_denials = |wanted: &mut Records| {
+            !is_removed_there && keep_denying_group(wanted, &entry.key, target)
+        };
+        are_related && (narrow(wanted, &entry, &later, target) || brings_denials(wanted))
     });
 }
 
@@ -91,6 +95,21 @@ fn narrow(wanted: &mut Records, entry: &Entry, later: &[&Entry], target: &Record
         *record = theirs.to_string().into();
     }
     has_changed
+}
+
+/// Keeps a group that only the target has made, if its policy denies something. Says whether it has.
+fn keep_denying_group(wanted: &mut Records, key: &str, target: &Records) -> bool {
+    if !key.starts_with(schema::USER_GROUPS.prefix) || wanted.contains_key(key.as_bytes()) {
+        return false;
+    }
+    let Some((key, group)) = target.get_key_value(key.as_bytes()) else { return false };
+    let denies = json_of(group)["rights"]["policy"]
+        .as_str()
+        .is_some_and(|policy| policy.contains("\"Deny\""));
+    if denies {
+        wanted.insert(key.clone(), group.clone());
+    }
+    denies
 }
 
 /// Disables a named key that the target has disabled, unless it is a namesake. Says whether it has.
@@ -145,6 +164,25 @@ mod tests {
             apply(&mut wanted, &mut unheard, &site(1, false));
             assert_eq!(wanted.contains_key(GROUP.as_bytes()), had_group && !holds, "{case}");
             assert_eq!(!unheard.is_empty(), holds, "{case}");
+        }
+    }
+
+    #[test]
+    fn a_group_that_only_the_target_has_made_stays_if_it_denies() {
+        for (effect, is_removed_there, stays) in
+            [("Deny", false, true), ("Allow", false, false), ("Deny", true, false)]
+        {
+            let group = json!({ "rights": { "policy": json!({ "Effect": effect }).to_string() } });
+            let parts = narrowing::between(json!({ "rights": {} }), group.clone());
+            let revocation = Revocation { at_s: 5, revoked: vec![Revoked::record(GROUP, parts)] };
+            let key = format!("{}5", schema::REVOCATIONS.prefix);
+            let mut unheard = Records::from([(key.into(), json!(revocation).to_string().into())]);
+            let mut target = site(1, false);
+            target.insert(GROUP.into(), group.to_string().into());
+            let mut wanted = site(1, false);
+            wanted.extend(is_removed_there.then(|| removal(6)).into_iter().flatten());
+            apply(&mut wanted, &mut unheard, &target);
+            assert_eq!(wanted.contains_key(GROUP.as_bytes()), stays, "{effect} {is_removed_there}");
         }
     }
 }

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use onefold_authz::Revocations;
 use onefold_authz::revocation::{Issued, REVOCATIONS_MAX, RevocationList};
+use onefold_authz::{Revocations, Role};
 use onefold_keyring::{disabled, key_record, version_record};
 use onefold_records::schema;
 use serde::Deserialize;
@@ -37,9 +37,16 @@ pub(crate) fn list_in(records: &Records) -> RevocationList {
 pub(crate) fn uphold(wanted: &mut Records, target: &Records) {
     let list = list_in(target);
     wanted.retain(|key, value| !is_revoked(&list, key, value));
-    // A primary revokes an administrator before it removes the record, since a standby may follow with that login.
+    // A primary revokes an administrator before it changes the record, since a standby may follow with that login.
     let announced = list_in(wanted);
     wanted.retain(|key, value| !is_revoked_user(&announced, key, value));
+    for (key, value) in wanted.iter_mut() {
+        if key.starts_with(schema::USERS.prefix.as_bytes())
+            && let Some(changed) = amended(value, &announced)
+        {
+            *value = changed;
+        }
+    }
     // A standby never makes room in its list, so it keeps only so many of those that its primary lacks.
     let own =
         target.iter().rev().filter(|(key, _)| is_revocation(key) && !wanted.contains_key(*key));
@@ -128,6 +135,30 @@ fn revocations(record: &Value) -> serde_json::Result<Revocations> {
     Ok(stored.unwrap_or_default())
 }
 
+/// A user's record with the amendments that it does not have yet, if there are any.
+fn amended(stored: &[u8], announced: &RevocationList) -> Option<Bytes> {
+    let mut record = json_of(stored);
+    let mut role = Role::deserialize(&record["user"]["role"]).ok()?;
+    let before = revocations(&record).ok()?;
+    let mut after = before.clone();
+    for amendment in announced.amendments_of(record["number"].as_u64()?) {
+        amendment.apply(&mut role, &mut after);
+    }
+    if after == before {
+        return None;
+    }
+    record["user"]["role"] = json!(role);
+    Some(with_revocations(record, &after))
+}
+
+fn with_revocations(mut record: Value, revocations: &Revocations) -> Bytes {
+    if !record["amended"].is_object() {
+        record["amended"] = json!({ "rights": record["rights"].take() });
+    }
+    record["amended"]["revocations"] = json!(revocations);
+    record.to_string().into()
+}
+
 /// What the target stores of a user whose name both sites have: the source's record, or with `keeps_own` its own,
 /// with the revocations of both. A damaged record is not merged, or it would become a sound one that revokes less;
 /// the site that has it reports it.
@@ -139,7 +170,7 @@ pub(crate) fn merged(source: &Bytes, target: &Bytes, keeps_own: bool) -> Bytes {
     let Ok(ours) = revocations(&target) else { return unchanged };
     // Another user of the same name takes the place of the target's, whose generations end with it.
     let is_one_person = keeps_own || source["number"] == target["number"];
-    let (mut record, before) = if keeps_own { (target, &ours) } else { (source, &theirs) };
+    let (record, before) = if keeps_own { (target, &ours) } else { (source, &theirs) };
 
     let mut both = Revocations { role_changes: before.role_changes, ..theirs.clone() };
     // A later generation has voided all that the target lists, so the list does not grow for ever.
@@ -152,11 +183,7 @@ pub(crate) fn merged(source: &Bytes, target: &Bytes, keeps_own: bool) -> Bytes {
     if both == *before {
         return unchanged;
     }
-    if !record["amended"].is_object() {
-        record["amended"] = json!({ "rights": record["rights"].take() });
-    }
-    record["amended"]["revocations"] = json!(both);
-    record.to_string().into()
+    with_revocations(record, &both)
 }
 
 #[cfg(test)]
@@ -242,6 +269,24 @@ mod tests {
             uphold(&mut wanted, &target);
             let record = &wanted[key_record("ledger").as_bytes()];
             assert_eq!(disabled(&enabled).unwrap() == *record, is_disabled, "{version}");
+        }
+    }
+
+    #[test]
+    fn an_announced_demotion_holds_until_the_role_changes_again() {
+        let revocations = json!({ "logins": [], "generation": 0, "role_changes": 1 });
+        let amendment = json!({ "kind": "amendment", "number": 7, "role": "member", "revocations": revocations });
+        let announcement = json!({ "at_s": 1, "revoked": [amendment] }).to_string();
+        for (number, role_changes, role) in [(7, 0, "member"), (7, 2, "admin"), (8, 0, "admin")] {
+            let mut record = user(number, 1, &[]);
+            record["user"] = json!({ "role": "admin" });
+            record["amended"]["revocations"]["role_changes"] = json!(role_changes);
+            let mut wanted = Records::from([
+                ("security/user-revocations/1".into(), announcement.clone().into()),
+                ("security/users/eve".into(), record.to_string().into()),
+            ]);
+            uphold(&mut wanted, &Records::new());
+            assert_eq!(json_of(&wanted[b"security/users/eve".as_slice()])["user"]["role"], role);
         }
     }
 

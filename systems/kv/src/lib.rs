@@ -46,7 +46,7 @@ pub use onefold_kv_core::{
         AutoCompaction, KvOptions, LEASE_CHECKPOINT_INTERVAL_DEFAULT, LeaderCommand,
         QUOTA_BYTES_DEFAULT, RETENTION_DEFAULT, REVISIONS_KEPT_MIN,
     },
-    store::{Export, KvStore, StoreImage},
+    store::{Export, KvStore, StoreImage, StoredAccounts},
     watch::RelayStatus,
 };
 pub use remote::{RemoteKv, methods};

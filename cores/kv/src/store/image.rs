@@ -23,6 +23,16 @@ type Visitor<'a> = &'a mut dyn FnMut(StoreEntry) -> bool;
 /// A view of a keyspace, also of one that is being filled. Reading it blocks.
 pub struct StoreImage<'a>(pub &'a dyn View);
 
+/// The users, the roles and the switch of authentication, as a store has them in its table.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct StoredAccounts {
+    /// How often they were changed.
+    pub revision: u64,
+    /// Their keys and values.
+    pub records: Vec<(Bytes, Bytes)>,
+}
+
 impl StoreEntry {
     /// Whether it is the switch of authentication, and that is on.
     #[doc(hidden)]
@@ -63,6 +73,14 @@ impl StoreImage<'_> {
             .map(|version| Ok(version.and_then(|it| it.whole(self.0)).map_err(StoreError::from)?))
     }
 
+    /// Its accounts, if it requires authentication and they are no longer at the `known` revision.
+    ///
+    /// # Errors
+    /// When the table cannot be read.
+    pub fn changed_accounts(&self, known: Option<u64>) -> Result<Option<StoredAccounts>, KvError> {
+        Ok(self.read_changed_accounts(known).map_err(StoreError::from)?)
+    }
+
     /// The epoch of whoever has closed it last.
     ///
     /// # Errors
@@ -77,6 +95,20 @@ impl StoreImage<'_> {
             (_, Some(import)) if !import.is_incremental() => (State::default(), true),
             (state, _) => (state, false),
         })
+    }
+
+    fn read_changed_accounts(
+        &self,
+        known: Option<u64>,
+    ) -> Result<Option<StoredAccounts>, TableError> {
+        let Some(stored) = self.0.get(keys::AUTH_SWITCH)? else { return Ok(None) };
+        let Switch { is_enabled, revision, .. } = Switch::decode(&stored)?;
+        let (_, is_filling) = self.state()?;
+        if !is_enabled || is_filling || known == Some(revision) {
+            return Ok(None);
+        }
+        let scan = self.0.scan(KeyRange::prefix(keys::ACCOUNTS), Default::default());
+        Ok(Some(StoredAccounts { revision, records: scan.collect::<Result<_, _>>()? }))
     }
 
     fn read_head(&self) -> Result<StoreHead, TableError> {

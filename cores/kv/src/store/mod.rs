@@ -42,7 +42,7 @@ pub use batch::{WriteBatch, WriteRequest};
 pub use change::{Change, CountedLoad, Puts, Revoke};
 pub use command::Answer;
 pub use export::{EventsPage, Export, ExportPage, ExportPages, SettledPage};
-pub use image::StoreImage;
+pub use image::{StoreImage, StoredAccounts};
 pub use invariants::check_invariants;
 pub use machine::KvStore;
 pub use observer::{LeaseChange, Observer, Position, RevisionEvents, Round};

@@ -1,16 +1,18 @@
 //! A node's side of images: it answers the [`methods`](crate::methods).
 //!
 //! ```text
-//! cut       takes one: pauses every group at its leader, then has each leader pin a view
-//! pins      the views that this node holds
-//! read      pages of a view; `listing` makes those of a bucket
-//! journals  what has changed in a bucket of a view
-//! lineage   whether the groups of the views continue an earlier image
-//! apply     the steps of a load, each at a node that has its group
+//! cut         takes one: pauses every group at its leader, then has each leader pin a view
+//! pins        the views that this node holds
+//! read        pages of a view; `listing` makes those of a bucket
+//! journals    what has changed in a bucket of a view
+//! lineage     whether the groups of the views continue an earlier image
+//! apply       the steps of a load, each at a node that has its group
+//! etcd_users  copies the users of keyspaces to where a restore finds them
 //! ```
 
 mod apply;
 mod cut;
+mod etcd_users;
 mod journals;
 mod lineage;
 mod listing;
@@ -19,31 +21,26 @@ mod read;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use onefold_files::limits::PIECE_BYTES_MAX;
 use onefold_files::storage::Storage;
 use onefold_files::{FilesError, LocalFiles};
-use onefold_kv::{AuthQuery, Keyspaces, Kv, KvError, PutRequest, RoutedKv};
+use onefold_kv::{Keyspaces, Kv, KvError, PutRequest};
 use onefold_membership::Membership;
 use onefold_membership::placement::Placement;
 use onefold_metrics::Scope;
-use onefold_node_core::catalog::KeyspaceRecord;
 use onefold_part::{Part, Workers};
 use onefold_records::schema;
 use onefold_transport::{AnyNode, CallError, RemoteCode, RemoteError, Router};
 use onefold_types::Feature;
 use onefold_worker::Worker;
-use tokio::time::timeout;
 
 pub use self::cut::{Contents, Head, contents, describe};
+pub use self::etcd_users::keep_etcd_users;
 use self::pins::Pins;
 pub use self::read::{head, pages};
+use crate::Cluster;
 use crate::methods::{Claim, Keep, ReadBlob, Store, StoreAs};
-use crate::{Cluster, ImageError, etcd_users};
-
-/// How long a deletion waits for the keyspace's users to be kept. Its client waits twice as long.
-const KEEPING_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Takes images of the cluster, serves their pages, and applies the steps of loads.
 pub struct ImageServer {
@@ -93,6 +90,9 @@ impl Part for ImageServer {
         workers.add("image-retention", &self, async |images, worker| {
             images.retain_chunks(&worker).await
         });
+        workers.add("etcd-user-copy", &self, async |images, worker| {
+            etcd_users::copy_changes(&images, &worker).await
+        });
     }
 
     fn collect_metrics(&self, scope: &mut Scope) {
@@ -105,25 +105,6 @@ pub fn own_cluster(member: &Membership) -> Cluster {
     let address = member.peers.address(member.id).unwrap_or_else(|| member.address.clone());
     let own = AnyNode::new(member.peers.clone(), vec![address]);
     Cluster::with_system(own, Arc::new(member.system.clone()))
-}
-
-/// Keeps the etcd users of a keyspace that is about to be deleted. A failure does not stop the deletion, which may be
-/// the way out of a full disk. A restore then warns that it brings the users of the backup.
-pub async fn keep_etcd_users(member: &Membership, stores: &Keyspaces, keyspace: &KeyspaceRecord) {
-    let keeping = async {
-        let store = RoutedKv::new(stores, keyspace.group, member.peers.clone());
-        // An image asks every group, so most deletions go without one.
-        if store.auth().ask(AuthQuery::Status).await?.is_enabled {
-            etcd_users::keep(&own_cluster(member), &keyspace.name).await?;
-        }
-        Ok::<_, ImageError>(())
-    };
-    let reason = match timeout(KEEPING_TIMEOUT, keeping).await {
-        Ok(Ok(())) => return,
-        Ok(Err(error)) => error.to_string(),
-        Err(elapsed) => elapsed.to_string(),
-    };
-    tracing::warn!("the etcd users of the keyspace {:?} are not kept: {reason}", keyspace.name);
 }
 
 /// Checks that the cluster takes writes, as this node knows it.

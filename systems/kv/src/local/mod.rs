@@ -32,7 +32,7 @@ use std::time::Duration;
 
 use onefold_kv_core::leader::LeaderCommand;
 use onefold_kv_core::store::question::Status;
-use onefold_kv_core::store::{Answer, CountedLoad, Question};
+use onefold_kv_core::store::{Answer, CountedLoad, Question, StoreImage, StoredAccounts};
 use onefold_replica::{Group, Leadership};
 use onefold_transport::Peers;
 use onefold_types::{GroupId, Revision, SessionTag};
@@ -179,6 +179,15 @@ impl LocalKv {
     /// When the table fails.
     pub fn status_here(&self) -> Result<StatusResponse, KvError> {
         Status.ask_as(&self.inner.group.view(), &self.asker())
+    }
+
+    /// The accounts in this replica, if it requires authentication and they are no longer at the `known` revision.
+    /// It blocks.
+    ///
+    /// # Errors
+    /// When the table fails.
+    pub fn accounts_here(&self, known: Option<u64>) -> Result<Option<StoredAccounts>, KvError> {
+        StoreImage(&self.inner.group.view()).changed_accounts(known)
     }
 
     /// Takes a step of a load, once for this tag. False if it is to be repeated.

@@ -31,8 +31,8 @@ schema! {
     KEYSPACES: Prefix<Json> = "keyspaces/entry/", Stays;
     /// The number of the next group.
     NEXT_KEYSPACE: Key<Text> = "keyspaces/next", Stays;
-    /// The etcd users and roles that keyspaces had when they were deleted, by keyspace.
-    DELETED_ETCD_USERS: Prefix<Tagged> = "deleted-etcd-users/", Stays;
+    /// The etcd users and roles that each keyspace has, or had last.
+    ETCD_USERS: Prefix<Tagged> = "etcd-users/", Stays;
     /// The nodes of each group.
     ASSIGNMENTS: Prefix<Json> = "placement/group/", Stays;
     /// The counter of the assignments.

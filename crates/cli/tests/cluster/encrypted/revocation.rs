@@ -247,6 +247,23 @@ fn a_second_restore_of_a_backup_gives_no_right_back() {
 #[simulated]
 #[test]
 fn a_standby_that_follows_with_a_leavers_login_hears_of_the_removal() {
+    end_the_login_of_a_standby("user remove eve");
+}
+
+#[simulated]
+#[test]
+fn a_standby_that_follows_with_a_demoted_administrators_login_hears_of_it() {
+    end_the_login_of_a_standby("user set-role eve member");
+}
+
+#[simulated]
+#[test]
+fn a_standby_that_follows_with_a_revoked_login_hears_of_it() {
+    end_the_login_of_a_standby("user revoke-login eve --all");
+}
+
+/// After the command at the primary, the standby's own login of that person does nothing there.
+fn end_the_login_of_a_standby(command: &str) {
     let mut site = Site::new();
     for node in [1, 2] {
         site.start(node, "--tls");
@@ -262,11 +279,13 @@ fn a_standby_that_follows_with_a_leavers_login_hears_of_the_removal() {
     };
     site.must(&must(
         "a user add eve --role admin | onefold --endpoint $PEER1 --login eve login
-         b user add eve --role admin; b standby follow --from $PEER1 --from-login eve --interval 200ms",
+         b user add eve --role admin | onefold --endpoint $PEER2 --login eve-at-b login
+         b standby follow --from $PEER1 --from-login eve --interval 200ms",
     ));
     site.until(&must("a standby status | grep '^standby'"));
-    site.must(&must("a user remove eve"));
-    site.until(&must("b user list >users; absent eve users"));
+    let as_eve = "onefold --endpoint $PEER2 --login eve-at-b s3 key list";
+    site.must(&must(&format!("{as_eve}; a {command}")));
+    site.until(&format!("fails {as_eve}"));
 }
 
 #[simulated]
@@ -301,6 +320,31 @@ fn a_restored_keyspace_has_the_etcd_users_that_it_had_last() {
          onefold kv user list --keyspace copy >users; grep root users; absent leaver users
          onefold kv keyspace delete app --force",
     );
+    site.until("onefold backup restore backups --keyspace app 2>said; grep 'had last' said");
+    site.must("onefold kv user list --keyspace app >users; grep root users; absent leaver users");
+}
+
+#[simulated]
+#[test]
+fn a_keyspace_that_was_lost_is_restored_with_the_etcd_users_that_it_had_last() {
+    let mut site = Site::new();
+    site.found(1, "");
+    site.add(&[2, 3, 4, 5], "");
+    site.until("onefold upgrade finish");
+    site.must(
+        "onefold kv keyspace create app; kv() { onefold kv \"$@\" --keyspace app; }; kv put a 1
+         for name in root leaver; do echo first | kv user add $name; kv user grant $name root; done
+         kv auth enable; onefold backup create backups; kv user delete leaver; sleep 5",
+    );
+    let holders = site.must("onefold kv keyspace list --output json");
+    let keyspaces: serde_json::Value = serde_json::from_str(&holders).expect("JSON");
+    let app = keyspaces.as_array().expect("a list").iter().find(|known| known["name"] == "app");
+    let holders = app.and_then(|app| app["members"].as_array()).expect("its nodes");
+    let others = holders.iter().filter_map(|node| node.as_u64()).filter(|node| *node != 1);
+    for node in others.take(2) {
+        site.kill(node as u16);
+    }
+    site.until("onefold kv keyspace delete app --force --discard-survivors");
     site.until("onefold backup restore backups --keyspace app 2>said; grep 'had last' said");
     site.must("onefold kv user list --keyspace app >users; grep root users; absent leaver users");
 }
