@@ -148,6 +148,13 @@ pub fn client_address(advertise: &str, listen: &str) -> String {
     }
 }
 
+/// Whether a host is this machine, and reached by no other.
+pub fn is_loopback(host: &str) -> bool {
+    let bare = onefold_types::address::without_brackets(host);
+    bare == "localhost"
+        || bare.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -121,3 +121,8 @@ pub fn failures<E: AsRef<dyn std::error::Error + Send + Sync>>() -> Failures<E> 
 pub fn files_error<'a>(cause: &'a (dyn std::error::Error + 'static)) -> Option<&'a FilesError> {
     cause.downcast_ref().or_else(|| cause.downcast_ref::<onefold_transfer::Error>()?.of_cluster())
 }
+
+/// Whether an error is that a pattern has no match.
+pub fn is_unmatched(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(onefold_transfer::Error::NothingMatches(_)))
+}

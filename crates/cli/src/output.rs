@@ -152,12 +152,6 @@ impl Progress {
         self.print_line();
     }
 
-    /// Adds to what is done.
-    pub fn add(&mut self, more: u64) {
-        self.bar.inc(more);
-        self.print_line();
-    }
-
     /// Changes what is being done.
     pub fn rename(&mut self, what: &str) {
         if self.what != what {

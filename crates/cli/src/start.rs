@@ -10,6 +10,7 @@ use anyhow::{Context, ensure};
 use clap::Args;
 use onefold_files::FilesConfig;
 use onefold_local::StopSignals;
+use onefold_node::is_loopback;
 use onefold_node::{
     AccessLog, DeclaredBucket, DeclaredKey, Encryption, EtcdOptions, MEMORY_BYTES_MIN,
     MemoryBudget, NodeConfig, NodeEvent, STOP_TIME_MAX, SecurityConfig, TrustedProxies,
@@ -23,7 +24,6 @@ use crate::engine::LazyEngine;
 use crate::etcd_options::EtcdArgs;
 use crate::log_json::LogFormat;
 use crate::output::{bytes, parse_bytes};
-use crate::reach::is_loopback;
 use crate::recovery;
 use crate::security::flags::SecurityArgs;
 use crate::security::login;

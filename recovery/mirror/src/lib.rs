@@ -1,9 +1,11 @@
-//! Keeping the keys of a keyspace the same as those of a running etcd.
+//! Bringing the keys of an etcd into a keyspace: from a running one, which a mirror follows, or from its files.
 //!
 //! ```text
 //! copy       every key at one revision of the source, page by page, written where it differs
 //! follow     the source's events from there on, each of its revisions in one transaction
 //! cursor     how far that is: a key of the target, written together with what it speaks of
+//! import     all that an etcd's file holds, with its history, leases and users
+//! snapshot   saving such a file
 //! endpoint   a connection to an etcd API
 //! ```
 //!
@@ -18,13 +20,18 @@ mod copy;
 mod cursor;
 pub mod endpoint;
 mod follow;
+pub mod import;
+pub mod snapshot;
 mod source;
 mod target;
 
+use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use onefold_copy::Observer;
+use onefold_etcd::snapshot::SnapshotError;
 use onefold_kv::{Kv, KvError};
 use onefold_tls::KeyFiles;
 use onefold_types::retry::RetryPolicy;
@@ -35,7 +42,7 @@ use self::target::Target;
 
 type Result<T> = std::result::Result<T, Error>;
 
-/// Why a mirror stops.
+/// Why a mirror, an import or a snapshot stops.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The etcd API does not answer as it should; later it may.
@@ -47,6 +54,34 @@ pub enum Error {
     /// The options do not fit the source or the target. The text says what to do.
     #[error("{0}")]
     Refused(String),
+    /// An etcd's file cannot be read.
+    #[error(transparent)]
+    File(#[from] SnapshotError),
+    /// A snapshot cannot be written.
+    #[error("cannot write {}", .0.display())]
+    Unwritable(PathBuf, #[source] io::Error),
+    /// Another error has ended an import halfway. The text says how to go on.
+    #[error("{0}")]
+    Unfinished(&'static str, #[source] Box<Error>),
+}
+
+impl Error {
+    /// The keyspace's error behind it, if there is one.
+    pub fn of_cluster(&self) -> Option<&KvError> {
+        match self {
+            Self::Cluster(error) => Some(error),
+            Self::Unfinished(_, cause) => cause.of_cluster(),
+            Self::Source(_) | Self::Refused(_) | Self::File(_) | Self::Unwritable(..) => None,
+        }
+    }
+
+    fn unwritable(path: &Path) -> impl Fn(io::Error) -> Self + Copy {
+        move |source| Self::Unwritable(path.to_owned(), source)
+    }
+
+    fn unfinished(advice: &'static str) -> impl Fn(Self) -> Self {
+        move |cause| Self::Unfinished(advice, Box::new(cause))
+    }
 }
 
 /// What is mirrored.

@@ -29,6 +29,9 @@ pub enum Error {
     /// One name cannot be copied as it is. The text says what to do.
     #[error("{0}")]
     Unfit(String),
+    /// A pattern has no match.
+    #[error("nothing matches {0}")]
+    NothingMatches(String),
     /// Another error has ended some work.
     #[error("{work}")]
     During {
@@ -45,7 +48,9 @@ impl Error {
         match self {
             Self::Cluster(error) => Some(error),
             Self::During { source, .. } => source.of_cluster(),
-            Self::Local { .. } | Self::Stream(..) | Self::Unfit(_) => None,
+            Self::Local { .. } | Self::Stream(..) | Self::Unfit(_) | Self::NothingMatches(_) => {
+                None
+            }
         }
     }
 

@@ -1,14 +1,17 @@
-//! Copying and moving a folder within the cluster file by file, where the cluster cannot do it in one step.
+//! Copying and moving a folder within the cluster: in one step where the cluster can, and else file by file.
 
 use std::future::ready;
 use std::pin::pin;
 use std::sync::Arc;
 
-use futures::{StreamExt, TryStreamExt};
+use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
 use onefold_copy::{Observer, files_below};
 use onefold_files::limits::REMOVE_KEYS_MAX;
-use onefold_files::{Condition, CopyOptions, FilePath, Removal};
+use onefold_files::{
+    Condition, CopyOptions, ErrorKind, FilePath, FilesError, NativeFiles, Removal,
+};
 
+use crate::paths::{file_exists, folder_exists};
 use crate::{Error, Failures, Files, PARALLEL, Result};
 
 /// Copies one file, unless a file is in the place of one of its folders.
@@ -18,11 +21,88 @@ pub(crate) async fn copy_file(files: &Files, from: &FilePath, to: &FilePath) -> 
     copied.map(drop).map_err(|error| Error::from(error).during(format!("cannot copy {from}")))
 }
 
-/// Copies all files of a folder into another one.
+/// Copies a folder: at once where nothing is, else file by file into what is there.
 ///
 /// # Errors
-/// When any could not be copied; the others were.
-pub async fn copy_each(
+/// When any file could not be copied; the others were.
+pub async fn copy(
+    files: &Files,
+    native: &dyn NativeFiles,
+    source: &FilePath,
+    place: &FilePath,
+    observer: Arc<dyn Observer>,
+) -> Result<()> {
+    if source == place {
+        return Err(Error::Unfit(format!("{source} would be copied onto itself")));
+    }
+    check_no_file(files, place).await?;
+    let snapshot = async {
+        let is_shared = native.can_share(source, place).await?;
+        if is_shared {
+            native.snapshot(source, place).await?;
+        }
+        Ok::<_, FilesError>(is_shared)
+    };
+    match snapshot.await {
+        Ok(true) => return Ok(()),
+        Ok(false) => {}
+        // Something is there, a bucket has versions, or the user may copy only some of the files.
+        Err(error)
+            if matches!(error.kind(), ErrorKind::PreconditionFailed | ErrorKind::Invalid) => {}
+        Err(error) => return Err(error.into()),
+    }
+    copy_each(files, source, place, observer).await
+}
+
+/// Moves a folder to a place where nothing is: at once, unless its files have to be written anew.
+///
+/// # Errors
+/// When any file stays. The others were moved.
+pub async fn rename(
+    files: &Files,
+    source: &FilePath,
+    place: &FilePath,
+    observer: Arc<dyn Observer>,
+) -> Result<()> {
+    check_no_file(files, place).await?;
+    match files.rename(source, place, Condition::Always).await {
+        Err(error) if error.is_for_default_key() || error.is_for_acls() => {
+            if folder_exists(files, place).await? {
+                return Err(Error::Unfit(format!("the folder {place} exists; name a new one")));
+            }
+            move_each(files, source, place, observer).await
+        }
+        renamed => Ok(renamed?),
+    }
+}
+
+/// Refuses a place for a folder where a file is.
+async fn check_no_file(files: &Files, folder: &FilePath) -> Result<()> {
+    let file = FilePath::new(folder.bucket(), folder.key().trim_end_matches('/'))?;
+    if file_exists(files, &file).await? {
+        return Err(Error::Unfit(format!("{file} is a file; a folder cannot take its place")));
+    }
+    Ok(())
+}
+
+/// Takes a step for each key, a few at a time, and goes on where one fails.
+async fn attempt_each<F: Future<Output = Result<()>>>(
+    keys: impl Stream<Item = std::result::Result<String, FilesError>>,
+    step: impl Fn(String) -> F,
+    observer: Arc<dyn Observer>,
+) -> Result<()> {
+    let steps = keys.map_ok(|key| step(key).map(Ok));
+    let mut outcomes = pin!(steps.try_buffer_unordered(PARALLEL));
+    let mut failures = Failures::<Error>::new(observer);
+    while let Some(outcome) = outcomes.try_next().await? {
+        if let Err(error) = outcome {
+            failures.note(error)?;
+        }
+    }
+    failures.end()
+}
+
+async fn copy_each(
     files: &Files,
     source: &FilePath,
     place: &FilePath,
@@ -37,26 +117,13 @@ pub async fn copy_each(
     }
     let copy = |key: String| async move {
         let name = &key[source.key().len()..];
-        let copied = async {
-            copy_file(files, &FilePath::new(source.bucket(), &key)?, &place.join(name)?).await
-        };
-        Ok(copied.await)
+        copy_file(files, &FilePath::new(source.bucket(), &key)?, &place.join(name)?).await
     };
-    let mut copies = keys.map_ok(copy).try_buffer_unordered(PARALLEL);
-    let mut failures = Failures::<Error>::new(observer);
-    while let Some(copied) = copies.try_next().await? {
-        if let Err(error) = copied {
-            failures.note(error)?;
-        }
-    }
-    failures.end()
+    attempt_each(keys, copy, observer).await
 }
 
 /// Moves a folder into another bucket, each file by itself. A file that is written meanwhile stays.
-///
-/// # Errors
-/// When any file stays. The others were moved.
-pub async fn move_each(
+async fn move_each(
     files: &Files,
     source: &FilePath,
     place: &FilePath,
@@ -80,21 +147,12 @@ pub async fn move_each(
     let move_file = |key: String| async move {
         let (from, to) = ends(&key);
         let moved = files.rename(&from, &to, Condition::IfAbsent).await;
-        Ok(moved.map_err(|error| Error::from(error).during(format!("cannot move {from}"))))
-    };
-    let move_all = async {
-        let mut moves = pin!(names().map_ok(move_file).try_buffer_unordered(PARALLEL));
-        let mut failures = Failures::<Error>::new(observer);
-        while let Some(moved) = moves.try_next().await? {
-            if let Err(error) = moved {
-                failures.note(error)?;
-            }
-        }
-        failures.end()
+        moved.map_err(|error| Error::from(error).during(format!("cannot move {from}")))
     };
     let advice =
         format!("`onefold fs sync s3:/{source} s3:/{place}` copies those; then remove {source}");
-    move_all.await.map_err(|error| error.during(format!("some files stay; {advice}")))?;
+    let moved = attempt_each(names(), move_file, observer).await;
+    moved.map_err(|error| error.during(format!("some files stay; {advice}")))?;
     if pin!(names()).try_next().await?.is_some() {
         return Err(Error::Unfit(format!(
             "files were written during the move, and stay; {advice}"

@@ -1,9 +1,10 @@
 //! Copies between local files and the files of a cluster, several at a time.
 //!
 //! ```text
+//! paths     what a path of the cluster is         patterns  what one with wildcards matches
 //! local     what is below a local folder          upload    from there into the cluster
 //! links     what is below a folder of the cluster fetch     from there to a local one
-//! folders   copies and moves within the cluster, file by file
+//! folders   copies and moves within the cluster, in one step or file by file
 //! sync      one folder becomes like another, on the engine in `onefold_copy`
 //! failures  what went wrong with some files, while the others went on
 //! ```
@@ -20,6 +21,8 @@ pub mod folders;
 pub mod links;
 mod local;
 mod meter;
+pub mod paths;
+pub mod patterns;
 pub mod sync;
 mod upload;
 

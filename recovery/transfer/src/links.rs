@@ -133,6 +133,8 @@ pub(crate) struct Walk<'a> {
     files: &'a Files,
     top: &'a FilePath,
     observer: Arc<dyn Observer>,
+    /// Says whether a link of this name that leads nowhere is an error.
+    is_wanted: &'a dyn Fn(&str) -> bool,
     /// Other names can come between a link and those in its folder, so several are listed at once.
     folders: Vec<Folder<'a>>,
     folder_links: usize,
@@ -140,9 +142,21 @@ pub(crate) struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    pub(crate) fn new(files: &'a Files, top: &'a FilePath, observer: Arc<dyn Observer>) -> Self {
-        let mut walk =
-            Self { files, top, observer, folders: Vec::new(), folder_links: 0, last: None };
+    pub(crate) fn new(
+        files: &'a Files,
+        top: &'a FilePath,
+        is_wanted: &'a dyn Fn(&str) -> bool,
+        observer: Arc<dyn Observer>,
+    ) -> Self {
+        let mut walk = Self {
+            files,
+            top,
+            observer,
+            is_wanted,
+            folders: Vec::new(),
+            folder_links: 0,
+            last: None,
+        };
         walk.enter(top, String::new(), Vec::new());
         walk
     }
@@ -207,6 +221,7 @@ impl<'a> Walk<'a> {
                     }
                     self.enter(&path, format!("{name}/"), way);
                 }
+                Err(Error::Unfit(_)) if !(self.is_wanted)(&name) => {}
                 Err(error) => return Ok(Some(Err(error))),
             }
         }
@@ -221,7 +236,7 @@ pub(crate) async fn walk(
     failures: &mut Failures,
     mut visit: impl FnMut(Entry) -> Result<()>,
 ) -> Result<()> {
-    let mut walk = Walk::new(files, top, failures.observer().clone());
+    let mut walk = Walk::new(files, top, &|_| true, failures.observer().clone());
     while let Some(entry) = walk.next().await? {
         if let Err(error) = entry.and_then(&mut visit) {
             failures.note(error)?;

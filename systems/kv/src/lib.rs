@@ -4,17 +4,18 @@
 //! gateways, mapreduce, cli ──►  dyn Kv ──┬── LocalKv   over the node's replica of the group
 //!                                        ├── RemoteKv  over calls to any node
 //!                                        └── RoutedKv  whichever of the two serves at the moment
-//! api      requests, responses, errors and the trait that hides where the store runs
-//! local    the driver on a node: reads, watches, leases, compaction, quota
-//! remote   the client's side, and the methods that carry it
-//! routed   where a node finds each keyspace, while replicas move
-//! server   a node's side of those methods, for all its keyspaces
+//! api          requests, responses, errors and the trait that hides where the store runs
+//! concurrency  locks and elections on top of that trait
+//! local        the driver on a node: reads, watches, leases, compaction, quota
+//! remote       the client's side, and the methods that carry it
+//! routed       where a node finds each keyspace, while replicas move
+//! server       a node's side of those methods, for all its keyspaces
 //! ```
 //!
 //! This is the driver of `onefold-kv-core`: what needs time (leases), chance (tokens), waiting
 //! (watches) or a network is here.
 //!
-//! Without the feature `node` only what clients need is here: `api` and `RemoteKv`.
+//! Without the feature `node` only what clients need is here: `api`, `concurrency` and `RemoteKv`.
 //!
 //! Internal to Onefold: this crate has no stable API.
 
@@ -22,6 +23,7 @@
 #![cfg_attr(not(feature = "node"), allow(dead_code))]
 
 pub mod api;
+pub mod concurrency;
 #[cfg(feature = "node")]
 // Not under test, where the harness itself would be warned of the module's tests.
 #[cfg_attr(not(test), deprecated(since = "0.3.0", note = "use `onefold-kv-core`"))]

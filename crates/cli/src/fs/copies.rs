@@ -6,10 +6,11 @@ use std::path::Path;
 use anyhow::{Context, anyhow, bail, ensure};
 use onefold_files::posix::is_symlink;
 use onefold_files::symlinks::Followed;
-use onefold_files::{Condition, CopyOptions, ErrorKind, FilePath, FilesError};
+use onefold_files::{Condition, CopyOptions, FilePath, FilesError};
+use onefold_transfer::paths::{Target, as_folder, file_exists, folder_exists, mend_slashes, name};
+use onefold_transfer::patterns::{expand_all, is_literal};
 use onefold_transfer::{self as transfer, Failures, Fidelity, Found, Pair, Times, folders, links};
 
-use super::paths::{Target, as_folder, expand_all, file_exists, folder_exists, is_literal};
 use super::{Files, Native, uri};
 use crate::observer::{self, files_error, terminal};
 
@@ -26,11 +27,6 @@ fn sources_and_target<T>(paths: &[T]) -> anyhow::Result<(&[T], &T)> {
 fn text(path: &OsStr) -> anyhow::Result<String> {
     let text = path.to_str().map(str::to_owned);
     text.with_context(|| format!("{} is not valid UTF-8", path.display()))
-}
-
-/// The name that a path ends in; of a bucket, its own.
-pub(super) fn name(path: &FilePath) -> &str {
-    if path.is_bucket() { path.bucket() } else { path.file_name() }
 }
 
 /// The outcome, where a file was asked for and may not be there: because it is a folder?
@@ -119,7 +115,7 @@ pub(super) async fn get(files: &Files, paths: &[OsString], recursive: bool) -> a
     let mut sources = sources.iter().map(|source| text(source)).collect::<Result<Vec<_>, _>>()?;
     for source in &mut sources {
         *source = uri::without_scheme(source).to_owned();
-        uri::mend_slashes(files, source).await;
+        mend_slashes(files, source).await;
     }
     let found = expand_all(files, &sources).await?;
     // What the shell sends standard output to is open already, and not to be replaced.
@@ -251,34 +247,7 @@ pub(super) async fn copy_one(
     ensure!(recursive, "{source} is a folder; copy it with -r");
     let source = as_folder(source)?;
     let place = target.folder(name(&source), sources)?;
-    copy_folder(files, native, &source, &place).await
-}
-
-/// Copies a folder: at once where nothing is, else file by file into what is there.
-async fn copy_folder(
-    files: &Files,
-    native: &Native,
-    source: &FilePath,
-    place: &FilePath,
-) -> anyhow::Result<()> {
-    ensure!(source != place, "{source} would be copied onto itself");
-    check_no_file(files, place).await?;
-    let snapshot = async {
-        let is_shared = native.can_share(source, place).await?;
-        if is_shared {
-            native.snapshot(source, place).await?;
-        }
-        Ok::<_, FilesError>(is_shared)
-    };
-    match snapshot.await {
-        Ok(true) => return Ok(()),
-        Ok(false) => {}
-        // Something is there, a bucket has versions, or the user may copy only some of the files.
-        Err(error)
-            if matches!(error.kind(), ErrorKind::PreconditionFailed | ErrorKind::Invalid) => {}
-        Err(error) => return Err(error.into()),
-    }
-    Ok(folders::copy_each(files, source, place, terminal()).await?)
+    Ok(folders::copy(files, &**native, &source, &place, terminal()).await?)
 }
 
 pub(super) async fn rename(files: &Files, paths: &[String]) -> anyhow::Result<()> {
@@ -305,19 +274,10 @@ pub(super) async fn rename_one(
         let place = target.file(source.file_name())?;
         return Ok(files.rename(source, &place, Condition::InTree).await?);
     }
-    let (folder, place) = (as_folder(source)?, target.folder(name(source), sources)?);
+    let folder = as_folder(source)?;
+    let place = target.folder(name(source), sources)?;
     ensure!(folder_exists(files, &folder).await?, "there is no file or folder {source}");
-    check_no_file(files, &place).await?;
-    match files.rename(&folder, &place, Condition::Always).await {
-        Err(error) if error.is_for_default_key() || error.is_for_acls() => {
-            ensure!(
-                !folder_exists(files, &place).await?,
-                "the folder {place} exists; name a new one"
-            );
-            Ok(folders::move_each(files, &folder, &place, terminal()).await?)
-        }
-        renamed => Ok(renamed?),
-    }
+    Ok(folders::rename(files, &folder, &place, terminal()).await?)
 }
 
 /// Refuses things of one name, as a pattern finds them in several folders: each would replace the one before.
@@ -325,11 +285,4 @@ fn check_names(sources: &[FilePath], target: &Target) -> anyhow::Result<()> {
     let place = |source| anyhow::Ok((source, target.file(name(source))?));
     let places = sources.iter().map(place).collect::<Result<Vec<_>, _>>()?;
     Ok(transfer::check_distinct(places.into_iter())?)
-}
-
-/// Refuses a place for a folder where a file is.
-async fn check_no_file(files: &Files, folder: &FilePath) -> anyhow::Result<()> {
-    let file = FilePath::new(folder.bucket(), folder.key().trim_end_matches('/'))?;
-    ensure!(!file_exists(files, &file).await?, "{file} is a file; a folder cannot take its place");
-    Ok(())
 }

@@ -11,10 +11,10 @@ use onefold_client::Client;
 use onefold_copy::{Deletions, Direction, Report, Run};
 use onefold_export::{Exporter, LossWitness, describe_stop};
 use onefold_files::FilePath;
+use onefold_transfer::paths::as_folder;
 
 use super::Files;
 use super::other_store::{CopyArgs, StoreArgs, Wording, signals};
-use super::paths::as_folder;
 use crate::duration;
 use crate::observer::Terminal;
 use crate::output::Format;
@@ -57,7 +57,7 @@ pub struct ExportArgs {
 
 fn folder(text: &str) -> anyhow::Result<FilePath> {
     ensure!(text.starts_with('/'), "write the bucket here first, as /BUCKET, and then s3://BUCKET");
-    as_folder(&text.parse()?)
+    Ok(as_folder(&text.parse()?)?)
 }
 
 /// Runs the verb.

@@ -5,9 +5,9 @@ use onefold_client::Client;
 use onefold_files::{
     CopyOptions, FilePath, FilesError, RemovedBucket, RemovedInfo, Totals, Versioning,
 };
+use onefold_transfer::paths::{Target, as_folder};
 use serde::Serialize;
 
-use super::paths::{Target, as_folder};
 use super::{Files, Native};
 use crate::output::{Format, bytes, counted, print_json, print_rows, time};
 

@@ -3,9 +3,10 @@
 use anyhow::{anyhow, ensure};
 use onefold_files::encryption::{WrappedKey, needs_customer_key};
 use onefold_files::{FileInfo, FilePath, FilesError, ListRequest, Totals, content_types};
+use onefold_transfer::paths::as_folder;
+use onefold_transfer::patterns::{expand, expand_all};
 use serde::Serialize;
 
-use super::paths::{as_folder, expand, expand_all};
 use super::{Files, Native};
 use crate::observer;
 use crate::output::{Format, bytes, counted, plain, print_json, print_rows, time};

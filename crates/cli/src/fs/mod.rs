@@ -12,7 +12,6 @@ pub mod import;
 mod list;
 pub mod mount;
 mod other_store;
-mod paths;
 mod quotas;
 mod records;
 mod remove;
@@ -322,7 +321,7 @@ pub async fn run(mut command: FsCommand, client: &Client, format: Format) -> any
     for (place, path) in paths.into_iter().enumerate() {
         *path = uri::without_scheme(path).to_owned();
         if place < read {
-            uri::mend_slashes(&files, path).await;
+            onefold_transfer::paths::mend_slashes(&files, path).await;
         }
     }
     match command {
@@ -378,7 +377,8 @@ pub async fn run(mut command: FsCommand, client: &Client, format: Format) -> any
             interruptible(sync::run(client, &files, arguments, format)).await
         }
         FsCommand::Cat { paths } => {
-            copies::print(&files, &paths::expand_all(&files, &paths).await?).await
+            copies::print(&files, &onefold_transfer::patterns::expand_all(&files, &paths).await?)
+                .await
         }
         FsCommand::Cp { paths, recursive } => {
             interruptible(copies::copy(&files, &native, &paths, recursive)).await
@@ -457,7 +457,10 @@ async fn mkdir(files: &Files, path: &str, parents: bool) -> anyhow::Result<()> {
     }
     if !path.is_bucket() {
         let file = FilePath::new(path.bucket(), path.key().trim_end_matches('/'))?;
-        ensure!(!paths::file_exists(files, &file).await?, "{file} is a file; choose another name");
+        ensure!(
+            !onefold_transfer::paths::file_exists(files, &file).await?,
+            "{file} is a file; choose another name"
+        );
         files.make_directory(path.bucket(), path.key()).await?;
     }
     Ok(())

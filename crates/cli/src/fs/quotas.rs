@@ -3,10 +3,10 @@
 use anyhow::bail;
 use onefold_client::{Client, ClientError};
 use onefold_files::{FilePath, FilesError, FolderQuota, Quota, Totals};
+use onefold_transfer::paths::as_folder;
 use onefold_transport::RemoteCode;
 use serde::Serialize;
 
-use super::paths::as_folder;
 use crate::output::{Format, bytes, print_json, print_rows};
 
 #[derive(Serialize)]

@@ -4,9 +4,10 @@ use anyhow::{bail, ensure};
 use onefold_client::Client;
 use onefold_files::limits::REMOVE_KEYS_MAX;
 use onefold_files::{FilePath, FilesError, Removal, Versioning};
+use onefold_transfer::paths::{as_folder, folder_exists};
+use onefold_transfer::patterns::{expand, is_literal};
 
 use super::Files;
-use super::paths::{NothingMatches, as_folder, expand, folder_exists, is_literal};
 use crate::observer;
 
 /// Which things are removed, and how.
@@ -162,9 +163,9 @@ async fn remove_bucket(
 }
 
 fn is_missing(error: &anyhow::Error) -> bool {
-    error.is::<NothingMatches>()
+    observer::is_unmatched(error)
         || matches!(
-            error.downcast_ref(),
+            error.chain().find_map(observer::files_error),
             Some(FilesError::NoSuchKey { .. } | FilesError::NoSuchBucket { .. })
         )
 }

@@ -1,28 +1,7 @@
 //! Paths as scripts for Hadoop and Spark write them: with a scheme, doubled slashes, or several in one.
 
-use onefold_files::FilePath;
-
-use super::Files;
-use super::paths::{alternatives, folder_exists};
-
-/// What stands before the `/BUCKET/KEY` of a URI, and that. The host of an HDFS URI stands for this cluster.
-pub fn split_scheme(text: &str) -> Option<(&str, &str)> {
-    let (scheme, rest) = text.split_once(":/")?;
-    let path_bytes = match (scheme, rest.strip_prefix('/')) {
-        ("s3" | "s3a" | "s3n", Some(_)) => rest.len(),
-        ("hdfs" | "viewfs" | "webhdfs", Some(host)) => {
-            host.find('/').map_or(0, |slash| host.len() - slash)
-        }
-        ("hdfs", None) => rest.len() + 1,
-        _ => return None,
-    };
-    Some(text.split_at(text.len() - path_bytes))
-}
-
-/// `/BUCKET/KEY` for a URI of the cluster; anything else as it is.
-pub fn without_scheme(text: &str) -> &str {
-    split_scheme(text).map_or(text, |(_, path)| if path.is_empty() { "/" } else { path })
-}
+pub use onefold_transfer::paths::{split_scheme, without_scheme};
+use onefold_transfer::patterns::alternatives;
 
 /// The path of this machine that a `file:` URI names.
 pub fn local(text: &str) -> Option<&str> {
@@ -43,20 +22,6 @@ pub fn normalized(path: &str) -> String {
     format!("/{}", names.join("/"))
 }
 
-/// Makes single slashes of doubled ones in a path to read, unless some key has them.
-pub async fn mend_slashes(files: &Files, path: &mut String) {
-    let Some(last) = path.rfind("//").filter(|_| path.starts_with('/')) else { return };
-    // Where the cluster cannot tell, whoever uses the path says why.
-    if let Ok(folder) = path[..last + 2].parse::<FilePath>()
-        && folder_exists(files, &folder).await.unwrap_or(true)
-    {
-        return;
-    }
-    while path.contains("//") {
-        *path = path.replace("//", "/");
-    }
-}
-
 /// The paths of a list with commas, which mean something else within braces.
 pub fn split_list(list: &str) -> Vec<&str> {
     let mut depth = 0;
@@ -71,7 +36,7 @@ pub fn split_list(list: &str) -> Vec<&str> {
 pub fn spread_braces(path: &str) -> anyhow::Result<Vec<String>> {
     let mut insides = path.split('{').skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
     if path.starts_with("/{") || insides.any(|inside| inside.contains('/')) {
-        alternatives(path)
+        Ok(alternatives(path)?)
     } else {
         Ok(vec![path.to_owned()])
     }

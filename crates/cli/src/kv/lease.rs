@@ -1,10 +1,10 @@
 //! `onefold kv lease`.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::bail;
 use clap::Subcommand;
+use onefold_kv::concurrency::{keep_alive, refresh};
 use onefold_kv::{Kv, KvError, LeaseGrantRequest, LeaseId, LeaseTimeToLiveRequest};
 
 use super::text::{Text, parse_lease};
@@ -47,7 +47,8 @@ pub enum LeaseCommand {
 pub async fn run(command: LeaseCommand, kv: &Arc<dyn Kv>, format: Format) -> anyhow::Result<()> {
     match command {
         LeaseCommand::Grant { ttl } => {
-            let granted = grant(&**kv, ttl).await?;
+            let granted =
+                kv.lease_grant(LeaseGrantRequest { id: LeaseId::NONE, ttl_seconds: ttl }).await?.id;
             match format {
                 Format::Json => print_json(&serde_json::json!({ "lease": granted.to_string() }))?,
                 Format::Table => println!("{granted}"),
@@ -59,7 +60,7 @@ pub async fn run(command: LeaseCommand, kv: &Arc<dyn Kv>, format: Format) -> any
         LeaseCommand::KeepAlive { id, once: true } => {
             refresh(&**kv, id).await?;
         }
-        LeaseCommand::KeepAlive { id, once: false } => keep_alive(kv, id).await?,
+        LeaseCommand::KeepAlive { id, once: false } => bail!(keep_alive(&**kv, id).await),
         LeaseCommand::Timetolive { id } => time_to_live(&**kv, id, format).await?,
         LeaseCommand::List => {
             let leases = kv.leases().await?.leases;
@@ -86,38 +87,4 @@ async fn time_to_live(kv: &dyn Kv, id: LeaseId, format: Format) -> anyhow::Resul
     }
     println!("lease {id}: {} s of {} s left", answer.ttl_seconds, answer.granted_ttl_seconds);
     Ok(keys.iter().try_for_each(Text::print)?)
-}
-
-/// Creates a lease.
-pub async fn grant(kv: &dyn Kv, ttl_seconds: i64) -> anyhow::Result<LeaseId> {
-    let request = LeaseGrantRequest { id: LeaseId::NONE, ttl_seconds };
-    Ok(kv.lease_grant(request).await?.id)
-}
-
-/// Gives a lease its full time again, and says how long that is.
-async fn refresh(kv: &dyn Kv, id: LeaseId) -> anyhow::Result<Duration> {
-    let ttl_seconds = kv.lease_keep_alive(id).await?.ttl_seconds;
-    match u64::try_from(ttl_seconds) {
-        Ok(seconds @ 1..) => Ok(Duration::from_secs(seconds)),
-        _ => bail!(KvError::LeaseNotFound { id }),
-    }
-}
-
-/// Keeps a lease alive for as long as the future is polled; returns when the lease is lost.
-pub async fn keep_alive(kv: &Arc<dyn Kv>, id: LeaseId) -> anyhow::Result<()> {
-    let mut ttl = refresh(&**kv, id).await?;
-    let mut refreshed = tokio::time::Instant::now();
-    loop {
-        tokio::time::sleep(ttl / 3).await;
-        let asked = tokio::time::Instant::now();
-        match refresh(&**kv, id).await {
-            Ok(granted) => (ttl, refreshed) = (granted, asked),
-            Err(error) if is_final(&error) || refreshed.elapsed() > ttl => return Err(error),
-            Err(error) => tracing::debug!("keeping lease {id} alive: {error}"),
-        }
-    }
-}
-
-fn is_final(error: &anyhow::Error) -> bool {
-    matches!(error.downcast_ref(), Some(KvError::LeaseNotFound { .. }))
 }

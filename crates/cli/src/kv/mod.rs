@@ -295,12 +295,12 @@ pub async fn run(arguments: KvArgs, global: &Global) -> anyhow::Result<ExitCode>
         }
         KvCommand::Lease(command) => lease::run(command, &kv, format).await?,
         KvCommand::Lock { name, ttl, command } => {
-            return coordinate::lock(&kv, &name, ttl, &command).await;
+            return coordinate::lock(&*kv, &name, ttl, &command).await;
         }
         KvCommand::Elect { name, value: Some(value), ttl, .. } => {
-            coordinate::campaign(&kv, &name, &value, ttl).await?;
+            coordinate::campaign(&*kv, &name, &value, ttl).await?;
         }
-        KvCommand::Elect { name, value: None, .. } => coordinate::observe(&kv, &name).await?,
+        KvCommand::Elect { name, value: None, .. } => coordinate::observe(&*kv, &name).await?,
         KvCommand::Status => nodes::status(client, format).await?,
         KvCommand::Health => return nodes::health(client, format).await,
         KvCommand::History { prefix, from_rev, to_rev } => {
@@ -309,15 +309,15 @@ pub async fn run(arguments: KvArgs, global: &Global) -> anyhow::Result<ExitCode>
             history::run(&kv, watch, to_rev.map(Revision)).await?;
         }
         KvCommand::Snapshot(command) => {
-            etcd::snapshot::run(command, client, keyspace.as_deref(), &kv, format).await?;
+            etcd::snapshot::run(command, client, keyspace.as_deref(), &*kv, format).await?;
         }
         KvCommand::ImportEtcd { file: Some(file), users_only: true, .. } => {
-            etcd::import::run_users(&kv, &file, format).await?;
+            etcd::import::run_users(&*kv, &file, format).await?;
         }
         KvCommand::ImportEtcd { file: Some(file), revisions, .. } => {
-            etcd::import::run(&kv, &file, revisions, format).await?;
+            etcd::import::run(&*kv, &file, revisions, format).await?;
         }
-        KvCommand::ImportEtcd { file: None, .. } => etcd::import::abort(&kv).await?,
+        KvCommand::ImportEtcd { file: None, .. } => etcd::import::abort(&*kv).await?,
         KvCommand::User(command) => users::run_user(command, kv.auth(), format).await?,
         KvCommand::Role(command) => users::run_role(command, kv.auth(), format).await?,
         KvCommand::Auth(command) => users::run_auth(command, kv.auth(), format).await?,

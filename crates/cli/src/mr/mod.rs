@@ -1,6 +1,5 @@
 //! `onefold mr`: MapReduce jobs.
 
-mod chain;
 mod classes;
 mod flags;
 mod module;
@@ -21,10 +20,12 @@ use clap::Subcommand;
 use onefold_mapreduce::{
     AttemptLog, Counters, JobId, JobState, JobSummary, LogRequest, MapReduce, Phase, TaskName,
 };
+use onefold_submission::steps;
 
 pub use self::flags::{RunArgs, accept_single_dashes};
 pub use self::submission::{Outcome, Submission};
 use crate::Global;
+use crate::observer::terminal;
 use crate::output::{Format, Progress, Unit, bytes, plain, print_json, print_rows, time};
 
 /// Between two looks at the logs of a job that is followed.
@@ -76,7 +77,8 @@ pub async fn run(command: MrCommand, global: &Global) -> anyhow::Result<ExitCode
     match command {
         MrCommand::Run(arguments) => return run_job(*arguments, global).await,
         MrCommand::Status { job } => {
-            let status = chain::latest_state(&*global.client().await?.mapreduce(), job).await?;
+            let mapreduce = global.client().await?.mapreduce();
+            let status = steps::latest_state(&*mapreduce, job, &*terminal()).await?;
             show(&status, format)?;
         }
         MrCommand::List { limit } => {

@@ -9,12 +9,12 @@ use onefold_mapreduce::{
     Dialect, Header, InputFormat, JobDefinition, JobProgram, JobSettings, Load, OutputFormat,
     Parts, Property, TableFormat, Words,
 };
+use onefold_submission::side_files::SideFiles;
 
 use super::flags::{FormatName, RunArgs, WordsName};
 use super::properties::Properties;
-use super::side_files::SideFiles;
 use super::words::shell_line;
-use super::{classes, module, python, warn};
+use super::{classes, module, python, side_files, warn};
 
 /// Defaults come first, then properties, then the variables that a release takes for settings, then flags.
 pub(super) fn spec(
@@ -99,7 +99,7 @@ fn streaming(
         let line = line.map(classes::command).transpose()?.flatten();
         anyhow::Ok(line.map(|line| {
             let line = if is_hadoop { shell_line(&line, &variables) } else { line };
-            side_files.by_name(&line, is_hadoop)
+            side_files::by_name(side_files, &line, is_hadoop)
         }))
     };
     let program = JobProgram::Commands {
@@ -328,7 +328,7 @@ mod tests {
         let words = "run --mapper cat --input /b/in".split(' ').chain(flags.split(' '));
         let arguments = Line::try_parse_from(words).unwrap().job;
         let properties = Properties::of(&arguments).unwrap();
-        let mut side_files = SideFiles::of(&arguments).unwrap();
+        let mut side_files = side_files::of(&arguments).unwrap();
         let mut job = spec(arguments, Some("/b/out"), properties, &side_files, false).unwrap();
         side_files.prepare(&mut job).unwrap();
         JobSpec::try_from(&job).unwrap();

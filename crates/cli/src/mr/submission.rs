@@ -7,20 +7,22 @@ use std::sync::atomic::Ordering;
 use anyhow::{Context, bail, ensure};
 use onefold_files::{FilePath, FileSystem};
 use onefold_local::interrupted;
-use onefold_mapreduce::{
-    JobDefinition, JobId, JobState, LocalOptions, MapReduce, MapReduceError, Phase,
-};
+use onefold_mapreduce::{JobDefinition, JobId, JobState, LocalOptions, MapReduce, MapReduceError};
+use onefold_submission::python::{self, NamedFormats};
+use onefold_submission::side_files::SideFiles;
+use onefold_submission::{Error, steps};
+use onefold_transfer::paths::mend_slashes;
 use onefold_worker::spawn;
 use tempfile::TempDir;
 
 use super::properties::Properties;
-use super::python::{self, NamedFormats};
-use super::side_files::SideFiles;
+use super::python::with_traceback;
 use super::spec::spec;
-use super::{RunArgs, chain};
+use super::{RunArgs, side_files};
 use crate::Global;
 use crate::fs::home::Home;
 use crate::fs::{ensure_bucket, uri};
+use crate::observer::terminal;
 
 /// Sees each status of a job.
 type Observer<'a> = &'a mut (dyn FnMut(&JobState) + Send);
@@ -51,7 +53,7 @@ impl Submission {
     ) -> anyhow::Result<Self> {
         let mut properties = Properties::of(&arguments)?;
         properties.move_to_flags(&mut arguments)?;
-        let side_files = SideFiles::of(&arguments)?;
+        let side_files = side_files::of(&arguments)?;
         let (is_local, is_detached, is_verbose) =
             (arguments.local, arguments.detach, arguments.verbose);
         let named_formats = NamedFormats {
@@ -84,35 +86,38 @@ impl Submission {
 
     /// Starts the job, and waits for it unless it is to be detached.
     pub async fn run(mut self, global: &Global, observer: Observer<'_>) -> anyhow::Result<Outcome> {
-        let steps = python::steps(&mut self.spec, &self.side_files, self.named_formats)?;
-        let has_several = steps.len() > 1;
+        let outlines =
+            python::steps(&mut self.spec, &self.side_files, self.named_formats).map_err(lift)?;
+        let has_several = outlines.len() > 1;
         let scratch = (has_several && self.is_local).then(tempfile::tempdir).transpose();
         let scratch = scratch.context("no scratch folder can be made")?;
         let between = if has_several {
-            chain::between(&self.spec, scratch.as_ref().map(TempDir::path))?
+            steps::between(&self.spec, scratch.as_ref().map(TempDir::path)).map_err(lift)?
         } else {
             String::new()
         };
-        let first_step = |whole: &JobDefinition| whole.clone().into_first_step(&steps, &between);
+        let first_step = |whole: &JobDefinition| whole.clone().into_first_step(&outlines, &between);
         // Before much is packed and sent.
         first_step(&self.spec).validate()?;
-        self.side_files.prepare(&mut self.spec)?;
+        self.side_files.prepare(&mut self.spec).map_err(lift)?;
         if self.is_local {
             self.side_files.add_local(&mut self.spec)?;
-            return run_steps_here(first_step(&self.spec), observer).await;
+            let run = async |step| run_local(step, observer).await;
+            let ended = steps::run_all_here(first_step(&self.spec), run, &*terminal()).await?;
+            return Ok(Outcome::Ended(Box::new(ended)));
         }
         let client = global.client().await?;
         let mapreduce = client.mapreduce();
         let files: Arc<dyn FileSystem> = client.files();
         for input in &mut self.spec.input {
-            uri::mend_slashes(&files, input).await;
+            mend_slashes(&files, input).await;
         }
         if self.makes_bucket
             && let Ok(output) = self.spec.output.parse::<FilePath>()
         {
             ensure_bucket(&*files, output.bucket()).await?;
         }
-        let staged = self.side_files.add(&mut self.spec, &files).await?;
+        let staged = self.side_files.add(&mut self.spec, &files, terminal()).await?;
         let submitted = mapreduce.submit_job(first_step(&self.spec)).await;
         if let (Err(_), Some(staged)) = (&submitted, staged) {
             staged.remove().await;
@@ -125,25 +130,12 @@ impl Submission {
     }
 }
 
-/// Runs a job and the steps that follow it on this machine.
-async fn run_steps_here(
-    mut step: JobDefinition,
-    observer: Observer<'_>,
-) -> anyhow::Result<Outcome> {
-    let mut earlier: Option<JobState> = None;
-    loop {
-        let next = step.next_step();
-        let mut status = run_local(step, observer).await?;
-        if let Some(earlier) = &earlier {
-            // The scratch folder's end removes what this does not.
-            let _ = std::fs::remove_dir_all(&earlier.output);
-        }
-        chain::carry_over(earlier, &mut status);
-        match next {
-            Some(next) if status.summary.phase == Phase::Succeeded => step = next,
-            _ => return Ok(Outcome::Ended(Box::new(status))),
-        }
-        earlier = Some(status);
+/// The error as callers tell it apart: `hadoop jar` has an exit code of its own for a job that is refused.
+fn lift(error: Error) -> anyhow::Error {
+    match error {
+        Error::Job(refusal) => refusal.into(),
+        Error::Python(message) => with_traceback(&message),
+        other => other.into(),
     }
 }
 
@@ -194,7 +186,8 @@ async fn wait(
     job: JobId,
     observer: Observer<'_>,
 ) -> anyhow::Result<JobState> {
-    let ended = chain::wait_for_steps(mapreduce, job, observer);
+    let terminal = terminal();
+    let ended = steps::wait_for_all(mapreduce, job, observer, &*terminal);
     tokio::pin!(ended);
     tokio::select! {
         status = &mut ended => return status.with_context(|| format!("{job} was submitted")),

@@ -19,7 +19,7 @@ enum Silence {
 
 /// The error of a verb, or what is behind it if that is a majority or a right that is missing.
 pub async fn explain(client: &Client, error: anyhow::Error) -> anyhow::Error {
-    if let Some(KvError::Auth(AuthError::PermissionDenied)) = error.downcast_ref() {
+    if let Some(KvError::Auth(AuthError::PermissionDenied)) = error.chain().find_map(kv_error) {
         return anyhow!(
             "permission denied: no grant of this login covers that, or the keyspace's etcd roles \
              narrow it; `onefold user list` shows the grants"
@@ -49,9 +49,14 @@ pub async fn explain(client: &Client, error: anyhow::Error) -> anyhow::Error {
     )
 }
 
+/// The keyspace's error that a cause is, or that an import has failed with.
+fn kv_error<'a>(cause: &'a (dyn std::error::Error + 'static)) -> Option<&'a KvError> {
+    cause.downcast_ref().or_else(|| cause.downcast_ref::<onefold_mirror::Error>()?.of_cluster())
+}
+
 fn silence(error: &anyhow::Error) -> Option<Silence> {
     error.chain().find_map(|cause| {
-        if let Some(error) = cause.downcast_ref::<KvError>() {
+        if let Some(error) = kv_error(cause) {
             return match error {
                 KvError::Unavailable { .. } if !error.is_closed() => Some(Silence::Harmless),
                 KvError::TimedOut { .. } => Some(Silence::Doubtful),

@@ -32,13 +32,6 @@ pub async fn learn(client: &Client) {
     }
 }
 
-/// Whether a host is this machine, and reached by no other.
-pub fn is_loopback(host: &str) -> bool {
-    let bare = onefold_types::address::without_brackets(host);
-    bare == "localhost"
-        || bare.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
-}
-
 /// What was said about where the cluster is.
 pub struct Endpoints<'a> {
     /// Addresses of nodes.

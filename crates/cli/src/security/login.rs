@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
 use onefold_admin::{Claimant, redeem};
+use onefold_node::is_loopback;
 use onefold_tls::{Login, NewKey, TlsError, Token, write_public};
 use onefold_types::address;
 
 use super::device_login::Cluster;
 use crate::output::{Format, print_outcome};
-use crate::reach::is_loopback;
 
 /// As `--login`: connect in plain text.
 const NONE: &str = "none";

@@ -80,7 +80,7 @@ pub(super) fn side_by_side<'a>(
     let from = match (source, target) {
         // Links in the cluster are followed if their files are to become local ones.
         (Side::Remote(folder), Side::Local(_)) => {
-            let walk = links::Walk::new(files, folder, observer.clone());
+            let walk = links::Walk::new(files, folder, filter, observer.clone());
             let next = async |mut walk: links::Walk<'a>| {
                 Ok::<_, Error>(walk.next().await?.map(|entry| (entry, walk)))
             };
@@ -199,5 +199,20 @@ mod tests {
         );
         let copy = Side::Remote("/bucket/copy/".parse().unwrap());
         assert_eq!(listed(&files, &source, &copy).await[1], "link app/link false");
+    }
+
+    #[tokio::test]
+    async fn a_link_that_leads_nowhere_fails_only_if_it_takes_part() {
+        let files = bucket_of(&[("app/stale", LINK, "absent")]).await;
+        let source = Side::Remote("/bucket/app/".parse().unwrap());
+        let here = tempfile::tempdir().unwrap();
+        let target = Side::Local(here.path().into());
+        for takes_part in [true, false] {
+            let failures = RefCell::new(no_failures());
+            let filter = |_: &str| takes_part;
+            let mut pairs = side_by_side(&files, &source, &target, &filter, &failures);
+            while pairs.next_pair().await.unwrap().is_some() {}
+            assert_eq!(failures.borrow().is_empty(), !takes_part);
+        }
     }
 }

@@ -4,11 +4,12 @@ use std::path::Path;
 
 use anyhow::{Context, bail, ensure};
 use onefold_files::{FilePath, Removal};
+use onefold_transfer::paths::Target;
+use onefold_transfer::patterns::has_wildcards;
 use onefold_transfer::{self as transfer, Fidelity};
 
 use super::Shell;
 use super::item::{Item, missing};
-use crate::fs::paths::{Target, has_wildcards};
 use crate::fs::remove::{RemoveOptions, remove_path};
 use crate::fs::{copies, ensure_bucket, mkdir, records, uri};
 

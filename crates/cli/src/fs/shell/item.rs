@@ -2,9 +2,11 @@
 
 use anyhow::{Context, anyhow, ensure};
 use onefold_files::{ErrorKind, FileInfo, FilePath, FilesError, ListRequest};
+use onefold_transfer::paths::{as_folder, folder_exists};
+use onefold_transfer::patterns::{expand, has_wildcards};
 
 use super::Shell;
-use crate::fs::paths::{NothingMatches, as_folder, expand, has_wildcards};
+use crate::observer::{files_error, is_unmatched};
 
 /// A file or folder that exists.
 pub(super) struct Item {
@@ -29,7 +31,7 @@ impl Item {
     }
 
     pub(super) fn name(&self) -> &str {
-        self.path.as_ref().map_or("", crate::fs::copies::name)
+        self.path.as_ref().map_or("", onefold_transfer::paths::name)
     }
 
     pub(super) fn path(&self) -> anyhow::Result<&FilePath> {
@@ -47,14 +49,15 @@ pub(super) fn missing(typed: &str) -> anyhow::Error {
 }
 
 /// `None` in place of the errors which say that nothing is there.
-fn found<T>(outcome: anyhow::Result<T>) -> anyhow::Result<Option<T>> {
+fn found<T>(outcome: Result<T, impl Into<anyhow::Error>>) -> anyhow::Result<Option<T>> {
     let is_absent = |error: &FilesError| {
         matches!(error.kind(), ErrorKind::NoSuchKey | ErrorKind::NoSuchBucket)
             || matches!(error, FilesError::InvalidBucketName { .. })
     };
-    match outcome {
+    match outcome.map_err(Into::into) {
         Err(error)
-            if error.is::<NothingMatches>() || error.downcast_ref().is_some_and(is_absent) =>
+            if is_unmatched(&error)
+                || error.chain().find_map(files_error).is_some_and(is_absent) =>
         {
             Ok(None)
         }
@@ -69,25 +72,23 @@ impl Shell<'_> {
         if path == "/" {
             return Ok(item(None, None));
         }
-        let Some(path) = found(path.parse::<FilePath>().map_err(Into::into))? else {
+        let Some(path) = found(path.parse::<FilePath>())? else {
             return Ok(None);
         };
         if !path.is_directory() {
             match self.files.stat(path.bucket(), path.key()).await {
                 // A right to all below `home/` is none to the key `home`.
                 Err(FilesError::Invalid { .. })
-                    if crate::fs::paths::folder_exists(&self.files, &as_folder(&path)?)
-                        .await
-                        .unwrap_or(false) => {}
+                    if folder_exists(&self.files, &as_folder(&path)?).await.unwrap_or(false) => {}
                 stated => {
-                    if let Some(info) = found(stated.map_err(Into::into))? {
+                    if let Some(info) = found(stated)? {
                         return Ok(item(Some(path), Some(info)));
                     }
                 }
             }
         }
         let folder = as_folder(&path)?;
-        let has_content = found(crate::fs::paths::folder_exists(&self.files, &folder).await)?;
+        let has_content = found(folder_exists(&self.files, &folder).await)?;
         Ok(item(Some(folder), None)
             .filter(|_| has_content.is_some_and(|has| has || path.is_bucket())))
     }

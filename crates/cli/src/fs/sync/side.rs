@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use anyhow::{Context, bail, ensure};
 use onefold_files::{FilePath, FilesError};
+use onefold_transfer::paths::{as_folder, file_exists};
 use onefold_transfer::sync::Side;
 
 use crate::fs::Files;
-use crate::fs::paths::{as_folder, file_exists};
 
 /// What a path is as far as its form tells.
 enum Form {
@@ -95,7 +95,7 @@ pub(super) async fn require_folder(files: &Files, source: &Side) -> anyhow::Resu
         }
         Side::Remote(folder) if !folder.is_bucket() => {
             let file = FilePath::new(folder.bucket(), folder.key().trim_end_matches('/'))?;
-            let is_folder = crate::fs::paths::folder_exists(files, folder).await?;
+            let is_folder = onefold_transfer::paths::folder_exists(files, folder).await?;
             ensure!(
                 is_folder || !file_exists(files, &file).await?,
                 "{file} is a file; copy it with get or cp"

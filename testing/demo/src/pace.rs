@@ -25,13 +25,13 @@ const BRIEF_TIME: Duration = Duration::from_secs(1);
 
 /// How fast this program counts words in plain code, on this machine as busy as it is.
 #[derive(Clone, Copy)]
-pub struct Pace {
+pub(crate) struct Pace {
     bytes_per_second: f64,
 }
 
 impl Pace {
     /// Counts the words at the start of some of the files. Blocks.
-    pub fn measure(pairs: &[Pair]) -> Self {
+    pub(crate) fn measure(pairs: &[Pair]) -> Self {
         let began = Instant::now();
         let mut counts = Counts::new();
         let mut counted_bytes = 0;
@@ -49,12 +49,12 @@ impl Pace {
     }
 
     /// The most input with which the demo ends in about a minute.
-    pub fn input_bytes_max(self) -> u64 {
+    pub(crate) fn input_bytes_max(self) -> u64 {
         self.bytes_in(COUNT_TIME).max(INPUT_BYTES_MIN)
     }
 
     /// Whether a job over so much input is too short to wait for its middle.
-    pub fn is_brief(self, input_bytes: u64) -> bool {
+    pub(crate) fn is_brief(self, input_bytes: u64) -> bool {
         input_bytes <= self.bytes_in(BRIEF_TIME)
     }
 

@@ -3,31 +3,34 @@
 use std::cmp::Reverse;
 
 use anyhow::Context;
+use onefold_copy::{Observer, Unit};
 use onefold_torture::word_count::Counts;
 use onefold_transfer::Pair;
 
-use crate::output::{Progress, Unit};
-
 /// Counts the words of local files, one after the other.
-pub async fn from_files(pairs: Vec<Pair>) -> anyhow::Result<Counts> {
+pub(crate) async fn from_files(
+    pairs: Vec<Pair>,
+    observer: &dyn Observer,
+) -> anyhow::Result<Counts> {
+    let mut progress = observer.gauge("checking", Unit::Bytes);
     let count = move || {
         let total = pairs.iter().map(|pair| pair.bytes).sum();
-        let mut progress = Progress::new("checking", Unit::Bytes, total);
+        let mut done = 0;
         let mut counts = Counts::new();
         for pair in pairs {
             let content = std::fs::read(&pair.local)
                 .with_context(|| format!("cannot read {}", pair.local.display()))?;
             add_words(&mut counts, &content);
-            progress.add(pair.bytes);
+            done += pair.bytes;
+            progress.set(done, total);
         }
-        progress.finish();
         anyhow::Ok(counts)
     };
     tokio::task::spawn_blocking(count).await?
 }
 
 /// Adds the words of a text: runs of ASCII letters, digits and underscores.
-pub fn add_words(counts: &mut Counts, text: &[u8]) {
+pub(crate) fn add_words(counts: &mut Counts, text: &[u8]) {
     let is_word = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
     for word in text.split(|byte| !is_word(byte)).filter(|word| !word.is_empty()) {
         if let Some(count) = counts.get_mut(word) {

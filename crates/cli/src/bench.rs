@@ -1,14 +1,12 @@
 //! `onefold bench`: load for a cluster that runs, and how it takes it.
 
-mod files;
-mod keys;
-mod load;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use onefold_client::Client;
+use onefold_load::{Load, Measured, files, keys};
 
 use crate::output::{Format, bytes, parse_bytes, print_rows};
-use load::Measured;
 
 /// What is to be measured.
 #[derive(Subcommand)]
@@ -55,14 +53,20 @@ pub struct LoadArgs {
     seconds: u64,
 }
 
+impl From<LoadArgs> for Load {
+    fn from(arguments: LoadArgs) -> Self {
+        Self { clients: arguments.clients, duration: Duration::from_secs(arguments.seconds) }
+    }
+}
+
 /// Runs the verb.
 pub async fn run(command: BenchCommand, client: &Client, format: Format) -> anyhow::Result<()> {
     let measured = match command {
         BenchCommand::Fs { workloads, load, size, bucket } => {
-            files::run(client, &workloads, &load, size, &bucket).await?
+            files::run(client, &workloads, &load.into(), size, &bucket).await?
         }
         BenchCommand::Kv { workloads, load, size, keys } => {
-            keys::run(client, &workloads, &load, size, keys).await?
+            keys::run(client, &workloads, &load.into(), size, keys).await?
         }
     };
     let head = ["what", "clients", "per s", "bytes per s", "p50 ms", "p99 ms", "failed"];

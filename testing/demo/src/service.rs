@@ -35,7 +35,7 @@ pub struct Report {
 }
 
 /// The running service with its clients.
-pub struct Service {
+pub(crate) struct Service {
     client: Client,
     name: &'static str,
     addresses: Arc<[Endpoint]>,
@@ -44,7 +44,7 @@ pub struct Service {
 
 impl Service {
     /// Deploys it so that `node` runs it or takes over, at ports that follow `port`.
-    pub async fn start(client: Client, port: u16, node: NodeId) -> anyhow::Result<Self> {
+    pub(crate) async fn start(client: Client, port: u16, node: NodeId) -> anyhow::Result<Self> {
         for (name, port) in NAMES.into_iter().zip((port..).step_by(super::NODES)) {
             let (new, module) = service(name, port, Mode::Pair);
             client.deploy_service(new, module).await?;
@@ -60,7 +60,7 @@ impl Service {
     }
 
     /// Lets a node run it, if that is one of the two that can, and says which one does.
-    pub async fn lead(&self, node: NodeId) -> anyhow::Result<NodeId> {
+    pub(crate) async fn lead(&self, node: NodeId) -> anyhow::Result<NodeId> {
         let info = protected(&self.client, self.name).await?;
         if info.backup != Some(node) {
             return Ok(info.primary);
@@ -70,7 +70,7 @@ impl Service {
     }
 
     /// Stops the clients, and compares what they saw with what the service holds.
-    pub async fn stop(self) -> anyhow::Result<Report> {
+    pub(crate) async fn stop(self) -> anyhow::Result<Report> {
         let Seen { transfers, looks, failures } = self.clients.stop(TIMEOUT).await;
         ensure!(failures.is_empty(), "the service failed: {}", failures.join("; "));
         let is_unanswered = |transfer: &Transfer| transfer.has_key && transfer.answer.is_none();

@@ -1,22 +1,22 @@
 //! `onefold doctor`: what is wrong or soon will be, one line each with the remedy.
 
-mod bundle;
-mod gather;
-mod machine;
-
 use std::cmp::Reverse;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use anyhow::Context;
 use clap::{Args, ValueEnum};
-use onefold_admin::doctor::{Check, Finding, Severity, judge_report};
-use onefold_admin::{ClusterReport, ServiceOwner};
+use onefold_admin::doctor::{Check, Finding, Severity, judge_machine, judge_report};
+use onefold_admin::{ClusterReport, ReportParts, ServiceOwner};
 use onefold_client::{Client, ClientError};
+use onefold_doctor::bundle::{Bundle, Findings};
+use onefold_doctor::{machine, ports};
 use onefold_transport::RemoteCode;
 use serde::Serialize;
 
 use crate::Global;
-use crate::output::{self, Format, print_outcome};
+use crate::output::{self, Format, bytes, print_outcome};
+use crate::status::compat;
 
 /// Lines of one check in a table; JSON has all.
 const LINES_SHOWN_MAX: usize = 10;
@@ -117,6 +117,17 @@ impl Report {
         report
     }
 
+    fn of_machine(folder: &Path) -> anyhow::Result<Self> {
+        let machine = machine::examine(folder).with_context(|| {
+            format!("cannot write in {folder:?}; name a folder on the node's disk that this user may write in")
+        })?;
+        let free = machine.disk.map(|disk| format!(", {} are free", bytes(disk.free_bytes)));
+        let free = free.unwrap_or_default();
+        let subject = format!("{folder:?}: a sync takes {:.2} ms{free}", machine.syncs.mean_ms());
+        let findings = judge_machine("this machine", &machine);
+        Ok(Self::new(subject, findings, &[Check::Space, Check::Disk, Check::OpenFiles]))
+    }
+
     fn of_silence(error: &anyhow::Error) -> Self {
         let is_denied = matches!(
             error.downcast_ref(),
@@ -161,6 +172,18 @@ fn plain(text: &str) -> String {
     output::plain(text.replace(char::is_control, " "))
 }
 
+/// The report, and a client of the node that gave it.
+async fn gather(global: &Global) -> anyhow::Result<(Client, ClusterReport)> {
+    let client = global.client().await?;
+    let answer = client.report(ReportParts::for_doctor()).await;
+    let (client, mut report) = match answer {
+        Err(error) if compat::is_unknown(&error) => compat::doctor_report(client).await?,
+        answer => (client, answer?),
+    };
+    report.visitor = Some(ports::visit(&client, &report).await);
+    Ok((client, report))
+}
+
 /// As with the parts of the report, what is missing is not judged.
 async fn owners(client: &Client, cluster: &ClusterReport) -> Vec<ServiceOwner> {
     if cluster.services.is_empty() {
@@ -172,10 +195,10 @@ async fn owners(client: &Client, cluster: &ClusterReport) -> Vec<ServiceOwner> {
 /// Runs the verb.
 pub async fn run(arguments: DoctorArgs, global: &Global) -> anyhow::Result<ExitCode> {
     // Before the cluster is troubled.
-    let bundle = arguments.bundle.as_deref().map(bundle::Bundle::begin).transpose()?;
+    let bundle = arguments.bundle.as_deref().map(Bundle::begin).transpose()?;
     let (report, cluster) = match &arguments.machine {
-        Some(folder) => (machine::examine(folder)?, None),
-        None => match gather::report(global).await {
+        Some(folder) => (Report::of_machine(folder)?, None),
+        None => match gather(global).await {
             Ok((client, cluster)) => {
                 let owners = owners(&client, &cluster).await;
                 (Report::of_cluster(&cluster, &owners), Some((client, cluster)))
@@ -183,8 +206,13 @@ pub async fn run(arguments: DoctorArgs, global: &Global) -> anyhow::Result<ExitC
             Err(error) => (Report::of_silence(&error), None),
         },
     };
-    if let Some(bundle) = bundle {
-        let written = bundle.write(&report, cluster).await?;
+    if let Some((bundle, path)) = bundle.zip(arguments.bundle) {
+        let findings =
+            Findings { text: report.text() + "\n", json: serde_json::to_vec_pretty(&report)? };
+        let mut written = format!("the support bundle is {path:?}");
+        for line in bundle.write(&findings, cluster).await? {
+            written += &format!("\nnot in it: {}", plain(&line));
+        }
         print_outcome(global.format(), &report, &report.text())?;
         match global.format() {
             Format::Table => println!("\n{written}"),

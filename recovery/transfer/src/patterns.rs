@@ -1,13 +1,13 @@
-//! What paths on the command line mean: a name, a pattern, a folder to put things into.
+//! Paths with wildcards and braces, and what they match.
 
 use std::collections::BTreeSet;
 
-use anyhow::{bail, ensure};
 use futures::TryStreamExt;
 use globset::{GlobBuilder, GlobMatcher};
-use onefold_files::{FilePath, FilesError, ListRequest};
+use onefold_files::{FilePath, ListRequest};
 
-use super::Files;
+use crate::paths::{as_folder, file_exists, folder_exists};
+use crate::{Error, Files, Result};
 
 /// Characters that make a pattern of a path, as for `hdfs dfs`; `**` also leads through folders.
 const WILDCARDS: [char; 4] = ['*', '?', '[', '{'];
@@ -15,40 +15,17 @@ const WILDCARDS: [char; 4] = ['*', '?', '[', '{'];
 /// Most paths that the braces of one pattern stand for.
 const ALTERNATIVES_MAX: usize = 1000;
 
-/// A pattern without a match.
-#[derive(Debug, thiserror::Error)]
-#[error("nothing matches {0}")]
-pub(super) struct NothingMatches(String);
-
-/// Whether a file is there.
-pub(super) async fn file_exists(files: &Files, path: &FilePath) -> anyhow::Result<bool> {
-    match files.stat(path.bucket(), path.key()).await {
-        Ok(_) => Ok(true),
-        Err(FilesError::NoSuchKey { .. }) => Ok(false),
-        Err(error) => Err(error.into()),
-    }
-}
-
-/// Whether anything is in a folder.
-pub(super) async fn folder_exists(files: &Files, folder: &FilePath) -> anyhow::Result<bool> {
-    let (bucket, prefix) = (folder.bucket().to_owned(), folder.key().to_owned());
-    let request = ListRequest { bucket, prefix, limit: 1, ..ListRequest::default() };
-    Ok(!files.list(request).await?.entries.is_empty())
-}
-
-/// The path with the slash of a folder.
-pub(super) fn as_folder(path: &FilePath) -> anyhow::Result<FilePath> {
-    Ok(if path.is_directory() { path.clone() } else { path.join("/")? })
-}
-
 /// Whether an argument could be a pattern.
-pub(super) fn has_wildcards(text: &str) -> bool {
+pub fn has_wildcards(text: &str) -> bool {
     text.contains(WILDCARDS)
 }
 
 /// What an argument means: the path itself; or, if it has wildcards and nothing has just that name, all
 /// that matches. Folders among these end in `/`.
-pub(super) async fn expand(files: &Files, argument: &str) -> anyhow::Result<Vec<FilePath>> {
+///
+/// # Errors
+/// When it is no path or pattern, nothing matches, or the cluster fails.
+pub async fn expand(files: &Files, argument: &str) -> Result<Vec<FilePath>> {
     let literal = argument.parse::<FilePath>();
     if !has_wildcards(argument) {
         return Ok(vec![literal?]);
@@ -64,21 +41,21 @@ pub(super) async fn expand(files: &Files, argument: &str) -> anyhow::Result<Vec<
         found.extend(matching(files, &pattern).await?);
     }
     if found.is_empty() {
-        return Err(NothingMatches(argument.to_owned()).into());
+        return Err(Error::NothingMatches(argument.to_owned()));
     }
     Ok(found.into_iter().collect())
 }
 
 /// Whether a path is what an argument says, and no match of a pattern.
-pub(super) fn is_literal(path: &FilePath, argument: &str) -> bool {
+pub fn is_literal(path: &FilePath, argument: &str) -> bool {
     argument.parse::<FilePath>().is_ok_and(|literal| literal == *path)
 }
 
 /// What several arguments mean, each thing once.
-pub(super) async fn expand_all(
-    files: &Files,
-    arguments: &[String],
-) -> anyhow::Result<Vec<FilePath>> {
+///
+/// # Errors
+/// As [`expand`].
+pub async fn expand_all(files: &Files, arguments: &[String]) -> Result<Vec<FilePath>> {
     let mut all: Vec<FilePath> = Vec::new();
     let mut known = BTreeSet::new();
     for argument in arguments {
@@ -89,24 +66,31 @@ pub(super) async fn expand_all(
 }
 
 /// The paths that braces stand for: `/logs/{mon,tue}/x` means two.
-pub(super) fn alternatives(pattern: &str) -> anyhow::Result<Vec<String>> {
-    let (mut open, mut done) = (vec![pattern.to_owned()], Vec::new());
+///
+/// # Errors
+/// When they are more than 1,000.
+pub fn alternatives(pattern: &str) -> Result<Vec<String>> {
+    let mut open = vec![pattern.to_owned()];
+    let mut done = Vec::new();
     while let Some(next) = open.pop() {
         match split_braces(&next) {
             Some(parts) => open.extend(parts.into_iter().rev()),
             None => done.push(next),
         }
-        ensure!(
-            open.len() + done.len() <= ALTERNATIVES_MAX,
-            "{pattern} stands for more than {ALTERNATIVES_MAX} paths"
-        );
+        if open.len() + done.len() > ALTERNATIVES_MAX {
+            let reason = format!("{pattern} stands for more than {ALTERNATIVES_MAX} paths");
+            return Err(Error::Unfit(reason));
+        }
     }
     Ok(done)
 }
 
 /// A pattern with each alternative of its first braces in their place.
 fn split_braces(pattern: &str) -> Option<Vec<String>> {
-    let (mut start, mut depth, mut cuts, mut is_escaped) = (0, 0, Vec::new(), false);
+    let mut depth = 0;
+    // The places of the opening brace and of the commas.
+    let mut cuts = Vec::new();
+    let mut is_escaped = false;
     for (at, character) in pattern.char_indices() {
         match character {
             _ if is_escaped => {
@@ -116,7 +100,7 @@ fn split_braces(pattern: &str) -> Option<Vec<String>> {
             '\\' => is_escaped = true,
             '{' => {
                 if depth == 0 {
-                    (start, cuts) = (at, vec![at]);
+                    cuts = vec![at];
                 }
                 depth += 1;
             }
@@ -124,7 +108,7 @@ fn split_braces(pattern: &str) -> Option<Vec<String>> {
             '}' if depth == 1 => {
                 cuts.push(at);
                 let part = |cut: &[usize]| {
-                    [&pattern[..start], &pattern[cut[0] + 1..cut[1]], &pattern[at + 1..]].concat()
+                    [&pattern[..cuts[0]], &pattern[cut[0] + 1..cut[1]], &pattern[at + 1..]].concat()
                 };
                 return Some(cuts.windows(2).map(part).collect());
             }
@@ -135,16 +119,20 @@ fn split_braces(pattern: &str) -> Option<Vec<String>> {
     None
 }
 
-fn matcher(name: &str) -> anyhow::Result<GlobMatcher> {
+fn matcher(name: &str) -> Result<GlobMatcher> {
     let glob = GlobBuilder::new(name).backslash_escape(true).build();
     Ok(glob
-        .map_err(|error| anyhow::anyhow!("{name:?} is not a valid pattern: {}", error.kind()))?
+        .map_err(|error| {
+            Error::Unfit(format!("{name:?} is not a valid pattern: {}", error.kind()))
+        })?
         .compile_matcher())
 }
 
 /// What matches a pattern without braces.
-async fn matching(files: &Files, pattern: &str) -> anyhow::Result<Vec<FilePath>> {
-    let Some(rest) = pattern.strip_prefix('/') else { bail!("a path starts with /BUCKET") };
+async fn matching(files: &Files, pattern: &str) -> Result<Vec<FilePath>> {
+    let Some(rest) = pattern.strip_prefix('/') else {
+        return Err(Error::Unfit("a path starts with /BUCKET".to_owned()));
+    };
     let (bucket, key) = rest.split_once('/').unwrap_or((rest, ""));
     let mut found = Vec::new();
     if !has_wildcards(bucket) {
@@ -161,12 +149,7 @@ async fn matching(files: &Files, pattern: &str) -> anyhow::Result<Vec<FilePath>>
 }
 
 /// What matches in one bucket.
-async fn below(
-    files: &Files,
-    bucket: &str,
-    key: &str,
-    found: &mut Vec<FilePath>,
-) -> anyhow::Result<()> {
+async fn below(files: &Files, bucket: &str, key: &str, found: &mut Vec<FilePath>) -> Result<()> {
     let mut folders = vec![FilePath::new(bucket, "")?];
     let names: Vec<&str> = key.split('/').collect();
     let (last, above) = names.split_last().expect("a split has a part");
@@ -200,11 +183,12 @@ async fn below(
 }
 
 /// Files and folders in a folder whose names match.
-async fn list(files: &Files, folder: &FilePath, name: &str) -> anyhow::Result<Vec<FilePath>> {
+async fn list(files: &Files, folder: &FilePath, name: &str) -> Result<Vec<FilePath>> {
     let matcher = matcher(name)?;
     let start =
         &name[..name.find([WILDCARDS.as_slice(), &['\\']].concat().as_slice()).unwrap_or(0)];
-    let (mut found, mut start_after) = (Vec::new(), None);
+    let mut found = Vec::new();
+    let mut start_after = None;
     loop {
         let request = ListRequest {
             bucket: folder.bucket().to_owned(),
@@ -229,7 +213,7 @@ async fn list(files: &Files, folder: &FilePath, name: &str) -> anyhow::Result<Ve
 }
 
 /// A folder and all folders below it.
-async fn all_folders(files: &Files, folder: &FilePath) -> anyhow::Result<BTreeSet<FilePath>> {
+async fn all_folders(files: &Files, folder: &FilePath) -> Result<BTreeSet<FilePath>> {
     let mut folders = BTreeSet::from([folder.clone()]);
     let mut keys = onefold_copy::files_below(&**files, folder);
     while let Some((key, _)) = keys.try_next().await? {
@@ -240,68 +224,15 @@ async fn all_folders(files: &Files, folder: &FilePath) -> anyhow::Result<BTreeSe
     Ok(folders)
 }
 
-/// Where things go that are put, copied or moved, as for `cp`.
-pub(super) struct Target {
-    path: FilePath,
-    /// A folder of this name is there.
-    is_there: bool,
-}
-
-impl Target {
-    /// Finds out what a target is. For several things it has to be a folder.
-    pub(super) async fn find(files: &Files, text: &str, sources: usize) -> anyhow::Result<Self> {
-        let path: FilePath = text.parse()?;
-        let folder = as_folder(&path)?;
-        let is_there = path.is_bucket() || folder_exists(files, &folder).await?;
-        // Where S3 programs made a file and a folder of one name, the name without a slash is the file's.
-        let is_folder = is_there && (path.is_directory() || !file_exists(files, &path).await?);
-        ensure!(
-            sources == 1 || is_folder || path.is_directory(),
-            "{path} is not a directory; for several sources, end the target in / to make it one"
-        );
-        let path = if is_folder { folder } else { path };
-        Ok(Self { path, is_there: is_folder })
-    }
-
-    /// The place that one thing is to have, whatever is there.
-    pub(super) fn exactly(path: FilePath) -> Self {
-        Self { path, is_there: false }
-    }
-
-    /// Whether things go into it, and not in its place.
-    pub(super) fn is_folder(&self) -> bool {
-        self.path.is_directory()
-    }
-
-    /// Where a file of this name goes.
-    pub(super) fn file(&self, name: &str) -> anyhow::Result<FilePath> {
-        Ok(if self.is_folder() { self.path.join(name)? } else { self.path.clone() })
-    }
-
-    /// Where a folder of this name goes: into a folder that is there, else it gets the target's name.
-    pub(super) fn folder(&self, name: &str, sources: usize) -> anyhow::Result<FilePath> {
-        if self.is_there || sources > 1 {
-            return Ok(self.path.join(&format!("{name}/"))?);
-        }
-        as_folder(&self.path)
-    }
-
-    /// The folder whose content is to come from a folder.
-    pub(super) fn content(&self) -> anyhow::Result<FilePath> {
-        as_folder(&self.path)
-    }
-}
-
 #[cfg(test)]
-mod tests {
-
+pub(crate) mod tests {
     use std::sync::Arc;
 
     use onefold_files::testing::MemoryFiles;
 
     use super::*;
 
-    async fn files() -> Files {
+    pub(crate) async fn files() -> Files {
         let files: Files = Arc::new(MemoryFiles::new());
         for bucket in ["logs", "logs-old"] {
             files.create_bucket(bucket).await.unwrap();
@@ -309,9 +240,7 @@ mod tests {
                 ["mon/a.log", "mon/b.gz", "tue/a.log", "tue/deep/c.log", "x[1]", "x1", "top"];
             for key in keys {
                 let path = FilePath::new(bucket, key).unwrap();
-                onefold_transfer::upload(&files, key.as_bytes(), &path, &onefold_copy::Silent)
-                    .await
-                    .unwrap();
+                crate::upload(&files, key.as_bytes(), &path, &onefold_copy::Silent).await.unwrap();
             }
         }
         files
@@ -341,23 +270,5 @@ mod tests {
             let error = expand(&files, nothing).await.unwrap_err().to_string();
             assert_eq!(error, format!("nothing matches {nothing}"));
         }
-    }
-
-    #[tokio::test]
-    async fn a_folder_takes_things_into_it() {
-        let files = files().await;
-        for (target, file, folder) in [
-            ("/logs/mon", "/logs/mon/f", "/logs/mon/f/"),
-            ("/logs/new", "/logs/new", "/logs/new/"),
-            ("/logs/new/", "/logs/new/f", "/logs/new/"),
-            ("/logs", "/logs/f", "/logs/f/"),
-            ("/logs/top", "/logs/top", "/logs/top/"),
-        ] {
-            let found = Target::find(&files, target, 1).await.unwrap();
-            assert_eq!(found.file("f").unwrap().to_string(), file);
-            assert_eq!(found.folder("f", 1).unwrap().to_string(), folder);
-        }
-        assert!(Target::find(&files, "/logs/new", 2).await.is_err());
-        assert!(Target::find(&files, "/logs/new/", 2).await.is_ok());
     }
 }

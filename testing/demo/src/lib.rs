@@ -1,39 +1,45 @@
-//! `onefold demo`: the whole system in a minute, with a node killed on the way, checked against a
-//! count that shares no code with it.
+//! The engine of `onefold demo`: the whole system in a minute, with a node killed on the way, checked against a count
+//! that shares no code with it.
+//!
+//! ```text
+//! input, pace   which text is taken, and how much of it
+//! count         the plain count over the local files
+//! probe         a client that writes all the time
+//! service       a service whose clients go on through the death of its primary
+//! ```
+//!
+//! What this crate must never do: leave a process or a file behind, or print.
+//!
+//! Internal to Onefold: this crate has no stable API.
 
 pub mod count;
 mod input;
 mod pace;
-mod probe;
-mod service;
+pub mod probe;
+pub mod service;
 
 use std::path::PathBuf;
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, ensure};
-use clap::Args;
+use onefold_admin::words::bytes;
 use onefold_client::Client;
+use onefold_copy::{Observer, Unit};
 use onefold_files::{FilePath, FileSystem};
 use onefold_local::{ClusterOptions, LocalCluster, Ports, StopSignals, free_base_port};
 use onefold_mapreduce::limits::SPLIT_BYTES_MAX;
 use onefold_mapreduce::{InputFormat, JobId, JobSpec, JobStatus, Phase, Program, Words};
-use onefold_torture::word_count;
+use onefold_torture::word_count::{self, Counts};
 use onefold_transfer::{self as transfer, Fidelity, Found, Pair};
 use onefold_types::{GroupId, NodeId};
 
-use crate::etcd_options::EtcdArgs;
-use crate::observer::terminal;
-use crate::output::{Progress, Unit, bytes};
 use input::{Input, total_bytes};
 use pace::Pace;
 use probe::Probe;
 use service::Service;
-use word_count::Counts;
 
 const NODES: usize = 3;
-const TOP: usize = 10;
 const BUCKET: &str = "demo";
 /// Enough map tasks that the job is in the middle for a while.
 const MAP_TASKS_AIM: u64 = 60;
@@ -47,15 +53,41 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a cluster that lost a node may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Show in a minute that it works: a three-node cluster in a temporary folder stores real files and
-/// counts their words, while a service has clients; the node that leads the files and runs the service is
-/// killed on the way; the result is compared with a plain count over the local files.
-#[derive(Args)]
-pub struct DemoArgs {
-    /// The folder whose files are stored and counted [default: text that this machine has, such as the
-    /// source code in cargo's home].
-    #[arg(long, env = "ONEFOLD_INPUT", value_name = "DIR")]
-    input: Option<PathBuf>,
+/// One run.
+pub struct Demo<'a> {
+    /// The folder whose files are stored and counted. Without it, text of this machine is taken.
+    pub input: Option<PathBuf>,
+    /// Further flags of the nodes.
+    pub node_flags: Vec<String>,
+    /// Who is told of progress, and of files that are left out.
+    pub observer: Arc<dyn Observer>,
+    /// Who is told of each step when it is done.
+    pub on_step: &'a dyn Fn(&str),
+}
+
+/// What a run has found.
+pub struct Outcome {
+    /// The words as the job has counted them.
+    pub counted: Counts,
+    /// The words as plain code has counted them.
+    pub local: Counts,
+    /// The size of the input.
+    pub input_bytes: u64,
+    /// How long the job took.
+    pub took: Duration,
+    /// The node that was killed.
+    pub killed: Killed,
+    /// What the client of the key-value store saw.
+    pub probed: probe::Report,
+    /// What the clients of the service saw.
+    pub served: service::Report,
+}
+
+impl Outcome {
+    /// Whether both counts are equal, and nothing that clients were told is lost.
+    pub fn is_right(&self) -> bool {
+        self.counted == self.local && self.probed.lost == 0 && self.served.wrong.is_empty()
+    }
 }
 
 /// What the demo stores and counts.
@@ -66,13 +98,16 @@ struct Work {
     pace: Pace,
 }
 
-/// Runs the verb: exit code 0 when both counts are equal, and nothing that clients were told is lost.
-pub async fn run(arguments: DemoArgs) -> anyhow::Result<ExitCode> {
-    let started = Instant::now();
+/// Starts a cluster in a temporary folder, shows it at work, and removes it.
+///
+/// # Errors
+/// When the input cannot be read, the cluster fails, or a signal ends the run.
+pub async fn run(demo: &Demo<'_>) -> anyhow::Result<Outcome> {
+    let Demo { observer, on_step, .. } = demo;
     let target: FilePath = format!("/{BUCKET}/input/").parse()?;
-    let found = match &arguments.input {
-        Some(folder) => Some(Input::of_folder(folder, &target)?),
-        None => Input::of_machine(&target),
+    let found = match &demo.input {
+        Some(folder) => Some(Input::of_folder(folder, &target, observer)?),
+        None => Input::of_machine(&target, observer),
     };
     // From here on there is something to clean up.
     let mut signals = StopSignals::listen().context("cannot listen for signals")?;
@@ -82,14 +117,14 @@ pub async fn run(arguments: DemoArgs) -> anyhow::Result<ExitCode> {
         .context("cannot create a temporary folder")?;
     let mut input = match found {
         Some(input) => input,
-        None => Input::made_up(data.path(), &target)?,
+        None => Input::made_up(data.path(), &target, observer)?,
     };
     let pace = Pace::measure(&input.pairs);
-    let may_shrink = arguments.input.is_none();
+    let may_shrink = demo.input.is_none();
     if may_shrink {
         input.shrink_to(pace.input_bytes_max());
     }
-    step(started, &format!("input: {}", input.describe()));
+    on_step(&format!("input: {}", input.describe()));
     let work = Work { pairs: input.pairs, may_shrink, pace };
 
     // The ports behind those of the nodes are the service's.
@@ -99,26 +134,27 @@ pub async fn run(arguments: DemoArgs) -> anyhow::Result<ExitCode> {
         nodes: Some(NODES),
         folder: data.path().to_owned(),
         base_port,
-        node_flags: EtcdArgs::default().arguments(),
+        node_flags: demo.node_flags.clone(),
         zones: 0,
     };
     let mut cluster = LocalCluster::start_unless(options, signals.received()).await?;
-    step(started, &format!("cluster: {NODES} nodes run in {}", data.path().display()));
-    let equal = tokio::select! {
-        equal = demonstrate(&mut cluster, service_port, work, started) => equal,
+    on_step(&format!("cluster: {NODES} nodes run in {}", data.path().display()));
+    let outcome = tokio::select! {
+        outcome = demonstrate(demo, &mut cluster, service_port, work) => outcome,
         () = signals.received() => Err(anyhow!("interrupted")),
     };
     // The nodes end before their folder is removed, or they would write into it again.
     cluster.stop().await?;
-    Ok(if equal? { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    outcome
 }
 
 async fn demonstrate(
+    demo: &Demo<'_>,
     cluster: &mut LocalCluster,
     service_port: u16,
     work: Work,
-    started: Instant,
-) -> anyhow::Result<bool> {
+) -> anyhow::Result<Outcome> {
+    let Demo { observer, on_step, .. } = demo;
     let Work { mut pairs, may_shrink, pace } = work;
     let client = cluster.client()?;
     let files: Arc<dyn FileSystem> = client.files();
@@ -130,10 +166,11 @@ async fn demonstrate(
     let storing = async {
         if may_shrink {
             let stored =
-                transfer::upload_until(&files, &pairs, began + STORE_TIME, terminal()).await?;
+                transfer::upload_until(&files, &pairs, began + STORE_TIME, observer.clone())
+                    .await?;
             pairs.truncate(stored);
         } else {
-            let mut found = Found::new(Fidelity::Plain, terminal());
+            let mut found = Found::new(Fidelity::Plain, observer.clone());
             found.files.clone_from(&pairs);
             transfer::upload_found(&files, found).await?;
         }
@@ -142,7 +179,7 @@ async fn demonstrate(
     let (stored_in, service) = tokio::try_join!(storing, deploying)?;
     let total = total_bytes(&pairs);
     let rate = bytes((total as f64 / stored_in.as_secs_f64()) as u64);
-    step(started, &format!("stored: {} as S3 objects, three copies each, {rate}/s", bytes(total)));
+    on_step(&format!("stored: {} as S3 objects, three copies each, {rate}/s", bytes(total)));
 
     let probe = Probe::start(client.kv());
     let output = format!("/{BUCKET}/counts");
@@ -154,7 +191,7 @@ async fn demonstrate(
     let began = Instant::now();
     let job = client.mapreduce().submit(spec).await?;
     let kill_at = if pace.is_brief(total) { 0 } else { KILL_AT_PERMILLE };
-    let (killed, status) = run_job(cluster, &client, &service, job, kill_at, started).await?;
+    let (killed, status) = run_job(demo, cluster, &client, &service, job, kill_at).await?;
     let took = began.elapsed();
     let probed = probe.stop().await?;
     let served = service.stop().await?;
@@ -164,23 +201,18 @@ async fn demonstrate(
         status.summary.phase,
         status.error.unwrap_or_default()
     );
-    step(
-        started,
-        &format!(
-            "counted: {} of {} map tasks, {} reduce tasks in {:.1} s",
-            status.summary.maps.done,
-            status.summary.maps.total,
-            status.summary.reduces.done,
-            took.as_secs_f64()
-        ),
-    );
+    on_step(&format!(
+        "counted: {} of {} map tasks, {} reduce tasks in {:.1} s",
+        status.summary.maps.done,
+        status.summary.maps.total,
+        status.summary.reduces.done,
+        took.as_secs_f64()
+    ));
 
     let counted = word_count::from_cluster(&files, &output.parse()?).await?;
-    let local = count::from_files(pairs).await?;
-    step(started, "checked: counted the local files again in plain code");
-    report(&counted, &local, total, took, &killed, &probed);
-    report_service(&served);
-    Ok(counted == local && probed.lost == 0 && served.wrong.is_empty())
+    let local = count::from_files(pairs, &**observer).await?;
+    on_step("checked: counted the local files again in plain code");
+    Ok(Outcome { counted, local, input_bytes: total, took, killed, probed, served })
 }
 
 fn target_of(pairs: &[Pair]) -> anyhow::Result<String> {
@@ -189,24 +221,27 @@ fn target_of(pairs: &[Pair]) -> anyhow::Result<String> {
 }
 
 /// What was killed.
-struct Killed {
-    node: NodeId,
+pub struct Killed {
+    /// The node.
+    pub node: NodeId,
     /// What it led and ran.
-    was: String,
-    permille: u32,
+    pub was: String,
+    /// How far the job was, in thousandths.
+    pub permille: u32,
 }
 
 /// Watches the job to its end, and kills a leader's node in the middle of it.
 async fn run_job(
+    demo: &Demo<'_>,
     cluster: &mut LocalCluster,
     client: &Client,
     service: &Service,
     job: JobId,
     kill_at_permille: u32,
-    started: Instant,
 ) -> anyhow::Result<(Killed, JobStatus)> {
+    let Demo { observer, on_step, .. } = demo;
     let mapreduce = client.mapreduce();
-    let mut progress = Progress::new("counting", Unit::Items, 100);
+    let mut progress = observer.gauge("counting", Unit::Items);
     let mut killed = None;
     let mut answered = Instant::now();
     loop {
@@ -217,7 +252,6 @@ async fn run_job(
                 progress.set(u64::from(permille / 10), 100);
                 let ended = status.summary.phase.is_ended();
                 if ended {
-                    progress.finish();
                     let killed = killed.context(
                         "the job ended before a node could be killed; give a larger --input",
                     )?;
@@ -225,15 +259,12 @@ async fn run_job(
                 }
                 if killed.is_none() && permille >= kill_at_permille {
                     let victim = kill_leader(cluster, client, service, permille).await?;
-                    step(
-                        started,
-                        &format!(
-                            "killed: node {} ({}) with SIGKILL, the job at {} %",
-                            victim.node,
-                            victim.was,
-                            permille / 10
-                        ),
-                    );
+                    on_step(&format!(
+                        "killed: node {} ({}) with SIGKILL, the job at {} %",
+                        victim.node,
+                        victim.was,
+                        permille / 10
+                    ));
                     killed = Some(victim);
                 }
             }
@@ -259,65 +290,10 @@ async fn kill_leader(
     let led = status.groups().into_iter().filter(|group| status.leader(*group) == Some(node));
     let led = led.map(onefold_admin::group_name).collect::<Vec<_>>().join(", ");
     cluster.kill_node(node.get()).await?;
-    let was = match led.is_empty() {
-        true => "primary of the service".to_owned(),
-        false => format!("leader of {led}, primary of the service"),
+    let was = if led.is_empty() {
+        "primary of the service".to_owned()
+    } else {
+        format!("leader of {led}, primary of the service")
     };
     Ok(Killed { node, was, permille })
-}
-
-fn report_service(served: &service::Report) {
-    let service::Report { answered, longest_wait, wrong } = served;
-    let wait = longest_wait.as_millis();
-    match wrong.first() {
-        None => println!(
-            "service    {answered} requests answered, each done once; longest wait {wait} ms"
-        ),
-        Some(wrong) => println!("service    {answered} requests answered, and NOT RIGHT: {wrong}"),
-    }
-}
-
-fn report(
-    counted: &Counts,
-    local: &Counts,
-    total: u64,
-    took: Duration,
-    killed: &Killed,
-    probed: &probe::Report,
-) {
-    println!("\n{:>12}  word", "count");
-    for (word, count) in count::top(counted, TOP) {
-        println!("{count:>12}  {word}");
-    }
-    let words: u64 = counted.values().sum();
-    println!("\nread       {} ({words} words, {} different)", bytes(total), counted.len());
-    println!(
-        "took       {:.1} s ({}/s)",
-        took.as_secs_f64(),
-        bytes((total as f64 / took.as_secs_f64()) as u64)
-    );
-    println!(
-        "killed     node {}, {}, with the job at {} %",
-        killed.node,
-        killed.was,
-        killed.permille / 10
-    );
-    println!(
-        "clients    waited at most {} ms between two acknowledged writes ({} writes, {} lost)",
-        probed.longest_gap.as_millis(),
-        probed.acknowledged,
-        probed.lost
-    );
-    if counted == local {
-        println!("result     equal to a plain count over the local files");
-    } else {
-        println!("result     NOT EQUAL to a plain count over the local files");
-        for (word, here, there) in word_count::differences(counted, local, TOP) {
-            println!("           {word}: {here} in the cluster, {there} in the local files");
-        }
-    }
-}
-
-fn step(started: Instant, text: &str) {
-    println!("[{:6.1} s] {text}", started.elapsed().as_secs_f64());
 }

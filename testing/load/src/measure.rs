@@ -8,33 +8,44 @@ use onefold_worker::spawn;
 use rand::Rng;
 use serde::Serialize;
 
-use super::LoadArgs;
-
 /// Pause of a client after a failure, so that an overload is no flood.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Most clients.
 const CLIENTS_MAX: usize = 10_000;
 
+/// How much load there is.
+#[derive(Clone, Debug)]
+pub struct Load {
+    /// The numbers of clients that work at once. Each number is measured by itself.
+    pub clients: Vec<usize>,
+    /// How long each measurement takes.
+    pub duration: Duration,
+}
+
 /// One line of the result.
 #[derive(Clone, Debug, Serialize)]
 pub struct Measured {
+    /// The name of the workload.
     pub what: String,
+    /// The clients that worked at once.
     pub clients: usize,
     /// Records or operations that succeeded.
     pub per_second: f64,
+    /// The bytes of those operations.
     pub bytes_per_second: f64,
-    /// Of single calls.
+    /// The median time of a call.
     pub p50_ms: f64,
+    /// The time within which 99 of 100 calls ended.
     pub p99_ms: f64,
     /// Calls that failed.
     pub failed: u64,
 }
 
 /// What one call did.
-pub struct Sample {
-    pub operations: u64,
-    pub bytes: u64,
+pub(crate) struct Sample {
+    pub(crate) operations: u64,
+    pub(crate) bytes: u64,
 }
 
 #[derive(Default)]
@@ -50,9 +61,9 @@ struct Sum {
 ///
 /// # Errors
 /// When no call succeeds: the last reason.
-pub async fn measure<F>(
+pub(crate) async fn measure<F>(
     what: &str,
-    load: &LoadArgs,
+    load: &Load,
     work: impl Fn(usize, u64) -> F + Clone + Send + 'static,
 ) -> anyhow::Result<Vec<Measured>>
 where
@@ -62,7 +73,7 @@ where
     for &clients in &load.clients {
         ensure!((1..=CLIENTS_MAX).contains(&clients), "there can be 1 to 10,000 clients");
         let began = Instant::now();
-        let until = began + Duration::from_secs(load.seconds);
+        let until = began + load.duration;
         let tasks = (0..clients).map(|client| spawn(call(client, until, work.clone())));
         let sums = futures::future::try_join_all(tasks).await?;
         let seconds = began.elapsed().as_secs_f64();
@@ -122,7 +133,7 @@ where
 }
 
 /// Bytes that nothing can compress or share.
-pub fn random(length: usize) -> bytes::Bytes {
+pub(crate) fn random(length: usize) -> bytes::Bytes {
     let mut bytes = vec![0; length];
     rand::rng().fill_bytes(&mut bytes);
     bytes.into()

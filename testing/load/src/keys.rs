@@ -8,8 +8,7 @@ use onefold_client::Client;
 use onefold_kv::limits::REQUEST_BYTES_MAX;
 use onefold_kv::{DeleteRangeRequest, Kv, PutRequest, RangeRequest};
 
-use super::LoadArgs;
-use super::load::{Measured, Sample, measure, random};
+use crate::measure::{Load, Measured, Sample, measure, random};
 
 /// In front of all keys.
 const PREFIX: &str = "onefold-bench/";
@@ -25,10 +24,14 @@ pub enum Workload {
     GetLocal,
 }
 
-pub(super) async fn run(
+/// Measures each workload on so many `keys` with values of `size` bytes, and deletes them afterwards.
+///
+/// # Errors
+/// When the sizes are out of range, or no call of a workload succeeds.
+pub async fn run(
     client: &Client,
     workloads: &[Workload],
-    load: &LoadArgs,
+    load: &Load,
     size: u64,
     keys: u64,
 ) -> anyhow::Result<Vec<Measured>> {

@@ -4,7 +4,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
-use anyhow::{Context, ensure};
 use flate2::write::GzEncoder;
 use futures::{StreamExt, stream};
 use onefold_admin::ClusterReport;
@@ -13,38 +12,65 @@ use onefold_client::{Client, ClientError};
 use onefold_types::NodeId;
 use tempfile::NamedTempFile;
 
-use super::Report;
-
 /// What everything in the archive is below.
 const FOLDER: &str = "onefold-bundle";
 const NODES_AT_ONCE_MAX: usize = 8;
 
+/// Why there is no bundle.
+#[derive(Debug, thiserror::Error)]
+pub enum BundleError {
+    /// Its name is taken.
+    #[error("{0:?} exists; give --bundle a new name")]
+    Exists(PathBuf),
+    /// It cannot be written under this name.
+    #[error("cannot write {0:?}; choose another place for --bundle")]
+    Unwritable(PathBuf, #[source] io::Error),
+}
+
+/// The findings of `doctor`, as it prints them.
+pub struct Findings {
+    /// The table.
+    pub text: String,
+    /// The JSON.
+    pub json: Vec<u8>,
+}
+
 /// A bundle that gets its name when it is whole. Only its owner can read it.
-pub(super) struct Bundle {
+pub struct Bundle {
     path: PathBuf,
     archive: tar::Builder<GzEncoder<NamedTempFile>>,
 }
 
 impl Bundle {
-    pub(super) fn begin(path: &Path) -> anyhow::Result<Self> {
-        ensure!(path.symlink_metadata().is_err(), "{path:?} exists; give --bundle a new name");
-        let absolute = std::path::absolute(path)?;
-        let file = NamedTempFile::new_in(absolute.parent().unwrap_or(&absolute))
-            .with_context(|| cannot_write(path))?;
+    /// Makes an empty one beside its future name.
+    ///
+    /// # Errors
+    /// When that name is taken, or its folder cannot be written.
+    pub fn begin(path: &Path) -> Result<Self, BundleError> {
+        if path.symlink_metadata().is_ok() {
+            return Err(BundleError::Exists(path.to_owned()));
+        }
+        let unwritable = |error| BundleError::Unwritable(path.to_owned(), error);
+        let absolute = std::path::absolute(path).map_err(unwritable)?;
+        let file =
+            NamedTempFile::new_in(absolute.parent().unwrap_or(&absolute)).map_err(unwritable)?;
         let archive = tar::Builder::new(GzEncoder::new(file, flate2::Compression::default()));
         Ok(Self { path: path.to_owned(), archive })
     }
 
-    /// Says what was written.
-    pub(super) async fn write(
+    /// Fills it and gives it its name. Answers what is not in it, one line each.
+    ///
+    /// # Errors
+    /// When it cannot be written.
+    pub async fn write(
         mut self,
-        report: &Report,
+        findings: &Findings,
         cluster: Option<(Client, ClusterReport)>,
-    ) -> anyhow::Result<String> {
+    ) -> Result<Vec<String>, BundleError> {
         let path = self.path.clone();
         let writing = async {
-            self.add("findings.txt", (report.text() + "\n").as_bytes())?;
-            self.add("findings.json", &serde_json::to_vec_pretty(report)?)?;
+            self.add("findings.txt", findings.text.as_bytes())?;
+            self.add("findings.json", &findings.json)?;
             let missing = match cluster {
                 Some((client, cluster)) => self.add_cluster(&client, cluster).await?,
                 None => vec!["no node answers".to_owned()],
@@ -52,11 +78,9 @@ impl Bundle {
             let file = self.archive.into_inner()?.finish()?;
             onefold_disk::sync_all(file.as_file(), file.path())?;
             file.persist_noclobber(&self.path)?;
-            Ok::<_, io::Error>(missing)
+            Ok(missing)
         };
-        let missing = writing.await.with_context(|| cannot_write(&path))?;
-        let lines = missing.iter().map(|line| format!("\nnot in it: {}", super::plain(line)));
-        Ok(format!("the support bundle is {path:?}") + &lines.collect::<String>())
+        writing.await.map_err(|error| BundleError::Unwritable(path, error))
     }
 
     /// Says what is missing.
@@ -137,8 +161,4 @@ impl Bundle {
         header.set_mtime(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs());
         self.archive.append_data(&mut header, format!("{FOLDER}/{name}"), bytes)
     }
-}
-
-fn cannot_write(path: &Path) -> String {
-    format!("cannot write {path:?}; choose another place for --bundle")
 }

@@ -13,8 +13,7 @@ use onefold_files::{
     FinishOptions, Removal,
 };
 
-use super::LoadArgs;
-use super::load::{Measured, Sample, measure, random};
+use crate::measure::{Load, Measured, Sample, measure, random};
 
 /// Bytes that a client hands over at once.
 const PIECE_BYTES: usize = 1 << 20;
@@ -67,10 +66,14 @@ impl Workload {
 
 type Files = Arc<dyn FileSystem>;
 
-pub(super) async fn run(
+/// Measures each workload in a new bucket, which is removed afterwards. `size` is that of a file or a record.
+///
+/// # Errors
+/// When the bucket exists, or no call of a workload succeeds.
+pub async fn run(
     client: &Client,
     workloads: &[Workload],
-    load: &LoadArgs,
+    load: &Load,
     size: Option<u64>,
     bucket: &str,
 ) -> anyhow::Result<Vec<Measured>> {
@@ -103,7 +106,7 @@ pub(super) async fn run(
 async fn one(
     files: &Files,
     workload: Workload,
-    load: &LoadArgs,
+    load: &Load,
     size: u64,
     bucket: &str,
 ) -> anyhow::Result<Vec<Measured>> {
@@ -214,7 +217,7 @@ async fn one(
 }
 
 /// Makes the folder in which each client works, so that it is there whatever they do.
-async fn make_folders(files: &Files, bucket: &str, load: &LoadArgs) -> anyhow::Result<()> {
+async fn make_folders(files: &Files, bucket: &str, load: &Load) -> anyhow::Result<()> {
     for client in 0..load.clients.iter().copied().max().unwrap_or_default() {
         files.make_directory(bucket, &format!("{client}/")).await?;
     }

@@ -3,15 +3,14 @@
 use std::fs::File;
 use std::io::{BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Context, ensure};
+use onefold_admin::words::bytes;
+use onefold_copy::Observer;
 use onefold_files::FilePath;
 use onefold_mapreduce::leads_through_hidden;
-
 use onefold_transfer::{Fidelity, Found, Pair};
-
-use crate::observer::terminal;
-use crate::output::bytes;
 
 /// Enough that the job is under way for a while on a fast machine.
 const TEXT_BYTES_MAX: u64 = 256 << 20;
@@ -38,19 +37,23 @@ const MADE_FILES: u64 = 32;
 const MADE_FILE_BYTES: u64 = 2 << 20;
 
 /// What is stored and counted.
-pub struct Input {
-    pub pairs: Vec<Pair>,
+pub(crate) struct Input {
+    pub(crate) pairs: Vec<Pair>,
     /// Where it is from, for people.
     origin: String,
 }
 
 impl Input {
     /// Everything in the folder that was asked for.
-    pub fn of_folder(folder: &Path, target: &FilePath) -> anyhow::Result<Self> {
+    pub(crate) fn of_folder(
+        folder: &Path,
+        target: &FilePath,
+        observer: &Arc<dyn Observer>,
+    ) -> anyhow::Result<Self> {
         let kind = std::fs::metadata(folder)
             .with_context(|| format!("cannot read --input {}", folder.display()))?;
         ensure!(kind.is_dir(), "--input {} is not a directory; name one", folder.display());
-        let mut pairs = pairs_below(folder, target)?;
+        let mut pairs = pairs_below(folder, target, observer)?;
         pairs.retain(|pair| !is_hidden(pair, target));
         ensure!(!pairs.is_empty(), "{} holds no files; choose another --input", folder.display());
         Ok(Self { pairs, origin: format!("in {}", folder.display()) })
@@ -58,10 +61,10 @@ impl Input {
 
     /// Text that this machine has, unless that is too little: the source code of the crates that cargo
     /// downloaded, else what the system brings.
-    pub fn of_machine(target: &FilePath) -> Option<Self> {
+    pub(crate) fn of_machine(target: &FilePath, observer: &Arc<dyn Observer>) -> Option<Self> {
         let sources = cargo_home().map(|home| home.join("registry/src"));
         for folder in sources.into_iter().chain(SYSTEM_FOLDERS.map(PathBuf::from)) {
-            let pairs = texts(&folder, target);
+            let pairs = texts(&folder, target, observer);
             if total_bytes(&pairs) >= TEXT_BYTES_MIN {
                 return Some(Self { pairs, origin: format!("of text in {}", folder.display()) });
             }
@@ -70,15 +73,19 @@ impl Input {
     }
 
     /// Text that is made up, and written below `scratch`.
-    pub fn made_up(scratch: &Path, target: &FilePath) -> anyhow::Result<Self> {
+    pub(crate) fn made_up(
+        scratch: &Path,
+        target: &FilePath,
+        observer: &Arc<dyn Observer>,
+    ) -> anyhow::Result<Self> {
         let folder = scratch.join("text");
         make(&folder).with_context(|| format!("cannot write {}", folder.display()))?;
         let origin = "of made-up text, since this machine has little; --input DIR takes yours";
-        Ok(Self { pairs: pairs_below(&folder, target)?, origin: origin.to_owned() })
+        Ok(Self { pairs: pairs_below(&folder, target, observer)?, origin: origin.to_owned() })
     }
 
     /// Keeps the first files that fit into so many bytes. If none does, the smallest stays.
-    pub fn shrink_to(&mut self, bytes_max: u64) {
+    pub(crate) fn shrink_to(&mut self, bytes_max: u64) {
         let smallest = self.pairs.iter().map(|pair| pair.bytes).min().unwrap_or(0);
         let mut room = bytes_max.max(smallest);
         self.pairs.retain(|pair| {
@@ -91,14 +98,14 @@ impl Input {
     }
 
     /// What it is, for people.
-    pub fn describe(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let size = bytes(total_bytes(&self.pairs));
         format!("{} files, {size} {}", self.pairs.len(), self.origin)
     }
 }
 
 /// The size of all these files.
-pub fn total_bytes(pairs: &[Pair]) -> u64 {
+pub(crate) fn total_bytes(pairs: &[Pair]) -> u64 {
     pairs.iter().map(|pair| pair.bytes).sum()
 }
 
@@ -109,11 +116,11 @@ fn cargo_home() -> Option<PathBuf> {
 }
 
 /// The text files of a folder, up to [`TEXT_BYTES_MAX`]; the small ones last.
-fn texts(folder: &Path, target: &FilePath) -> Vec<Pair> {
+fn texts(folder: &Path, target: &FilePath, observer: &Arc<dyn Observer>) -> Vec<Pair> {
     if !folder.is_dir() {
         return Vec::new();
     }
-    let mut pairs = pairs_below(folder, target).unwrap_or_else(|error| {
+    let mut pairs = pairs_below(folder, target, observer).unwrap_or_else(|error| {
         tracing::debug!("not used: {error:#}");
         Vec::new()
     });
@@ -178,19 +185,26 @@ fn make(folder: &Path) -> std::io::Result<()> {
 }
 
 /// Every file below a local folder with its place below `target`. What cannot be read is named and left out.
-fn pairs_below(folder: &Path, target: &FilePath) -> anyhow::Result<Vec<Pair>> {
-    let mut found = Found::new(Fidelity::Plain, terminal());
+fn pairs_below(
+    folder: &Path,
+    target: &FilePath,
+    observer: &Arc<dyn Observer>,
+) -> anyhow::Result<Vec<Pair>> {
+    let mut found = Found::new(Fidelity::Plain, observer.clone());
     found.add_below(folder, target)?;
     if let Err(error) = found.failures.end() {
-        eprintln!("left out: {:#}", anyhow::Error::new(error));
+        observer.notice(&format!("left out: {:#}", anyhow::Error::new(error)));
     }
     Ok(found.files)
 }
 
 #[cfg(test)]
 mod tests {
-
     use super::*;
+
+    fn silent() -> Arc<dyn Observer> {
+        Arc::new(onefold_copy::Silent)
+    }
 
     #[test]
     fn only_plain_text_is_taken_from_a_system() {
@@ -206,7 +220,7 @@ mod tests {
         ] {
             std::fs::write(folder.path().join(name), content).unwrap();
         }
-        let taken = texts(folder.path(), &"/demo/input/".parse().unwrap());
+        let taken = texts(folder.path(), &"/demo/input/".parse().unwrap(), &silent());
         let taken: Vec<_> = taken.iter().map(|pair| pair.remote.key()).collect();
         assert_eq!(taken, ["input/a.txt"]);
     }
@@ -217,7 +231,7 @@ mod tests {
         for (name, kib) in [("a.txt", 1), ("b.txt", 40), ("c.txt", 90), ("d.txt", 50)] {
             std::fs::write(folder.path().join(name), "x".repeat(kib << 10)).unwrap();
         }
-        let pairs = texts(folder.path(), &"/demo/input/".parse().unwrap());
+        let pairs = texts(folder.path(), &"/demo/input/".parse().unwrap(), &silent());
         let kib_within = |bytes_max: u64| -> Vec<u64> {
             let mut input = Input { pairs: pairs.clone(), origin: String::new() };
             input.shrink_to(bytes_max);

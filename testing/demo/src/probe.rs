@@ -23,21 +23,21 @@ pub struct Report {
 }
 
 /// The running client.
-pub struct Probe {
+pub(crate) struct Probe {
     stop: CancellationToken,
     task: tokio::task::JoinHandle<anyhow::Result<Report>>,
 }
 
 impl Probe {
     /// Starts writing.
-    pub fn start(kv: Arc<dyn Kv>) -> Self {
+    pub(crate) fn start(kv: Arc<dyn Kv>) -> Self {
         let stop = CancellationToken::new();
         let task = spawn(write(kv, stop.clone()));
         Self { stop, task }
     }
 
     /// Stops writing, and reads everything back.
-    pub async fn stop(self) -> anyhow::Result<Report> {
+    pub(crate) async fn stop(self) -> anyhow::Result<Report> {
         self.stop.cancel();
         self.task.await.context("the probing client failed")?
     }
