@@ -87,7 +87,8 @@ pub struct Report {
 }
 
 impl Report {
-    pub(crate) fn begin_pass(&mut self) {
+    /// Forgets all but the counts and warnings of the whole run.
+    pub fn begin_pass(&mut self) {
         let Self { copied, read_bytes, updated, removed, warnings, .. } = std::mem::take(self);
         *self = Self { copied, read_bytes, updated, removed, warnings, ..Self::default() };
     }

@@ -30,6 +30,12 @@ pub fn mode_of(attributes: &Attributes) -> Option<u32> {
     parsed.or(text.starts_with(MARK).then_some(DAMAGED_MODE))
 }
 
+/// The user and the group that own a file, as far as a mount has given it those.
+pub fn owners_of(attributes: &Attributes) -> (Option<u32>, Option<u32>) {
+    let id = |place| attributes.headers.get(POSIX_HEADER)?.split(' ').nth(place)?.parse().ok();
+    (id(2), id(3))
+}
+
 /// The [kind](mode::KIND) alone.
 pub fn kind_of(attributes: &Attributes) -> Option<u32> {
     Some(mode_of(attributes)? & mode::KIND)

@@ -161,6 +161,20 @@ fn a_sync_deletes_a_link_in_its_target_and_not_the_files_behind_it() {
 
 #[simulated]
 #[test]
+fn a_sync_that_deletes_follows_a_file_that_becomes_a_folder_and_back() {
+    let site = with_one_node("");
+    site.must(
+        "onefold fs mkdir /site; onefold fs mkdir /copy; mkdir www
+         pass() { onefold fs sync --delete www /site; onefold fs sync --delete /site /copy
+                  onefold fs sync --delete /copy back; diff -r www back; }
+         echo 1 >www/a; echo 2 >www/a.txt; pass
+         rm www/a; mkdir -p www/a/b; echo 3 >www/a/b/c; pass
+         rm -r www/a; echo 4 >www/a; pass",
+    );
+}
+
+#[simulated]
+#[test]
 fn a_sync_does_not_fail_at_what_it_leaves_out() {
     let site = with_one_node("");
     site.must("onefold fs mkdir /site; mkdir www; echo >www/index; ln -s nowhere www/broken");

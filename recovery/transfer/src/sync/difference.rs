@@ -5,8 +5,9 @@ use std::time::{Duration, SystemTime};
 
 use futures::TryStreamExt;
 use md5::{Digest, Md5};
-use onefold_files::FilePath;
-use onefold_files::posix::mode_of;
+use onefold_files::attributes::Field;
+use onefold_files::posix::{mode_of, owners_of};
+use onefold_files::{Attributes, FilePath};
 
 use super::listing::File;
 use crate::{Files, Result, fetch};
@@ -51,9 +52,9 @@ pub(super) async fn compare(
     };
     let (local, remote, info) = match (source, target) {
         (File::Remote { info: one, .. }, File::Remote { info: other, .. }) => {
-            let mode = mode_of(&one.attributes);
-            let has_other_mode = mode.is_some() && mode != mode_of(&other.attributes);
-            return Difference::content_if(one.etag != other.etag || has_other_mode);
+            let is_same =
+                one.etag == other.etag && has_fields_of(&other.attributes, &one.attributes);
+            return Difference::content_if(!is_same);
         }
         (File::Local { path: local, .. }, File::Remote { path, info })
         | (File::Remote { path, info }, File::Local { path: local, .. }) => (local, path, info),
@@ -83,6 +84,16 @@ pub(super) async fn compare(
     if is_upload { Difference::None } else { Difference::Time(local.clone(), stored) }
 }
 
+/// Whether a copy has what users have set on its source. A source that no mount has written says nothing about modes.
+fn has_fields_of(copy: &Attributes, source: &Attributes) -> bool {
+    let rights = |attributes| (mode_of(attributes), owners_of(attributes));
+    let has_field = |field| copy.headers_of(field).eq(source.headers_of(field));
+    copy.content_type == source.content_type
+        && copy.metadata == source.metadata
+        && [Field::Content, Field::Tags, Field::Xattrs].into_iter().all(has_field)
+        && (mode_of(source).is_none() || rights(copy) == rights(source))
+}
+
 /// The MD5 of a local file, as an ETag has it.
 fn md5_of(path: &Path) -> std::io::Result<String> {
     use std::io::Read;
@@ -108,4 +119,23 @@ async fn stored_md5(files: &Files, path: &FilePath) -> Result<String> {
         digest.update(&piece);
     }
     Ok(onefold_files::etag::plain(digest.finalize().into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use onefold_files::posix::example;
+
+    use super::*;
+
+    #[test]
+    fn a_copy_differs_by_its_type_metadata_or_mode() {
+        let source = example(0o100_600);
+        let typed = Attributes { content_type: Some("a/b".into()), ..source.clone() };
+        let noted = Attributes { metadata: [("a".into(), "b".into())].into(), ..source.clone() };
+        assert!(has_fields_of(&source, &source));
+        assert!(has_fields_of(&source, &Attributes::default()));
+        for copy in [typed, noted, example(0o100_644)] {
+            assert!(!has_fields_of(&copy, &source), "{copy:?}");
+        }
+    }
 }

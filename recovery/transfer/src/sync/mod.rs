@@ -6,6 +6,7 @@ mod batch;
 mod difference;
 mod listing;
 mod mass_removal;
+mod obstacles;
 mod side;
 mod surplus;
 
@@ -20,6 +21,7 @@ use onefold_files::FilePath;
 use self::batch::Batch;
 use self::difference::Difference;
 use self::listing::Item;
+use self::obstacles::Obstacles;
 pub use self::side::Side;
 use self::surplus::Surplus;
 use crate::{Error, Failures, Files, Result};
@@ -67,9 +69,22 @@ impl FolderSync<'_> {
     /// # Errors
     /// When a file could not be copied. The others were, and nothing is removed.
     pub async fn run(&self) -> Result<()> {
+        let options = self.run.options;
+        let removes = options.deletions != Deletions::Keep && !options.is_dry_run;
+        let mut obstacles = Obstacles::default();
+        self.pass(removes.then_some(&mut obstacles)).await?;
+        if obstacles.has_blocked {
+            self.run.report().begin_pass();
+            self.pass(None).await?;
+        }
+        Ok(())
+    }
+
+    /// Copies what differs, unless it has an obstacle, and then removes the surplus.
+    async fn pass(&self, obstacles: Option<&mut Obstacles>) -> Result<()> {
         let Self { files, run, target, .. } = *self;
         let mut surplus = Surplus::new(target, self.filter);
-        let (census, failures) = self.copy_all(&mut surplus).await?;
+        let (census, failures) = self.copy_all(&mut surplus, obstacles).await?;
         let is_surprising = run.options.deletions.need_confirmation(census);
         if is_surprising {
             run.observer.notice(&mass_removal::warning(self.source, target, census));
@@ -95,12 +110,16 @@ impl FolderSync<'_> {
             run.observer.notice(&way_back);
         }
         surplus.remove(files).await?;
-        run.report().removed = surplus.count;
+        run.report().removed += surplus.count;
         Ok(())
     }
 
     /// Copies what differs, and notes what only the target has if that is to go.
-    async fn copy_all(&self, surplus: &mut Surplus<'_>) -> Result<(Census, Failures)> {
+    async fn copy_all(
+        &self,
+        surplus: &mut Surplus<'_>,
+        mut obstacles: Option<&mut Obstacles>,
+    ) -> Result<(Census, Failures)> {
         let failures = RefCell::new(Failures::new(self.run.observer.clone()));
         let mut census = Census::default();
         // The names that the target cannot read, once a file has looked unchanged.
@@ -121,13 +140,22 @@ impl FolderSync<'_> {
             }
             names += 1;
             let last = names.is_multiple_of(BATCH_NAMES).then(|| pair.name.clone());
-            batch.add(pair, self.filter);
+            let free = match &mut obstacles {
+                Some(obstacles) => obstacles.add(pair),
+                None => vec![pair],
+            };
+            for pair in free {
+                batch.add(pair, self.filter);
+            }
             if let Some(last) = last {
                 self.copy(&mut batch, &mut lost, &failures).await?;
                 batch.clear(&last);
             }
         }
         drop(pairs);
+        for pair in obstacles.into_iter().flat_map(Obstacles::finish) {
+            batch.add(pair, self.filter);
+        }
         self.copy(&mut batch, &mut lost, &failures).await?;
         surplus.finish().map_err(no_room)?;
         Ok((census, failures.into_inner()))

@@ -82,7 +82,7 @@ pub(super) async fn run(
     }
     outcome?;
     let Report { copied, read_bytes, removed, listed, .. } = *run.report();
-    let unchanged = listed - copied;
+    let unchanged = listed.saturating_sub(copied);
     let text = format!(
         "{copied} copied ({}), {removed} removed, {unchanged} unchanged",
         bytes(read_bytes)
