@@ -75,13 +75,10 @@ pub(crate) async fn keep_changed(
             return Ok(());
         }
         let mut writes = vec![record.put(&kept)];
-        let unchanged = match stored {
-            Some(stored) => record.is_at(stored.revision),
-            None => {
-                writes.extend(eviction(system, is_live).await?);
-                record.is_absent()
-            }
-        };
+        if stored.is_none() {
+            writes.extend(eviction(system, is_live).await?);
+        }
+        let unchanged = stored.map_or(record.is_absent(), |stored| record.is_at(stored.revision));
         if commit(system, vec![unchanged], writes).await? {
             return Ok(());
         }

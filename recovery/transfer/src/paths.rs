@@ -21,7 +21,8 @@ pub async fn file_exists(files: &Files, path: &FilePath) -> Result<bool, FilesEr
 /// # Errors
 /// When the cluster fails or refuses.
 pub async fn folder_exists(files: &Files, folder: &FilePath) -> Result<bool, FilesError> {
-    let (bucket, prefix) = (folder.bucket().to_owned(), folder.key().to_owned());
+    let bucket = folder.bucket().to_owned();
+    let prefix = folder.key().to_owned();
     let request = ListRequest { bucket, prefix, limit: 1, ..ListRequest::default() };
     Ok(!files.list(request).await?.entries.is_empty())
 }

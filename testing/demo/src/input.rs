@@ -163,7 +163,8 @@ fn make(folder: &Path) -> std::io::Result<()> {
     let mut state = 1u64;
     for number in 0..MADE_FILES {
         let mut file = BufWriter::new(File::create(folder.join(format!("{number:02}.txt")))?);
-        let (mut written, mut in_line) = (0, 0);
+        let mut written = 0;
+        let mut in_line = 0;
         while written < MADE_FILE_BYTES {
             // Knuth's generator of MMIX: the same text on every machine.
             state = state

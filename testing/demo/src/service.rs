@@ -51,7 +51,7 @@ impl Service {
             let info = protected(&client, name).await?;
             if info.primary == node || info.backup == Some(node) {
                 let addresses: Arc<[Endpoint]> =
-                    info.endpoints.into_iter().map(|it| Endpoint::plain(it.address)).collect();
+                    info.endpoints.into_iter().map(|end| Endpoint::plain(end.address)).collect();
                 let clients = Clients::start(CLIENTS, 0, Instant::now(), &addresses);
                 return Ok(Self { client, name, addresses, clients });
             }
@@ -82,7 +82,8 @@ impl Service {
             let (returned, _) = transfer.answer.as_ref()?;
             Some(Duration::from_nanos(returned - transfer.called))
         });
-        let (answered, longest_wait) = (answers.clone().count(), answers.max().unwrap_or_default());
+        let answered = answers.clone().count();
+        let longest_wait = answers.max().unwrap_or_default();
         let after = Standing { count: page.count, balances: page.balances };
         let before = Standing::default();
         let history = History { before, transfers, looks, listed: page.transfers, after };

@@ -112,13 +112,16 @@ async fn one(
 ) -> anyhow::Result<Vec<Measured>> {
     ensure!(size > 0, "a file needs at least one byte");
     let what = workload.name();
-    let (files, bucket) = (files.clone(), Arc::<str>::from(bucket));
+    let files = files.clone();
+    let bucket = Arc::<str>::from(bucket);
     // Each client begins elsewhere in it, so that no two files are the same.
     let data = random(PIECE_BYTES + 4096);
     match workload {
         Workload::Write | Workload::Create => {
             let work = move |client: usize, number: u64| {
-                let (files, bucket, data) = (files.clone(), bucket.clone(), data.clone());
+                let files = files.clone();
+                let bucket = bucket.clone();
+                let data = data.clone();
                 async move {
                     let key = format!("{client}/{number}");
                     write(&files, &bucket, &key, size, &data.slice(number as usize % 4096..))
@@ -137,7 +140,9 @@ async fn one(
             }
             let readers = Arc::new(readers);
             let work = move |client: usize, number: u64| {
-                let (files, bucket, readers) = (files.clone(), bucket.clone(), readers.clone());
+                let files = files.clone();
+                let bucket = bucket.clone();
+                let readers = readers.clone();
                 async move {
                     let place = (client + number as usize) % FILES_READ;
                     if workload == Workload::Stat {
@@ -159,7 +164,8 @@ async fn one(
         Workload::Mkdir => {
             make_folders(&files, &bucket, load).await?;
             let work = move |client: usize, number: u64| {
-                let (files, bucket) = (files.clone(), bucket.clone());
+                let files = files.clone();
+                let bucket = bucket.clone();
                 async move {
                     let key = format!("{client}/folder/");
                     if number.is_multiple_of(2) {
@@ -175,7 +181,9 @@ async fn one(
         Workload::Rename => {
             make_folders(&files, &bucket, load).await?;
             let work = move |client: usize, number: u64| {
-                let (files, bucket, data) = (files.clone(), bucket.clone(), data.clone());
+                let files = files.clone();
+                let bucket = bucket.clone();
+                let data = data.clone();
                 async move {
                     let path = |number| FilePath::new(&bucket, &format!("{client}/{number}"));
                     let to = path(number)?;
@@ -198,7 +206,8 @@ async fn one(
             };
             let data = random(records * length);
             let work = move |_: usize, _: u64| {
-                let (files, data) = (files.clone(), data.clone());
+                let files = files.clone();
+                let data = data.clone();
                 let request = AppendRequest {
                     bucket: bucket.to_string(),
                     key: "records".to_owned(),

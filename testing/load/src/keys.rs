@@ -42,9 +42,11 @@ pub async fn run(
     let mut measured = Vec::new();
     for &workload in workloads {
         let what = workload.to_possible_value().map(|value| value.get_name().to_owned());
-        let (store, value) = (kv.clone(), random(size));
+        let store = kv.clone();
+        let value = random(size);
         let work = move |_: usize, _: u64| {
-            let (store, value) = (store.clone(), value.clone());
+            let store = store.clone();
+            let value = value.clone();
             let key = format!("{PREFIX}{:08}", rand::random::<u64>() % keys);
             async move {
                 let bytes = (key.len() + size) as u64;

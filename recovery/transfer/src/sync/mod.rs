@@ -73,18 +73,18 @@ impl FolderSync<'_> {
         let removes = options.deletions != Deletions::Keep && !options.is_dry_run;
         let mut obstacles = Obstacles::default();
         self.pass(removes.then_some(&mut obstacles)).await?;
-        if obstacles.has_blocked {
+        if !obstacles.is_empty() {
             self.run.report().begin_pass();
             self.pass(None).await?;
         }
         Ok(())
     }
 
-    /// Copies what differs, unless it has an obstacle, and then removes the surplus.
-    async fn pass(&self, obstacles: Option<&mut Obstacles>) -> Result<()> {
+    /// Copies what differs, and then removes the surplus. If it meets obstacles, it removes only those.
+    async fn pass(&self, mut obstacles: Option<&mut Obstacles>) -> Result<()> {
         let Self { files, run, target, .. } = *self;
         let mut surplus = Surplus::new(target, self.filter);
-        let (census, failures) = self.copy_all(&mut surplus, obstacles).await?;
+        let (census, failures) = self.copy_all(&mut surplus, obstacles.as_deref_mut()).await?;
         let is_surprising = run.options.deletions.need_confirmation(census);
         if is_surprising {
             run.observer.notice(&mass_removal::warning(self.source, target, census));
@@ -109,8 +109,10 @@ impl FolderSync<'_> {
         {
             run.observer.notice(&way_back);
         }
-        surplus.remove(files).await?;
-        run.report().removed += surplus.count;
+        let obstacles = obstacles.filter(|found| !found.is_empty());
+        let goes = |name: &str| obstacles.as_ref().is_none_or(|found| found.contains(name));
+        let removed = surplus.remove(files, &goes).await?;
+        run.report().removed += removed;
         Ok(())
     }
 

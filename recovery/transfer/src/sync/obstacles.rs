@@ -1,64 +1,67 @@
 //! Names that are a file on one side and a folder on the other. The source's items wait until the target's are removed.
 
+use std::collections::BTreeSet;
+
 use super::listing::{Item, Pair};
 
-/// A file that only one side has. Other names can come between it and those of a folder of its name.
-enum Lone {
-    InSource(Pair),
-    InTarget(String),
-}
-
-impl Lone {
-    fn name(&self) -> &str {
-        match self {
-            Self::InSource(pair) => &pair.name,
-            Self::InTarget(name) => name,
-        }
-    }
-
-    fn is_above(&self, name: &str) -> bool {
-        name.strip_prefix(self.name()).is_some_and(|rest| rest.starts_with('/'))
-    }
-}
+/// Most obstacles that one sync removes. Copies fail at further ones, which the next sync removes.
+const OBSTACLES_MAX: usize = 100_000;
 
 /// Passes the pairs of a listing on, without those that cannot be copied yet.
 #[derive(Default)]
 pub(super) struct Obstacles {
-    /// Each of their names begins with the one before, so they are few.
-    open: Vec<Lone>,
-    /// Whether any pair was left out.
-    pub(super) has_blocked: bool,
+    /// The files that only one side has, and that a folder of the same name may still follow. Each of their names
+    /// begins with the one before, so they are few.
+    held: Vec<Pair>,
+    /// The files and folders of the target that are in the way, without a slash at the end.
+    found: BTreeSet<String>,
 }
 
 impl Obstacles {
     /// Takes the pairs in ascending order, and answers those that are known to be free by now.
     pub(super) fn add(&mut self, pair: Pair) -> Vec<Pair> {
         let mut free = Vec::new();
-        while let Some(passed) = self.open.pop_if(|lone| !pair.name.starts_with(lone.name())) {
-            if let Lone::InSource(held) = passed {
-                free.push(held);
-            }
+        while let Some(passed) = self.held.pop_if(|file| !pair.name.starts_with(&file.name)) {
+            free.push(passed);
         }
-        let above = self.open.iter().position(|lone| lone.is_above(&pair.name));
-        match (above.map(|at| (at, &self.open[at])), &pair.source, &pair.target) {
-            (Some((_, Lone::InTarget(_))), Some(_), _) => self.has_blocked = true,
-            (Some((at, Lone::InSource(_))), None, _) => {
-                self.open.remove(at);
-                self.has_blocked = true;
+        // Of a file and a name below it, the one that the source lacks is in the way of the other.
+        let clashes = |file: &Pair| {
+            pair.name[file.name.len()..].starts_with('/')
+                && file.source.is_some() != pair.source.is_some()
+        };
+        let is_lone_file = matches!(
+            (&pair.source, &pair.target),
+            (Some(Item::File(_)), None) | (None, Some(Item::File(_)))
+        );
+        if let Some(place) = self.held.iter().position(clashes) {
+            if self.found.len() < OBSTACLES_MAX {
+                self.found.insert(self.held[place].name.clone());
             }
-            (_, Some(Item::File(_)), None) => self.open.push(Lone::InSource(pair)),
-            (_, None, Some(Item::File(_))) => self.open.push(Lone::InTarget(pair.name)),
-            _ => free.push(pair),
+            if pair.source.is_none() {
+                self.held.remove(place);
+            }
+        } else if is_lone_file {
+            self.held.push(pair);
+        } else {
+            free.push(pair);
         }
         free
     }
 
+    /// Whether all pairs were passed on.
+    pub(super) fn is_empty(&self) -> bool {
+        self.found.is_empty()
+    }
+
+    /// Whether a name of the target is that of an obstacle, or lies in one.
+    pub(super) fn contains(&self, name: &str) -> bool {
+        let folders = name.match_indices('/').map(|(slash, _)| &name[..slash]);
+        folders.chain([name]).any(|start| self.found.contains(start))
+    }
+
     /// Answers the pairs that are still held, after the last one.
-    pub(super) fn finish(&mut self) -> impl Iterator<Item = Pair> {
-        self.open.drain(..).filter_map(|lone| match lone {
-            Lone::InSource(held) => Some(held),
-            Lone::InTarget(_) => None,
-        })
+    pub(super) fn finish(&mut self) -> Vec<Pair> {
+        std::mem::take(&mut self.held)
     }
 }
 
@@ -85,9 +88,11 @@ mod tests {
             free.extend(obstacles.add(pair));
         }
         free.extend(obstacles.finish());
+        free.retain(|pair| pair.source.is_some());
         let mut names = Vec::from_iter(free.into_iter().map(|pair| pair.name));
         names.sort_unstable();
-        (names, obstacles.has_blocked)
+        assert!(!obstacles.contains("a.txt") && !obstacles.contains("ac"));
+        (names, obstacles.contains("a/x"))
     }
 
     #[test]

@@ -117,15 +117,20 @@ impl<'a> Surplus<'a> {
         Ok(reader.into_iter().map(|entry| entry.map_err(io::Error::from)))
     }
 
-    pub(super) async fn remove(&mut self, files: &Files) -> Result<()> {
+    /// Removes the names that `goes` chooses, and counts them.
+    pub(super) async fn remove(&mut self, files: &Files, goes: Filter<'_>) -> Result<u64> {
         let target = self.target;
-        let mut names = self.read().map_err(no_room)?.peekable();
+        let stays =
+            |entry: &io::Result<(String, u64)>| matches!(entry, Ok((name, _)) if !goes(name));
+        let mut names = self.read().map_err(no_room)?.filter(|entry| !stays(entry)).peekable();
+        let mut removed = 0;
         while names.peek().is_some() {
             let some = names
                 .by_ref()
                 .take(REMOVE_KEYS_MAX)
                 .collect::<io::Result<Vec<_>>>()
                 .map_err(no_room)?;
+            removed += some.len() as u64;
             match target {
                 Side::Remote(folder) => {
                     let key = |(name, _)| format!("{}{name}", folder.key());
@@ -141,7 +146,7 @@ impl<'a> Surplus<'a> {
                 }
             }
         }
-        Ok(())
+        Ok(removed)
     }
 }
 

@@ -30,7 +30,8 @@ fn time_syncs(folder: &Path) -> io::Result<Syncs> {
     let file = tempfile::tempfile_in(folder)?;
     file.write_all_at(&vec![0; SYNCS_MAX as usize * WRITE_BYTES], 0)?;
     onefold_disk::sync_all(&file, folder)?;
-    let (durations, began) = (DurationHistogram::default(), Instant::now());
+    let durations = DurationHistogram::default();
+    let began = Instant::now();
     for number in (0..SYNCS_MAX).take_while(|_| began.elapsed() < SYNC_TIME_MAX) {
         file.write_all_at(&[1; WRITE_BYTES], number * WRITE_BYTES as u64)?;
         let asked = Instant::now();
