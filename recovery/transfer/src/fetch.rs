@@ -13,6 +13,7 @@ use onefold_files::{FileInfo, FilePath, FileReader, has_appended};
 use tempfile::NamedTempFile;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
+use crate::aliases::without_clashes;
 use crate::error::message;
 use crate::links::{self, Entry};
 use crate::meter::Meter;
@@ -234,7 +235,7 @@ pub async fn pairs_in(
     if !is_there && !source.is_bucket() {
         return Err(Error::Unfit(format!("there is no folder {source}")));
     }
-    Ok(pairs)
+    without_clashes(files, source, target, pairs, failures).await
 }
 
 /// Makes a local folder unless it is there. Its owner may always fill it.

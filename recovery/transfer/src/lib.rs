@@ -4,6 +4,7 @@
 //! paths     what a path of the cluster is         patterns  what one with wildcards matches
 //! local     what is below a local folder          upload    from there into the cluster
 //! links     what is below a folder of the cluster fetch     from there to a local one
+//! aliases   local links through which a fetch would change another of its files
 //! folders   copies and moves within the cluster, in one step or file by file
 //! sync      one folder becomes like another, on the engine in `onefold_copy`
 //! failures  what went wrong with some files, while the others went on
@@ -14,6 +15,7 @@
 //!
 //! Internal to Onefold: this crate has no stable API.
 
+mod aliases;
 mod error;
 mod failures;
 mod fetch;

@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_types::Revision;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::{
     Compare, EventKind, KeyValue, Kv, KvError, LeaseGrantRequest, LeaseId, Operation,
     OperationResponse, PutRequest, RangeRequest, SortOrder, SortTarget, TxnRequest, WatchRequest,
 };
+
+/// The longest pause between two renewals of a lease.
+const RENEWAL_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
 /// Gives a lease its full time again, and says how long that is.
 ///
@@ -26,33 +29,65 @@ pub async fn refresh(kv: &dyn Kv, id: LeaseId) -> Result<Duration, KvError> {
 
 /// Keeps a lease alive for as long as the future is polled. Answers why the lease was lost.
 pub async fn keep_alive(kv: &dyn Kv, id: LeaseId) -> KvError {
-    let mut ttl = match refresh(kv, id).await {
-        Ok(ttl) => ttl,
-        Err(error) => return error,
-    };
-    let mut refreshed = Instant::now();
+    let asked = Instant::now();
+    match refresh(kv, id).await {
+        Ok(ttl) => keep_until_lost(kv, id, ttl, asked).await,
+        Err(error) => error,
+    }
+}
+
+/// Keeps a lease alive that was granted or renewed no sooner than `since`. Returns when it was revoked, or shortly before
+/// it can have run out, also if no answer comes.
+pub async fn keep_until_lost(
+    kv: &dyn Kv,
+    id: LeaseId,
+    ttl: Duration,
+    mut since: Instant,
+) -> KvError {
+    let safe_time = ttl - ttl / 10;
+    let mut failure = None;
     loop {
-        sleep(ttl / 3).await;
-        let asked = Instant::now();
-        match refresh(kv, id).await {
-            Ok(granted) => {
-                ttl = granted;
-                refreshed = asked;
+        match timeout_at(since + safe_time, renew(kv, id, ttl, &mut failure)).await {
+            Ok(Some(asked)) => since = asked,
+            Ok(None) => return KvError::LeaseNotFound { id },
+            Err(_) => {
+                let reason = "no renewal of the lease was answered in time".to_owned();
+                return failure.unwrap_or(KvError::Unavailable { reason });
             }
-            Err(error @ KvError::LeaseNotFound { .. }) => return error,
-            Err(error) if refreshed.elapsed() > ttl => return error,
-            Err(error) => tracing::debug!("keeping lease {id} alive: {error}"),
         }
     }
 }
 
-/// A place in the queue for a lock or an election. It lasts while its lease is [kept alive](keep_alive).
+/// Answers when the renewal that has succeeded was asked for; `None` if the lease has ended.
+async fn renew(
+    kv: &dyn Kv,
+    id: LeaseId,
+    ttl: Duration,
+    failure: &mut Option<KvError>,
+) -> Option<Instant> {
+    *failure = None;
+    loop {
+        sleep(RENEWAL_INTERVAL_MAX.min(ttl / 4)).await;
+        let asked = Instant::now();
+        match timeout(ttl / 4, refresh(kv, id)).await {
+            Ok(Ok(_)) => return Some(asked),
+            Ok(Err(KvError::LeaseNotFound { .. })) => return None,
+            Ok(Err(error)) => *failure = Some(error),
+            Err(_) => {}
+        }
+    }
+}
+
+/// A place in the queue for a lock or an election. It lasts while it is [kept](Self::keep_until_lost).
 #[derive(Debug)]
 pub struct Contender {
     prefix: String,
     key: Bytes,
     created: Revision,
     lease: LeaseId,
+    ttl: Duration,
+    /// When a renewal of the lease was asked for.
+    renewed: Instant,
 }
 
 impl Contender {
@@ -83,7 +118,10 @@ impl Contender {
             }
             _ => answer.header.revision,
         };
-        Ok(Self { prefix, key, created, lease })
+        // The time that entering took must not be missing later.
+        let renewed = Instant::now();
+        let ttl = refresh(kv, lease).await?;
+        Ok(Self { prefix, key, created, lease, ttl, renewed })
     }
 
     /// The key that stands for it.
@@ -91,15 +129,15 @@ impl Contender {
         &self.key
     }
 
-    /// The lease of that key.
-    pub fn lease(&self) -> LeaseId {
-        self.lease
+    /// Keeps the place for as long as the future is polled. Returns before another contender can have taken its turn.
+    pub async fn keep_until_lost(&self, kv: &dyn Kv) -> KvError {
+        keep_until_lost(kv, self.lease, self.ttl, self.renewed).await
     }
 
     /// Waits until nobody is ahead in the queue.
     ///
     /// # Errors
-    /// When the keyspace refuses, or does not answer.
+    /// When its own key is gone, or the keyspace refuses or does not answer.
     pub async fn wait_for_turn(&self, kv: &dyn Kv) -> Result<(), KvError> {
         loop {
             let request = RangeRequest {
@@ -109,8 +147,16 @@ impl Contender {
                 max_create_revision: Some(Revision(self.created.get() - 1)),
                 ..RangeRequest::prefix(self.prefix.clone())
             };
-            let answer = kv.range(request).await?;
-            let Some(ahead) = answer.kvs.into_iter().next() else { return Ok(()) };
+            let look = TxnRequest {
+                compare: vec![Compare::absent(self.key.clone())],
+                success: Vec::new(),
+                failure: vec![Operation::Range(request)],
+            };
+            let mut answer = kv.txn(look).await?;
+            let Some(OperationResponse::Range(found)) = answer.responses.pop() else {
+                return Err(KvError::LeaseNotFound { id: self.lease });
+            };
+            let Some(ahead) = found.kvs.into_iter().next() else { return Ok(()) };
             let from_revision = answer.header.revision.next();
             let request = WatchRequest { key: ahead.key, from_revision, ..WatchRequest::default() };
             wait_for_event(kv, request, |kind| kind == EventKind::Delete).await?;

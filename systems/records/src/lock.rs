@@ -3,14 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use onefold_kv::concurrency::keep_until_lost;
 use onefold_kv::{
     Compare, Kv, KvError, LeaseGrantRequest, LeaseId, Operation, PutRequest, TxnRequest,
 };
 use onefold_types::Revision;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
-
-/// The longest pause between two renewals of a lease.
-const RENEWAL_INTERVAL_MAX: Duration = Duration::from_secs(1);
+use tokio::time::Instant;
 
 /// A lock that this node has. If it is dropped without a [release](Self::release), it is free when its lease ends.
 pub struct LeaseLock<'a> {
@@ -61,23 +59,7 @@ impl<'a> LeaseLock<'a> {
 
     /// Keeps the lease alive. Returns when it was revoked, or shortly before it can have run out.
     pub async fn keep_until_lost(&self) {
-        let safe_time = self.ttl - self.ttl / 10;
-        let mut renewed = self.granted;
-        while let Ok(Some(at)) = timeout_at(renewed + safe_time, self.renew()).await {
-            renewed = at;
-        }
-    }
-
-    /// Answers when the renewal that has succeeded was asked for; `None` if the lease has ended.
-    async fn renew(&self) -> Option<Instant> {
-        loop {
-            sleep(RENEWAL_INTERVAL_MAX.min(self.ttl / 4)).await;
-            let asked = Instant::now();
-            let renewal = timeout(self.ttl / 4, self.system.lease_keep_alive(self.lease));
-            if let Ok(Ok(answer)) = renewal.await {
-                return (answer.ttl_seconds > 0).then_some(asked);
-            }
-        }
+        keep_until_lost(self.system, self.lease, self.ttl, self.granted).await;
     }
 
     /// Deletes the key.

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, ensure};
 use onefold_kv::Kv;
-use onefold_kv::concurrency::{Contender, keep_alive, next_leader};
+use onefold_kv::concurrency::{Contender, next_leader};
 use onefold_local::interrupted;
 
 use super::text::Text;
@@ -75,7 +75,7 @@ async fn while_alive<T>(
 ) -> anyhow::Result<Option<T>> {
     tokio::select! {
         outcome = work => outcome.map(Some),
-        lost = keep_alive(kv, contender.lease()) => {
+        lost = contender.keep_until_lost(kv) => {
             Err(lost).context("the lease was lost, and what it held with it")
         }
         () = stop_signal() => Ok(None),

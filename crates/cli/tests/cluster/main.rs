@@ -45,6 +45,7 @@ mod kms;
 mod kubernetes;
 mod leases;
 mod local_cluster;
+mod locks;
 mod logs;
 mod membership;
 mod metrics;

@@ -11,6 +11,7 @@ use super::Filter;
 use super::difference::{Difference, compare};
 use super::listing::{File, Item, Pair};
 use super::side::Side;
+use crate::aliases::without_clashes;
 use crate::fetch::make_folder;
 use crate::folders::copy_file;
 use crate::{Error, Failures, Fidelity, Files, Found, PARALLEL, Result, Times};
@@ -88,8 +89,8 @@ impl Batch {
     ) -> Result<()> {
         match (source, target) {
             (Side::Local(_), Side::Remote(to)) => self.upload(files, to, observer.clone()).await,
-            (Side::Remote(_), Side::Local(to)) => {
-                self.fetch(files, to, Failures::new(observer.clone())).await
+            (Side::Remote(from), Side::Local(to)) => {
+                self.fetch(files, from, to, Failures::new(observer.clone())).await
             }
             (Side::Remote(from), Side::Remote(to)) => {
                 self.copy_within(files, from, to, Failures::new(observer.clone())).await
@@ -138,6 +139,7 @@ impl Batch {
     async fn fetch(
         &self,
         files: &Files,
+        from: &FilePath,
         to: &std::path::Path,
         mut failures: Failures,
     ) -> Result<()> {
@@ -156,6 +158,7 @@ impl Batch {
             let local = to.join(name);
             pairs.push(crate::Pair { local, remote: path.clone(), bytes: info.size });
         }
+        let pairs = without_clashes(files, from, to, pairs, &mut failures).await?;
         crate::fetch_pairs(files, pairs, Times::Kept, failures).await
     }
 
