@@ -38,7 +38,7 @@ fn a_command_ends_before_its_lease_can_if_no_node_answers() {
 fn an_observer_sees_each_leader_once() {
     one_node().must(
         "sees() { until grep -q $1 seen; do sleep 0.1; done; }
-         touch seen; onefold kv elect post --listen >>seen & observer=$!
+         touch seen; onefold kv elect post >>seen & observer=$!
          onefold kv elect post ann & first=$!; sees ann
          onefold kv elect post bob & second=$!; sleep 1; absent bob seen
          kill $first; sees bob; kill $second $observer; test $(grep -c ann seen) = 1",
