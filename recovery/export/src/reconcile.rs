@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use hyper::HeaderMap;
 use onefold_copy::{Action, Deletions, Depth, FINDINGS_MAX};
-use onefold_files::{FileInfo, FileReader, FilesError};
+use onefold_files::{FileInfo, FileReader, FilesError, content_types};
 use onefold_s3::import::TAGS_HEADER;
 
 use crate::listings::Pair;
@@ -81,7 +81,18 @@ impl Exporter {
     /// The headers of a file's upload. An encrypted file gets the target's default key, or else its SSE-S3.
     async fn headers_for(&self, name: &str, file: &FileInfo) -> Result<Headers, Error> {
         let mut headers = headers_of(&file.attributes)?;
-        if file.attributes.is_encrypted() && !self.decrypts && !self.run.options.is_dry_run {
+        if let Some(served) = content_types::of_file(&self.key(name), &file.attributes) {
+            headers.insert("content-type".to_owned(), served.to_owned());
+        }
+        // MinIO encrypts no empty marker of a folder.
+        let is_marker = file.size == 0 && name.ends_with('/');
+        if !file.attributes.is_encrypted() || self.decrypts || is_marker {
+            return Ok(headers);
+        }
+        if self.run.options.is_dry_run {
+            // It makes no probe, and the comparison asks only whether an object is encrypted.
+            headers.insert(ENCRYPTION_HEADER.to_owned(), "AES256".to_owned());
+        } else {
             let probe = || Box::pin(self.find_encryption(name));
             headers.extend(self.encryption.get_or_try_init(probe).await?.clone());
         }

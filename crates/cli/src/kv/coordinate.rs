@@ -7,6 +7,7 @@ use anyhow::{Context, ensure};
 use onefold_kv::Kv;
 use onefold_kv::concurrency::{Contender, next_leader};
 use onefold_local::interrupted;
+use rustix::process::{Pid, Signal, kill_process};
 
 use super::text::Text;
 
@@ -21,7 +22,7 @@ async fn leave(kv: &dyn Kv, contender: Contender) {
     }
 }
 
-/// Holds a lock while a command runs, or until Ctrl-C.
+/// Holds a lock while a command runs, or without one until Ctrl-C.
 pub async fn lock(
     kv: &dyn Kv,
     name: &str,
@@ -29,27 +30,50 @@ pub async fn lock(
     command: &[String],
 ) -> anyhow::Result<ExitCode> {
     let contender = enter(kv, name, "", ttl).await?;
-    let hold = async {
+    let key = Text(contender.key().clone());
+    let wait = async {
         contender.wait_for_turn(kv).await?;
-        let Some((program, arguments)) = command.split_first() else {
-            Text(contender.key().clone()).print()?;
+        let Some(command) = command.split_first() else {
+            key.print()?;
             return std::future::pending().await;
         };
-        let status = tokio::process::Command::new(program)
-            .args(arguments)
-            .env("ONEFOLD_LOCK_KEY", Text(contender.key().clone()).to_string())
-            .kill_on_drop(true)
-            .status()
-            .await
-            .with_context(|| format!("cannot run {program:?}"))?;
-        // As a shell says which signal ended a command.
-        let code = status.code().or_else(|| Some(128 + status.signal()?));
-        let code = code.and_then(|code| u8::try_from(code).ok());
-        anyhow::Ok(code.map_or(ExitCode::FAILURE, ExitCode::from))
+        anyhow::Ok(command)
+    };
+    let hold = async {
+        let (program, arguments) = tokio::select! {
+            command = wait => command?,
+            () = stop_signal() => return Ok(ExitCode::SUCCESS),
+        };
+        run_command(program, arguments, &key).await
     };
     let outcome = while_alive(kv, &contender, hold).await;
     leave(kv, contender).await;
-    Ok(outcome?.unwrap_or(ExitCode::SUCCESS))
+    outcome
+}
+
+/// A first Ctrl-C or SIGTERM asks the command to end, and a second one kills it.
+async fn run_command(program: &str, arguments: &[String], key: &Text) -> anyhow::Result<ExitCode> {
+    let mut child = tokio::process::Command::new(program)
+        .args(arguments)
+        .env("ONEFOLD_LOCK_KEY", key.to_string())
+        .kill_on_drop(true)
+        .spawn()
+        .with_context(|| format!("cannot run {program:?}"))?;
+    let mut signal = Signal::TERM;
+    let status = loop {
+        tokio::select! {
+            status = child.wait() => break status?,
+            () = stop_signal() => {}
+        }
+        if let Some(id) = child.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
+            kill_process(id, signal)?;
+        }
+        signal = Signal::KILL;
+    };
+    // As a shell says which signal ended a command.
+    let code = status.code().or_else(|| Some(128 + status.signal()?));
+    let code = code.and_then(|code| u8::try_from(code).ok());
+    Ok(code.map_or(ExitCode::FAILURE, ExitCode::from))
 }
 
 /// Stands for election until Ctrl-C.
@@ -61,28 +85,29 @@ pub async fn campaign(kv: &dyn Kv, name: &str, value: &str, ttl: i64) -> anyhow:
         Text(value.to_owned().into()).print()?;
         std::future::pending::<anyhow::Result<()>>().await
     };
-    let outcome = while_alive(kv, &contender, lead).await;
+    let outcome = tokio::select! {
+        outcome = while_alive(kv, &contender, lead) => outcome,
+        () = stop_signal() => Ok(()),
+    };
     leave(kv, contender).await;
-    outcome?;
-    Ok(())
+    outcome
 }
 
-/// Runs `work` while the lease is kept alive. `None` when Ctrl-C ended it.
+/// Runs `work` while the lease is kept alive.
 async fn while_alive<T>(
     kv: &dyn Kv,
     contender: &Contender,
     work: impl Future<Output = anyhow::Result<T>>,
-) -> anyhow::Result<Option<T>> {
+) -> anyhow::Result<T> {
     tokio::select! {
-        outcome = work => outcome.map(Some),
+        outcome = work => outcome,
         lost = contender.keep_until_lost(kv) => {
             Err(lost).context("the lease was lost, and what it held with it")
         }
-        () = stop_signal() => Ok(None),
     }
 }
 
-/// Waits for Ctrl-C or SIGTERM: either way what is held is given up at once.
+/// Waits for Ctrl-C or SIGTERM.
 async fn stop_signal() {
     if interrupted().await.is_err() {
         // Without the one signal there is still the other.

@@ -44,3 +44,13 @@ fn an_observer_sees_each_leader_once() {
          kill $first; sees bob; kill $second $observer; test $(grep -c ann seen) = 1",
     );
 }
+
+#[simulated]
+#[test]
+fn a_command_gets_the_signal_and_keeps_the_lock_until_it_has_ended() {
+    one_node().must(
+        "onefold kv lock job -- sh -c 'trap : TERM; touch held; sleep 2; touch ended; exit 5' & holder=$!
+         until test -e held; do sleep 0.1; done; sleep 0.5
+         kill $holder; onefold kv lock job -- test -e ended; exits 5 5 wait $holder",
+    );
+}

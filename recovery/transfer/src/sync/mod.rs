@@ -111,7 +111,7 @@ impl FolderSync<'_> {
         }
         let obstacles = obstacles.filter(|found| !found.is_empty());
         let goes = |name: &str| obstacles.as_ref().is_none_or(|found| found.contains(name));
-        let removed = surplus.remove(files, &goes).await?;
+        let removed = surplus.remove(files, self.source, census.source == 0, &goes).await?;
         run.report().removed += removed;
         Ok(())
     }

@@ -2,6 +2,7 @@
 
 use std::io::{self, BufReader, ErrorKind, Seek, SeekFrom, Write};
 
+use futures::{StreamExt, TryStreamExt, stream};
 use onefold_files::Removal;
 use onefold_files::limits::REMOVE_KEYS_MAX;
 use tempfile::SpooledTempFile;
@@ -9,7 +10,7 @@ use tempfile::SpooledTempFile;
 use super::listing::{Item, Pair};
 use super::side::Side;
 use super::{Filter, no_room};
-use crate::{Error, Files, Result};
+use crate::{Error, Files, PARALLEL, Result};
 
 /// Names beyond this go to the disk.
 const MEMORY_BYTES_MAX: usize = 4 << 20;
@@ -117,8 +118,15 @@ impl<'a> Surplus<'a> {
         Ok(reader.into_iter().map(|entry| entry.map_err(io::Error::from)))
     }
 
-    /// Removes the names that `goes` chooses, and counts them.
-    pub(super) async fn remove(&mut self, files: &Files, goes: Filter<'_>) -> Result<u64> {
+    /// Removes the names that `goes` chooses, and counts them. A listing ends early if its folder is renamed meanwhile,
+    /// so the source is asked once more for each name, and whether it is still there unless it `was_empty`.
+    pub(super) async fn remove(
+        &mut self,
+        files: &Files,
+        source: &Side,
+        was_empty: bool,
+        goes: Filter<'_>,
+    ) -> Result<u64> {
         let target = self.target;
         let stays =
             |entry: &io::Result<(String, u64)>| matches!(entry, Ok((name, _)) if !goes(name));
@@ -130,8 +138,16 @@ impl<'a> Surplus<'a> {
                 .take(REMOVE_KEYS_MAX)
                 .collect::<io::Result<Vec<_>>>()
                 .map_err(no_room)?;
+            let some = missing_in(source, files, some).await?;
+            if !was_empty && !source.exists(files).await? {
+                return Err(Error::Unfit(format!(
+                    "{} has vanished during the sync, so nothing more is removed; run it again",
+                    source.show("")
+                )));
+            }
             removed += some.len() as u64;
             match target {
+                Side::Remote(_) if some.is_empty() => {}
                 Side::Remote(folder) => {
                     let key = |(name, _)| format!("{}{name}", folder.key());
                     let keys = Vec::from_iter(some.into_iter().map(key));
@@ -150,11 +166,49 @@ impl<'a> Surplus<'a> {
     }
 }
 
+/// The entries under whose names a side has no file.
+async fn missing_in(
+    side: &Side,
+    files: &Files,
+    entries: Vec<(String, u64)>,
+) -> Result<Vec<(String, u64)>> {
+    let unless_there = async |entry: (String, u64)| {
+        let is_there = side.has_file(files, &entry.0).await?;
+        Ok::<_, Error>((!is_there).then_some(entry))
+    };
+    let answers = stream::iter(entries).map(unless_there).buffered(PARALLEL);
+    Ok(answers.try_collect::<Vec<_>>().await?.into_iter().flatten().collect())
+}
+
 fn remove_local(path: &std::path::Path, is_folder: bool) -> io::Result<()> {
     let removed = if is_folder { std::fs::remove_dir(path) } else { std::fs::remove_file(path) };
     match removed {
         // Something that takes no part is in it.
         Err(error) if error.kind() == ErrorKind::DirectoryNotEmpty => Ok(()),
         removed => removed,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::links::tests::{FILE, bucket_of};
+
+    #[tokio::test]
+    async fn nothing_goes_that_the_source_has_after_all_or_whose_source_has_vanished() {
+        let files = bucket_of(&[("app/listed-late", FILE, "1")]).await;
+        let here = tempfile::tempdir().unwrap();
+        let target = Side::Local(here.path().into());
+        for (folder, removed) in [("/bucket/away/", None), ("/bucket/app/", Some(1))] {
+            let mut surplus = Surplus::new(&target, &|_| true);
+            for name in ["gone", "listed-late"] {
+                std::fs::write(here.path().join(name), "").unwrap();
+                surplus.push(name, 0).unwrap();
+            }
+            let source = Side::Remote(folder.parse().unwrap());
+            assert_eq!(surplus.remove(&files, &source, false, &|_| true).await.ok(), removed);
+            assert_eq!(here.path().join("gone").exists(), removed.is_none());
+            assert!(here.path().join("listed-late").exists());
+        }
     }
 }
