@@ -122,6 +122,7 @@ pub(super) async fn get(files: &Files, paths: &[OsString], recursive: bool) -> a
     if target == "-" || target == "/dev/stdout" {
         return print(files, &found).await;
     }
+    ensure!(!target.is_empty(), "the target is empty; write . for the working directory");
     let local = Path::new(target);
     let is_folder = target.as_encoded_bytes().ends_with(b"/") || local.is_dir();
     ensure!(

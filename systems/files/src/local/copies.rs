@@ -8,8 +8,8 @@ use onefold_types::Feature;
 use super::LocalFiles;
 use crate::api::settings::BucketSetting;
 use crate::api::{
-    Attributes, FileInfo, FilePath, FileSystem, FilesError, ListEntry, ListRequest,
-    RemoveCondition, RemoveTarget, Request, VersionedFiles,
+    FileInfo, FilePath, FileSystem, FilesError, ListEntry, ListRequest, RemoveCondition,
+    RemoveTarget, Request, VersionedFiles,
 };
 use crate::encryption::needs_customer_key;
 use crate::mount::mode;
@@ -58,20 +58,22 @@ impl LocalFiles {
             return Ok(true);
         }
         let named = self.default_key(to.bucket()).await?;
-        let is_covered = |key: &str, source: &Attributes| {
+        let is_covered = |key: &str, info: &FileInfo| {
+            let source = &info.attributes;
+            let is_marker = key.ends_with('/') && info.size == 0;
             // Folders, links and devices have no bytes to encrypt, and only its client has the key of a file under SSE-C.
             let is_special = posix::kind_of(source).is_some_and(|kind| kind != mode::FILE);
-            if key.ends_with('/') || is_special || needs_customer_key(source) {
+            if is_marker || is_special || needs_customer_key(source) {
                 return true;
             }
             named.as_ref().map_or_else(|| source.is_encrypted(), |named| named.is_key_of(source))
         };
         if !is_folder {
-            let source = self.find(from.bucket(), from.key()).await?.info.attributes;
+            let source = self.find(from.bucket(), from.key()).await?.info;
             return Ok(is_covered(from.key(), &source));
         }
         // Some files may be older than the default of their bucket, or have named another key.
-        self.all_below(from, |entry| is_covered(&entry.key, &entry.info.attributes)).await
+        self.all_below(from, |entry| is_covered(&entry.key, &entry.info)).await
     }
 
     /// A snapshot keeps its files as they are. Copies come under the default key, and have no ACL where ACLs count.

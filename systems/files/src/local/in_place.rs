@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use onefold_files_namespace::{Command, FileRecord, ROOT};
+use onefold_files_namespace::{Command, FileRecord, Lookup, ROOT};
 
 use super::LocalFiles;
 use crate::api::limits::APPEND_BYTES_MAX;
@@ -90,8 +90,17 @@ impl NativeFiles for LocalFiles {
             let (what, maximum) = ("the write".to_owned(), APPEND_BYTES_MAX as u64);
             return Err(FilesError::TooLarge { what, bytes: bytes.len() as u64, maximum });
         }
-        let inline = self.find(file.bucket(), file.key()).await?.content.inline.len() as u64;
-        if offset < inline {
+        let found = self.find(file.bucket(), file.key()).await?;
+        // The bytes would be stored as they are, even if the command were refused afterwards.
+        let lookup = Lookup::Encrypts(file.bucket().to_owned());
+        if found.info.attributes.is_encrypted()
+            || self.commands.look_up(lookup, self.settings_consistency()).await?
+        {
+            let reason = "an encrypted file is written as a whole, and so is any in a bucket that encrypts by default; \
+                          store it anew";
+            return Err(FilesError::Invalid { reason: reason.to_owned() });
+        }
+        if offset < found.content.inline.len() as u64 {
             return self.write_over_inline(file, offset, &bytes).await;
         }
         let extents = self.store_for(file.bucket(), bytes.clone()).await?;
