@@ -8,7 +8,7 @@ use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
 use onefold_copy::{Observer, files_below};
 use onefold_files::limits::REMOVE_KEYS_MAX;
 use onefold_files::{
-    Condition, CopyOptions, ErrorKind, FilePath, FilesError, NativeFiles, Removal,
+    Condition, CopyOptions, ErrorKind, FilePath, FilesError, NativeFiles, Removal, has_appended,
 };
 
 use crate::paths::{file_exists, folder_exists};
@@ -19,6 +19,30 @@ pub(crate) async fn copy_file(files: &Files, from: &FilePath, to: &FilePath) -> 
     let options = CopyOptions { condition: Condition::InTree, ..CopyOptions::default() };
     let copied = files.copy(from, to, options).await;
     copied.map(drop).map_err(|error| Error::from(error).during(format!("cannot copy {from}")))
+}
+
+/// Moves one file, and warns if it loses its records by being encrypted in another bucket.
+///
+/// # Errors
+/// When the cluster fails or refuses.
+pub async fn move_file(
+    files: &Files,
+    from: &FilePath,
+    to: &FilePath,
+    condition: Condition,
+    observer: &dyn Observer,
+) -> std::result::Result<(), FilesError> {
+    files.rename(from, to, condition).await?;
+    if from.bucket() != to.bucket()
+        && let Ok(moved) = files.stat(to.bucket(), to.key()).await
+        && moved.attributes.is_encrypted()
+        && has_appended(&moved.etag)
+    {
+        observer.notice(&format!(
+            "warning: {to} is encrypted, and so has no records; `onefold fs undelete {from}` brings back the file that has them"
+        ));
+    }
+    Ok(())
 }
 
 /// Copies a folder: at once where nothing is, else file by file into what is there.
@@ -144,14 +168,15 @@ async fn move_each(
         files.copy(&from, &to, CopyOptions::default()).await?;
     }
 
-    let move_file = |key: String| async move {
+    let listener = &*observer;
+    let move_one = |key: String| async move {
         let (from, to) = ends(&key);
-        let moved = files.rename(&from, &to, Condition::IfAbsent).await;
+        let moved = move_file(files, &from, &to, Condition::IfAbsent, listener).await;
         moved.map_err(|error| Error::from(error).during(format!("cannot move {from}")))
     };
     let advice =
         format!("`onefold fs sync s3:/{source} s3:/{place}` copies those; then remove {source}");
-    let moved = attempt_each(names(), move_file, observer).await;
+    let moved = attempt_each(names(), move_one, observer.clone()).await;
     moved.map_err(|error| error.during(format!("some files stay; {advice}")))?;
     if pin!(names()).try_next().await?.is_some() {
         return Err(Error::Unfit(format!(

@@ -273,7 +273,9 @@ pub(super) async fn rename_one(
     ensure!(!source.is_bucket(), "a bucket cannot be moved; move what is in it");
     if !source.is_directory() && file_exists(files, source).await? {
         let place = target.file(source.file_name())?;
-        return Ok(files.rename(source, &place, Condition::InTree).await?);
+        return Ok(
+            folders::move_file(files, source, &place, Condition::InTree, &*terminal()).await?
+        );
     }
     let folder = as_folder(source)?;
     let place = target.folder(name(source), sources)?;

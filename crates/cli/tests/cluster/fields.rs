@@ -178,6 +178,9 @@ async fn each_field_has_its_fate_in_each_operation() {
         &format!(
             r#"{s3} onefold fs mkdir /late; echo bytes | onefold fs put - /late/in/older
                set -- vault; s3 PUT "late?encryption=" -d "{default}"
+               echo plain | fails onefold fs write /late/in/older --offset 0
+               seq 2 | onefold fs append --lines /plain/log; onefold fs mv /plain/log /vault/log 2>&1 | grep 'no records'
+               onefold fs undelete /plain/log; onefold fs tail --from-record 1 /plain/log | grep 2
                onefold fs cp -r /late/in /late/copy; onefold fs stat /late/copy/older | grep 'with vault'
                onefold fs mv /late/in /vault/late; onefold fs stat /vault/late/older | grep 'with vault'"#
         ),

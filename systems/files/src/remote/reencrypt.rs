@@ -10,9 +10,8 @@ use super::client::{SMALL, ask_any_release};
 use super::methods::RemoveUnchanged;
 use crate::api::{
     Condition, CopyOptions, CreateOptions, FileInfo, FilePath, FileReader, FileSystem, FilesError,
-    FinishOptions, NativeFiles,
+    FinishOptions,
 };
-use crate::has_appended;
 
 impl RemoteFiles {
     pub(super) async fn copy_anew(
@@ -44,13 +43,6 @@ impl RemoteFiles {
         let mut attributes = reader.info().attributes.clone();
         attributes.keep_for(Operation::NativeCopy);
         self.write_anew(from, &reader, to, CreateOptions { attributes, condition }).await?;
-        if has_appended(&reader.info().etag)
-            && self.records(from, 0, 1).await.is_ok_and(|page| page.total > 1)
-        {
-            tracing::warn!(
-                "{to} is encrypted, and so does not keep where the records of {from} begin; `onefold fs undelete` brings that back"
-            );
-        }
 
         let mut read = reader.info().clone();
         read.attributes.forget_encryption();
