@@ -67,4 +67,4 @@ pub use permissions::{Permissions, Source};
 pub use principal::{Denial, InvalidLoginId, LoginId, Principal, Revocations, Role, Subject};
 pub use request_context::{Origin, RequestContext};
 #[cfg(feature = "node")]
-pub use rules::{Actor, Context, decide};
+pub use rules::{Actor, Context, decide, forbids};

@@ -167,6 +167,30 @@ fn decide_on_files<'a>(
     }
 }
 
+/// Whether a policy denies an action on a file, or on any below a prefix. That is more than not allowing it.
+pub fn forbids(
+    actor: Actor<'_>,
+    action: s3::Action,
+    resource: Resource<'_>,
+    context: &Context<'_>,
+) -> bool {
+    let signer = match actor {
+        Actor::User(user) if user.role != Role::Node && !user.is_admin() => user.into(),
+        Actor::S3Client(client) => client.into(),
+        _ => return false,
+    };
+    let (bucket, key, is_prefix) = match resource {
+        Resource::File { bucket, key } => (bucket, key, false),
+        Resource::Files { bucket, prefix } => (bucket, prefix, true),
+        _ => return false,
+    };
+    let target = s3::Resource { bucket, key: Some(key) };
+    context
+        .s3
+        .as_ref()
+        .is_some_and(|rules| s3::has_denial(signer, action, target, is_prefix, rules))
+}
+
 /// How a denial names the request.
 struct Operation<'a>(Option<&'a str>, Action);
 

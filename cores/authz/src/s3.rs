@@ -243,6 +243,31 @@ pub(crate) fn decide<'a>(
     Decision::Deny { reason: format!("s3:{name} on {arn}{star}: {why}"), source }
 }
 
+/// Whether a statement of any policy denies an action, or with `is_prefix` may deny it on some key.
+pub(crate) fn has_denial(
+    signer: Signer<'_>,
+    action: Action,
+    resource: Resource<'_>,
+    is_prefix: bool,
+    Context { attributes, bucket, .. }: &Context<'_>,
+) -> bool {
+    let Signer { key, auth_type, is_signature_v2, policy, user, session_policies } = signer;
+    let facts =
+        Facts { requester: key, owner: &bucket.owner, auth_type, is_signature_v2, attributes };
+    let denies = |policy: &Policy| {
+        let (verdict, _) = if is_prefix {
+            policy.judge_below(action, &resource, &facts)
+        } else {
+            policy.judge(action, &resource, &facts)
+        };
+        verdict == Verdict::Denied
+    };
+    session_policies.iter().any(|policy| denies(policy))
+        || policy.is_some_and(denies)
+        || user.is_some_and(|user| denies(&user.policy))
+        || bucket.policy.as_ref().is_some_and(denies)
+}
+
 /// What the policies of key, user and bucket say of an action on something that `owner` owns.
 fn combine_policies<'a>(
     signer: Signer<'a>,

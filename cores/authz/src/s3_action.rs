@@ -101,6 +101,10 @@ impl Action {
     pub const PUT_RETENTION: Self = Self("PutObjectRetention");
     pub const PUT_LEGAL_HOLD: Self = Self("PutObjectLegalHold");
     pub const GET_TAGS: Self = Self("GetObjectTagging");
+    pub const GET_ACL: Self = Self("GetObjectAcl");
+    pub const PUT_ACL: Self = Self("PutObjectAcl");
+    pub const GET_RETENTION: Self = Self("GetObjectRetention");
+    pub const GET_LEGAL_HOLD: Self = Self("GetObjectLegalHold");
     pub const PUT_TAGS: Self = Self("PutObjectTagging");
     pub const BYPASS_GOVERNANCE: Self = Self("BypassGovernanceRetention");
     pub const DELETE_OBJECT: Self = Self("DeleteObject");

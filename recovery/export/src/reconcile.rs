@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use hyper::HeaderMap;
 use onefold_copy::{Action, Deletions, Depth, FINDINGS_MAX};
-use onefold_files::{FileInfo, FileReader, FilesError, content_types};
+use onefold_files::attributes::Field;
+use onefold_files::{FileInfo, FileReader, FilesError, content_types, has_appended};
 use onefold_s3::import::TAGS_HEADER;
 
 use crate::listings::Pair;
@@ -12,6 +13,8 @@ use crate::object::{
     self, ENCRYPTION_HEADER, Headers, KEY_ID_HEADER, differences, has_bytes_of, header, headers_of,
 };
 use crate::{Error, Exporter};
+
+const MTIME_HEADER: &str = "x-amz-meta-mtime";
 
 const UNLISTED: &str = "the target serves objects that it does not list, as MinIO does with a/b beside an object a; \
                         comparing listings cannot delete those";
@@ -83,6 +86,14 @@ impl Exporter {
         let mut headers = headers_of(&file.attributes)?;
         if let Some(served) = content_types::of_file(&self.key(name), &file.attributes) {
             headers.insert("content-type".to_owned(), served.to_owned());
+        }
+        // A change in place leaves the time of the content before it, unless a mount keeps that time.
+        if has_appended(&file.etag)
+            && !file.attributes.has(Field::Inode)
+            && let Some(time) = headers.get_mut(MTIME_HEADER)
+        {
+            let modified_ms = file.modified.get();
+            *time = format!("{}.{:03}", modified_ms / 1000, modified_ms % 1000);
         }
         // MinIO encrypts no empty marker of a folder.
         let is_marker = file.size == 0 && name.ends_with('/');

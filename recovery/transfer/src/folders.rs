@@ -161,6 +161,11 @@ async fn move_each(
         (FilePath::existing(source.bucket(), key), FilePath::existing(place.bucket(), &moved))
     };
 
+    observer.notice(&format!(
+        "note: {source} moves file by file, since {place} has another key or other rights. If this is interrupted, \
+         run `onefold fs sync s3:/{source} s3:/{place}`, and then remove {source}"
+    ));
+
     // A marker has its folder's mode and owner, so it comes before the files and goes after them.
     let mut folders = pin!(markers());
     while let Some(key) = folders.try_next().await? {

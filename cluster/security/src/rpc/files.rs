@@ -7,10 +7,11 @@ use onefold_authz::{Action, Actor, Resource, s3};
 use onefold_files::attributes::{CopySource, Field, Operation, Setter, Value};
 use onefold_files::methods::*;
 use onefold_files::vouchers::Issuer;
-use onefold_files::{Attributes, FilePath, FileSystem, Request, Response, WriteTarget};
+use onefold_files::{Attributes, FilePath, FileSystem, FilesError, Request, Response, WriteTarget};
 use onefold_records::schema;
 use onefold_transport::{EncodedAnswer, Method, PendingCall, RemoteCode, RemoteError};
 
+use super::withheld::Withheld;
 use super::{Answer, UserCall};
 use crate::authorizer::BucketRules;
 use crate::{secrets, to_remote};
@@ -24,6 +25,17 @@ pub(super) enum Needed<'a> {
     OnBucket(s3::Action, &'a str, &'a str),
     /// Deleting these keys of a bucket.
     DeleteEach(&'a str, &'a [String]),
+}
+
+impl<'a> Needed<'a> {
+    fn bucket(self) -> Option<&'a str> {
+        match self {
+            Self::One(_, Resource::File { bucket, .. } | Resource::Files { bucket, .. })
+            | Self::OnBucket(_, bucket, _)
+            | Self::DeleteEach(bucket, _) => Some(bucket),
+            Self::One(..) => None,
+        }
+    }
 }
 
 fn at(path: &FilePath) -> Resource<'_> {
@@ -97,6 +109,19 @@ fn needs(request: &Request) -> Option<Vec<Needed<'_>>> {
         ],
         Exchange(path) => vec![One(Write, below(path)), One(Delete, below(path))],
     })
+}
+
+/// The source and the target of a request that takes the fields of files to another place.
+fn ends_of(request: &Request) -> Option<(&FilePath, &FilePath)> {
+    use Request::{Copy, Rename, Replace, Snapshot};
+    if let Copy { from, to, .. }
+    | Rename { from, to, .. }
+    | Snapshot { from, to }
+    | Replace { from, to } = request
+    {
+        return Some((from, to)).filter(|_| from != to);
+    }
+    None
 }
 
 /// Whether a name from `ListUnavailable` has a version behind its path.
@@ -297,44 +322,108 @@ impl UserCall<'_> {
         if needs.is_none() {
             self.require_admin("quotas, or a look at the disks")?;
         }
+        let mut decided = Vec::new();
         for needed in needs.unwrap_or_default() {
-            self.require_files(needed).await?;
+            decided.extend(self.decide_on_files(needed).await?.map(|rules| (needed, rules)));
         }
-        if !matches!(request, Request::Open { .. } | Request::ListBuckets) {
+        let actor = Actor::User(self.user);
+        let denials = Vec::from_iter(decided.iter().filter_map(|(needed, rules)| {
+            Some(Withheld { actor, rules, bucket: needed.bucket()? })
+        }));
+        // What a request needs begins with its source and ends with its target.
+        if let (Some(source), Some(target)) = (denials.first(), denials.last()) {
+            self.check_fields_may_go_along(&request, source, target).await?;
+        }
+        let withheld = denials.first().filter(|withheld| withheld.is_any());
+        if withheld.is_none() && !matches!(request, Request::Open { .. } | Request::ListBuckets) {
             return call.run().await;
         }
+        let key = match decided.first() {
+            Some((Needed::One(_, Resource::File { key, .. }), _)) => *key,
+            _ => "",
+        };
         let issuer = self.issuer().await?;
-        call.run_and_amend::<Call>(|it, body| match &mut it.answer {
-            Ok(Response::Opened(_, content)) => *body = issuer.issue(content),
-            Ok(Response::Buckets(all)) => all.retain(|it| self.sees(Resource::Bucket(&it.name))),
-            _ => {}
+        call.run_and_amend::<Call>(|reply, body| {
+            let Ok(response) = &mut reply.answer else { return };
+            if let Some(withheld) = &withheld {
+                withheld.hide(key, response);
+            }
+            match response {
+                Response::Opened(_, content) => *body = issuer.issue(content),
+                Response::Buckets(all) => {
+                    all.retain(|bucket| self.sees(Resource::Bucket(&bucket.name)))
+                }
+                _ => {}
+            }
         })
         .await
     }
 
+    /// A copy or a move reads the tags of its source and sets those of its target, and a snapshot also sets ACLs.
+    async fn check_fields_may_go_along(
+        &self,
+        request: &Request,
+        at_source: &Withheld<'_>,
+        at_target: &Withheld<'_>,
+    ) -> Result<(), RemoteError> {
+        let Some((source, target)) = ends_of(request) else { return Ok(()) };
+        let files = &self.control.files;
+        let unavailable =
+            |error: FilesError| RemoteError::new(RemoteCode::Unavailable, error.to_string());
+        if matches!(request, Request::Snapshot { .. })
+            && at_target.forbids(s3::Action::PUT_ACL, below(target))
+            && files.brings_acls(source, target).await.map_err(unavailable)?
+        {
+            let reason = format!(
+                "a policy denies s3:PutObjectAcl on {target}, and {source} has ACLs; copy it with `fs cp -r`"
+            );
+            return Err(RemoteError::new(RemoteCode::Denied, reason));
+        }
+        if !at_source.forbids(s3::Action::GET_TAGS, at(source))
+            && !at_target.forbids(s3::Action::PUT_TAGS, at(target))
+        {
+            return Ok(());
+        }
+        match files.has_tags(source).await {
+            Ok(true) => {}
+            Err(error) if error.is_retryable() => return Err(unavailable(error)),
+            // The command says what is missing.
+            Ok(false) | Err(_) => return Ok(()),
+        }
+        let reason = format!(
+            "a policy denies reading the tags of {source}, or setting those of {target}; fetch it, and store it anew"
+        );
+        Err(RemoteError::new(RemoteCode::Denied, reason))
+    }
+
     pub(super) async fn require_files(&self, needed: Needed<'_>) -> Result<(), RemoteError> {
-        let (Needed::One(_, Resource::File { bucket, .. } | Resource::Files { bucket, .. })
-        | Needed::OnBucket(_, bucket, _)
-        | Needed::DeleteEach(bucket, _)) = needed
-        else {
-            return self.require_admin(self.operation);
+        self.decide_on_files(needed).await.map(drop)
+    }
+
+    /// Answers the rules of the bucket that have allowed it.
+    async fn decide_on_files(
+        &self,
+        needed: Needed<'_>,
+    ) -> Result<Option<BucketRules>, RemoteError> {
+        let Some(bucket) = needed.bucket() else {
+            return self.require_admin(self.operation).map(|()| None);
         };
         let (actor, address) = (Actor::User(self.user), self.context.origin.address().ip());
         let rules =
             BucketRules::load(&self.control.files, self.user, Resource::Bucket(bucket), address)
                 .await;
-        let rules = rules.map_err(to_remote)?;
+        let mut rules = rules.map_err(to_remote)?;
         let decision = match needed {
             Needed::One(action, resource) => rules.decide(actor, action, resource).into_result(),
-            Needed::OnBucket(action, _, prefix) => rules
-                .with_prefix(prefix)
-                .decide(actor, Action::S3(action), Resource::Bucket(bucket))
-                .into_result(),
+            Needed::OnBucket(action, _, prefix) => {
+                rules = rules.with_prefix(prefix);
+                rules.decide(actor, Action::S3(action), Resource::Bucket(bucket)).into_result()
+            }
             Needed::DeleteEach(_, keys) => keys
                 .iter()
                 .try_for_each(|key| rules.decide(actor, Delete, file(bucket, key)).into_result()),
         };
-        decision.map_err(to_remote)
+        decision.map(|()| Some(rules)).map_err(to_remote)
     }
 
     /// A put that writes a file anew may have the fields that a copy of that file would keep.

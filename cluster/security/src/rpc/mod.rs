@@ -12,6 +12,7 @@ mod links;
 mod mounts;
 mod services;
 mod users;
+mod withheld;
 
 use std::sync::Arc;
 

@@ -114,7 +114,7 @@ pub enum FsCommand {
         #[arg(short, short_alias = 'R', long)]
         recursive: bool,
     },
-    /// Move files, or folders with everything in them, each in one atomic step.
+    /// Move files, or folders with everything in them, each in one atomic step unless it has to be written anew.
     #[command(arg(force()))]
     Mv {
         /// /BUCKET/KEY or patterns; then /BUCKET/KEY, or a folder to put them into.

@@ -1,14 +1,12 @@
 //! `onefold kv lock` and `onefold kv elect`.
 
-use std::os::unix::process::ExitStatusExt;
 use std::process::ExitCode;
 
 use anyhow::{Context, ensure};
 use onefold_kv::Kv;
 use onefold_kv::concurrency::{Contender, next_leader};
-use onefold_local::interrupted;
-use rustix::process::{Pid, Signal, kill_process};
 
+use super::holder::{self, stop_signal};
 use super::text::Text;
 
 async fn enter(kv: &dyn Kv, name: &str, value: &str, ttl: i64) -> anyhow::Result<Contender> {
@@ -44,36 +42,11 @@ pub async fn lock(
             command = wait => command?,
             () = stop_signal() => return Ok(ExitCode::SUCCESS),
         };
-        run_command(program, arguments, &key).await
+        holder::run(program, arguments, &key.to_string()).await
     };
     let outcome = while_alive(kv, &contender, hold).await;
     leave(kv, contender).await;
     outcome
-}
-
-/// A first Ctrl-C or SIGTERM asks the command to end, and a second one kills it.
-async fn run_command(program: &str, arguments: &[String], key: &Text) -> anyhow::Result<ExitCode> {
-    let mut child = tokio::process::Command::new(program)
-        .args(arguments)
-        .env("ONEFOLD_LOCK_KEY", key.to_string())
-        .kill_on_drop(true)
-        .spawn()
-        .with_context(|| format!("cannot run {program:?}"))?;
-    let mut signal = Signal::TERM;
-    let status = loop {
-        tokio::select! {
-            status = child.wait() => break status?,
-            () = stop_signal() => {}
-        }
-        if let Some(id) = child.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
-            kill_process(id, signal)?;
-        }
-        signal = Signal::KILL;
-    };
-    // As a shell says which signal ended a command.
-    let code = status.code().or_else(|| Some(128 + status.signal()?));
-    let code = code.and_then(|code| u8::try_from(code).ok());
-    Ok(code.map_or(ExitCode::FAILURE, ExitCode::from))
 }
 
 /// Stands for election until Ctrl-C.
@@ -104,14 +77,6 @@ async fn while_alive<T>(
         lost = contender.keep_until_lost(kv) => {
             Err(lost).context("the lease was lost, and what it held with it")
         }
-    }
-}
-
-/// Waits for Ctrl-C or SIGTERM.
-async fn stop_signal() {
-    if interrupted().await.is_err() {
-        // Without the one signal there is still the other.
-        tokio::signal::ctrl_c().await.unwrap_or_default();
     }
 }
 

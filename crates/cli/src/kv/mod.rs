@@ -3,6 +3,7 @@
 mod coordinate;
 pub mod etcd;
 mod history;
+mod holder;
 mod keyspace;
 mod lease;
 mod limits;

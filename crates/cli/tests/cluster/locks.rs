@@ -54,3 +54,13 @@ fn a_command_gets_the_signal_and_keeps_the_lock_until_it_has_ended() {
          kill $holder; onefold kv lock job -- test -e ended; exits 5 5 wait $holder",
     );
 }
+
+#[simulated]
+#[test]
+fn a_command_does_not_outlive_a_holder_that_is_killed() {
+    one_node().must(
+        "onefold kv lock job -- sh -c 'touch held; sleep 2; touch outlived' & holder=$!
+         until test -e held; do sleep 0.1; done; sleep 0.5
+         kill -KILL $holder; sleep 3; test ! -e outlived",
+    );
+}

@@ -1,10 +1,10 @@
 //! Only a requester who may list a key learns that it is missing.
 
-use onefold_files::FilePath;
+use onefold_files::{FileInfo, FilePath};
 use s3s::{S3Error, S3ErrorCode};
 
 use super::rights::Rights;
-use crate::policy::Resource;
+use crate::policy::{Action, Resource};
 
 /// Operations that do not need their key to exist. Their `NoSuchKey` is the answer to a condition.
 const WRITES: [&str; 3] = ["CompleteMultipartUpload", "DeleteObject", "PutObject"];
@@ -43,6 +43,11 @@ impl SoughtObject {
             bucket: resource.bucket.to_owned(),
             key: key.to_owned(),
         })
+    }
+
+    /// Whether a policy denies the requester an action on it.
+    pub(crate) fn forbids(&self, action: Action, info: &FileInfo) -> bool {
+        self.rights.forbids(action, (&self.bucket, &self.key), info)
     }
 
     /// What the requester is told of the operation's error.

@@ -314,6 +314,25 @@ impl Rights {
         rights.decide(action, &Resource { bucket, key: Some(key) }, object, false).is_ok()
     }
 
+    /// Whether a policy denies an action on an object that is at hand. That is more than not allowing it.
+    pub(crate) fn forbids(
+        &self,
+        action: Action,
+        (bucket, key): (&str, &str),
+        info: &FileInfo,
+    ) -> bool {
+        if !self.0.has_policies {
+            return false;
+        }
+        let Ok(existing) = Tags::of_object(&info.attributes) else { return true };
+        let rights = self.with_tags(|tags| tags.existing = existing.0);
+        let Known { requester, attributes, bucket: rules, .. } = &*rights.0;
+        let context =
+            Context { s3: Some(s3::Context::new(attributes, rules)), ..Context::default() };
+        let resource = authz::Resource::File { bucket, key };
+        authz::forbids(Actor::S3Client(requester), action, resource, &context)
+    }
+
     /// The error for a requester who may read this key. Only one who may also list it learns that it is missing.
     pub(super) fn hide_absence(&self, error: S3Error, path: (&str, &str)) -> S3Error {
         let is_absence = *error.code() == S3ErrorCode::NoSuchKey;

@@ -3,6 +3,7 @@
 use std::ops::Range as Bytes;
 
 use futures::StreamExt as _;
+use hyper::http::Extensions;
 use onefold_files::attributes::{ClassName, EncodedTags, Fate, Field, Operation, Value};
 use onefold_files::encryption::WHOLE;
 use onefold_files::limits::PART_BYTES_MAX;
@@ -19,7 +20,7 @@ use super::encryption::{
 };
 use super::listing::checksum_type;
 use super::lock::RequestedLock;
-use crate::access::{Opened, Rights, hide_missing_target};
+use crate::access::{Opened, Rights, SoughtObject, hide_missing_target};
 use crate::admission::Ticket;
 use crate::attributes::{self, CLASS_HEADER};
 use crate::checksums::{Algorithm, Announced, ChecksumKind, Hasher, encode};
@@ -27,6 +28,7 @@ use crate::conditions::{ReadConditions, write_condition};
 use crate::convert::{etag, part_number, set_checksum, stored_upload_id, timestamp};
 use crate::errors::{from_files, from_read, not_implemented, too_large};
 use crate::fields;
+use crate::policy::Action;
 use crate::version_ids::version_id;
 
 /// The prefix of the headers that set conditions on a source.
@@ -91,6 +93,9 @@ pub(super) async fn copy_object(
         let key = key_of(&source.attributes, &headers, encryption::OF_SOURCE)?;
         let key = gateway.unwrapped_key(&source.attributes).await?.or(key);
         conditions.require(&source)?;
+        if !replaces_tags {
+            check_tags_may_go_along(&extensions, &source, &from, &to)?;
+        }
         let is_requested = |field: Field| field.fate(operation) == Fate::Requested;
         if changes || source.attributes.fields().chain(requested.fields()).any(is_requested) {
             let mut attributes = source.attributes.after(operation, &requested);
@@ -225,6 +230,28 @@ async fn rewrite(
     let writer = encrypting(key, writer, WHOLE, None);
     let copied = copy_bytes(ticket, source, bytes, writer, algorithm).await;
     copied.map(|(info, _)| info)
+}
+
+/// A copy reads the tags of its source and sets those of its target, and a policy may deny either.
+fn check_tags_may_go_along(
+    extensions: &Extensions,
+    source: &FileInfo,
+    from: &FilePath,
+    to: &FilePath,
+) -> S3Result<()> {
+    if from == to || !source.attributes.has(Field::Tags) {
+        return Ok(());
+    }
+    let is_hidden = |sought: &SoughtObject| sought.forbids(Action::GET_TAGS, source);
+    if extensions.get().is_some_and(is_hidden)
+        || Rights::of(extensions)?.forbids(Action::PUT_TAGS, (to.bucket(), to.key()), source)
+    {
+        return Err(s3_error!(
+            AccessDenied,
+            "a policy denies reading the source's tags, or setting the target's; copy it with x-amz-tagging-directive: REPLACE"
+        ));
+    }
+    Ok(())
 }
 
 /// Whether metadata or tags come with the request, and not from the source.

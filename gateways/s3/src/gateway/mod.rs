@@ -92,7 +92,7 @@ macro_rules! operations {
             $(async fn $name(&self, mut request: S3Request<$input>) -> Answer<$output> {
                 Verified::restore(&mut request);
                 let origin = origin_of(&request);
-                let sought = request.extensions.remove();
+                let sought = request.extensions.get().cloned();
                 let answer = on_behalf_of(origin, $module::$name(self, request)).await;
                 answer.map_err(|error| SoughtObject::hide_absence(sought, error))
             })*

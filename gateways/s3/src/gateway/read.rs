@@ -24,6 +24,7 @@ use crate::convert::{etag, http_date, part_number, set_checksum, size};
 use crate::errors::{custom, from_files, from_read};
 use crate::fields;
 use crate::parts::{PartChecksums, PartSizes};
+use crate::policy::Action;
 use crate::response_patch::ResponsePatch;
 use crate::version_ids::version_id;
 
@@ -59,7 +60,14 @@ macro_rules! describe {
         let selection = select(range, input.part_number, info)?;
         let header = |header: ContentHeader| header.of(&info.attributes).map(str::to_owned);
         let content_type = content_types::of_file(&input.key, &info.attributes);
-        let locked = lock::lock_status(&info.attributes);
+        let mut locked = lock::lock_status(&info.attributes);
+        if locked.hold.is_some() && rights.forbids(Action::GET_LEGAL_HOLD, path, info) {
+            locked.hold = None;
+        }
+        if locked.mode.is_some() && rights.forbids(Action::GET_RETENTION, path, info) {
+            locked.mode = None;
+            locked.until = None;
+        }
         let metadata: Metadata = info.attributes.metadata.clone().into_iter().collect();
         let mut output = $output {
             accept_ranges: Some("bytes".to_owned()),

@@ -1,6 +1,6 @@
 //! When a client's copy or move can share the bytes of its source, and the calls for those that cannot.
 
-use onefold_files_api::attributes::{Fate, Operation};
+use onefold_files_api::attributes::{Fate, Field, Operation};
 use onefold_files_namespace::Command;
 use onefold_transport::Router;
 use onefold_types::Feature;
@@ -82,7 +82,11 @@ impl LocalFiles {
     }
 
     /// Whether a folder has files with rights of their own that would count in the target's bucket.
-    async fn brings_acls(&self, from: &FilePath, to: &FilePath) -> Result<bool, FilesError> {
+    ///
+    /// # Errors
+    /// When the folder cannot be listed.
+    #[doc(hidden)]
+    pub async fn brings_acls(&self, from: &FilePath, to: &FilePath) -> Result<bool, FilesError> {
         if self.recent_setting(to.bucket(), BucketSetting::Ownership).await?.is_none() {
             return Ok(false);
         }
@@ -91,6 +95,18 @@ impl LocalFiles {
             fields.all(|field| field.fate(Operation::NativeCopy) == Fate::Kept)
         };
         Ok(!self.all_below(from, keeps_all).await?)
+    }
+
+    /// Whether a file has tags, or any in a folder.
+    ///
+    /// # Errors
+    /// When it cannot be looked up.
+    #[doc(hidden)]
+    pub async fn has_tags(&self, path: &FilePath) -> Result<bool, FilesError> {
+        if !path.is_bucket() && !path.is_directory() {
+            return Ok(self.stat(path.bucket(), path.key()).await?.attributes.has(Field::Tags));
+        }
+        Ok(!self.all_below(path, |entry| !entry.info.attributes.has(Field::Tags)).await?)
     }
 
     async fn all_below(

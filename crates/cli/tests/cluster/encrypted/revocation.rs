@@ -308,6 +308,32 @@ fn a_namesake_gets_nothing_from_a_buckets_policy() {
 
 #[simulated]
 #[test]
+fn tags_that_a_policy_denies_show_at_no_port_and_in_no_copy() {
+    if !has(&["curl"]) {
+        return;
+    }
+    let site = Site::of_three("");
+    site.must(&format!(
+        r#"{S3} onefold user add ann | onefold --endpoint $PEER1 --login ann.pem login
+           ann() {{ onefold --endpoint $PEER1 --login ann.pem "$@"; }}
+           onefold s3 key create --user ann --access-key ann --secret-key ann-secret
+           onefold s3 key create --access-key owner --secret-key owner-secret
+           s3 owner PUT data; s3 owner PUT own; onefold user grant ann read:bucket/data write:bucket/own read:bucket/own
+           s3 owner PUT data/in/tagged -d pay -H x-amz-tagging:grade=hidden; s3 owner PUT data/in/plain -d pay
+           ann fs stat /data/in/tagged | grep hidden
+           s3 owner PUT data?policy= -d '{{"Statement":{{"Effect":"Deny","Action":"s3:GetObjectTagging",
+             "Principal":{{"AWS":"arn:aws:iam::onefold:user/ann"}},"Resource":"arn:aws:s3:::data/*"}}}}'
+           ann fs stat /data/in/tagged >shown; absent hidden shown; ann fs cat /data/in/tagged | grep pay
+           fails ann fs cp /data/in/tagged /own/a; ann fs cp /data/in/plain /own/b
+           fails ann fs cp -r /data/in /own/all; ann fs stat /own/all/plain; fails ann fs stat /own/all/tagged
+           (s3 ann PUT own/c -H x-amz-copy-source:data/in/tagged || true) | grep AccessDenied
+           s3 ann PUT own/c -H x-amz-copy-source:data/in/tagged -H x-amz-tagging-directive:REPLACE
+           s3 ann PUT own/d -H x-amz-copy-source:data/in/plain"#
+    ));
+}
+
+#[simulated]
+#[test]
 fn a_restored_keyspace_has_the_etcd_users_that_it_had_last() {
     let mut site = Site::new();
     site.start(1, "--tls");
