@@ -67,7 +67,7 @@ pub async fn latest_state(
 /// Waits for a job and the steps that follow it, and answers the state of the last one that ran.
 ///
 /// # Errors
-/// As [`latest_state`].
+/// When the cluster does not know a step, or does not answer.
 pub async fn wait_for_all(
     mapreduce: &dyn MapReduce,
     job: JobId,
@@ -86,7 +86,7 @@ pub async fn wait_for_all(
 /// Has `run` run a job and the steps that follow it on this machine, and answers the state of the last one that ran.
 ///
 /// # Errors
-/// Those of `run`.
+/// When `run` fails for a step.
 pub async fn run_all_here<E>(
     mut step: JobDefinition,
     mut run: impl AsyncFnMut(JobDefinition) -> Result<JobState, E>,

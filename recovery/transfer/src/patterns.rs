@@ -54,7 +54,7 @@ pub fn is_literal(path: &FilePath, argument: &str) -> bool {
 /// What several arguments mean, each thing once.
 ///
 /// # Errors
-/// As [`expand`].
+/// When [`expand`] fails for any argument.
 pub async fn expand_all(files: &Files, arguments: &[String]) -> Result<Vec<FilePath>> {
     let mut all: Vec<FilePath> = Vec::new();
     let mut known = BTreeSet::new();

@@ -74,7 +74,7 @@ pub(super) async fn run(
         next_signal = Signal::KILL;
     };
     processes.has_ended_by_itself = next_signal == Signal::TERM;
-    // As a shell says which signal ended a command.
+    // The exit code after a signal is 128 plus its number, as in a shell.
     let code = status.code().or_else(|| Some(128 + status.signal()?));
     let code = code.and_then(|code| u8::try_from(code).ok());
     Ok(code.map_or(ExitCode::FAILURE, ExitCode::from))

@@ -24,7 +24,7 @@ impl Obstacles {
         while let Some(passed) = self.held.pop_if(|file| !pair.name.starts_with(&file.name)) {
             free.push(passed);
         }
-        // Of a file and a name below it, the one that the source lacks is in the way of the other.
+        // A file and a name below it clash if the source has only one of the two.
         let clashes = |file: &Pair| {
             pair.name[file.name.len()..].starts_with('/')
                 && file.source.is_some() != pair.source.is_some()
