@@ -17,14 +17,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// How long a keyspace may take to come or to go before the command gives up waiting.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// How long a port may be taken on every node before that is told.
-const PORT_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// How long a new quota may take to count before it is told as it is.
-const QUOTA_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// How long the controller may take to name nodes for further replicas before they are told as they are.
-const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long nodes may take to open a port, heed a quota or take a replica, before the keyspace is shown as it is.
+const SETTLING_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What can be done.
 #[derive(Subcommand)]
@@ -126,25 +120,13 @@ async fn create(
     replicas: Option<u8>,
     format: Format,
 ) -> anyhow::Result<()> {
-    let (name, port) = (new.name.clone(), new.port);
+    let name = new.name.clone();
+    let quota_bytes = new.limits.quota_bytes;
     let mut info = client.create_keyspace(new).await?;
-    let began = Instant::now();
-    let is_refused = |info: &KeyspaceInfo| {
-        !info.endpoints.is_empty() && info.endpoints.iter().all(|it| it.problem.is_some())
-    };
-    let is_settled = |found: Option<&KeyspaceInfo>| match found {
-        // Every node hears of it a moment after it serves, and opens its port then.
-        Some(info) => {
-            info.state == KeyspaceState::Active
-                && info.unready.is_empty()
-                && (port.is_none()
-                    || info.endpoints.iter().any(|it| it.problem.is_none())
-                    || is_refused(info) && began.elapsed() > PORT_TIMEOUT)
-        }
-        None => true,
-    };
-    if !is_settled(Some(&info)) {
-        let found = wait(client, &name, is_settled).await?;
+    let serves =
+        |info: &KeyspaceInfo| info.state == KeyspaceState::Active && info.unready.is_empty();
+    if !serves(&info) {
+        let found = wait(client, &name, |found| found.is_none_or(serves)).await?;
         info = found.with_context(|| {
             format!(
                 "the keyspace {name} could not be formed and was given up; check that a majority \
@@ -152,14 +134,23 @@ async fn create(
             )
         })?;
     }
+    // Nodes open the port, and the leader sets the quota, a moment after the keyspace serves.
+    let is_settled = |info: &KeyspaceInfo| {
+        info.endpoints.iter().all(|endpoint| endpoint.problem.is_none())
+            && has_quota(info, quota_bytes)
+    };
+    if !is_settled(&info) {
+        info = wait_briefly(client, &name, is_settled).await?;
+    }
     if let Some(count) = replicas {
         let chosen = set_replicas(client, &name, count).await;
         info = chosen
             .with_context(|| format!("the keyspace {name} was created, with the usual replicas"))?;
     }
     show(&info, format)?;
+    let is_open = info.endpoints.iter().any(|endpoint| endpoint.problem.is_none());
     ensure!(
-        port.is_none() || !is_refused(&info),
+        info.endpoints.is_empty() || is_open,
         "the keyspace {name} exists, but no node can open its port; they go on trying: free the port, \
          or delete the keyspace and choose another one"
     );
@@ -169,14 +160,7 @@ async fn create(
 /// Chooses the number of replicas, and waits a little for nodes to be named for them.
 async fn set_replicas(client: &Client, name: &str, count: u8) -> anyhow::Result<KeyspaceInfo> {
     client.set_keyspace_replicas(name, count).await?;
-    let is_placed = |found: Option<&KeyspaceInfo>| {
-        found.is_none_or(|info| info.members.len() == usize::from(count))
-    };
-    let found = match tokio::time::timeout(PLACEMENT_TIMEOUT, wait(client, name, is_placed)).await {
-        Ok(found) => found?,
-        Err(_) => find(client, name).await?,
-    };
-    let info = found.with_context(|| format!("the keyspace {name} is gone"))?;
+    let info = wait_briefly(client, name, |info| info.members.len() == usize::from(count)).await?;
     let placed = info.members.len();
     if placed < usize::from(count) {
         eprintln!(
@@ -204,16 +188,26 @@ async fn set(
     if let Some(count) = replicas {
         set_replicas(client, &name, count).await?;
     }
-    // Who leads the keyspace hears of it a moment later.
-    let is_heard = |found: Option<&KeyspaceInfo>| {
-        let usage = found.and_then(|found| found.usage);
-        usage.is_none_or(|usage| quota_bytes.is_none_or(|bytes| bytes == usage.quota_bytes))
-    };
-    let found = match tokio::time::timeout(QUOTA_TIMEOUT, wait(client, &name, is_heard)).await {
+    show(&wait_briefly(client, &name, |info| has_quota(info, quota_bytes)).await?, format)
+}
+
+/// Whether the keyspace's leader has heard of a quota, if one was given.
+fn has_quota(info: &KeyspaceInfo, quota_bytes: Option<u64>) -> bool {
+    quota_bytes.is_none_or(|bytes| info.usage.is_some_and(|usage| usage.quota_bytes == bytes))
+}
+
+/// The keyspace once a change has taken effect, or as it is after a few seconds.
+async fn wait_briefly(
+    client: &Client,
+    name: &str,
+    is_settled: impl Fn(&KeyspaceInfo) -> bool,
+) -> anyhow::Result<KeyspaceInfo> {
+    let settled = wait(client, name, |found| found.is_none_or(&is_settled));
+    let found = match tokio::time::timeout(SETTLING_TIMEOUT, settled).await {
         Ok(found) => found?,
-        Err(_) => find(client, &name).await?,
+        Err(_) => find(client, name).await?,
     };
-    show(&found.with_context(|| format!("the keyspace {name} is gone"))?, format)
+    found.with_context(|| format!("the keyspace {name} is gone"))
 }
 
 async fn find(client: &Client, name: &str) -> anyhow::Result<Option<KeyspaceInfo>> {
