@@ -150,6 +150,10 @@ impl Upstream for Router {
         self.supervisor.context.has(onefold_types::Feature::RequestFingerprints).await == Some(true)
     }
 
+    fn node_addresses(&self) -> Vec<String> {
+        self.supervisor.context.peers.addresses().into_values().collect()
+    }
+
     async fn close(&self, channel: ChannelId) {
         let deadline = Instant::now() + CLOSE_TIMEOUT;
         while let Ok(node) = self.primary() {

@@ -77,4 +77,9 @@ pub trait Upstream: Send + Sync {
     async fn takes_fingerprints(&self) -> bool {
         true
     }
+
+    /// The addresses that the cluster's nodes advertise, `host:port` each.
+    fn node_addresses(&self) -> Vec<String> {
+        Vec::new()
+    }
 }

@@ -23,7 +23,7 @@ pub const KEYS_EXHAUSTED: &str =
 
 /// The reason of the [`Reply::Failed`] for a request whose key another request has.
 pub const KEY_REUSED: &str = "another request has this Idempotency-Key; give each request its own, and repeat one \
-    with the same target, credentials and body";
+    with the same host name, target, credentials and body";
 
 /// A key with the fingerprint of its request.
 pub fn fingerprinted(key: &[u8], fingerprint: &[u8; FINGERPRINT_BYTES]) -> Bytes {

@@ -1,6 +1,7 @@
 //! Which service a client of a port reaches.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use onefold_pair::process::ProcessKind;
@@ -35,10 +36,25 @@ impl Routes {
         }
     }
 
-    /// The name by which [`find`](Self::find) goes. Where none counts, a client may name whichever node it reaches.
+    /// The host that tells two requests for a service apart. A name of a node does not, since a client repeats a
+    /// request at whichever node it reaches.
     pub(super) fn host_name(&self, authority: Option<&[u8]>) -> Option<String> {
-        matches!(self, Self::ByHost(_)).then(|| host_of(authority?))?
+        let host = host_of(authority?)?;
+        match self {
+            Self::Only(route) if names_a_node(&host, &route.upstream.node_addresses()) => None,
+            Self::Only(_) | Self::ByHost(_) => Some(host),
+        }
     }
+}
+
+/// Whether a host is an IP address, a name without a domain, or begins as the name that a node advertises.
+fn names_a_node(host: &str, addresses: &[String]) -> bool {
+    let Some((label, _)) = host.split_once('.') else { return true };
+    if host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok() {
+        return true;
+    }
+    let mut names = addresses.iter().filter_map(|address| host_of(address.as_bytes()));
+    names.any(|name| name.parse::<IpAddr>().is_err() && name.split('.').next() == Some(label))
 }
 
 fn host_of(authority: &[u8]) -> Option<String> {
@@ -120,5 +136,21 @@ impl Route {
 
     pub(super) fn limits(&self) -> &Limits {
         self.front.limits()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_and_names_of_machines_are_nodes_and_other_hosts_are_not() {
+        let addresses = ["db-1:7400", "db-2.corp.example:7400", "10.0.0.3:7400"].map(str::to_owned);
+        for host in ["localhost", "10.0.0.9", "[::1]", "db-1.corp.example", "db-2.corp.example"] {
+            assert!(names_a_node(host, &addresses), "{host}");
+        }
+        for host in ["ann.shop.example", "ann.localhost", "10.shop.example"] {
+            assert!(!names_a_node(host, &addresses), "{host}");
+        }
     }
 }

@@ -26,7 +26,7 @@ pub(super) struct IdempotencyKey {
 }
 
 impl IdempotencyKey {
-    /// `host` is the name by which the request has found its service, on a shared port.
+    /// `host` is the host that the request names, or empty if that is a node.
     pub(super) fn of(head: &Parts, host: &str) -> Result<Option<Self>, Refusal> {
         let mut keys = head.headers.get_all(&IDEMPOTENCY_KEY).iter();
         let Some(key) = keys.next() else { return Ok(None) };

@@ -12,6 +12,7 @@ use onefold_pair::{ChannelKind, Inbound};
 use tokio::sync::{Mutex, Notify, OwnedMutexGuard, watch};
 use tokio::time::{Instant, sleep};
 
+use super::idempotency::IDEMPOTENCY_KEY;
 use super::answer::{self, Body};
 use super::handler::{self, HeldChannel};
 use super::refusal::Refusal;
@@ -83,7 +84,8 @@ impl Session {
             let reason = "this service needs a connection of its own; connect again";
             return Err(Refusal::new(StatusCode::MISDIRECTED_REQUEST, reason));
         }
-        let host_name = self.routes.borrow().host_name(host).unwrap_or_default();
+        let has_key = request.headers().contains_key(IDEMPOTENCY_KEY);
+        let host_name = self.routes.borrow().host_name(host.filter(|_| has_key)).unwrap_or_default();
         let request = PendingRequest::new(request, &route, &host_name, self.peer)?;
         Ok((route, request))
     }
