@@ -65,6 +65,7 @@ mod remote;
 #[cfg(feature = "node")]
 mod service_files;
 mod sessions;
+mod sharing;
 #[cfg(feature = "node")]
 mod slow;
 mod streams;

@@ -6,7 +6,7 @@ use onefold_admin::doctor::GetSupportBundle;
 use onefold_admin::*;
 use onefold_files::Request;
 use onefold_files::methods::{
-    Call, EvictMount, MoveBucket, PurgeBucket, SetFolderQuota, SetStorage, UndeleteBucket,
+    Call, EvictMount, MoveBucket, PurgeBucket, SetFolderQuota, SetStorage, Share, UndeleteBucket,
 };
 use onefold_image::methods::{Claim as ClaimLoad, Take};
 use onefold_import::methods::{BeginImport, ImportSetting, SettingOutcome};
@@ -114,6 +114,7 @@ pub(super) fn describe(control: &AccessControl, call: &PendingCall) -> Option<Au
         RemoveNamedKey(name) => name,
         SkipEvents(skip) => skip.decode().ok()?,
         Call((request, _)) => is_about_bucket(&request).then_some(request)?,
+        Share((request, _)) => is_about_bucket(&request).then_some(request)?,
         SubmitMethod(job) => (job.spec.name, job.spec.output),
         SubmitJobMethod(submission) => submission.decode().map(|sent| (sent.job.name, sent.job.output)).ok()?,
         CancelMethod(job) => job,

@@ -132,7 +132,8 @@ fn names_older_version(name: &str) -> bool {
 impl UserCall<'_> {
     pub(super) async fn on_files(&self, mut call: PendingCall) -> Answer {
         match call.method {
-            Call::ID => return self.on_namespace(call).await,
+            Call::ID => return self.on_namespace(call.request::<Call>()?.0, call).await,
+            Share::ID => return self.on_namespace(call.request::<Share>()?.0, call).await,
             ReadChanges::ID => return self.on_changes(call).await,
             OpenWriter::ID => self.require_target(&call.request::<OpenWriter>()?.0).await?,
             ListUnavailable::ID => {
@@ -302,8 +303,7 @@ impl UserCall<'_> {
         self.require_files(Needed::One(self.action, file(bucket, key))).await
     }
 
-    async fn on_namespace(&self, call: PendingCall) -> Answer {
-        let (request, _) = call.request::<Call>()?;
+    async fn on_namespace(&self, request: Request, call: PendingCall) -> Answer {
         match &request {
             Request::Usage if self.sees(Resource::Cluster) => return call.run().await,
             Request::HeadBucket { bucket } if self.sees(Resource::Bucket(bucket)) => {

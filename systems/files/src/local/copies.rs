@@ -11,26 +11,14 @@ use crate::api::{
     FileInfo, FilePath, FileSystem, FilesError, ListEntry, ListRequest, RemoveCondition,
     RemoveTarget, Request, VersionedFiles,
 };
-use crate::encryption::needs_customer_key;
-use crate::mount::mode;
-use crate::posix;
 use crate::remote::methods::{CanShare, RemoveUnchanged};
+use crate::sharing::{Sharing, is_exempt_from_default_key};
 
 impl LocalFiles {
     /// Refuses a request that would bring bytes into a bucket which are not encrypted as its default says, or a folder
     /// with ACLs from another bucket.
     pub(super) async fn check_sharing(&self, request: &Request) -> Result<(), FilesError> {
-        let (from, to, is_folder) = match request {
-            Request::Copy { from, to, .. } if from != to => (from, to, false),
-            Request::Rename { from, to, .. }
-            | Request::Replace { from, to }
-            | Request::Snapshot { from, to }
-                if from.bucket() != to.bucket() =>
-            {
-                (from, to, from.is_directory())
-            }
-            _ => return Ok(()),
-        };
+        let Some(Sharing { from, to, is_folder }) = Sharing::of(request) else { return Ok(()) };
         let check = async {
             if !self.is_under_default_key(from, to, is_folder).await? {
                 return Err(FilesError::needs_default_key(to.bucket()));
@@ -60,10 +48,7 @@ impl LocalFiles {
         let named = self.default_key(to.bucket()).await?;
         let is_covered = |key: &str, info: &FileInfo| {
             let source = &info.attributes;
-            let is_marker = key.ends_with('/') && info.size == 0;
-            // Folders, links and devices have no bytes to encrypt, and only its client has the key of a file under SSE-C.
-            let is_special = posix::kind_of(source).is_some_and(|kind| kind != mode::FILE);
-            if is_marker || is_special || needs_customer_key(source) {
+            if is_exempt_from_default_key(key, info) {
                 return true;
             }
             named.as_ref().map_or_else(|| source.is_encrypted(), |named| named.is_key_of(source))

@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::LocalFiles;
 use crate::api::{
-    FileInfo, FileSystem, FileWriter, FilesError, FinishOptions, NativeFiles, WriteTarget,
+    FileInfo, FileSystem, FileWriter, FilesError, FinishOptions, NativeFiles, Request, WriteTarget,
 };
 use crate::content::{Content, Extent, PIECES_AHEAD};
 use crate::encryption::FileKey;
@@ -30,7 +30,7 @@ use crate::origin::as_action;
 use crate::remote::methods::{
     AbortWriter, Advance, Answer, Append, CALL_EXTENTS_MAX, Call, Checkpoint, ChunkHolders,
     FinishWriter, KeepExtents, ListGroups, LocateChunk, MoveBucket, OpenWriter, Piece,
-    ReadAtHolder, ReadExtents, ResumeCall, ResumeWriter, Resumed, Settle, StorePiece,
+    ReadAtHolder, ReadExtents, ResumeCall, ResumeWriter, Resumed, Settle, Share, StorePiece,
     TRANSFER_BYTES_MAX, WriteAt, WriteAtCall, WritePiece,
 };
 use crate::sessions::Once;
@@ -132,6 +132,12 @@ impl RemoteService {
                 is_used || entry.used.elapsed() < WRITER_IDLE
             });
         }
+    }
+
+    async fn answer(&self, (request, once): (Request, Once)) -> Answer {
+        let files = self.0.files.named(once);
+        let answer = files.call_for_client(request).await;
+        Answer { answer, is_leader: files.is_best_for_clients() }
     }
 
     async fn open_writer(&self, mut target: WriteTarget, once: Once) -> Result<u64, FilesError> {
@@ -285,13 +291,8 @@ impl RemoteService {
 
     /// Enters the methods into the node's router.
     pub(crate) fn register(&self, router: &mut Router) {
-        router.answer(Call, self, |service, (request, once)| async move {
-            let files = service.0.files.named(once);
-            Ok(Answer {
-                answer: files.call_for_client(request).await,
-                is_leader: files.is_best_for_clients(),
-            })
-        });
+        router.answer(Call, self, async |service, call| Ok(service.answer(call).await));
+        router.answer(Share, self, async |service, call| Ok(service.answer(call).await));
         router.answer(ListGroups, self, async |service, ()| {
             Ok(service.0.files.leader.groups().await)
         });

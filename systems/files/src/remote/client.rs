@@ -1,6 +1,7 @@
 //! The primitives of [`FileSystem`] for a process that is no node.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -12,7 +13,7 @@ use onefold_transport::{
 use super::direct::DirectReads;
 use super::failover::Failover;
 use super::methods::{
-    Answer, Append, AppendCall, Call, CanShare, ReadChanges, WriteAt, WriteAtCall,
+    Answer, Append, AppendCall, Call, CanShare, ReadChanges, Share, WriteAt, WriteAtCall,
 };
 use super::reader::{OpenFile, RemoteSource};
 use super::vouchers::Wallet;
@@ -24,6 +25,7 @@ use crate::api::{
 use crate::content::Content;
 use crate::journal::{ChangePage, ChangesRequest};
 use crate::sessions::{Once, sessions};
+use crate::sharing::Sharing;
 
 /// How a small request is tried. It may take longer than a node itself tries.
 pub(super) const SMALL: Attempts = Attempts {
@@ -32,6 +34,10 @@ pub(super) const SMALL: Attempts = Attempts {
     persistence: Persistence::AtLeast { rounds: 3, time: Duration::from_millis(400) },
     is_final: |_| false,
 };
+
+/// How a small request is tried that the client can do without at a node of 0.4.0.
+pub(super) const IF_KNOWN: Attempts =
+    Attempts { is_final: |error| error.code == RemoteCode::Unsupported, ..SMALL };
 
 /// How often readers and writers that wait tell a node that they are still there: several times before
 /// a node gives a writer up.
@@ -51,6 +57,8 @@ pub struct RemoteFiles {
     pub(super) direct: Arc<DirectReads>,
     pub(super) sessions: Sessions,
     pub(super) keep_alive: Duration,
+    /// Whether the last copy or move met a node of 0.4.0.
+    pub(super) has_older_node: Arc<AtomicBool>,
 }
 
 /// What a call's error means to the user of files.
@@ -68,6 +76,11 @@ pub(super) fn files_error(error: &CallError) -> FilesError {
         CallError::Remote(_) => FilesError::Internal { reason },
         _ => FilesError::Unknown { reason },
     }
+}
+
+/// Whether the node does not know the call.
+pub(super) fn is_unknown(error: &CallError) -> bool {
+    error.remote_code() == Some(RemoteCode::Unsupported)
 }
 
 fn check_addresses(nodes: &AnyNode) -> Result<(), FilesError> {
@@ -102,7 +115,7 @@ impl RemoteFiles {
         let failover = Failover::new(AnyNode::new(peers.clone(), addresses.clone()));
         let direct = Arc::new(DirectReads::new(peers.clone()));
         let leader = AnyNode::new(peers, addresses);
-        Self { failover, leader, direct, sessions: sessions(), keep_alive: KEEP_ALIVE }
+        Self { failover, leader, direct, sessions: sessions(), keep_alive: KEEP_ALIVE, has_older_node: Arc::default() }
     }
 
     /// Sets the interval between the keep-alives of waiting readers and writers, for nodes
@@ -125,17 +138,29 @@ impl RemoteFiles {
         Ok((info, OpenFile::new(self.clone(), content, wallet)))
     }
 
+    /// One attempt at a request, at any node.
+    async fn send(&self, call: &mut (Request, Once)) -> Result<Reply<Answer>, FilesError> {
+        if let Some(sharing) = Sharing::of(&call.0) {
+            check_addresses(&self.leader)?;
+            let answer = self.leader.call::<Share>(call, Bytes::new(), IF_KNOWN).await;
+            let is_older = answer.as_ref().is_err_and(is_unknown);
+            self.has_older_node.store(is_older, Ordering::Relaxed);
+            if !is_older {
+                return answer.map_err(|error| files_error(&error));
+            }
+            Box::pin(self.check_sharing(sharing)).await?;
+        }
+        let make_former = |call: &mut (Request, Once)| call.0.make_former();
+        ask_any_release::<Call>(&self.leader, call, Bytes::new(), SMALL, make_former).await
+    }
+
     /// The response, and the body that came with it.
     async fn exchange(&self, request: Request) -> Result<(Response, Bytes), FilesError> {
         let turn = self.sessions.turn();
         let mut call = (request, Once::from(&turn));
         let mut doubt = None;
         for _ in 0..DOUBTS_MAX {
-            let asked =
-                ask_any_release::<Call>(&self.leader, &mut call, Bytes::new(), SMALL, |it| {
-                    it.0.make_former()
-                })
-                .await;
+            let asked = self.send(&mut call).await;
             // That nobody answers now says nothing about the attempt before.
             let reply = asked.map_err(|error| doubt.take().unwrap_or(error))?;
             let Answer { answer, is_leader } = reply.response;
@@ -198,7 +223,7 @@ impl FileSystem for RemoteFiles {
         check_addresses(&self.leader)?;
         match self.leader.call::<ReadChanges>(&request, Bytes::new(), SMALL).await {
             Ok(reply) => reply.response,
-            Err(error) if error.remote_code() == Some(RemoteCode::Unsupported) => {
+            Err(error) if is_unknown(&error) => {
                 let reason = "the nodes run a release without journals of changes; upgrade them";
                 Err(FilesError::Invalid { reason: reason.to_owned() })
             }
@@ -239,10 +264,9 @@ impl NativeFiles for RemoteFiles {
     async fn can_share(&self, from: &FilePath, to: &FilePath) -> Result<bool, FilesError> {
         check_addresses(&self.leader)?;
         let folders = (from.clone(), to.clone());
-        match self.leader.call::<CanShare>(&folders, Bytes::new(), SMALL).await {
+        match self.leader.call::<CanShare>(&folders, Bytes::new(), IF_KNOWN).await {
             Ok(reply) => reply.response,
-            // The copies of nodes up to 0.4.0 keep everything.
-            Err(error) if error.remote_code() == Some(RemoteCode::Unsupported) => Ok(true),
+            Err(error) if is_unknown(&error) => Ok(!self.encrypts_by_default(to).await?),
             Err(error) => Err(files_error(&error)),
         }
     }
@@ -250,8 +274,6 @@ impl NativeFiles for RemoteFiles {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicBool, Ordering};
-
     use onefold_transport::{
         Identity, IdentityCell, Limits, RemoteCode, RemoteError, Router, Server,
     };

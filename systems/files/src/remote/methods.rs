@@ -1,6 +1,6 @@
 //! The calls of a client of the file system. Numbers 158 to 175. Those of mounts have 200 to 204, and quotas of folders
 //! 205 and 206. The journal has 207, the check 217, direct reads 218 and 219, removed buckets 235 to 237, and copies
-//! 238 and 239.
+//! 238 to 240.
 
 use bytes::Bytes;
 use onefold_transport::methods;
@@ -171,6 +171,8 @@ methods! {
     238 pub RemoveUnchanged "files.remove_unchanged" (FilePath, FileInfo) => Result<(), FilesError>, Own on Files;
     /// Whether a snapshot of the first folder at the second place is what copies of its files would be.
     239 pub CanShare "files.can_share" (FilePath, FilePath) => Result<bool, FilesError>, Read on Files;
+    /// As [`Call`], for a request that shares bytes. Nodes up to 0.4.0, which heed no default key there, do not know it.
+    240 pub Share "files.share" (Request, Once) => Answer, Own on Files;
 }
 
 /// What a node answers to a mount.
