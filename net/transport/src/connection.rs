@@ -61,6 +61,8 @@ pub(crate) struct Ended {
     pub(crate) reason: String,
     /// Whether this side closed it because nobody used it.
     pub(crate) unused: bool,
+    /// Whether the other side gave no sign of life.
+    pub(crate) silent: bool,
 }
 
 struct Waiting {
@@ -327,7 +329,8 @@ impl Shared {
         let waiting = {
             let mut calls = lock(&self.calls);
             let unused = matches!(end, End::Unused);
-            calls.ended = Some(Ended { reason: reason.clone(), unused });
+            let silent = matches!(end, End::Silent);
+            calls.ended = Some(Ended { reason: reason.clone(), unused, silent });
             std::mem::take(&mut calls.waiting)
         };
         for (_, Waiting { answer, started }) in waiting {

@@ -40,6 +40,9 @@
 //! # }
 //! ```
 //!
+//! Two nodes that cannot reach each other talk through a third ([`Peers::keep_relays`]), and a call to a distant node
+//! gets more time ([`Peers::set_distances`]). Callers notice neither.
+//!
 //! Callers that outlive a node do so with [`AnyNode`], [`LeaderSearch`] and [`Sessions`].
 //!
 //! Without the feature `node` there is no [`Server`].
@@ -70,6 +73,7 @@ mod random;
 mod reach;
 #[cfg(feature = "node")]
 mod registry;
+mod relay;
 mod router;
 #[cfg(feature = "node")]
 mod scheduler;

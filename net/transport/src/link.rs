@@ -20,6 +20,7 @@ use crate::hello::{self, HELLO_BYTES_MAX, Hello, Refusal};
 use crate::interceptor::client_context;
 use crate::log_throttle::SharedLogThrottle;
 use crate::peers::Routes;
+use crate::relay::{Trouble, Troubles};
 use crate::sync::lock;
 use crate::wire::{Activity, End, FrameReader, Outgoing, Outlet};
 use crate::{CallError, Class, IdentityCell, Limits, MethodId, NodeTraffic, TransportStatus};
@@ -34,6 +35,7 @@ pub(crate) struct Context {
     pub(crate) runtime: tokio::runtime::Handle,
     /// Drives the connections of [`Class::Bulk`], once it is set.
     pub(crate) bulk_runtime: OnceLock<tokio::runtime::Handle>,
+    pub(crate) troubles: Troubles,
 }
 
 /// One peer and class.
@@ -57,6 +59,8 @@ struct State {
     retry_at: Instant,
     /// Why there is no connection.
     error: Option<ConnectError>,
+    /// Whether a relay could help, as the last connection or attempt has ended.
+    trouble: Option<Trouble>,
 }
 
 enum Phase {
@@ -89,6 +93,14 @@ impl ConnectError {
         Self::Unreachable { kind, message: message.to_owned() }
     }
 
+    fn trouble(&self) -> Option<Trouble> {
+        match self {
+            Self::Unreachable { kind: io::ErrorKind::TimedOut, .. } => Some(Trouble::Silent),
+            Self::Unreachable { .. } => Some(Trouble::Rejected),
+            Self::Refused(_) => None,
+        }
+    }
+
     fn into_call_error(self, address: &str) -> CallError {
         let address = address.to_owned();
         match self {
@@ -118,6 +130,7 @@ impl Link {
                 failures: 0,
                 retry_at: Instant::now(),
                 error: None,
+                trouble: None,
             }),
             one_way_messages: permits(context.limits.one_way_messages_max),
             one_way_bytes: permits(context.limits.one_way_bytes_max),
@@ -139,6 +152,15 @@ impl Link {
     /// Whether a connection is open now.
     pub(crate) fn is_open(&self) -> bool {
         matches!(&lock(&self.state).phase, Phase::Open(open) if open.ended().is_none())
+    }
+
+    /// Has a relay sought to the node, if the link is broken.
+    pub(crate) fn note_trouble(&self) {
+        let mut state = lock(&self.state);
+        self.refresh(&mut state);
+        if let Some((node, trouble)) = self.expected.zip(state.trouble) {
+            self.context.troubles.note(node, trouble);
+        }
     }
 
     /// The open connection, or a new one. Fails at once while a failed attempt is fresh.
@@ -223,6 +245,7 @@ impl Link {
             let held = ended.unused || open.opened_at.elapsed() >= self.context.limits.backoff_max;
             let error = ConnectError::unreachable(io::ErrorKind::ConnectionReset, &ended.reason);
             state.phase = Phase::Idle;
+            state.trouble = ended.silent.then_some(Trouble::Silent);
             if held {
                 state.failures = 0;
                 state.error = None;
@@ -260,12 +283,14 @@ impl Link {
                 }
                 state.phase = Phase::Open(Arc::clone(open));
                 state.error = None;
+                state.trouble = None;
             }
             Err(error) => {
                 self.report(error);
                 self.failed();
                 self.context.status.one_way_dropped_total.add(backlog.len() as u64);
                 self.back_off(&mut state, error.clone());
+                state.trouble = error.trouble();
             }
         }
         drop(state);

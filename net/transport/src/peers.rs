@@ -13,11 +13,16 @@ use tokio::runtime::Handle;
 use crate::call::{Exchange, RawRequest, RawResponse, ResponseFuture};
 use crate::in_process::InProcess;
 use crate::link::{Context, Link};
+use crate::relay::{Path, Troubles};
 use crate::sync::lock;
 use crate::{CallError, Class, IdentityCell, Limits, Method, MethodId, Router, TransportStatus};
 
 /// Most addresses without a node that are remembered; the one unused for longest is forgotten.
 const ADDRESS_LINKS_MAX: usize = 256;
+
+/// Round trips that a call to a distant node may take beyond its timeout: TCP, TLS and the hello take one each, and so
+/// does the call.
+const ROUND_TRIPS_ALLOWED: u32 = 4;
 
 /// Where to dial instead of the address that a peer is known by: for networks that reach a node
 /// through a relay of their own. Names, messages and the address book keep the known address.
@@ -26,7 +31,7 @@ pub type Routes = BTreeMap<String, String>;
 /// Everybody that this process talks to. Cheap to clone; the connections close with the last clone.
 #[derive(Clone)]
 pub struct Peers {
-    context: Arc<Context>,
+    pub(crate) context: Arc<Context>,
     book: Arc<Mutex<Book>>,
     in_process: Option<Arc<InProcess>>,
 }
@@ -37,6 +42,9 @@ struct Book {
     nodes: BTreeMap<(NodeId, Class), Arc<Link>>,
     others: BTreeMap<(String, Class), Other>,
     slow: BTreeSet<NodeId>,
+    distances: BTreeMap<NodeId, Duration>,
+    /// Through which node each one is reached that does not answer directly.
+    relays: BTreeMap<NodeId, NodeId>,
     /// Raised by each look-up among `others`.
     uses: u64,
 }
@@ -69,6 +77,7 @@ impl Peers {
             log_throttle: Arc::default(),
             runtime: Handle::current(),
             bulk_runtime: OnceLock::new(),
+            troubles: Troubles::default(),
         };
         Self { context: Arc::new(context), book: Arc::default(), in_process: None }
     }
@@ -118,6 +127,7 @@ impl Peers {
         let mut book = lock(&self.book);
         book.nodes.retain(|(other, _), _| *other != node);
         book.addresses.remove(&node);
+        book.relays.remove(&node);
     }
 
     /// The address of one node, if it is known.
@@ -140,9 +150,53 @@ impl Peers {
         lock(&self.book).slow.contains(&node)
     }
 
-    /// Whether a connection of the class to the node is open now.
+    /// Tells how long a round trip takes to each node in another zone. Every call to such a node gets a few of them
+    /// beyond its timeout.
+    pub fn set_distances(&self, distances: BTreeMap<NodeId, Duration>) {
+        lock(&self.book).distances = distances;
+    }
+
+    /// The round trip to a node's zone; zero for the own zone.
+    pub fn distance(&self, node: NodeId) -> Duration {
+        lock(&self.book).distances.get(&node).copied().unwrap_or_default()
+    }
+
+    /// Sorts nodes of which any will do: the nearest first, and slow ones last. Equal ones keep their order.
+    pub fn sort_by_preference(&self, nodes: &mut [NodeId]) {
+        let book = lock(&self.book);
+        nodes.sort_by_key(|node| (book.slow.contains(node), book.distances.get(node)));
+    }
+
+    /// The nodes that do not answer directly, each with the node through which it is reached.
+    pub fn relays(&self) -> BTreeMap<NodeId, NodeId> {
+        lock(&self.book).relays.clone()
+    }
+
+    pub(crate) fn set_relay(&self, node: NodeId, relay: Option<NodeId>) {
+        let mut book = lock(&self.book);
+        book.relays.remove(&node);
+        book.relays.extend(relay.map(|relay| (node, relay)));
+    }
+
+    fn relay(&self, node: NodeId) -> Option<NodeId> {
+        lock(&self.book).relays.get(&node).copied()
+    }
+
+    /// The way from a relay to the node is at most as long as the ways from here to both.
+    pub(crate) fn allowing_for_distance(
+        &self,
+        timeout: Duration,
+        node: NodeId,
+        relay: Option<NodeId>,
+    ) -> Duration {
+        let detour = relay.map_or(Duration::ZERO, |relay| 2 * self.distance(relay));
+        timeout.saturating_add(ROUND_TRIPS_ALLOWED * (self.distance(node) + detour))
+    }
+
+    /// Whether a connection of the class to the node, or to its relay, is open now.
     pub fn is_connected(&self, node: NodeId, class: Class) -> bool {
-        lock(&self.book).nodes.get(&(node, class)).is_some_and(|link| link.is_open())
+        let next = self.relay(node).unwrap_or(node);
+        lock(&self.book).nodes.get(&(next, class)).is_some_and(|link| link.is_open())
     }
 
     /// Sends a one-way message among those that must not wait behind anything else; see
@@ -151,19 +205,24 @@ impl Peers {
         self.send_by(to, Class::Consensus, method, payload)
     }
 
-    /// Sends a one-way message, best effort, and never waits. Messages of one class arrive in their order.
+    /// Sends a one-way message, best effort, and never waits. Messages of one class arrive in their order,
+    /// unless their connection breaks.
     ///
     /// False when it was dropped at once: address unknown, peer not reachable lately, queue full,
     /// or larger than a frame. True is no promise that it arrives.
     pub fn send_by(&self, to: NodeId, class: Class, method: MethodId, payload: Bytes) -> bool {
-        let link = self.node_link(to, class);
-        let queued = link.is_some_and(|link| {
-            let queued = link.send(method, payload);
-            if !queued {
-                link.failed();
-            }
-            queued
-        });
+        let queued = if let Some(relay) = self.relay(to) {
+            self.send_through(Path { relay, to }, class, method, &payload)
+        } else {
+            self.node_link(to, class).is_some_and(|link| {
+                let queued = link.send(method, payload);
+                if !queued {
+                    link.failed();
+                }
+                link.note_trouble();
+                queued
+            })
+        };
         let status = &self.context.status;
         if queued {
             status.one_way_total.increment();
@@ -173,7 +232,7 @@ impl Peers {
         queued
     }
 
-    /// Calls a method of a node and waits for the answer, at most `timeout` in all.
+    /// Calls a method of a node and waits for the answer: at most `timeout` in all, and what its distance takes.
     ///
     /// Dropping the future cancels the call. Nothing is tried twice. While an attempt to connect
     /// has just failed (for at most [`Limits::backoff_max`]) calls fail at once.
@@ -232,7 +291,14 @@ impl Peers {
         timeout: Duration,
     ) -> Exchange<'_> {
         Box::pin(async move {
-            request.send(self.node_link(to, class).ok_or_else(|| unknown(to))?, timeout).await
+            let relay = self.relay(to);
+            let timeout = self.allowing_for_distance(timeout, to, relay);
+            if let Some(relay) = relay {
+                let path = Path { relay, to };
+                return Box::pin(self.call_through(path, class, request, timeout)).await;
+            }
+            let link = self.node_link(to, class).ok_or_else(|| unknown(to))?;
+            request.send(Arc::clone(&link), timeout).await.inspect_err(|_| link.note_trouble())
         })
     }
 
@@ -254,7 +320,7 @@ impl Peers {
         Arc::clone(&self.context.status)
     }
 
-    fn node_link(&self, node: NodeId, class: Class) -> Option<Arc<Link>> {
+    pub(crate) fn node_link(&self, node: NodeId, class: Class) -> Option<Arc<Link>> {
         let mut book = lock(&self.book);
         let Book { addresses, nodes, .. } = &mut *book;
         let address = addresses.get(&node)?;

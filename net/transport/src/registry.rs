@@ -61,6 +61,11 @@ impl Registry {
         timeout(FORMER_PROCESS_GRACE, entered).await.ok()
     }
 
+    /// Whether another process is connected as a node.
+    pub(crate) fn has_other_process(&self, node: NodeId, process: u64) -> bool {
+        lock(&self.nodes).get(&node).is_some_and(|present| present.process != process)
+    }
+
     fn try_enter(&self, node: NodeId, process: u64) -> Option<u64> {
         let mut nodes = lock(&self.nodes);
         let present = nodes.entry(node).or_insert_with(|| Present {

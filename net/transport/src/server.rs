@@ -136,7 +136,7 @@ pub(crate) struct Shared {
     pub(crate) handlers: Arc<Semaphore>,
     pub(crate) scheduler: Option<Arc<dyn Scheduler>>,
     bulk_runtime: Option<Handle>,
-    registry: Registry,
+    pub(crate) registry: Registry,
     log_throttle: SharedLogThrottle,
     shutdown: CancellationToken,
 }

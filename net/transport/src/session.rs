@@ -15,14 +15,18 @@ use tokio::sync::OwnedSemaphorePermit;
 use crate::frame::{DecodeError, Frame, HEADER_BYTES, Header, Kind, head_after_header};
 use crate::hello::{self, Hello};
 use crate::registry::Registered;
-use crate::router::CallHandler;
+use crate::relay::serve::Delivery;
+use crate::relay::{DELIVER, Forward};
 use crate::server::Shared;
 use crate::sync::lock;
 use crate::wire::{
     Activity, End, FrameReader, OutQueue, Outgoing, Outlet, ReadHalf, Share, Tally, WriteHalf,
     out_queue, watch_silence,
 };
-use crate::{Caller, Class, NodeTraffic, PendingCall, RemoteCode, RemoteError, TransportStatus};
+use crate::{
+    Caller, Class, Method, MethodId, NodeTraffic, PendingCall, RemoteCode, RemoteError,
+    TransportStatus,
+};
 
 /// A connection whose handshake succeeded.
 pub(crate) struct Accepted {
@@ -164,17 +168,29 @@ impl Session<'_> {
         let Some(node) = self.caller.node else {
             return Err(DecodeError::Unexpected(Kind::OneWay).into());
         };
-        let status = &self.server.status;
-        let handler = self.server.router.one_way_handler(header.method);
+        let Shared { router, status, identity, registry, .. } = self.server;
         // A message between processes that do not both know that they share a cluster is nobody's.
-        let same_cluster = self.hello.cluster == self.server.identity.get().cluster;
-        let Some(handler) = handler.filter(|_| same_cluster) else {
+        let same_cluster = self.hello.cluster == identity.get().cluster;
+        let is_known = header.method == DELIVER || router.one_way_handler(header.method).is_some();
+        if !same_cluster || !is_known {
             status.one_way_dropped_total.increment();
             return self.reader.skip(&header).await;
-        };
+        }
         let (_, payload) = self.reader.payload(&header).await?;
-        status.one_way_total.increment();
-        handler(node, payload);
+        let message = if header.method == DELIVER {
+            let delivery = Delivery::open(&payload, identity, registry).ok();
+            delivery.map(|delivery| (delivery.from, delivery.method, delivery.rest))
+        } else {
+            Some((node, header.method, payload))
+        };
+        if let Some((from, method, payload)) = message
+            && let Some(handler) = router.one_way_handler(method)
+        {
+            status.one_way_total.increment();
+            handler(from, payload);
+        } else {
+            status.one_way_dropped_total.increment();
+        }
         Ok(())
     }
 
@@ -186,26 +202,43 @@ impl Session<'_> {
         // A peer that does not read its responses is not read from either.
         self.responses.below(self.server.limits.queued_bytes_max).await;
         let handler = self.server.router.call_handler(header.method).cloned();
-        let expected_bytes = handler.as_ref().map_or(0, |handler| handler.expected_bytes());
+        // What a relay has passed on says nothing about the next call.
+        let predictable = handler.as_ref().filter(|_| header.method != Forward::ID);
+        let expected_bytes = predictable.map_or(0, |handler| handler.expected_bytes());
         let Some(admitted) = self.admit(&header, expected_bytes) else {
             self.server.status.calls_overloaded_total.increment();
             self.reader.skip(&header).await?;
             self.push(Frame::bare(Header::new(Kind::Overloaded).request(id))).await;
             return Ok(());
         };
+        if header.method == DELIVER && self.caller.node.is_some() {
+            return self.relayed_request(header, admitted).await;
+        }
         let Some(handler) = handler else {
             self.reader.skip(&header).await?;
-            let message = format!(
-                "the node is not a member of a cluster yet, or runs an older release: it does not know \
-                 method {}",
-                header.method
-            );
-            let error = RemoteError::new(RemoteCode::Unsupported, message);
-            self.push(error_frame(id, error)).await;
+            self.push(error_frame(id, unknown_method(header.method))).await;
             return Ok(());
         };
         let (head, body) = self.reader.payload(&header).await?;
-        self.start(header, handler, head, body, admitted);
+        let call = PendingCall { method: header.method, head, body, caller: self.caller, handler };
+        self.start(header, call, admitted);
+        Ok(())
+    }
+
+    /// Answers the request in an envelope as if its sender had made it here.
+    async fn relayed_request(&mut self, header: Header, admitted: Admitted) -> Result<(), End> {
+        let Shared { router, identity, registry, .. } = self.server;
+        let (envelope, body) = self.reader.payload(&header).await?;
+        let call = Delivery::open(&envelope, identity, registry).and_then(|delivery| {
+            let Delivery { from, method, head, .. } = delivery;
+            let handler = router.call_handler(method).ok_or_else(|| unknown_method(method))?;
+            let caller = Caller { node: Some(from), ..self.caller };
+            Ok(PendingCall { method, head, body, caller, handler: Arc::clone(handler) })
+        });
+        match call {
+            Ok(call) => self.start(header, call, admitted),
+            Err(error) => self.push(error_frame(header.request, error)).await,
+        }
         Ok(())
     }
 
@@ -228,21 +261,8 @@ impl Session<'_> {
         Some(Admitted { expected, _permits: [bytes, handler] })
     }
 
-    fn start(
-        &self,
-        header: Header,
-        handler: Arc<CallHandler>,
-        head: Bytes,
-        body: Bytes,
-        admitted: Admitted,
-    ) {
-        let call = PendingCall {
-            method: header.method,
-            head,
-            body,
-            caller: self.caller,
-            handler: handler.clone(),
-        };
+    fn start(&self, header: Header, call: PendingCall, admitted: Admitted) {
+        let handler = Arc::clone(&call.handler);
         let intercepted =
             self.client.clone().map(|client| (client, self.server.router.interceptor()));
         let (queue, responses) = (self.queue.clone(), Arc::clone(&self.responses));
@@ -306,6 +326,13 @@ async fn within_deadline(
     if tokio::time::timeout(timeout, work).await.is_err() {
         status.calls_timed_out_total.increment();
     }
+}
+
+fn unknown_method(method: MethodId) -> RemoteError {
+    let message = format!(
+        "the node is not a member of a cluster yet, or runs an older release: it does not know method {method}"
+    );
+    RemoteError::new(RemoteCode::Unsupported, message)
 }
 
 fn answer_frame(id: u64, answer: crate::router::Answer) -> Frame {

@@ -9,4 +9,5 @@ mod handshake;
 mod hostile;
 mod lifecycle;
 mod one_way;
+mod relays;
 mod scheduler;
