@@ -33,6 +33,7 @@ mod status;
 mod upgrade;
 mod webhooks;
 pub mod words;
+mod zones;
 
 pub use access::{
     AddUser, ChangeRights, Claim, Claimant, CreateUserKey, GrantNetwork, Holder, HolderInfo,
@@ -113,3 +114,4 @@ pub use webhooks::{
     AddWebhook, Deliveries, DeliveryStatus, EventSkip, ListWebhooks, RemoveWebhook, SkipEvents,
     Webhook, WebhookList,
 };
+pub use zones::{GetZoneRules, PreferZones, SetTieBreaker, ZoneLink, ZoneReport, ZoneSummary};

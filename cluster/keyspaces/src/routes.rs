@@ -54,7 +54,7 @@ impl Routes {
         // Each node asks another holder first.
         let first = (member.id.get() % nodes.len().max(1) as u64) as usize;
         nodes.rotate_left(first);
-        nodes.sort_by_cached_key(|node| member.peers.is_slow(*node));
+        member.peers.sort_by_preference(&mut nodes);
         let route: Vec<_> = nodes.iter().map(|node| (*node, member.peers.address(*node))).collect();
         if self.remote.get(&group) != Some(&route) {
             stores.set_remote(group, nodes);

@@ -2,12 +2,13 @@
 //!
 //! ```text
 //! placement   operators' calls about nodes and keyspaces; the controller that carries them out
+//! distances   how far the other zones are
 //! sync        applies the registry to this node: peers' addresses, removals, the data directory
 //! joining     founding or joining a cluster; nodes that move, or run twice
 //! member      `Membership`: this node's handle on its cluster, which most other parts take
 //! routes      where this node finds the groups `system` and `files`
 //! level       the cluster's feature level, for rolling upgrades
-//! records     the registry and the catalog, as watched from any node
+//! records     the registry and the catalog, as watched from any node; `zone_rules`: the same for preferred zones
 //! fan_out     asking many nodes within one deadline
 //! groups      how a replica is started; `addresses`: where each node's etcd clients connect
 //! ```
@@ -19,6 +20,7 @@
 
 pub mod addresses;
 mod damaged;
+pub mod distances;
 pub mod error;
 pub mod fan_out;
 pub mod groups;
@@ -31,6 +33,7 @@ pub mod placement;
 pub mod records;
 pub mod routes;
 pub mod sync;
+pub mod zone_rules;
 
 pub use level::STATUS_TIMEOUT;
 pub use member::Membership;

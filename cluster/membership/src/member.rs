@@ -9,6 +9,7 @@ use onefold_kv::{Keyspaces, LocalKv, RoutedKv};
 use onefold_node_core::catalog::{Catalog, KeyspaceRecord};
 use onefold_node_core::placement::assignments::Assignment;
 use onefold_node_core::registry::{Formed, NodeRecord, Registry};
+use onefold_records::{WatchedCopy, schema};
 use onefold_replica::{Group, Host};
 use onefold_transport::{CallError, Peers};
 use onefold_types::{ClusterId, ClusterTime, Feature, GroupId, NodeId};
@@ -19,6 +20,7 @@ use crate::level::{Level, STATUS_TIMEOUT};
 use crate::pinned::PinnedLeaders;
 use crate::records::WatchedRecords;
 use crate::routes::OwnRoutes;
+use crate::zone_rules::KnownZoneRules;
 
 /// Who this node is, who the other members are, and how it reaches them. It holds no system and no gateway.
 pub struct Membership {
@@ -44,6 +46,8 @@ pub struct Membership {
     pub catalog: WatchedRecords<KeyspaceRecord>,
     /// Who shall hold the cluster's own groups, once they are not on every node.
     pub assignments: WatchedRecords<Assignment>,
+    /// The preferred zones and the tie-breaker.
+    pub zone_rules: WatchedCopy<KnownZoneRules>,
     /// Which formats the cluster may write.
     pub level: Level,
     /// The leaders that were chosen on purpose through this node.
@@ -83,6 +87,7 @@ impl Membership {
             registry,
             catalog,
             assignments,
+            zone_rules: WatchedCopy::new(schema::ZONE_RULES.prefix),
             level,
             pinned: PinnedLeaders::default(),
         }
@@ -160,6 +165,11 @@ impl Membership {
         };
         let others = answers.into_iter().filter(|(_, answer)| has_answered(answer));
         others.map(|(id, _)| id).chain([self.id]).collect()
+    }
+
+    /// The members that only vote.
+    pub fn tie_breakers(&self) -> BTreeSet<NodeId> {
+        self.registry.get().tie_breakers(&self.zone_rules.get().rules)
     }
 
     /// The members beside this node, as far as it knows.

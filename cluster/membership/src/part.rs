@@ -11,6 +11,7 @@ use crate::sync::watch_registry;
 
 impl Part for Membership {
     fn register(self: Arc<Self>, router: &mut Router) {
+        self.peers.register_relay(router);
         self.host.register(router);
         self.routes.register(router);
         admission::register(&self, router);
@@ -26,6 +27,10 @@ impl Part for Membership {
         workers.add("assignment-watch", &self, async |member, worker| {
             member.assignments.watch(None, &worker).await
         });
+        workers.add("zone-watch", &self, async |member, worker| {
+            member.zone_rules.follow(&member.system, &worker).await
+        });
+        workers.add("relay-search", &self, async |member, _| member.peers.keep_relays().await);
         workers.add("route-update", &self, async |member, worker| {
             member.routes.follow(&member.assignments, &worker).await
         });

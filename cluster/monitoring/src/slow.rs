@@ -168,13 +168,15 @@ impl SlowWatch {
         }
     }
 
-    /// The time of a round trip, and the node's answer. A node of 0.3.0 gives none.
+    /// The time of a round trip beyond the distance to the node's zone, and the node's answer. A node of 0.3.0 gives none.
     async fn compare(&self, node: NodeId) -> Option<(Duration, Latencies)> {
         let verdict = self.state.lock().nodes.get(&node).and_then(|known| known.detector.verdict());
         let complaint = verdict.map(|verdict| (verdict.latency, verdict.usual));
         let began = Instant::now();
         let own = self.local.member.peers.ask::<Compare>(node, &complaint, CALL_TIMEOUT).await;
-        Some((began.elapsed(), own.ok()?))
+        // A distance is published again only when it has changed by a quarter.
+        let way = self.local.member.peers.distance(node).mul_f64(1.25);
+        Some((began.elapsed().saturating_sub(way), own.ok()?))
     }
 }
 

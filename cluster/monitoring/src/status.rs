@@ -193,6 +193,14 @@ impl LocalNode for LocalStatus {
         })
     }
 
+    fn group_of_bucket<'a>(&'a self, bucket: &'a str) -> BoxFuture<'a, Option<GroupId>> {
+        Box::pin(async move {
+            // The read brings this node's route to the bucket up to date.
+            self.files.head_bucket(bucket).await.ok()?;
+            Some(self.files.groups().group_of(bucket))
+        })
+    }
+
     fn until_released(&self, group: GroupId) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             match group.is_namespace() {

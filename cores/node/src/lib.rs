@@ -18,6 +18,7 @@ extern crate alloc;
 pub mod api;
 #[cfg(feature = "node")]
 pub mod catalog;
+pub mod distance;
 #[cfg(feature = "node")]
 pub mod placement;
 #[cfg(feature = "node")]

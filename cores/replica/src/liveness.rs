@@ -27,6 +27,9 @@ const DOUBLINGS_MAX: u32 = 4;
 /// neither node may have a connection yet.
 const FIRST_REPLY_FACTOR: u64 = 3;
 
+/// Round trips before a distant node's first beat: each side has to connect, with TLS.
+const FIRST_BEAT_ROUND_TRIPS: u64 = 7;
+
 /// Why a beat is sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum BeatKind {
@@ -88,6 +91,8 @@ pub struct Liveness {
     silence_ticks: u32,
     now: u64,
     peers: BTreeMap<NodeId, Peer>,
+    /// The ticks of a round trip to each distant node.
+    distances: BTreeMap<NodeId, u64>,
 }
 
 /// Another node.
@@ -129,7 +134,20 @@ impl Liveness {
     /// When `silence_ticks` is 0.
     pub fn new(process: u64, silence_ticks: u32) -> Self {
         assert!(silence_ticks > 0, "everybody would be down all the time");
-        Self { process, count: 0, silence_ticks, now: 0, peers: BTreeMap::new() }
+        Self {
+            process,
+            count: 0,
+            silence_ticks,
+            now: 0,
+            peers: BTreeMap::new(),
+            distances: BTreeMap::new(),
+        }
+    }
+
+    /// Gives distant nodes more time, by the ticks of a round trip to each: a lost packet holds their beats up for
+    /// that long.
+    pub fn set_distances(&mut self, distances: BTreeMap<NodeId, u64>) {
+        self.distances = distances;
     }
 
     /// Watches exactly these nodes from now on. A new one has the whole time to beat before it
@@ -213,7 +231,10 @@ impl Liveness {
         let mut changes = Vec::new();
         for (&node, peer) in &mut self.peers {
             let silent = self.now - peer.heard_at;
-            if !peer.is_down && silent >= u64::from(peer.timeout.ticks()) + peer.grace_ticks {
+            let round_trips = if peer.beat.is_some() { 1 } else { FIRST_BEAT_ROUND_TRIPS };
+            let way_ticks = round_trips * self.distances.get(&node).copied().unwrap_or_default();
+            let allowed = u64::from(peer.timeout.ticks()) + peer.grace_ticks + way_ticks;
+            if !peer.is_down && silent >= allowed {
                 peer.is_down = true;
                 changes.push(LivenessChange::Down(node));
             }
@@ -244,6 +265,15 @@ mod tests {
 
     const OTHER: NodeId = NodeId(2);
     const SILENCE_TICKS: u32 = 15;
+
+    #[test]
+    fn a_distant_node_has_a_round_trip_more() {
+        let mut liveness = watching();
+        liveness.set_distances([(OTHER, 20)].into());
+        liveness.receive(OTHER, Beat::new(7, 1));
+        assert_eq!(liveness.tick(SILENCE_TICKS + 19), [Down(NodeId(3))]);
+        assert_eq!(liveness.tick(1), [Down(OTHER)]);
+    }
 
     fn watching() -> Liveness {
         let mut liveness = Liveness::new(1, SILENCE_TICKS);

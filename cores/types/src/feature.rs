@@ -146,6 +146,10 @@ pub enum Feature {
     /// A file that is copied, or moved into another bucket, has no ACL or lock but its bucket's default retention.
     /// A move that writes a file anew removes only what it has read.
     RightsOfCopies,
+    /// Leaders and primaries can have preferred zones, and one zone can be the tie-breaker.
+    ZoneRules,
+    /// A put can name the settings of its bucket by which it was judged, and counts only if they still hold.
+    PresumedSettings,
 }
 
 impl Feature {
@@ -213,7 +217,9 @@ impl Feature {
             | Self::RequestFingerprints
             | Self::EventDetails
             | Self::ReplacedSettings
-            | Self::RightsOfCopies => 5,
+            | Self::RightsOfCopies
+            | Self::ZoneRules
+            | Self::PresumedSettings => 5,
         }
     }
 

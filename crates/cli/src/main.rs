@@ -56,6 +56,7 @@ mod upgrade;
 mod version;
 mod watchdog;
 mod webhooks;
+mod zone;
 
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
@@ -193,6 +194,9 @@ enum Command {
     /// List, add, drain and remove the disks that hold file data.
     #[command(subcommand)]
     Disk(disk::DiskCommand),
+    /// Show the distances between zones, and say where leaders shall be.
+    #[command(subcommand)]
+    Zone(zone::ZoneCommand),
     /// Pause and resume the rebalancing of data between nodes.
     #[command(subcommand)]
     Rebalance(rebalance::RebalanceCommand),
@@ -356,6 +360,9 @@ async fn run_verb(command: Command, global: &Global) -> anyhow::Result<ExitCode>
         Command::Node(command) => node::run(command, global).await?,
         Command::Disk(command) => {
             disk::run(command, &global.client().await?, global.format()).await?
+        }
+        Command::Zone(command) => {
+            zone::run(command, &global.client().await?, global.format()).await?
         }
         Command::Rebalance(command) => {
             rebalance::run(command, &global.client().await?, global.format()).await?

@@ -42,6 +42,7 @@ mod removed_buckets;
 mod services;
 mod storage;
 mod webhooks;
+mod zones;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

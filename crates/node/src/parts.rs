@@ -11,6 +11,7 @@ use onefold_image::server::ImageServer;
 use onefold_keyring::NodeKeyring;
 use onefold_keyspaces::{EtcdFrontend, NodeStatistics};
 use onefold_membership::Membership;
+use onefold_membership::distances::Distances;
 use onefold_membership::joining::{Joined, announce};
 use onefold_membership::placement::Placement;
 use onefold_membership::sync::RegistrySync;
@@ -127,7 +128,9 @@ impl Parts {
             services: systems.services.clone(),
             storage,
         });
+        let distances = all.add(Distances::new(member.clone(), inbound.clone()));
         let placement = all.add(Placement {
+            distances,
             member: member.clone(),
             addresses: Default::default(),
             local: local.clone(),

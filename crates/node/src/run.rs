@@ -1,5 +1,7 @@
 //! The life of a node's process: join, open the parts, serve, stop.
 
+use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,6 +15,7 @@ use onefold_data_dir::DataDir;
 use onefold_disaster::{Fence, ForceOptions, Survivors, begin_forcing, finish_forcing};
 use onefold_etcd::Directory;
 use onefold_files::Disks;
+use onefold_membership::Membership;
 use onefold_membership::joining::duplicate::until_duplicated;
 use onefold_membership::joining::{Joined, PeerConfig, join};
 use onefold_membership::placement::maintenance;
@@ -20,10 +23,11 @@ use onefold_membership::sync::until_forgotten;
 use onefold_monitoring::http::HttpPort;
 use onefold_monitoring::lifecycle::{Lifecycle, Phase};
 use onefold_monitoring::not_ready;
+use onefold_node_core::api::{ZoneRules, ZoneSubject};
 use onefold_node_core::registry::Registry;
 use onefold_repair::RepairError;
 use onefold_replica::{Host, HostError};
-use onefold_services::Topology;
+use onefold_services::{Preferences, Topology};
 use onefold_tls::Listener;
 use onefold_transport::Server;
 use onefold_worker::blocking;
@@ -292,12 +296,13 @@ async fn until_stop(
     notify: Notify<'_>,
 ) -> Result<(), NodeError> {
     let Parts { member, registry_sync, systems, .. } = parts;
-    let on_change = |registry: &Registry| update_systems(systems, registry);
+    let on_change = |registry: &Registry| update_systems(member, systems, registry);
     let witnesses = || member.routes.system.holders();
     let set_maintenance = |until| systems.files.set_maintenance(until);
     tokio::select! {
         () = shutdown.cancelled() => Ok(()),
         never = maintenance::watch(member, &set_maintenance).then(|()| std::future::pending()) => never,
+        never = follow_zone_rules(member, systems) => match never {},
         never = report_ready(config, parts, notify).then(|()| std::future::pending()) => never,
         removed = registry_sync.until_removed(&on_change) => {
             removed?;
@@ -325,16 +330,49 @@ async fn host_failure(host: &Host) -> NodeError {
     }
 }
 
-/// Files and services place their own data, among the nodes that stay.
-fn update_systems(systems: &Systems, registry: &Registry) {
-    let (leaving, locations) = (registry.leaving(), registry.locations());
-    let nodes: std::collections::BTreeSet<_> = registry.members().map(|member| member.id).collect();
+async fn follow_zone_rules(member: &Membership, systems: &Systems) -> Infallible {
+    loop {
+        let changed = member.zone_rules.changed();
+        if member.zone_rules.is_read() {
+            update_systems(member, systems, &member.registry.get());
+        }
+        changed.await;
+    }
+}
+
+/// Files, jobs and services place their own work, among the nodes that stay and do more than vote.
+fn update_systems(member: &Membership, systems: &Systems, registry: &Registry) {
+    let rules = member.zone_rules.get().rules.clone();
+    let tie_breakers = registry.tie_breakers(&rules);
+    let leaving = &registry.leaving() | &tie_breakers;
+    let locations = registry.locations();
+    let nodes: BTreeSet<_> = registry.members().map(|record| record.id).collect();
     systems.files.set_members(nodes.clone());
     systems.files.set_leaving(leaving.clone());
     systems.files.set_locations(locations.clone());
+    systems.mapreduce.set_excused(tie_breakers.contains(&member.id));
     if let Some(services) = &systems.services {
         services.set_topology(Topology { nodes, leaving, locations });
+        services.set_preferences(preferences(&rules, registry));
     }
+}
+
+/// The preferred zones of services, as their nodes.
+fn preferences(rules: &ZoneRules, registry: &Registry) -> Preferences {
+    let nodes_in = |zone: &String| {
+        let there = registry.members().filter(|record| record.location.zone == *zone);
+        there.map(|record| record.id).collect()
+    };
+    let mut preferences = Preferences::default();
+    for (subject, zones) in &rules.preferred {
+        let nodes = || zones.iter().map(nodes_in).collect();
+        if let ZoneSubject::Service(name) = subject {
+            preferences.of_services.insert(name.clone(), nodes());
+        } else if *subject == ZoneSubject::Cluster {
+            preferences.usual = nodes();
+        }
+    }
+    preferences
 }
 
 async fn create_declared(config: &NodeConfig, parts: &Parts) -> Result<(), String> {

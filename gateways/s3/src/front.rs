@@ -17,13 +17,14 @@ use hyper::header::{
 };
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode};
-use onefold_files::{Setting, VersionedFiles};
+use onefold_files::{Setting, VersionedFiles, allowing_staleness};
 use s3s::service::S3Service;
 use s3s::{Body, S3Error, S3Result, StdError, s3_error};
 
 use crate::REGION;
 use crate::access::{
-    check_presigned, names_subresource, query, session_token, signature_v2, supply_amz_date,
+    LastSettings, check_presigned, names_subresource, query, session_token, signature_v2,
+    supply_amz_date,
 };
 use crate::access_line::Entry;
 use crate::addressing::Addressing;
@@ -43,7 +44,7 @@ use crate::relaxed::join_repeated;
 use crate::response_patch::{ResponsePatch, with_references};
 use crate::traffic::Traffic;
 use crate::verified::Verified;
-use crate::{errors, extra_checksums, settings, sts};
+use crate::{errors, extra_checksums, settings, staleness, sts};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
 const HOST_ID: HeaderName = HeaderName::from_static("x-amz-id-2");
@@ -62,6 +63,7 @@ pub(crate) struct Shared {
     pub(crate) config: Config,
     pub(crate) files: Arc<dyn VersionedFiles>,
     pub(crate) next_request: AtomicU64,
+    pub(crate) last_settings: Arc<LastSettings>,
 }
 
 /// One connection's requests.
@@ -209,6 +211,7 @@ impl Front {
         refuse_region(request.headers())?;
         refuse_expectation(request.headers())?;
         check_presigned(request.uri())?;
+        let staleness = staleness::allowed(request.method(), request.headers())?;
         supply_amz_date(request.headers_mut())?;
         self.auth.set_session_token(session_token(request.headers(), request.uri()));
         signature_v2::authenticate(&mut request, &self.auth, &self.shared.addressing).await?;
@@ -216,6 +219,8 @@ impl Front {
         let request = self.wrap(request, fault.clone(), ticket.clone())?;
         let answer = if is_form(&request) {
             self.forms().call(request, fault.clone()).await?
+        } else if let Some(age) = staleness {
+            Box::pin(allowing_staleness(age, self.service.call(request))).await
         } else {
             self.service.call(request).await
         };

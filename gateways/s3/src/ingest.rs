@@ -28,11 +28,7 @@ pub(crate) struct Ingest {
     pub(crate) body: StreamingBlob,
     /// Bytes, without any framing.
     pub(crate) length: u64,
-    /// Whether there may be fewer: of a form's file nobody says where it ends.
-    pub(crate) may_be_shorter: bool,
-    pub(crate) checksum: Announced,
-    pub(crate) trailers: Option<TrailingHeaders>,
-    pub(crate) anonymous_trailers: Option<TrailerCell>,
+    pub(crate) ending: Ending,
     pub(crate) ticket: Ticket,
 }
 
@@ -53,7 +49,7 @@ impl Ingest {
         if self.length >= PIECE_BYTES as u64 {
             ticket.begin_large_upload().await?;
         }
-        let mut hasher = Hasher::new(self.checksum.algorithm);
+        let mut hasher = Hasher::new(self.ending.checksum.algorithm);
         let mut pieces = Pieces::new(self.body, self.length);
         let mut current = pieces.next_for(&ticket).await?;
         while let Some(mut piece) = current {
@@ -67,6 +63,37 @@ impl Ingest {
             let (_, next, hashed) = tokio::try_join!(write, pieces.next_for(&ticket), hash)?;
             (current, hasher) = (next, hashed);
         }
+        let checksum = self.ending.verify(&pieces, hasher)?;
+        ticket.resume().await?;
+        Ok((writer, checksum))
+    }
+
+    /// Receives and verifies a body that is shorter than a piece.
+    pub(crate) async fn receive(self) -> S3Result<(Bytes, (Algorithm, String))> {
+        let mut hasher = Hasher::new(self.ending.checksum.algorithm);
+        let mut pieces = Pieces::new(self.body, self.length);
+        let bytes = pieces.next().await?.unwrap_or_default();
+        let rest = pieces.next().await?;
+        assert!(rest.is_none(), "a body is never longer than it was announced");
+        hasher = hasher.update_large(bytes.clone()).await?;
+        let checksum = self.ending.verify(&pieces, hasher)?;
+        self.ticket.resume().await?;
+        Ok((bytes, checksum))
+    }
+}
+
+/// What is checked when a body has ended.
+pub(crate) struct Ending {
+    /// Whether there may be fewer bytes than announced: of a form's file nobody says where it ends.
+    pub(crate) may_be_shorter: bool,
+    pub(crate) checksum: Announced,
+    pub(crate) trailers: Option<TrailingHeaders>,
+    pub(crate) anonymous_trailers: Option<TrailerCell>,
+}
+
+impl Ending {
+    /// The checksum that the bytes have, if they are whole and it is the one that was announced.
+    fn verify(self, pieces: &Pieces, hasher: Hasher) -> S3Result<(Algorithm, String)> {
         if pieces.left != 0 && !self.may_be_shorter {
             return Err(errors::incomplete_body());
         }
@@ -77,8 +104,46 @@ impl Ingest {
         if expected.is_some_and(|expected| actual != expected) {
             return Err(bad_digest(self.checksum.algorithm));
         }
-        ticket.resume().await?;
-        Ok((writer, (self.checksum.algorithm, encode(&actual))))
+        Ok((self.checksum.algorithm, encode(&actual)))
+    }
+}
+
+/// The bytes of a put.
+pub(crate) enum PutBody {
+    /// They are still to be received.
+    Arriving(Box<Ingest>),
+    /// They were received and verified, and can be stored more than once.
+    Received { bytes: Bytes, checksum: (Algorithm, String) },
+}
+
+impl PutBody {
+    pub(crate) fn length(&self) -> u64 {
+        match self {
+            Self::Arriving(ingest) => ingest.length,
+            Self::Received { bytes, .. } => bytes.len() as u64,
+        }
+    }
+
+    /// As [`Ingest::charging`].
+    pub(crate) fn charging(&self, writer: Box<dyn FileWriter>) -> Box<dyn FileWriter> {
+        match self {
+            Self::Arriving(ingest) => ingest.charging(writer),
+            Self::Received { .. } => writer,
+        }
+    }
+
+    /// As [`Ingest::store`].
+    pub(crate) async fn store(
+        self,
+        mut writer: Box<dyn FileWriter>,
+    ) -> S3Result<(Box<dyn FileWriter>, (Algorithm, String))> {
+        match self {
+            Self::Arriving(ingest) => ingest.store(writer).await,
+            Self::Received { bytes, checksum } => {
+                writer.write(bytes).await.map_err(|error| errors::from_files(&error))?;
+                Ok((writer, checksum))
+            }
+        }
     }
 }
 

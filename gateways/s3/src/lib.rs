@@ -62,6 +62,7 @@ mod relaxed;
 mod response_patch;
 mod server;
 mod settings;
+mod staleness;
 mod sts;
 mod tags;
 mod temporary;

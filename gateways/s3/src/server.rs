@@ -199,6 +199,7 @@ impl Listening {
                 addressing: Addressing::new(config.domain.clone()),
                 config,
                 files,
+                last_settings: Arc::default(),
                 // Requests of different nodes, and of different lives of one, have different ids.
                 next_request: AtomicU64::new((random << 32) | 1),
             }),
@@ -213,7 +214,8 @@ impl Listening {
             builder.set_config(Arc::clone(&self.library_config) as Arc<_>);
             builder.set_auth(auth.clone());
             let files = Arc::clone(&self.shared.files);
-            builder.set_access(Access { auth: auth.clone(), files });
+            let last_settings = Arc::clone(&self.shared.last_settings);
+            builder.set_access(Access { auth: auth.clone(), files, last_settings });
             builder.set_validation(BucketNames);
             builder.set_host(self.shared.addressing.clone());
             builder

@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use onefold_files_client::router::{Groups, Name, Router};
 use onefold_files_layout::Layout;
 use onefold_files_namespace::{
-    Command, Found, GuardSwap, Lookup, Query, ROOT, Reply, StorageCommand,
+    Command, Found, GuardSwap, Lookup, Presumption, Query, ROOT, Reply, StorageCommand,
 };
 use onefold_replica::{Consistency, RoutedGroup};
 use onefold_table::SpaceView;
@@ -24,6 +24,7 @@ use crate::groups::NamespaceGroups;
 use crate::origin::with_origin;
 use crate::service_files::{self, ServiceFolders};
 use crate::sessions::Once;
+use crate::staleness;
 
 /// Chunks whose places a node without a replica of the root remembers, and for how long. As with a replica that
 /// lags, an old place costs a reader one more attempt and never gives wrong bytes.
@@ -38,6 +39,8 @@ pub(crate) struct Commands {
     once: Option<Once>,
     /// The guard that its commands change.
     swap: Option<Arc<GuardSwap>>,
+    /// What has to hold for its commands.
+    presumption: Option<Arc<Presumption>>,
     /// Whether its commands may remove the files of services.
     is_of_services: bool,
 }
@@ -64,6 +67,7 @@ impl Commands {
             }),
             once: None,
             swap: None,
+            presumption: None,
             is_of_services: false,
         }
     }
@@ -106,6 +110,11 @@ impl Commands {
         Self { swap: Some(Arc::new(swap)), ..self.clone() }
     }
 
+    /// A handle for one command, which is carried out only if a presumption holds.
+    pub(crate) fn presuming(&self, presumption: Presumption) -> Self {
+        Self { presumption: Some(Arc::new(presumption)), ..self.clone() }
+    }
+
     /// The only handle that may remove files in these folders from now on.
     pub(crate) fn reserve(&self, folders: Box<dyn ServiceFolders>) -> Self {
         self.inner.service_folders.get_or_init(|| folders);
@@ -132,6 +141,10 @@ impl Commands {
             }
             let level = self.groups().known_level();
             let requested = with_origin(|origin| command.with_origin(origin, level));
+            if let Some(presumption) = &self.presumption {
+                let command = Box::new(requested.unwrap_or_else(|| command.clone()));
+                return self.run_presuming(Presumption::clone(presumption), command, level).await;
+            }
             let command = requested.as_ref().unwrap_or(command);
             if let Some(swap) = &self.swap {
                 let swap = GuardSwap::clone(swap);
@@ -153,6 +166,22 @@ impl Commands {
             let ran = spawn(async move { own.run_here(&command).await }).await;
             ran.unwrap_or_else(|error| Err(FilesError::Unknown { reason: error.to_string() }))
         })
+    }
+
+    async fn run_presuming(
+        &self,
+        presumption: Presumption,
+        command: Box<Command>,
+        level: u32,
+    ) -> Result<Reply, FilesError> {
+        if Feature::PresumedSettings.is_in(level) {
+            return self.run_here(&Command::Presuming { presumption, command }).await;
+        }
+        // Replicas of 0.4.0 cannot check it, so a read does before.
+        let lookup = Lookup::Settings(presumption.bucket.clone(), presumption.settings.clone());
+        let values: Vec<_> = self.look_up(lookup, Consistency::Linearizable).await?;
+        presumption.check(&values)?;
+        self.run_here(&command).await
     }
 
     /// Has new buckets get `auto`, once all nodes know what that is.
@@ -230,7 +259,7 @@ impl Commands {
             let waits = matches!(lookup, Lookup::Change(..) | Lookup::Changes(_));
             let _timer = (!waits).then(|| Timer::start(&self.histograms().namespace_reads));
             self.count(|| lookup.bucket());
-            self.router().look_up(lookup, consistency).await
+            self.router().look_up(lookup, staleness::relax(consistency)).await
         })
     }
 

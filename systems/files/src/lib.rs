@@ -68,6 +68,8 @@ mod sessions;
 mod sharing;
 #[cfg(feature = "node")]
 mod slow;
+#[cfg(feature = "node")]
+mod staleness;
 mod streams;
 #[doc(hidden)]
 pub mod symlinks;
@@ -131,6 +133,7 @@ pub use {
     onefold_files_namespace::{Changed, Origin, PACKED_BYTES, Scope, UserAction},
     origin::{as_action, on_behalf_of},
     service_files::ServiceFolders,
+    staleness::{STALENESS_MAX, STALENESS_MIN, allowing_staleness},
 };
 #[cfg(feature = "node")]
 #[doc(hidden)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use onefold_files_namespace::{Command, FileRecord, Found, Lookup, Reply};
+use onefold_files_namespace::{Command, FileRecord, Found, Lookup, Presumption, Reply};
 use onefold_replica::Consistency;
 use onefold_types::ClusterTime;
 
@@ -20,8 +20,8 @@ use crate::api::{
 use crate::encryption::{Keyring, WrappedKey};
 
 /// How long the last linearizable read stands for the reads that follow it in the same request. A view
-/// with any bound on its lag has all that this read saw.
-pub(crate) const RECENT: Consistency = Consistency::BoundedStale(Duration::from_secs(1));
+/// with any bound on its lag has all that this read saw. It is below the least bound that a client can ask for.
+pub(crate) const RECENT: Consistency = Consistency::BoundedStale(Duration::from_millis(900));
 
 /// A file system on a node, which may use all commands and reads of the namespace.
 pub(crate) trait Hosted: FileSystem {
@@ -44,6 +44,21 @@ pub(crate) trait Hosted: FileSystem {
         target: WriteTarget,
     ) -> impl Future<Output = Result<Box<dyn FileWriter>, FilesError>> + Send {
         self.writer(target)
+    }
+
+    /// Starts a file that becomes visible only if a presumption holds.
+    fn presuming_writer(
+        &self,
+        target: WriteTarget,
+        presumption: Presumption,
+    ) -> impl Future<Output = Result<Box<dyn FileWriter>, FilesError>> + Send {
+        async move {
+            let lookup = Lookup::Settings(presumption.bucket.clone(), presumption.settings.clone());
+            let values: Vec<_> =
+                self.look_up(lookup, Consistency::Linearizable).await?.try_into()?;
+            presumption.check(&values)?;
+            self.unchecked_writer(target).await
+        }
     }
 
     /// Opens a file that was looked up.
@@ -240,6 +255,18 @@ impl<F: Hosted> VersionedFiles for F {
             options,
         })
         .await
+    }
+
+    async fn create_presuming(
+        &self,
+        bucket: &str,
+        key: &str,
+        options: CreateOptions,
+        (settings, values): (&[Setting], &[Option<Bytes>]),
+    ) -> Result<Box<dyn FileWriter>, FilesError> {
+        let target = WriteTarget::File { bucket: bucket.to_owned(), key: key.to_owned(), options };
+        self.presuming_writer(target, Presumption::new(bucket, from_released(settings), values))
+            .await
     }
 
     async fn buckets_with(

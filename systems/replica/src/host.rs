@@ -1,6 +1,6 @@
 //! The host: all groups of a node.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
@@ -209,6 +209,11 @@ impl Host {
     /// meets damage still stops the host.
     pub fn tolerate_table_damage(&self) {
         self.shared.tolerates_damage.store(true, Ordering::Relaxed);
+    }
+
+    /// Tells how long a round trip takes to each node in another zone, which then may be silent for that much longer.
+    pub fn set_distances(&self, distances: BTreeMap<NodeId, Duration>) {
+        self.shared.inbox.report(Event::Distances(distances));
     }
 
     /// All nodes can compare histories: from now on, replicas here talk only to those that have not forked from them.

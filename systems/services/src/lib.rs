@@ -53,7 +53,7 @@ mod upstream;
 pub use modules::{Compiled, Engine};
 pub use node::{Parts, ServicesNode};
 pub use outgoing::NetworkRights;
-pub use placement::Topology;
+pub use placement::{Preferences, Topology};
 pub use ports::{CertificateCheck, Listening};
 pub use state::journal::Journals;
 pub use status::{withhold_failure, withhold_problem};

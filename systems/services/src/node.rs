@@ -30,7 +30,7 @@ use crate::methods::{
 use crate::modules::{Cache, Engine, ModuleStore};
 use crate::options::launch;
 use crate::outgoing::{NetworkRights, Outgoing};
-use crate::placement::Topology;
+use crate::placement::{Preferences, Topology};
 use crate::ports::{Listening, Ports};
 use crate::router::to_remote;
 use crate::state::journal::{Journals, LogKeyspaces};
@@ -161,6 +161,11 @@ impl ServicesNode {
     /// Learns which nodes there are.
     pub fn set_topology(&self, topology: Topology) {
         *self.supervisor.topology.lock() = topology;
+    }
+
+    /// Learns where primaries shall be.
+    pub fn set_preferences(&self, preferences: Preferences) {
+        *self.supervisor.preferences.lock() = Arc::new(preferences);
     }
 
     /// Answers the calls and messages of other nodes.

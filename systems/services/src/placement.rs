@@ -25,12 +25,31 @@ impl Topology {
     }
 }
 
-/// The best node for a member whose other one is on `other`, among those that are not `excluded`.
-pub(crate) fn choose(
+/// Where operators want primaries: the nodes of each preferred zone, the best zone first.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Preferences {
+    /// For services without a preference of their own.
+    pub usual: Vec<BTreeSet<NodeId>>,
+    /// By the service's name.
+    pub of_services: BTreeMap<String, Vec<BTreeSet<NodeId>>>,
+}
+
+impl Preferences {
+    /// How well a node suits a service; less is better.
+    pub(crate) fn rank(&self, service: &str, node: NodeId) -> usize {
+        let zones = self.of_services.get(service).unwrap_or(&self.usual);
+        zones.iter().position(|nodes| nodes.contains(&node)).unwrap_or(zones.len())
+    }
+}
+
+/// The best node for a member whose other one is on `other`, among those that are not `excluded`. The lower `rank`
+/// counts before the load.
+pub(crate) fn choose<R: Ord>(
     topology: &Topology,
     excluded: &BTreeSet<NodeId>,
     services: &Services,
     other: Option<NodeId>,
+    rank: impl Fn(NodeId) -> R,
 ) -> Option<NodeId> {
     let mut load: BTreeMap<NodeId, usize> = BTreeMap::new();
     for known in services.values() {
@@ -42,7 +61,8 @@ pub(crate) fn choose(
         !topology.leaving.contains(node) && !excluded.contains(node) && Some(*node) != other
     };
     let mut candidates: Vec<NodeId> = topology.nodes.iter().copied().filter(is_free).collect();
-    candidates.sort_by_key(|node| (load.get(node).copied().unwrap_or(0), *node));
+    candidates
+        .sort_by_cached_key(|node| (rank(*node), load.get(node).copied().unwrap_or(0), *node));
     let beside: Vec<NodeId> = other.into_iter().collect();
     topology.locations.choose(&beside, &candidates, 1).pop()
 }
@@ -94,9 +114,12 @@ mod tests {
         let services = Services::from([service("a", 2, 3), service("b", 3, 4)]);
         let zones = topology(&["a", "a", "b", "b"], &[]);
         let none = nodes(&[]);
-        assert_eq!(choose(&zones, &none, &services, None), Some(NodeId(1)));
-        assert_eq!(choose(&zones, &none, &services, Some(NodeId(1))), Some(NodeId(4)));
-        assert_eq!(choose(&zones, &nodes(&[4]), &services, Some(NodeId(1))), Some(NodeId(3)));
+        assert_eq!(choose(&zones, &none, &services, None, |_| 0), Some(NodeId(1)));
+        assert_eq!(choose(&zones, &none, &services, Some(NodeId(1)), |_| 0), Some(NodeId(4)));
+        assert_eq!(
+            choose(&zones, &nodes(&[4]), &services, Some(NodeId(1)), |_| 0),
+            Some(NodeId(3))
+        );
     }
 
     #[test]
@@ -113,8 +136,21 @@ mod tests {
     }
 
     #[test]
+    fn a_preferred_zone_gets_the_primary_however_busy_it_is_and_never_both_members() {
+        let services = Services::from([service("a", 3, 4)]);
+        let zones = topology(&["a", "b", "c", "c"], &[]);
+        let usual = vec![nodes(&[3, 4]), nodes(&[2])];
+        let preferences = Preferences { usual, ..Preferences::default() };
+        let best = |other| {
+            choose(&zones, &nodes(&[]), &services, other, |node| preferences.rank("b", node))
+        };
+        assert_eq!(best(None), Some(NodeId(3)));
+        assert_eq!(best(Some(NodeId(3))), Some(NodeId(2)));
+    }
+
+    #[test]
     fn nodes_that_leave_get_nothing() {
         let two = topology(&["", ""], &[2]);
-        assert_eq!(choose(&two, &nodes(&[]), &Services::new(), Some(NodeId(1))), None);
+        assert_eq!(choose(&two, &nodes(&[]), &Services::new(), Some(NodeId(1)), |_| 0), None);
     }
 }

@@ -23,6 +23,13 @@ impl Choices {
         Self { episodes, drawn, setup: Setup::of_size(nodes) }
     }
 
+    /// The same, with the nodes in three zones that are so many milliseconds apart.
+    #[must_use]
+    pub fn with_zone_distance(mut self, milliseconds: u64) -> Self {
+        self.setup.zone_distance = Some(milliseconds);
+        self
+    }
+
     pub(crate) fn count(&self) -> usize {
         self.episodes.len() + self.drawn
     }

@@ -92,7 +92,7 @@ async fn check_listings(node: &Access, found: &[(Name, Option<Version>)]) -> any
     Ok(())
 }
 
-async fn check_writes(node: &Access) -> anyhow::Result<()> {
+pub(crate) async fn check_writes(node: &Access) -> anyhow::Result<()> {
     let key = Name::Key { keyspace: DEFAULT_KEYSPACE, key: "probe".to_owned() };
     let file = Name::File { bucket: BUCKETS[0], key: "probe".to_owned() };
     for name in [key, file] {

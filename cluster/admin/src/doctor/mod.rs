@@ -30,6 +30,7 @@ mod tests;
 mod time;
 mod workers;
 mod writes;
+mod zones;
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -53,6 +54,7 @@ pub use delays::judge_delays;
 pub use machines::{OPEN_FILES_SCARCE, OPEN_FILES_WANTED, judge_machine};
 pub use mounts::judge_mounts;
 pub use workers::failing_workers;
+pub use zones::judge_zones;
 
 /// The former name of [`GetSupportBundle`].
 #[deprecated(since = "0.3.0", note = "use `GetSupportBundle`")]
@@ -90,6 +92,7 @@ pub fn judge_report(report: &ClusterReport) -> Vec<Finding> {
     findings.extend(report.notifications.iter().flat_map(notifications::judge));
     findings.extend(report.imports.iter().filter_map(imports::judge));
     findings.extend(report.nodes.iter().flat_map(named_keys::judge));
+    findings.extend(judge_zones(report));
     findings.sort_by_key(|finding| (Reverse(finding.severity), finding.check));
     findings
 }

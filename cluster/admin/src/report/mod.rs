@@ -317,6 +317,10 @@ pub struct MemberReport {
     pub imports: Vec<ImportProgress>,
     /// Its named keys, and whether it can use them. Part `details`.
     pub keyring: Option<crate::KeyringStatus>,
+    /// Its zone, its distances and its broken links. Part `status`.
+    pub zone: Option<crate::ZoneReport>,
+    /// The groups that are not led from their preferred zones, if it is the controller. Part `status`.
+    pub misplaced_leaders: Vec<crate::MisplacedLeader>,
 }
 
 impl Record for MemberReport {

@@ -67,6 +67,7 @@ fn may_lead(member: &Membership, group: GroupId) -> bool {
     catalog.of_group(group).is_some_and(|record| record.members.contains(&member.id))
         && member.registry.get().state(member.id) == Some(NodeState::Active)
         && !member.peers.is_slow(member.id)
+        && !member.tie_breakers().contains(&member.id)
 }
 
 struct Sample {

@@ -5,12 +5,12 @@
 //! around a change of leadership, do no harm: each step is checked again by the group's leader or by
 //! the registry's transaction.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use onefold_admin::{GetPlacement, PlacementStatus};
+use onefold_admin::{GetPlacement, PlacementStatus, ZoneSubject};
 use onefold_node_core::placement::{
     ChosenReplicas, Contents, Controller, Observation, Plan, World,
 };
@@ -18,11 +18,14 @@ use onefold_records::schema;
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use onefold_types::{GroupId, NodeId};
 use onefold_worker::Worker;
+use tokio::time::timeout;
 
 use super::events::{self, EventLog};
 use super::steps::{self, Outcome};
 pub use super::steps::{DrainClients, TRANSFER_TIMEOUT};
-use super::{Placement, counts, forgotten, maintenance, namespace, rebalancing, wall_time};
+use super::{
+    LastRound, Placement, counts, forgotten, maintenance, namespace, rebalancing, wall_time,
+};
 use crate::level::STATUS_TIMEOUT;
 
 /// Pause between two rounds.
@@ -44,6 +47,44 @@ struct Term {
     rounds: u64,
     /// The numbers of replicas in the last round.
     replicas: Option<ChosenReplicas>,
+    /// The groups of the buckets that prefer a zone.
+    buckets: BTreeMap<String, GroupId>,
+}
+
+impl Term {
+    fn new(config: ControllerConfig) -> Self {
+        Self {
+            controller: Controller::new(config.replace_dead_after),
+            events: EventLog::default(),
+            began: Instant::now(),
+            rounds: 0,
+            replicas: None,
+            buckets: BTreeMap::new(),
+        }
+    }
+
+    /// Enters the distances and the rules of zones into a world.
+    async fn observe_zones(&mut self, placement: &Placement, world: &mut World) {
+        let rules = &placement.member.zone_rules.get().rules;
+        let is_due = self.rounds.is_multiple_of(SIZE_ROUNDS);
+        let known = std::mem::take(&mut self.buckets);
+        let locate = async |subject: &ZoneSubject| {
+            let ZoneSubject::Bucket(bucket) = subject else { return None };
+            let before = known.get(bucket).copied();
+            if !is_due {
+                return Some((bucket.clone(), before?));
+            }
+            let found = timeout(STATUS_TIMEOUT, placement.local.group_of_bucket(bucket)).await;
+            Some((bucket.clone(), found.unwrap_or(before)?))
+        };
+        let (buckets, distances) = tokio::join!(
+            join_all(rules.preferred.keys().map(locate)),
+            placement.distances.between_zones(&world.up),
+        );
+        self.buckets = buckets.into_iter().flatten().collect();
+        world.zones.distances = distances;
+        world.heed(rules, &placement.member.catalog.get(), &self.buckets);
+    }
 }
 
 /// What a node was started with for its time as the controller.
@@ -74,14 +115,7 @@ pub async fn run(placement: &Placement, config: ControllerConfig, worker: &Worke
             worker.recover();
             continue;
         }
-        let (_, term) = current.get_or_insert_with(|| {
-            let (controller, events) =
-                (Controller::new(config.replace_dead_after), EventLog::default());
-            (
-                now.term,
-                Term { controller, events, began: Instant::now(), rounds: 0, replicas: None },
-            )
-        });
+        let (_, term) = current.get_or_insert_with(|| (now.term, Term::new(config)));
         let outcomes = round(placement, term, config, worker).await;
         if outcomes.iter().all(Result::is_ok) {
             worker.recover();
@@ -121,6 +155,7 @@ async fn round(
         Ok(is_paused) => is_paused,
         Err(error) => return vec![Err(error.into())],
     };
+    term.observe_zones(placement, &mut world).await;
     let is_sizing = term.rounds.is_multiple_of(SIZE_ROUNDS);
     let contents = if is_sizing { contents(placement, &world).await } else { Contents::default() };
     let is_parity_damaged = damaged.iter().any(|record| record.key == schema::PARITY.key);
@@ -141,9 +176,9 @@ async fn round(
         contents,
         replicas,
     };
-    let Plan { steps, keyspaces, places, events, status } =
+    let Plan { steps, keyspaces, places, events, status, misplaced } =
         term.controller.plan(&mut world, &member.catalog.get(), &observed);
-    *placement.last_round.lock() = Some(Arc::new(status));
+    *placement.last_round.lock() = Some(LastRound { status: Arc::new(status), misplaced });
 
     let _busy = (steps.len() + keyspaces.len() + places.len() > 0).then(|| worker.busy());
     // Before the steps, one of which may make another node the controller.
@@ -208,7 +243,7 @@ impl Placement {
 }
 
 fn last_round(placement: &Placement) -> Result<PlacementStatus, RemoteError> {
-    let status = placement.last_round.lock().clone();
+    let status = placement.last_round.lock().as_ref().map(|round| round.status.clone());
     let none = "the system group has no leader, or has only just got one; try again";
     status.map(Arc::unwrap_or_clone).ok_or_else(|| RemoteError::new(RemoteCode::Unavailable, none))
 }

@@ -13,7 +13,7 @@ use onefold_node_core::grants::is_reserved;
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::{Feature, GroupId, LogIndex, NodeId};
 
-use super::{Placement, counts, losses, maintenance, wall_time};
+use super::{Placement, counts, losses, maintenance, wall_time, zones};
 use crate::level::unavailable;
 
 /// What becomes of the replicas that are left of a group without a majority.
@@ -86,6 +86,7 @@ async fn delete_keyspace(
         }
     }
     placement.member.catalog.change(|catalog| change::delete(catalog, name)).await?;
+    zones::forget(&placement.member, name).await?;
     counts::forget(&placement.member, name).await
 }
 

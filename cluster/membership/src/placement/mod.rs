@@ -17,6 +17,7 @@ mod namespace;
 pub mod nodes;
 pub mod rebalancing;
 mod steps;
+mod zones;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,8 +25,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use futures::future::BoxFuture;
 use onefold_admin::{
-    GetKeyspaceUsage, GetNodeStatus, GetScopedStatus, KeyspaceUsage, NodeStatus, PlacementStatus,
-    StatusScope,
+    GetKeyspaceUsage, GetNodeStatus, GetScopedStatus, KeyspaceUsage, MemberReport, MisplacedLeader,
+    NodeStatus, PlacementStatus, ReportParts, StatusScope,
 };
 use onefold_node_core::catalog::KeyspaceRecord;
 use onefold_node_core::placement::{Contents, World};
@@ -36,6 +37,7 @@ use onefold_types::{Feature, GroupId, NodeId, Timestamp};
 use parking_lot::Mutex;
 
 use crate::addresses::ClientAddresses;
+use crate::distances::Distances;
 use crate::fan_out::ask_each;
 use crate::level::STATUS_TIMEOUT;
 use crate::member::Membership;
@@ -50,6 +52,9 @@ pub trait LocalNode: Send + Sync {
 
     /// What the groups of the namespace hold, as far as they answer.
     fn namespace_contents(&self) -> BoxFuture<'_, Contents>;
+
+    /// The namespace group of a bucket, if that can be found out now.
+    fn group_of_bucket<'a>(&'a self, bucket: &'a str) -> BoxFuture<'a, Option<GroupId>>;
 
     /// How many chunks still need each node that is drained or removed. A node is left out while that is
     /// unknown, or while it has a service to hand over.
@@ -86,7 +91,16 @@ pub struct Placement {
     /// The systems on this node.
     pub local: Arc<dyn LocalNode>,
     /// What the controller saw in its last round, while it runs on this node.
-    pub last_round: Mutex<Option<Arc<PlacementStatus>>>,
+    pub last_round: Mutex<Option<LastRound>>,
+    /// How far the zones are apart.
+    pub distances: Arc<Distances>,
+}
+
+/// What the controller tells of a round.
+pub struct LastRound {
+    /// Where the groups are, and what moves.
+    pub status: Arc<PlacementStatus>,
+    misplaced: Vec<MisplacedLeader>,
 }
 
 impl Placement {
@@ -169,6 +183,13 @@ impl Part for Placement {
         events::register(&self.member, router);
         maintenance::register(&self.member, router);
         rebalancing::register(&self.member, router);
+        zones::register(&self.member, router);
+    }
+
+    fn report(&self, wanted: ReportParts, report: &mut MemberReport) {
+        if let Some(round) = self.last_round.lock().as_ref().filter(|_| wanted.status) {
+            report.misplaced_leaders.clone_from(&round.misplaced);
+        }
     }
 }
 

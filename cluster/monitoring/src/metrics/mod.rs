@@ -149,7 +149,7 @@ impl Metrics {
             compilations: services.as_ref().map_or(0, ServicesNode::compilations_total),
             is_forced: self.details.forced().is_some(),
             ownerless: self.details.ownerless(),
-            placement: self.placement.last_round.lock().clone(),
+            placement: self.placement.last_round.lock().as_ref().map(|round| round.status.clone()),
             inbound: Some(Arc::clone(&self.inbound)),
             outbound: member.peers.status(),
         }

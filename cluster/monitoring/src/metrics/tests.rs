@@ -47,7 +47,12 @@ fn render(reading: &Reading) -> String {
             },
         }))
         .expect("a status");
+    let mut link = onefold_admin::ZoneLink::default();
+    link.round_trip_us = Some(1);
+    let mut zone = onefold_admin::ZoneReport::default();
+    zone.links.insert("east".to_owned(), link);
     let collect_parts = |scope: &mut Scope| {
+        onefold_membership::distances::collect(scope, &zone);
         onefold_accounts::metrics::collect(scope, &accounts_with_all_limits());
         onefold_webhooks::metrics::collect(scope, &webhooks);
         onefold_keyring::metrics::collect(scope, &Default::default());

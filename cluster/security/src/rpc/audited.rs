@@ -61,6 +61,8 @@ pub(super) fn describe(control: &AccessControl, call: &PendingCall) -> Option<Au
         DrainNode(drain) => drain,
         SetMaintenance(maintenance) => maintenance,
         PauseRebalancing(is_paused) => is_paused,
+        PreferZones((subject, zones)) => (subject.to_string(), zones),
+        SetTieBreaker(zone) => zone,
         RemoveNode(removal) => removal,
         Revive(lost) => lost,
         AcceptRollback(()) => (),

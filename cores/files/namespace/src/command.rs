@@ -21,7 +21,7 @@ use onefold_files_layout::ChunkRecord;
 use onefold_types::{ChunkId, ChunkVersion, Feature, NodeId, Term, serialize_after};
 use serde::{Deserialize, Serialize};
 
-use super::envelope::Origin;
+use super::envelope::{Origin, Presumption};
 use super::groups::{Arrived, Declined, GroupCommand, SessionSummary};
 use super::guards::GuardSwap;
 use super::packed::{PackedFile, PassProgress};
@@ -359,6 +359,11 @@ pub enum Command {
     RemoveUnchanged {
         file: FilePath,
         read: FileInfo,
+    },
+    /// Carries out a command if some settings of a bucket are as presumed. It needs format level 5.
+    Presuming {
+        presumption: Presumption,
+        command: Box<Command>,
     },
 }
 

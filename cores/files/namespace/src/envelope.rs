@@ -5,15 +5,20 @@
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;
 use alloc::string::String;
+use alloc::vec::Vec;
 use core::net::IpAddr;
 
+use bytes::Bytes;
 use onefold_files_api::FilesError;
 use onefold_files_api::Removal;
+use onefold_files_api::settings::BucketSetting;
 use onefold_types::{ClusterTime, Feature, Term};
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
 use crate::command::Command;
 use crate::guards::GuardSwap;
+use crate::query::Query;
 use crate::state::{Applied, Change};
 
 /// The pattern of the variants that are envelopes, with a pattern for the command inside.
@@ -24,6 +29,7 @@ macro_rules! enveloped {
             | Command::Decision { command: $command, .. }
             | Command::Requested { command: $command, .. }
             | Command::Originated { command: $command, .. }
+            | Command::Presuming { command: $command, .. }
     };
 }
 pub(crate) use enveloped;
@@ -50,6 +56,51 @@ pub enum UserAction {
     CopyOntoItself,
 }
 
+/// The settings of a bucket by which a request was judged, although they were read before it came.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Presumption {
+    /// The bucket.
+    pub bucket: String,
+    /// Which settings.
+    pub settings: Vec<BucketSetting>,
+    /// Of their values, since a policy is larger than most puts.
+    digest: [u8; 16],
+}
+
+impl Presumption {
+    /// That these settings have these values.
+    pub fn new(bucket: &str, settings: Vec<BucketSetting>, values: &[Option<Bytes>]) -> Self {
+        Self { bucket: bucket.to_owned(), settings, digest: digest(values) }
+    }
+
+    /// Compares it with the values that the settings have now.
+    ///
+    /// # Errors
+    /// `PreconditionFailed` if they differ.
+    pub fn check(&self, values: &[Option<Bytes>]) -> Result<(), FilesError> {
+        if digest(values) == self.digest {
+            return Ok(());
+        }
+        let reason = "the settings of the bucket have changed".to_owned();
+        Err(FilesError::PreconditionFailed {
+            bucket: self.bucket.clone(),
+            key: String::new(),
+            reason,
+        })
+    }
+}
+
+/// The first half of a SHA-256. Every replica has to come to the same one, so this is a format.
+fn digest(values: &[Option<Bytes>]) -> [u8; 16] {
+    let mut hash = Sha256::new();
+    for value in values {
+        let length = value.as_ref().map_or(u32::MAX, |bytes| bytes.len() as u32);
+        hash.update(length.to_be_bytes());
+        hash.update(value.as_deref().unwrap_or_default());
+    }
+    *hash.finalize().first_chunk().expect("a SHA-256 is longer")
+}
+
 /// All that wraps one operation.
 #[derive(Debug, Default)]
 pub(crate) struct Envelope {
@@ -60,6 +111,8 @@ pub(crate) struct Envelope {
     pub(crate) guard: Option<GuardSwap>,
     /// The operation counts only in the log of the leader of this term.
     pub(crate) term: Option<Term>,
+    /// The operation counts only if this holds.
+    pub(crate) presumption: Option<Presumption>,
 }
 
 /// The level of a command. Release 0.4.0 names none, but only its commands have a reversible time. Those of earlier
@@ -94,6 +147,10 @@ impl Command {
                 }
                 Self::Originated { origin, command } => {
                     envelope.origin = Some(origin);
+                    *command
+                }
+                Self::Presuming { presumption, command } => {
+                    envelope.presumption = Some(presumption);
                     *command
                 }
                 operation => return (envelope, operation),
@@ -131,10 +188,14 @@ impl Command {
 impl Change<'_> {
     /// Checks the conditions of an envelope, and notes what it says for the operation.
     pub(crate) fn heed(&mut self, envelope: Envelope) -> Applied<()> {
-        let Envelope { origin, keeps_replaced, guard, term } = envelope;
+        let Envelope { origin, keeps_replaced, guard, term, presumption } = envelope;
         if term.is_some_and(|term| term != self.term) {
             let reason = "the leader that decided this was replaced".to_owned();
             return Err(FilesError::Unavailable { reason }.into());
+        }
+        if let Some(presumption) = presumption {
+            presumption
+                .check(&Query(&self.table).settings(&presumption.bucket, &presumption.settings)?)?;
         }
         if let Some(swap) = guard {
             self.swap_guard(swap)?;

@@ -98,7 +98,7 @@ pub use chores::Chore;
 pub use command::{COMMAND_CHUNKS_MAX, Command, Reply, decode_answer};
 pub use compat::not_yet;
 pub use description::{Description, Destroys, Need, NewContent, Overwrite};
-pub use envelope::{Origin, UserAction};
+pub use envelope::{Origin, Presumption, UserAction};
 pub use extents::{ExtentsPage, FileExtents};
 pub use groups::{
     Arrival, Arrived, BucketSummary, Cursor, Declined, Enrolled, Export, FORMER_MS, GroupCommand,

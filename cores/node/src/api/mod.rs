@@ -5,6 +5,7 @@ mod nodes;
 mod placement;
 mod revival;
 mod status;
+mod zones;
 
 pub use keyspaces::{
     History, KeyspaceEndpoint, KeyspaceInfo, KeyspaceLimits, KeyspaceState, KeyspaceUsage,
@@ -19,3 +20,4 @@ pub use placement::{
 };
 pub use revival::{Revival, RevivedGroup};
 pub use status::{ClientPort, GroupMembers, GroupReport, NodeStatus, Role, group_name};
+pub use zones::{MisplacedLeader, ZoneRules, ZoneSubject};

@@ -12,15 +12,19 @@ use onefold_types::{GroupId, NodeId, Timestamp};
 use super::events::History;
 use super::health::Health;
 use super::keyspaces::KeyspacePlanner;
+use super::leaders::misplacement;
 use super::load::Loads;
 use super::replicas::{Conditions, ReplicaPlanner};
 use super::world::moved_with;
 use super::{ChosenReplicas, KeyspaceStep, Place, Planner, Step, World};
 use crate::api::{
-    AbsentNode, ClusterEvent, GroupLoad, KeyspaceState, LeaderlessGroup, NodeLoad, PlacementStatus,
-    ReplicaMove, group_name,
+    AbsentNode, ClusterEvent, GroupLoad, KeyspaceState, LeaderlessGroup, MisplacedLeader, NodeLoad,
+    PlacementStatus, ReplicaMove, group_name,
 };
 use crate::catalog::Catalog;
+
+/// Misplaced leaders that a round names.
+const MISPLACED_MAX: usize = 100;
 
 /// What a round is planned from, beside the [`World`].
 #[derive(Clone, Debug, Default)]
@@ -61,6 +65,8 @@ pub struct Plan {
     pub events: Vec<ClusterEvent>,
     /// How things stand.
     pub status: PlacementStatus,
+    /// The first groups that are not led from their preferred zones.
+    pub misplaced: Vec<MisplacedLeader>,
 }
 
 /// Plans round after round, for as long as one node leads the system group.
@@ -122,7 +128,10 @@ impl Controller {
         let names: BTreeMap<GroupId, &String> =
             catalog.all.values().map(|it| (it.group, &it.name)).collect();
         let name = |group| names.get(&group).map_or_else(|| group_name(group), |it| (*it).clone());
+        let misplaced =
+            world.groups.iter().filter_map(|view| misplacement(world, view, || name(view.group)));
         Plan {
+            misplaced: misplaced.take(MISPLACED_MAX).collect(),
             steps,
             keyspaces: self.keyspaces.plan(catalog, world),
             places,

@@ -1,7 +1,7 @@
 //! How many replicas each group shall have.
 //!
 //! A request needs the groups `system` and `files` and the group of its bucket, so each of them has to survive what
-//! the bucket's chunks survive: 2F + 1 voters for F lost nodes.
+//! the bucket's chunks survive: 2F + 1 voters for F lost nodes. But no group gets so many that one zone has half of them.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use onefold_types::{Distance, NodeId};
 
-use super::members::VOTERS_MAX;
+use super::members::{VOTERS_MAX, VOTERS_MIN};
 use super::{COMMON_GROUPS, World};
 use crate::api::NodeState;
 use crate::catalog::Catalog;
@@ -18,7 +18,6 @@ use crate::registry::Registry;
 /// The setting `auto` survives two nodes, and three in a cluster of this size or more.
 const LARGE_CLUSTER_NODES: usize = 9;
 
-const REPLICAS_MIN: usize = 5;
 const MORE_REPLICAS: [usize; 2] = [7, 9];
 
 /// The numbers of replicas that operators have chosen.
@@ -41,7 +40,11 @@ impl ChosenReplicas {
     /// Enters into `world` how many voters each group shall have.
     pub(super) fn apply(&self, world: &mut World, catalog: &Catalog) {
         let namespace = self.of_namespace(&world.registry);
-        world.replicas.extend(COMMON_GROUPS.map(|group| (group, namespace.max(VOTERS_MAX))));
+        let usual = usual_voters(&world.registry);
+        for count in world.replicas.values_mut() {
+            *count = usual.min(*count);
+        }
+        world.replicas.extend(COMMON_GROUPS.map(|group| (group, namespace.max(usual))));
         world.replicas.extend(catalog.namespace_groups().map(|record| (record.group, namespace)));
         for record in catalog.keyspaces() {
             if let Some(count) = self.keyspaces.get(&record.name) {
@@ -51,24 +54,67 @@ impl ChosenReplicas {
     }
 }
 
-/// Silent nodes count, so that a failure never lowers the number.
-fn like_chunks(registry: &Registry, parity: usize) -> usize {
+/// The nodes that could vote. Silent ones count, so that a failure never lowers the number of replicas.
+fn possible_voters(registry: &Registry) -> Vec<NodeId> {
     let staying = registry.having(NodeState::is_staying).filter(|record| !record.is_learner);
-    let nodes: Vec<NodeId> = staying.map(|record| record.id).collect();
-    let parity_of_auto = if nodes.len() < LARGE_CLUSTER_NODES { 2 } else { 3 };
-    let wanted = (2 * parity.max(parity_of_auto) + 1).min(nodes.len());
+    staying.map(|record| record.id).collect()
+}
+
+/// Whether `more` voters in place of `count` would give one zone or rack so many that its loss stops a group.
+fn would_lose(registry: &Registry, count: usize, more: usize, domain: Distance) -> bool {
+    let nodes = possible_voters(registry);
     let locations = registry.locations();
-    let survives_one = |count: usize, domain: Distance| {
+    let survives_one = |count| {
         let voters = locations.choose(&[], &nodes, count);
-        locations.losses_survived(&voters, count / 2 + 1, domain) > 0
+        locations.losses_survived(&voters, voters.len() / 2 + 1, domain) > 0
     };
-    let mut count = REPLICAS_MIN;
+    survives_one(count) && !survives_one(more)
+}
+
+/// Five, unless only three survive the loss of any zone.
+fn usual_voters(registry: &Registry) -> usize {
+    if would_lose(registry, VOTERS_MIN, VOTERS_MAX, Distance::Zone) {
+        VOTERS_MIN
+    } else {
+        VOTERS_MAX
+    }
+}
+
+fn like_chunks(registry: &Registry, parity: usize) -> usize {
+    let nodes = possible_voters(registry).len();
+    let parity_of_auto = if nodes < LARGE_CLUSTER_NODES { 2 } else { 3 };
+    let wanted = (2 * parity.max(parity_of_auto) + 1).min(nodes);
+    let mut count = usual_voters(registry);
     for more in MORE_REPLICAS {
-        // More voters in the largest zone or rack could give it the majority.
-        let would_lose = |domain| survives_one(count, domain) && !survives_one(more, domain);
-        if more <= wanted && !would_lose(Distance::Zone) && !would_lose(Distance::Rack) {
+        let loses = |domain| would_lose(registry, count, more, domain);
+        if more <= wanted && !loses(Distance::Zone) && !loses(Distance::Rack) {
             count = more;
         }
     }
     count
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::placement::testing::in_zones;
+
+    #[test]
+    fn no_added_node_gives_a_zone_half_of_the_voters() {
+        for (zones, expected) in [
+            ("aaaa", 5),
+            ("aabb", 5),
+            ("abc", 5),
+            ("aabc", 3),
+            ("abcd", 5),
+            ("aaabc", 3),
+            ("aabbc", 5),
+            ("aaaaaaabc", 3),
+            ("aaaaaabbc", 5),
+            ("aaabbbccc", 7),
+        ] {
+            let registry = in_zones(zones).registry;
+            assert_eq!(like_chunks(&registry, 0), expected, "{zones}");
+        }
+    }
 }

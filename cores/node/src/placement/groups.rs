@@ -12,6 +12,7 @@ use onefold_raft::MembershipChange;
 use onefold_types::{GroupId, NodeId, Term};
 
 use crate::api::NodeState;
+use crate::placement::leaders::Candidates;
 use crate::placement::members::{change, is_released, may_retire};
 use crate::placement::{GroupView, World};
 use crate::registry::NodeRecord;
@@ -163,7 +164,7 @@ impl Planner {
         has_seen
     }
 
-    /// Moves leaderships from nodes that lead two groups more than another. One of the cluster's own
+    /// Moves leaderships to better zones, and from nodes that lead two groups more than another. One of the cluster's own
     /// groups at a time, and a few keyspaces; none that a person has just moved.
     fn balance(&self, world: &World, mut loads: BTreeMap<NodeId, usize>) -> Vec<Step> {
         let mut steps = Vec::new();
@@ -197,11 +198,12 @@ impl Planner {
         let load = |node: NodeId| loads.get(&node).copied().unwrap_or_default();
         let mut moves: Vec<_> = Vec::new();
         for view in world.groups.iter().filter(is_movable) {
-            for to in leaders_possible(world, view) {
+            let Candidates { best, is_leader_worse } = Candidates::of(world, view);
+            for to in best {
                 let steady = self.steady.get(&to).copied().unwrap_or_default();
-                let is_better = load(view.leader) >= load(to) + 2;
+                let is_better = is_leader_worse || load(view.leader) >= load(to) + 2;
                 if to != view.leader && steady >= STEADY_ROUNDS && is_better {
-                    let gain = load(view.leader) - load(to);
+                    let gain = (is_leader_worse, load(view.leader) as isize - load(to) as isize);
                     let order = preference(view.group, &view.members.voters, to);
                     moves.push((core::cmp::Reverse(gain), order, view.group, view.leader, to));
                 }
@@ -221,20 +223,6 @@ fn loads(world: &World) -> BTreeMap<NodeId, usize> {
     loads
 }
 
-/// Voters that may lead a group: active, answering, with a disk that works, not slow, caught up.
-fn leaders_possible<'a>(
-    world: &'a World,
-    view: &'a GroupView,
-) -> impl Iterator<Item = NodeId> + 'a {
-    view.members.voters.iter().copied().filter(|node| {
-        world.registry.state(*node) == Some(NodeState::Active)
-            && world.is_ready(view, *node)
-            && world.is_wanted(view.group, *node)
-            && !world.stalled.contains_key(node)
-            && !world.slow.contains(node)
-    })
-}
-
 /// The place of a voter in the order of those that should lead a group. The order of each group
 /// begins with another voter, so that groups whose leaders are chosen by it are spread.
 pub(crate) fn preference(group: GroupId, voters: &BTreeSet<NodeId>, node: NodeId) -> usize {
@@ -252,8 +240,8 @@ pub fn election_rank(group: GroupId, voters: &BTreeSet<NodeId>, node: NodeId) ->
     u32::from(preference(group, voters, node) >= 2)
 }
 
-/// Takes a group from a leader that is drained or removed, whose replica moves away, that is slow, or whose disk
-/// stands still. A group that waits for that disk finds out by itself; the others would with their next write.
+/// Takes a group from a leader that is drained or removed, whose replica moves away, that is slow or a tie-breaker,
+/// or whose disk stands still. A group that waits for that disk finds out by itself; the others would with their next write.
 fn hand_over(world: &World, view: &GroupView, loads: &mut BTreeMap<NodeId, usize>) -> Option<Step> {
     let goes = matches!(
         world.registry.state(view.leader),
@@ -261,14 +249,14 @@ fn hand_over(world: &World, view: &GroupView, loads: &mut BTreeMap<NodeId, usize
     );
     let is_stuck = world.stalled.get(&view.leader).is_some_and(|seconds| *seconds >= STUCK_S);
     let is_slow = world.slow.contains(&view.leader);
-    if !goes && !is_stuck && !is_slow && world.is_wanted(view.group, view.leader) {
+    let only_votes = world.zones.tie_breakers.contains(&view.leader);
+    if !goes && !is_stuck && !is_slow && !only_votes && world.is_wanted(view.group, view.leader) {
         return None;
     }
-    let to =
-        leaders_possible(world, view).filter(|node| *node != view.leader).min_by_key(|node| {
-            let load = loads.get(node).copied().unwrap_or_default();
-            (load, preference(view.group, &view.members.voters, *node))
-        })?;
+    let to = Candidates::successors(world, view).into_iter().min_by_key(|node| {
+        let load = loads.get(node).copied().unwrap_or_default();
+        (load, preference(view.group, &view.members.voters, *node))
+    })?;
     *loads.entry(to).or_default() += 1;
     Some(Step::Transfer { group: view.group, from: view.leader, to })
 }

@@ -6,7 +6,7 @@
 //! after its chunks were copied. And a leader hands over before it leaves.
 //!
 //! A placed group follows the nodes that shall hold it. The cluster's own groups are on every node until
-//! there are more than five, or until the upgrade is finished.
+//! there are more than they need, or until the upgrade is finished.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -113,7 +113,7 @@ fn promotions(world: &World, view: &GroupView) -> BTreeSet<NodeId> {
     // Who has the log already becomes a voter sooner.
     candidates.sort_by_key(|node| (!members.learners.contains(node), *node));
     // With the voters in several zones, the loss of one leaves a majority.
-    let free = VOTERS_MAX.saturating_sub(seated.len());
+    let free = full_count(world, view.group).min(VOTERS_MAX).saturating_sub(seated.len());
     world.registry.locations().choose(&seated, &candidates, free).into_iter().collect()
 }
 
@@ -151,7 +151,7 @@ fn departures(world: &World, view: &GroupView) -> BTreeSet<NodeId> {
     let safe = |node: &NodeId| {
         let is_replaced = match moves_away(node) {
             true if world.dead.contains(node) => world.ready_beside(view, *node) >= VOTERS_MIN,
-            true => world.ready_beside(view, *node) >= full_count(world, view),
+            true => world.ready_beside(view, *node) >= full_count(world, view.group),
             false => members.voters.len() > voters_needed(world, view, *node),
         };
         is_replaced && keeps_majority(world, members, &BTreeSet::from([*node]))
@@ -179,12 +179,12 @@ fn voters_needed(world: &World, view: &GroupView, leaver: NodeId) -> usize {
         .filter(can_vote)
         .filter(alive)
         .count()
-        .min(full_count(world, view))
+        .min(full_count(world, view.group))
 }
 
 /// The voters that a group has where there are as many nodes.
-fn full_count(world: &World, view: &GroupView) -> usize {
-    world.replicas.get(&view.group).copied().unwrap_or(VOTERS_MAX)
+pub(super) fn full_count(world: &World, group: GroupId) -> usize {
+    world.replicas.get(&group).copied().unwrap_or(VOTERS_MAX)
 }
 
 /// Whether a majority of the voters answers, now and without those who leave.

@@ -8,6 +8,7 @@
 //! counts       how many replicas each group shall have
 //! replicas     which nodes shall hold each placed group
 //! members      changes of a group's members towards that
+//! leaders      which voters may lead a group, and which of them serve it best
 //! groups       those changes and moves of leaders, paced; when a node has joined or left
 //! events       what has happened between two rounds
 //! assignments  the record of the nodes that hold the cluster's own groups
@@ -20,6 +21,7 @@ mod events;
 mod groups;
 mod health;
 mod keyspaces;
+mod leaders;
 mod load;
 mod members;
 mod replicas;
@@ -37,4 +39,4 @@ pub use groups::{CAUGHT_UP_ENTRIES, Planner, Step, election_rank};
 pub use keyspaces::{KeyspaceStep, founders, namespace_founders};
 pub use members::{MajorityLost, may_remove};
 pub use replicas::{Place, Reason};
-pub use world::{COMMON_GROUPS, GroupView, World, views};
+pub use world::{COMMON_GROUPS, GroupView, World, Zones, views};

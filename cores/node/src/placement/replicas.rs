@@ -18,7 +18,7 @@ use onefold_types::{GroupId, Locations, NodeId, Spread};
 
 use super::assignments::OWN_GROUPS;
 use super::load::{Loads, Measure};
-use super::members::{VOTERS_MAX, VOTERS_MIN};
+use super::members::{VOTERS_MAX, VOTERS_MIN, full_count};
 use crate::api::NodeState;
 use crate::placement::{GroupView, World};
 
@@ -187,9 +187,10 @@ impl<'a> Units<'a> {
 /// Takes the cluster's own groups off the nodes that do not vote in the system group, once there are more nodes
 /// than they need.
 fn first_assignment(world: &World) -> Option<Place> {
+    let needed = full_count(world, OWN_GROUPS).min(VOTERS_MAX);
     let is_due = world.may_move
         && !world.placed.contains_key(&OWN_GROUPS)
-        && world.registry.having(NodeState::is_staying).count() > VOTERS_MAX;
+        && world.registry.having(NodeState::is_staying).count() > needed;
     let members = &world.group(GroupId::SYSTEM).filter(|_| is_due)?.members;
     let members = &(&members.voters | &members.outgoing) | &members.joining;
     Some(Place { group: OWN_GROUPS, members, reason: Reason::TooMany })
@@ -462,7 +463,7 @@ impl<'a> Round<'a> {
     }
 
     fn wanted(&self, group: GroupId) -> usize {
-        self.world.replicas.get(&group).copied().unwrap_or(VOTERS_MAX)
+        full_count(self.world, group)
     }
 
     fn size(&self, group: GroupId) -> u64 {

@@ -33,6 +33,15 @@ pub(super) fn world(states: &[NodeState]) -> World {
     world
 }
 
+/// A cluster of active nodes, each in the zone that its letter names.
+pub(super) fn in_zones(zones: &str) -> World {
+    let mut world = world(&alloc::vec![NodeState::Active; zones.len()]);
+    for (id, zone) in (1..).zip(zones.chars()) {
+        world.registry.all.get_mut(&NodeId(id)).unwrap().location.zone = zone.into();
+    }
+    world
+}
+
 pub(super) fn view(group: u64, leader: u64, members: GroupMembers) -> GroupView {
     let lag = (1..10).map(|node| (NodeId(node), 0)).collect();
     GroupView {

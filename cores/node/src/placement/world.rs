@@ -1,7 +1,9 @@
 //! What shall be and what is, at one moment: all that placement is decided on.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use onefold_types::{GroupId, LogIndex, NodeId, Term};
 
@@ -48,6 +50,21 @@ pub struct World {
     pub may_move: bool,
     /// Nodes that have been silent for so long that others get their seats.
     pub dead: BTreeSet<NodeId>,
+    /// How far the zones are apart, and which of them are preferred.
+    pub zones: Zones,
+}
+
+/// What is known of the zones.
+#[derive(Clone, Debug, Default)]
+pub struct Zones {
+    /// The round trip from each zone to the others, as far as it was measured.
+    pub distances: BTreeMap<String, BTreeMap<String, Duration>>,
+    /// The nodes that only vote.
+    pub(super) tie_breakers: BTreeSet<NodeId>,
+    /// The zones from which groups shall be led, the best first.
+    pub(super) preferred: BTreeMap<GroupId, Vec<String>>,
+    /// Groups with a bucket that prefers another zone than their first one does, and that zone.
+    pub(super) disputed: BTreeMap<GroupId, String>,
 }
 
 /// A group as its leader tells it.
@@ -102,6 +119,7 @@ impl World {
             is_rebalancing_paused: false,
             may_move: false,
             dead: BTreeSet::new(),
+            zones: Zones::default(),
         };
         assignments.holders().into_iter().for_each(|holders| world.place(OWN_GROUPS, holders));
         world

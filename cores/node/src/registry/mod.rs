@@ -23,6 +23,7 @@ use onefold_types::{Location, Locations, NodeId};
 use serde::{Deserialize, Serialize};
 
 use crate::api::NodeState;
+use crate::api::ZoneRules;
 use crate::records::{self, Records};
 
 pub use change::ChangeRefused;
@@ -168,6 +169,13 @@ impl Registry {
                 && self.replacement(record.id).is_some_and(|new| new.state == NodeState::Joining)
         };
         self.having(leaves).filter(|record| !waits(record)).map(|record| record.id).collect()
+    }
+
+    /// The members in the zone that only votes.
+    pub fn tie_breakers(&self, rules: &ZoneRules) -> BTreeSet<NodeId> {
+        let only_votes =
+            |record: &&NodeRecord| rules.tie_breaker.as_ref() == Some(&record.location.zone);
+        self.members().filter(only_votes).map(|record| record.id).collect()
     }
 
     /// Where the members stand.

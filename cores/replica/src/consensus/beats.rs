@@ -1,7 +1,8 @@
 //! Beats: which nodes are watched, which get this node's beats, and what follows when one falls silent.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use onefold_raft::Input;
 use onefold_types::NodeId;
@@ -20,6 +21,13 @@ impl<O: Outputs> Consensus<O> {
         if self.requested.replace(self.config.node, before, now) {
             self.update_watched(out);
         }
+    }
+
+    /// Takes note of the round trip to each node in another zone.
+    pub fn set_distances(&mut self, distances: &BTreeMap<NodeId, Duration>) {
+        let ticks = |time: &Duration| time.div_duration_f64(self.config.tick) as u64;
+        let distances = distances.iter().map(|(node, time)| (*node, ticks(time))).collect();
+        self.liveness.set_distances(distances);
     }
 
     /// Watches the neighbours and the requested nodes, and no others.

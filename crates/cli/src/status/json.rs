@@ -27,6 +27,8 @@ pub(super) fn of_cluster(report: &ClusterReport, arguments: &StatusArgs) -> Valu
         "mounts": mounts,
         "notifications": report.notifications,
         "imports": report.imports,
+        "zones": report.zones(),
+        "misplaced_leaders": Vec::from_iter(report.misplaced_leaders()),
     });
     // The macro would copy them.
     value["nodes"] = Value::Array(nodes);
@@ -48,6 +50,7 @@ fn of_member(member: &MemberReport) -> Value {
         "disks": member.disks,
         "workers": member.workers,
         "memory": member.memory,
+        "relays": member.zone.as_ref().map(|zone| &zone.relays),
     })
 }
 

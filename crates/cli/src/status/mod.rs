@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use onefold_admin::doctor::{self, Finding, failing_workers, judge_delays};
+use onefold_admin::doctor::{self, Finding, failing_workers, judge_delays, judge_zones};
 use onefold_admin::words::duration;
 use onefold_admin::{ClusterReport, PlacementStatus, ReportParts, ServiceState, WorkerState};
 use onefold_client::{CallError, Client, ClientError};
@@ -152,6 +152,11 @@ fn print_text(
     if !is_large || arguments.all {
         nodes::print_table(report)?;
     }
+    let zones = report.zones();
+    if zones.len() > 1 {
+        println!();
+        crate::zone::print_zones(&zones, Format::Table)?;
+    }
     let disks = report.nodes.iter().filter_map(|member| Some((member.node, member.disks.clone()?)));
     crate::disk::print_status(&disks.collect(), arguments.all)?;
     print_files(report);
@@ -254,6 +259,7 @@ fn notices(report: &ClusterReport) -> Vec<String> {
             time(forced.newest_entry.get()),
         ));
     }
+    lines.extend(judge_zones(report).iter().map(ToString::to_string));
     let ownerless = report.ownerless.clone().unwrap_or_default();
     if !ownerless.services.is_empty() {
         lines.push(format!(

@@ -42,3 +42,23 @@ fn episodes_of_a_seed() {
         explore(Path::new(program_path()), seed, &choices).expect("nothing is violated");
     }
 }
+
+/// Plays episodes among so many nodes in three zones, which are 20 to 40 ms apart.
+fn among_zones(nodes: usize, episodes: &[Episode]) {
+    if is_guest() {
+        let choices = Choices::new(nodes, episodes.to_vec(), 0).with_zone_distance(20);
+        explore(Path::new(program_path()), 1, &choices).expect("nothing is violated");
+    }
+}
+
+#[simulated]
+#[test]
+fn four_nodes_in_three_zones_serve_without_a_link_and_without_a_zone() {
+    among_zones(4, &[Episode::BreakLink, Episode::LoseZone]);
+}
+
+#[simulated]
+#[test]
+fn leaders_return_to_the_preferred_zone_and_stay_off_the_tie_breaker() {
+    among_zones(3, &[Episode::PreferZone, Episode::TieBreaker]);
+}

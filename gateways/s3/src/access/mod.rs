@@ -9,6 +9,7 @@ mod dates;
 mod minio;
 mod opened;
 mod parts;
+mod presumed;
 pub(crate) mod query;
 mod refusals;
 mod rights;
@@ -34,6 +35,7 @@ pub(crate) use absence::{SoughtObject, hide_missing_target};
 pub(crate) use dates::{check_presigned, signed_at_s, supply_amz_date};
 pub(crate) use onefold_authz::s3::Requester;
 pub(crate) use opened::Opened;
+pub(crate) use presumed::{LastSettings, Presumed};
 pub(crate) use refusals::names_subresource;
 pub use rights::bucket_rules;
 pub(crate) use rights::{Request, Rights};
@@ -42,15 +44,20 @@ pub(crate) use rights::{Request, Rights};
 pub(crate) const SESSION_TOKEN: &str = "x-amz-security-token";
 
 /// The checks behind the signature, for the requests of one connection.
+#[derive(Clone)]
 pub(crate) struct Access {
     pub(crate) auth: ConnectionAuth,
     pub(crate) files: Arc<dyn VersionedFiles>,
+    pub(crate) last_settings: Arc<LastSettings>,
 }
 
 #[async_trait]
 impl S3Access for Access {
     async fn check(&self, context: &mut S3AccessContext<'_>) -> S3Result<()> {
         let verified = context.extensions_mut().get::<Verified>().cloned();
+        // Of a form's file nobody knows the length.
+        let is_plain_put =
+            verified.is_none() && presumed::is_plain_put(context.s3_op().name(), context.headers());
         let requester = match verified {
             Some(verified) => verified.requester,
             None => requester(&self.auth, context.credentials(), context.headers(), context.uri())?,
@@ -68,8 +75,19 @@ impl S3Access for Access {
         let version = query::value(uri, "versionId").filter(|version| !version.is_empty());
         let request = rights::Request { requester, peer: self.auth.peer(), headers, uri };
         let needed = needed(operation, &resource, version.as_deref(), headers)?;
+        if is_plain_put
+            && let Some((presumed, rights)) = Presumed::admit(self, &request, &needed).await
+        {
+            context.extensions_mut().insert(rights);
+            context.extensions_mut().insert(presumed);
+            ticket.begin(work).await;
+            return Ok(());
+        }
         let Admitted { rights, opened, sought } =
             self.admit(operation, &resource, &request, &needed).await?;
+        if is_plain_put {
+            self.last_settings.remember(bucket, &rights);
+        }
         context.extensions_mut().insert(rights);
         context.extensions_mut().insert(opened);
         if let Some(sought) = sought {

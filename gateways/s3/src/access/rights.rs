@@ -1,6 +1,6 @@
 //! Gathers what a decision on a request needs, and asks `onefold-authz` for it.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use hyper::http::Extensions;
 use hyper::{HeaderMap, Uri};
@@ -42,8 +42,8 @@ struct Known {
     has_policies: bool,
     /// What the headers ask for. It counts only for an object that the request makes.
     lock_in_headers: RequestedLock,
-    /// Whether there is such a bucket.
-    exists: bool,
+    /// The values of [`SETTINGS`], if there is such a bucket.
+    settings: Stored,
     /// How it encrypts by default.
     encryption: Option<bytes::Bytes>,
     /// Whether it has lifecycle rules.
@@ -69,7 +69,12 @@ pub async fn bucket_rules(files: &dyn VersionedFiles, bucket: &str) -> Result<Bu
     })
 }
 
-/// What [`Ownership::read`] wants, then policy, lifecycle rules and encryption; `None` where there is no bucket.
+/// What [`Ownership::read`] wants, then policy, lifecycle rules and encryption.
+pub(super) static SETTINGS: LazyLock<Vec<Setting>> = LazyLock::new(|| {
+    [&Ownership::SETTINGS[..], &[Setting::Policy, Setting::Lifecycle, Setting::Encryption]].concat()
+});
+
+/// The values of [`SETTINGS`]; `None` where there is no bucket.
 type Stored = Option<Vec<Option<bytes::Bytes>>>;
 
 /// A linearizable read, so that a setting holds at every node from the moment at which it is acknowledged.
@@ -82,11 +87,9 @@ async fn stored_settings(
     if bucket.is_empty() {
         return Ok((None, None));
     }
-    let mut settings = Ownership::SETTINGS.to_vec();
-    settings.extend([Setting::Policy, Setting::Lifecycle, Setting::Encryption]);
     let read = match key {
-        Some(key) => files.settings_and_file(bucket, &settings, key).await,
-        None => files.settings(bucket, &settings, None).await.map(|stored| (stored, None)),
+        Some(key) => files.settings_and_file(bucket, &SETTINGS, key).await,
+        None => files.settings(bucket, &SETTINGS, None).await.map(|stored| (stored, None)),
     };
     match read {
         Ok((stored, object)) => Ok((Some(stored), object)),
@@ -153,10 +156,22 @@ impl Rights {
         (bucket, key): (&str, Option<&str>),
         request: &Request<'_>,
     ) -> S3Result<(Self, Option<FileReader>)> {
+        let may_be_absent = request.requester.access_key.is_some();
+        let (stored, object) = stored_settings(files, (bucket, key), may_be_absent).await?;
+        Ok((Self::from_settings(bucket, stored, request)?, object))
+    }
+
+    /// The rights by these settings of a bucket.
+    ///
+    /// # Errors
+    /// When a setting is damaged, or the request's tags are malformed.
+    pub(super) fn from_settings(
+        bucket: &str,
+        stored: Stored,
+        request: &Request<'_>,
+    ) -> S3Result<Self> {
         let Request { requester, peer, headers, uri } = request;
-        let (stored, object) =
-            stored_settings(files, (bucket, key), requester.access_key.is_some()).await?;
-        let exists = stored.is_some();
+        let settings = stored.clone();
         let mut from_last = stored.iter().flatten().rev();
         let encryption = from_last.next().cloned().flatten();
         let has_lifecycle = from_last.next().is_some_and(Option::is_some);
@@ -184,13 +199,25 @@ impl Rights {
             attributes,
             has_policies,
             lock_in_headers,
-            exists,
+            settings,
             encryption,
             has_lifecycle,
             ownership,
             bucket,
         };
-        Ok((Self(Arc::new(known)), object))
+        Ok(Self(Arc::new(known)))
+    }
+
+    /// What they were made from, if there is such a bucket.
+    pub(super) fn settings(&self) -> Option<&[Option<bytes::Bytes>]> {
+        self.0.settings.as_deref()
+    }
+
+    /// Whether the decision on a write can depend on the tags or the owner of the object that it replaces.
+    pub(super) fn may_look_at_objects(&self) -> bool {
+        let Known { attributes, ownership, .. } = &*self.0;
+        let is_owner = self.account() == Some(&ownership.owner) && !self.has_policies();
+        attributes.tags.is_some() || ownership.has_lists() && !is_owner
     }
 
     /// Those that the checks behind the signature left with the request.
@@ -258,7 +285,7 @@ impl Rights {
 
     /// Whether there is such a bucket.
     pub(crate) fn exists(&self) -> bool {
-        self.0.exists
+        self.0.settings.is_some()
     }
 
     /// Whether the bucket has lifecycle rules.
@@ -282,7 +309,7 @@ impl Rights {
     /// # Errors
     /// `AccessDenied` for another one.
     pub(crate) fn expect_owner(&self, headers: &HeaderMap, name: &'static str) -> S3Result<()> {
-        let expected = headers.get(name).filter(|_| self.0.exists);
+        let expected = headers.get(name).filter(|_| self.0.settings.is_some());
         let Some(expected) = expected.map(|value| value.to_str().unwrap_or("?").trim()) else {
             return Ok(());
         };

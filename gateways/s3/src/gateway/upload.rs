@@ -7,19 +7,19 @@ use onefold_files::encryption::{WHOLE, no_appends};
 use onefold_files::limits::PART_BYTES_MAX;
 use onefold_files::{Attributes, CreateOptions, FinishOptions};
 use s3s::dto::*;
-use s3s::{S3Request, S3Response, S3Result, TrailingHeaders, s3_error};
+use s3s::{S3Error, S3Request, S3Response, S3Result, TrailingHeaders, s3_error};
 
 use super::Gateway;
 use super::encryption::{encrypting, with_encryption_headers};
 use super::lock::RequestedLock;
-use crate::access::Rights;
+use crate::access::{Presumed, Rights};
 use crate::admission::Ticket;
 use crate::checksums::{Algorithm, Announced, ChecksumKind, content_md5};
 use crate::conditions::write_condition;
 use crate::convert::{etag, part_number, set_checksum, stored_upload_id};
 use crate::errors::{from_files, too_large};
 use crate::forms::OfForm;
-use crate::ingest::Ingest;
+use crate::ingest::{Ending, Ingest, PutBody};
 use crate::version_ids::version_id;
 use crate::{attributes, fields};
 
@@ -33,40 +33,72 @@ pub(super) async fn put_object(
     gateway: &Gateway,
     request: S3Request<PutObjectInput>,
 ) -> S3Result<S3Response<PutObjectOutput>> {
-    let S3Request { input, headers, trailing_headers, extensions, .. } = request;
-    let mut ingest =
-        ingest(input.body, &headers, input.content_length, trailing_headers, &extensions)?;
-    ingest.may_be_shorter = extensions.get::<OfForm>().is_some();
+    let S3Request { mut input, headers, uri, trailing_headers, mut extensions, .. } = request;
+    let body = input.body.take();
+    let mut ingest = ingest(body, &headers, input.content_length, trailing_headers, &extensions)?;
+    ingest.ending.may_be_shorter = extensions.get::<OfForm>().is_some();
     if ingest.length > PUT_BYTES_MAX {
         return Err(too_large("single upload", PUT_BYTES_MAX));
     }
+    let Some(presumed) = extensions.remove::<Presumed>() else {
+        let body = PutBody::Arriving(Box::new(ingest));
+        return put(gateway, (&input, &headers, &extensions), body, None).await;
+    };
+    let (bytes, checksum) = ingest.receive().await?;
+    let body = || PutBody::Received { bytes: bytes.clone(), checksum: checksum.clone() };
+    match put(gateway, (&input, &headers, &extensions), body(), Some(&presumed)).await {
+        Err(error) if is_refusal(&error) => {}
+        outcome => return outcome,
+    }
+    extensions.insert(Box::pin(presumed.judge_anew(&headers, &uri)).await?);
+    Box::pin(put(gateway, (&input, &headers, &extensions), body(), None)).await
+}
+
+/// Whether an error says that nothing was written, for a reason that may lie in the bucket's settings.
+fn is_refusal(error: &S3Error) -> bool {
+    error.status_code().is_some_and(|status| status.is_client_error())
+}
+
+async fn put(
+    gateway: &Gateway,
+    (input, headers, extensions): (&PutObjectInput, &HeaderMap, &Extensions),
+    body: PutBody,
+    presumed: Option<&Presumed>,
+) -> S3Result<S3Response<PutObjectOutput>> {
     let expected_md5 = input.content_md5.as_deref().map(content_md5).transpose()?;
+    let content_type = input.content_type.clone();
     let mut attributes = gateway
-        .new_attributes(&extensions, &input.bucket, &headers, input.content_type, input.metadata)
+        .new_attributes(extensions, &input.bucket, headers, content_type, input.metadata.clone())
         .await?;
     let asked = RequestedLock {
-        mode: input.object_lock_mode,
-        until: input.object_lock_retain_until_date,
-        hold: input.object_lock_legal_hold_status,
+        mode: input.object_lock_mode.clone(),
+        until: input.object_lock_retain_until_date.clone(),
+        hold: input.object_lock_legal_hold_status.clone(),
     };
-    let encryption_mode = gateway.encryption(&headers, &extensions).await?;
+    let encryption_mode = gateway.encryption(headers, extensions).await?;
     let key = encryption_mode.apply(&mut attributes);
-    let options = CreateOptions { attributes, condition: write_condition(&headers)? };
-    let offset = write_offset(&headers)?;
-    let rights = Rights::of(&extensions)?;
-    let writer = match offset {
-        None if ingest.length <= SMALL_BYTES_MAX && rights.exists() => {
+    let options = CreateOptions { attributes, condition: write_condition(headers)? };
+    let offset = write_offset(headers)?;
+    let rights = Rights::of(extensions)?;
+    let writer = match (offset, presumed) {
+        (None, Some(presumed)) => {
+            gateway
+                .files
+                .create_presuming(&input.bucket, &input.key, options, presumed.settings())
+                .await
+        }
+        (None, None) if body.length() <= SMALL_BYTES_MAX && rights.exists() => {
             gateway.files.create_small(&input.bucket, &input.key, options).await
         }
-        None => gateway.files.create(&input.bucket, &input.key, options).await,
-        Some(_) if key.is_some() => Err(no_appends()),
-        Some(offset) => {
+        (None, None) => gateway.files.create(&input.bucket, &input.key, options).await,
+        (Some(_), _) if key.is_some() => Err(no_appends()),
+        (Some(offset), _) => {
             gateway.files.append_large(&input.bucket, &input.key, options, offset).await
         }
     };
     let mut writer = writer.map_err(|error| from_files(&error))?;
     if key.is_some() {
-        writer = ingest.charging(writer);
+        writer = body.charging(writer);
     }
     let writer = encrypting(key, writer, WHOLE, expected_md5);
     let mut finish = FinishOptions { expected_md5, ..FinishOptions::default() };
@@ -77,7 +109,7 @@ pub(super) async fn put_object(
         }
         Ok(())
     };
-    let ((writer, checksum), ()) = tokio::try_join!(ingest.store(writer), locking)?;
+    let ((writer, checksum), ()) = tokio::try_join!(body.store(writer), locking)?;
     // A checksum would give a short object away to whoever lacks its key.
     if encryption_mode.customer().is_none() {
         fields::store_checksum(&checksum, &mut finish);
@@ -97,7 +129,7 @@ pub(super) async fn put_object(
         Some(_) => output.size = i64::try_from(info.size).ok(),
     }
     set_checksum!(output, Some(checksum));
-    Ok(with_encryption_headers(S3Response::new(output), &info.attributes, &headers))
+    Ok(with_encryption_headers(S3Response::new(output), &info.attributes, headers))
 }
 
 impl Gateway {
@@ -132,7 +164,7 @@ pub(super) async fn upload_part(
     let expected_md5 = input.content_md5.as_deref().map(content_md5).transpose()?;
     let (upload, algorithm) =
         gateway.upload(&input.bucket, &input.key, stored_upload_id(&input.upload_id)).await?;
-    ingest.checksum.conform_to_upload(algorithm)?;
+    ingest.ending.checksum.conform_to_upload(algorithm)?;
     let key = gateway.key_of_upload(&upload, &headers).await?;
     let writer = gateway
         .files
@@ -178,10 +210,12 @@ fn ingest(
     Ok(Ingest {
         body: body.unwrap_or_else(|| StreamingBlob::from(s3s::Body::empty())),
         length,
-        may_be_shorter: false,
-        checksum: Announced::of_object(headers)?,
-        trailers,
-        anonymous_trailers: extensions.get().cloned(),
+        ending: Ending {
+            may_be_shorter: false,
+            checksum: Announced::of_object(headers)?,
+            trailers,
+            anonymous_trailers: extensions.get().cloned(),
+        },
         ticket: Ticket::of(extensions)?.clone(),
     })
 }

@@ -424,3 +424,28 @@ async fn only_the_owner_replaces_a_damaged_policy() {
     set(&client, &[OPEN]).await;
     assert_eq!(client.put("/bucket/open/a", b"hello").await.status, 200);
 }
+
+#[tokio::test]
+async fn a_small_put_is_judged_by_the_settings_of_the_moment() {
+    let (server, client) = Server::start_with_bucket().await;
+    let anybody_writes = r#"{"Effect":"Allow","Principal":"*","Action":"s3:PutObject",
+        "Resource":"arn:aws:s3:::bucket/*"}"#;
+    assert_eq!(anonymous(&server, "PUT", "/bucket/a", "1").await.error(), DENIED);
+    client.put("/bucket/a", b"0").await;
+    set(&client, &[anybody_writes]).await;
+    for text in ["1", "2"] {
+        assert_eq!(anonymous(&server, "PUT", "/bucket/a", text).await.status, 200);
+    }
+    set(&client, &[OPEN]).await;
+    assert_eq!(anonymous(&server, "PUT", "/bucket/a", "3").await.error(), DENIED);
+    assert_eq!(client.get("/bucket/a").await.text(), "2");
+
+    client.put("/bucket/a", b"4").await;
+    let encryption = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\
+        <SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule>\
+        </ServerSideEncryptionConfiguration>";
+    assert_eq!(client.put("/bucket?encryption", encryption.as_bytes()).await.status, 200);
+    let put = client.put("/bucket/a", b"5").await;
+    assert_eq!(put.header("x-amz-server-side-encryption"), Some("AES256"));
+    assert_eq!(client.get("/bucket/a").await.text(), "5");
+}

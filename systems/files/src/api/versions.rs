@@ -181,6 +181,30 @@ pub trait VersionedFiles: FileSystem {
         self.create(bucket, key, options).await
     }
 
+    /// [`Self::create_small`] for a caller who has read these settings earlier, and found these values. The file
+    /// becomes visible only if they still hold, which spares the caller a read.
+    ///
+    /// # Errors
+    /// Those of `create`. `PreconditionFailed`, now or when the writer finishes, if a setting has changed.
+    #[doc(hidden)]
+    async fn create_presuming(
+        &self,
+        bucket: &str,
+        key: &str,
+        options: CreateOptions,
+        (settings, values): (&[Setting], &[Option<Bytes>]),
+    ) -> Result<Box<dyn FileWriter>, FilesError> {
+        if self.settings(bucket, settings, None).await? != values {
+            let reason = "the settings of the bucket have changed".to_owned();
+            return Err(FilesError::PreconditionFailed {
+                bucket: bucket.to_owned(),
+                key: key.to_owned(),
+                reason,
+            });
+        }
+        self.create_small(bucket, key, options).await
+    }
+
     /// All buckets, by ascending name, each with a setting of it.
     async fn buckets_with(
         &self,

@@ -23,6 +23,7 @@ use super::changes::await_changes;
 use super::fallback::Fallback;
 use super::holders::{Answer, Holders, LookUp, LookUpMany, Proposal, Propose, wait_of};
 use crate::api::{FilesError, Response};
+use crate::staleness::Refresher;
 
 /// Most commands of one node under way in one group; more wait their turn.
 const COMMANDS_MAX: usize = 256;
@@ -42,6 +43,7 @@ pub(crate) struct GroupAccess {
     /// The last entry that a linearizable read of this node has seen. No later read shows less, whichever replica
     /// answers it: a request may begin with one such read, and go on with cheaper ones.
     seen: AtomicU64,
+    refresher: Refresher,
 }
 
 impl GroupAccess {
@@ -55,6 +57,7 @@ impl GroupAccess {
             replica: OnceLock::new(),
             permits: Semaphore::new(COMMANDS_MAX),
             seen: 0.into(),
+            refresher: Refresher::default(),
         }
     }
 
@@ -231,6 +234,7 @@ impl GroupAccess {
         seen: LogIndex,
     ) -> Option<Answer> {
         let replica = self.local()?;
+        self.refresher.note(replica, consistency);
         let answering = async {
             let found = view(replica, consistency, seen)
                 .await

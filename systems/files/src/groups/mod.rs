@@ -147,12 +147,18 @@ impl NamespaceGroups {
         *self.places.write() = (places, next_number);
     }
 
-    /// The other holders; each node begins with another one.
+    /// The other holders, the nearest first. Among equals each node begins with another one.
     fn in_turn(&self, holders: &[NodeId]) -> Arc<[NodeId]> {
         let mut others: Vec<_> = holders.iter().copied().filter(|it| *it != self.node).collect();
         let first = self.node.get() as usize % others.len().max(1);
         others.rotate_left(first);
+        self.peers.sort_by_preference(&mut others);
         others.into()
+    }
+
+    /// The group in which a bucket was seen last.
+    pub fn group_of(&self, bucket: &str) -> GroupId {
+        self.router().group_of(bucket)
     }
 
     /// Sizes of groups and moves of buckets; nothing without a replica of the root that can be read.

@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use onefold_files_client::router::Groups;
 use onefold_files_host::Host;
 use onefold_files_namespace::{
-    Command, FileRecord, Found, Lookup, Query, Reply, Work, WriteTargetExt,
+    Command, FileRecord, Found, Lookup, Presumption, Query, Reply, Work, WriteTargetExt,
 };
 use onefold_replica::Consistency;
 use onefold_transport::Peers;
@@ -193,6 +193,16 @@ impl LocalFiles {
         Ok((writer, key))
     }
 
+    async fn small_writer(
+        &self,
+        target: WriteTarget,
+        commands: Commands,
+    ) -> Result<Box<dyn FileWriter>, FilesError> {
+        target.validate()?;
+        let pieces = PieceWriter::new(self.pools.of_bucket(bucket_of(&target)).await, &self.held);
+        Ok(Box::new(LocalWriter::new(commands, pieces, target)))
+    }
+
     /// This node, to the core.
     pub(crate) fn host(&self) -> &NodeHost {
         &self.leader.host
@@ -335,9 +345,15 @@ impl Hosted for LocalFiles {
         &self,
         target: WriteTarget,
     ) -> Result<Box<dyn FileWriter>, FilesError> {
-        target.validate()?;
-        let pieces = PieceWriter::new(self.pools.of_bucket(bucket_of(&target)).await, &self.held);
-        Ok(Box::new(LocalWriter::new(self.commands.clone(), pieces, target)))
+        self.small_writer(target, self.commands.clone()).await
+    }
+
+    async fn presuming_writer(
+        &self,
+        target: WriteTarget,
+        presumption: Presumption,
+    ) -> Result<Box<dyn FileWriter>, FilesError> {
+        self.small_writer(target, self.commands.presuming(presumption)).await
     }
 
     async fn run(&self, command: Command) -> Result<Reply, FilesError> {

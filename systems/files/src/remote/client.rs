@@ -115,7 +115,14 @@ impl RemoteFiles {
         let failover = Failover::new(AnyNode::new(peers.clone(), addresses.clone()));
         let direct = Arc::new(DirectReads::new(peers.clone()));
         let leader = AnyNode::new(peers, addresses);
-        Self { failover, leader, direct, sessions: sessions(), keep_alive: KEEP_ALIVE, has_older_node: Arc::default() }
+        Self {
+            failover,
+            leader,
+            direct,
+            sessions: sessions(),
+            keep_alive: KEEP_ALIVE,
+            has_older_node: Arc::default(),
+        }
     }
 
     /// Sets the interval between the keep-alives of waiting readers and writers, for nodes

@@ -1,6 +1,7 @@
 //! What the election hands to each term.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use onefold_authz::Authorizer;
 use onefold_files::FileSystem;
@@ -20,6 +21,8 @@ pub(crate) struct Context {
     pub(crate) peers: Peers,
     /// Attempts that this node's worker can make at once.
     pub(crate) slots: u32,
+    /// While it is set, this node does not stand for election.
+    pub(crate) is_excused: Arc<AtomicBool>,
     pub(crate) timing: Timing,
     /// None on a plain cluster.
     pub(crate) authorizer: Option<Arc<dyn Authorizer>>,

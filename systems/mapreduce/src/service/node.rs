@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use onefold_authz::{Authorizer, Principal};
@@ -36,6 +37,7 @@ pub struct MapReduceNode {
     coordinator: Coordinator,
     tasks: TaskTracker,
     stop: CancellationToken,
+    is_excused: Arc<AtomicBool>,
 }
 
 /// What the other parts of a node give to this one.
@@ -165,7 +167,9 @@ impl MapReduceNode {
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let store = Store::new(kv, level);
         let timeline = Timeline::default();
+        let is_excused = Arc::new(AtomicBool::new(false));
         let context = Context {
+            is_excused: is_excused.clone(),
             node,
             store: store.clone(),
             files: files.clone(),
@@ -176,8 +180,17 @@ impl MapReduceNode {
             timeline: timeline.clone(),
         };
         let coordinator = Coordinator::start(context, &tasks, stop.clone());
-        let config =
-            WorkerConfig { node, folder, slots, limits, timing, protection, authorizer, timeline };
+        let config = WorkerConfig {
+            node,
+            folder,
+            slots,
+            is_excused: is_excused.clone(),
+            limits,
+            timing,
+            protection,
+            authorizer,
+            timeline,
+        };
         let (worker_files, worker_peers) = (files.clone(), peers.clone());
         let (for_worker, worker_tasks, worker_stop) =
             (coordinator.clone(), tasks.clone(), stop.clone());
@@ -196,7 +209,13 @@ impl MapReduceNode {
             }
         };
         let local = LocalMapReduce { node, store, files, peers, worker };
-        Ok(Self { local, coordinator, tasks, stop })
+        Ok(Self { local, coordinator, tasks, stop, is_excused })
+    }
+
+    /// Says whether this node is to begin no task, and not to stand for coordinator.
+    #[doc(hidden)]
+    pub fn set_excused(&self, is_excused: bool) {
+        self.is_excused.store(is_excused, Ordering::Relaxed);
     }
 
     /// The interface.

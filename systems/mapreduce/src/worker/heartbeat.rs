@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -56,6 +57,8 @@ pub(crate) struct WorkerConfig {
     pub(crate) folder: PathBuf,
     /// Attempts at once.
     pub(crate) slots: u32,
+    /// While it is set, the worker offers none of them.
+    pub(crate) is_excused: Arc<AtomicBool>,
     /// Memory of each.
     pub(crate) limits: TaskLimits,
     /// How often things happen.
@@ -101,6 +104,7 @@ impl Worker {
             timeline: timeline.clone(),
             executor,
             slots: config.slots,
+            is_excused: config.is_excused,
             limits: config.limits,
             sandbox: config.protection.sandbox,
             observed: coordinator.observed(),
@@ -212,6 +216,7 @@ struct Loop {
     sandbox: Option<Arc<Sandbox>>,
     executor: Executor,
     slots: u32,
+    is_excused: Arc<AtomicBool>,
     limits: TaskLimits,
     observed: watch::Receiver<Observed>,
     link: Link,
@@ -301,7 +306,7 @@ impl Loop {
         }
         SentHeartbeat {
             worker: self.executor.me,
-            slots: self.slots,
+            slots: if self.is_excused.load(Ordering::Relaxed) { 0 } else { self.slots },
             attempts,
             jobs: self.jobs.keys().copied().collect(),
         }

@@ -45,6 +45,8 @@ schema! {
     MAINTENANCE: Prefix<Text> = "maintenance/", Stays;
     /// 1 while rebalancing is paused.
     REBALANCING_PAUSED: Key<Text> = "rebalancing/paused", Stays;
+    /// The preferred zones of each subject, and the tie-breaker. Another cluster has other zones.
+    ZONE_RULES: Prefix<Json> = "zones/", Stays;
     /// The log of events, as a ring.
     EVENTS: Prefix<Json> = "events/", Stays;
     /// The cluster's level.

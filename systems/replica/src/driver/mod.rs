@@ -164,6 +164,7 @@ fn step(
             let _ = reply.send(consensus.change_membership(out, group, change));
         }
         Event::RequireComparisons => consensus.require_comparisons(),
+        Event::Distances(distances) => consensus.set_distances(&distances),
         Event::Watch { before, now } => consensus.watch(out, &before, &now),
         Event::Transfer { group, to, reply } => {
             let _ = reply.send(consensus.transfer(out, group, to));

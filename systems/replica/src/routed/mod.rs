@@ -172,7 +172,10 @@ impl State {
             };
             let time = ANSWER_TIMEOUT + known.as_ref().map_or(Duration::ZERO, |_| POLL_INTERVAL);
             let answer = peers.ask::<Locate>(node, &(group, known), time).await;
-            self.search.send_modify(|search| search.heard(node, answer.ok()));
+            self.search.send_modify(|search| {
+                search.heard(node, answer.ok());
+                search.measure(|holder| peers.distance(holder));
+            });
             let misses = u32::try_from(self.search.borrow().misses()).unwrap_or(u32::MAX);
             let has_leader = self.replica.leadership().borrow().leader.is_some();
             sleep(match is_local && has_leader {

@@ -1,6 +1,7 @@
 //! Whom a node asks where a group is, and which answers it believes.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use onefold_types::{LogIndex, NodeId, Term};
 use serde::{Deserialize, Serialize};
@@ -65,13 +66,24 @@ pub(super) struct Search {
     /// The place among the holders after that of the last one that was missed.
     next_place: usize,
     answers: usize,
+    /// The holders in the nearest zone that has any.
+    nearest: Vec<NodeId>,
 }
 
 impl Search {
     /// The search of `node`, whose own replica names these voters.
     pub(super) fn new(node: NodeId, voters: &BTreeSet<NodeId>) -> Self {
         let holders = voters.iter().copied().filter(|voter| *voter != node).collect();
-        Self { node, known: None, holders, source: None, misses: 0, next_place: 0, answers: 0 }
+        Self {
+            node,
+            known: None,
+            holders,
+            source: None,
+            misses: 0,
+            next_place: 0,
+            answers: 0,
+            nearest: Vec::new(),
+        }
     }
 
     /// The latest location that had a leader.
@@ -115,6 +127,13 @@ impl Search {
         holders
     }
 
+    /// Takes note of how far the holders are.
+    pub(super) fn measure(&mut self, distance: impl Fn(NodeId) -> Duration) {
+        let least = self.holders.iter().map(|holder| distance(*holder)).min();
+        self.nearest.clone_from(&self.holders);
+        self.nearest.retain(|holder| Some(distance(*holder)) == least);
+    }
+
     /// Each node begins at another place.
     fn home(&self, count: usize) -> usize {
         self.node.get() as usize % count.max(1)
@@ -137,6 +156,14 @@ impl Search {
         // A follower notices within an election when the leader dies; a call to the leader would only time out.
         let mut followers = self.holders.clone();
         followers.retain(|holder| Some(*holder) != self.leader());
+        // Reads go to the holder that is asked here, so at home even the leader is better than a distant follower.
+        if self.is_due_home() || self.source.is_some_and(|source| self.nearest.contains(&source)) {
+            if followers.iter().any(|follower| self.nearest.contains(follower)) {
+                followers.retain(|follower| self.nearest.contains(follower));
+            } else if !self.nearest.is_empty() {
+                followers.clone_from(&self.nearest);
+            }
+        }
         let place = match self.source.filter(|_| !self.is_due_home()) {
             Some(source) => followers.partition_point(|follower| *follower < source),
             None => self.home(followers.len()),
@@ -144,8 +171,14 @@ impl Search {
         Some(followers[place % followers.len()])
     }
 
+    fn is_distant(&self, holder: NodeId) -> bool {
+        !self.nearest.is_empty() && !self.nearest.contains(&holder)
+    }
+
     fn is_due_home(&self) -> bool {
+        // The first answer has only told who the holders are.
         self.answers.is_multiple_of(ANSWERS_PER_HOLDER)
+            || self.answers == 1 && self.source.is_some_and(|source| self.is_distant(source))
     }
 
     /// Takes in what a node has answered; none if it has not.

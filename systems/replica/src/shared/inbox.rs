@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use onefold_raft::{MembershipChange, NotRevived, Position, Revive};
@@ -61,6 +61,8 @@ pub(crate) enum Event {
     },
     /// A [`LivenessWatch`](crate::LivenessWatch) names other nodes.
     Watch { before: BTreeSet<NodeId>, now: BTreeSet<NodeId> },
+    /// The round trip to each node in another zone.
+    Distances(BTreeMap<NodeId, Duration>),
     /// Somebody asked to hand over leadership.
     Transfer { group: GroupId, to: NodeId, reply: oneshot::Sender<Result<(), TransferError>> },
 }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use onefold_raft::SnapshotMark;
 use onefold_replica_core::metrics::{SnapshotCounters, SnapshotMetrics};
 use onefold_types::GroupId;
+use tokio::sync::watch;
 
 use super::lock;
 use crate::state::{Generation, Staged, Staging};
@@ -27,6 +28,8 @@ pub(crate) struct Transfer {
     /// Held while a piece is written, so that pieces are written one after the other and none after
     /// the transfer was given up.
     pub(crate) received: Mutex<Received>,
+    /// How many pieces are written. One that has overtaken others waits for this.
+    pub(crate) pieces: watch::Sender<u64>,
 }
 
 pub(crate) struct Received {
@@ -42,6 +45,7 @@ impl Transfer {
             id: staging.transfer(),
             mark: staging.mark().clone(),
             generation: staging.generation(),
+            pieces: watch::Sender::new(staging.position().pieces),
             received: Mutex::new(Received {
                 staging,
                 last_piece_at: Instant::now(),

@@ -9,6 +9,7 @@
 //!   Raft: InstallSnapshot(mark) ────────────────────▶ root points to it: installed
 //! ```
 //!
+//! Several pieces are on their way to a distant follower at once, and it writes them in their order.
 //! What was acknowledged is not sent again: after a broken connection or a restart of the follower
 //! the leader begins again with the same view, which it keeps for a while, and goes on where the
 //! follower says. Until the last step the follower keeps its old state.

@@ -24,6 +24,9 @@ use crate::wire::{
 /// A transfer without a piece for this long is given up when another one needs its place.
 const STALLED_AFTER: Duration = Duration::from_secs(30);
 
+/// How long a piece waits for the next one of those before it to be written.
+const TURN_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// Time between two looks for transfers that nobody goes on with.
 const SWEEP_EVERY: Duration = Duration::from_secs(10);
 
@@ -89,10 +92,22 @@ pub(crate) fn register(shared: &Arc<Shared>, router: &mut Router) {
         let shared = host.clone();
         async move {
             check_room(&shared)?;
+            await_turn(&shared, &request).await;
             try_blocking(unfinished, move || piece(&shared, request, body)).await?;
             Ok(((), Bytes::new()))
         }
     });
+}
+
+/// Waits for the pieces before this one, as long as they keep coming. It is refused if they do not.
+async fn await_turn(shared: &Shared, request: &SnapshotPieceRequest) {
+    let Some(transfer) = shared.transfers.find(request.group, request.transfer) else { return };
+    let mut pieces = transfer.pieces.subscribe();
+    while *pieces.borrow_and_update() < request.number {
+        if tokio::time::timeout(TURN_TIMEOUT, pieces.changed()).await.is_err() {
+            return;
+        }
+    }
 }
 
 /// A snapshot lies beside the state that it replaces, and would take the room that the node's other groups need.
@@ -197,6 +212,7 @@ fn piece(shared: &Shared, request: SnapshotPieceRequest, body: Bytes) -> Result<
         Ok(()) => {
             let total = received.staging.position().total;
             received.last_piece_at = Instant::now();
+            transfer.pieces.send_replace(received.staging.position().pieces);
             let counts = &shared.transfers.counts;
             counts
                 .pieces_received

@@ -1,14 +1,17 @@
 //! The leader's side of a transfer.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesOrdered;
 use onefold_raft::SnapshotOutcome;
 use onefold_replica_core::consensus::Report;
 use onefold_table::TableError;
 use onefold_transport::{CallError, Class, RemoteCode};
-use onefold_types::NodeId;
+use onefold_types::{GroupId, NodeId};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -27,6 +30,11 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(200);
 /// Pause after a failed transfer, so that a follower that refuses is not asked all the time.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(1);
+
+/// Pieces on their way to a distant follower. Half of the calls of a connection stay free for other data.
+const PIECES_IN_FLIGHT_MAX: usize = 16;
+/// From this round trip on, a link stands idle while an acknowledgement is awaited.
+const DISTANT: Duration = Duration::from_millis(2);
 
 /// Why a snapshot did not get there.
 #[derive(Debug, thiserror::Error)]
@@ -77,8 +85,10 @@ struct Sending<'a> {
     transfer: u64,
     /// After the last piece that was acknowledged.
     acknowledged: Position,
-    /// After the last piece that was sent.
-    sent: Position,
+    /// After each piece that was sent behind it.
+    sent: VecDeque<Position>,
+    /// How many those may be.
+    window: usize,
     /// When a piece was last acknowledged.
     progressed: Instant,
 }
@@ -133,8 +143,19 @@ async fn deliver(
             return None;
         }
         shared.transfers.counts.interrupted.increment();
+        // A thin link may be too slow for a whole window in the time of one call.
+        if matches!(error, SendError::Call(CallError::TimedOut { .. })) {
+            under_way.window = under_way.window.div_ceil(4);
+        }
         match error {
             SendError::Host(error) => return Some(Err(error)),
+            // A follower up to 0.4.0 refuses a piece that has overtaken another one.
+            SendError::Call(error)
+                if error.remote_code() == Some(RemoteCode::Conflict) && under_way.window > 1 =>
+            {
+                under_way.window = 1;
+                tokio::time::sleep(PAUSE).await;
+            }
             error if error.may_resume() && under_way.progressed.elapsed() < VIEW_KEPT_FOR => {
                 tracing::debug!(%group, %to, %error, "a snapshot was interrupted; going on soon");
                 tokio::time::sleep(PAUSE).await;
@@ -159,7 +180,8 @@ impl<'a> Sending<'a> {
             export,
             transfer: random(),
             acknowledged: Position::default(),
-            sent: Position::default(),
+            sent: VecDeque::new(),
+            window: if shared.peers.distance(to) < DISTANT { 1 } else { PIECES_IN_FLIGHT_MAX },
             progressed: Instant::now(),
         }
     }
@@ -177,61 +199,77 @@ impl<'a> Sending<'a> {
         );
         let SnapshotBegun::Send(position) = begun.await?.0 else { return Ok(()) };
         self.accept(position)?;
+        let way =
+            Way { shared: self.shared, group: self.cell.id, to: self.to, transfer: self.transfer };
+        let mut calls = FuturesOrdered::new();
+        let mut next = Some(self.acknowledged.clone());
         loop {
             let is_closed = self.shared.inbox.closed().is_some();
             if is_closed || !self.cell.leadership.borrow().is_self {
                 return Err(SendError::NotLeader);
             }
-            let (piece, next) = self.read().await?;
-            self.sent.clone_from(&next);
-            let is_last = piece.end.is_some();
-            self.send(piece).await?;
-            self.acknowledged = next;
-            self.progressed = Instant::now();
-            if is_last {
-                return Ok(());
+            while calls.len() < self.window
+                && let Some(at) = next.take()
+            {
+                let (piece, after) = self.read(at).await?;
+                next = piece.end.is_none().then(|| after.clone());
+                if self.sent.back().is_none_or(|last| last.pieces < after.pieces) {
+                    self.sent.push_back(after.clone());
+                }
+                calls.push_back(way.send(piece, after));
             }
+            let Some(acknowledged) = calls.next().await else { return Ok(()) };
+            self.acknowledge(acknowledged?);
+            self.progressed = Instant::now();
         }
     }
 
     /// Goes on where the follower is. It may have lost pieces that were not durable, and may have
-    /// one whose acknowledgement was lost, but none that was never sent.
+    /// some whose acknowledgements were lost, but none that was never sent.
     fn accept(&mut self, position: Position) -> Result<(), SendError> {
-        let is_known = match position.pieces {
-            pieces if pieces == self.acknowledged.pieces => position == self.acknowledged,
-            pieces if pieces == self.sent.pieces => position == self.sent,
-            pieces => pieces < self.acknowledged.pieces,
-        };
-        if !is_known {
+        let is_earlier = position.pieces < self.acknowledged.pieces;
+        if is_earlier {
+            self.sent.clear();
+        } else if position != self.acknowledged && !self.sent.contains(&position) {
             return Err(SendError::UnknownPosition);
         }
-        self.acknowledged = position;
+        self.acknowledge(position);
         Ok(())
     }
 
-    async fn read(&self) -> Result<(Piece, Position), SendError> {
-        let (export, at) = (self.export.clone(), self.acknowledged.clone());
+    fn acknowledge(&mut self, position: Position) {
+        self.sent.retain(|sent| sent.pieces > position.pieces);
+        self.acknowledged = position;
+    }
+
+    async fn read(&self, at: Position) -> Result<(Piece, Position), SendError> {
+        let export = self.export.clone();
         let bytes_max = self.shared.config.limits.snapshot_chunk_bytes;
         let read = tokio::task::spawn_blocking(move || export.piece(&at, bytes_max));
         Ok(read.await??)
     }
+}
 
-    async fn send(&self, piece: Piece) -> Result<(), SendError> {
+/// Where the pieces of a transfer go.
+#[derive(Clone, Copy)]
+struct Way<'a> {
+    shared: &'a Shared,
+    group: GroupId,
+    to: NodeId,
+    transfer: u64,
+}
+
+impl Way<'_> {
+    /// Answers the position `after` the piece, once the follower is there.
+    async fn send(self, piece: Piece, after: Position) -> Result<Position, SendError> {
+        let Self { shared, group, to, transfer } = self;
         let Piece { number, crc32c, end, body } = piece;
-        let (group, transfer) = (self.cell.id, self.transfer);
         let bytes = body.len();
         let request = SnapshotPieceRequest { group, transfer, number, crc32c, end };
-        let call = self.shared.peers.call::<SnapshotPiece>(
-            self.to,
-            Class::Bulk,
-            &request,
-            body,
-            CALL_TIMEOUT,
-        );
-        call.await?;
-        self.shared.transfers.counts.pieces_sent.increment();
-        self.shared.transfers.counts.bytes_sent.add(bytes);
-        Ok(())
+        shared.peers.call::<SnapshotPiece>(to, Class::Bulk, &request, body, CALL_TIMEOUT).await?;
+        shared.transfers.counts.pieces_sent.increment();
+        shared.transfers.counts.bytes_sent.add(bytes);
+        Ok(after)
     }
 }
 

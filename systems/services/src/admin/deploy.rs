@@ -98,7 +98,8 @@ impl ServicesNode {
     async fn place(&self, deployment: Deployment, profile: Profile) -> Known {
         let supervisor = &self.supervisor;
         let context = &supervisor.context;
-        let primary = supervisor.choose(supervisor.absent(), None).await.unwrap_or(context.node);
+        let chosen = supervisor.choose(&deployment.name, supervisor.absent(), None).await;
+        let primary = chosen.unwrap_or(context.node);
         context.modules.prepare(primary, &ModuleFile::of(&deployment, deployment.module)).await;
         let view = View { epoch: Epoch(0), primary, backup: None };
         let log_shard = match deployment.mode {

@@ -57,7 +57,7 @@ impl Supervisor {
         if self.abandoned_for(service, view) < waiting_time(&known) && may_return {
             return;
         }
-        let Some(node) = self.choose(absent.clone(), None).await else { return };
+        let Some(node) = self.choose(service, absent.clone(), None).await else { return };
         // Choosing takes time, in which a member may have returned with the state.
         let has_returned = |node| absent.contains(&node) && !self.absent().contains(&node);
         if view.members().any(has_returned) {

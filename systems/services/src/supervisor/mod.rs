@@ -2,6 +2,7 @@
 
 mod activate;
 mod appoint;
+mod preference;
 mod probes;
 mod roster;
 mod watched;
@@ -26,7 +27,7 @@ use crate::catalog::{Catalog, Known, Services};
 use crate::context::Context;
 use crate::host::{Member, MemberEnd, Start, StartRole, SupervisorRequest};
 use crate::methods::ModuleFile;
-use crate::placement::Topology;
+use crate::placement::{Preferences, Topology};
 use crate::state::journal::{Journal, LogKeyspaces};
 use crate::state::saved::SavedStates;
 use crate::state::transfer;
@@ -71,6 +72,9 @@ pub(crate) struct Supervisor {
     roster: Mutex<Arc<Roster>>,
     pub(crate) members: Mutex<BTreeMap<String, Arc<Member>>>,
     pub(crate) topology: Mutex<Topology>,
+    pub(crate) preferences: Mutex<Arc<Preferences>>,
+    /// Since when each primary here has been outside its preferred zone, or has last tried to return.
+    misplaced_since: Mutex<BTreeMap<String, Instant>>,
     pub(crate) requests: mpsc::Sender<(String, SupervisorRequest)>,
     /// What is under way, and for which service.
     busy: Mutex<BTreeSet<(String, Work)>>,
@@ -106,6 +110,8 @@ impl Supervisor {
             roster: Mutex::default(),
             members: Mutex::default(),
             topology: Mutex::default(),
+            preferences: Mutex::default(),
+            misplaced_since: Mutex::default(),
             requests,
             busy: Mutex::default(),
             refused: Mutex::default(),
@@ -255,6 +261,9 @@ impl Supervisor {
             }
         }
         let is_moving = member.leads() && self.leave_if_asked(&member, absent);
+        if !is_moving {
+            self.return_if_misplaced(&member, absent);
+        }
         if !is_moving && member.wants_backup() {
             let adding = Arc::clone(self).add_backup(known.clone(), member, absent.clone());
             self.begin(&known.deployment.name, Work::AddBackup, adding);
@@ -273,6 +282,7 @@ impl Supervisor {
             member.end().is_none()
         });
         self.refused.lock().retain(|_, at| at.elapsed() < REFUSAL_PAUSE);
+        self.misplaced_since.lock().retain(|name, _| services.contains_key(name));
     }
 
     /// Moves a primary or its backup away from a node that shall hold nothing any more. Says whether
@@ -285,7 +295,9 @@ impl Supervisor {
             let (supervisor, primary, absent) =
                 (Arc::clone(self), Arc::clone(member), absent.clone());
             self.begin(&member.deployment.name, Work::ReplaceBackup, async move {
-                if supervisor.choose(absent, Some(own)).await.is_some() && primary.leads() {
+                if supervisor.choose(&primary.deployment.name, absent, Some(own)).await.is_some()
+                    && primary.leads()
+                {
                     primary.node_down(backup);
                 }
             });
@@ -336,7 +348,7 @@ impl Supervisor {
         excluded
             .extend(refused.keys().filter(|(service, _)| service == name).map(|(_, node)| *node));
         let (Some(to), Some(view)) =
-            (self.choose(excluded, Some(self.context.node)).await, member.view())
+            (self.choose(name, excluded, Some(self.context.node)).await, member.view())
         else {
             return;
         };

@@ -25,18 +25,28 @@ const MISSES_MAX: u32 = 2;
 /// Candidates for a replica that are called at once. Dead nodes have no services, and so rank first.
 const CANDIDATES_MAX: usize = 16;
 
+/// Distances that differ by less make no backup better than another.
+const DISTANCE_STEP: Duration = Duration::from_millis(20);
+
 impl Supervisor {
     /// The best node for a member whose other one is on `other`, among those that answer and are not `excluded`.
     pub(crate) async fn choose(
         &self,
+        service: &str,
         mut excluded: BTreeSet<NodeId>,
         other: Option<NodeId>,
     ) -> Option<NodeId> {
         let (topology, services) = (self.topology.lock().clone(), self.catalog.get());
+        let preferences = self.preferences.lock().clone();
+        let rank = |node| {
+            // Every answer waits for the way from this node to its backup.
+            let way = other.map(|_| self.context.peers.distance(node)).unwrap_or_default();
+            (preferences.rank(service, node), way.as_millis() / DISTANCE_STEP.as_millis())
+        };
         let mut probes = FuturesOrdered::new();
         loop {
             while probes.len() < CANDIDATES_MAX
-                && let Some(node) = choose(&topology, &excluded, &services, other)
+                && let Some(node) = choose(&topology, &excluded, &services, other, rank)
             {
                 excluded.insert(node);
                 probes.push_back(async move { self.answers(node).await.then_some(node) });

@@ -12,6 +12,7 @@ mod notifications;
 mod rights;
 mod rollbacks;
 mod standby;
+mod zones;
 
 use std::fmt;
 
@@ -30,6 +31,14 @@ pub enum Episode {
     Calm,
     /// Crashes, power losses, pauses, broken links, slow disks and failed syncs, several at once
     Faults,
+    /// Two nodes or two zones cannot reach each other, and all nodes have to serve
+    BreakLink,
+    /// A zone is cut off, and the others have to serve
+    LoseZone,
+    /// A zone is preferred, and has to get all leaders back after an outage
+    PreferZone,
+    /// A zone becomes the tie-breaker, and each of the others is cut off in turn
+    TieBreaker,
     /// Every machine loses power at once
     Blackout,
     /// Some wall clocks are wrong for a while
@@ -111,19 +120,22 @@ impl fmt::Display for Episode {
 impl Episode {
     pub(crate) fn draw(run: &mut Run) -> Self {
         let size = run.site.nodes.len();
-        let drawn =
-            Self::value_variants().choose_weighted(&mut run.random, |kind| kind.weight(size));
+        let has_zones = zones::has_three(&run.site);
+        let weight = |kind: &Self| kind.weight(size, has_zones);
+        let drawn = Self::value_variants().choose_weighted(&mut run.random, weight);
         *drawn.expect("some suit every size")
     }
 
     /// How often it is drawn for a cluster of this size; 0 if it cannot happen there.
-    fn weight(self, size: usize) -> u32 {
+    fn weight(self, size: usize, has_zones: bool) -> u32 {
         match self {
             Self::Calm | Self::Upgrade => 0,
             Self::Faults => 3,
             Self::Grow => u32::from(size < NODES_MAX) * if size < 3 { 6 } else { 1 },
             Self::Shrink => u32::from(size > 3),
-            Self::Drain
+            Self::LoseZone | Self::PreferZone | Self::TieBreaker => 2 * u32::from(has_zones),
+            Self::BreakLink
+            | Self::Drain
             | Self::Replace
             | Self::Wipe
             | Self::Unmounted
@@ -170,6 +182,10 @@ impl Episode {
                 | Self::Undelete
                 | Self::Revoke
                 | Self::Rights
+                | Self::BreakLink
+                | Self::LoseZone
+                | Self::PreferZone
+                | Self::TieBreaker
         )
     }
 
@@ -179,6 +195,10 @@ impl Episode {
         match self {
             Self::Calm => faults::calm().await,
             Self::Faults => faults::storm(run).await,
+            Self::BreakLink => zones::break_link(run).await,
+            Self::LoseZone => zones::lose(run).await,
+            Self::PreferZone => zones::prefer(run).await,
+            Self::TieBreaker => zones::tie_breaker(run).await,
             Self::Blackout => faults::blackout(run).await,
             Self::WrongClocks => faults::wrong_clocks(run).await,
             Self::RollingRestart => nodes::rolling_restart(run).await,

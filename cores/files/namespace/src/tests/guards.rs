@@ -3,8 +3,8 @@
 use onefold_files_api::image::LoadStep;
 
 use super::*;
-use crate::GuardSwap;
 use crate::guards::GUARDS_MAX;
+use crate::{GuardSwap, Presumption};
 
 fn put(text: &'static str) -> Command {
     Command::PutFile {
@@ -89,4 +89,25 @@ fn a_full_group_refuses_a_guarded_write_and_takes_a_guarded_removal() {
         keys,
         removal: Removal::Undoable
     }));
+}
+
+#[test]
+fn a_write_counts_only_while_the_settings_are_as_presumed() {
+    let mut store = with_bucket();
+    let setting = onefold_files_api::settings::BucketSetting::Policy;
+    let presuming = |policy: Option<&'static str>, text| Command::Presuming {
+        presumption: Presumption::new(BUCKET, vec![setting], &[policy.map(Bytes::from)]),
+        command: put(text).into(),
+    };
+    store.run(presuming(None, "1")).unwrap();
+    store
+        .run(Command::SetSetting { bucket: BUCKET.into(), setting, value: Some("new".into()) })
+        .unwrap();
+    for policy in [None, Some(""), Some("old")] {
+        let late = store.run(presuming(policy, "2"));
+        assert!(matches!(late, Err(FilesError::PreconditionFailed { .. })), "{late:?}");
+    }
+    assert_eq!(store.query().file(BUCKET, "out").unwrap().content.inline, "1");
+    store.run(presuming(Some("new"), "3")).unwrap();
+    store.check();
 }

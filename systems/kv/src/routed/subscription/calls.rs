@@ -1,5 +1,6 @@
 //! The calls between a subscription and the holders of its keyspace.
 
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +25,10 @@ const ADMISSION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a watch that has begun goes on asking while no holder gives it what it needs.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// When the answer to a pull is this late, its holder is asked for a sign of life, and has the second time for that.
+const PULL_LATENESS: Duration = Duration::from_millis(100);
+const ECHO_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Asks whether a caller may have a watch.
 #[derive(Clone, Serialize, Deserialize)]
@@ -99,6 +104,22 @@ impl Subscription {
             self.calls.note_answer(Header { revision: excerpt.revision, raft_term: pulled.term });
         }
         Ok(pulled)
+    }
+
+    /// Ends when a holder that has not answered after a pull's `wait` gives no sign of life either. The pull that
+    /// follows has no wait, and is not given up so, or a busy machine would never be heard.
+    pub(super) async fn until_hung(&self, holder: Holder, wait: Duration) -> KvError {
+        let Holder::Node(node) = holder else { return pending().await };
+        if wait.is_zero() {
+            return pending().await;
+        }
+        sleep(wait + self.peers.distance(node)).await;
+        loop {
+            sleep(PULL_LATENESS).await;
+            if !self.peers.answers(node, ECHO_TIMEOUT).await {
+                return unanswered();
+            }
+        }
     }
 
     async fn admit_at(

@@ -156,7 +156,11 @@ impl Subscription {
 
     async fn carry_out(&self, errand: &Errand) -> Option<Pulled> {
         let holder = errand.holder?;
-        let answer = self.pull(holder, errand.pull.clone(), errand.timeout).await;
+        let answer = tokio::select! {
+            biased;
+            answer = self.pull(holder, errand.pull.clone(), errand.timeout) => answer,
+            error = self.until_hung(holder, errand.pull.wait) => Err(error),
+        };
         if let Err(error) = &answer {
             tracing::debug!(group = %self.group, ?holder, %error, "watches turn to another replica");
         }

@@ -12,9 +12,9 @@ use onefold_pair::{ChannelKind, Inbound};
 use tokio::sync::{Mutex, Notify, OwnedMutexGuard, watch};
 use tokio::time::{Instant, sleep};
 
-use super::idempotency::IDEMPOTENCY_KEY;
 use super::answer::{self, Body};
 use super::handler::{self, HeldChannel};
+use super::idempotency::IDEMPOTENCY_KEY;
 use super::refusal::Refusal;
 use super::request::PendingRequest;
 use crate::UpstreamError;
@@ -85,7 +85,8 @@ impl Session {
             return Err(Refusal::new(StatusCode::MISDIRECTED_REQUEST, reason));
         }
         let has_key = request.headers().contains_key(IDEMPOTENCY_KEY);
-        let host_name = self.routes.borrow().host_name(host.filter(|_| has_key)).unwrap_or_default();
+        let host_name =
+            self.routes.borrow().host_name(host.filter(|_| has_key)).unwrap_or_default();
         let request = PendingRequest::new(request, &route, &host_name, self.peer)?;
         Ok((route, request))
     }
