@@ -56,7 +56,7 @@ jobs:
       fail-fast: false
       matrix:
         step: [demo, torture_sizes, torture_faults, torture_workloads, explore, released, ignored_clusters, ignored_others,
-          languages, relay, kernel, upgrade, packages, manual, simulators, fuzz]
+          languages, relay, zones, kernel, upgrade, packages, manual, simulators, fuzz]
     container:
       image: rust:1.95-bookworm
       options: --privileged --init

@@ -179,7 +179,7 @@ pub fn collect(scope: &mut Scope, report: &ZoneReport) {
     for (zone, link) in &report.links {
         let mut scope = scope.labelled(&[("to_zone", zone)]);
         scope.counter(
-            "zone_sent_bytes",
+            "zone_sent_bytes_total",
             "Bytes sent to the nodes of another zone.",
             link.sent_bytes,
         );

@@ -2,6 +2,7 @@
 
 use anyhow::ensure;
 use clap::{Args, Subcommand};
+use onefold_admin::doctor::judge_tie_breaker;
 use onefold_admin::{ReportParts, ZoneLink, ZoneSubject, ZoneSummary};
 use onefold_client::Client;
 use serde::Serialize;
@@ -93,19 +94,25 @@ pub async fn run(command: ZoneCommand, client: &Client, format: Format) -> anyho
             };
             print_rows(format, &["subject", "zones"], &preferences, row)
         }
-        ZoneCommand::TieBreaker { zone, clear: _ } => {
-            client.set_tie_breaker(zone.clone()).await?;
-            let text = match &zone {
-                Some(zone) => {
-                    format!(
-                        "zone {zone} is the tie-breaker; what its nodes hold moves to the others"
-                    )
-                }
-                None => "no zone is the tie-breaker".to_owned(),
-            };
-            print_outcome(format, &json!({ "tie_breaker": zone }), &text)
-        }
+        ZoneCommand::TieBreaker { zone, clear: _ } => set_tie_breaker(client, zone, format).await,
     }
+}
+
+async fn set_tie_breaker(
+    client: &Client,
+    zone: Option<String>,
+    format: Format,
+) -> anyhow::Result<()> {
+    client.set_tie_breaker(zone.clone()).await?;
+    let outcome = json!({ "tie_breaker": zone });
+    let Some(zone) = zone else {
+        return print_outcome(format, &outcome, "no zone is the tie-breaker");
+    };
+    if let Some(finding) = judge_tie_breaker(&zone, &client.nodes().await?) {
+        eprintln!("warning: {finding}");
+    }
+    let text = format!("zone {zone} is the tie-breaker; what its nodes hold moves to the others");
+    print_outcome(format, &outcome, &text)
 }
 
 async fn prefer(

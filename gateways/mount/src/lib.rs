@@ -62,6 +62,8 @@ pub struct Options {
     pub directory: PathBuf,
     /// The kernel refuses all changes.
     pub is_read_only: bool,
+    /// A read-only mount may miss the changes of this last span of time.
+    pub staleness: Option<Duration>,
     /// Nobody else writes to the bucket meanwhile.
     pub is_exclusive: bool,
     /// Other users of the machine may use it, as far as modes and owners allow.
@@ -131,7 +133,7 @@ pub async fn attach(files: RemoteFiles, options: Options) -> Result<Attached, Mo
         None => None,
     };
     let client = MountClient::new(files, source.bucket().to_owned(), options.timeout);
-    let host = ClusterHost::new(client, cache);
+    let host = ClusterHost::new(client.with_staleness(options.staleness), cache);
     let config = Config { mounted, buffer_bytes, is_exclusive };
     let mount = Mount::start(host, config).await.map_err(|error| {
         MountFailure(match error {

@@ -16,6 +16,9 @@ use crate::body::TrailerCell;
 use crate::checksums::{Algorithm, Announced, Hasher, bad_digest, encode};
 use crate::errors;
 
+/// Asking beforehand whether a put would be refused costs more than so many bytes sent in vain.
+pub(crate) const SMALL_BYTES_MAX: u64 = 256 << 10;
+
 /// Bytes of one write to storage.
 const PIECE_BYTES: usize = 1 << 20;
 

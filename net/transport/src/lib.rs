@@ -84,6 +84,7 @@ mod session;
 mod status;
 mod sync;
 mod traffic;
+mod trouble;
 mod wire;
 
 pub use call::ResponseFuture;

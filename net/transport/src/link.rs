@@ -20,8 +20,8 @@ use crate::hello::{self, HELLO_BYTES_MAX, Hello, Refusal};
 use crate::interceptor::client_context;
 use crate::log_throttle::SharedLogThrottle;
 use crate::peers::Routes;
-use crate::relay::{Trouble, Troubles};
 use crate::sync::lock;
+use crate::trouble::{Trouble, Troubles};
 use crate::wire::{Activity, End, FrameReader, Outgoing, Outlet};
 use crate::{CallError, Class, IdentityCell, Limits, MethodId, NodeTraffic, TransportStatus};
 

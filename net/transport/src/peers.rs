@@ -13,8 +13,8 @@ use tokio::runtime::Handle;
 use crate::call::{Exchange, RawRequest, RawResponse, ResponseFuture};
 use crate::in_process::InProcess;
 use crate::link::{Context, Link};
-use crate::relay::{Path, Troubles};
 use crate::sync::lock;
+use crate::trouble::Troubles;
 use crate::{CallError, Class, IdentityCell, Limits, Method, MethodId, Router, TransportStatus};
 
 /// Most addresses without a node that are remembered; the one unused for longest is forgotten.
@@ -47,6 +47,13 @@ struct Book {
     relays: BTreeMap<NodeId, NodeId>,
     /// Raised by each look-up among `others`.
     uses: u64,
+}
+
+/// One node, and the relay through which it is reached.
+#[derive(Clone, Copy)]
+pub(crate) struct Path {
+    pub(crate) relay: NodeId,
+    pub(crate) to: NodeId,
 }
 
 /// The link to an address called without a node.
@@ -159,6 +166,11 @@ impl Peers {
     /// The round trip to a node's zone; zero for the own zone.
     pub fn distance(&self, node: NodeId) -> Duration {
         lock(&self.book).distances.get(&node).copied().unwrap_or_default()
+    }
+
+    /// Whether any node is in another zone.
+    pub fn has_other_zones(&self) -> bool {
+        !lock(&self.book).distances.is_empty()
     }
 
     /// Sorts nodes of which any will do: the nearest first, and slow ones last. Equal ones keep their order.

@@ -4,14 +4,15 @@ use bytes::Bytes;
 use onefold_authz::Action::{Delete, Read, Write};
 use onefold_authz::{Action, Resource, s3};
 use onefold_files::FilesError;
-use onefold_files::methods::{AskMount, ChangeMount, MountAnswer, StoreForMount};
+use onefold_files::methods::{AskMount, AskMountStale, ChangeMount, MountAnswer, StoreForMount};
 use onefold_files::mount::{Operation, Question, REMOVALS_MAX};
 use onefold_transport::{Method, MethodId, PendingCall};
 
 use super::files::Needed;
 use super::{Answer, UserCall};
 
-pub(super) const METHODS: [MethodId; 3] = [AskMount::ID, ChangeMount::ID, StoreForMount::ID];
+pub(super) const METHODS: [MethodId; 4] =
+    [AskMount::ID, AskMountStale::ID, ChangeMount::ID, StoreForMount::ID];
 
 /// One thing that a call has to be allowed.
 enum Right {
@@ -89,6 +90,10 @@ impl UserCall<'_> {
         let (bucket, rights) = match call.method {
             AskMount::ID => {
                 call.request::<AskMount>().map(|(bucket, it)| (bucket, of_question(it)))?
+            }
+            AskMountStale::ID => {
+                let (bucket, question, _) = call.request::<AskMountStale>()?;
+                (bucket, of_question(question))
             }
             StoreForMount::ID => call
                 .request::<StoreForMount>()

@@ -48,6 +48,9 @@ pub struct MountArgs {
     /// Refuse all changes.
     #[arg(long)]
     read_only: bool,
+    /// Accept names and files that are up to so many seconds old, which the nearest replica answers by itself.
+    #[arg(long, value_name = "SECONDS", requires = "read_only", value_parser = value_parser!(u64).range(1..=onefold_files::STALENESS_MAX.as_secs()))]
+    max_staleness_seconds: Option<u64>,
     /// Be the only writer of the bucket; others can still read. This is faster for many small files.
     #[arg(long, conflicts_with_all = ["read_only", "sync"])]
     exclusive: bool,
@@ -171,6 +174,7 @@ pub(super) async fn run(
         source: arguments.source,
         directory: arguments.directory,
         is_read_only: arguments.read_only,
+        staleness: arguments.max_staleness_seconds.map(Duration::from_secs),
         is_exclusive: arguments.exclusive,
         allows_others: arguments.allow_other,
         allows_exec: !arguments.noexec,

@@ -59,6 +59,12 @@ fn four_nodes_in_three_zones_serve_without_a_link_and_without_a_zone() {
 
 #[simulated]
 #[test]
-fn leaders_return_to_the_preferred_zone_and_stay_off_the_tie_breaker() {
-    among_zones(3, &[Episode::PreferZone, Episode::TieBreaker]);
+fn leaders_return_to_the_preferred_zone() {
+    among_zones(3, &[Episode::PreferZone]);
+}
+
+#[simulated]
+#[test]
+fn each_of_two_sites_serves_with_the_tie_breaker_alone() {
+    among_zones(5, &[Episode::TieBreaker]);
 }

@@ -10,13 +10,13 @@ use bytes::Bytes;
 use hyper::header::CONTENT_LENGTH;
 use hyper::{HeaderMap, Uri};
 use onefold_files::Setting;
-use onefold_files::limits::INLINE_BYTES_MAX;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use s3s::S3Result;
 
 use super::rights::{Request, Rights, SETTINGS};
 use super::{Access, Requester};
+use crate::ingest::SMALL_BYTES_MAX;
 use crate::policy::{Needed, Resource};
 
 pub(super) const OPERATION: &str = "PutObject";
@@ -71,16 +71,16 @@ impl LastSettings {
     }
 }
 
-/// Whether a request is a put whose bytes go into its command, and that asks for nothing special.
+/// Whether a request is a small put that asks for nothing special.
 pub(super) fn is_plain_put(operation: &str, headers: &HeaderMap) -> bool {
     if operation != OPERATION {
         return false;
     }
     let length =
         headers.get("x-amz-decoded-content-length").or_else(|| headers.get(CONTENT_LENGTH));
-    let length = length.and_then(|value| value.to_str().ok()?.parse::<usize>().ok());
+    let length = length.and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
     let is_special = |name: &str| SPECIAL_HEADERS.iter().any(|start| name.starts_with(start));
-    length.is_some_and(|length| length <= INLINE_BYTES_MAX)
+    length.is_some_and(|length| length <= SMALL_BYTES_MAX)
         && !headers.keys().any(|name| is_special(name.as_str()))
 }
 

@@ -19,15 +19,12 @@ use crate::conditions::write_condition;
 use crate::convert::{etag, part_number, set_checksum, stored_upload_id};
 use crate::errors::{from_files, too_large};
 use crate::forms::OfForm;
-use crate::ingest::{Ending, Ingest, PutBody};
+use crate::ingest::{Ending, Ingest, PutBody, SMALL_BYTES_MAX};
 use crate::version_ids::version_id;
 use crate::{attributes, fields};
 
 /// Most bytes in one PutObject (S3's bound; larger objects take a multipart upload).
 const PUT_BYTES_MAX: u64 = 5 << 30;
-
-/// Asking beforehand whether a put would be refused costs more than so many bytes sent in vain.
-const SMALL_BYTES_MAX: u64 = 256 << 10;
 
 pub(super) async fn put_object(
     gateway: &Gateway,

@@ -20,9 +20,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::call::{RawRequest, RawResponse, malformed};
 use crate::frame::HEADER_BYTES;
+use crate::peers::Path;
 use crate::{CallError, Class, Method, MethodId, Peers, RemoteCode, RemoteError, methods};
-
-pub(crate) use self::search::{Trouble, Troubles};
 
 methods! {
     /// Shows that a node answers, and that it takes what a relay delivers.
@@ -56,13 +55,6 @@ pub(crate) enum Outcome {
     Overloaded,
     Unsent { reason: String },
     Unanswered { reason: String },
-}
-
-/// One node, and the relay through which it is reached.
-#[derive(Clone, Copy)]
-pub(crate) struct Path {
-    pub(crate) relay: NodeId,
-    pub(crate) to: NodeId,
 }
 
 impl Peers {

@@ -1,7 +1,6 @@
 //! Finds a relay to each node that does not answer directly, and gives it up when the node does again.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,12 +8,12 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use onefold_types::NodeId;
 use onefold_types::retry::RetryPolicy;
-use tokio::sync::Notify;
 use tokio::time::sleep;
 
-use super::{Echo, Path};
+use super::Echo;
 use crate::call::RawRequest;
-use crate::sync::lock;
+use crate::peers::Path;
+use crate::trouble::Trouble;
 use crate::{CallError, Class, Peers, random_id};
 
 /// How long an echo may take, beside the distance.
@@ -31,38 +30,6 @@ const SEARCHES: RetryPolicy = RetryPolicy::doubling(Duration::from_secs(1), Dura
 const NEAR_CANDIDATES_MAX: usize = 2;
 const FAR_CANDIDATES_MAX: usize = 3;
 
-/// Why there is no connection to a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Trouble {
-    /// Its packets are lost.
-    Silent,
-    /// The attempt was rejected: by a firewall, or because the node is about to start.
-    Rejected,
-}
-
-/// The nodes that a call or a message has lately found in trouble.
-#[derive(Default)]
-pub(crate) struct Troubles {
-    by_node: Mutex<BTreeMap<NodeId, Trouble>>,
-    news: Notify,
-}
-
-impl Troubles {
-    pub(crate) fn note(&self, node: NodeId, trouble: Trouble) {
-        if lock(&self.by_node).insert(node, trouble).is_none() {
-            self.news.notify_one();
-        }
-    }
-
-    fn take(&self, node: NodeId) -> Option<Trouble> {
-        lock(&self.by_node).remove(&node)
-    }
-
-    fn nodes(&self) -> BTreeSet<NodeId> {
-        lock(&self.by_node).keys().copied().collect()
-    }
-}
-
 impl Peers {
     /// Relays calls and messages around broken links for as long as it is polled. Never ends.
     pub async fn keep_relays(&self) {
@@ -76,7 +43,7 @@ impl Peers {
                 }
             }
             tokio::select! {
-                () = troubles.news.notified() => {}
+                () = troubles.news() => {}
                 Some(node) = searches.next() => drop(searched.remove(&node)),
             }
         }

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures::future::{BoxFuture, ready, try_join_all};
-use futures::stream::FuturesUnordered;
-use futures::{FutureExt, StreamExt};
+use futures::future::{BoxFuture, ready};
+use futures::stream::{self, FuturesUnordered, TryChunksError};
+use futures::{FutureExt, StreamExt, TryStreamExt};
 use onefold_files_chunkserver::{
     Answer, At, BuildRequest, ChunkError, CopyRequest, Demand, Input, Inventory, InventoryRequest,
     Operation, Output, ReadRequest, ReplicaReport, Request, Served, Throttle, WriteRequest, fetch,
@@ -30,6 +30,9 @@ use crate::groups::NamespaceGroups;
 
 /// Pieces of a copy that are fetched ahead.
 const COPY_AHEAD: usize = 4;
+
+/// The same from another zone. With fewer, a long link would stand idle while they are asked for.
+const FAR_COPY_AHEAD: usize = 12;
 
 /// How long a node may take to say which files it has.
 const INSPECT_TIMEOUT: Duration = Duration::from_secs(4);
@@ -374,13 +377,17 @@ impl ChunkServer {
         let (At { chunk, version }, store) = (request.at, &self.0.store);
         let copy = store.start_copy(chunk, version).await?;
         let mut writing = ready(Ok(())).boxed();
-        for batch in Vec::from_iter(request.pieces(piece_bytes)).chunks(COPY_AHEAD) {
-            let reads = Vec::from_iter(batch.iter().copied().map(piece));
-            let (written, pieces) = tokio::join!(writing, try_join_all(reads));
-            let pieces = written.and(pieces)?;
+        let is_far = |source: &NodeId| !self.0.peers.distance(*source).is_zero();
+        let is_far = request.sources.first().is_some_and(is_far);
+        let reads = Vec::from_iter(request.pieces(piece_bytes).map(piece));
+        let pieces = stream::iter(reads).buffered(if is_far { FAR_COPY_AHEAD } else { COPY_AHEAD });
+        let mut batches = pieces.try_chunks(COPY_AHEAD);
+        loop {
+            let (written, batch) = tokio::join!(writing, batches.try_next());
+            written?;
+            let Some(pieces) = batch.map_err(|TryChunksError(_, error)| error)? else { break };
             writing = store.change_copy(copy.clone(), Operation::Append { pieces }).boxed();
         }
-        writing.await?;
         store
             .change_copy(copy.clone(), Operation::Seal { version, length: request.length })
             .await?;

@@ -99,9 +99,10 @@ impl LocalFiles {
         self.host().term().is_some()
     }
 
-    /// Whether a client would save a hop by asking another node. With several groups no node is best.
+    /// Whether a client would save a hop by asking another node. With several groups no node is best, and with several
+    /// zones a client that looked for the leader would take its reads out of its zone.
     pub(crate) fn is_best_for_clients(&self) -> bool {
-        self.leads() || self.groups().has_several()
+        self.leads() || self.groups().has_several() || self.peers.has_other_zones()
     }
 
     /// Whether it [leads](Self::leads), and the namespace takes writes.

@@ -16,12 +16,15 @@ use super::LocalFiles;
 use super::joins::Joins;
 use crate::api::FilesError;
 use crate::content::{Content, extents_in};
-use crate::methods::{AskMount, ChangeMount, EvictMount, ListMounts, MountAnswer, StoreForMount};
+use crate::methods::{
+    AskMount, AskMountStale, ChangeMount, EvictMount, ListMounts, MountAnswer, StoreForMount,
+};
 use crate::mount::{
     CALL_BYTES_MAX, MountCommand, MountId, Mounts, Operation, Outcome, PIECES_MAX, Piece, Question,
     Token,
 };
 use crate::sessions::Once;
+use crate::staleness::{STALENESS_MAX, allowing_staleness};
 
 /// A file of up to this size comes with the answer to `open`, if it is read in this time.
 const PREFETCHED_BYTES_MAX: u32 = 32 << 10;
@@ -212,6 +215,10 @@ impl MountService {
     pub(super) fn register(&self, router: &mut Router) {
         router.answer(AskMount, self, async |service, (bucket, question)| {
             Ok(service.ask(bucket, question).await)
+        });
+        router.answer(AskMountStale, self, async |service, (bucket, question, age)| {
+            let age = age.min(STALENESS_MAX);
+            Ok(allowing_staleness(age, service.ask(bucket, question)).await)
         });
         router.answer(ChangeMount, self, async |service, (command, once)| {
             Ok(service.change(command, once).await)

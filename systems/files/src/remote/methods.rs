@@ -1,6 +1,8 @@
-//! The calls of a client of the file system. Numbers 158 to 175. Those of mounts have 200 to 204, and quotas of folders
+//! The calls of a client of the file system. Numbers 158 to 175. Those of mounts have 200 to 204 and 241, and quotas of folders
 //! 205 and 206. The journal has 207, the check 217, direct reads 218 and 219, removed buckets 235 to 237, and copies
 //! 238 to 240.
+
+use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_transport::methods;
@@ -197,6 +199,8 @@ impl MountAnswer {
 methods! {
     /// A read of a mount of this bucket.
     200 pub AskMount "files.mount_ask" (String, Question) => Result<MountAnswer, FilesError>, Write on Files;
+    /// The same from a state that may be so old. Nodes up to 0.4.0 do not know the call.
+    241 pub AskMountStale "files.mount_ask_stale" (String, Question, Duration) => Result<MountAnswer, FilesError>, Write on Files;
     /// A change of a mount; the body vouches for its extents.
     201 pub ChangeMount "files.mount_change" (MountCommand, Once) => Result<MountAnswer, FilesError>, Own on Files;
     /// Stores the body for the file of this bucket and key.

@@ -15,7 +15,9 @@ use tokio::time::{sleep, timeout};
 
 use super::client::{RemoteFiles, SMALL, files_error};
 use super::failover::is_transient;
-use super::methods::{AskMount, ChangeMount, EvictMount, ListMounts, MountAnswer, StoreForMount};
+use super::methods::{
+    AskMount, AskMountStale, ChangeMount, EvictMount, ListMounts, MountAnswer, StoreForMount,
+};
 use super::reader::{OpenFile, RemoteSource};
 use super::vouchers::Wallet;
 use crate::api::{Attributes, FileInfo, FileReader, FilesError};
@@ -56,6 +58,8 @@ pub struct MountClient {
     bucket: String,
     timeout: Duration,
     has_met_former: AtomicBool,
+    /// How old the state may be from which its questions are answered.
+    staleness: Option<Duration>,
 }
 
 /// Bytes in the cluster, which stay there until this is dropped.
@@ -136,7 +140,13 @@ impl StoredBytes {
 impl MountClient {
     /// A call fails after `timeout`.
     pub fn new(files: RemoteFiles, bucket: String, timeout: Duration) -> Self {
-        Self { files, bucket, timeout, has_met_former: false.into() }
+        Self { files, bucket, timeout, has_met_former: false.into(), staleness: None }
+    }
+
+    /// The same for a mount that only reads, and may miss the changes of this last span of time.
+    #[must_use]
+    pub fn with_staleness(self, staleness: Option<Duration>) -> Self {
+        Self { staleness, ..self }
     }
 
     async fn call<M: Method<Response = Result<MountAnswer, FilesError>>>(
@@ -196,19 +206,29 @@ impl MountClient {
         StoredBytes { reader, content, wallet, timeout: self.timeout }
     }
 
-    /// A linearizable read. The content of a file that it opens is moved into the second of the results.
+    /// A read, which is linearizable unless the mount accepts staleness. The content of a file that it opens is moved into the second of the results.
     ///
     /// # Errors
     /// `NoSuchBucket`, and those of any call.
     pub async fn ask(&self, question: Question) -> Answer {
-        let (mut answer, vouchers) = self
-            .call::<AskMount>(&(self.bucket.clone(), question), Bytes::new(), Class::Call)
-            .await?;
+        let (mut answer, vouchers) = self.send_question(question).await?;
         let Outcome::Opened { info, content, .. } = &mut answer.outcome else {
             return Ok((answer.outcome, None));
         };
         let stored = self.stored(std::mem::take(content), &vouchers, info.attributes.clone());
         Ok((answer.outcome, Some(stored)))
+    }
+
+    async fn send_question(&self, question: Question) -> Result<(MountAnswer, Bytes), MountError> {
+        if let Some(age) = self.staleness {
+            let request = (self.bucket.clone(), question.clone(), age);
+            match self.call::<AskMountStale>(&request, Bytes::new(), Class::Call).await {
+                // A node of 0.4.0 has only fresh answers.
+                Err(MountError::Files(FilesError::Invalid { .. })) => {}
+                answer => return answer,
+            }
+        }
+        self.call::<AskMount>(&(self.bucket.clone(), question), Bytes::new(), Class::Call).await
     }
 
     /// Carries out an operation at most once, whose extents are those of `sources`. Also answers the bytes of its

@@ -25,7 +25,7 @@ const MISSES_MAX: u32 = 2;
 /// Candidates for a replica that are called at once. Dead nodes have no services, and so rank first.
 const CANDIDATES_MAX: usize = 16;
 
-/// Distances that differ by less make no backup better than another.
+/// Distances that differ by less make no node better than another.
 const DISTANCE_STEP: Duration = Duration::from_millis(20);
 
 impl Supervisor {
@@ -39,8 +39,8 @@ impl Supervisor {
         let (topology, services) = (self.topology.lock().clone(), self.catalog.get());
         let preferences = self.preferences.lock().clone();
         let rank = |node| {
-            // Every answer waits for the way from this node to its backup.
-            let way = other.map(|_| self.context.peers.distance(node)).unwrap_or_default();
+            // This node is the primary, whose answers wait for its backup, or it was asked to deploy the service.
+            let way = self.context.peers.distance(node);
             (preferences.rank(service, node), way.as_millis() / DISTANCE_STEP.as_millis())
         };
         let mut probes = FuturesOrdered::new();

@@ -20,6 +20,7 @@ use clap::ValueEnum;
 use rand::seq::IndexedRandom;
 
 use crate::run::Run;
+use crate::site::Site;
 
 /// A cluster grows no further, to keep seeds quick.
 const NODES_MAX: usize = 8;
@@ -119,21 +120,21 @@ impl fmt::Display for Episode {
 
 impl Episode {
     pub(crate) fn draw(run: &mut Run) -> Self {
-        let size = run.site.nodes.len();
-        let has_zones = zones::has_three(&run.site);
-        let weight = |kind: &Self| kind.weight(size, has_zones);
+        let weight = |kind: &Self| kind.weight(&run.site);
         let drawn = Self::value_variants().choose_weighted(&mut run.random, weight);
         *drawn.expect("some suit every size")
     }
 
-    /// How often it is drawn for a cluster of this size; 0 if it cannot happen there.
-    fn weight(self, size: usize, has_zones: bool) -> u32 {
+    /// How often it is drawn for a cluster; 0 if it cannot happen there.
+    fn weight(self, site: &Site) -> u32 {
+        let size = site.nodes.len();
         match self {
             Self::Calm | Self::Upgrade => 0,
             Self::Faults => 3,
             Self::Grow => u32::from(size < NODES_MAX) * if size < 3 { 6 } else { 1 },
             Self::Shrink => u32::from(size > 3),
-            Self::LoseZone | Self::PreferZone | Self::TieBreaker => 2 * u32::from(has_zones),
+            Self::LoseZone | Self::PreferZone => 2 * u32::from(zones::has_three(site)),
+            Self::TieBreaker => 2 * u32::from(zones::possible_tie_breaker(site).is_some()),
             Self::BreakLink
             | Self::Drain
             | Self::Replace

@@ -59,8 +59,15 @@ pub(super) async fn prefer(run: &mut Run) -> anyhow::Result<()> {
     run.must_clumsily("zone prefer --clear").await.map(drop)
 }
 
+/// A zone beside which each of the others has two nodes, as writes of files need.
+pub(super) fn possible_tie_breaker(site: &Site) -> Option<u16> {
+    let size = |zone| machines(site, |node| node.zone() == zone).len();
+    let suits = |zone: &u16| (0..3).all(|other| other == *zone || size(other) >= 2);
+    (0..3).find(suits).filter(|_| has_three(site))
+}
+
 pub(super) async fn tie_breaker(run: &mut Run) -> anyhow::Result<()> {
-    let zone = run.random.random_range(0..3);
+    let zone = possible_tie_breaker(&run.site).context("this takes five nodes in three zones")?;
     run.must_clumsily(&format!("zone tie-breaker zone{zone}")).await?;
     let there = ids(run, zone);
     for site in (0..3).filter(|site| *site != zone) {
