@@ -20,6 +20,6 @@ if [ $# -lt 2 ] && [ ! -e "$previous" ]; then
   ln -f "$work/target/$profile/onefold" "$previous"
 fi
 go build -C "$root/tests/clients/go" -o "$work/load" ./load
-for check in upgrade surplus; do
+for check in upgrade surplus default_keys; do
   python3 -B "$root/tests/released/$check.py" "$1" "$previous" "$work/load"
 done

@@ -77,8 +77,9 @@ impl ClusterReport {
         zones.into_values().collect()
     }
 
-    /// The groups that are not led from their preferred zones. Part `status`.
+    /// The groups and services that are not led from their preferred zones. Parts `status` and `services`.
     pub fn misplaced_leaders(&self) -> impl Iterator<Item = &MisplacedLeader> {
-        self.nodes.iter().flat_map(|member| &member.misplaced_leaders)
+        let of_groups = self.nodes.iter().flat_map(|member| &member.misplaced_leaders);
+        of_groups.chain(&self.misplaced_primaries)
     }
 }

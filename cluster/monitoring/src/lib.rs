@@ -37,6 +37,7 @@ pub mod machine;
 pub mod metrics;
 pub mod neighbours;
 pub mod not_ready;
+mod primaries;
 mod recent;
 pub mod report;
 pub mod slow;

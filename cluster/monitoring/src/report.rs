@@ -180,6 +180,8 @@ impl Reporter {
         let (infos, details) = services;
         report.services = infos;
         report.service_details = details.services;
+        let rules = member.zone_rules.get();
+        report.misplaced_primaries = crate::primaries::misplaced(&report, &rules.rules, &registry);
         report.cluster = member.cluster;
         report.answered_by = member.id;
         report.keyspaces = local.keyspace_names();

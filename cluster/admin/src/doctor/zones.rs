@@ -21,7 +21,7 @@ pub fn judge_zones(report: &ClusterReport) -> Vec<Finding> {
     for misplaced in report.misplaced_leaders() {
         let problem = format!(
             "{} is led by node {}, and not from zone {:?}: {}",
-            misplaced.group, misplaced.leader, misplaced.preferred, misplaced.reason
+            misplaced.name, misplaced.leader, misplaced.preferred, misplaced.reason
         );
         let remedy = "`onefold zone prefer` changes the preference";
         findings.push(Finding::new(Severity::Note, Check::Leaders, problem, remedy));

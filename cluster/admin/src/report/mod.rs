@@ -188,6 +188,8 @@ pub struct ClusterReport {
     pub services: Vec<ServiceInfo>,
     /// Their kinds, host names and programs, by name. Part `services`.
     pub service_details: BTreeMap<String, ServiceDetails>,
+    /// The services whose primaries are outside their preferred zones. Part `services`.
+    pub misplaced_primaries: Vec<crate::MisplacedLeader>,
     /// What holds the cluster up. Part `delays`.
     pub delays: Option<Delays>,
     /// The controller's last round, or why there is none. Part `placement`.

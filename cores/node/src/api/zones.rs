@@ -72,13 +72,13 @@ impl ZoneRules {
     }
 }
 
-/// A group that is not led from where an operator wants it.
+/// A group or a service that is not led from where an operator wants it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct MisplacedLeader {
-    /// The group's name.
-    pub group: String,
+    /// What it is called in a sentence.
+    pub name: String,
     /// Who leads it.
     pub leader: NodeId,
     /// The zone that should.

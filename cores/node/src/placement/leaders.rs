@@ -137,7 +137,7 @@ pub(super) fn misplacement(
         (first, why_elsewhere(world, view, first))
     };
     Some(MisplacedLeader {
-        group: name(),
+        name: name(),
         leader: view.leader,
         preferred: preferred.clone(),
         reason,

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use onefold_hypervisor::simulated;
 use serde_json::Value;
 
-use crate::local_cluster::{LocalCluster, TIMEOUT};
+use crate::local_cluster::{LocalCluster, TIMEOUT, free_base_port};
 
 pub const COUNTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/counter.wat");
 const READER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/reader.wat");
@@ -115,6 +115,57 @@ fn a_service_goes_on_where_it_was_when_its_primary_is_killed() {
     let moved = service.cluster.must(&["service", "move", "tally"]);
     assert!(moved.contains("tally"), "{moved}");
     service.counts(1, expected + 1);
+    cluster.stop();
+}
+
+#[simulated]
+#[test]
+fn one_key_is_one_request_at_every_node_and_for_one_host() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let mut cluster = LocalCluster::start(folder.path(), 1);
+    let service = Service::deploy(&mut cluster, "tally", &[COUNTER]);
+    service.counts(1, 1);
+    let address = service.status()["endpoints"][0]["address"].as_str().expect("one").to_owned();
+    let post = |host: &str, key: &str| {
+        let head = format!("host: {host}\r\nidempotency-key: {key}\r\nconnection: close");
+        let mut stream = TcpStream::connect(&address).expect("it is served");
+        write!(stream, "POST / HTTP/1.1\r\n{head}\r\ncontent-length: 0\r\n\r\n").expect("sent");
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).expect("an answer");
+        answer
+    };
+    for host in ["10.0.0.1:7100", "10.0.0.2:7100", "node-3"] {
+        assert!(post(host, "one").ends_with("\r\n2\n"), "{host}");
+    }
+    assert!(post("ann.shop.example", "two").ends_with("\r\n3\n"));
+    assert!(post("bob.shop.example", "two").starts_with("HTTP/1.1 422"));
+    cluster.stop();
+}
+
+#[simulated]
+#[test]
+fn a_primary_goes_to_its_preferred_zone_and_returns_there() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let mut cluster =
+        LocalCluster::start_with(folder.path(), 3, free_base_port(), &["--zones", "3"]);
+    let mut service = Service::deploy(&mut cluster, "tally", &[COUNTER]);
+    let status = service.status();
+    let third = 6 - node(&status, "primary") - node(&status, "backup");
+    service.cluster.must(&["zone", "prefer", &format!("z{third}"), "--service", "tally"]);
+    let is_there = |cluster: &mut LocalCluster| {
+        node(&Service { cluster, name: "tally" }.status(), "primary") == third
+    };
+    service.cluster.wait_for("the primary is in that zone", is_there);
+    service.wait_for_backup();
+    service.counts(1, 1);
+
+    service.cluster.act("kill", third);
+    service.counts(third % 3 + 1, 2);
+    let said = String::from_utf8(service.cluster.run(&["status"]).stdout).expect("text");
+    assert!(said.contains("no active node there answers"), "{said}");
+    service.cluster.act("start", third);
+    service.cluster.wait_for("the primary is back", is_there);
+    service.counts(third, 3);
     cluster.stop();
 }
 
