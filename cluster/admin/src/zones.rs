@@ -50,7 +50,7 @@ pub struct ZoneLink {
 pub struct ZoneSummary {
     /// Its name.
     pub zone: String,
-    /// Those nodes.
+    /// Its nodes that answer.
     pub nodes: BTreeSet<NodeId>,
     /// Whether they only vote.
     pub is_tie_breaker: bool,

@@ -3,7 +3,7 @@
 use onefold_admin::{ClusterReport, MisplacedLeader, NodeState, ZoneRules, ZoneSubject};
 use onefold_node_core::registry::Registry;
 
-/// Those among the services of a report, with the reason as far as that shows it.
+/// The misplaced primaries among the services of a report, each with its reason.
 pub(crate) fn misplaced(
     report: &ClusterReport,
     rules: &ZoneRules,

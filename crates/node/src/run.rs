@@ -350,7 +350,7 @@ fn update_systems(member: &Membership, systems: &Systems, registry: &Registry) {
     systems.files.set_members(nodes.clone());
     systems.files.set_leaving(leaving.clone());
     systems.files.set_locations(locations.clone());
-    systems.mapreduce.set_excused(tie_breakers.contains(&member.id));
+    systems.mapreduce.set_cordoned(tie_breakers.contains(&member.id));
     if let Some(services) = &systems.services {
         services.set_topology(Topology { nodes, leaving, locations });
         services.set_preferences(preferences(&rules, registry));

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 /// The least age that a client can allow.
 pub const STALENESS_MIN: Duration = Duration::from_secs(1);
 
-/// The greatest one. The rights of a bucket are as old as its files then.
+/// The greatest age that a client can allow. It also bounds how long a revoked right on a bucket can be used.
 pub const STALENESS_MAX: Duration = Duration::from_secs(60);
 
 /// For how long after such a read a replica is kept ready for the next.

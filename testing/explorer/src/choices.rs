@@ -23,7 +23,7 @@ impl Choices {
         Self { episodes, drawn, setup: Setup::of_size(nodes) }
     }
 
-    /// The same, with the nodes in three zones that are so many milliseconds apart.
+    /// Puts the nodes into three zones that are so many milliseconds apart.
     #[must_use]
     pub fn with_zone_distance(mut self, milliseconds: u64) -> Self {
         self.setup.zone_distance = Some(milliseconds);

@@ -63,12 +63,12 @@ pub struct Presumption {
     pub bucket: String,
     /// Which settings.
     pub settings: Vec<BucketSetting>,
-    /// Of their values, since a policy is larger than most puts.
+    /// A digest of their values, since a policy is larger than most puts.
     digest: [u8; 16],
 }
 
 impl Presumption {
-    /// That these settings have these values.
+    /// Presumes that these settings have these values.
     pub fn new(bucket: &str, settings: Vec<BucketSetting>, values: &[Option<Bytes>]) -> Self {
         Self { bucket: bucket.to_owned(), settings, digest: digest(values) }
     }

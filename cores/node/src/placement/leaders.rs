@@ -85,7 +85,7 @@ impl World {
 
 /// The voters that may lead a group.
 pub(super) struct Candidates {
-    /// Those that are given the leadership: in the first preferred zone that has one, or else where commits are quick.
+    /// The voters that are given the leadership: in the first preferred zone that has one, or else where commits are quick.
     pub(super) best: Vec<NodeId>,
     /// Whether the leader is worse than they are. It may stay where it is only a little worse, so that a distance near
     /// the bound moves nothing back and forth.
@@ -97,7 +97,7 @@ impl Candidates {
         Self::among(world, view, |_| true)
     }
 
-    /// Those beside the leader.
+    /// The best voters beside the leader.
     pub(super) fn successors(world: &World, view: &GroupView) -> Vec<NodeId> {
         Self::among(world, view, |node| node != view.leader).best
     }

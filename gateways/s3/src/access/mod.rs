@@ -55,7 +55,7 @@ pub(crate) struct Access {
 impl S3Access for Access {
     async fn check(&self, context: &mut S3AccessContext<'_>) -> S3Result<()> {
         let verified = context.extensions_mut().get::<Verified>().cloned();
-        // Of a form's file nobody knows the length.
+        // A form is verified before, and nobody knows the length of its file.
         let is_plain_put =
             verified.is_none() && presumed::is_plain_put(context.s3_op().name(), context.headers());
         let requester = match verified {

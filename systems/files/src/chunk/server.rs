@@ -31,7 +31,7 @@ use crate::groups::NamespaceGroups;
 /// Pieces of a copy that are fetched ahead.
 const COPY_AHEAD: usize = 4;
 
-/// The same from another zone. With fewer, a long link would stand idle while they are asked for.
+/// Pieces that are fetched ahead from another zone. With fewer, a long link would stand idle.
 const FAR_COPY_AHEAD: usize = 12;
 
 /// How long a node may take to say which files it has.

@@ -199,7 +199,7 @@ impl MountAnswer {
 methods! {
     /// A read of a mount of this bucket.
     200 pub AskMount "files.mount_ask" (String, Question) => Result<MountAnswer, FilesError>, Write on Files;
-    /// The same from a state that may be so old. Nodes up to 0.4.0 do not know the call.
+    /// A read of a mount, from a state that may be so old. Nodes up to 0.4.0 do not know the call.
     241 pub AskMountStale "files.mount_ask_stale" (String, Question, Duration) => Result<MountAnswer, FilesError>, Write on Files;
     /// A change of a mount; the body vouches for its extents.
     201 pub ChangeMount "files.mount_change" (MountCommand, Once) => Result<MountAnswer, FilesError>, Own on Files;

@@ -143,7 +143,7 @@ impl MountClient {
         Self { files, bucket, timeout, has_met_former: false.into(), staleness: None }
     }
 
-    /// The same for a mount that only reads, and may miss the changes of this last span of time.
+    /// Lets a mount that only reads miss the changes of this last span of time.
     #[must_use]
     pub fn with_staleness(self, staleness: Option<Duration>) -> Self {
         Self { staleness, ..self }

@@ -22,7 +22,7 @@ pub(crate) struct Context {
     /// Attempts that this node's worker can make at once.
     pub(crate) slots: u32,
     /// While it is set, this node does not stand for election.
-    pub(crate) is_excused: Arc<AtomicBool>,
+    pub(crate) is_cordoned: Arc<AtomicBool>,
     pub(crate) timing: Timing,
     /// None on a plain cluster.
     pub(crate) authorizer: Option<Arc<dyn Authorizer>>,

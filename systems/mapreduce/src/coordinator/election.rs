@@ -90,7 +90,7 @@ impl Candidate {
                 Observed::Elected { leadership: Leadership { node, epoch }, .. } if node == me => {
                     self.resign(epoch).await
                 }
-                Observed::Vacant if self.context.is_excused.load(Ordering::Relaxed) => Ok(()),
+                Observed::Vacant if self.context.is_cordoned.load(Ordering::Relaxed) => Ok(()),
                 Observed::Vacant => {
                     let nodes = self.context.peers.addresses().into_keys();
                     let ahead = nodes.filter(|&node| node < me && Some(node) != last_elected);

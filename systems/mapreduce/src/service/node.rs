@@ -37,7 +37,7 @@ pub struct MapReduceNode {
     coordinator: Coordinator,
     tasks: TaskTracker,
     stop: CancellationToken,
-    is_excused: Arc<AtomicBool>,
+    is_cordoned: Arc<AtomicBool>,
 }
 
 /// What the other parts of a node give to this one.
@@ -167,9 +167,9 @@ impl MapReduceNode {
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let store = Store::new(kv, level);
         let timeline = Timeline::default();
-        let is_excused = Arc::new(AtomicBool::new(false));
+        let is_cordoned = Arc::new(AtomicBool::new(false));
         let context = Context {
-            is_excused: is_excused.clone(),
+            is_cordoned: is_cordoned.clone(),
             node,
             store: store.clone(),
             files: files.clone(),
@@ -184,7 +184,7 @@ impl MapReduceNode {
             node,
             folder,
             slots,
-            is_excused: is_excused.clone(),
+            is_cordoned: is_cordoned.clone(),
             limits,
             timing,
             protection,
@@ -209,13 +209,13 @@ impl MapReduceNode {
             }
         };
         let local = LocalMapReduce { node, store, files, peers, worker };
-        Ok(Self { local, coordinator, tasks, stop, is_excused })
+        Ok(Self { local, coordinator, tasks, stop, is_cordoned })
     }
 
     /// Says whether this node is to begin no task, and not to stand for coordinator.
     #[doc(hidden)]
-    pub fn set_excused(&self, is_excused: bool) {
-        self.is_excused.store(is_excused, Ordering::Relaxed);
+    pub fn set_cordoned(&self, is_cordoned: bool) {
+        self.is_cordoned.store(is_cordoned, Ordering::Relaxed);
     }
 
     /// The interface.

@@ -58,7 +58,7 @@ pub(crate) struct WorkerConfig {
     /// Attempts at once.
     pub(crate) slots: u32,
     /// While it is set, the worker offers none of them.
-    pub(crate) is_excused: Arc<AtomicBool>,
+    pub(crate) is_cordoned: Arc<AtomicBool>,
     /// Memory of each.
     pub(crate) limits: TaskLimits,
     /// How often things happen.
@@ -104,7 +104,7 @@ impl Worker {
             timeline: timeline.clone(),
             executor,
             slots: config.slots,
-            is_excused: config.is_excused,
+            is_cordoned: config.is_cordoned,
             limits: config.limits,
             sandbox: config.protection.sandbox,
             observed: coordinator.observed(),
@@ -216,7 +216,7 @@ struct Loop {
     sandbox: Option<Arc<Sandbox>>,
     executor: Executor,
     slots: u32,
-    is_excused: Arc<AtomicBool>,
+    is_cordoned: Arc<AtomicBool>,
     limits: TaskLimits,
     observed: watch::Receiver<Observed>,
     link: Link,
@@ -306,7 +306,7 @@ impl Loop {
         }
         SentHeartbeat {
             worker: self.executor.me,
-            slots: if self.is_excused.load(Ordering::Relaxed) { 0 } else { self.slots },
+            slots: if self.is_cordoned.load(Ordering::Relaxed) { 0 } else { self.slots },
             attempts,
             jobs: self.jobs.keys().copied().collect(),
         }

@@ -199,8 +199,12 @@ impl<'a> Sending<'a> {
         );
         let SnapshotBegun::Send(position) = begun.await?.0 else { return Ok(()) };
         self.accept(position)?;
-        let way =
-            Way { shared: self.shared, group: self.cell.id, to: self.to, transfer: self.transfer };
+        let way = PieceSender {
+            shared: self.shared,
+            group: self.cell.id,
+            to: self.to,
+            transfer: self.transfer,
+        };
         let mut calls = FuturesOrdered::new();
         let mut next = Some(self.acknowledged.clone());
         loop {
@@ -216,7 +220,7 @@ impl<'a> Sending<'a> {
                 if self.sent.back().is_none_or(|last| last.pieces < after.pieces) {
                     self.sent.push_back(after.clone());
                 }
-                calls.push_back(way.send(piece, after));
+                calls.push_back(sender.send(piece, after));
             }
             let Some(acknowledged) = calls.next().await else { return Ok(()) };
             self.acknowledge(acknowledged?);
@@ -250,16 +254,16 @@ impl<'a> Sending<'a> {
     }
 }
 
-/// Where the pieces of a transfer go.
+/// Sends the pieces of one transfer, several at once.
 #[derive(Clone, Copy)]
-struct Way<'a> {
+struct PieceSender<'a> {
     shared: &'a Shared,
     group: GroupId,
     to: NodeId,
     transfer: u64,
 }
 
-impl Way<'_> {
+impl PieceSender<'_> {
     /// Answers the position `after` the piece, once the follower is there.
     async fn send(self, piece: Piece, after: Position) -> Result<Position, SendError> {
         let Self { shared, group, to, transfer } = self;
