@@ -199,7 +199,7 @@ impl<'a> Sending<'a> {
         );
         let SnapshotBegun::Send(position) = begun.await?.0 else { return Ok(()) };
         self.accept(position)?;
-        let way = PieceSender {
+        let sender = PieceSender {
             shared: self.shared,
             group: self.cell.id,
             to: self.to,
