@@ -2,7 +2,7 @@
 //! replicas, sought out by who reads them.
 
 use alloc::borrow::ToOwned;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
@@ -83,6 +83,11 @@ impl Locations {
             (sharing.clone().filter(|others| *others == 0).count(), Reverse(sharing.sum()))
         };
         Spread { zones: distinct(|place| place.zone), racks: distinct(|place| place.rack) }
+    }
+
+    /// In how many zones the nodes stand.
+    pub fn zone_count(&self, nodes: impl IntoIterator<Item = NodeId>) -> usize {
+        BTreeSet::from_iter(nodes.into_iter().map(|node| self.place(node).zone)).len()
     }
 
     /// The first of the candidates that is best kept apart from the nodes.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -46,6 +46,8 @@ struct Shared {
     traffic: Option<Arc<NodeTraffic>>,
     /// When a sign of life was asked for that has not come yet.
     pinged: Mutex<Option<Instant>>,
+    /// Whether the other side has been silent for a whole ping interval since it was asked.
+    is_overdue: AtomicBool,
     log_throttle: Arc<SharedLogThrottle>,
 }
 
@@ -116,6 +118,7 @@ impl Connection {
             status: Arc::clone(status),
             traffic: socket.traffic.clone(),
             pinged: Mutex::default(),
+            is_overdue: AtomicBool::new(false),
             log_throttle: Arc::clone(log_throttle),
         });
         let connection = Self {
@@ -136,6 +139,11 @@ impl Connection {
     /// How the connection ended, once it has.
     pub(crate) fn ended(&self) -> Option<Ended> {
         lock(&self.shared.calls).ended.clone()
+    }
+
+    /// Whether the link may be broken, though the connection is not given up yet.
+    pub(crate) fn is_overdue(&self) -> bool {
+        self.shared.is_overdue.load(Ordering::Relaxed)
     }
 
     /// Queues a one-way message, which already holds its share of the bounds.
@@ -355,6 +363,7 @@ async fn drive(
         end = read_answers(&mut socket.reader, &shared, &signs) => end,
         end = socket.outlet.write_frames(&mut queue, |outgoing| shared.wanted(outgoing), calls) => end,
         end = watch_silence(&socket.activity, &limits, |tick| {
+            shared.is_overdue.store(tick.is_overdue, Ordering::Relaxed);
             if !tick.received || !tick.sent {
                 ping(&shared, &signs);
             }

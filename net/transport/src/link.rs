@@ -158,7 +158,9 @@ impl Link {
     pub(crate) fn note_trouble(&self) {
         let mut state = lock(&self.state);
         self.refresh(&mut state);
-        if let Some((node, trouble)) = self.expected.zip(state.trouble) {
+        let is_overdue = matches!(&state.phase, Phase::Open(open) if open.is_overdue());
+        let trouble = if is_overdue { Some(Trouble::Silent) } else { state.trouble };
+        if let Some((node, trouble)) = self.expected.zip(trouble) {
             self.context.troubles.note(node, trouble);
         }
     }

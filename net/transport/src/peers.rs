@@ -168,6 +168,11 @@ impl Peers {
         lock(&self.book).distances.get(&node).copied().unwrap_or_default()
     }
 
+    /// The round trip to the farthest zone.
+    pub fn greatest_distance(&self) -> Duration {
+        lock(&self.book).distances.values().copied().max().unwrap_or_default()
+    }
+
     /// Whether any node is in another zone.
     pub fn has_other_zones(&self) -> bool {
         !lock(&self.book).distances.is_empty()

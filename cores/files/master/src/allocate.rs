@@ -18,6 +18,7 @@ use onefold_types::limits::CHUNK_REPLICAS;
 
 use super::Master;
 use super::room::place_in_reserve;
+use super::second_zone::SecondZone;
 use super::servers::NoPlace;
 
 /// Placements that are tried for one chunk.
@@ -66,10 +67,10 @@ impl<H: Host> Master<H> {
         writer: NodeId,
         storage: Storage,
     ) -> Result<Grant, FilesError> {
+        let asked_ms = self.now();
         let mut problem = None;
         for _ in 0..PLACEMENTS_MAX {
-            let term = self.term()?;
-            let reservation = self.place(term, writer, filling).await?;
+            let reservation = self.place_across_zones(writer, filling, asked_ms).await?;
             match self.try_allocate(writer, (storage, None), reservation).await? {
                 Ok(Layout { chunk, record, .. }) => {
                     return Ok(Grant {
@@ -108,6 +109,9 @@ impl<H: Host> Master<H> {
                 state.servers.reserve(&nodes);
                 Reservation { master: self, term: state.term, nodes }
             };
+            if self.awaits_second_zone(&reservation, now) {
+                break;
+            }
             if let Ok(layout) =
                 self.try_allocate(writer, (storage, Some(code)), reservation).await?
             {
@@ -142,6 +146,40 @@ impl<H: Host> Master<H> {
         let (nodes, since_ms) = (self.nodes(term), self.state(term).since_ms);
         self.is_just_elected(since_ms)
             && nodes.members.difference(&nodes.leaving).any(|it| !nodes.alive.contains(it))
+    }
+
+    fn awaits_second_zone(&self, reservation: &Reservation<'_, H>, asked_ms: u64) -> bool {
+        let mut excused = self.host.leaving();
+        excused.extend(self.in_maintenance());
+        let members = self.host.hosts();
+        let locations = self.host.locations();
+        let state = self.state(reservation.term);
+        let second_zone = SecondZone {
+            servers: &state.servers,
+            locations: &locations,
+            members: &members,
+            excused: &excused,
+            led_since_ms: state.since_ms,
+            asked_ms,
+        };
+        second_zone.is_awaited_for(&reservation.nodes, self.now())
+    }
+
+    /// As [`place`](Self::place), but waits for a [second zone](SecondZone).
+    async fn place_across_zones(
+        &self,
+        writer: NodeId,
+        filling: Filling,
+        asked_ms: u64,
+    ) -> Result<Reservation<'_, H>, FilesError> {
+        loop {
+            let reservation = self.place(self.term()?, writer, filling).await?;
+            if !self.awaits_second_zone(&reservation, asked_ms) {
+                return Ok(reservation);
+            }
+            drop(reservation);
+            self.host.sleep(GREETING_POLL).await;
+        }
     }
 
     /// Nodes for a new chunk. A new leader first has to hear of them.

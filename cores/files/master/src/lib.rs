@@ -36,6 +36,7 @@ mod rollback;
 mod room;
 mod schedule;
 mod seal;
+mod second_zone;
 mod servers;
 mod survey;
 #[cfg(test)]

@@ -17,7 +17,7 @@ use onefold_files_host::Host;
 use onefold_files_layout::{ChunkRecord, ChunkState, Coded, Layout};
 use onefold_files_namespace::{Command, Query, Reply};
 use onefold_types::limits::CHUNK_REPLICAS;
-use onefold_types::{ChunkId, ChunkVersion, NodeId};
+use onefold_types::{ChunkId, ChunkVersion, Distance, NodeId};
 
 use super::retries::Retries;
 use super::servers::DEAD_AFTER_MS;
@@ -125,6 +125,13 @@ impl<H: Host> Master<H> {
                 let may_have_more = layout.coding.is_none()
                     && record.replicas.len() < CHUNK_REPLICAS
                     && candidates.iter().any(|node| !record.replicas.contains(node));
+                let is_far = |node: &NodeId| {
+                    let mut replicas = record.replicas.iter();
+                    replicas.all(|other| nodes.locations.distance(*node, *other) == Distance::Far)
+                };
+                let may_have_second_zone =
+                    nodes.locations.zone_count(record.replicas.iter().copied()) == 1
+                        && candidates.iter().any(is_far);
                 let needs_recoding = may_be_dead
                     && target != class.1
                     && is_due_for(target, &layout, state.servers.open_and_idle_ms(chunk, now));
@@ -134,8 +141,12 @@ impl<H: Host> Master<H> {
                 // Its writer goes on in a chunk on other nodes, with copies if the code needs them all.
                 let can_be_faster = state.servers.has_slowed_down(chunk)
                     && (layout.coding.is_some() || candidates.iter().any(is_fast_and_free));
-                let is_ill_placed =
-                    lost_one || loses_one || may_have_more || needs_recoding || can_be_faster;
+                let is_ill_placed = lost_one
+                    || loses_one
+                    || may_have_more
+                    || may_have_second_zone
+                    || needs_recoding
+                    || can_be_faster;
                 // Only sealed chunks give the room of deleted files back.
                 let holds_room = state.servers.is_idle(chunk)
                     && record.replicas.iter().any(|node| state.servers.is_full(*node, now));

@@ -211,6 +211,11 @@ impl Servers {
         self.nodes.get(&node).is_some_and(|server| server.is_alive(now))
     }
 
+    /// Whether the node answered lately, and no call to it has failed since.
+    pub(super) fn is_usable(&self, node: NodeId, now: u64) -> bool {
+        self.nodes.get(&node).is_some_and(|server| server.is_usable(now))
+    }
+
     /// How many disks each node has that take new chunks.
     pub(super) fn disk_counts(&self) -> BTreeMap<NodeId, u32> {
         self.nodes.iter().map(|(node, server)| (*node, server.disks.max(1))).collect()

@@ -36,6 +36,8 @@ impl Activity {
 pub(crate) struct Tick {
     pub(crate) received: bool,
     pub(crate) sent: bool,
+    /// Whether a sign of life that was asked for at the tick before has not come.
+    pub(crate) is_overdue: bool,
 }
 
 /// Calls `on_tick` once in each ping interval, and returns when it says so or when the other side
@@ -61,7 +63,11 @@ pub(crate) async fn watch_silence(
         if silent_ticks >= ticks_max {
             return End::Silent;
         }
-        let tick = Tick { received: now.0 != received, sent: now.2 != sent };
+        let tick = Tick {
+            received: now.0 != received,
+            sent: now.2 != sent,
+            is_overdue: silent_ticks >= 2,
+        };
         (received, drained, sent) = now;
         if let Err(end) = on_tick(tick) {
             return end;
