@@ -7,12 +7,12 @@ use std::time::Duration;
 use onefold_admin::{ForcedCluster, Ownerless, group_name};
 use onefold_backup::scheduler::Scheduler;
 use onefold_disaster::Fence;
-use onefold_membership::STATUS_TIMEOUT;
 use onefold_part::{Part, Workers};
 use onefold_worker::{Worker, WorkerStatus};
 use parking_lot::Mutex;
 
 use crate::status::LocalStatus;
+use crate::time_limit::time_limit;
 
 /// How often the owners of services are read for the metrics.
 const OWNERS_INTERVAL: Duration = Duration::from_secs(30);
@@ -64,7 +64,7 @@ impl Details {
 
     /// As [`Self::ownerless`], read anew. Without a majority, the owners that were read last count.
     pub(crate) async fn read_ownerless(&self) -> Ownerless {
-        let _ = tokio::time::timeout(STATUS_TIMEOUT, self.read_owners()).await;
+        let _ = tokio::time::timeout(time_limit(&self.local.member), self.read_owners()).await;
         self.ownerless()
     }
 

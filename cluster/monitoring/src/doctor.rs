@@ -17,6 +17,7 @@ use tokio::time::timeout;
 
 use crate::machine::{self, CertificateExpiry, DiskHistory, clock_ms};
 use crate::status::LocalStatus;
+use crate::time_limit::time_limit;
 
 /// What the part `health` of a report is read from.
 pub struct Doctor {
@@ -42,12 +43,13 @@ impl Doctor {
 
     /// The time by which files expire and locks end, if a replica tells it soon.
     pub(crate) async fn cluster_time(&self) -> Option<ClusterTime> {
-        timeout(STATUS_TIMEOUT, self.local.member.routes.files.time()).await.ok()?
+        timeout(time_limit(&self.local.member), self.local.member.routes.files.time()).await.ok()?
     }
 
     /// Why the cluster takes no writes. Restores, standbys and their bounds close keys and files together.
     pub(crate) async fn refusal(&self) -> Option<String> {
-        let checked = timeout(STATUS_TIMEOUT, self.local.files.check_open()).await.ok()?;
+        let checked =
+            timeout(time_limit(&self.local.member), self.local.files.check_open()).await.ok()?;
         Some(checked.err()?.to_string())
     }
 

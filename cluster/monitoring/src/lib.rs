@@ -43,3 +43,4 @@ pub mod report;
 pub mod slow;
 pub mod space;
 pub mod status;
+mod time_limit;

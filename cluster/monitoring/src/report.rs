@@ -15,7 +15,6 @@ use onefold_admin::{
 use onefold_disaster::RollbackDetector;
 use onefold_files::FileSystem;
 use onefold_files::check::CheckSummary;
-use onefold_membership::STATUS_TIMEOUT;
 use onefold_membership::fan_out::ask_each;
 use onefold_membership::placement::{LocalNode, Placement, events, nodes, rebalancing};
 use onefold_node_core::placement::World;
@@ -41,8 +40,9 @@ use crate::recent::{Recent, age_max};
 use crate::slow::SlowWatch;
 use crate::space::Space;
 use crate::status::LocalStatus;
+use crate::time_limit::{across_zones, time_limit};
 
-/// How long a node waits for a part of its own report. It is less than [`STATUS_TIMEOUT`], after which the whole
+/// How long a node waits for a part of its own report. It is less than the [`time_limit`], after which the whole
 /// node passes for silent.
 const OWN_PART_TIMEOUT: Duration = Duration::from_millis(1500);
 
@@ -100,13 +100,18 @@ impl Reporter {
         let mut busiest_buckets = None;
         let mut account_quotas = None;
         let mut expiries = None;
+        let limit = time_limit(&self.local.member);
         let schedule_owner = self.doctor.backups.owner();
         tokio::join!(
             fill(true, &mut report, self.shared_report(parts.without_restricted())),
-            fill(parts.mounts, &mut mounts, in_time(self.local.files.mounts())),
+            fill(parts.mounts, &mut mounts, in_time(limit, self.local.files.mounts())),
             fill(parts.busiest_buckets, &mut busiest_buckets, some(self.buckets.busiest())),
-            fill(parts.expiries, &mut expiries, in_time(self.access.expiries(schedule_owner))),
-            fill(parts.account_quotas, &mut account_quotas, in_time(self.accounts.quotas())),
+            fill(
+                parts.expiries,
+                &mut expiries,
+                in_time(limit, self.access.expiries(schedule_owner))
+            ),
+            fill(parts.account_quotas, &mut account_quotas, in_time(limit, self.accounts.quotas())),
         );
         report.mounts = mounts;
         report.busiest_buckets = busiest_buckets;
@@ -140,6 +145,7 @@ impl Reporter {
         let member = &local.member;
         let doctor = &self.doctor;
         let registry = member.registry.get();
+        let limit = time_limit(member);
 
         let mut report = ClusterReport::default();
         let mut being_restored = None;
@@ -151,28 +157,40 @@ impl Reporter {
         let mut is_paused = None;
         let mut services = Default::default();
         let files = local.files.clone();
-        let redundancy = apart(STATUS_TIMEOUT, async move { files.redundancy().await.ok() });
+        let redundancy = apart(limit, async move { files.redundancy().await.ok() });
         tokio::join!(
             fill(true, &mut report.nodes, self.ask_members(&registry, parts)),
             fill(parts.status, &mut report.files, local.files_usage()),
-            fill(parts.status, &mut rollbacks, in_time(self.rollbacks.findings())),
+            fill(parts.status, &mut rollbacks, in_time(limit, self.rollbacks.findings())),
             fill(parts.details, &mut report.redundancy, redundancy),
             fill(parts.details, &mut report.ownerless, some(self.details.read_ownerless())),
             fill(
                 parts.health,
                 &mut report.level,
-                in_time(member.level.current(Consistency::Serializable))
+                in_time(limit, member.level.current(Consistency::Serializable))
             ),
             fill(parts.health, &mut report.time, doctor.cluster_time()),
             fill(parts.health, &mut report.refusal, doctor.refusal()),
-            fill(parts.health, &mut being_restored, in_time(local.files.buckets_being_restored())),
-            fill(parts.health, &mut buckets, in_time(local.files.list_buckets())),
-            fill(parts.health, &mut standby, in_time(doctor.standby.progress())),
-            fill(parts.health, &mut standby_lags, in_time(doctor.standby.lags())),
-            fill(parts.health, &mut second_primary, in_time(doctor.standby.second_primary())),
-            fill(parts.health, &mut report.backup_coverage, in_time(doctor.backups.coverage())),
+            fill(
+                parts.health,
+                &mut being_restored,
+                in_time(limit, local.files.buckets_being_restored())
+            ),
+            fill(parts.health, &mut buckets, in_time(limit, local.files.list_buckets())),
+            fill(parts.health, &mut standby, in_time(limit, doctor.standby.progress())),
+            fill(parts.health, &mut standby_lags, in_time(limit, doctor.standby.lags())),
+            fill(
+                parts.health,
+                &mut second_primary,
+                in_time(limit, doctor.standby.second_primary())
+            ),
+            fill(
+                parts.health,
+                &mut report.backup_coverage,
+                in_time(limit, doctor.backups.coverage())
+            ),
             fill(parts.services, &mut services, self.services()),
-            fill(parts.delays, &mut is_paused, in_time(rebalancing::is_paused(member))),
+            fill(parts.delays, &mut is_paused, in_time(limit, rebalancing::is_paused(member))),
             fill(parts.placement, &mut report.placement, some(self.placement.last_status())),
             fill(parts.events, &mut report.events, some(self.events())),
         );
@@ -212,10 +230,11 @@ impl Reporter {
     async fn own_report(&self, parts: ReportParts) -> MemberReport {
         let mut report = MemberReport::default();
         let mut waiting = None;
+        let limit = across_zones(&self.local.member, OWN_PART_TIMEOUT);
         let doctor = self.doctor.clone();
-        let health = apart(OWN_PART_TIMEOUT, async move { doctor.health().await });
+        let health = apart(limit, async move { doctor.health().await });
         let files = self.local.files.clone();
-        let chunks = apart(OWN_PART_TIMEOUT, async move { files.waiting_chunks().await.ok() });
+        let chunks = apart(limit, async move { files.waiting_chunks().await.ok() });
         tokio::join!(
             fill(parts.health, &mut report.health, health),
             fill(parts.delays, &mut waiting, chunks),
@@ -256,14 +275,15 @@ impl Reporter {
     async fn file_check(&self, parts: ReportParts) -> Option<CheckSummary> {
         let is_for_doctor = parts.health && !parts.may_be_recent;
         let age_max = if is_for_doctor { Duration::ZERO } else { FILE_CHECK_AGE_MAX };
-        let _ = timeout(FILE_CHECK_WAIT, self.local.files.refresh_check(age_max)).await;
+        let wait = across_zones(&self.local.member, FILE_CHECK_WAIT);
+        let _ = timeout(wait, self.local.files.refresh_check(age_max)).await;
         self.local.files.check_summary()
     }
 
     async fn ask_members(&self, registry: &Registry, parts: ReportParts) -> Vec<MemberReport> {
         let ids: Vec<NodeId> = registry.members().map(|record| record.id).collect();
         let ask = |id, time_left| self.member_report(id, parts, time_left);
-        let answers = ask_each(ids, STATUS_TIMEOUT, ask).await;
+        let answers = ask_each(ids, time_limit(&self.local.member), ask).await;
         let mut reports = Vec::new();
         for (record, (_, mut report)) in registry.members().zip(answers) {
             report.node = record.id;
@@ -396,8 +416,8 @@ fn fill<'a, T: Send + 'a>(
 }
 
 /// The answer of a source, unless it fails or is late.
-async fn in_time<T, E>(source: impl Future<Output = Result<T, E>>) -> Option<T> {
-    timeout(STATUS_TIMEOUT, source).await.ok()?.ok()
+async fn in_time<T, E>(limit: Duration, source: impl Future<Output = Result<T, E>>) -> Option<T> {
+    timeout(limit, source).await.ok()?.ok()
 }
 
 /// The answer of a source that has a time limit of its own.

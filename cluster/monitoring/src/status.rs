@@ -14,8 +14,8 @@ use onefold_files::{Disks, FileSystem, LocalFiles, Usage};
 use onefold_keyspaces::ServedKeyspaces;
 use onefold_kv::{Keyspaces, LocalKv};
 use onefold_log::Log;
+use onefold_membership::Membership;
 use onefold_membership::placement::LocalNode;
-use onefold_membership::{Membership, STATUS_TIMEOUT};
 use onefold_node_core::catalog::KeyspaceRecord;
 use onefold_node_core::grants::service_log_name;
 use onefold_node_core::placement::Contents;
@@ -24,6 +24,8 @@ use onefold_services::ServicesNode;
 use onefold_table::Table;
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::{GroupId, NodeId};
+
+use crate::time_limit::time_limit;
 
 /// What a node keeps on its disk.
 #[derive(Clone)]
@@ -234,6 +236,6 @@ impl LocalStatus {
 
     /// What the file system holds, if it says so in time.
     pub(crate) async fn files_usage(&self) -> Option<Usage> {
-        tokio::time::timeout(STATUS_TIMEOUT, self.files.usage()).await.ok()?.ok()
+        tokio::time::timeout(time_limit(&self.member), self.files.usage()).await.ok()?.ok()
     }
 }

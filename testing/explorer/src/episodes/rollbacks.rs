@@ -109,6 +109,9 @@ pub(super) async fn back_and_forward(run: &mut Run) -> anyhow::Result<()> {
     tokio::time::sleep(Duration::from_secs(seconds)).await;
     snapshot.power_off(run).await?;
     note("the newer ones are put back");
+    // If the newer directories have no write that the older ones lack, these went on rightly, and are rolled back now.
+    // No client has written to them, so nothing may be lost.
+    run.harm.has_rolled_back = true;
     exchange_metadata(run, &snapshot).await?;
     for (_, folder) in &snapshot.folders {
         tool(&format!("rm -r {folder}.older")).await?;
