@@ -40,6 +40,8 @@ pub(super) struct Appends<W> {
     taken: u64,
     /// The end of what is durable here.
     durable: u64,
+    /// The end of the last piece for which somebody was told that it is durable.
+    answered: u64,
     pieces: BTreeMap<u64, Bytes>,
     queued_bytes: usize,
     /// By offset.
@@ -49,6 +51,8 @@ pub(super) struct Appends<W> {
 
 struct Unanswered<W> {
     to: W,
+    /// Where the piece ends.
+    end: u64,
     /// The secondaries that have not said that the piece is durable there.
     missing: Vec<NodeId>,
 }
@@ -61,6 +65,7 @@ impl<W> Appends<W> {
             reserved: 0,
             taken: 0,
             durable: 0,
+            answered: 0,
             pieces: BTreeMap::new(),
             queued_bytes: 0,
             unanswered: BTreeMap::new(),
@@ -89,6 +94,11 @@ impl<W> Appends<W> {
         self.reserved
     }
 
+    /// No append that was acknowledged ends after this.
+    pub(super) fn answered_end(&self) -> u64 {
+        self.answered
+    }
+
     /// Takes a piece at the offset that the primary gave it.
     pub(super) fn accept(
         &mut self,
@@ -115,7 +125,9 @@ impl<W> Appends<W> {
 
     /// Somebody waits until the piece at this offset is durable here and on the secondaries.
     pub(super) fn wait(&mut self, offset: u64, to: W, secondaries: Vec<NodeId>) {
-        self.unanswered.insert(offset, Unanswered { to, missing: secondaries });
+        let piece = self.pieces.get(&offset).expect("the piece was just accepted");
+        let end = offset + piece.len() as u64;
+        self.unanswered.insert(offset, Unanswered { to, end, missing: secondaries });
     }
 
     /// The pieces that can be written now, in order and without gaps. More are handed out once
@@ -139,8 +151,12 @@ impl<W> Appends<W> {
     pub(super) fn written(&mut self) -> Vec<(u64, W)> {
         self.durable = self.taken;
         let complete = |_: &u64, append: &mut Unanswered<W>| append.missing.is_empty();
-        let complete = self.unanswered.extract_if(..self.durable, complete);
-        complete.map(|(offset, append)| (offset, append.to)).collect()
+        let mut waiters = Vec::new();
+        for (offset, append) in self.unanswered.extract_if(..self.durable, complete) {
+            self.answered = self.answered.max(append.end);
+            waiters.push((offset, append.to));
+        }
+        waiters
     }
 
     /// The piece at this offset is durable on a secondary: answers who has waited for nothing else.
@@ -149,6 +165,7 @@ impl<W> Appends<W> {
         append.missing.retain(|missing| *missing != node);
         let is_complete = append.missing.is_empty() && offset < self.durable;
         let append = is_complete.then(|| self.unanswered.remove(&offset)).flatten()?;
+        self.answered = self.answered.max(append.end);
         Some(append.to)
     }
 
@@ -204,7 +221,9 @@ mod tests {
         appends.take().unwrap();
         assert_eq!(appends.written(), vec![(0, 'a')]);
         assert_eq!(appends.confirmed(1, two), None);
+        assert_eq!(appends.answered_end(), 1, "a secondary may lack the second piece");
         assert_eq!(appends.confirmed(1, one), Some('b'));
+        assert_eq!(appends.answered_end(), 2);
     }
 
     #[test]

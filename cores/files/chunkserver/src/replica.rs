@@ -230,6 +230,17 @@ impl<W> Replica<W> {
         self.summary.report(self.chunk)
     }
 
+    /// A primary leaves out what it has not acknowledged. The chunk then ends where a replica that misses the seal is
+    /// whole too, and that one can be adopted when it is the only one left.
+    fn fenced_report(&self) -> ReplicaReport {
+        let mut report = self.report();
+        let has_secondaries = self.secondaries.as_ref().is_some_and(|nodes| !nodes.is_empty());
+        if has_secondaries && let Some(appends) = &self.appends {
+            report.length = report.length.min(appends.answered_end());
+        }
+        report
+    }
+
     /// A checksum does not match.
     pub(super) fn damage(&mut self) {
         self.summary.damaged = true;
@@ -367,7 +378,7 @@ impl<W> Replica<W> {
             _ => {}
         }
         let answer = result.map(|_| match operation {
-            Operation::Fence { .. } => Answer::Fenced(self.report()),
+            Operation::Fence { .. } => Answer::Fenced(self.fenced_report()),
             _ => Answer::Done,
         });
         to.map(|to| (to, answer)).into_iter().collect()

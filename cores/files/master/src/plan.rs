@@ -105,6 +105,14 @@ impl Nodes {
         self.stays(node) && !self.is_damaged(chunk, node)
     }
 
+    /// Whether the holders are all in one zone, and the node stays in another.
+    pub(super) fn is_second_zone_for(&self, holders: &[NodeId], node: NodeId) -> bool {
+        let holders = holders.iter().copied();
+        self.stays(node)
+            && self.locations.zone_count(holders.clone()) == 1
+            && self.locations.zone_count(holders.chain([node])) == 2
+    }
+
     /// The replicas of a chunk that should be on nodes that stay, as far as there are nodes.
     pub(super) fn wanted(&self) -> usize {
         self.staying().take(CHUNK_REPLICAS).count()
@@ -140,6 +148,9 @@ pub(super) fn examine(
         // Every replica holds a prefix of what one primary ordered, so one that is long enough has all
         // of the chunk.
         (false, true) if is_under_replicated(report.chunk, record, nodes) => {
+            Action::Adopt { length: record.length }
+        }
+        (false, true) if nodes.is_second_zone_for(&record.replicas, node) => {
             Action::Adopt { length: record.length }
         }
         // Until the chunk is whole again, any of its bytes may be of use.

@@ -20,6 +20,7 @@ use onefold_types::limits::CHUNK_REPLICAS;
 use onefold_types::{ChunkId, ChunkVersion, Distance, NodeId};
 
 use super::retries::Retries;
+use super::second_zone::{ZONE_WAIT_MS, is_narrow};
 use super::servers::DEAD_AFTER_MS;
 use super::{Master, plan};
 
@@ -125,13 +126,8 @@ impl<H: Host> Master<H> {
                 let may_have_more = layout.coding.is_none()
                     && record.replicas.len() < CHUNK_REPLICAS
                     && candidates.iter().any(|node| !record.replicas.contains(node));
-                let is_far = |node: &NodeId| {
-                    let mut replicas = record.replicas.iter();
-                    replicas.all(|other| nodes.locations.distance(*node, *other) == Distance::Far)
-                };
                 let may_have_second_zone =
-                    nodes.locations.zone_count(record.replicas.iter().copied()) == 1
-                        && candidates.iter().any(is_far);
+                    candidates.iter().any(|node| nodes.is_second_zone_for(&record.replicas, *node));
                 let needs_recoding = may_be_dead
                     && target != class.1
                     && is_due_for(target, &layout, state.servers.open_and_idle_ms(chunk, now));
@@ -235,6 +231,11 @@ impl<H: Host> Master<H> {
                 }
             }
         }
+        let holders = Vec::from_iter(fenced.iter().map(|(node, _)| *node));
+        if self.awaits_second_zone_to_seal(term, chunk, &holders, &silent) {
+            let reason = format!("only one zone of chunk {chunk} answers; waiting for another");
+            return Err(FilesError::Unavailable { reason });
+        }
         if silent.is_empty() {
             self.claim_appends_in_doubt(term, &layout, &mut fenced).await;
         }
@@ -259,6 +260,27 @@ impl<H: Host> Master<H> {
             self.notify_sealed(term, &Layout { record, ..layout }).await;
         }
         Ok(())
+    }
+
+    /// Whether the `fenced` are in one zone, and a `silent` node in [another](super::second_zone) may answer soon.
+    fn awaits_second_zone_to_seal(
+        &self,
+        term: u64,
+        chunk: ChunkId,
+        fenced: &[NodeId],
+        silent: &[NodeId],
+    ) -> bool {
+        let nodes = self.nodes(term);
+        let is_awaited = |node: &NodeId| {
+            !nodes.leaving.contains(node)
+                && nodes.locations.distance(fenced[0], *node) == Distance::Far
+        };
+        if !is_narrow(&nodes.locations, &nodes.members, fenced) || !silent.iter().any(is_awaited) {
+            return false;
+        }
+        let now = self.now();
+        let since = *self.state(term).seals.answered.entry(chunk).or_insert(now);
+        now < since + ZONE_WAIT_MS
     }
 
     /// A replica does not count a last append that fails its checksums, since a crash may have torn it. If files

@@ -1,4 +1,4 @@
-//! New data waits for a second zone that has only just fallen silent.
+//! New chunks and seals wait for a second zone that has only just fallen silent.
 //!
 //! A site often fails some seconds after its link to the other one. Until the transport has found a way around the
 //! link, the other site looks dead, and what is acknowledged meanwhile would be lost with the first.
@@ -11,10 +11,20 @@ use super::servers::Servers;
 
 /// Silence after which a zone is not waited for. It outlasts the search for a relay and the heartbeat that was lost
 /// with the link, and is less than a writer waits for a chunk.
-const ZONE_WAIT_MS: u64 = 10_000;
+pub(super) const ZONE_WAIT_MS: u64 = 10_000;
 
 /// With fewer zones the cluster stops with the one that has its majority.
 const ZONES_TO_SURVIVE_ONE: usize = 3;
+
+/// Whether the holders are all in one zone, whose loss the cluster would survive.
+pub(super) fn is_narrow(
+    locations: &Locations,
+    members: &BTreeSet<NodeId>,
+    holders: &[NodeId],
+) -> bool {
+    locations.zone_count(holders.iter().copied()) == 1
+        && locations.zone_count(members.iter().copied()) >= ZONES_TO_SURVIVE_ONE
+}
 
 /// What the master knows when it places a chunk.
 pub(super) struct SecondZone<'a> {
@@ -32,9 +42,7 @@ pub(super) struct SecondZone<'a> {
 impl SecondZone<'_> {
     /// Whether these holders are in one zone only because the nodes of another have just fallen silent.
     pub(super) fn is_awaited_for(&self, holders: &[NodeId], now: u64) -> bool {
-        let is_narrow = self.locations.zone_count(holders.iter().copied()) == 1;
-        let zones = self.locations.zone_count(self.members.iter().copied());
-        if !is_narrow || zones < ZONES_TO_SURVIVE_ONE {
+        if !is_narrow(self.locations, self.members, holders) {
             return false;
         }
         let is_far = |node: NodeId| self.locations.distance(holders[0], node) == Distance::Far;

@@ -319,3 +319,13 @@ fn after_a_rollback_a_seal_keeps_all_that_can_be_read() {
         assert_eq!(Vec::from_iter(fenced.iter().map(|(node, _)| node.0)), kept);
     }
 }
+
+#[test]
+fn a_replica_in_a_second_zone_is_adopted_by_a_chunk_that_has_enough_in_one() {
+    let mut nodes = live(&[1, 2, 3, 4, 5]);
+    nodes.locations = Arc::new(Locations::of(&["a", "a", "a", "a", "b"]));
+    let examine =
+        |node| examine(NodeId(node), &report(100, false, false), &sealed(&[1, 2, 3]), &nodes);
+    assert_eq!(examine(4), Action::Delete);
+    assert_eq!(examine(5), Action::Adopt { length: 100 });
+}
