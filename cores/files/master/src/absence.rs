@@ -12,6 +12,7 @@ use onefold_files_host::Host;
 use onefold_types::{ChunkId, Distance, Locations, NodeId, Timestamp};
 
 use super::Master;
+use super::plan::Nodes;
 use super::schedule::Chunks;
 use super::servers::DEAD_AFTER_MS;
 
@@ -159,6 +160,19 @@ impl<H: Host> Master<H> {
     }
 }
 
+/// The nodes of each zone that is silent as a whole and of which a member is being removed. They are not awaited:
+/// the operator has given the zone up, and the removal would wait for them.
+pub(super) fn given_up(nodes: &Nodes) -> BTreeSet<NodeId> {
+    let mut given_up = BTreeSet::new();
+    for removed in nodes.members.intersection(&nodes.leaving) {
+        let is_near = |node: &NodeId| nodes.locations.distance(*removed, *node) != Distance::Far;
+        if !nodes.alive.is_empty() && !nodes.alive.iter().any(is_near) {
+            given_up.extend(nodes.members.iter().copied().filter(is_near));
+        }
+    }
+    given_up
+}
+
 /// Whether chunks still count on the node. One that has been made up for is no part of an outage,
 /// although a new leader cannot tell for how long it has been silent.
 fn holds_data(chunks: &dyn Chunks, node: NodeId, time: Timestamp) -> Result<bool, FilesError> {
@@ -194,6 +208,21 @@ mod tests {
         assert_eq!(find(&[1, 1], 5, &[]), 0, "two nodes make no storm");
         assert_eq!(find(&[1, 1], 6, &["a", "a", "b", "b", "c", "c"]), 2);
         assert_eq!(find(&[1, 1], 6, &["a", "b", "a", "b", "c", "c"]), 0);
+    }
+
+    #[test]
+    fn removing_a_node_of_a_silent_zone_gives_up_that_zone() {
+        let set = |ids: &[u64]| BTreeSet::from_iter(ids.iter().copied().map(NodeId));
+        let mut nodes = Nodes {
+            members: set(&[1, 2, 3, 4, 5, 6]),
+            alive: set(&[1, 2, 3]),
+            leaving: set(&[5]),
+            locations: Locations::of(&["a", "a", "b", "b", "c", "c"]).into(),
+            ..Nodes::default()
+        };
+        assert_eq!(given_up(&nodes), set(&[5, 6]));
+        nodes.leaving = set(&[4]);
+        assert_eq!(given_up(&nodes), set(&[]), "its zone answers");
     }
 
     #[test]

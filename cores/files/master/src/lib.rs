@@ -220,7 +220,7 @@ impl<H: Host> Master<H> {
         let disks = state.servers.disk_counts();
         // Read with the state locked, so that no picture outlives the command that outdates it.
         let losses = losses::Losses::read(self.host.view(), &members);
-        let nodes = Arc::new(plan::Nodes {
+        let mut nodes = plan::Nodes {
             alive,
             recent,
             diskless,
@@ -231,7 +231,12 @@ impl<H: Host> Master<H> {
             locations,
             damaged,
             losses,
-        });
+        };
+        for node in absence::given_up(&nodes) {
+            nodes.awaited.remove(&node);
+            nodes.recent.remove(&node);
+        }
+        let nodes = Arc::new(nodes);
         state.nodes = Some((now, nodes.clone()));
         nodes
     }
