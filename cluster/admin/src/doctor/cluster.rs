@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use onefold_types::service::{Mode, ServiceInfo};
 use onefold_types::{GroupId, NodeId};
 
 use super::Severity::{Failure, Note, Warning};
@@ -258,6 +259,7 @@ fn services(cluster: &ClusterReport, found: &mut Vec<Finding>) {
             found.push(Finding::new(Failure, Check::Services, problem, &remedy));
             continue;
         }
+        found.extend(backup_in_same_zone(cluster, service));
         let (severity, how) = match service.state {
             ServiceState::Protected => continue,
             ServiceState::Starting => (Note, "is starting"),
@@ -268,4 +270,22 @@ fn services(cluster: &ClusterReport, found: &mut Vec<Finding>) {
         let remedy = format!("it needs two nodes that run; see `onefold service status {name}`");
         found.push(Finding::new(severity, Check::Services, problem, &remedy));
     }
+}
+
+/// A durable service has its log in other zones.
+fn backup_in_same_zone(cluster: &ClusterReport, service: &ServiceInfo) -> Option<Finding> {
+    let zone_of = |node| {
+        let info = cluster.registry.iter().find(|info| info.node == node)?;
+        Some(&info.location.zone)
+    };
+    let zone = zone_of(service.primary)?;
+    let mut active = cluster.registry.iter().filter(|info| info.state == NodeState::Active);
+    let has_other_zones = active.any(|info| info.location.zone != *zone);
+    if service.mode != Mode::Pair || !has_other_zones || zone_of(service.backup?)? != zone {
+        return None;
+    }
+    let name = &service.name;
+    let problem = format!("service {name} has its primary and its backup in the zone {zone}");
+    let remedy = "the backup moves when an active node of another zone answers";
+    Some(Finding::new(Warning, Check::Services, problem, remedy))
 }

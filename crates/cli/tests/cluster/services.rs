@@ -171,6 +171,29 @@ fn a_primary_goes_to_its_preferred_zone_and_returns_there() {
 
 #[simulated]
 #[test]
+fn a_backup_leaves_the_zone_of_its_primary_when_another_is_back() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let mut cluster =
+        LocalCluster::start_with(folder.path(), 3, free_base_port(), &["--zones", "2"]);
+    let service = Service::deploy(&mut cluster, "tally", &[COUNTER]);
+    service.counts(1, 1);
+    let has_node_2 = |cluster: &mut LocalCluster| {
+        let status = Service { cluster, name: "tally" }.status();
+        status["primary"] == 2 || status["backup"] == 2
+    };
+    service.cluster.act("kill", 2);
+    service.cluster.wait_for("doctor warns", |cluster| {
+        let said = String::from_utf8(cluster.run(&["doctor"]).stdout).expect("text");
+        said.contains("its primary and its backup in the zone z1")
+    });
+    service.cluster.act("start", 2);
+    service.cluster.wait_for("the other zone has a member", has_node_2);
+    service.counts(3, 2);
+    cluster.stop();
+}
+
+#[simulated]
+#[test]
 fn a_stopped_cluster_goes_on_with_its_services_and_a_durable_one_survives_the_loss_of_power() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);

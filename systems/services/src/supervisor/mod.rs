@@ -2,10 +2,10 @@
 
 mod activate;
 mod appoint;
-mod preference;
 mod probes;
 mod roster;
 mod watched;
+mod zones;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -73,7 +73,7 @@ pub(crate) struct Supervisor {
     pub(crate) members: Mutex<BTreeMap<String, Arc<Member>>>,
     pub(crate) topology: Mutex<Topology>,
     pub(crate) preferences: Mutex<Arc<Preferences>>,
-    /// Since when each primary here has been outside its preferred zone, or has last tried to return.
+    /// Since when each primary here or its backup has been in the wrong zone, or has last tried to move.
     misplaced_since: Mutex<BTreeMap<String, Instant>>,
     pub(crate) requests: mpsc::Sender<(String, SupervisorRequest)>,
     /// What is under way, and for which service.

@@ -1,10 +1,13 @@
-//! Brings a primary back to the zone that its service prefers: first the backup goes there, and then the two swap.
+//! Brings the members of a service back to their zones after a failure.
+//!
+//! A backup leaves the zone of its primary. A primary returns to the zone that its service prefers: first the backup
+//! goes there, and then the two swap.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use onefold_types::NodeId;
+use onefold_types::{Distance, NodeId};
 
 use super::{Supervisor, Work};
 use crate::host::Member;
@@ -23,7 +26,8 @@ impl Supervisor {
         let preferences = self.preferences.lock().clone();
         let own_rank = preferences.rank(name, own);
         let backup = member.view().and_then(|view| view.backup);
-        let Some(backup) = backup.filter(|_| own_rank > 0 && member.leads()) else {
+        let is_misplaced = |backup: &NodeId| own_rank > 0 || self.could_be_farther(*backup);
+        let Some(backup) = backup.filter(|node| member.leads() && is_misplaced(node)) else {
             self.misplaced_since.lock().remove(name);
             return;
         };
@@ -39,11 +43,24 @@ impl Supervisor {
         let absent = absent.clone();
         self.begin(name, Work::ReplaceBackup, async move {
             let name = &primary.deployment.name;
-            let best = supervisor.choose(name, absent, Some(own)).await;
-            if best.is_some_and(|node| preferences.rank(name, node) < own_rank) && primary.leads() {
+            let Some(best) = supervisor.choose(name, absent, Some(own)).await else { return };
+            let is_preferred = preferences.rank(name, best) < own_rank;
+            let is_farther = supervisor.is_far(best) && !supervisor.is_far(backup);
+            if (is_preferred || is_farther) && primary.leads() {
                 primary.node_down(backup);
             }
         });
+    }
+
+    fn is_far(&self, node: NodeId) -> bool {
+        self.topology.lock().locations.distance(self.context.node, node) == Distance::Far
+    }
+
+    /// Whether the backup is in this node's zone, although another zone has a node that takes services.
+    fn could_be_farther(&self, backup: NodeId) -> bool {
+        let topology = self.topology.lock();
+        let is_far = |node| topology.locations.distance(self.context.node, node) == Distance::Far;
+        !is_far(backup) && topology.nodes.difference(&topology.leaving).any(|node| is_far(*node))
     }
 
     fn is_step_due(&self, service: &str) -> bool {
