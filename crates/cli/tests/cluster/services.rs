@@ -122,7 +122,7 @@ fn a_service_goes_on_where_it_was_when_its_primary_is_killed() {
 #[test]
 fn one_key_is_one_request_at_every_node_and_for_one_host() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let mut cluster = LocalCluster::start(folder.path(), 1);
+    let mut cluster = LocalCluster::start(folder.path(), 2);
     let service = Service::deploy(&mut cluster, "tally", &[COUNTER]);
     service.counts(1, 1);
     let address = service.status()["endpoints"][0]["address"].as_str().expect("one").to_owned();

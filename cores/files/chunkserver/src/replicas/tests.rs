@@ -109,7 +109,8 @@ fn a_fence_waits_for_the_disk_and_ends_every_append_at_once() {
         assert!(node.forwarded(0, secondary).is_empty(), "nothing is acknowledged any more");
     }
     let told = node.persisted(Ok(summary(2, 5, false)));
-    assert!(told[0].starts_with("f Fenced") && told[0].contains("length: 5"), "{told:?}");
+    let ends_before_them = told[0].contains("length: 0");
+    assert!(told[0].starts_with("f Fenced") && ends_before_them, "{told:?}");
 }
 
 #[test]
