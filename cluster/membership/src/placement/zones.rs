@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use onefold_admin::{GetZoneRules, PreferZones, SetTieBreaker, ZoneRules, ZoneSubject};
 use onefold_node_core::catalog::{DEFAULT_NAME, change};
@@ -9,6 +10,7 @@ use onefold_records::Consistency::Linearizable;
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::Feature;
 use onefold_types::tagged::Tagged;
+use tokio::time::{Instant, sleep};
 
 use super::keyspaces::CatalogError;
 use crate::level::unavailable;
@@ -20,6 +22,10 @@ const PREFERENCES_MAX: usize = 4096;
 
 /// Longer than the name of any keyspace, bucket or service.
 const SUBJECT_BYTES_MAX: usize = 300;
+
+/// How long a node that has just started may take to enter its zone in the registry.
+const LOCATION_WAIT: Duration = Duration::from_secs(5);
+const LOCATION_POLL: Duration = Duration::from_millis(50);
 
 pub(super) fn register(member: &Arc<Membership>, router: &mut Router) {
     router.answer(GetZoneRules, member, async |member, ()| Ok(Tagged::new(&read(&member).await?)));
@@ -61,6 +67,7 @@ async fn check_preference(
     zones: &[String],
 ) -> Result<(), RemoteError> {
     member.level.require(Feature::ZoneRules, "preferring zones").await?;
+    until_nodes_have_zones(member).await;
     let rules = read(member).await?;
     for (place, zone) in zones.iter().enumerate() {
         check_exists(member, zone)?;
@@ -88,6 +95,7 @@ async fn check_preference(
 
 async fn check_tie_breaker(member: &Membership, zone: &str) -> Result<(), RemoteError> {
     member.level.require(Feature::ZoneRules, "the tie-breaker").await?;
+    until_nodes_have_zones(member).await;
     check_exists(member, zone)?;
     if zones(member).len() < 3 {
         let reason =
@@ -101,6 +109,14 @@ async fn check_tie_breaker(member: &Membership, zone: &str) -> Result<(), Remote
             "{subject} prefers zone {zone:?}, and a tie-breaker never leads; change that with `onefold zone prefer`"
         ))),
         None => Ok(()),
+    }
+}
+
+/// A node is ready before the registry has its zone. One that has no zone is waited for in vain.
+async fn until_nodes_have_zones(member: &Membership) {
+    let deadline = Instant::now() + LOCATION_WAIT;
+    while zones(member).contains("") && Instant::now() < deadline {
+        sleep(LOCATION_POLL).await;
     }
 }
 
