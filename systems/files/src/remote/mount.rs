@@ -159,6 +159,8 @@ impl MountClient {
             let nodes = self.files.failover.nodes();
             let reply = nodes.call::<M>(request, body.clone(), Attempts { class, ..SMALL }).await?;
             match &reply.response {
+                // Stale answers are as quick at the first node, which is in the mount's zone.
+                Ok(_) if self.staleness.is_some() => {}
                 Ok(answer) => nodes.prefer_leader(reply.place, answer.is_leader),
                 // It may be cut off from the others.
                 Err(error) if is_transient(error) => {
