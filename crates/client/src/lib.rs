@@ -78,6 +78,9 @@ pub use onefold_types as types;
 /// How long a node may take to answer an operator's call.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How long a keyspace may take to serve. That is many rounds between zones, and a second attempt finds its name taken.
+const CREATION_TIMEOUT: Duration = Duration::from_secs(45);
+
 /// How long the nodes may take to try the target of backups.
 const SCHEDULE_TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -439,7 +442,7 @@ impl Client {
     /// # Errors
     /// When the cluster refuses it or cannot decide, or no node answers.
     pub async fn create_keyspace(&self, new: NewKeyspace) -> Result<KeyspaceInfo, ClientError> {
-        self.ask::<CreateKeyspace>(&new).await
+        self.ask_with::<CreateKeyspace>(&new, Bytes::new(), CREATION_TIMEOUT).await
     }
 
     /// Changes what bounds a keyspace.

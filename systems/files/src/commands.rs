@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use onefold_files_client::router::{Groups, Name, Router};
 use onefold_files_layout::Layout;
@@ -18,7 +19,8 @@ use onefold_worker::spawn;
 use quick_cache::sync::Cache;
 use tokio::time::Instant;
 
-use crate::api::FilesError;
+use crate::api::settings::BucketSetting;
+use crate::api::{BucketInfo, FilesError};
 use crate::durations::{OperationHistograms, Timer};
 use crate::groups::NamespaceGroups;
 use crate::origin::with_origin;
@@ -261,6 +263,14 @@ impl Commands {
             self.count(|| lookup.bucket());
             self.router().look_up(lookup, staleness::relax(consistency)).await
         })
+    }
+
+    /// All buckets by name, each with a setting if one is asked for.
+    pub(crate) async fn buckets(
+        &self,
+        setting: Option<BucketSetting>,
+    ) -> Result<Vec<(BucketInfo, Option<Bytes>)>, FilesError> {
+        self.router().buckets(setting, staleness::relax(Consistency::Linearizable)).await
     }
 
     /// Answers a lookup that finds a `T`.

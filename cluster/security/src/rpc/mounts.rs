@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use onefold_authz::Action::{Delete, Read, Write};
 use onefold_authz::{Action, Resource, s3};
-use onefold_files::FilesError;
 use onefold_files::methods::{AskMount, AskMountStale, ChangeMount, MountAnswer, StoreForMount};
 use onefold_files::mount::{Operation, Question, REMOVALS_MAX};
+use onefold_files::{FilesError, STALENESS_MAX, allowing_staleness};
 use onefold_transport::{Method, MethodId, PendingCall};
 
 use super::files::Needed;
@@ -85,7 +85,16 @@ fn of_operation(operation: Operation) -> Vec<Right> {
 }
 
 impl UserCall<'_> {
-    pub(super) async fn on_mount(&self, mut call: PendingCall) -> Answer {
+    pub(super) async fn on_mount(&self, call: PendingCall) -> Answer {
+        if call.method != AskMountStale::ID {
+            return self.decide_for_mount(call).await;
+        }
+        // The bucket's policy and ACLs may be as old as the answer.
+        let (.., age) = call.request::<AskMountStale>()?;
+        Box::pin(allowing_staleness(age.min(STALENESS_MAX), self.decide_for_mount(call))).await
+    }
+
+    async fn decide_for_mount(&self, mut call: PendingCall) -> Answer {
         let mut extents = Vec::new();
         let (bucket, rights) = match call.method {
             AskMount::ID => {

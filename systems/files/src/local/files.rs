@@ -283,7 +283,7 @@ impl FileSystem for LocalFiles {
         }
         match request {
             Request::ListBuckets => {
-                let buckets = self.commands.router().buckets(None).await?;
+                let buckets = self.commands.buckets(None).await?;
                 return Ok(Response::Buckets(buckets.into_iter().map(|(info, _)| info).collect()));
             }
             Request::Splits(request) => {
@@ -363,9 +363,7 @@ impl Hosted for LocalFiles {
 
     async fn look_up(&self, lookup: Lookup, consistency: Consistency) -> Result<Found, FilesError> {
         match lookup {
-            Lookup::Buckets(setting) => {
-                self.commands.router().buckets(setting).await.map(Found::Buckets)
-            }
+            Lookup::Buckets(setting) => self.commands.buckets(setting).await.map(Found::Buckets),
             Lookup::JournalReaders(_) if !self.groups().confirm(Feature::ChangeJournal).await? => {
                 Ok(Found::JournalReaders(Vec::new()))
             }

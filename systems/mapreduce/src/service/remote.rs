@@ -25,6 +25,13 @@ const ATTEMPTS: Attempts = Attempts {
     is_final: |error| !matches!(from_remote(error), MapReduceError::Unavailable { .. }),
 };
 
+/// A submission takes many rounds between zones, and a node gives it up when its client does.
+const SUBMISSION: Attempts = Attempts {
+    timeout: Duration::from_secs(60),
+    persistence: Persistence::Within(Duration::from_secs(60)),
+    ..ATTEMPTS
+};
+
 /// A client's view of MapReduce. Every call may be made twice without harm, so each is tried again
 /// elsewhere when a node does not answer.
 pub struct RemoteMapReduce {
@@ -46,8 +53,9 @@ impl RemoteMapReduce {
     async fn call_if_known<M: Method>(
         &self,
         request: &M::Request,
+        attempts: Attempts,
     ) -> Result<Option<M::Response>, MapReduceError> {
-        match self.nodes.call::<M>(request, Bytes::new(), ATTEMPTS).await {
+        match self.nodes.call::<M>(request, Bytes::new(), attempts).await {
             Ok(reply) => Ok(Some(reply.response)),
             Err(error) if error.remote_code() == Some(RemoteCode::Unsupported) => Ok(None),
             Err(error) => Err(from_call(error)),
@@ -66,7 +74,8 @@ fn from_call(error: CallError) -> MapReduceError {
 impl MapReduce for RemoteMapReduce {
     async fn submit_job(&self, job: JobDefinition) -> Result<JobId, MapReduceError> {
         let submission = Submission { job, token: random_id() };
-        if let Some(job) = self.call_if_known::<SubmitJobMethod>(&Tagged::new(&submission)).await? {
+        let request = Tagged::new(&submission);
+        if let Some(job) = self.call_if_known::<SubmitJobMethod>(&request, SUBMISSION).await? {
             return Ok(job);
         }
         // With the same token, since an upgraded node may have accepted the job before it fell silent.
@@ -75,7 +84,8 @@ impl MapReduce for RemoteMapReduce {
     }
 
     async fn state(&self, job: JobId) -> Result<JobState, MapReduceError> {
-        match self.call_if_known::<StateMethod>(&Tagged::new(&StateRequest { job })).await? {
+        let request = Tagged::new(&StateRequest { job });
+        match self.call_if_known::<StateMethod>(&request, ATTEMPTS).await? {
             Some(state) => state.decode().map_err(MapReduceError::internal),
             None => self.status(job).await.map(JobState::from),
         }

@@ -42,11 +42,16 @@ impl Router<'_> {
     ///
     /// # Errors
     /// When a group that has buckets does not answer.
-    pub async fn buckets(self, setting: Option<BucketSetting>) -> Result<Vec<Listed>, FilesError> {
+    pub async fn buckets(
+        self,
+        setting: Option<BucketSetting>,
+        consistency: Consistency,
+    ) -> Result<Vec<Listed>, FilesError> {
         let Directory { groups, routes, buckets } =
-            self.read(ROOT, Lookup::Directory(setting)).await?;
+            self.try_read_with(ROOT, Lookup::Directory(setting), consistency).await?;
         let list = |group| async move {
-            let listed: Vec<Listed> = self.read(group, Lookup::Buckets(setting)).await?;
+            let listed: Vec<Listed> =
+                self.try_read_with(group, Lookup::Buckets(setting), consistency).await?;
             Ok::<_, FilesError>(listed.into_iter().map(move |it| ((group, it.0.name.clone()), it)))
         };
         let lists = groups.iter().filter(|it| it.buckets > 0).map(|it| list(it.group));

@@ -218,7 +218,16 @@ impl Router<'_> {
         group: GroupId,
         lookup: Lookup,
     ) -> Step<T> {
-        match self.0.look_up(group, &Arc::new(lookup), Consistency::Linearizable).await? {
+        self.try_read_with(group, lookup, Consistency::Linearizable).await
+    }
+
+    async fn try_read_with<T: TryFrom<Found, Error = FilesError>>(
+        self,
+        group: GroupId,
+        lookup: Lookup,
+        consistency: Consistency,
+    ) -> Step<T> {
+        match self.0.look_up(group, &Arc::new(lookup), consistency).await? {
             Found::Declined(why) => Err(Setback::Declined(why)),
             found => Ok(found.try_into()?),
         }

@@ -181,6 +181,16 @@ impl Nodes {
         })
     }
 
+    /// Whether the cluster is two sites and a tie-breaker, and data of this code would not survive one of the sites.
+    /// The nodes of a tie-breaker are members that count as leaving.
+    fn is_lost_with_site(&self, code: Code) -> bool {
+        let zones = self.locations.zone_count(self.members.iter().copied());
+        zones > 2
+            && self.locations.zone_count(self.expected()) == 2
+            && self.locations.zone_count(self.members.difference(&self.leaving).copied()) == 2
+            && self.promise(Some(code)).is_some_and(|tolerance| tolerance.zones == 0)
+    }
+
     /// Orders codes by what they survive here.
     fn safety(&self, code: Option<Code>) -> [u32; 4] {
         let parity = code.map_or(0, Code::parity) as u32;
@@ -204,6 +214,9 @@ impl Nodes {
             // On a single node it would leave one copy of what survives disks now.
             Storage::Auto if self.is_single() && !is_evacuating => current,
             Storage::Auto => self.auto(current, is_evacuating),
+            Storage::Code(code) if self.is_lost_with_site(code) => {
+                self.auto(current, is_evacuating)
+            }
             Storage::Code(code) if self.promise(Some(code)).is_some() => Some(code),
             Storage::Code(_) if is_evacuating && self.promise(current).is_none() => {
                 self.auto(None, is_evacuating)
@@ -237,6 +250,10 @@ impl Nodes {
     pub(crate) fn describe(&self, storage: Storage) -> StorageInfo {
         let code = self.code_for(storage, None, false);
         let problem = match storage {
+            Storage::Code(asked) if self.is_lost_with_site(asked) => Some(format!(
+                "the code {asked} would not survive the loss of one of the two sites; choose auto, copies, or a code \
+                 such as 2+2, with as many parity fragments as data fragments"
+            )),
             Storage::Code(asked) if code.is_none() => Some(self.too_wide(asked)),
             _ => None,
         };
