@@ -90,7 +90,9 @@ impl World {
         let Some(ordered_at) = ordered_at else { return };
         let source = self.node(from);
         let was_lost = source.unheard_at.max(source.undrained_at) + SECOND >= ordered_at;
-        if was_lost || self.checker.is_harmed(from, file) {
+        // An empty chunk is sealed with all its nodes, also one that could not create its replica.
+        let was_never_there = before.record.length == 0 && !source.disk.files.contains_key(&file);
+        if was_lost || was_never_there || self.checker.is_harmed(from, file) {
             return;
         }
         let crowding = self.crowding(&holders(&after));
