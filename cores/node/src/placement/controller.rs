@@ -103,14 +103,14 @@ impl Controller {
     /// Plans one round. Enters the dead nodes and the numbers of replicas into `world`.
     pub fn plan(&mut self, world: &mut World, catalog: &Catalog, observed: &Observation) -> Plan {
         let Observation { now, time, .. } = *observed;
-        if let Some(replicas) = &observed.replicas {
-            replicas.apply(world, catalog);
-        }
         let mut maintenance = observed.maintenance.clone();
         maintenance.retain(|_, until| *until > time);
         let absent = self.health.observe(world, now, self.replace_dead_after, &maintenance);
         world.dead =
             absent.iter().filter(|it| it.replaced_in_s == Some(0)).map(|it| it.node).collect();
+        if let Some(replicas) = &observed.replicas {
+            replicas.apply(world, catalog);
+        }
         self.loads.observe(world, now, &observed.contents.bytes);
 
         let is_well = |node: &NodeId| !maintenance.contains_key(node) && !world.slow.contains(node);

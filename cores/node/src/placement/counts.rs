@@ -7,7 +7,7 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use onefold_types::{Distance, NodeId};
+use onefold_types::{Distance, GroupId, NodeId};
 
 use super::members::{VOTERS_MAX, VOTERS_MIN};
 use super::{COMMON_GROUPS, World};
@@ -46,6 +46,14 @@ impl ChosenReplicas {
         }
         world.replicas.extend(COMMON_GROUPS.map(|group| (group, namespace.max(usual))));
         world.replicas.extend(catalog.namespace_groups().map(|record| (record.group, namespace)));
+        let is_chosen = |group: GroupId| {
+            self.namespace.is_some() && (group.is_namespace() || COMMON_GROUPS.contains(&group))
+        };
+        for group in Vec::from_iter(world.replicas.keys().copied()) {
+            if !is_chosen(group) && is_safer_with_three(world, group) {
+                world.replicas.insert(group, VOTERS_MIN);
+            }
+        }
         for record in catalog.keyspaces() {
             if let Some(count) = self.keyspaces.get(&record.name) {
                 world.replicas.insert(record.group, usize::from(*count));
@@ -54,18 +62,38 @@ impl ChosenReplicas {
     }
 }
 
-/// The nodes that could vote. Silent ones count, so that a failure never lowers the number of replicas.
+/// Whether three voters survive a zone, and five do not for want of the nodes that are gone. A group of three waits
+/// for silent nodes too, since a new controller does not know yet that they are dead.
+fn is_safer_with_three(world: &World, group: GroupId) -> bool {
+    let Some(view) = world.group(group) else { return false };
+    let has_three = view.members.voters.len() <= VOTERS_MIN;
+    let is_gone =
+        |node: &NodeId| world.dead.contains(node) || has_three && !world.up.contains(node);
+    let mut nodes = possible_voters(&world.registry);
+    let all = nodes.len();
+    nodes.retain(|node| !is_gone(node));
+    world.replicas[&group] == VOTERS_MAX
+        && nodes.len() < all
+        && would_lose(&world.registry, &nodes, VOTERS_MIN, VOTERS_MAX, Distance::Zone)
+}
+
+/// The nodes that could vote, silent ones included.
 fn possible_voters(registry: &Registry) -> Vec<NodeId> {
     let staying = registry.having(NodeState::is_staying).filter(|record| !record.is_learner);
     staying.map(|record| record.id).collect()
 }
 
 /// Whether `more` voters in place of `count` would give one zone or rack so many that its loss stops a group.
-fn would_lose(registry: &Registry, count: usize, more: usize, domain: Distance) -> bool {
-    let nodes = possible_voters(registry);
+fn would_lose(
+    registry: &Registry,
+    nodes: &[NodeId],
+    count: usize,
+    more: usize,
+    domain: Distance,
+) -> bool {
     let locations = registry.locations();
     let survives_one = |count| {
-        let voters = locations.choose(&[], &nodes, count);
+        let voters = locations.choose(&[], nodes, count);
         locations.losses_survived(&voters, voters.len() / 2 + 1, domain) > 0
     };
     survives_one(count) && !survives_one(more)
@@ -73,7 +101,7 @@ fn would_lose(registry: &Registry, count: usize, more: usize, domain: Distance) 
 
 /// Five, unless only three survive the loss of any zone.
 fn usual_voters(registry: &Registry) -> usize {
-    if would_lose(registry, VOTERS_MIN, VOTERS_MAX, Distance::Zone) {
+    if would_lose(registry, &possible_voters(registry), VOTERS_MIN, VOTERS_MAX, Distance::Zone) {
         VOTERS_MIN
     } else {
         VOTERS_MAX
@@ -81,12 +109,12 @@ fn usual_voters(registry: &Registry) -> usize {
 }
 
 fn like_chunks(registry: &Registry, parity: usize) -> usize {
-    let nodes = possible_voters(registry).len();
-    let parity_of_auto = if nodes < LARGE_CLUSTER_NODES { 2 } else { 3 };
-    let wanted = (2 * parity.max(parity_of_auto) + 1).min(nodes);
+    let nodes = possible_voters(registry);
+    let parity_of_auto = if nodes.len() < LARGE_CLUSTER_NODES { 2 } else { 3 };
+    let wanted = (2 * parity.max(parity_of_auto) + 1).min(nodes.len());
     let mut count = usual_voters(registry);
     for more in MORE_REPLICAS {
-        let loses = |domain| would_lose(registry, count, more, domain);
+        let loses = |domain| would_lose(registry, &nodes, count, more, domain);
         if more <= wanted && !loses(Distance::Zone) && !loses(Distance::Rack) {
             count = more;
         }
@@ -97,7 +125,22 @@ fn like_chunks(registry: &Registry, parity: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::placement::testing::in_zones;
+    use crate::placement::testing::{in_zones, set, view, voters};
+
+    #[test]
+    fn no_dead_node_gives_a_zone_half_of_the_voters() {
+        let count = |members: &[u64], dead: &[u64]| {
+            let mut world = in_zones("aabbc");
+            world.up.remove(&NodeId(2));
+            world.dead = set(dead);
+            world.groups.push(view(GroupId::SYSTEM.0, 1, voters(members)));
+            ChosenReplicas::default().apply(&mut world, &Catalog::default());
+            world.replicas[&GroupId::SYSTEM]
+        };
+        assert_eq!(count(&[1, 2, 3, 4, 5], &[]), 5, "it may only be restarting");
+        assert_eq!(count(&[1, 2, 3, 4, 5], &[2]), 3);
+        assert_eq!(count(&[1, 3, 5], &[]), 3, "a new controller adds no fourth");
+    }
 
     #[test]
     fn no_added_node_gives_a_zone_half_of_the_voters() {
