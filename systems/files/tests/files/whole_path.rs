@@ -42,11 +42,9 @@ async fn what_leaving_nodes_hold_is_made_anew_before_they_go() {
             .unwrap();
     }
     eventually("nothing counts on the leaving nodes", || async {
-        let usage = usage(&files).await?;
-        let leaving: Vec<u64> = usage.leaving.into_keys().map(|node| node.0).collect();
-        assert_eq!(leaving, [4, 5]);
-        let usage = self::usage(&files).await?;
-        (usage.leaving.into_values().sum::<u64>() == 0).then_some(())
+        let leaving = usage(&files).await?.leaving;
+        let chunks_left = Vec::from_iter(leaving.into_iter().map(|(node, left)| (node.0, left)));
+        (chunks_left == [(4, 0), (5, 0)]).then_some(())
     })
     .await;
     cluster.stop(5).await;
