@@ -348,6 +348,7 @@ fn update_systems(member: &Membership, systems: &Systems, registry: &Registry) {
     let locations = registry.locations();
     let nodes: BTreeSet<_> = registry.members().map(|record| record.id).collect();
     systems.files.set_members(nodes.clone());
+    systems.files.set_has_tie_breaker(!tie_breakers.is_empty());
     systems.files.set_leaving(leaving.clone());
     systems.files.set_locations(locations.clone());
     systems.mapreduce.set_cordoned(tie_breakers.contains(&member.id));

@@ -101,6 +101,8 @@ pub struct Master<H: Host> {
     maintenance: Shared<H, BTreeMap<NodeId, Timestamp>>,
     /// Whether an operator has paused rebalancing.
     is_paused: Arc<AtomicBool>,
+    /// Whether the nodes of one zone only vote.
+    has_tie_breaker: Arc<AtomicBool>,
 }
 
 /// Soft state; forgotten when another term begins.
@@ -187,6 +189,7 @@ impl<H: Host> Master<H> {
             state: Arc::default(),
             maintenance: Arc::default(),
             is_paused: Arc::default(),
+            has_tie_breaker: Arc::default(),
         }
     }
 
@@ -231,6 +234,7 @@ impl<H: Host> Master<H> {
             locations,
             damaged,
             losses,
+            has_tie_breaker: self.has_tie_breaker.load(Ordering::Relaxed),
         };
         for node in absence::given_up(&nodes) {
             nodes.awaited.remove(&node);
@@ -245,6 +249,11 @@ impl<H: Host> Master<H> {
     fn grace_left(&self, state: &State, node: NodeId, now: u64) -> Duration {
         let since = state.servers.had_disk_ms(node).max(state.since_ms);
         self.config.fragment_grace.saturating_sub(Duration::from_millis(now.saturating_sub(since)))
+    }
+
+    /// Tells whether the nodes of one zone only vote. Coded data then has to survive each of two sites.
+    pub fn set_has_tie_breaker(&self, has_tie_breaker: bool) {
+        self.has_tie_breaker.store(has_tie_breaker, Ordering::Relaxed);
     }
 
     /// Stops or resumes the moves and the recoding that make no chunk safer.

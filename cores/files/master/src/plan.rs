@@ -63,6 +63,8 @@ pub(super) struct Nodes {
     pub(super) damaged: Arc<BTreeSet<(ChunkId, NodeId)>>,
     /// Replicas that the root has logged as lost. They count as damaged.
     pub(super) losses: Losses,
+    /// Whether the nodes of one zone only vote. They count as leaving.
+    pub(super) has_tie_breaker: bool,
 }
 
 impl Nodes {

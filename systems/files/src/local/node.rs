@@ -269,6 +269,11 @@ impl FilesNode {
         *self.host.0.leaving.write() = nodes;
     }
 
+    /// Tells whether the nodes of one zone only vote. Every node has to be told.
+    pub fn set_has_tie_breaker(&self, has_tie_breaker: bool) {
+        self.files.leader.master.set_has_tie_breaker(has_tie_breaker);
+    }
+
     /// Tells where the nodes stand, so that the replicas of a chunk are kept apart. Every node has to
     /// be told.
     pub fn set_locations(&self, locations: Locations) {

@@ -182,10 +182,8 @@ impl Nodes {
     }
 
     /// Whether the cluster is two sites and a tie-breaker, and data of this code would not survive one of the sites.
-    /// The nodes of a tie-breaker are members that count as leaving.
     fn is_lost_with_site(&self, code: Code) -> bool {
-        let zones = self.locations.zone_count(self.members.iter().copied());
-        zones > 2
+        self.has_tie_breaker
             && self.locations.zone_count(self.expected()) == 2
             && self.locations.zone_count(self.members.difference(&self.leaving).copied()) == 2
             && self.promise(Some(code)).is_some_and(|tolerance| tolerance.zones == 0)

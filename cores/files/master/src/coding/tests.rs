@@ -58,8 +58,9 @@ fn auto_survives_a_zone_and_a_rack_where_copies_do() {
 #[test]
 fn two_sites_with_a_tie_breaker_use_no_code_that_is_lost_with_one() {
     let mut nodes = at("a a b b c");
-    assert_eq!(meaning(&nodes, "2+1"), "2+1");
     nodes.leaving.insert(NodeId(5));
+    assert_eq!(meaning(&nodes, "2+1"), "2+1", "the third zone is only drained");
+    nodes.has_tie_breaker = true;
     assert_eq!(meaning(&nodes, "2+1"), "2+2");
     assert!(nodes.describe("2+1".parse().unwrap()).problem.is_some());
     assert_eq!(nodes.target((wanted("2+1"), Code::new(2, 1)), false), Code::new(2, 2));
