@@ -11,7 +11,7 @@ use crate::sync::lock;
 /// Why there is no connection to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Trouble {
-    /// Its packets are lost.
+    /// Packets to the node are lost.
     Silent,
     /// The attempt was rejected: by a firewall, or because the node is about to start.
     Rejected,

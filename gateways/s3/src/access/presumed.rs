@@ -120,7 +120,7 @@ impl Presumed {
     /// Judges the put by the settings as they are now.
     ///
     /// # Errors
-    /// Those of any put that is not let in.
+    /// The errors of any put that is refused access.
     pub(crate) async fn judge_anew(self, headers: &HeaderMap, uri: &Uri) -> S3Result<Rights> {
         let Self { access, requester, needed, .. } = self;
         access.last_settings.0.remove(&needed.bucket);

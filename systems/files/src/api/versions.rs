@@ -185,7 +185,7 @@ pub trait VersionedFiles: FileSystem {
     /// becomes visible only if they still hold, which spares the caller a read.
     ///
     /// # Errors
-    /// Those of `create`. `PreconditionFailed`, now or when the writer finishes, if a setting has changed.
+    /// As for `create`. `PreconditionFailed`, now or when the writer finishes, if a setting has changed.
     #[doc(hidden)]
     async fn create_presuming(
         &self,
