@@ -168,8 +168,12 @@ impl SlowWatch {
         }
     }
 
-    /// The time of a round trip beyond the distance to the node's zone, and the node's answer. A node of 0.3.0 gives none.
+    /// The time of a round trip beyond the distance to the node's zone, and the node's answer. A node of 0.3.0 gives
+    /// none, and a round trip through a relay says nothing about the node.
     async fn compare(&self, node: NodeId) -> Option<(Duration, Latencies)> {
+        if self.local.member.peers.is_relayed(node) {
+            return None;
+        }
         let verdict = self.state.lock().nodes.get(&node).and_then(|known| known.detector.verdict());
         let complaint = verdict.map(|verdict| (verdict.latency, verdict.usual));
         let began = Instant::now();

@@ -49,6 +49,15 @@ struct Book {
     uses: u64,
 }
 
+impl Book {
+    fn set_address(&mut self, node: NodeId, address: String) {
+        if self.addresses.get(&node) != Some(&address) {
+            self.nodes.retain(|(other, _), _| *other != node);
+            self.addresses.insert(node, address);
+        }
+    }
+}
+
 /// One node, and the relay through which it is reached.
 #[derive(Clone, Copy)]
 pub(crate) struct Path {
@@ -121,12 +130,17 @@ impl Peers {
     /// Enters or changes a node's address, `host:port`. A change closes the connections to the old
     /// address once their calls are answered.
     pub fn set_address(&self, node: NodeId, address: impl Into<String>) {
-        let address = address.into();
+        lock(&self.book).set_address(node, address.into());
+    }
+
+    /// Changes a node's address if it is still the `former` one, and says whether it was.
+    pub fn replace_address(&self, node: NodeId, former: Option<&str>, address: String) -> bool {
         let mut book = lock(&self.book);
-        if book.addresses.get(&node) != Some(&address) {
-            book.nodes.retain(|(other, _), _| *other != node);
-            book.addresses.insert(node, address);
+        let is_unchanged = book.addresses.get(&node).map(String::as_str) == former;
+        if is_unchanged {
+            book.set_address(node, address);
         }
+        is_unchanged
     }
 
     /// Forgets a node that was removed from the cluster.
@@ -187,6 +201,11 @@ impl Peers {
     /// The nodes that do not answer directly, each with the node through which it is reached.
     pub fn relays(&self) -> BTreeMap<NodeId, NodeId> {
         lock(&self.book).relays.clone()
+    }
+
+    /// Whether a node is reached through another one. Its address is of no use then.
+    pub fn is_relayed(&self, node: NodeId) -> bool {
+        self.relay(node).is_some()
     }
 
     pub(crate) fn set_relay(&self, node: NodeId, relay: Option<NodeId>) {

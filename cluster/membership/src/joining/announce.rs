@@ -52,10 +52,12 @@ async fn accept(peers: &Peers, responder: &ProbeResponder, from: NodeId, address
         Some(former) => is_at(former).await,
         None => false,
     };
+    if is_copy || !is_at(&address).await {
+        return;
+    }
     // Another announcement may have been accepted during the probes.
-    if !is_copy && is_at(&address).await && peers.address(from) == known {
+    if peers.replace_address(from, known.as_deref(), address.clone()) {
         tracing::info!("node {from} is found at {address} now");
-        peers.set_address(from, address);
     }
 }
 

@@ -67,7 +67,7 @@ impl Peers {
         let relay = tokio::select! {
             biased;
             true = self.answers_directly(node) => return None,
-            relay = self.find_relay(node) => relay?,
+            relay = self.find_relay(node, ECHO_TIMEOUT) => relay?,
         };
         if trouble == Trouble::Rejected {
             sleep(ECHO_INTERVAL).await;
@@ -102,15 +102,16 @@ impl Peers {
 
     /// Waits until a relay fails, and finds another one.
     async fn successor(&self, path: Path) -> Option<NodeId> {
-        while self.answers_through(path).await {
+        while self.answers_through(path, ECHO_TIMEOUT).await {
             sleep(ECHO_INTERVAL).await;
         }
-        self.find_relay(path.to).await
+        self.find_relay(path.to, ECHO_TIMEOUT).await
     }
 
     /// The candidate that brings the node's echo first.
-    async fn find_relay(&self, to: NodeId) -> Option<NodeId> {
-        let attempt = async |relay| self.answers_through(Path { relay, to }).await.then_some(relay);
+    async fn find_relay(&self, to: NodeId, timeout: Duration) -> Option<NodeId> {
+        let attempt =
+            async |relay| self.answers_through(Path { relay, to }, timeout).await.then_some(relay);
         let mut attempts =
             FuturesUnordered::from_iter(self.candidates(to).into_iter().map(attempt));
         loop {
@@ -140,9 +141,18 @@ impl Peers {
         has_answered(echo().send(link, timeout).await.map(drop))
     }
 
-    async fn answers_through(&self, path: Path) -> bool {
-        let timeout = self.allowing_for_distance(ECHO_TIMEOUT, path.to, Some(path.relay));
+    async fn answers_through(&self, path: Path, timeout: Duration) -> bool {
+        let timeout = self.allowing_for_distance(timeout, path.to, Some(path.relay));
         self.call_through(path, Class::Consensus, echo(), timeout).await.is_ok()
+    }
+
+    /// Whether a node that seems silent answers a third one in time. If so, the search for a relay begins at once.
+    pub async fn is_behind_broken_link(&self, node: NodeId, timeout: Duration) -> bool {
+        let is_reached = self.find_relay(node, timeout).await.is_some();
+        if is_reached && !self.is_relayed(node) {
+            self.context.troubles.note(node, Trouble::Silent);
+        }
+        is_reached
     }
 
     /// Whether a node of any release answers in time, on the connection where nothing waits behind data.

@@ -209,8 +209,8 @@ impl Relay {
         if has_just_written { Choice::Leader } else { Choice::Reader }
     }
 
-    /// Makes one call to the holder of an attempt. It is dialled by its address, which gives the requests of
-    /// clients a connection of their own: they may be thousands, and hold up no call of another system.
+    /// Makes one call to the holder of an attempt. Unless their link is broken it is dialled by its address, which gives
+    /// the requests of clients a connection of their own: they may be thousands, and hold up no call of another system.
     async fn ask<M: Method>(
         &self,
         attempt: Attempt,
@@ -222,8 +222,11 @@ impl Relay {
         };
         let _slot = self.slots.take(attempt.node, self.group, attempt.time_left()).await?;
         let timeout = attempt.time_left();
-        let call =
-            self.peers.call_address::<M>(&address, Class::Call, request, Bytes::new(), timeout);
+        let call = if self.peers.is_relayed(attempt.node) {
+            self.peers.call::<M>(attempt.node, Class::Call, request, Bytes::new(), timeout)
+        } else {
+            self.peers.call_address::<M>(&address, Class::Call, request, Bytes::new(), timeout)
+        };
         let (response, _) = call.await.map_err(error_of_call)?;
         Ok(response)
     }
