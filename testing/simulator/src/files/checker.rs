@@ -384,12 +384,17 @@ impl World {
             self.coverage.hit(Branch::Collected);
             let is_emptied = self.checker.chunks.get(chunk).is_some_and(|known| known.is_emptied);
             self.hit_if(is_emptied, Branch::CompactedCollected);
-            let taken_at =
-                self.checker.chunks.get(&chunk_of(*chunk)).map_or(0, |it| it.taken_in_vain_at);
+            let chunk_id = chunk_of(*chunk);
+            let taken_at = self.checker.chunks.get(&chunk_id).map_or(0, |it| it.taken_in_vain_at);
             let holders = self.nodes.iter().filter(|node| {
-                let held = node.running.as_ref().map(|running| running.held.chunks());
                 let is_calm = now.saturating_sub(node.disturbed_at.max(taken_at)) > grace;
-                is_calm && held.is_some_and(|held| held.contains(&chunk_of(*chunk)))
+                let running = node.running.as_ref().filter(|_| is_calm);
+                running.is_some_and(|running| {
+                    let (touched_at, touched) = &running.seen.last_touch;
+                    let is_just_taken =
+                        now - touched_at < grace / 4 && !touched.contains(&chunk_id);
+                    !is_just_taken && running.held.chunks().contains(&chunk_id)
+                })
             });
             let holder = holders.map(|node| node.id).next();
             self.ensure(holder.is_none(), "what a writer needs is not collected", || {

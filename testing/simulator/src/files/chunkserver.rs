@@ -490,8 +490,11 @@ pub(super) async fn touches(process: Process) {
     loop {
         let interval = process.world().plan.grace / 10;
         process.wait(interval).await;
+        let held = process.with(|running| running.held.clone());
+        let round = (process.world().now, held.chunks());
         if process.world().sabotage != Some(Sabotage::CollectedWhileHeld) {
-            process.with(|running| running.held.clone()).touch(&process).await;
+            held.touch(&process).await;
         }
+        process.with(|running| running.seen.last_touch = round);
     }
 }

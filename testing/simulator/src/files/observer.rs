@@ -21,6 +21,9 @@ const SILENCE_MAX: Micros = 4 * SECOND;
 pub(super) struct Seen {
     /// The lengths of the replicas that accepted a fence.
     pub(super) fenced: BTreeMap<(ChunkId, ChunkVersion), BTreeMap<NodeId, u64>>,
+    /// When it last touched the chunks of its writers, and which. One that they have taken since is open, and then safe
+    /// for the grace period, or it was sealed already, and then their writes fail.
+    pub(super) last_touch: (Micros, Vec<ChunkId>),
     /// Copies that are not entered yet.
     copied: BTreeSet<(ChunkId, NodeId)>,
     /// The last read that failed: of what, at which offset, from whom.
