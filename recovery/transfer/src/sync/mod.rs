@@ -2,6 +2,7 @@
 //!
 //! Both sides are listed in the order of their names and taken in batches, so no whole listing is in memory.
 
+mod aside;
 mod batch;
 mod difference;
 mod listing;
@@ -18,6 +19,7 @@ use futures::future::LocalBoxFuture;
 use onefold_copy::{Action, Census, Deletions, Run};
 use onefold_files::FilePath;
 
+use self::aside::Aside;
 use self::batch::Batch;
 use self::difference::Difference;
 use self::listing::Item;
@@ -71,17 +73,35 @@ impl FolderSync<'_> {
     pub async fn run(&self) -> Result<()> {
         let options = self.run.options;
         let removes = options.deletions != Deletions::Keep && !options.is_dry_run;
-        let mut obstacles = Obstacles::default();
-        self.pass(removes.then_some(&mut obstacles)).await?;
-        if !obstacles.is_empty() {
-            self.run.report().begin_pass();
-            self.pass(None).await?;
+        if !removes {
+            return self.pass(None).await;
         }
-        Ok(())
+        let Side::Local(folder) = self.target else { return self.replace(None).await };
+        let aside = Aside::new(folder);
+        let filter = |name: &str| !aside.contains(name) && (self.filter)(name);
+        let synced = FolderSync { filter: &filter, ..*self }.replace(Some(&aside)).await;
+        if synced.is_ok() {
+            return aside.discard();
+        }
+        if let Some(notice) = aside.notice() {
+            self.run.observer.notice(&notice);
+        }
+        synced
+    }
+
+    /// Syncs with removals. Files of the cluster can be undeleted, so only local obstacles are set aside.
+    async fn replace(&self, aside: Option<&Aside>) -> Result<()> {
+        let mut obstacles = Obstacles::new(aside);
+        self.pass(Some(&mut obstacles)).await?;
+        if obstacles.is_empty() {
+            return Ok(());
+        }
+        self.run.report().begin_pass();
+        self.pass(None).await
     }
 
     /// Copies what differs, and then removes the surplus. If it meets obstacles, it removes only those.
-    async fn pass(&self, mut obstacles: Option<&mut Obstacles>) -> Result<()> {
+    async fn pass(&self, mut obstacles: Option<&mut Obstacles<'_>>) -> Result<()> {
         let Self { files, run, target, .. } = *self;
         let mut surplus = Surplus::new(target, self.filter);
         let (census, failures) = self.copy_all(&mut surplus, obstacles.as_deref_mut()).await?;
@@ -109,9 +129,8 @@ impl FolderSync<'_> {
         {
             run.observer.notice(&way_back);
         }
-        let obstacles = obstacles.filter(|found| !found.is_empty());
-        let goes = |name: &str| obstacles.as_ref().is_none_or(|found| found.contains(name));
-        let removed = surplus.remove(files, self.source, census.source == 0, &goes).await?;
+        let obstacles = obstacles.as_deref().filter(|found| !found.is_empty());
+        let removed = surplus.remove(files, self.source, census.source == 0, obstacles).await?;
         run.report().removed += removed;
         Ok(())
     }
@@ -120,7 +139,7 @@ impl FolderSync<'_> {
     async fn copy_all(
         &self,
         surplus: &mut Surplus<'_>,
-        mut obstacles: Option<&mut Obstacles>,
+        mut obstacles: Option<&mut Obstacles<'_>>,
     ) -> Result<(Census, Failures)> {
         let failures = RefCell::new(Failures::new(self.run.observer.clone()));
         let mut census = Census::default();
@@ -207,5 +226,71 @@ impl FolderSync<'_> {
             }
             _ => Some(lost),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::path::Path;
+    use std::sync::Arc;
+
+    use onefold_copy::{Options, Silent};
+
+    use super::*;
+    use crate::links::tests::{FILE, bucket_of};
+
+    struct NothingLost;
+
+    impl FileCheck for NothingLost {
+        fn unreadable_below<'a>(
+            &'a self,
+            _: &'a FilePath,
+        ) -> LocalBoxFuture<'a, Option<BTreeSet<String>>> {
+            Box::pin(async { None })
+        }
+    }
+
+    async fn sync_down(files: &Files, target: &Path) -> Result<()> {
+        let options = Options {
+            parallel: 1,
+            bytes_per_second: 0,
+            deletions: Deletions::UnlessMany,
+            is_dry_run: false,
+        };
+        let sync = FolderSync {
+            files,
+            check: &NothingLost,
+            source: &Side::Remote("/bucket/".parse().unwrap()),
+            target: &Side::Local(target.into()),
+            filter: &|_| true,
+            compares_checksums: false,
+            run: &Run::new(options, Arc::new(Silent)),
+        };
+        sync.run().await
+    }
+
+    fn names_in(folder: &Path) -> BTreeSet<String> {
+        let entries = fs::read_dir(folder).unwrap();
+        entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
+    }
+
+    #[tokio::test]
+    async fn a_local_file_in_the_way_outlasts_a_failed_copy_of_its_successor() {
+        let here = tempfile::tempdir().unwrap();
+        fs::write(here.path().join("notes"), "only here").unwrap();
+        let too_long = format!("notes/{}", "n".repeat(300));
+        let failing = bucket_of(&[(&too_long, FILE, "")]).await;
+        sync_down(&failing, here.path()).await.unwrap_err();
+        let aside = names_in(here.path()).pop_first().unwrap();
+        let kept = fs::read_to_string(here.path().join(aside).join("notes")).unwrap();
+        assert_eq!(kept, "only here");
+
+        fs::create_dir_all(here.path().join("plan/old")).unwrap();
+        fs::write(here.path().join("plan/old/draft"), "").unwrap();
+        let sound = bucket_of(&[("notes/monday", FILE, ""), ("plan", FILE, "new")]).await;
+        sync_down(&sound, here.path()).await.unwrap();
+        assert_eq!(Vec::from_iter(names_in(here.path())), ["notes", "plan"]);
+        assert_eq!(fs::read_to_string(here.path().join("plan")).unwrap(), "new");
     }
 }

@@ -2,22 +2,28 @@
 
 use std::collections::BTreeSet;
 
+use super::aside::Aside;
 use super::listing::{Item, Pair};
 
 /// Most obstacles that one sync removes. Copies fail at further ones, which the next sync removes.
 const OBSTACLES_MAX: usize = 100_000;
 
 /// Passes the pairs of a listing on, without those that cannot be copied yet.
-#[derive(Default)]
-pub(super) struct Obstacles {
+pub(super) struct Obstacles<'a> {
     /// The files that only one side has, and that a folder of the same name may still follow. Each of their names
     /// begins with the one before, so they are few.
     held: Vec<Pair>,
     /// The files and folders of the target that are in the way, without a slash at the end.
     found: BTreeSet<String>,
+    /// Where their files go, if the target is local.
+    pub(super) aside: Option<&'a Aside>,
 }
 
-impl Obstacles {
+impl<'a> Obstacles<'a> {
+    pub(super) const fn new(aside: Option<&'a Aside>) -> Self {
+        Self { held: Vec::new(), found: BTreeSet::new(), aside }
+    }
+
     /// Takes the pairs in ascending order, and answers those that are known to be free by now.
     pub(super) fn add(&mut self, pair: Pair) -> Vec<Pair> {
         let mut free = Vec::new();
@@ -75,7 +81,7 @@ mod tests {
         let mut names = [source, target].concat();
         names.sort_unstable();
         names.dedup();
-        let mut obstacles = Obstacles::default();
+        let mut obstacles = Obstacles::new(None);
         let mut free = Vec::new();
         for name in names {
             let item = |side: &[&str]| {

@@ -7,7 +7,9 @@ use onefold_files::Removal;
 use onefold_files::limits::REMOVE_KEYS_MAX;
 use tempfile::SpooledTempFile;
 
+use super::aside::Aside;
 use super::listing::{Item, Pair};
+use super::obstacles::Obstacles;
 use super::side::Side;
 use super::{Filter, no_room};
 use crate::{Error, Files, PARALLEL, Result};
@@ -118,16 +120,18 @@ impl<'a> Surplus<'a> {
         Ok(reader.into_iter().map(|entry| entry.map_err(io::Error::from)))
     }
 
-    /// Removes the names that `goes` chooses, and counts them. A listing ends early if its folder is renamed meanwhile,
-    /// so the source is asked once more for each name, and whether it is still there unless it `was_empty`.
+    /// Removes the names, or `only` the obstacles, and counts them. A listing ends early if its folder is renamed
+    /// meanwhile, so the source is asked once more for each name, and whether it is still there unless it `was_empty`.
     pub(super) async fn remove(
         &mut self,
         files: &Files,
         source: &Side,
         was_empty: bool,
-        goes: Filter<'_>,
+        only: Option<&Obstacles<'_>>,
     ) -> Result<u64> {
         let target = self.target;
+        let aside = only.and_then(|obstacles| obstacles.aside);
+        let goes = |name: &str| only.is_none_or(|obstacles| obstacles.contains(name));
         let stays =
             |entry: &io::Result<(String, u64)>| matches!(entry, Ok((name, _)) if !goes(name));
         let mut names = self.read().map_err(no_room)?.filter(|entry| !stays(entry)).peekable();
@@ -155,9 +159,8 @@ impl<'a> Surplus<'a> {
                 }
                 Side::Local(folder) => {
                     for (name, _) in some {
-                        let path = folder.join(&name);
-                        remove_local(&path, name.ends_with('/'))
-                            .map_err(Error::local("remove", &path))?;
+                        remove_local(folder, &name, aside)
+                            .map_err(Error::local("remove", &folder.join(&name)))?;
                     }
                 }
             }
@@ -180,8 +183,12 @@ async fn missing_in(
     Ok(answers.try_collect::<Vec<_>>().await?.into_iter().flatten().collect())
 }
 
-fn remove_local(path: &std::path::Path, is_folder: bool) -> io::Result<()> {
-    let removed = if is_folder { std::fs::remove_dir(path) } else { std::fs::remove_file(path) };
+fn remove_local(target: &std::path::Path, name: &str, aside: Option<&Aside>) -> io::Result<()> {
+    let removed = match aside {
+        _ if name.ends_with('/') => std::fs::remove_dir(target.join(name)),
+        Some(aside) => aside.take(name),
+        None => std::fs::remove_file(target.join(name)),
+    };
     match removed {
         // Something that takes no part is in it.
         Err(error) if error.kind() == ErrorKind::DirectoryNotEmpty => Ok(()),
@@ -206,7 +213,7 @@ mod tests {
                 surplus.push(name, 0).unwrap();
             }
             let source = Side::Remote(folder.parse().unwrap());
-            assert_eq!(surplus.remove(&files, &source, false, &|_| true).await.ok(), removed);
+            assert_eq!(surplus.remove(&files, &source, false, None).await.ok(), removed);
             assert_eq!(here.path().join("gone").exists(), removed.is_none());
             assert!(here.path().join("listed-late").exists());
         }
