@@ -48,6 +48,11 @@ impl Failover {
         self.lock().clone()
     }
 
+    /// Has these nodes asked from now on, in their order.
+    pub(super) fn replace(&self, nodes: AnyNode) {
+        *self.lock() = nodes;
+    }
+
     /// Has the node at this address asked last, if it is asked first now.
     pub(super) fn demote(&self, address: &str) {
         let mut nodes = self.lock();

@@ -8,6 +8,7 @@ pub mod methods;
 mod mount;
 mod reader;
 mod reencrypt;
+mod stale;
 mod upload;
 pub mod vouchers;
 mod writer;

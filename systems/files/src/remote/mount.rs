@@ -14,11 +14,12 @@ use onefold_types::retry::RetryPolicy;
 use tokio::time::{sleep, timeout};
 
 use super::client::{RemoteFiles, SMALL, files_error};
-use super::failover::is_transient;
+use super::failover::{Failover, is_transient};
 use super::methods::{
     AskMount, AskMountStale, ChangeMount, EvictMount, ListMounts, MountAnswer, StoreForMount,
 };
 use super::reader::{OpenFile, RemoteSource};
+use super::stale::StaleReads;
 use super::vouchers::Wallet;
 use crate::api::{Attributes, FileInfo, FileReader, FilesError};
 use crate::content::{Content, Extent, class, extents_in};
@@ -58,8 +59,7 @@ pub struct MountClient {
     bucket: String,
     timeout: Duration,
     has_met_former: AtomicBool,
-    /// How old the state may be from which its questions are answered.
-    staleness: Option<Duration>,
+    stale: Option<StaleReads>,
 }
 
 /// Bytes in the cluster, which stay there until this is dropped.
@@ -140,13 +140,13 @@ impl StoredBytes {
 impl MountClient {
     /// A call fails after `timeout`.
     pub fn new(files: RemoteFiles, bucket: String, timeout: Duration) -> Self {
-        Self { files, bucket, timeout, has_met_former: false.into(), staleness: None }
+        Self { files, bucket, timeout, has_met_former: false.into(), stale: None }
     }
 
     /// Lets a mount that only reads miss the changes of this last span of time.
     #[must_use]
     pub fn with_staleness(self, staleness: Option<Duration>) -> Self {
-        Self { staleness, ..self }
+        Self { stale: staleness.map(|age| StaleReads::new(&self.files, age)), ..self }
     }
 
     async fn call<M: Method<Response = Result<MountAnswer, FilesError>>>(
@@ -155,28 +155,42 @@ impl MountClient {
         body: Bytes,
         class: Class,
     ) -> Result<(MountAnswer, Bytes), MountError> {
+        self.call_at::<M>(&self.files.failover, request, body, class).await
+    }
+
+    async fn call_at<M: Method<Response = Result<MountAnswer, FilesError>>>(
+        &self,
+        failover: &Failover,
+        request: &M::Request,
+        body: Bytes,
+        class: Class,
+    ) -> Result<(MountAnswer, Bytes), MountError> {
         let attempt = || async {
-            let nodes = self.files.failover.nodes();
+            let nodes = failover.nodes();
             let reply = nodes.call::<M>(request, body.clone(), Attempts { class, ..SMALL }).await?;
             match &reply.response {
                 // Stale answers are as quick at the first node, which is in the mount's zone.
-                Ok(_) if self.staleness.is_some() => {}
+                Ok(_) if self.stale.is_some() => {}
                 Ok(answer) => nodes.prefer_leader(reply.place, answer.is_leader),
                 // It may be cut off from the others.
                 Err(error) if is_transient(error) => {
-                    self.files.failover.demote(&nodes.addresses()[reply.place])
+                    failover.demote(&nodes.addresses()[reply.place])
                 }
                 Err(_) => {}
             }
             Ok((reply.response.map_err(MountError::Files)?, reply.body))
         };
-        persist(self.timeout, || self.hedged(class, attempt)).await
+        persist(self.timeout, || Self::hedged(failover, class, attempt)).await
     }
 
     /// Makes a second attempt at the next node beside one that takes long. A node that is cut off from the others
     /// says so only after a time in which the mount's lease runs out.
-    async fn hedged<F: Future>(&self, class: Class, attempt: impl Fn() -> F) -> F::Output {
-        let nodes = self.files.failover.nodes();
+    async fn hedged<F: Future>(
+        failover: &Failover,
+        class: Class,
+        attempt: impl Fn() -> F,
+    ) -> F::Output {
+        let nodes = failover.nodes();
         // Many bytes take long on a slow link, and longer if they are sent twice.
         if nodes.addresses().len() < 2 || matches!(class, Class::Bulk) {
             return attempt().await;
@@ -184,7 +198,7 @@ impl MountClient {
         let asked = &nodes.addresses()[nodes.preferred()];
         let second = async {
             sleep(HEDGE_DELAY).await;
-            self.files.failover.demote(asked);
+            failover.demote(asked);
             Box::pin(attempt()).await
         };
         tokio::select! {
@@ -202,7 +216,8 @@ impl MountClient {
             attributes,
         };
         let wallet = Wallet::new(&content, vouchers);
-        let file = OpenFile::new(self.files.clone(), content, wallet);
+        let files = self.stale.as_ref().map_or(&self.files, |stale| &stale.files);
+        let file = OpenFile::new(files.clone(), content, wallet);
         let (content, wallet) = (file.content.clone(), file.wallet.clone());
         let reader = FileReader::new(info, Arc::new(RemoteSource::unnamed(file)));
         StoredBytes { reader, content, wallet, timeout: self.timeout }
@@ -222,9 +237,12 @@ impl MountClient {
     }
 
     async fn send_question(&self, question: Question) -> Result<(MountAnswer, Bytes), MountError> {
-        if let Some(age) = self.staleness {
-            let request = (self.bucket.clone(), question.clone(), age);
-            match self.call::<AskMountStale>(&request, Bytes::new(), Class::Call).await {
+        if let Some(stale) = &self.stale {
+            let request = (self.bucket.clone(), question.clone(), stale.age);
+            stale.try_to_return(&request);
+            let failover = &stale.files.failover;
+            match self.call_at::<AskMountStale>(failover, &request, Bytes::new(), Class::Call).await
+            {
                 // A node of 0.4.0 has only fresh answers.
                 Err(MountError::Files(FilesError::Invalid { .. })) => {}
                 answer => return answer,
