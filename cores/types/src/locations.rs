@@ -90,6 +90,12 @@ impl Locations {
         BTreeSet::from_iter(nodes.into_iter().map(|node| self.place(node).zone)).len()
     }
 
+    /// Whether a cluster of these nodes has zones enough to go on without any one. With two, it stops with the one that
+    /// has its majority.
+    pub fn survives_a_zone(&self, nodes: impl IntoIterator<Item = NodeId>) -> bool {
+        self.zone_count(nodes) >= 3
+    }
+
     /// The first of the candidates that is best kept apart from the nodes.
     pub fn farthest(&self, from: &[NodeId], candidates: &[NodeId]) -> Option<NodeId> {
         let spread = |node: &NodeId| self.spread(from.iter().chain([node]).copied());

@@ -234,6 +234,13 @@ impl Access {
         Ok(Bucket::new(url, UrlStyle::Path, name.to_owned(), "us-east-1")?)
     }
 
+    /// Another port of the node that is encrypted as the one for S3 is.
+    pub(crate) fn web_port(&self, number: u16) -> Endpoint {
+        let mut port = self.s3.clone();
+        port.address = format!("127.0.0.1:{number}");
+        port
+    }
+
     async fn send<'a, A: S3Action<'a>>(
         &self,
         action: A,

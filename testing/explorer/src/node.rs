@@ -107,6 +107,7 @@ impl Node {
         let mut flags = vec![
             format!("--data-dir {} {}", self.path("data"), self.joining),
             format!("--listen {peer} --etcd-listen {etcd} --s3-listen {s3} --http-listen {http}"),
+            format!("--keyspace-port-offset {}", self.machine.0),
             "--memory 1G --no-initial-s3-key".to_owned(),
         ];
         flags.extend(self.disks.iter().map(|disk| format!("--chunk-dir {}", self.path(disk))));

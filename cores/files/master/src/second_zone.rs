@@ -13,9 +13,6 @@ use super::servers::Servers;
 /// with the link, and is less than a writer waits for a chunk.
 pub(super) const ZONE_WAIT_MS: u64 = 10_000;
 
-/// With fewer zones the cluster stops with the one that has its majority.
-const ZONES_TO_SURVIVE_ONE: usize = 3;
-
 /// Whether the holders are all in one zone, whose loss the cluster would survive.
 pub(super) fn is_narrow(
     locations: &Locations,
@@ -23,7 +20,7 @@ pub(super) fn is_narrow(
     holders: &[NodeId],
 ) -> bool {
     locations.zone_count(holders.iter().copied()) == 1
-        && locations.zone_count(members.iter().copied()) >= ZONES_TO_SURVIVE_ONE
+        && locations.survives_a_zone(members.iter().copied())
 }
 
 /// What the master knows when it places a chunk.

@@ -68,3 +68,9 @@ fn leaders_return_to_the_preferred_zone() {
 fn each_of_two_sites_serves_with_the_tie_breaker_alone() {
     among_zones(5, &[Episode::TieBreaker]);
 }
+
+#[simulated]
+#[test]
+fn a_pair_loses_no_answer_with_a_zone_whose_link_broke_first() {
+    among_zones(5, &[Episode::PartPair]);
+}

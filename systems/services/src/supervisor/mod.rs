@@ -4,6 +4,7 @@ mod activate;
 mod appoint;
 mod probes;
 mod roster;
+mod suspects;
 mod watched;
 mod zones;
 
@@ -22,6 +23,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use self::roster::Roster;
+use self::suspects::Suspects;
 use self::watched::Watched;
 use crate::catalog::{Catalog, Known, Services};
 use crate::context::Context;
@@ -87,6 +89,7 @@ pub(crate) struct Supervisor {
     silent: Mutex<BTreeSet<NodeId>>,
     /// The nodes that answer no call, among those that are probed.
     unreachable: Mutex<BTreeSet<NodeId>>,
+    suspects: Suspects,
     leader: Box<dyn Fn() -> SystemLeader + Send + Sync>,
     /// Where durable logs are.
     pub(crate) logs: LogKeyspaces,
@@ -119,6 +122,7 @@ impl Supervisor {
             watched: Watched::new(liveness),
             silent: Mutex::default(),
             unreachable: Mutex::default(),
+            suspects: Suspects::default(),
             leader,
             logs,
             states,
@@ -143,9 +147,16 @@ impl Supervisor {
 
     /// The nodes that are known to be silent or unreachable. That includes the members of this node's services,
     /// and on the leader of the system group those of all services. Any other node may be dead and not be here.
+    fn missed(&self) -> BTreeSet<NodeId> {
+        let mut missed = self.silent.lock().clone();
+        missed.extend(self.unreachable.lock().iter());
+        missed
+    }
+
+    /// The [missed](Self::missed) nodes, without those that may only be behind a broken link.
     pub(crate) fn absent(&self) -> BTreeSet<NodeId> {
-        let mut absent = self.silent.lock().clone();
-        absent.extend(self.unreachable.lock().iter());
+        let mut absent = self.missed();
+        absent.retain(|node| !self.suspects.is_excused(*node));
         absent
     }
 
@@ -198,17 +209,20 @@ impl Supervisor {
                     }
                 }
                 _ = looks.tick() => {}
+                () = self.suspects.news() => {}
                 _ = news.changed() => drop(news.borrow_and_update()),
             }
             self.reconcile(&known);
         }
     }
 
-    /// Tells the replicas which nodes fell silent or restarted.
+    /// Tells the replicas which nodes fell silent or restarted. A silent one in another zone is [examined](suspects) first.
     fn notify_liveness(&self, before: &LivenessMap, now: &LivenessMap) {
         let deaths = |lives: &LivenessMap, node| lives.get(node).map_or(0, |life| life.deaths);
-        for node in now.keys().filter(|node| deaths(now, node) > deaths(before, node)) {
-            self.all().iter().for_each(|member| member.node_down(*node));
+        for (node, life) in now.iter().filter(|(node, life)| life.deaths > deaths(before, *node)) {
+            if !life.is_down || !self.may_be_relayed(*node) {
+                self.all().iter().for_each(|member| member.node_down(*node));
+            }
             if self.watched.contains(*node) {
                 // This node's watch of the views may be waiting at that node, or at one that died with it.
                 let store = self.context.store.clone();
@@ -226,6 +240,7 @@ impl Supervisor {
         self.remove_ended(&roster.services);
         let silent = lives.iter().filter(|(_, life)| life.is_down);
         *self.silent.lock() = silent.map(|(node, _)| *node).collect();
+        self.examine_suspects(&self.missed());
         let absent = self.absent();
         for member in self.all() {
             if let Some(known) = roster.services.get(&member.deployment.name) {

@@ -52,7 +52,7 @@ impl Supervisor {
         });
     }
 
-    fn is_far(&self, node: NodeId) -> bool {
+    pub(super) fn is_far(&self, node: NodeId) -> bool {
         self.topology.lock().locations.distance(self.context.node, node) == Distance::Far
     }
 

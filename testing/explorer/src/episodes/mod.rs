@@ -11,6 +11,7 @@ mod nodes;
 mod notifications;
 mod rights;
 mod rollbacks;
+mod services;
 mod standby;
 mod zones;
 
@@ -40,6 +41,8 @@ pub enum Episode {
     PreferZone,
     /// A zone becomes the tie-breaker, and each of the others is cut off in turn
     TieBreaker,
+    /// The zones of a service's primary and backup part, and then one of them is cut off
+    PartPair,
     /// Every machine loses power at once
     Blackout,
     /// Some wall clocks are wrong for a while
@@ -133,6 +136,7 @@ impl Episode {
             Self::Faults => 3,
             Self::Grow => u32::from(size < NODES_MAX) * if size < 3 { 6 } else { 1 },
             Self::Shrink => u32::from(size > 3),
+            Self::PartPair => u32::from(zones::has_three(site)),
             Self::LoseZone | Self::PreferZone => 2 * u32::from(zones::has_three(site)),
             Self::TieBreaker => 2 * u32::from(zones::possible_tie_breaker(site).is_some()),
             Self::BreakLink
@@ -187,6 +191,7 @@ impl Episode {
                 | Self::LoseZone
                 | Self::PreferZone
                 | Self::TieBreaker
+                | Self::PartPair
         )
     }
 
@@ -200,6 +205,7 @@ impl Episode {
             Self::LoseZone => zones::lose(run).await,
             Self::PreferZone => zones::prefer(run).await,
             Self::TieBreaker => zones::tie_breaker(run).await,
+            Self::PartPair => services::part_pair(run).await,
             Self::Blackout => faults::blackout(run).await,
             Self::WrongClocks => faults::wrong_clocks(run).await,
             Self::RollingRestart => nodes::rolling_restart(run).await,

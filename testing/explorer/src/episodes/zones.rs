@@ -79,15 +79,19 @@ pub(super) async fn tie_breaker(run: &mut Run) -> anyhow::Result<()> {
     run.must_clumsily("zone tie-breaker --clear").await.map(drop)
 }
 
-/// Cuts a zone off, once the cluster says that it would survive that.
-async fn cut_off(run: &Run, zone: u16) -> anyhow::Result<()> {
+/// Waits until the cluster says that it would survive the loss of a zone.
+pub(super) async fn until_survivable(run: &Run, zone: u16) -> anyhow::Result<()> {
     let inside = ids(run, zone);
     let is_spare = |group: &Value| {
         let voters = numbers(&group["voters"]);
         2 * voters.difference(&inside).count() > voters.len()
     };
     let survives = |status: &Value| groups(status).is_some_and(|all| all.iter().all(is_spare));
-    until(run, "every group has a majority outside the zone", survives).await?;
+    until(run, "every group has a majority outside the zone", survives).await
+}
+
+async fn cut_off(run: &Run, zone: u16) -> anyhow::Result<()> {
+    until_survivable(run, zone).await?;
     let inside = machines(&run.site, |node| node.zone() == zone);
     let outside = machines(&run.site, |node| node.zone() != zone);
     serve_without(run, &links(&inside, &outside), |node| node.zone() != zone).await
@@ -151,12 +155,12 @@ fn ids(run: &Run, zone: u16) -> BTreeSet<u64> {
     run.site.nodes.iter().filter(|node| node.zone() == zone).filter_map(|node| node.id).collect()
 }
 
-fn machines(site: &Site, counts: impl Fn(&Node) -> bool) -> Vec<Machine> {
+pub(super) fn machines(site: &Site, counts: impl Fn(&Node) -> bool) -> Vec<Machine> {
     site.nodes.iter().filter(|node| counts(node)).map(|node| node.machine).collect()
 }
 
 /// All links from one side to the other, and then those back.
-fn links(one: &[Machine], other: &[Machine]) -> Vec<(Machine, Machine)> {
+pub(super) fn links(one: &[Machine], other: &[Machine]) -> Vec<(Machine, Machine)> {
     let mut links = Vec::new();
     for (senders, receivers) in [(one, other), (other, one)] {
         for from in senders {
