@@ -223,6 +223,27 @@ class Faults(Rig):
         (at / "g").write_bytes((at / "f").read_bytes())
         self.assertEqual(self.s3("GET", "g"), b"next")
 
+    def test_an_idle_lock_outlasts_a_change_that_timed_out(self):
+        at = self.mount("--timeout-seconds=2", "--lease-seconds=8")
+        fcntl.flock(self.open(at / "idle"), fcntl.LOCK_EX)
+        file = self.open(at / "notes")
+        with self.frozen(*(node["pid"] for node in self.nodes())):
+            self.assertIn("EIO", [outcome(os.write, file, b"text"), outcome(os.fsync, file)])
+        until(lambda: outcome(os.mkdir, at / "later") in [None, "EEXIST"])
+        other = self.open(self.b / "idle")
+        self.assertEqual(outcome(fcntl.flock, other, fcntl.LOCK_EX | fcntl.LOCK_NB), "EAGAIN")
+
+    def test_a_hangup_ends_a_mount_only_in_the_foreground(self):
+        at = tempfile.mkdtemp(dir=self.folder)
+        self.addCleanup(subprocess.run, ["umount", "-l", at], capture_output=True)
+        pid = self.json("fs", "mount", "--background", self.bucket, at)["pid"]
+        self.assertEqual((os.getsid(pid), os.readlink(f"/proc/{pid}/cwd")), (pid, "/"))
+        for process in [pid, self.processes[self.a].pid]:
+            os.kill(process, signal.SIGHUP)
+        self.assertEqual(self.processes[self.a].wait(), 0)
+        Path(at, "f").write_bytes(b"served")
+        self.assertEqual(os.listdir(self.a), [])
+
     def test_an_evicted_mount_stays_out(self):
         fcntl.flock(self.open(self.a / "f"), fcntl.LOCK_EX)
         (mount,) = (it for it in self.json("status")["mounts"] if it["at"].endswith(str(self.a)))
@@ -255,6 +276,25 @@ class Faults(Rig):
                 caller.kill()
                 self.assertEqual(caller.wait(PATIENCE_S), -signal.SIGKILL)
         until(lambda: outcome((boxed / "again").write_text, "text") == 4)
+
+
+class ChangingNodes(Rig):
+    NODES = 1
+
+    def test_a_mount_waits_for_its_cluster_and_outlives_its_first_node(self):
+        self.node("stop", 1)
+        with ThreadPoolExecutor() as pool:
+            mounting = pool.submit(self.mount, "--wait")
+            time.sleep(3)
+            self.node("start", 1)
+            at = mounting.result()
+        (at / "f").write_bytes(b"before")
+        for _ in range(2):
+            run(PROGRAM, "dev", "node", "add", "--data-dir", self.data)
+        # A mount asks for the members every five seconds.
+        time.sleep(12)
+        self.node("remove", 1)
+        self.assertEqual((at / "f").read_bytes(), b"before")
 
 
 class SecondSite(Rig):

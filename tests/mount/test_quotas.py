@@ -66,6 +66,34 @@ class Quotas(Rig):
             appends.result()
         self.assertEqual(log.read_bytes(), b"kept")
 
+    def test_a_chmod_shows_at_once_and_outlives_refused_bytes(self) -> None:
+        file = self.open(self.a / "home/ann/dump")
+        for mode, length, synced in [(0o640, 10, None), (0o600, 5000, "EDQUOT")]:
+            os.write(file, bytes(length))
+            os.fchmod(file, mode)
+            self.assertEqual(os.stat(self.mount() / "home/ann/dump").st_mode & 0o777, mode)
+            self.assertEqual(outcome(os.fsync, file), synced)
+
+    def test_fallocate_takes_its_room_or_fails_and_loses_nothing(self) -> None:
+        file = self.open(self.a / "home/ann/weights")
+        os.write(file, b"kept")
+        self.assertEqual(outcome(os.posix_fallocate, file, 0, 4097), "EDQUOT")
+        os.posix_fallocate(file, 0, 4096)
+        self.assertEqual(outcome((self.b / "home/ann/g").write_bytes, b"1"), "EDQUOT")
+        self.assertEqual((self.b / "home/ann/weights").read_bytes(), b"kept".ljust(4096, b"\0"))
+
+    def test_an_open_writer_is_stopped_in_a_bucket_with_versions(self) -> None:
+        enabled = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+        self.s3("PUT", "?versioning=", enabled)
+        file = self.open(self.a / "home/ann/log", os.O_APPEND)
+        self.assertIn("EDQUOT", [outcome(os.write, file, bytes(MIB // 2)) for _ in range(10)])
+
+    def test_a_link_in_a_full_folder_does_not_stop_the_owner(self) -> None:
+        (self.a / "log").write_bytes(b"1")
+        os.link(self.a / "log", self.a / "home/ann/log")
+        os.truncate(self.a / "log", 5000)
+        self.assertEqual(outcome(os.truncate, self.mount() / "home/ann/log", 6000), "EDQUOT")
+
     def test_df_and_the_command_show_it(self) -> None:
         self.fs("quota", self.ann, "--files=10")
         for at in [self.mount(source=self.ann), self.a / "home/ann/f"]:

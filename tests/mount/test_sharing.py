@@ -24,6 +24,39 @@ def read(file):
 
 
 class Sharing(Rig):
+    def test_sendfile_gets_what_another_mount_appends(self):
+        (self.a / "log").write_bytes(b"early\n" * 2000)
+        log = self.open(self.b / "log")
+        with tempfile.TemporaryFile() as shipped:
+            self.assertEqual(os.sendfile(shipped.fileno(), log, None, 1 << 20), 12_000)
+            os.write(self.open(self.a / "log", os.O_APPEND), b"later\n")
+            until(lambda: os.sendfile(shipped.fileno(), log, None, 1 << 20))
+            self.assertEqual(os.pread(shipped.fileno(), 99, 12_000), b"later\n")
+
+    def test_holes_are_found_before_and_after_a_commit(self):
+        mib = 1 << 20
+        written = self.open(self.a / "sparse")
+        for offset in [0, 5 * mib]:
+            os.pwrite(written, b"x" * mib, offset)
+        os.ftruncate(written, 9 * mib)
+        os.pwrite(written, b"x", 8 * mib)
+        for is_committed in [False, True]:
+            if is_committed:
+                os.fsync(written)
+            file = self.open(self.b / "sparse") if is_committed else written
+            for whence, offset, found in [
+                (os.SEEK_HOLE, 0, mib),
+                (os.SEEK_DATA, 7, 7),
+                (os.SEEK_DATA, mib, 5 * mib),
+                (os.SEEK_HOLE, 5 * mib, 6 * mib),
+                (os.SEEK_DATA, 6 * mib, 8 * mib),
+                (os.SEEK_DATA, 8 * mib + 1, "ENXIO"),
+                (os.SEEK_HOLE, 9 * mib, "ENXIO"),
+            ]:
+                self.assertEqual(outcome(os.lseek, file, offset, whence), found)
+        (self.a / "dense").write_bytes(b"x" * 100)
+        self.assertEqual(os.lseek(self.open(self.b / "dense"), 0, os.SEEK_HOLE), 100)
+
     def play(self, seed, steps):
         name = str(seed)
         (self.a / name).mkdir()

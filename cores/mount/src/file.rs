@@ -250,6 +250,11 @@ impl<H: Host> File<H> {
         }
     }
 
+    /// Whether a commit makes a version, or writes the whole file.
+    pub(crate) fn has_costly_commits(&self) -> bool {
+        self.rules.has_versions || self.rules.encrypts
+    }
+
     /// Another writer has changed the bytes under those that are dirty.
     pub(crate) fn note_foreign_change(&mut self) {
         self.is_new = false;

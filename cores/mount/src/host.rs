@@ -142,6 +142,11 @@ pub trait Host: Send + Sync + 'static {
     /// One that nobody can guess.
     fn new_token(&self) -> Token;
 
+    /// Logs and counts that what programs have written to the file of this key is lost.
+    fn report_loss(&self, key: &str, error: &Error) {
+        self.warn(format_args!("writes to {key:?} are lost: {error:?}"));
+    }
+
     /// Logs what the machine's operator has to know.
     fn warn(&self, message: core::fmt::Arguments<'_>);
 }

@@ -228,17 +228,17 @@ impl<H: Host> State<H> {
         (self.stat.links, self.as_of) = (0, as_of);
     }
 
-    /// Gives up the dirty bytes, as Linux does when a disk fails. Each handle hears of it.
-    pub(crate) fn lose_dirty(&mut self, error: &Error) {
+    /// Gives up the dirty bytes, as Linux does when a disk fails, and says whether there were any. Each handle hears of it.
+    pub(crate) fn lose_dirty(&mut self, error: &Error) -> bool {
         let shown_size = self.size();
-        if let Some(file) = &mut self.file
-            && file.dirty.take().is_some()
-        {
+        let was_dirty = self.file.as_mut().is_some_and(|file| file.dirty.take().is_some());
+        if was_dirty {
             self.note_loss(error);
         }
         if self.size() < shown_size {
             self.truncations.note_loss();
         }
+        was_dirty
     }
 
     /// Bytes that the kernel believes to be written are not.

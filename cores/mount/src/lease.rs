@@ -45,6 +45,18 @@ enum Phase {
 }
 
 impl Lease {
+    /// That of the last lease, if its epoch has ended and no other one has begun.
+    pub(crate) fn unreplaced_token(&self) -> Option<Token> {
+        self.token.filter(|_| self.phase == Phase::Wanted)
+    }
+
+    /// The cluster has begun a lease.
+    pub(crate) fn hold(&mut self, token: Token) {
+        if self.phase == Phase::Wanted {
+            (self.token, self.phase) = (Some(token), Phase::Held);
+        }
+    }
+
     pub(crate) fn check_not_evicted(&self) -> Result<()> {
         if self.phase == Phase::Evicted { Err(Refusal::Evicted.into()) } else { Ok(()) }
     }
@@ -133,10 +145,7 @@ impl<H: Host> Mount<H> {
         }
         // Others may have written between the two leases.
         self.stop_deferring();
-        let mut lease = self.lease.lock();
-        if lease.phase == Phase::Wanted {
-            (lease.token, lease.phase) = (Some(token), Phase::Held);
-        }
+        self.lease.lock().hold(token);
         Ok(token)
     }
 
@@ -220,6 +229,7 @@ impl<H: Host> Mount<H> {
             Operation::Renew(self.mounted.folder.clone())
         };
         while self.pause(pause).await {
+            self.resume_lease().await;
             // The next call of a program meets the same error.
             let _ = self.change_anew(renewal.clone()).await;
         }
@@ -241,8 +251,8 @@ impl<H: Host> Mount<H> {
             open.retain(|inode| inode.with(|it| it.removed_by.is_none()));
             for inode in &open {
                 let is_due = inode.with_file(|file| {
-                    let is_cheap = !file.rules.has_versions && !file.rules.encrypts;
-                    is_cheap && file.dirty.as_ref().is_some_and(|it| it.since + DIRTY_TIME <= now)
+                    !file.has_costly_commits()
+                        && file.dirty.as_ref().is_some_and(|it| it.since + DIRTY_TIME <= now)
                 });
                 if is_due == Ok(true) && !inode.with(|it| it.is_committing) {
                     let (mount, inode) = (self.clone(), inode.clone());
@@ -255,6 +265,7 @@ impl<H: Host> Mount<H> {
                 join_all(inodes.iter().map(|inode| self.settled_attr(inode))).await;
                 for inode in inodes {
                     self.show_truncations_soon(inode);
+                    self.show_growth_soon(inode);
                 }
             }
         }

@@ -11,7 +11,8 @@
 //! access    what a squashed root may do                             cache    which blocks the local disk keeps
 //! copy      ranges that files share                                 truncation  files that the kernel takes for longer
 //! scans     files that are read past the kernel's pages             exclusive   what a bucket's only writer defers:
-//!                                                                               `entries`, `creations`, `removals`
+//! room      quotas that stop a writer before its commit                         `entries`, `creations`, `removals`
+//! holes     where a file has data                                   resumption  locks that outlast an outage
 //! ```
 //!
 //! It must never acknowledge a `close` or an `fsync` whose bytes are not durable, nor write for a program whose lock
@@ -31,6 +32,7 @@ mod creations;
 mod entries;
 mod exclusive;
 mod file;
+mod holes;
 mod host;
 mod inode;
 mod invariants;
@@ -44,7 +46,9 @@ mod pages;
 mod ranges;
 mod read;
 mod removals;
+mod resumption;
 mod retries;
+mod room;
 mod scans;
 mod sync;
 mod tree;
@@ -55,6 +59,7 @@ mod writeback;
 pub use access::{Access, Times, right};
 pub use cache::{BlockId, CACHE_BLOCK_BYTES, CacheIndex, block_around};
 pub use copy::Position;
+pub use holes::Sought;
 pub use host::{Cipher, Error, Host, Original, Source};
 pub use inode::Attr;
 pub use locks::{Locker, OwnedLock};

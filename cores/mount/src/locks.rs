@@ -77,6 +77,16 @@ impl Locks {
         self.epoch != epoch && !self.is_empty()
     }
 
+    /// What all owners have locked.
+    pub(crate) fn ranges(&self) -> Vec<Lock> {
+        self.held.iter().map(|held| held.lock).collect()
+    }
+
+    /// The lease of this epoch has inherited them, without a delegation.
+    pub(crate) fn carry_over(&mut self, epoch: u64) {
+        (self.epoch, self.delegated_until) = (epoch, None);
+    }
+
     /// The handle of each.
     pub(crate) fn handles(&self) -> impl Iterator<Item = HandleId> {
         self.held.iter().map(|held| held.handle)
@@ -283,7 +293,7 @@ impl<H: Host> Mount<H> {
     }
 
     /// Tells the cluster of locks that this mount has anyway. If that fails, other mounts would wait for ever.
-    async fn republish(&self, inode: &Inode<H>, turn: &Turn<'_, H>) {
+    pub(crate) async fn republish(&self, inode: &Inode<H>, turn: &Turn<'_, H>) {
         let (held, epoch) = inode.with(|it| (it.locks.held.clone(), it.locks.epoch));
         if let Err(error) = self.publish(inode, turn, &held, None).await {
             self.end_epoch(epoch, &error);

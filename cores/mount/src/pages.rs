@@ -7,6 +7,8 @@
 //! The kernel also discards attributes whose request overlaps a write or an invalidation. So of a file that is in use
 //! here, it may keep a size that others have changed.
 
+use alloc::boxed::Box;
+use alloc::sync::Arc;
 use core::time::Duration;
 
 use crate::inode::Inode;
@@ -56,6 +58,8 @@ pub(crate) struct Pages {
     may_have_end: bool,
     /// Others have made the file longer, and the kernel may have missed that.
     has_grown: bool,
+    /// The same since the kernel was last told of the size.
+    has_unshown_growth: bool,
     /// Larger sizes that are on their way to the kernel.
     raises: usize,
 }
@@ -64,6 +68,7 @@ impl Pages {
     /// Others have left the file with a size.
     pub(crate) fn note_resize(&mut self, before: u64, after: u64) {
         self.has_grown |= after > before;
+        self.has_unshown_growth |= after > before;
     }
 
     /// The attributes have changed, and the bytes from an offset on may have.
@@ -115,6 +120,17 @@ impl<H: Host> Mount<H> {
         if let Some(size) = size {
             self.host.raise_size(inode.ino, size).await;
             inode.with(|state| state.pages.raises -= 1);
+        }
+    }
+
+    /// Shows what others have appended, without waiting. `sendfile` and `splice` ask for no attributes at a file's end.
+    pub(crate) fn show_growth_soon(self: &Arc<Self>, inode: &Arc<Inode<H>>) {
+        let is_due = inode.with(|state| {
+            state.pages.raises == 0 && core::mem::take(&mut state.pages.has_unshown_growth)
+        });
+        if is_due {
+            let (mount, inode) = (self.clone(), inode.clone());
+            self.host.spawn(Box::pin(async move { mount.show_whole_file(&inode).await }));
         }
     }
 

@@ -176,11 +176,12 @@ impl<H: Host> Mount<H> {
 
     fn add_handle(&self, inode: &Arc<Inode<H>>, is_writable: bool) -> Result<HandleId> {
         let (id, epoch) = (HandleId(self.moment().number), self.epoch());
-        inode.with(|state| {
-            if state.dirty().is_some_and(|it| it.epoch != epoch) && state.removed_by.is_none() {
-                state.lose_dirty(&Refusal::LeaseEnded.into());
-            }
+        let is_outdated = inode.with(|state| {
+            state.dirty().is_some_and(|dirty| dirty.epoch != epoch) && state.removed_by.is_none()
         });
+        if is_outdated {
+            self.give_up_dirty(inode, &Refusal::LeaseEnded.into());
+        }
         let losses_seen = inode.with_file(|file| {
             file.handles += 1;
             file.writers += usize::from(is_writable);

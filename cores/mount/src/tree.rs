@@ -87,7 +87,7 @@ impl<H: Host> Mount<H> {
         Ok(self.settled_attr(&inode).await)
     }
 
-    /// chmod(2), chown(2), utimensat(2) and truncate(2). While a file has dirty bytes, this goes with them.
+    /// chmod(2), chown(2), utimensat(2) and truncate(2). While a file has dirty bytes, its times go with them.
     pub async fn set_attributes(
         &self,
         ino: Ino,
@@ -126,15 +126,13 @@ impl<H: Host> Mount<H> {
     }
 
     async fn update(&self, inode: &Inode<H>, turn: &Turn<'_, H>, update: Update) -> Result<()> {
-        let dirty = Dirty::new(self.epoch(), self.host.now(), self.write_budget.charge(0));
-        let joined = inode.with_file(|file| {
-            // Its first bytes are about to come: SQLite gives each new journal an owner.
-            if file.is_new && file.writers > 0 {
-                file.dirty.get_or_insert(dirty);
+        let shown = inode.attr(self.host.now()).stat.posix;
+        let rights = |posix: Posix| (posix.mode, posix.uid, posix.gid);
+        if rights(update.applied_to(shown)) == rights(shown) {
+            if self.join_dirty(inode, update) {
+                return Ok(());
             }
-            file.dirty.as_mut().map(|it| it.update = it.update.then(update))
-        });
-        if joined == Ok(Some(())) {
+        } else if self.commit_with(inode, turn, update).await {
             return Ok(());
         }
         match self.amend(inode, turn, |file| Operation::Write { file, update, edit: None }).await {
@@ -144,6 +142,32 @@ impl<H: Host> Mount<H> {
             }
             amended => amended,
         }
+    }
+
+    /// Has an update go with a file's dirty bytes, and says whether there are any, or about to be.
+    fn join_dirty(&self, inode: &Inode<H>, update: Update) -> bool {
+        let dirty = Dirty::new(self.epoch(), self.host.now(), self.write_budget.charge(0));
+        let joined = inode.with_file(|file| {
+            // Its first bytes are about to come: SQLite gives each new journal the owner that it has.
+            if file.is_new && file.writers > 0 {
+                file.dirty.get_or_insert(dirty);
+            }
+            file.dirty.as_mut().map(|dirty| dirty.update = dirty.update.then(update))
+        });
+        joined == Ok(Some(()))
+    }
+
+    /// Commits new rights together with the dirty bytes, which spares `close` its command. Says whether that has made
+    /// them durable. If the bytes are refused, the next `write`, `fsync` or `close` hears of it.
+    async fn commit_with(&self, inode: &Inode<H>, turn: &Turn<'_, H>, update: Update) -> bool {
+        let is_joined = inode.with_file(|file| {
+            let is_cheap = !file.has_costly_commits();
+            let Some(dirty) = &mut file.dirty else { return false };
+            // Also before a later commit, which must not bring former rights back.
+            dirty.update = dirty.update.then(update);
+            is_cheap
+        });
+        is_joined == Ok(true) && self.commit(inode, turn).await.is_ok()
     }
 
     /// Carries out an operation that changes no bytes.

@@ -157,7 +157,12 @@ impl<H: Host> Mount<H> {
         self.check_epoch(handle.epoch)?;
         check_size(if is_hole { 0 } else { range.end })?;
         self.place_appended(inode, &turn).await?;
-        let (start, end) = (range.start, range.end.min(inode.attr(self.host.now()).stat.size));
+        let size = inode.attr(self.host.now()).stat.size;
+        let (start, end) = (range.start, range.end.min(size));
+        let grows = !is_hole && range.end > size;
+        if grows {
+            self.check_room(inode, range.end).await?;
+        }
         self.edit(inode, handle.epoch, |dirty, _, md5, _| {
             *md5 = None;
             dirty.size_min = dirty.size_min.max(if is_hole { end } else { range.end });
@@ -174,8 +179,8 @@ impl<H: Host> Mount<H> {
                 dirty.write(start, alloc::vec![0; (end.min(HEAD_BYTES) - start) as usize].into());
             }
         })?;
-        if is_hole {
-            // As for a truncation.
+        // A hole is committed as a truncation is. A size counts in quotas once it is, and so has its room.
+        if is_hole || grows && !inode.with_file(|file| file.has_costly_commits())? {
             self.commit(inode, &turn).await?;
         }
         self.relieve(inode, &turn).await
@@ -214,6 +219,9 @@ impl<H: Host> Mount<H> {
     ) -> Result<()> {
         let measure = |of: fn(&Dirty<H>) -> usize| inode.with(|it| it.dirty().map_or(0, of));
         let is_full = measure(|it| it.charge.bytes) >= UPLOAD_BYTES || self.write_budget.is_spent();
+        if measure(|dirty| dirty.charge.bytes) >= UPLOAD_BYTES {
+            self.commit_if_too_large(inode, turn).await?;
+        }
         if is_full && !self.upload_appended(inode, self.target(inode).key)? {
             self.place_appended(inode, turn).await?;
             self.upload(inode, self.target(inode).key)?;
@@ -221,13 +229,13 @@ impl<H: Host> Mount<H> {
         while (measure(|it| it.uploads.len()) > UPLOADS_MAX || self.write_budget.is_spent())
             && let Some(upload) = inode.with_file(|it| it.dirty.as_mut()?.uploads.pop_front())?
         {
-            upload.get().await.inspect_err(|error| inode.with(|it| it.lose_dirty(error)))?;
+            upload.get().await.inspect_err(|error| self.give_up_dirty(inode, error))?;
         }
         match measure(Dirty::stored_ranges) {
             ..STORED_SPANS_MAX => Ok(()),
             STORED_SPANS_MAX..REMOVED_SPANS_MAX => self.commit(inode, turn).await,
             _ => {
-                inode.with(|it| it.lose_dirty(&Refusal::RecordFull.into()));
+                self.give_up_dirty(inode, &Refusal::RecordFull.into());
                 Err(Refusal::RecordFull.into())
             }
         }
@@ -237,7 +245,7 @@ impl<H: Host> Mount<H> {
     /// make a version or write the whole file, since a commit for each few MiB costs the square of the file's size.
     fn upload_appended(self: &Arc<Self>, inode: &Inode<H>, key: String) -> Result<bool> {
         inode.with_file(|file| {
-            let is_costly = file.rules.has_versions || file.rules.encrypts;
+            let is_costly = file.has_costly_commits();
             let Some(dirty) = &mut file.dirty else { return false };
             // The charge goes with the upload, so it must be for nothing else.
             let is_all = !dirty.appended.is_empty() && dirty.memory.end() == 0;
@@ -351,6 +359,13 @@ impl<H: Host> Mount<H> {
         }
     }
 
+    /// Drops a file's dirty bytes, and tells the operator: shells and many programs ignore what `close` says.
+    pub(crate) fn give_up_dirty(&self, inode: &Inode<H>, error: &Error) {
+        if inode.with(|state| state.lose_dirty(error)) {
+            self.host.report_loss(&self.target(inode).key, error);
+        }
+    }
+
     pub(crate) async fn commit_now(&self, inode: &Inode<H>) -> Result<()> {
         self.commit(inode, &inode.gate.enter().await).await
     }
@@ -375,7 +390,7 @@ impl<H: Host> Mount<H> {
                     dirty.fix_appended(file.clean_size);
                 }
             }),
-            outcome => outcome.inspect_err(|error| inode.with(|it| it.lose_dirty(error))),
+            outcome => outcome.inspect_err(|error| self.give_up_dirty(inode, error)),
         };
         // A new file without bytes has no commit.
         committed.and(self.send_deferred(inode).await)

@@ -150,6 +150,11 @@ pub enum Feature {
     ZoneRules,
     /// A put can name the settings of its bucket by which it was judged, and counts only if they still hold.
     PresumedSettings,
+    /// A mount can carry its locks over to a new lease.
+    ResumedLeases,
+    /// A renamed folder's quota replaces one that an earlier rename has left, and a write counts only in the folders of
+    /// the name that it goes through.
+    FairFolderQuotas,
 }
 
 impl Feature {
@@ -219,7 +224,9 @@ impl Feature {
             | Self::ReplacedSettings
             | Self::RightsOfCopies
             | Self::ZoneRules
-            | Self::PresumedSettings => 5,
+            | Self::PresumedSettings
+            | Self::ResumedLeases
+            | Self::FairFolderQuotas => 5,
         }
     }
 

@@ -61,6 +61,7 @@ mod zone;
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use anyhow::Context;
 use clap::parser::ValueSource;
@@ -146,12 +147,17 @@ impl Global {
 
     /// A client of the cluster that is meant.
     async fn client(&self) -> anyhow::Result<Client> {
+        self.client_within(Duration::ZERO).await
+    }
+
+    /// The same for a cluster that may take this long to come up.
+    async fn client_within(&self, patience: Duration) -> anyhow::Result<Client> {
         let given = self.is_endpoint_given.then_some(&self.endpoint[..]);
         let login = self.find_login()?;
         let of_login = login.as_ref().map(|it| &it.addresses[..]).filter(|it| !it.is_empty());
         let addresses = given.or(of_login).unwrap_or(&self.endpoint);
-        let asked =
-            Endpoints { addresses, is_typed: self.is_endpoint_typed, login: login.as_ref() };
+        let is_typed = self.is_endpoint_typed;
+        let asked = Endpoints { addresses, is_typed, login: login.as_ref(), patience };
         let client = asked.client().await?;
         Ok(self.reached.get_or_init(|| client).clone())
     }
@@ -389,7 +395,10 @@ async fn run_verb(command: Command, global: &Global) -> anyhow::Result<ExitCode>
             standby::run(command, &global.client().await?, global.format()).await?
         }
         Command::Kv(command) => return kv::run(command, global).await,
-        Command::Fs(command) => fs::run(command, &global.client().await?, global.format()).await?,
+        Command::Fs(command) => {
+            let client = global.client_within(command.patience()).await?;
+            fs::run(command, &client, global.format()).await?;
+        }
         Command::Mr(command) => return mr::run(command, global).await,
         Command::Hadoop(arguments) => return hadoop::run(arguments, global).await,
         Command::S3(command) => s3::run(command, &global.client().await?, global.format()).await?,

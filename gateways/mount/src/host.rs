@@ -16,7 +16,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::cache::{Cache, Remote, Version};
-use crate::convert::nanos;
+use crate::convert::{nanos, reason};
 use crate::kernel::Kernel;
 use crate::readers::Readers;
 use crate::resize::Refresh;
@@ -34,6 +34,8 @@ pub(crate) struct ClusterHost {
     refreshes: Semaphore,
     began: Instant,
     answers: AtomicU64,
+    /// How often written bytes were lost.
+    losses: AtomicU64,
 }
 
 pub(crate) struct Stored {
@@ -88,6 +90,7 @@ impl ClusterHost {
             refreshes: Semaphore::new(REFRESHES_MAX),
             began: Instant::now(),
             answers: AtomicU64::new(0),
+            losses: AtomicU64::new(0),
         }
     }
 
@@ -226,6 +229,11 @@ impl Host for ClusterHost {
 
     fn new_token(&self) -> Token {
         Token(rand::random())
+    }
+
+    fn report_loss(&self, key: &str, error: &Error) {
+        let losses = self.losses.fetch_add(1, Ordering::Relaxed) + 1;
+        tracing::error!(losses, "what was last written to {key:?} is lost: {}", reason(error));
     }
 
     fn warn(&self, message: std::fmt::Arguments<'_>) {

@@ -14,6 +14,7 @@ mod callers;
 mod calls;
 mod convert;
 mod copies;
+pub mod daemon;
 mod device;
 mod guard;
 mod host;

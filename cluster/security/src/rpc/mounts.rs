@@ -51,7 +51,7 @@ fn of_operation(operation: Operation) -> Vec<Right> {
             Throughout(Write, String::new()),
             Throughout(Delete, String::new()),
         ],
-        Operation::Renew(folder) => vec![List(folder)],
+        Operation::Renew(folder) | Operation::Resume { folder, .. } => vec![List(folder)],
         // The token stands for the decision with which the lease began. An eviction is refused in this call.
         Operation::End | Operation::Evict(_) => Vec::new(),
         Operation::Lock { held, probe: None, .. } if held.is_empty() => Vec::new(),

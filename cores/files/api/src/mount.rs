@@ -293,6 +293,12 @@ impl Lock {
         self.is_flock == other.is_flock && self.start <= other.last && other.start <= self.last
     }
 
+    /// Whether it keeps out all that another one does.
+    pub fn covers(&self, other: &Self) -> bool {
+        let contains = self.start <= other.start && other.last <= self.last;
+        self.is_flock == other.is_flock && contains && (self.is_exclusive || !other.is_exclusive)
+    }
+
     /// Whether two owners cannot have them at once.
     pub fn conflicts_with(&self, other: &Self) -> bool {
         self.overlaps(other) && (self.is_exclusive || other.is_exclusive)
@@ -382,6 +388,9 @@ pub enum Operation {
     CreateWritten { file: NewFile, update: Update, edit: Option<Edit>, stays_open: bool },
     /// unlink(2) of some files, the last of them at this `time`. Names that are gone already are skipped.
     RemoveFiles { directory: Target, names: Vec<String>, time: Nanos },
+    /// Ends the lease `before` of this mounted `folder`, and begins one that has the `locks` of these files. It is
+    /// refused unless the former lease has them still. This is of format level 5.
+    Resume { folder: String, before: Token, locks: Vec<(Ino, Vec<Lock>)> },
 }
 
 impl Operation {

@@ -507,6 +507,7 @@ fn describe_mount(command: &MountCommand) -> Description<'_> {
         operation,
         Operation::Begin { .. }
             | Operation::Renew(_)
+            | Operation::Resume { .. }
             | Operation::End
             | Operation::Evict(_)
             | Operation::Lock { .. }
@@ -523,7 +524,9 @@ fn describe_mount(command: &MountCommand) -> Description<'_> {
         operation => !operation.pieces().is_empty(),
     };
     let removes = matches!(operation, Operation::Remove(_) | Operation::RemoveFiles { .. });
+    let resumes = matches!(operation, Operation::Resume { .. });
     Description {
+        needs: resumes.then_some((Feature::ResumedLeases, "keeping locks through an outage")),
         adds_data,
         destroys,
         has_small_answer: true,

@@ -6,7 +6,6 @@
 
 use alloc::borrow::ToOwned;
 use alloc::collections::BTreeMap;
-use alloc::collections::btree_map::Entry;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -15,6 +14,7 @@ use bytes::Bytes;
 use onefold_files_api::settings::BucketSetting;
 use onefold_files_api::{FilePath, FilesError, FolderQuota, Quota, Totals};
 use onefold_table_core::{TableError, View};
+use onefold_types::Feature;
 use serde::{Deserialize, Serialize};
 
 use super::command::Reply;
@@ -202,8 +202,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Is called when something was renamed. A folder takes its quotas along, except to keys that have one. They
-    /// also stay where they were: the right to write is enough to rename a folder and to make it anew.
+    /// Is called when something was renamed. A folder takes its quotas along, except to keys for which an administrator
+    /// has set one. They also stay where they were: the right to write is enough to rename a folder and to make it anew.
     pub(super) fn carry_quotas(&mut self, from: &FilePath, to: &FilePath) -> Applied<()> {
         // A folder that replaces one above it may come to lie in any folder between the two.
         if !(to.is_directory() && from.key().starts_with(to.key())) {
@@ -220,9 +220,11 @@ impl Change<'_> {
         let mut quotas = quotas_of(&self.table, self.bucket(to.bucket())?.id)?;
         for (former, Placed { quota, renames }) in taken {
             let key = [to.key(), &former[from.key().len()..]].concat();
-            if let Entry::Vacant(free) = quotas.entry(key) {
-                self.growth_of(to.bucket()).carried.push(free.key().clone());
-                free.insert(Placed { quota, renames: renames.saturating_add(1) });
+            let gives_way =
+                |found: &Placed| found.renames > 0 && self.has(Feature::FairFolderQuotas);
+            if quotas.get(&key).is_none_or(gives_way) {
+                self.growth_of(to.bucket()).carried.push(key.clone());
+                quotas.insert(key, Placed { quota, renames: renames.saturating_add(1) });
             }
         }
         self.drop_orphans(to.bucket(), &mut quotas)?;

@@ -109,7 +109,7 @@ impl Line {
 
 /// An option is a flag without its dashes. Of two that contradict each other, the later one counts.
 pub(super) fn translate(given: &[OsString]) -> anyhow::Result<Line> {
-    let verb = ["onefold", "fs", "mount", "--background"].map(OsString::from);
+    let verb = ["onefold", "fs", "mount", "--background", "--wait"].map(OsString::from);
     let mut line = Line { arguments: verb.into(), ..Line::default() };
     let mut given = given.iter();
     while let Some(word) = given.next() {
@@ -145,7 +145,7 @@ mod tests {
     }
 
     fn flags(words: &str) -> OsString {
-        line(words).unwrap().arguments[4..].join(std::ffi::OsStr::new(" "))
+        line(words).unwrap().arguments[5..].join(std::ffi::OsStr::new(" "))
     }
 
     #[test]

@@ -11,6 +11,7 @@ pub mod home;
 pub mod import;
 mod list;
 pub mod mount;
+mod mount_nodes;
 mod other_store;
 mod quotas;
 mod records;
@@ -24,6 +25,7 @@ mod watch;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::ensure;
 use clap::{Arg, ArgAction, Subcommand};
@@ -278,6 +280,12 @@ pub enum FsCommand {
 }
 
 impl FsCommand {
+    /// How long the command waits for a cluster that is not up yet.
+    pub fn patience(&self) -> Duration {
+        let Self::Mount(arguments) = self else { return Duration::ZERO };
+        arguments.patience()
+    }
+
     /// Its paths in the cluster, and how many of the first are only read. What is changed keeps doubled slashes:
     /// `rm -r /logs/$DAY/` must not remove more because a variable is empty.
     fn paths(&mut self) -> (Vec<&mut String>, usize) {

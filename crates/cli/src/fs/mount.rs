@@ -14,11 +14,10 @@ use clap::{Args, value_parser};
 use onefold_client::Client;
 use onefold_files::mount::{MountId, MountInfo, Mounts};
 use onefold_files::{FilePath, MountClient, RemoteFiles};
-use onefold_mount::{CacheOptions, Options, User};
+use onefold_mount::{CacheOptions, Options, User, daemon};
 use serde_json::{Value, json};
-use tokio::signal::unix::{SignalKind, signal};
 
-use super::fstab;
+use super::{fstab, mount_nodes};
 use crate::output::{Format, parse_bytes, plain, print_json, print_outcome, print_rows, time};
 
 /// Tells the process that `--background` has started.
@@ -84,6 +83,9 @@ pub struct MountArgs {
     /// How long a call waits for the cluster before it fails with EIO.
     #[arg(long, default_value_t = 120, value_name = "SECONDS", value_parser = value_parser!(u64).range(1..=3000))]
     timeout_seconds: u64,
+    /// Wait that long for a cluster that does not answer yet, as at boot.
+    #[arg(long)]
+    wait: bool,
     /// How long the mount's locks stay after it has died or lost the cluster.
     #[arg(long, default_value_t = 20, value_name = "SECONDS", value_parser = value_parser!(u32).range(2..=3600))]
     lease_seconds: u32,
@@ -106,9 +108,15 @@ pub struct MountArgs {
     /// Return once it is mounted, and leave a process that ends when it is unmounted.
     #[arg(long)]
     background: bool,
-    /// The file to which that process appends its errors.
+    /// The file to which that process appends its errors, in place of syslog.
     #[arg(long, value_name = "FILE", requires = "background")]
     log_file: Option<PathBuf>,
+}
+
+impl MountArgs {
+    pub(super) fn patience(&self) -> Duration {
+        if self.wait { Duration::from_secs(self.timeout_seconds) } else { Duration::ZERO }
+    }
 }
 
 #[derive(Args)]
@@ -189,11 +197,16 @@ pub(super) async fn run(
         buffer_bytes: usize::try_from(arguments.buffer_bytes)?,
         cache,
     };
-    // Unlike other verbs it outlives the node that was named.
-    let client = client.among(&client.members().await?)?;
-    let attached = onefold_mount::attach(files(&client), options).await?;
-    let (mut terminate, mut interrupt) =
-        (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let among_members = client.among(&client.members().await?)?;
+    let files = files(&among_members);
+    let attached = onefold_mount::attach(files.clone(), options).await?;
+    let stop = daemon::stop_signal(!arguments.background)?;
+    if arguments.background {
+        daemon::leave_session().context("cannot detach the mount's process")?;
+        if arguments.log_file.is_none() {
+            daemon::log_to_syslog();
+        }
+    }
     let mounted = json!({ "source": source, "directory": directory, "pid": std::process::id() });
     match format {
         // One line, which is all that `start_detached` waits for.
@@ -202,14 +215,14 @@ pub(super) async fn run(
     }
     let stop = async {
         tokio::select! {
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
+            () = stop => {}
+            () = mount_nodes::follow(client, among_members, &files) => {}
         }
     };
     Ok(attached.serve_until(stop).await?)
 }
 
-/// Runs this command line again in a process that the terminal's signals do not reach, and waits until it has mounted.
+/// Runs this command line again in a process that stays, and waits until that has mounted.
 fn start_detached(log: Option<&Path>) -> anyhow::Result<()> {
     let open = |path| {
         File::options()
@@ -220,11 +233,7 @@ fn start_detached(log: Option<&Path>) -> anyhow::Result<()> {
     };
     let (mut arguments, mut command) =
         (std::env::args_os(), Command::new(std::env::current_exe()?));
-    command
-        .arg0(arguments.next().unwrap_or_default())
-        .args(arguments)
-        .env(IS_DETACHED, "1")
-        .process_group(0);
+    command.arg0(arguments.next().unwrap_or_default()).args(arguments).env(IS_DETACHED, "1");
     command
         .stdin(Stdio::null())
         .stdout(Stdio::piped())

@@ -20,7 +20,7 @@ pub use other_port::refuse_other_port;
 /// How long the nodes that the user named are asked alone.
 const HEAD_START: Duration = Duration::from_secs(1);
 
-/// How long nodes are given that are just being started.
+/// How long nodes are given that are just being started, unless the command has a longer patience.
 const TIMEOUT: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -41,6 +41,8 @@ pub struct Endpoints<'a> {
     pub is_typed: bool,
     /// For an encrypted cluster.
     pub login: Option<&'a Login>,
+    /// How long the command waits for a cluster that does not answer.
+    pub patience: Duration,
 }
 
 impl Endpoints<'_> {
@@ -52,7 +54,7 @@ impl Endpoints<'_> {
         }
         let memory = AddressCache::of_user();
         let known = if self.is_typed { None } else { memory.find(self.addresses) };
-        let give_up = Instant::now() + TIMEOUT;
+        let give_up = Instant::now() + self.patience.max(TIMEOUT);
         let (client, members) = loop {
             match first(&client, known.clone()).await {
                 Ok(found) => break found,

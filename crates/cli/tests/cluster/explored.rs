@@ -72,5 +72,5 @@ fn each_of_two_sites_serves_with_the_tie_breaker_alone() {
 #[simulated]
 #[test]
 fn a_pair_loses_no_answer_with_a_zone_whose_link_broke_first() {
-    among_zones(5, &[Episode::PartPair]);
+    among_zones(5, &[Episode::PartPair; 3]);
 }

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -33,6 +34,9 @@ const FETCHES_MAX: usize = 128;
 /// A mount that was just unmounted has its cache until it has ended its lease.
 const OPEN_ATTEMPTS_MAX: u32 = 50;
 const OPEN_PAUSE: Duration = Duration::from_millis(100);
+
+/// A disk that takes longer for one block is passed by until it has answered.
+const DISK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Trouble with the disk is logged at most so often.
 const LOG_EVERY: Duration = Duration::from_secs(60);
@@ -100,6 +104,8 @@ pub(crate) struct Cache {
     folder: Arc<Folder>,
     keeps_encrypted: bool,
     fetches: Mutex<BTreeMap<BlockId, Weak<Fetch>>>,
+    /// Calls of the disk that nobody waits for any more.
+    overdue: Arc<AtomicUsize>,
     logged_at: Mutex<Option<Instant>>,
 }
 
@@ -138,6 +144,7 @@ impl Cache {
             folder: Arc::new(folder),
             keeps_encrypted: options.keeps_encrypted,
             fetches: Mutex::default(),
+            overdue: Arc::default(),
             logged_at: Mutex::default(),
         })
     }
@@ -181,6 +188,9 @@ impl Cache {
         range: Range<u64>,
         remote: &dyn Remote,
     ) -> Result<Bytes, Error> {
+        if self.is_hanging() {
+            return remote.fetch(range).await;
+        }
         let whole = block_around(range.start, version.size);
         let block = version.block(&whole);
         let part = (range.start - whole.start) as usize..(range.end - whole.start) as usize;
@@ -198,9 +208,34 @@ impl Cache {
     }
 
     async fn load(&self, block: BlockId, part: Range<usize>) -> Option<Bytes> {
+        self.on_disk(move |folder| folder.read(block, part)).await?
+    }
+
+    /// Nothing if the disk fails or hangs.
+    async fn on_disk<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Folder) -> io::Result<T> + Send + 'static,
+    ) -> Option<T> {
+        if self.is_hanging() {
+            return None;
+        }
         let folder = self.folder.clone();
-        let loaded = blocking(move || folder.read(block, part)).await;
-        loaded.inspect_err(|error| self.log(error)).ok()?
+        let mut call = Box::pin(blocking(move || work(&folder)));
+        if let Ok(done) = tokio::time::timeout(DISK_TIMEOUT, &mut call).await {
+            return done.inspect_err(|error| self.log(error)).ok();
+        }
+        self.log(&io::Error::new(io::ErrorKind::TimedOut, "its disk does not answer"));
+        let overdue = self.overdue.clone();
+        overdue.fetch_add(1, Ordering::Relaxed);
+        onefold_worker::spawn(async move {
+            drop(call.await);
+            overdue.fetch_sub(1, Ordering::Relaxed);
+        });
+        None
+    }
+
+    fn is_hanging(&self) -> bool {
+        self.overdue.load(Ordering::Relaxed) > 0
     }
 
     /// Nothing if too many blocks are on their way.
@@ -226,11 +261,8 @@ impl Cache {
         remote: &dyn Remote,
     ) -> Result<Bytes, Error> {
         let bytes = remote.fetch(whole).await?;
-        let folder = self.folder.clone();
         let kept = bytes.clone();
-        if let Err(error) = blocking(move || folder.write(block, &kept)).await {
-            self.log(&error);
-        }
+        self.on_disk(move |folder| folder.write(block, &kept)).await;
         Ok(bytes)
     }
 

@@ -178,3 +178,20 @@ fn a_directory_is_refused_if_it_is_taken_covered_or_open_to_others() {
     fs::set_permissions(directory.path().join(folder::NAME), open_to_all).unwrap();
     assert!(refusal().contains("not private"));
 }
+
+#[tokio::test]
+async fn a_disk_that_hangs_is_passed_by_until_it_answers() {
+    let directory = tempdir().unwrap();
+    let cache = Cache::open(&options(&directory, 16 * BLOCK), Path::new("/mount")).await.unwrap();
+    let file = CountedFile::new(BLOCK);
+    assert_eq!(file.read(&cache, 0..BLOCK).await, BLOCK);
+
+    let (wake, woken) = std::sync::mpsc::channel::<()>();
+    assert_eq!(cache.on_disk(move |_| Ok(woken.recv())).await, None);
+    assert_eq!(file.read(&cache, 0..10).await, 10);
+    drop(wake);
+    while cache.is_hanging() {
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(file.read(&cache, 0..10).await, 0);
+}

@@ -18,8 +18,8 @@ use bytes::Bytes;
 use fuser::{
     BsdFileFlags, CopyFileRangeFlags, Errno, FileHandle, Filesystem, INodeNo, KernelConfig,
     LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
-    ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyLock, ReplyOpen, ReplyStatfs, ReplyWrite,
-    ReplyXattr, Request, RequestId, TimeOrNow, WriteFlags,
+    ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyLock, ReplyLseek, ReplyOpen, ReplyStatfs,
+    ReplyWrite, ReplyXattr, Request, RequestId, TimeOrNow, WriteFlags,
 };
 use onefold_files::mount::{Ino, Posix, mode};
 use onefold_mount_core::{HandleId, Position, right};
@@ -223,6 +223,18 @@ impl Filesystem for Calls {
         // The kernel names an owner only for bytes that go straight to the caller's memory.
         let read = Read { handle: HandleId(handle.0), offset, size, is_direct: owner.is_some() };
         self.read_file(request, ino, read, reply);
+    }
+
+    fn lseek(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        handle: FileHandle,
+        offset: i64,
+        whence: i32,
+        reply: ReplyLseek,
+    ) {
+        self.seek(request, ino, HandleId(handle.0), offset, whence, reply);
     }
 
     fn write(

@@ -1,8 +1,8 @@
 //! Reads into the kernel's pages, and past them.
 
-use fuser::{INodeNo, ReplyData, Request};
+use fuser::{Errno, INodeNo, ReplyData, ReplyLseek, Request};
 use onefold_files::mount::Ino;
-use onefold_mount_core::HandleId;
+use onefold_mount_core::{HandleId, Sought};
 
 use super::dispatch::Calls;
 
@@ -16,6 +16,27 @@ pub(super) struct Read {
 }
 
 impl Calls {
+    /// The kernel asks only for `SEEK_DATA` and `SEEK_HOLE`.
+    pub(super) fn seek(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        handle: HandleId,
+        offset: i64,
+        whence: i32,
+        reply: ReplyLseek,
+    ) {
+        let Ok(offset) = u64::try_from(offset) else { return reply.error(Errno::ENXIO) };
+        let sought = if whence == libc::SEEK_DATA { Sought::Data } else { Sought::Hole };
+        self.serve_repeatable(request, ino, reply, |mount, reply| async move {
+            let found = mount.seek(handle, offset, sought).await?;
+            reply.send(|reply| match found {
+                Some(offset) => reply.offset(offset.cast_signed()),
+                None => reply.error(Errno::ENXIO),
+            })
+        });
+    }
+
     pub(super) fn read_file(&self, request: &Request, ino: INodeNo, read: Read, reply: ReplyData) {
         let Read { handle, offset, size, is_direct } = read;
         let scans = self.scans.clone();

@@ -110,6 +110,12 @@ pub(super) async fn ask_any_release<M: Method>(
 }
 
 impl RemoteFiles {
+    /// Has the mounts that use it turn to these nodes from now on. Internal to Onefold.
+    #[doc(hidden)]
+    pub fn set_nodes_of_mounts(&self, addresses: &[String]) {
+        self.failover.set_addresses(addresses);
+    }
+
     /// The file system of the cluster whose nodes listen at these addresses, `host:port` each.
     pub fn new(peers: Peers, addresses: Vec<String>) -> Self {
         let failover = Failover::new(AnyNode::new(peers.clone(), addresses.clone()));

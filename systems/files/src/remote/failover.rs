@@ -53,6 +53,20 @@ impl Failover {
         *self.lock() = nodes;
     }
 
+    /// Has these nodes asked from now on. Those that are asked already keep their order, and come first.
+    pub(super) fn set_addresses(&self, wanted: &[String]) {
+        let mut nodes = self.lock();
+        let known = nodes.addresses();
+        if known.len() == wanted.len() && known.iter().all(|address| wanted.contains(address)) {
+            return;
+        }
+        let mut addresses = known.to_vec();
+        addresses.rotate_left(nodes.preferred());
+        addresses.retain(|address| wanted.contains(address));
+        addresses.extend(wanted.iter().filter(|address| !known.contains(address)).cloned());
+        *nodes = AnyNode::new(nodes.peers().clone(), addresses);
+    }
+
     /// Has the node at this address asked last, if it is asked first now.
     pub(super) fn demote(&self, address: &str) {
         let mut nodes = self.lock();

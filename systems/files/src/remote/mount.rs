@@ -239,8 +239,9 @@ impl MountClient {
     async fn send_question(&self, question: Question) -> Result<(MountAnswer, Bytes), MountError> {
         if let Some(stale) = &self.stale {
             let request = (self.bucket.clone(), question.clone(), stale.age);
-            stale.try_to_return(&request);
             let failover = &stale.files.failover;
+            failover.set_addresses(self.files.failover.nodes().addresses());
+            stale.try_to_return(&request);
             match self.call_at::<AskMountStale>(failover, &request, Bytes::new(), Class::Call).await
             {
                 // A node of 0.4.0 has only fresh answers.

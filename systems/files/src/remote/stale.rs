@@ -20,40 +20,44 @@ pub(super) struct StaleReads {
     /// How old the state may be from which questions are answered.
     pub(super) age: Duration,
     pub(super) files: RemoteFiles,
-    /// In the order that the user has given.
-    endpoints: Vec<String>,
+    /// The first endpoint.
+    home: Option<String>,
     tried_at: Mutex<Option<Instant>>,
 }
 
 impl StaleReads {
     pub(super) fn new(files: &RemoteFiles, age: Duration) -> Self {
         let endpoints = files.leader.addresses().to_vec();
-        let failover = Failover::new(AnyNode::new(files.leader.peers().clone(), endpoints.clone()));
+        let home = endpoints.first().cloned();
+        let failover = Failover::new(AnyNode::new(files.leader.peers().clone(), endpoints));
         let files = RemoteFiles { failover, ..files.clone() };
-        Self { age, files, endpoints, tried_at: Mutex::default() }
+        Self { age, files, home, tried_at: Mutex::default() }
     }
 
     /// Puts a question to the first endpoint in the background if that was left, and goes back there if it answers.
     pub(super) fn try_to_return(&self, request: &<AskMountStale as Method>::Request) {
         let nodes = self.files.failover.nodes();
-        let is_at_first = nodes.addresses().get(nodes.preferred()) == self.endpoints.first();
-        if is_at_first || !self.is_attempt_due() {
+        let mut addresses = nodes.addresses().to_vec();
+        let place = addresses.iter().position(|address| Some(address) == self.home.as_ref());
+        let Some(place) =
+            place.filter(|place| *place != nodes.preferred() && self.is_attempt_due())
+        else {
             return;
-        }
+        };
+        addresses.rotate_left(place);
+        let from_home = AnyNode::new(nodes.peers().clone(), addresses);
         let failover = self.files.failover.clone();
-        let original = AnyNode::new(nodes.peers().clone(), self.endpoints.clone());
         let request = request.clone();
         tokio::spawn(async move {
-            let first = &original.addresses()[0];
-            let asked = original.peers().call_address::<AskMountStale>(
-                first,
+            let asked = from_home.peers().call_address::<AskMountStale>(
+                &from_home.addresses()[0],
                 Class::Call,
                 &request,
                 Bytes::new(),
                 RETURN_INTERVAL,
             );
             if matches!(asked.await, Ok((Ok(_), _))) {
-                failover.replace(original);
+                failover.replace(from_home);
             }
         });
     }

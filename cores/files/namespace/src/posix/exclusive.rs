@@ -74,6 +74,9 @@ impl Inodes<'_, '_> {
             | Operation::RemoveFiles { .. } => require(is_holder, Refusal::NotPermitted),
             // It takes fewer rights.
             Operation::Renew(_) => require(!is_holder, Refusal::NotPermitted),
+            Operation::Resume { before, .. } => {
+                require(holder != Some(before.id()), Refusal::NotPermitted)
+            }
             Operation::Begin { mounted, .. } if mounted.is_read_only => Ok(()),
             Operation::BeginExclusive { .. }
             | Operation::End

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use onefold_files_api::FilesError;
 use onefold_files_api::limits::KEY_BYTES_MAX;
 use onefold_files_api::mount::{
-    FILE_LOCKS_MAX, LEASE_MS_MAX, Lock, MountId, MountInfo, Mounted, Outcome, Refusal, Target,
+    FILE_LOCKS_MAX, Ino, LEASE_MS_MAX, Lock, MountId, MountInfo, Mounted, Outcome, Refusal, Target,
     Token,
 };
 use onefold_table_core::{KeyRange, Order, TableError, View};
@@ -63,6 +63,13 @@ struct Holder {
     is_delegated: bool,
     /// Another mount waits for the delegation to end.
     is_recalled: bool,
+}
+
+impl Holder {
+    fn has(&self, locks: &[Lock]) -> bool {
+        let is_covered = |lock| self.locks.iter().any(|own| own.covers(lock));
+        self.is_delegated || locks.iter().all(is_covered)
+    }
 }
 
 fn weight(holders: &[Holder]) -> u64 {
@@ -256,6 +263,34 @@ impl Inodes<'_, '_> {
         let lease = self.lease(bucket, mount)?;
         require(lease.info.mounted.folder == folder, Refusal::Invalid)?;
         self.sweep_hints(bucket)?;
+        self.put_lease(bucket, lease)
+    }
+
+    /// A lock that the former lease still has was never taken by another mount, which would have ended that lease.
+    pub(super) fn resume_lease(
+        &mut self,
+        bucket: &str,
+        mount: MountId,
+        folder: &str,
+        former: MountId,
+        locked: Vec<(Ino, Vec<Lock>)>,
+    ) -> Applied<Outcome> {
+        let mut lease = self.lease(bucket, former)?;
+        let is_new = self.find_lease(bucket, mount)?.is_none();
+        require(is_new && lease.info.mounted.folder == folder, Refusal::Invalid)?;
+        let id = self.claim_leases(bucket)?;
+        for (ino, locks) in locked {
+            require((1..=FILE_LOCKS_MAX).contains(&locks.len()), Refusal::Invalid)?;
+            let row = keys::file_locks(id, ino);
+            let before: Vec<Holder> = self.row_or_none(&row)?.unwrap_or_default();
+            let mut after = before.clone();
+            let holder = after.iter_mut().find(|holder| holder.mount == former);
+            let holder = holder.filter(|holder| holder.has(&locks)).ok_or(Refusal::LeaseEnded)?;
+            *holder = Holder { mount, locks, is_delegated: false, is_recalled: false };
+            self.put_holders(id, &row, &before, &after)?;
+        }
+        self.end_lease(bucket, former)?;
+        lease.info.id = mount;
         self.put_lease(bucket, lease)
     }
 

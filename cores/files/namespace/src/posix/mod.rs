@@ -88,7 +88,10 @@ impl Inodes<'_, '_> {
         let (bucket, mount) = (&bucket[..], token.id());
         if !matches!(
             operation,
-            Operation::Begin { .. } | Operation::BeginExclusive { .. } | Operation::Evict(_)
+            Operation::Begin { .. }
+                | Operation::BeginExclusive { .. }
+                | Operation::Resume { .. }
+                | Operation::Evict(_)
         ) {
             self.change.notes.origin.requester = self.lease(bucket, mount)?.user().into();
         }
@@ -100,6 +103,9 @@ impl Inodes<'_, '_> {
             }
             Operation::BeginExclusive { mounted, before } => {
                 self.begin_exclusive_lease(bucket, mount, mounted, before)
+            }
+            Operation::Resume { folder, before, locks } => {
+                self.resume_lease(bucket, mount, &folder, before.id(), locks)
             }
             Operation::Renew(folder) => self.renew_lease(bucket, mount, &folder),
             Operation::RenewExclusive => self.renew_lease(bucket, mount, ""),

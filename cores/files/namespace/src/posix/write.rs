@@ -10,6 +10,7 @@ use onefold_files_api::mount::{
     EXTENTS_MAX, Edit, Nanos, Outcome, PIECES_MAX, Refusal, Target, Update, mode,
 };
 use onefold_files_api::{Attributes, Removal, Versioning, etag, lock};
+use onefold_types::Feature;
 
 use super::Inodes;
 use super::compat::header_or_remains;
@@ -140,9 +141,16 @@ impl Inodes<'_, '_> {
         if !others.is_empty() {
             edited.shared = Some(self.record_of(bucket, &node)?.content);
         }
-        for name in others.iter().chain([&node]) {
+        // Whoever links a file into a full folder must not thereby stop its owner.
+        let spares_others = self.change.has(Feature::FairFolderQuotas);
+        let own_growth = spares_others.then(|| core::mem::take(&mut self.change.growth));
+        for name in &others {
             self.write_name(bucket, name, Header { posix, ..name.header }, &mut edited)?;
         }
+        if let Some(growth) = own_growth {
+            self.change.growth = growth;
+        }
+        self.write_name(bucket, &node, node.header, &mut edited)?;
 
         if let Some(info) = &mut node.info {
             (info.size, info.etag) = (edited.size, edited.etag);

@@ -90,6 +90,17 @@ fn a_folder_beyond_its_quota_shrinks_and_is_renamed_with_it() {
 }
 
 #[test]
+fn a_lowered_quota_replaces_the_one_that_a_rename_has_left() {
+    let mut store = with_quota();
+    store.run(rename("home/ann/", "away/")).unwrap();
+    store.run(rename("away/", "home/ann/")).unwrap();
+    store.bound("home/ann/", Quota { bytes: Some(70), files: None }).unwrap();
+    store.run(rename("home/ann/", "away/")).unwrap();
+    assert_refused(store.fill("away/b", 11));
+    store.fill("away/b", 10).unwrap();
+}
+
+#[test]
 fn renames_pile_up_no_quotas_and_free_no_early_path() {
     let mut store = with_quota();
     let mut folder = "home/ann/".to_owned();

@@ -461,3 +461,47 @@ fn the_lock_of_a_mount_that_died_under_wrong_clocks_ends_one_lease_after_their_c
     assert!(matches!(operate(Token(2), TODAY_MS + 29_000, lock()), Outcome::Conflict(_)));
     assert!(matches!(operate(Token(2), TODAY_MS + 31_000, lock()), Outcome::Locked { .. }));
 }
+
+#[test]
+fn a_lease_is_resumed_only_with_locks_that_it_still_has() {
+    let mut store = with_bucket();
+    store.mount();
+    store.put("f", Content::default()).unwrap();
+    let file = store.target("f");
+    let shared = Lock { is_flock: false, is_exclusive: false, start: 0, last: 9 };
+    let exclusive = Lock { is_exclusive: true, ..shared };
+    let mut operate = |token, operation| {
+        let command = MountCommand { bucket: BUCKET.into(), token, now: 0, operation };
+        let Ok(Reply::Mount(outcome)) = store.run(Command::Mount(command.into())) else { panic!() };
+        *outcome
+    };
+    let lock = |lock| Operation::Lock {
+        file: file.clone(),
+        held: vec![lock],
+        probe: None,
+        wants_delegation: false,
+    };
+    let resume = |before, locks| Operation::Resume { folder: String::new(), before, locks };
+    let ended = Outcome::Refused(Refusal::LeaseEnded);
+    let [first, second, third, other] = [11, 12, 13, 14].map(Token);
+    for token in [first, other] {
+        operate(
+            token,
+            Operation::Begin {
+                mounted: Mounted { lease_ms: 60_000, ..Mounted::default() },
+                before: None,
+            },
+        );
+    }
+    operate(first, lock(shared));
+
+    assert_eq!(operate(second, resume(first, vec![(file.ino, vec![exclusive])])), ended);
+    assert_eq!(operate(second, resume(first, vec![(file.ino, vec![shared])])), Outcome::Done);
+    assert_eq!(operate(first, lock(shared)), ended);
+    assert_eq!(operate(other, lock(exclusive)), Outcome::Conflict(Some(shared)));
+
+    assert_eq!(operate(third, resume(first, Vec::new())), ended);
+    assert_eq!(operate(third, resume(second, Vec::new())), Outcome::Done);
+    assert!(matches!(operate(other, lock(exclusive)), Outcome::Locked { .. }));
+    store.check();
+}

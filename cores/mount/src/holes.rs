@@ -1,0 +1,75 @@
+//! `SEEK_DATA` and `SEEK_HOLE`.
+
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use onefold_files_api::content::Extent;
+
+use crate::file::Data;
+use crate::{HandleId, Host, Mount, Result, Source};
+
+/// What a seek looks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sought {
+    /// Bytes that are stored.
+    Data,
+    /// Zeros that are not, or the end of the file.
+    Hole,
+}
+
+/// The first window of a search, which doubles. So a seek costs as much as the way that it goes.
+const WINDOW_BYTES_MIN: u64 = 1 << 20;
+
+/// The holes of a range that ends with these extents.
+fn holes_among(extents: &[Extent], end: u64) -> Vec<Range<u64>> {
+    let mut start = end - extents.iter().map(|extent| u64::from(extent.length)).sum::<u64>();
+    let mut holes = Vec::new();
+    for extent in extents {
+        let range = start..start + u64::from(extent.length);
+        start = range.end;
+        if extent.is_zeros() {
+            holes.push(range);
+        }
+    }
+    holes
+}
+
+/// The first offset of a window that has what is sought. The holes ascend.
+fn first_in(window: Range<u64>, holes: &[Range<u64>], sought: Sought) -> Option<u64> {
+    if sought == Sought::Hole {
+        return holes.first().map(|hole| hole.start);
+    }
+    let skip = |offset, hole: &Range<u64>| if hole.start == offset { hole.end } else { offset };
+    Some(holes.iter().fold(window.start, skip)).filter(|offset| *offset < window.end)
+}
+
+impl<H: Host> Mount<H> {
+    /// lseek(2): the first offset from this one on that has what is sought. Nothing stands for `ENXIO`.
+    pub async fn seek(&self, handle: HandleId, offset: u64, sought: Sought) -> Result<Option<u64>> {
+        let handle = self.readable(handle)?;
+        let mut start = offset;
+        loop {
+            let length = (start - offset).max(WINDOW_BYTES_MIN);
+            let plan =
+                self.plan_read(&handle.inode, &(start..start.saturating_add(length))).await?;
+            let Some(end) = plan.last().map(|span| span.end) else {
+                return Ok((sought == Sought::Hole && start > offset).then_some(start));
+            };
+            let mut holes = Vec::new();
+            for span in plan {
+                match &span.data {
+                    Data::Zeros => holes.push(span.start..span.end),
+                    Data::Memory(_) => {}
+                    Data::Stored(stored) => {
+                        let extents = stored.get().await?.extents(span.inner());
+                        holes.extend(holes_among(&extents, span.end));
+                    }
+                }
+            }
+            if let Some(found) = first_in(start..end, &holes, sought) {
+                return Ok(Some(found));
+            }
+            start = end;
+        }
+    }
+}
