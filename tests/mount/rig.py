@@ -11,6 +11,7 @@ import tempfile
 import time
 import unittest
 from pathlib import Path
+from typing import ClassVar
 
 PROGRAM = os.environ.get("ONEFOLD", "onefold")
 BASE_PORT = int(os.environ.get("BASE_PORT", "23000"))
@@ -21,6 +22,11 @@ NUMBERS = itertools.count()
 # Under emulation everything is many times slower, and only what the kernel does is of interest.
 IS_EMULATED = os.environ.get("QEMU_ACCEL") == "tcg"
 tests_the_nodes = unittest.skipIf(IS_EMULATED, "it does not depend on the kernel")
+
+VERSIONS = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+ENCRYPTION = b"""<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>
+<SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule>
+</ServerSideEncryptionConfiguration>"""
 
 
 def repetitions(usual):
@@ -54,6 +60,8 @@ class Rig(unittest.TestCase):
 
     NODES = 1 if IS_EMULATED else 3
     FLAGS = ([], [])
+    # What each test's bucket is given before it is mounted, by the query of S3's request.
+    SETTINGS: ClassVar = {}
 
     @classmethod
     def setUpClass(cls):
@@ -91,6 +99,8 @@ class Rig(unittest.TestCase):
         self.processes = {}
         self.bucket = f"/bucket{next(NUMBERS)}"
         self.fs("mkdir", self.bucket)
+        for query, value in self.SETTINGS.items():
+            self.s3("PUT", f"?{query}=", value)
         self.a, self.b = (self.mount(*flags) for flags in self.FLAGS)
 
     def fs(self, *verb, **options):

@@ -4,8 +4,7 @@ import os
 import tempfile
 from pathlib import Path
 
-from rig import Rig, outcome
-from test_sharing import ENCRYPTION
+from rig import ENCRYPTION, Rig, outcome
 
 SIZE = 5_000_000
 

@@ -7,8 +7,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from rig import PROGRAM, Rig, outcome, repetitions, run, tests_the_nodes
-from test_sharing import ENCRYPTION, VERSIONS
+from rig import ENCRYPTION, PROGRAM, VERSIONS, Rig, outcome, repetitions, run, tests_the_nodes
 
 SIZE = 9_000_000
 

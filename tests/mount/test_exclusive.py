@@ -6,8 +6,17 @@ import subprocess
 import tempfile
 
 from calls import NOISE, compare, same_trees
-from rig import PROGRAM, Rig, outcome, repetitions, run, tests_the_nodes, until
-from test_sharing import ENCRYPTION, VERSIONS
+from rig import (
+    ENCRYPTION,
+    PROGRAM,
+    VERSIONS,
+    Rig,
+    outcome,
+    repetitions,
+    run,
+    tests_the_nodes,
+    until,
+)
 
 
 def sync_directory(path):

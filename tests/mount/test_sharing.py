@@ -9,13 +9,19 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
 from calls import NOISE, compare, same_trees, tree
-from rig import PROGRAM, Rig, outcome, repetitions, run, tests_the_nodes, until
+from rig import (
+    ENCRYPTION,
+    PROGRAM,
+    VERSIONS,
+    Rig,
+    outcome,
+    repetitions,
+    run,
+    tests_the_nodes,
+    until,
+)
 
 AT_ONCE = fcntl.LOCK_EX | fcntl.LOCK_NB
-VERSIONS = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
-ENCRYPTION = b"""<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>
-<SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule>
-</ServerSideEncryptionConfiguration>"""
 
 
 def read(file):

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use md5::{Digest, Md5};
 use onefold_files_api::mount::{Rules, Stamp, Stat, Update};
 
+use crate::host::Key;
 use crate::ranges::{Ranges, Span};
 use crate::sync::{Charge, Promise};
 use crate::truncation::Former;
@@ -198,6 +199,9 @@ pub(crate) struct File<H: Host> {
     pub(crate) handles: usize,
     pub(crate) writers: usize,
     pub(crate) rules: Rules,
+    /// If `is_sealed`, that of the clean bytes. Otherwise the one that the next commit gives an encrypted file.
+    pub(crate) key: Option<Key<H>>,
+    pub(crate) is_sealed: bool,
     /// The file as it was with that stamp and that size. What is missing is a hole.
     pub(crate) clean: Ranges<Data<H>>,
     pub(crate) clean_stamp: Stamp,
@@ -232,6 +236,8 @@ impl<H: Host> File<H> {
             handles: 0,
             writers: 0,
             rules,
+            key: None,
+            is_sealed: false,
             clean: Ranges::new(),
             clean_stamp: stat.stamp,
             clean_size: stat.size,
@@ -250,9 +256,17 @@ impl<H: Host> File<H> {
         }
     }
 
-    /// Whether a commit makes a version, or writes the whole file.
-    pub(crate) fn has_costly_commits(&self) -> bool {
-        self.rules.has_versions || self.rules.encrypts
+    /// The key for its uploads, if it has to be encrypted.
+    pub(crate) fn sealing_key(&mut self, host: &H) -> Option<Key<H>> {
+        self.rules.encrypts.then(|| self.key.get_or_insert_with(|| host.new_key()).clone())
+    }
+
+    /// Learns the key that the cluster's file has, if that has sealed sectors.
+    pub(crate) fn note_key(&mut self, key: Option<Key<H>>) {
+        let was_sealed = core::mem::replace(&mut self.is_sealed, key.is_some());
+        if was_sealed || self.is_sealed {
+            self.key = key;
+        }
     }
 
     /// Another writer has changed the bytes under those that are dirty.

@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use onefold_files_api::content::Extent;
+use onefold_files_api::sectors::{plain_size, stored_size};
 
 use crate::file::Data;
 use crate::{HandleId, Host, Mount, Result, Source};
@@ -34,6 +35,17 @@ fn holes_among(extents: &[Extent], end: u64) -> Vec<Range<u64>> {
     holes
 }
 
+/// The holes of a range of plain bytes.
+fn holes_of(source: &impl Source, range: Range<u64>) -> Vec<Range<u64>> {
+    if source.key().is_none() {
+        return holes_among(&source.extents(range.clone()), range.end);
+    }
+    let stored = stored_size(range.start)..stored_size(range.end);
+    let holes = holes_among(&source.extents(stored.clone()), stored.end).into_iter();
+    let holes = holes.map(|hole| plain_size(hole.start)..plain_size(hole.end));
+    holes.filter(|hole| !hole.is_empty()).collect()
+}
+
 /// The first offset of a window that has what is sought. The holes ascend.
 fn first_in(window: Range<u64>, holes: &[Range<u64>], sought: Sought) -> Option<u64> {
     if sought == Sought::Hole {
@@ -61,8 +73,9 @@ impl<H: Host> Mount<H> {
                     Data::Zeros => holes.push(span.start..span.end),
                     Data::Memory(_) => {}
                     Data::Stored(stored) => {
-                        let extents = stored.get().await?.extents(span.inner());
-                        holes.extend(holes_among(&extents, span.end));
+                        let in_file = |offset| offset - span.skip + span.start;
+                        let found = holes_of(&*stored.get().await?, span.inner()).into_iter();
+                        holes.extend(found.map(|hole| in_file(hole.start)..in_file(hole.end)));
                     }
                 }
             }

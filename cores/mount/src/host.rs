@@ -58,17 +58,41 @@ impl Error {
 
 /// Bytes in the cluster. They never change, and are kept from garbage collection until this is dropped.
 pub trait Source: Send + Sync + 'static {
-    /// All the bytes of a range.
+    /// What seals sectors.
+    type Key: SealingKey;
+
+    /// All the plain bytes of a range.
     fn read(&self, range: Range<u64>) -> BoxFuture<'_, Result<Bytes>>;
 
-    /// Where a range lies, but for those bytes at its start that came with a file's record.
+    /// Where a range of the stored bytes lies, but for those at its start that came with a file's record.
     fn extents(&self, range: Range<u64>) -> Vec<Extent>;
+
+    /// The key, if these are sealed sectors.
+    fn key(&self) -> Option<&Self::Key>;
+
+    /// The same bytes as sectors that this key has sealed.
+    #[must_use]
+    fn sealed_with(self, key: Self::Key) -> Self;
 
     /// The file that these are all bytes of, if its ETag is its MD5.
     fn original(&self) -> Option<Original> {
         None
     }
 }
+
+/// The key of an encrypted file of [sealed sectors](onefold_files_api::sectors).
+pub trait SealingKey: Clone + Send + Sync + 'static {
+    /// Tells it from the other keys that a file has had.
+    fn id(&self) -> u64;
+
+    /// Those of a file under it.
+    fn headers(&self) -> Vec<(String, String)>;
+
+    /// Seals sectors, of which only the last may be short.
+    fn seal(&self, plain: &[u8]) -> Bytes;
+}
+
+pub(crate) type Key<H> = <<H as Host>::Source as Source>::Key;
 
 /// A file whose ETag a whole copy gets without reading it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,15 +127,13 @@ pub trait Host: Send + Sync + 'static {
         sources: Vec<Arc<Self::Source>>,
     ) -> BoxFuture<'_, Answer<Self::Source>>;
 
-    /// Stores bytes for the file of this key. If they are `secret`, then under a key that only the result knows.
-    fn store(
-        &self,
-        key: String,
-        bytes: Bytes,
-        is_secret: bool,
-    ) -> BoxFuture<'_, Result<Self::Source>>;
+    /// Stores bytes for the file of this key.
+    fn store(&self, key: String, bytes: Bytes) -> BoxFuture<'_, Result<Self::Source>>;
 
-    /// The headers and the cipher of a new encrypted file.
+    /// One for a new encrypted file.
+    fn new_key(&self) -> <Self::Source as Source>::Key;
+
+    /// The headers and the cipher of a new encrypted file in a cluster without sealed sectors.
     fn new_cipher(&self) -> (Vec<(String, String)>, Cipher);
 
     /// Has the kernel forget the attributes of an inode, and its pages from the one with an offset on. It may read and

@@ -251,7 +251,7 @@ impl<H: Host> Mount<H> {
             open.retain(|inode| inode.with(|it| it.removed_by.is_none()));
             for inode in &open {
                 let is_due = inode.with_file(|file| {
-                    !file.has_costly_commits()
+                    !self.has_costly_commits(file)
                         && file.dirty.as_ref().is_some_and(|it| it.since + DIRTY_TIME <= now)
                 });
                 if is_due == Ok(true) && !inode.with(|it| it.is_committing) {

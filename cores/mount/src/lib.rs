@@ -5,7 +5,7 @@
 //! tree      look up, create, link, remove, rename; attributes       names    escapes between names and keys
 //! listing   open directories                                        inode    what is cached of one, and where it is
 //! read      open, read, read ahead                                  file     its clean and its dirty ranges
-//! write     gather, upload, commit                                  lease    the mount's lease, and background work
+//! write     gather, upload, encrypt, commit                         lease    the mount's lease, and background work
 //! locks     `flock` and `fcntl`, here and in the cluster            pages    what the kernel has to forget
 //! retries   calls on a name that others replace meanwhile           owners   the owners and modes that are shown
 //! access    what a squashed root may do                             cache    which blocks the local disk keeps
@@ -60,7 +60,7 @@ pub use access::{Access, Times, right};
 pub use cache::{BlockId, CACHE_BLOCK_BYTES, CacheIndex, block_around};
 pub use copy::Position;
 pub use holes::Sought;
-pub use host::{Cipher, Error, Host, Original, Source};
+pub use host::{Cipher, Error, Host, Original, SealingKey, Source};
 pub use inode::Attr;
 pub use locks::{Locker, OwnedLock};
 pub use mount::{Config, HandleId, Mount};

@@ -4,7 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::sync::atomic::{AtomicU64, Ordering};
+use core::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use onefold_files_api::mount::{
     Ino, Mounted, Named, Operation, Outcome, Question, Refusal, Stat, Target,
@@ -61,6 +61,8 @@ pub struct Mount<H: Host> {
     pub(crate) removing: Gate<H>,
     pub(crate) write_budget: Budget,
     pub(crate) read_budget: Budget,
+    /// The cluster is known to take sealed sectors.
+    pub(crate) seals_sectors: AtomicBool,
     counter: AtomicU64,
 }
 
@@ -88,11 +90,16 @@ impl<H: Host> Mount<H> {
             removing: Gate::new(),
             write_budget: Budget::new(buffer_bytes / 2),
             read_budget: Budget::new(buffer_bytes / 2),
+            seals_sectors: AtomicBool::new(false),
             counter: AtomicU64::new(1),
         });
         let (as_of, stat) = (mount.moment(), mount.find_top().await?);
         mount.inodes.lock().insert(Ino::ROOT, (Inode::new(Ino::ROOT, stat, as_of), u64::MAX / 2));
         mount.start_lease().await?;
+        if !mount.mounted.is_read_only {
+            // A commit asks again.
+            let _ = mount.may_seal_sectors().await;
+        }
         Ok(mount)
     }
 

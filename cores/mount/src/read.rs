@@ -160,6 +160,7 @@ impl<H: Host> Mount<H> {
                 (rules, Ranges::new(), stat.stamp, stat.size);
             file.commits = 0;
             file.is_outdated = false;
+            file.note_key(source.key().cloned());
             file.clean.insert(Span::new(0, stat.size, Data::stored(source)));
             removed_by.into_iter().for_each(|it| state.note_removal(it, self.moment()));
         });
@@ -301,7 +302,7 @@ impl<H: Host> Mount<H> {
         inode.with(|state| state.plan_read(range)).ok_or(Error::Removed)
     }
 
-    async fn catch_up(&self, inode: &Inode<H>, turn: &Turn<'_, H>) -> Result<()> {
+    pub(crate) async fn catch_up(&self, inode: &Inode<H>, turn: &Turn<'_, H>) -> Result<()> {
         if inode.with(|state| state.is_behind()) {
             self.reload(inode, turn).await?;
         }

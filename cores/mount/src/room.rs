@@ -36,7 +36,7 @@ impl<H: Host> Mount<H> {
         inode: &Inode<H>,
         turn: &Turn<'_, H>,
     ) -> Result<()> {
-        let is_costly = inode.with_file(|file| file.has_costly_commits())?;
+        let is_costly = inode.with_file(|file| self.has_costly_commits(file))?;
         if is_costly && self.outgrows_quota(inode, inode.with(|state| state.size())).await {
             self.commit(inode, turn).await?;
         }

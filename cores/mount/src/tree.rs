@@ -161,7 +161,7 @@ impl<H: Host> Mount<H> {
     /// them durable. If the bytes are refused, the next `write`, `fsync` or `close` hears of it.
     async fn commit_with(&self, inode: &Inode<H>, turn: &Turn<'_, H>, update: Update) -> bool {
         let is_joined = inode.with_file(|file| {
-            let is_cheap = !file.has_costly_commits();
+            let is_cheap = !self.has_costly_commits(file);
             let Some(dirty) = &mut file.dirty else { return false };
             // Also before a later commit, which must not bring former rights back.
             dirty.update = dirty.update.then(update);

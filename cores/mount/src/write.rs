@@ -1,10 +1,13 @@
 //! Writes are gathered in memory, uploaded when they are many, and committed with one command.
 
+mod encrypted;
+
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
 use core::sync::atomic::Ordering::Relaxed;
+use core::time::Duration;
 
 use bytes::Bytes;
 use md5::{Digest, Md5};
@@ -15,10 +18,11 @@ use onefold_files_api::mount::{
 };
 
 use crate::file::{Data, Dirty, File, Stored};
+use crate::host::Key;
 use crate::inode::Inode;
 use crate::pages::{Pages, Placement};
 use crate::ranges::{Ranges, Span};
-use crate::read::{Handle, fetch};
+use crate::read::Handle;
 use crate::sync::{Charge, Promise, Turn};
 use crate::{Error, HandleId, Host, Mount, Result, Source};
 
@@ -36,8 +40,14 @@ const REMOVED_SPANS_MAX: usize = 1 << 20;
 const COMMITS_MAX: usize = 256;
 const CLEAN_SPANS_MAX: usize = 8192;
 
-/// How often an encrypted file is written anew while others change it too.
-const REWRITES_MAX: usize = 16;
+/// How often the commit of an encrypted file is made anew while others change it too. One that has stored many bytes
+/// counts for so many.
+const ATTEMPTS_MAX: u32 = 1024;
+const ATTEMPTS_PER_REWRITE: u32 = 64;
+
+/// Before it is made anew, it waits for up to so many times as long as it took, which counts up to the second.
+const BACKOFF_MAX: u32 = 8;
+const BACKOFF_TIME_MAX: Duration = Duration::from_millis(250);
 
 /// Writes among these first bytes stay in memory until the commit, since the file's record may have to take them.
 pub(crate) const HEAD_BYTES: u64 = INLINE_BYTES_MAX as u64;
@@ -65,12 +75,23 @@ struct Commit<H: Host> {
     epoch: u64,
     update: Update,
     edit: Edit,
-    /// For each piece, unless the file is encrypted.
+    /// The plain bytes from here on go.
+    cut: Option<u64>,
+    /// The plain bytes that it writes. Those in memory are the pieces with bytes.
     spans: Vec<Span<Data<H>>>,
     sources: Vec<Arc<H::Source>>,
+    /// Set if it writes sealed sectors.
+    key: Option<Key<H>>,
+    /// It has stored bytes that another attempt has to store again.
+    is_rewrite: bool,
 }
 
 impl<H: Host> Mount<H> {
+    /// Whether a commit of a file makes a version, or writes all of it.
+    pub(crate) fn has_costly_commits(&self, file: &File<H>) -> bool {
+        file.rules.has_versions || file.rules.encrypts && !self.seals_sectors.load(Relaxed)
+    }
+
     /// Changes the dirty bytes of a file. `work` also gets the file's size before, its running MD5, and its pages.
     pub(crate) fn edit(
         &self,
@@ -180,7 +201,7 @@ impl<H: Host> Mount<H> {
             }
         })?;
         // A hole is committed as a truncation is. A size counts in quotas once it is, and so has its room.
-        if is_hole || grows && !inode.with_file(|file| file.has_costly_commits())? {
+        if is_hole || grows && !inode.with_file(|file| self.has_costly_commits(file))? {
             self.commit(inode, &turn).await?;
         }
         self.relieve(inode, &turn).await
@@ -245,7 +266,8 @@ impl<H: Host> Mount<H> {
     /// make a version or write the whole file, since a commit for each few MiB costs the square of the file's size.
     fn upload_appended(self: &Arc<Self>, inode: &Inode<H>, key: String) -> Result<bool> {
         inode.with_file(|file| {
-            let is_costly = file.has_costly_commits();
+            let is_costly = self.has_costly_commits(file);
+            let sealing_key = file.sealing_key(&self.host);
             let Some(dirty) = &mut file.dirty else { return false };
             // The charge goes with the upload, so it must be for nothing else.
             let is_all = !dirty.appended.is_empty() && dirty.memory.end() == 0;
@@ -255,7 +277,7 @@ impl<H: Host> Mount<H> {
             let bytes = Bytes::from(core::mem::take(&mut dirty.appended));
             let length = bytes.len() as u64;
             let charge = core::mem::replace(&mut dirty.charge, self.write_budget.charge(0));
-            let upload = self.start_upload(key, bytes, file.rules.encrypts, charge);
+            let upload = self.start_upload(key, bytes, sealing_key, charge);
             let start = dirty.appended_stored.end();
             dirty.appended_stored.insert(Span::new(start, length, Data::Stored(upload.clone())));
             dirty.uploads.push_back(upload);
@@ -268,19 +290,24 @@ impl<H: Host> Mount<H> {
         self: &Arc<Self>,
         key: String,
         bytes: Bytes,
-        is_secret: bool,
+        sealing_key: Option<Key<H>>,
         charge: Charge,
     ) -> Stored<H> {
         let mount = self.clone();
         Promise::spawn(&self.host, async move {
             let _charge = charge;
-            mount.host.store(key, bytes, is_secret).await.map(Arc::new)
+            let stored = match sealing_key {
+                Some(sealing_key) => mount.store_sealed(key, &bytes, sealing_key).await,
+                None => mount.host.store(key, bytes).await,
+            };
+            stored.map(Arc::new)
         })
     }
 
     /// Starts to store what is in memory.
     fn upload(self: &Arc<Self>, inode: &Inode<H>, key: String) -> Result<()> {
         inode.with_file(|file| {
+            let sealing_key = file.sealing_key(&self.host);
             let Some(dirty) = &mut file.dirty else { return };
             assert!(
                 dirty.appended.is_empty(),
@@ -299,7 +326,7 @@ impl<H: Host> Mount<H> {
             if bytes.is_empty() {
                 return;
             }
-            let upload = self.start_upload(key, bytes, file.rules.encrypts, charge);
+            let upload = self.start_upload(key, bytes, sealing_key, charge);
             for Span { start, end, skip, .. } in runs {
                 dirty.stored.insert(Span { start, end, skip, data: Data::Stored(upload.clone()) });
             }
@@ -402,23 +429,23 @@ impl<H: Host> Mount<H> {
         turn: &Turn<'_, H>,
         stays_open: bool,
     ) -> Result<()> {
-        for _ in 0..REWRITES_MAX {
-            let Some(mut commit) = begin_commit(inode)? else { return Ok(()) };
-            let encrypts = inode.with_file(|it| it.rules.encrypts)?;
-            match encrypts {
-                true => self.encrypt_whole(inode, &mut commit).await?,
-                false => commit.collect(inode).await?,
-            }
+        let mut attempts = 0;
+        while attempts < ATTEMPTS_MAX {
+            let began = self.host.now();
+            let Some(commit) = self.prepare(inode, turn).await? else { return Ok(()) };
+            let is_known_here = commit.edit.encryption.is_empty() || commit.key.is_some();
+            attempts += if commit.is_rewrite { ATTEMPTS_PER_REWRITE } else { 1 };
+            let has_too_many = |file: &mut File<H>| {
+                file.commits > COMMITS_MAX || file.clean.len() > CLEAN_SPANS_MAX
+            };
             match self.send(inode, commit, stays_open).await {
                 Err(Error::Refused(Refusal::MustEncrypt | Refusal::Changed)) => {
-                    self.reload(inode, turn).await?
+                    // The clock's microseconds part writers that would meet again.
+                    let turns = (self.host.wall_time() / 1000) as u32 % attempts.min(BACKOFF_MAX);
+                    self.host.sleep((self.host.now() - began).min(BACKOFF_TIME_MAX) * turns).await;
+                    self.reload(inode, turn).await?;
                 }
-                Ok(())
-                    if encrypts
-                        || inode.with_file(|it| {
-                            it.commits > COMMITS_MAX || it.clean.len() > CLEAN_SPANS_MAX
-                        })? =>
-                {
+                Ok(()) if !is_known_here || inode.with_file(has_too_many)? => {
                     // The bytes are durable whatever becomes of this, and the next read asks again.
                     let _ = self.reload(inode, turn).await;
                     return Ok(());
@@ -429,35 +456,24 @@ impl<H: Host> Mount<H> {
         Err(Refusal::Changed.into())
     }
 
-    /// No sector is ever encrypted twice under one key, so the whole file gets a new one.
-    async fn encrypt_whole(&self, inode: &Inode<H>, commit: &mut Commit<H>) -> Result<()> {
-        let (size, (headers, cipher), mut md5) =
-            (inode.with_file(|it| it.size())?, self.host.new_cipher(), Md5::new());
-        if size > (PIECES_MAX * UPLOAD_BYTES) as u64 {
-            return Err(Error::TooLarge);
+    /// Nothing for a file that is not dirty.
+    async fn prepare(&self, inode: &Inode<H>, turn: &Turn<'_, H>) -> Result<Option<Commit<H>>> {
+        let encrypts = inode.with_file(|file| file.rules.encrypts && file.dirty.is_some());
+        if encrypts == Ok(true) {
+            // The cluster would refuse sectors that repeat outdated bytes.
+            self.catch_up(inode, turn).await?;
         }
-        for start in (0..size).step_by(UPLOAD_BYTES) {
-            let mut bytes = Vec::from(fetch(inode, start..start + UPLOAD_BYTES as u64).await?);
-            md5.update(&bytes);
-            cipher(start, &mut bytes);
-            let mut piece = Piece { offset: Some(start), bytes: bytes.into(), extents: Vec::new() };
-            if start + piece.length() < size {
-                let source = self
-                    .host
-                    .store(self.target(inode).key, core::mem::take(&mut piece.bytes), false)
-                    .await?;
-                piece.extents = source.extents(0..UPLOAD_BYTES as u64);
-                commit.sources.push(Arc::new(source));
-            }
-            commit.edit.pieces.push(piece);
+        let Some(mut commit) = begin_commit(inode)? else { return Ok(None) };
+        if encrypts == Ok(true) {
+            self.encrypt(inode, &mut commit).await?;
+        } else {
+            commit.collect(inode).await?;
         }
-        let edit = &mut commit.edit;
-        (edit.cut, edit.md5, edit.encryption) = (Some(0), Some(md5.finalize().into()), headers);
-        Ok(())
+        Ok(Some(commit))
     }
 
     async fn send(&self, inode: &Inode<H>, commit: Commit<H>, stays_open: bool) -> Result<()> {
-        let Commit { epoch, update, edit, spans, sources } = commit;
+        let Commit { epoch, update, edit, cut, spans, sources, key, .. } = commit;
         inode.with(|it| it.is_committing = true);
         let sent_at = self.moment();
         let write = |file| {
@@ -484,9 +500,9 @@ impl<H: Host> Mount<H> {
             return Err(Error::unexpected());
         };
         file.owes_close = stays_open;
+        let is_known_here = edit.encryption.is_empty() || key.is_some();
         // Then the edit does the same here and in the cluster.
-        let is_predictable =
-            edit.encryption.is_empty() && (before == edit.base || edit.cut == Some(0));
+        let is_predictable = is_known_here && (before == edit.base || cut == Some(0));
         if is_predictable && stat.size != file.size() {
             // Nobody knows what the cluster has now, so the next read asks.
             file.clean_stamp = Stamp::default();
@@ -507,11 +523,20 @@ impl<H: Host> Mount<H> {
             }
         }
         (file.is_new, file.clean_stamp) = (stat.size == 0, Stamp::default());
-        if edit.encryption.is_empty() {
+        if is_known_here {
             file.clean_size = file.size();
-            file.clean.remove(edit.cut.unwrap_or(u64::MAX)..u64::MAX);
-            committed_spans(spans, &edit.pieces, stored.map(Data::stored))
-                .for_each(|it| file.clean.insert(it));
+            file.clean.remove(cut.unwrap_or(u64::MAX)..u64::MAX);
+            let last_sector = key.as_ref().and_then(|_| encrypted::short_sector(&spans));
+            let stored = match key.clone() {
+                Some(key) => stored.map(|source| source.sealed_with(key)),
+                None => stored,
+            };
+            for span in
+                committed_spans(spans, &edit.pieces, stored.map(Data::stored)).chain(last_sector)
+            {
+                file.clean.insert(span);
+            }
+            file.note_key(key);
             if is_predictable {
                 file.clean_stamp = stat.stamp;
             }
@@ -542,7 +567,16 @@ fn begin_commit<H: Host>(inode: &Inode<H>) -> Result<Option<Commit<H>>> {
         is_first: file.is_new,
         ..Edit::default()
     };
-    Ok(Some(Commit { epoch, update, edit, spans: Vec::new(), sources: Vec::new() }))
+    Ok(Some(Commit {
+        epoch,
+        update,
+        edit,
+        cut,
+        spans: Vec::new(),
+        sources: Vec::new(),
+        key: None,
+        is_rewrite: false,
+    }))
 }
 
 impl<H: Host> Commit<H> {
@@ -561,31 +595,37 @@ impl<H: Host> Commit<H> {
             }
             self.spans = all.into_spans().collect();
         })?;
-        for span in &self.spans {
+        for span in self.spans.clone() {
             let mut piece = Piece {
                 offset: Some(span.start).filter(|start| *start < appended_at),
                 ..Piece::default()
             };
             match &span.data {
                 Data::Memory(bytes) => piece.bytes = bytes.clone(),
-                Data::Zeros => {
-                    let zeros =
-                        |start| Extent::zeros(u32::try_from(span.end - start).unwrap_or(u32::MAX));
-                    piece.extents =
-                        (span.start..span.end).step_by(u32::MAX as usize).map(zeros).collect();
-                }
+                Data::Zeros => piece.extents = zeros(span.length()),
                 Data::Stored(upload) => {
-                    let source = upload.get().await?;
-                    piece.extents = source.extents(span.inner());
-                    if !self.sources.iter().rev().any(|known| Arc::ptr_eq(known, &source)) {
-                        self.sources.push(source);
-                    }
+                    piece.extents = self.extents(upload.get().await?, span.inner())
                 }
             }
             self.edit.pieces.push(piece);
         }
         Ok(())
     }
+
+    /// Where a range of stored bytes lies, which the commit then refers to.
+    fn extents(&mut self, source: Arc<H::Source>, range: Range<u64>) -> Vec<Extent> {
+        let extents = source.extents(range);
+        if !self.sources.iter().rev().any(|known| Arc::ptr_eq(known, &source)) {
+            self.sources.push(source);
+        }
+        extents
+    }
+}
+
+/// The extents of a hole.
+fn zeros(length: u64) -> Vec<Extent> {
+    let extent = |start| Extent::zeros(u32::try_from(length - start).unwrap_or(u32::MAX));
+    (0..length).step_by(u32::MAX as usize).map(extent).collect()
 }
 
 /// The spans of a commit without the memory that they hold: the node has `stored` their bytes behind each other.
@@ -595,13 +635,15 @@ fn committed_spans<H: Host>(
     stored: Option<Data<H>>,
 ) -> impl Iterator<Item = Span<Data<H>>> {
     let mut end = 0;
-    spans.into_iter().zip(pieces).map(move |(span, piece)| match &stored {
-        _ if piece.bytes.is_empty() => span,
-        Some(stored) if piece.needs_chunk() => {
-            end += span.length();
-            Span { skip: end - span.length(), data: stored.clone(), ..span }
-        }
-        _ => Data::in_memory(span.start, Bytes::copy_from_slice(&piece.bytes)),
+    let mut with_bytes = pieces.iter().filter(|piece| !piece.bytes.is_empty());
+    spans.into_iter().map(move |span| {
+        let Data::Memory(bytes) = &span.data else { return span };
+        let is_in_chunk = with_bytes.next().is_some_and(Piece::needs_chunk);
+        let Some(stored) = stored.as_ref().filter(|_| is_in_chunk) else {
+            return Data::in_memory(span.start, Bytes::copy_from_slice(bytes));
+        };
+        end += span.length();
+        Span { skip: end - span.length(), data: stored.clone(), ..span }
     })
 }
 

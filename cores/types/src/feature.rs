@@ -155,6 +155,8 @@ pub enum Feature {
     /// A renamed folder's quota replaces one that an earlier rename has left, and a write counts only in the folders of
     /// the name that it goes through.
     FairFolderQuotas,
+    /// An encrypted file can consist of sectors that are sealed one by one, and then changes in place.
+    SealedSectors,
 }
 
 impl Feature {
@@ -226,7 +228,8 @@ impl Feature {
             | Self::ZoneRules
             | Self::PresumedSettings
             | Self::ResumedLeases
-            | Self::FairFolderQuotas => 5,
+            | Self::FairFolderQuotas
+            | Self::SealedSectors => 5,
         }
     }
 

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
-use onefold_files::encryption::FileKey;
+use onefold_files::encryption::{FileKey, SealingKey};
 use onefold_files::mount::{Ino, Nanos, Operation, Outcome, Question, Token};
 use onefold_files::{Attributes, Extent, MountClient, MountError, StoredBytes, etag};
 use onefold_mount_core::{Cipher, Error, Host, Original, Source};
@@ -43,11 +43,29 @@ pub(crate) struct Stored {
     /// Set if they are read through the cache.
     cached: Option<(Arc<Cache>, Version)>,
     original: Option<Original>,
+    key: Option<Key>,
+}
+
+#[derive(Clone)]
+pub(crate) struct Key(SealingKey);
+
+impl onefold_mount_core::SealingKey for Key {
+    fn id(&self) -> u64 {
+        self.0.id()
+    }
+
+    fn headers(&self) -> Vec<(String, String)> {
+        self.0.attributes().encryption().collect()
+    }
+
+    fn seal(&self, plain: &[u8]) -> Bytes {
+        self.0.seal(plain)
+    }
 }
 
 impl Stored {
     fn uncached(bytes: StoredBytes) -> Self {
-        Self { bytes, cached: None, original: None }
+        Self { bytes, cached: None, original: None, key: None }
     }
 }
 
@@ -66,6 +84,8 @@ fn failed(error: MountError) -> Error {
 }
 
 impl Source for Stored {
+    type Key = Key;
+
     fn read(&self, range: Range<u64>) -> BoxFuture<'_, Result<Bytes, Error>> {
         let Some((cache, version)) = &self.cached else { return self.fetch(range) };
         Box::pin(async move { cache.read(version, range, self).await })
@@ -73,6 +93,14 @@ impl Source for Stored {
 
     fn extents(&self, range: Range<u64>) -> Vec<Extent> {
         self.bytes.extents(range)
+    }
+
+    fn key(&self) -> Option<&Key> {
+        self.key.as_ref()
+    }
+
+    fn sealed_with(self, key: Key) -> Self {
+        Self { bytes: self.bytes.sealed_with(&key.0), key: Some(key), ..self }
     }
 
     fn original(&self) -> Option<Original> {
@@ -128,7 +156,8 @@ impl ClusterHost {
         let version = cache.as_ref().and_then(|cache| cache.version(info, bytes.content(), *rules));
         let md5 = etag::from_hexadecimal(&info.etag);
         let original = md5.map(|md5| Original { size: info.size, md5 });
-        Stored { bytes, cached: cache.zip(version), original }
+        let key = SealingKey::of(&info.attributes).map(Key);
+        Stored { bytes, cached: cache.zip(version), original, key }
     }
 
     fn counted<T>(&self, answer: Result<T, MountError>) -> Result<T, Error> {
@@ -164,16 +193,14 @@ impl Host for ClusterHost {
         })
     }
 
-    fn store(
-        &self,
-        key: String,
-        bytes: Bytes,
-        is_secret: bool,
-    ) -> BoxFuture<'_, Result<Stored, Error>> {
-        Box::pin(async move {
-            let stored = self.counted(self.client.store(key, bytes, is_secret).await)?;
-            Ok(Stored::uncached(stored))
-        })
+    fn store(&self, key: String, bytes: Bytes) -> BoxFuture<'_, Result<Stored, Error>> {
+        Box::pin(
+            async move { self.counted(self.client.store(key, bytes).await).map(Stored::uncached) },
+        )
+    }
+
+    fn new_key(&self) -> Key {
+        Key(SealingKey::random())
     }
 
     fn new_cipher(&self) -> (Vec<(String, String)>, Cipher) {

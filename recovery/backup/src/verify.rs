@@ -239,7 +239,7 @@ impl Verifier<'_> {
             while let Some(entry) = entries.take().await? {
                 let BucketEntry::Version(version) = entry else { continue };
                 files += u64::from(version.info.is_some());
-                bytes += version.content.size();
+                bytes += version.info.as_ref().map_or(0, |info| info.size);
                 let mut blobs = version.content.extents.into_iter().flat_map(Blob::all_of);
                 has_data &= blobs.all(|blob| cover(&index.blobs, blob).is_some());
             }

@@ -104,7 +104,8 @@ fn omit_incomplete(
         all.entry(bucket.to_owned()).or_default().insert((key.clone(), *sequence));
         if let Some(totals) = manifest.buckets.iter_mut().find(|it| it.name == bucket) {
             totals.files = totals.files.saturating_sub(version.info.is_some().into());
-            totals.bytes = totals.bytes.saturating_sub(version.content.size());
+            let size = version.info.as_ref().map_or(0, |info| info.size);
+            totals.bytes = totals.bytes.saturating_sub(size);
         }
     })?;
     Ok(all.into_iter().map(|(bucket, omitted)| (bucket, Arc::new(omitted))).collect())

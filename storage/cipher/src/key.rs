@@ -66,13 +66,25 @@ impl Key {
     }
 
     fn seal_with_salt(&self, salt: [u8; SALT_BYTES], context: &[u8], plain: &[u8]) -> Vec<u8> {
-        let (key, nonce) = self.of_record(&salt);
         let mut sealed = Vec::with_capacity(plain.len() + MAX_TAG_LEN + SALT_BYTES);
-        sealed.extend_from_slice(plain);
-        key.seal_in_place_append_tag(nonce, Aad::from(context), &mut sealed)
-            .expect("a record has less than 64 GiB");
-        sealed.extend_from_slice(&salt);
+        self.seal_onto(&mut sealed, &salt, context, plain);
         sealed
+    }
+
+    /// Puts a sealed record behind what a buffer has.
+    pub(crate) fn seal_onto(
+        &self,
+        buffer: &mut Vec<u8>,
+        salt: &[u8; SALT_BYTES],
+        context: &[u8],
+        plain: &[u8],
+    ) {
+        let (key, nonce) = self.of_record(salt);
+        let start = buffer.len();
+        buffer.extend_from_slice(plain);
+        let tag = key.seal_in_place_separate_tag(nonce, Aad::from(context), &mut buffer[start..]);
+        buffer.extend_from_slice(tag.expect("a record has less than 64 GiB").as_ref());
+        buffer.extend_from_slice(salt);
     }
 
     /// The record; nothing if key or context are others, or it was changed.
@@ -95,7 +107,7 @@ impl Key {
     }
 
     /// Random nonces would wear one key out after 2^32 records, which a busy node writes in a day.
-    fn of_record(&self, salt: &[u8; SALT_BYTES]) -> (LessSafeKey, Nonce) {
+    pub(crate) fn of_record(&self, salt: &[u8; SALT_BYTES]) -> (LessSafeKey, Nonce) {
         let key =
             UnboundKey::new(&AES_256_GCM, &self.derive("record", salt)).expect("it has 32 bytes");
         (LessSafeKey::new(key), Nonce::assume_unique_for_key([0; 12]))
@@ -104,8 +116,12 @@ impl Key {
 
 fn system_random<const BYTES: usize>() -> [u8; BYTES] {
     let mut bytes = [0; BYTES];
-    SystemRandom::new().fill(&mut bytes).expect("every supported system has random numbers");
+    fill_random(&mut bytes);
     bytes
+}
+
+pub(crate) fn fill_random(bytes: &mut [u8]) {
+    SystemRandom::new().fill(bytes).expect("every supported system has random numbers");
 }
 
 impl fmt::Debug for Key {

@@ -123,7 +123,7 @@ pub use onefold_files_api::mount;
 #[doc(hidden)]
 pub use onefold_files_api::settings::BucketSetting;
 #[doc(hidden)]
-pub use onefold_files_api::{attributes, content_types, posix};
+pub use onefold_files_api::{attributes, content_types, posix, sectors};
 #[doc(hidden)]
 pub use remote::{MountClient, MountError, StoredBytes};
 #[cfg(feature = "node")]

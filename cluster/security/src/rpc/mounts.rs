@@ -31,6 +31,7 @@ fn of_question(question: Question) -> Vec<Right> {
         | Question::Check { folder, .. }
         | Question::Locate { folder, .. } => vec![Right::List(folder)],
         Question::ExclusiveMount => vec![Right::List(String::new())],
+        Question::SealedSectors => Vec::new(),
         Question::Find(place) => vec![Right::List(place.directory.key)],
         Question::List { directory, .. } => vec![Right::List(directory.key)],
         Question::Open { file, is_for_writing: true } => {

@@ -40,6 +40,8 @@ mod removed;
 pub mod repairs;
 pub mod request;
 #[doc(hidden)]
+pub mod sectors;
+#[doc(hidden)]
 pub mod settings;
 pub mod storage;
 mod versions;

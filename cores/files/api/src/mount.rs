@@ -255,10 +255,18 @@ pub struct Edit {
     pub pieces: Vec<Piece>,
     /// Of the whole result, if the file is as in `base` or is cut to nothing.
     pub md5: Option<[u8; 16]>,
-    /// The headers of an encrypted file. Then the pieces are all of it, and it must be as in `base`.
+    /// The headers of an encrypted file, which must be as in `base`. With a `cut` at 0 they are all of its new ones.
+    /// Otherwise it has [sealed sectors](crate::sectors), and this is only the header that names its key.
     pub encryption: Vec<(String, String)>,
     /// These are the first bytes of a file that the mount has created: the empty one is no version to keep.
     pub is_first: bool,
+}
+
+impl Edit {
+    /// The id of the key, if it writes sealed sectors. Its offsets then count stored bytes.
+    pub fn key_id(&self) -> Option<u64> {
+        self.encryption.iter().find_map(|(name, value)| crate::sectors::key_id_in((name, value)))
+    }
 }
 
 /// A regular file that an exclusive mount has shown to its programs before the cluster knew of it.
@@ -394,14 +402,19 @@ pub enum Operation {
 }
 
 impl Operation {
+    /// How it changes the bytes of a file.
+    pub fn edit(&self) -> Option<&Edit> {
+        match self {
+            Self::Write { edit, .. }
+            | Self::WriteOpen { edit, .. }
+            | Self::CreateWritten { edit, .. } => edit.as_ref(),
+            _ => None,
+        }
+    }
+
     /// The ranges that it writes.
     pub fn pieces(&self) -> &[Piece] {
-        match self {
-            Self::Write { edit: Some(edit), .. }
-            | Self::WriteOpen { edit: Some(edit), .. }
-            | Self::CreateWritten { edit: Some(edit), .. } => &edit.pieces,
-            _ => &[],
-        }
+        self.edit().map_or(&[], |edit| &edit.pieces)
     }
 
     /// The key of the file whose bytes it changes, and how.
@@ -462,6 +475,8 @@ pub enum Question {
     Space(String),
     /// The bucket's exclusive mount. This is of format level 4.
     ExclusiveMount,
+    /// Is refused unless the cluster's level has [sealed sectors](crate::sectors). This is of format level 5.
+    SealedSectors,
 }
 
 /// An entry of a directory.

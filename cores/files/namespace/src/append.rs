@@ -15,7 +15,8 @@ use core::ops::Range;
 use onefold_files_api::attributes::Operation;
 use onefold_files_api::content::{Content, Extent};
 use onefold_files_api::{
-    Appended, CreateOptions, FileInfo, FilesError, RecordPage, Versioning, limits, validate_key,
+    Appended, CreateOptions, FileInfo, FilesError, RecordPage, Versioning, limits, sectors,
+    validate_key,
 };
 use onefold_table_core::{KeyRange, Order, TableError, View};
 
@@ -31,9 +32,19 @@ const RECORDS_A_ROW: usize = 64;
 
 fn check_plain(file: &FileRecord) -> Result<(), FilesError> {
     if file.info.attributes.is_encrypted() {
-        return Err(invalid("an encrypted file is written as a whole; store it anew"));
+        return Err(invalid("the file was encrypted meanwhile; try again"));
     }
     Ok(())
+}
+
+pub(super) fn check_offset(
+    (bucket, key): (&str, &str),
+    file: &FileRecord,
+    offset: Option<u64>,
+) -> Result<(), FilesError> {
+    let size = file.info.size;
+    let Some(asked) = offset.filter(|asked| *asked != size) else { return Ok(()) };
+    Err(FilesError::WrongOffset { bucket: bucket.to_owned(), key: key.to_owned(), asked, size })
 }
 
 /// Zeros of any number.
@@ -108,22 +119,40 @@ impl Change<'_> {
             );
         }
         self.check_no_versions(bucket)?;
-        self.check_target(path, &[&options.condition])?;
-        let file = match self.take_file(bucket, key)? {
-            Some(file) => file,
-            None => {
-                check_attributes(&options.attributes)?;
-                let (modified, attributes) = (self.time, options.attributes);
-                let info = FileInfo { size: 0, etag: String::new(), modified, attributes };
-                FileRecord::new(info, Content::default())
-            }
-        };
+        let mut file = self.file_to_append(path, options)?;
         check_plain(&file)?;
-        let FileRecord { mut info, content: mut whole, mut records } = file;
-        if let Some(asked) = offset.filter(|asked| *asked != info.size) {
-            let (bucket, key) = (bucket.to_owned(), key.to_owned());
-            return Err(FilesError::WrongOffset { bucket, key, asked, size: info.size }.into());
+        check_offset(path, &file, offset)?;
+        for extent in content.extents {
+            let is_joined = file.content.push(extent);
+            self.chunks().reference_extent(&extent, is_joined)?;
         }
+        self.enter_appended(path, file, lengths)
+    }
+
+    /// Takes a file out of the tree, or makes an empty one.
+    pub(super) fn file_to_append(
+        &mut self,
+        path: (&str, &str),
+        options: CreateOptions,
+    ) -> Applied<FileRecord> {
+        self.check_target(path, &[&options.condition])?;
+        if let Some(file) = self.take_file(path.0, path.1)? {
+            return Ok(file);
+        }
+        check_attributes(&options.attributes)?;
+        let attributes = options.attributes;
+        let info = FileInfo { size: 0, etag: String::new(), modified: self.time, attributes };
+        Ok(FileRecord::new(info, Content::default()))
+    }
+
+    /// Enters a file whose content has grown by records of these lengths.
+    pub(super) fn enter_appended(
+        &mut self,
+        (bucket, key): (&str, &str),
+        file: FileRecord,
+        lengths: Vec<u64>,
+    ) -> Applied<Reply> {
+        let FileRecord { mut info, content: whole, mut records } = file;
         if records.is_empty() && info.size > 0 {
             // What was written as a whole counts as one record.
             self.add_records(&mut records, 0, vec![info.size])?;
@@ -131,12 +160,8 @@ impl Change<'_> {
         let first = records.last().map_or(0, |run| run.end);
         let answer_offset = info.size;
         self.add_records(&mut records, info.size, lengths)?;
-        for extent in content.extents {
-            let is_joined = whole.push(extent);
-            self.chunks().reference_extent(&extent, is_joined)?;
-        }
         self.posix().note_edit(bucket, key, &mut info)?;
-        info.size = whole.size();
+        info.size = sectors::file_size(&info.attributes, &whole);
         info.modified = self.time;
         info.attributes.keep_for(Operation::Append);
         info.etag = self.changed_etag(records.last().map_or(0, |run| run.end));
@@ -188,7 +213,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    fn check_no_versions(&self, bucket: &str) -> Applied<()> {
+    pub(super) fn check_no_versions(&self, bucket: &str) -> Applied<()> {
         if self.bucket(bucket)?.versioning == Versioning::Never {
             return Ok(());
         }
@@ -244,12 +269,22 @@ impl Change<'_> {
     ) -> Applied<Reply> {
         let (bucket, key) = path;
         self.check_no_versions(bucket)?;
-        let file = self.take_file(bucket, key)?.ok_or_else(|| no_such_key(bucket, key))?;
+        let mut file = self.take_file(bucket, key)?.ok_or_else(|| no_such_key(bucket, key))?;
         check_plain(&file)?;
         let (range, extents) = change(&file)?;
+        file.content = self.replace_range(file.content, range, extents)?;
+        self.enter_changed(path, file)
+    }
+
+    /// Enters a file whose content has changed in another way.
+    pub(super) fn enter_changed(
+        &mut self,
+        (bucket, key): (&str, &str),
+        file: FileRecord,
+    ) -> Applied<Reply> {
         let FileRecord { mut info, content, mut records } = file;
-        let content = self.replace_range(content, range, extents)?;
-        let before = core::mem::replace(&mut info.size, content.size());
+        let size = sectors::file_size(&info.attributes, &content);
+        let before = core::mem::replace(&mut info.size, size);
         self.fit_records(&mut records, before, info.size)?;
         self.posix().note_edit(bucket, key, &mut info)?;
         info.modified = self.time;

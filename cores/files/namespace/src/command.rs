@@ -26,6 +26,7 @@ use super::groups::{Arrived, Declined, GroupCommand, SessionSummary};
 use super::guards::GuardSwap;
 use super::packed::{PackedFile, PassProgress};
 use super::pin::Pin;
+use super::sectors::SectorWrite;
 use super::storage::StorageCommand;
 
 /// The format of commands and answers that this version writes.
@@ -365,6 +366,8 @@ pub enum Command {
         presumption: Presumption,
         command: Box<Command>,
     },
+    /// `Append`, `WriteAt` and `Truncate` for an encrypted file. It needs format level 5.
+    WriteSectors(Box<SectorWrite>),
 }
 
 /// What a command answers when it was carried out.
@@ -413,10 +416,15 @@ pub enum Reply {
     Mount(Box<Outcome>),
     /// Nothing if the group has too many sessions.
     Summary(Option<SessionSummary>),
+    /// The file is no longer as the writer has read it. Another command may be sent under the same name.
+    Outdated,
 }
 
 /// How every [`Reply::Declined`] begins: the format, `Ok`, and the number of the variant.
 pub(super) const DECLINED: [u8; 3] = [COMMAND_FORMAT, 0, 11];
+
+/// The same of [`Reply::Outdated`].
+pub(super) const OUTDATED: [u8; 3] = [COMMAND_FORMAT, 0, 19];
 
 impl From<GroupCommand> for Command {
     fn from(command: GroupCommand) -> Self {

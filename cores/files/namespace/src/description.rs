@@ -32,6 +32,10 @@ const FOLDER_QUOTAS: Need = (Feature::FolderQuotas, "keeping quotas of folders")
 const JOURNAL: Need = (Feature::ChangeJournal, "the journal of changes");
 const PACKING: Need = (Feature::PackedFiles, "packing small files");
 const REMOVED_BUCKETS: Need = (Feature::RemovedBuckets, "undeleting buckets");
+const RESUMED_LEASES: Need = (Feature::ResumedLeases, "keeping locks through an outage");
+
+/// What it takes to change a part of an encrypted file.
+pub const SEALED_SECTORS: Need = (Feature::SealedSectors, "changing a part of an encrypted file");
 
 /// The properties of one operation.
 ///
@@ -220,6 +224,14 @@ impl Command {
             Self::WriteAt { bucket, key, .. } => {
                 Description { destroys: Destroys::Key(bucket, key), cause: Cause::Write, ..GROWTH }
             }
+            Self::WriteSectors(write) => Description {
+                needs: Some(SEALED_SECTORS),
+                destroys: Destroys::Key(&write.bucket, &write.key),
+                cause: Cause::Write,
+                names_origin: true,
+                adds_data: write.edit.size_min > 0,
+                ..USER
+            },
             Self::Truncate { file, .. } => {
                 Description { destroys: Destroys::Path(file), cause: Cause::Write, ..USER }
             }
@@ -380,6 +392,11 @@ impl Command {
                     visit(&piece.extents);
                 }
             }
+            Self::WriteSectors(write) => {
+                for piece in &write.edit.pieces {
+                    visit(&piece.extents);
+                }
+            }
             Self::Join { joined, .. } => {
                 for (_, to) in joined.values() {
                     visit(to);
@@ -525,8 +542,9 @@ fn describe_mount(command: &MountCommand) -> Description<'_> {
     };
     let removes = matches!(operation, Operation::Remove(_) | Operation::RemoveFiles { .. });
     let resumes = matches!(operation, Operation::Resume { .. });
+    let seals = operation.edit().is_some_and(|edit| edit.key_id().is_some());
     Description {
-        needs: resumes.then_some((Feature::ResumedLeases, "keeping locks through an outage")),
+        needs: resumes.then_some(RESUMED_LEASES).or(seals.then_some(SEALED_SECTORS)),
         adds_data,
         destroys,
         has_small_answer: true,

@@ -189,7 +189,8 @@ impl Query<'_> {
             Some(FileRecord { info, content, records }) => (Some(info), content, records),
             None => Default::default(),
         };
-        let (size, records) = (content.size(), runs.last().map_or(0, |run| run.end));
+        let size = info.as_ref().map_or(0, |info| info.size);
+        let records = runs.last().map_or(0, |run| run.end);
         let stored =
             StoredVersion { slot: slot.clone(), version, modified, info, content, records };
         if first.is_none() && !visitor(BucketEntry::Version(stored)) {

@@ -365,7 +365,8 @@ impl Recount {
     }
 
     fn file(&mut self, checker: &Checker<'_>, file: &FileRecord) {
-        assert_eq!(file.info.size, file.content.size(), "a file is as long as its content");
+        let size = onefold_files_api::sectors::file_size(&file.info.attributes, &file.content);
+        assert_eq!(file.info.size, size, "a file is as long as its content");
         self.content(&file.content);
         for run in file.records.iter().filter(|run| run.id.has_rows()) {
             *self.owners.entry(run.id).or_default() += 1;

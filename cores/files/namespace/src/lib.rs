@@ -7,7 +7,7 @@
 //! Command ─▶ apply ─┬─ tree     directories and their entries; `folder_quotas` bounds their totals
 //!                   ├─ files    put, remove, rename, copy
 //!                   ├─ replace  a folder in the place of another one
-//!                   ├─ append   records at the end of files, ranges written anew
+//!                   ├─ append   records at the end of files, ranges written anew; `sectors` in encrypted ones
 //!                   ├─ removed  what can be brought back
 //!                   ├─ snapshot second directories with the same content, by layers
 //!                   ├─ versions what was replaced and removed, settings of buckets
@@ -76,6 +76,7 @@ mod redate;
 mod relocate;
 mod removed;
 mod replace;
+mod sectors;
 mod snapshot;
 mod splits;
 mod state;
@@ -97,7 +98,7 @@ pub use allowances::{AllLedgers, LedgerPlan};
 pub use chores::Chore;
 pub use command::{COMMAND_CHUNKS_MAX, Command, Reply, decode_answer};
 pub use compat::not_yet;
-pub use description::{Description, Destroys, Need, NewContent, Overwrite};
+pub use description::{Description, Destroys, Need, NewContent, Overwrite, SEALED_SECTORS};
 pub use envelope::{Origin, Presumption, UserAction};
 pub use extents::{ExtentsPage, FileExtents};
 pub use groups::{
@@ -118,6 +119,7 @@ pub use posix::OtherName;
 pub use query::Query;
 pub use records::{Counters, FileRecord};
 pub use relocate::Users;
+pub use sectors::{NewRecords, SectorWrite};
 pub use splits::SplitFiles;
 pub use state::{Namespace, NamespaceGroup, apply, apply_in, is_final};
 pub use storage::{Adoption, CensusMark, DigestState, Holders, Numbering, StorageCommand};

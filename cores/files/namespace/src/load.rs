@@ -9,7 +9,7 @@ use bytes::Bytes;
 use onefold_files_api::image::{
     BucketImage, HIDDEN, Load, LoadStep, Slot, StoredRecords, StoredVersion,
 };
-use onefold_files_api::{FilesError, Version, limits, validate_bucket_name};
+use onefold_files_api::{FilesError, Version, limits, sectors, validate_bucket_name};
 use onefold_table_core::{KeyRange, Order, TableError, View};
 use serde::{Deserialize, Serialize};
 
@@ -161,8 +161,12 @@ impl Change<'_> {
         {
             return self.posix().put_top_marker(bucket, marker);
         }
+        let size = info.as_ref().map_or(0, |info| info.size);
+        let is_sealed =
+            info.as_ref().is_some_and(|info| sectors::key_id(&info.attributes).is_some());
         let is_sound = !slot.key.is_empty()
-            && info.as_ref().map_or(0, |info| info.size) == content.size()
+            && (size == content.size()
+                || is_sealed && sectors::stored_size(size) == content.size())
             && slot.sequence.is_none_or(|sequence| sequence <= self.counters.last_id);
         if !is_sound {
             return Err(invalid(format!("the image has {:?} as no file can be", slot.key)).into());

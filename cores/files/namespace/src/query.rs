@@ -45,6 +45,7 @@ impl From<Stop> for FilesError {
             Stop::Declined(why) => Self::Unavailable { reason: format!("{why:?}") },
             Stop::Refused(error) => error,
             Stop::Posix(refusal) => Self::Invalid { reason: format!("{refusal:?}") },
+            Stop::Outdated => Self::Unavailable { reason: "the file was changed meanwhile".into() },
             Stop::Table(error) => error.into(),
         }
     }

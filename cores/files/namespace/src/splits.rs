@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use onefold_files_api::content::{Content, Extent};
-use onefold_files_api::{FilePath, FilesError, Split, SplitPage, SplitRequest, limits};
+use onefold_files_api::{FilePath, FilesError, Split, SplitPage, SplitRequest, limits, sectors};
 use onefold_types::{ChunkId, NodeId};
 use serde::{Deserialize, Serialize};
 
@@ -66,11 +66,25 @@ impl Query<'_> {
         let is_more = files.len() > limit;
         files.truncate(limit);
         let next = files.last().filter(|_| is_more).map(|(key, _)| key.clone());
-        let files = files
-            .into_iter()
-            .map(|(key, file)| (FilePath::existing(&bucket, &key), file.info.etag, file.content));
+        let files = files.into_iter().map(|(key, file)| {
+            let is_sealed = sectors::key_id(&file.info.attributes).is_some();
+            let content = if is_sealed { without_seals(file.content) } else { file.content };
+            (FilePath::existing(&bucket, &key), file.info.etag, content)
+        });
         Ok(SplitFiles { files: files.collect(), target_bytes, next })
     }
+}
+
+/// Shortens the content of sealed sectors to the plain bytes, which is what ranges count.
+fn without_seals(mut content: Content) -> Content {
+    let mut start = content.inline.len() as u64;
+    content.inline.truncate(sectors::plain_size(start) as usize);
+    for extent in &mut content.extents {
+        let end = start + u64::from(extent.length);
+        extent.length = (sectors::plain_size(end) - sectors::plain_size(start)) as u32;
+        start = end;
+    }
+    content
 }
 
 /// The ranges of one file. A range ends with a chunk when that makes it between a half and one and a

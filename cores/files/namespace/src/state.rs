@@ -15,7 +15,7 @@ use onefold_types::{ClusterTime, Feature, GroupId, Term, Timestamp};
 
 use super::accounts::Accounting;
 use super::chunks::Chunks;
-use super::command::{Command, DECLINED, Reply, encode_answer};
+use super::command::{Command, DECLINED, OUTDATED, Reply, encode_answer};
 use super::description::Description;
 use super::envelope::{enveloped, level_of};
 use super::folder_quotas::Growth;
@@ -46,6 +46,8 @@ pub(super) enum Stop {
     Refused(FilesError),
     /// A refusal that only mounts get.
     Posix(Refusal),
+    /// See [`Reply::Outdated`].
+    Outdated,
     Table(TableError),
 }
 
@@ -335,6 +337,7 @@ impl<'a> Change<'a> {
             Command::WriteAt { bucket, key, offset, extents, etag } => {
                 self.write_at((&bucket, &key), offset, extents, etag.as_deref())
             }
+            Command::WriteSectors(write) => self.write_sectors(*write),
             Command::Truncate { file, size } => self.truncate((file.bucket(), file.key()), size),
             Command::SetVersioning { bucket, versioning } => {
                 self.set_versioning(&bucket, versioning)
@@ -369,7 +372,7 @@ pub fn apply(
 
 /// Whether a session keeps this answer.
 pub fn is_final(answer: &[u8]) -> bool {
-    !answer.starts_with(&DECLINED)
+    !answer.starts_with(&DECLINED) && !answer.starts_with(&OUTDATED)
 }
 
 /// Applies one command to the state of a group below `table`, all of it or nothing.
@@ -410,6 +413,7 @@ pub fn apply_in(
     let reply = match change.carry_out(command, &*table) {
         Ok(reply) => reply,
         Err(Stop::Declined(why)) => return Ok(Ok(Reply::Declined(why))),
+        Err(Stop::Outdated) => return Ok(Ok(Reply::Outdated)),
         Err(Stop::Refused(error)) => return Ok(Err(error)),
         Err(Stop::Posix(refusal)) => return Ok(Ok(Reply::Mount(Outcome::Refused(refusal).into()))),
         Err(Stop::Table(error)) => return Err(error),

@@ -16,7 +16,7 @@ use onefold_files_api::mount::{
 };
 
 use crate::host::Answer;
-use crate::{Cipher, Config, Error, Host, Mount, Placement, Result, Source};
+use crate::{Cipher, Config, Error, Host, Mount, Placement, Result, SealingKey, Source};
 
 const TOP: Ino = Ino(10);
 const FILE: Ino = Ino(11);
@@ -45,7 +45,35 @@ fn stat(ino: Ino, size: u64) -> Stat {
     Stat { ino, salt: 0, posix, size, links: 1, stamp: Stamp(size + 1), has_xattrs: false }
 }
 
+/// The bucket does not encrypt.
+#[derive(Clone)]
+enum NoKey {}
+
+impl SealingKey for NoKey {
+    fn id(&self) -> u64 {
+        match *self {}
+    }
+
+    fn headers(&self) -> Vec<(String, String)> {
+        match *self {}
+    }
+
+    fn seal(&self, _: &[u8]) -> Bytes {
+        match *self {}
+    }
+}
+
 impl Source for NoChunks {
+    type Key = NoKey;
+
+    fn key(&self) -> Option<&NoKey> {
+        None
+    }
+
+    fn sealed_with(self, key: NoKey) -> Self {
+        match key {}
+    }
+
     fn read(&self, _: Range<u64>) -> BoxFuture<'_, Result<Bytes>> {
         unreachable!()
     }
@@ -98,8 +126,12 @@ impl Host for Node {
         ready(Ok((outcome, None))).boxed()
     }
 
-    fn store(&self, _: String, _: Bytes, _: bool) -> BoxFuture<'_, Result<NoChunks>> {
+    fn store(&self, _: String, _: Bytes) -> BoxFuture<'_, Result<NoChunks>> {
         ready(Ok(NoChunks)).boxed()
+    }
+
+    fn new_key(&self) -> NoKey {
+        unreachable!()
     }
 
     fn new_cipher(&self) -> (Vec<(String, String)>, Cipher) {

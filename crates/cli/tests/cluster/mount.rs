@@ -68,6 +68,12 @@ fn copies_share_bytes_and_puts_keep_modes() {
 
 #[test]
 #[ignore = "needs root"]
+fn encrypted_files_change_in_place() {
+    run_module("test_encrypted");
+}
+
+#[test]
+#[ignore = "needs root"]
 fn the_quota_of_a_folder_binds_every_writer() {
     run_module("test_quotas");
 }

@@ -80,7 +80,7 @@ impl Version {
             hash.update(extent.offset.to_le_bytes());
             hash.update(extent.length.to_le_bytes());
         }
-        Self { hash: hash.finalize().into(), size: content.size() }
+        Self { hash: hash.finalize().into(), size: info.size }
     }
 
     fn block(&self, range: &Range<u64>) -> BlockId {

@@ -8,9 +8,9 @@ use hyper::header::HeaderValue;
 use hyper::http::Extensions;
 use onefold_cipher::Key;
 use onefold_files::encryption::{
-    DEFAULT_KEY, DefaultKey, FileKey, WrappedKey, WrappingKey, needs_customer_key,
+    DEFAULT_KEY, DefaultKey, FileKey, WrappedKey, WrappingKey, needs_customer_key, no_appends,
 };
-use onefold_files::{Attributes, FileReader, FileWriter, Setting};
+use onefold_files::{Attributes, FileReader, FileWriter, FilesError, Setting};
 use s3s::crypto::{Checksum as _, Md5};
 use s3s::dto::*;
 use s3s::{S3Request, S3Response, S3Result, s3_error};
@@ -101,6 +101,35 @@ impl Gateway {
             }
         };
         self.check_encryption(encryption_mode.customer().is_none()).await.map(|()| encryption_mode)
+    }
+
+    /// An encrypted object keeps its key when it grows, so an append must not ask for another one.
+    pub(super) async fn check_append(
+        &self,
+        bucket: &str,
+        key: &str,
+        mode: &EncryptionMode,
+        headers: &HeaderMap,
+    ) -> S3Result<()> {
+        if mode.customer().is_some() {
+            return Err(from_files(&no_appends()));
+        }
+        if !headers.contains_key(MANAGED) {
+            return Ok(());
+        }
+        let attributes = match self.files.stat(bucket, key).await {
+            Ok(info) => info.attributes,
+            Err(FilesError::NoSuchKey { .. }) => return Ok(()),
+            Err(error) => return Err(from_files(&error)),
+        };
+        let is_same = match mode {
+            EncryptionMode::Named(wrapping) => wrapping.is_key_of(&attributes),
+            _ => mode.can_share(&attributes),
+        };
+        if is_same || !attributes.is_encrypted() {
+            return Ok(());
+        }
+        Err(s3_error!(InvalidRequest, "the object has another key; append without {MANAGED}"))
     }
 
     /// The key for a part. S3 takes a wrong one for a mistake here, and for an intrusion when an object is read.

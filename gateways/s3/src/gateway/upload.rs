@@ -3,7 +3,7 @@
 use hyper::HeaderMap;
 use hyper::http::Extensions;
 use onefold_files::attributes::{ClassName, EncodedTags, Value};
-use onefold_files::encryption::{WHOLE, no_appends};
+use onefold_files::encryption::WHOLE;
 use onefold_files::limits::PART_BYTES_MAX;
 use onefold_files::{Attributes, CreateOptions, FinishOptions};
 use s3s::dto::*;
@@ -88,8 +88,8 @@ async fn put(
             gateway.files.create_small(&input.bucket, &input.key, options).await
         }
         (None, None) => gateway.files.create(&input.bucket, &input.key, options).await,
-        (Some(_), _) if key.is_some() => Err(no_appends()),
         (Some(offset), _) => {
+            gateway.check_append(&input.bucket, &input.key, &encryption_mode, headers).await?;
             gateway.files.append_large(&input.bucket, &input.key, options, offset).await
         }
     };
@@ -97,7 +97,8 @@ async fn put(
     if key.is_some() {
         writer = body.charging(writer);
     }
-    let writer = encrypting(key, writer, WHOLE, expected_md5);
+    // The node encrypts what is appended, with the key that the object has.
+    let writer = encrypting(key.filter(|_| offset.is_none()), writer, WHOLE, expected_md5);
     let mut finish = FinishOptions { expected_md5, ..FinishOptions::default() };
     let locking = async {
         // Who asks for nothing gets the bucket's retention from the namespace, without a question.

@@ -93,6 +93,30 @@ async fn objects_of_every_size_are_stored_encrypted_and_read_in_any_range() {
 }
 
 #[tokio::test]
+async fn an_encrypted_object_grows_by_appends_and_keeps_its_key() {
+    let (server, client) = Server::start_with_bucket().await;
+    let body = text(3 << 20);
+    let append = |kind: Kind, range: std::ops::Range<usize>| {
+        let put = kind.creating("PUT", "/bucket/a").body(&body[range.clone()]);
+        client.send(put.header("x-amz-write-offset-bytes", &range.start.to_string()))
+    };
+    for first in [Plain, Managed] {
+        client.send(first.creating("PUT", "/bucket/a").body(&body[..5000])).await;
+        let ends = [5000, 5001, 8192, 8200, (2 << 20) + 7, body.len()];
+        for (range, kind) in ends.windows(2).zip([Managed, Plain].into_iter().cycle()) {
+            let appended = append(kind, range[0]..range[1]).await;
+            assert_eq!((appended.status, appended.header(SSE)), (200, Some("AES256")));
+            assert!(client.get("/bucket/a").await.body == body[..range[1]]);
+        }
+        assert!(!is_stored_plain(&server, "a").await);
+    }
+    let range = Request::new("GET", "/bucket/a").header("range", "bytes=4095-8200");
+    assert_eq!(client.send(range).await.body, body[4095..=8200]);
+    assert_eq!(append(Plain, 7..9).await.error(), (400, "InvalidWriteOffset"));
+    assert_eq!(append(Customer(1), 7..9).await.status, 400);
+}
+
+#[tokio::test]
 async fn parts_are_encrypted_and_copies_change_the_kind_or_the_key() {
     let (server, client) = Server::start_with_bucket().await;
     let (first, body) = ((5 << 20) + 3, text((5 << 20) + 100));

@@ -2,12 +2,12 @@
 
 use std::ops::Range;
 
+use onefold_files_api::sectors::LAYOUT_HEADER;
 use onefold_files_api::{FileInfo, FilesError, PartInfo};
 
 use super::WHOLE;
 
-/// Runs of `FIRST-LAST:BYTES`, with commas between.
-const HEADER: &str = "x-onefold-sse-parts";
+/// The header has runs of `FIRST-LAST:BYTES`, with commas between.
 const RUNS_MAX: usize = 400;
 
 /// The header for a file of these parts.
@@ -26,12 +26,12 @@ pub fn parts_header(parts: &[&PartInfo]) -> Result<(String, String), FilesError>
         );
         return Err(FilesError::Invalid { reason });
     }
-    Ok((HEADER.to_owned(), runs.join(",")))
+    Ok((LAYOUT_HEADER.to_owned(), runs.join(",")))
 }
 
 /// Number and bytes of each part; nothing if the header does not fit the file.
 pub(super) fn parts(info: &FileInfo) -> Option<Vec<(u16, Range<u64>)>> {
-    let Some(runs) = info.attributes.headers.get(HEADER) else {
+    let Some(runs) = info.attributes.headers.get(LAYOUT_HEADER) else {
         return Some(vec![(WHOLE, 0..info.size)]);
     };
     let (mut parts, mut end, mut before) = (Vec::new(), 0_u64, WHOLE);

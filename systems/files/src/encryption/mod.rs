@@ -3,10 +3,13 @@
 //! The key is among the file's headers, so it goes wherever the file is copied or renamed to. It stands
 //! there as it is (SSE-S3), and then every [`FileReader`](crate::FileReader) decrypts; or wrapped in a key
 //! that only a client has (SSE-C); or wrapped in a named key, which only nodes can use (SSE-KMS).
+//!
+//! A file that is stored at once keeps its length. One that changes in place has sealed sectors.
 
 mod layout;
 mod named;
 mod reader;
+mod sealed;
 mod writer;
 
 use onefold_cipher::{Key, Sectors};
@@ -20,6 +23,8 @@ pub(crate) use named::conceal;
 #[doc(hidden)]
 pub use named::{DEFAULT_KEY, DefaultKey, KeyError, Keyring, WrappedKey, WrappingKey, key_name};
 pub(crate) use reader::Decrypting;
+#[doc(hidden)]
+pub use sealed::SealingKey;
 
 const KEY_HEADER: &str = "x-onefold-sse-key";
 const WRAPPED_KEY_HEADER: &str = "x-onefold-sse-wrapped-key";
@@ -99,8 +104,8 @@ impl FileKey {
     }
 }
 
-/// Why there are no appends where every file is to be encrypted.
+/// Why an append cannot bring bytes that its client has encrypted.
 pub fn no_appends() -> FilesError {
-    let reason = "encrypted files are written as a whole; append without encryption, in a bucket that does not encrypt by default";
+    let reason = "an append cannot bring a client's key, nor stream to an encrypted file outside of S3; append records of up to 16 MiB without a key";
     FilesError::Invalid { reason: reason.to_owned() }
 }

@@ -7,9 +7,9 @@ use bytes::BytesMut;
 use futures::{StreamExt, TryStreamExt, stream};
 use onefold_cipher::{SECTOR_BYTES, Sectors};
 use onefold_files_api::limits::PIECE_BYTES_MAX;
-use onefold_files_api::{FileInfo, FilesError};
+use onefold_files_api::{FileInfo, FilesError, sectors};
 
-use super::{FileKey, WrappedKey, layout};
+use super::{FileKey, WrappedKey, layout, sealed};
 use crate::content::until_error;
 use crate::streams::{ByteStream, RangeSource};
 
@@ -34,6 +34,9 @@ impl Decrypting<'_> {
                 "the file is encrypted with a client's key; read it through S3 with that key"
             });
         };
+        if sectors::key_id(&self.info.attributes).is_some() {
+            return until_error(sealed::read(&**self.stored, key, self.info.size, range));
+        }
         let Some(mut parts) = layout::parts(self.info) else {
             return refuse("the parts of the encrypted file do not fit it");
         };

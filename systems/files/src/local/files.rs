@@ -10,13 +10,14 @@ use futures::future::BoxFuture;
 use onefold_files_client::router::Groups;
 use onefold_files_host::Host;
 use onefold_files_namespace::{
-    Command, FileRecord, Found, Lookup, Presumption, Query, Reply, Work, WriteTargetExt,
+    Command, FileRecord, Found, Lookup, NewRecords, Presumption, Query, Reply, Work, WriteTargetExt,
 };
 use onefold_replica::Consistency;
 use onefold_transport::Peers;
 use onefold_types::{ClusterTime, Feature, NodeId, Timestamp};
 
 use super::named_keys::KeyringSlot;
+use super::sectors::Change;
 use crate::api::journal::{ChangePage, ChangesRequest};
 use crate::api::limits::PIECE_BYTES_MAX;
 use crate::api::{
@@ -172,7 +173,9 @@ impl LocalFiles {
             {
                 Some(FileKey::create(&mut options.attributes, None))
             }
-            (WriteTarget::Record { .. }, _) if encrypts => {
+            (WriteTarget::Record { bucket, key, .. }, _)
+                if encrypts || self.is_encrypted(bucket, key).await? =>
+            {
                 return Err(no_appends());
             }
             _ => None,
@@ -239,20 +242,26 @@ impl LocalFiles {
                     }
                 }
             }
-            let appended = async {
-                let lookup = Lookup::Encrypts(call.request.bucket.clone());
-                if self.commands.look_up(lookup, self.settings_consistency()).await? {
-                    return Err(no_appends());
-                }
-                self.appender.append(call.request, bytes, call.once).await
-            };
-            match (appended.await, doubt) {
+            match (self.append_here(call, bytes).await, doubt) {
                 (Err(error), Some(reason)) if error.is_retryable() => {
                     Err(FilesError::Unknown { reason })
                 }
                 (appended, _) => appended,
             }
         })
+    }
+
+    async fn append_here(&self, call: AppendCall, bytes: Bytes) -> Result<Appended, FilesError> {
+        let AppendCall { request, once, .. } = call;
+        let brings_key = request.options.attributes.is_encrypted();
+        if !brings_key && !self.is_secret(&request.bucket, &request.key).await? {
+            return self.appender.append(request, bytes, once).await;
+        }
+        let AppendRequest { bucket, key, lengths, options, offset } = request;
+        let records = NewRecords { lengths, options, offset };
+        let change = Change::Append(&records, &bytes);
+        let reply = self.named(once).change_sectors((&bucket, &key), change).await?;
+        self.appender.appended((bucket, key), reply)
     }
 
     /// The node on which the appends to a file meet, unless it is this one.
@@ -289,6 +298,12 @@ impl FileSystem for LocalFiles {
             Request::Splits(request) => {
                 return self.commands.router().splits(request).await.map(Response::Splits);
             }
+            Request::Truncate { file, size }
+                if self.is_encrypted(file.bucket(), file.key()).await? =>
+            {
+                let path = (file.bucket(), file.key());
+                return self.change_sectors(path, Change::Truncate(size)).await?.into_response();
+            }
             _ => {}
         }
         match request.clone().into() {
@@ -313,6 +328,13 @@ impl FileSystem for LocalFiles {
     }
 
     async fn writer(&self, target: WriteTarget) -> Result<Box<dyn FileWriter>, FilesError> {
+        if let WriteTarget::Record { bucket, key, options, offset } = &target
+            && (options.attributes.is_encrypted() || self.is_secret(bucket, key).await?)
+        {
+            target.validate()?;
+            let path = (bucket.clone(), key.clone());
+            return Box::pin(self.sealing_writer(path, options.clone(), *offset)).await;
+        }
         let (writer, key) = self.open_writer(target, None).await?;
         Ok(match key {
             Some(key) => key.encrypting(Box::new(writer), WHOLE),

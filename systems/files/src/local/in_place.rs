@@ -6,6 +6,7 @@ use futures::future::BoxFuture;
 use onefold_files_namespace::{Command, FileRecord, Lookup, ROOT};
 
 use super::LocalFiles;
+use super::sectors::Change;
 use crate::api::limits::APPEND_BYTES_MAX;
 use crate::api::{ErrorKind, FileInfo, FilePath, FilesError, NativeFiles};
 use crate::content::Extent;
@@ -91,14 +92,13 @@ impl NativeFiles for LocalFiles {
             return Err(FilesError::TooLarge { what, bytes: bytes.len() as u64, maximum });
         }
         let found = self.find(file.bucket(), file.key()).await?;
-        // The bytes would be stored as they are, even if the command were refused afterwards.
         let lookup = Lookup::Encrypts(file.bucket().to_owned());
         if found.info.attributes.is_encrypted()
             || self.commands.look_up(lookup, self.settings_consistency()).await?
         {
-            let reason = "an encrypted file is written as a whole, and so is any in a bucket that encrypts by default; \
-                          store it anew";
-            return Err(FilesError::Invalid { reason: reason.to_owned() });
+            let path = (file.bucket(), file.key());
+            let reply = self.change_sectors(path, Change::WriteAt(offset, &bytes)).await?;
+            return reply.into_response()?.try_into();
         }
         if offset < found.content.inline.len() as u64 {
             return self.write_over_inline(file, offset, &bytes).await;

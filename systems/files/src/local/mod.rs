@@ -20,6 +20,7 @@ mod packing;
 mod quotas;
 mod removed_buckets;
 mod salvage;
+mod sectors;
 mod service;
 mod settings;
 mod storage;

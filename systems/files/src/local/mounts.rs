@@ -21,7 +21,7 @@ use crate::methods::{
 };
 use crate::mount::{
     CALL_BYTES_MAX, MountCommand, MountId, Mounts, Operation, Outcome, PIECES_MAX, Piece, Question,
-    Token,
+    Refusal, Token,
 };
 use crate::sessions::Once;
 use crate::staleness::{STALENESS_MAX, allowing_staleness};
@@ -99,6 +99,11 @@ impl MountService {
         self.files.groups().require(Feature::Mounts, MOUNTING).await?;
         if question == Question::ExclusiveMount && !self.files.groups().has(EXCLUSIVE_MOUNTS) {
             return self.answer(Outcome::ExclusiveMount(None), Content::default());
+        }
+        if question == Question::SealedSectors
+            && !self.files.groups().confirm(Feature::SealedSectors).await?
+        {
+            return self.answer(Outcome::Refused(Refusal::Invalid), Content::default());
         }
         let is_for_reading = matches!(question, Question::Open { is_for_writing: false, .. });
         let mut outcome: Box<Outcome> = self

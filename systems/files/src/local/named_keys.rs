@@ -102,13 +102,23 @@ impl LocalFiles {
         Ok(())
     }
 
+    /// The key with which this node changes a file's sectors.
+    pub(super) async fn key_of(&self, attributes: &Attributes) -> Result<FileKey, FilesError> {
+        if let Some(wrapped) = WrappedKey::of(attributes) {
+            return Ok(wrapped.open(&*self.keyring).await?);
+        }
+        let reason = "a file under a client's key is written as a whole; store it anew";
+        FileKey::of(attributes, None)
+            .ok_or_else(|| FilesError::Invalid { reason: reason.to_owned() })
+    }
+
     /// Wraps the new key that a mount has given a file. The file stays under its named key, or gets its bucket's.
     pub(super) async fn wrap_for_mount(
         &self,
         (bucket, key): (&str, &str),
         edit: &mut Edit,
     ) -> Result<(), FilesError> {
-        if edit.encryption.is_empty() {
+        if edit.encryption.is_empty() || edit.cut != Some(0) {
             return Ok(());
         }
         let former = match self.find(bucket, key).await {

@@ -21,9 +21,9 @@ use super::methods::{
 use super::reader::{OpenFile, RemoteSource};
 use super::stale::StaleReads;
 use super::vouchers::Wallet;
-use crate::api::{Attributes, FileInfo, FileReader, FilesError};
+use crate::api::{Attributes, FileInfo, FileReader, FilesError, RangeSource, sectors};
 use crate::content::{Content, Extent, class, extents_in};
-use crate::encryption::{FileKey, needs_customer_key};
+use crate::encryption::{SealingKey, needs_customer_key};
 use crate::mount::{
     MountCommand, MountId, Mounts, Nanos, Operation, Outcome, Question, Refusal, Token,
 };
@@ -65,6 +65,7 @@ pub struct MountClient {
 /// Bytes in the cluster, which stay there until this is dropped.
 pub struct StoredBytes {
     reader: FileReader,
+    source: Arc<dyn RangeSource>,
     content: Arc<Content>,
     wallet: Arc<Wallet>,
     timeout: Duration,
@@ -90,6 +91,12 @@ async fn persist<T, F: Future<Output = Result<T, MountError>>>(
         }
     };
     timeout(time, attempts).await.unwrap_or(Err(MountError::Unanswered(time)))
+}
+
+/// All that a reader has to know of stored bytes.
+fn info_of(content: &Content, attributes: Attributes) -> FileInfo {
+    let size = sectors::file_size(&attributes, content);
+    FileInfo { size, etag: String::new(), modified: Timestamp::ZERO, attributes }
 }
 
 impl From<CallError> for MountError {
@@ -131,7 +138,14 @@ impl StoredBytes {
         &self.content
     }
 
-    /// Where a range lies, but for the bytes that came with the record.
+    /// The same bytes as sectors that this key has sealed.
+    #[must_use]
+    pub fn sealed_with(self, key: &SealingKey) -> Self {
+        let reader = FileReader::new(info_of(&self.content, key.attributes()), self.source.clone());
+        Self { reader, ..self }
+    }
+
+    /// Where a range of the stored bytes lies, but for the bytes that came with the record.
     pub fn extents(&self, range: Range<u64>) -> Vec<Extent> {
         extents_in(&self.content, range)
     }
@@ -209,18 +223,14 @@ impl MountClient {
     }
 
     fn stored(&self, content: Content, vouchers: &[u8], attributes: Attributes) -> StoredBytes {
-        let info = FileInfo {
-            size: content.size(),
-            etag: String::new(),
-            modified: Timestamp::ZERO,
-            attributes,
-        };
+        let info = info_of(&content, attributes);
         let wallet = Wallet::new(&content, vouchers);
         let files = self.stale.as_ref().map_or(&self.files, |stale| &stale.files);
         let file = OpenFile::new(files.clone(), content, wallet);
         let (content, wallet) = (file.content.clone(), file.wallet.clone());
-        let reader = FileReader::new(info, Arc::new(RemoteSource::unnamed(file)));
-        StoredBytes { reader, content, wallet, timeout: self.timeout }
+        let source: Arc<dyn RangeSource> = Arc::new(RemoteSource::unnamed(file));
+        let reader = FileReader::new(info, source.clone());
+        StoredBytes { reader, source, content, wallet, timeout: self.timeout }
     }
 
     /// A read, which is linearizable unless the mount accepts staleness. The content of a file that it opens is moved into the second of the results.
@@ -332,25 +342,15 @@ impl MountClient {
         }
     }
 
-    /// Stores bytes for the file of a key. If they are secret, then under a key that only the result has.
+    /// Stores bytes for the file of a key.
     ///
     /// # Errors
     /// `NoSpace`, and those of any call.
-    pub async fn store(
-        &self,
-        key: String,
-        mut bytes: Bytes,
-        is_secret: bool,
-    ) -> Result<StoredBytes, MountError> {
-        let (mut attributes, class) = (Attributes::default(), class(bytes.len()));
-        if is_secret {
-            let mut encrypted = Vec::from(bytes);
-            FileKey::create(&mut attributes, None).cipher().encrypt(0, &mut encrypted);
-            bytes = encrypted.into();
-        }
+    pub async fn store(&self, key: String, bytes: Bytes) -> Result<StoredBytes, MountError> {
+        let class = class(bytes.len());
         let (answer, vouchers) =
             self.call::<StoreForMount>(&(self.bucket.clone(), key), bytes, class).await?;
-        Ok(self.stored(answer.stored, &vouchers, attributes))
+        Ok(self.stored(answer.stored, &vouchers, Attributes::default()))
     }
 }
 

@@ -100,10 +100,10 @@ impl Appender {
         Self(Arc::new(Inner { commands, pools, held, reader, tails: Mutex::default() }))
     }
 
-    fn tail(&self, request: &AppendRequest) -> Arc<tokio::sync::Mutex<State>> {
+    fn tail(&self, (bucket, key): (&str, &str)) -> Arc<tokio::sync::Mutex<State>> {
         self.forget_idle();
         let mut tails = self.0.tails.lock();
-        let path = (request.bucket.clone(), request.key.clone());
+        let path = (bucket.to_owned(), key.to_owned());
         if !tails.contains_key(&path) && tails.len() >= FILES_MAX {
             // It gets on without: each append then finds a chunk of its own.
             return Arc::default();
@@ -112,6 +112,11 @@ impl Appender {
         let tail = tails.entry(path).or_insert_with(fresh);
         tail.used = Instant::now();
         tail.state.clone()
+    }
+
+    /// Waits until this node has ended its earlier changes of an encrypted file, which would outdate the next.
+    pub(crate) async fn turn(&self, path: (&str, &str)) -> impl Send + use<> {
+        self.tail(path).lock_owned().await
     }
 
     /// Gives back the chunks of files that get no more records.
@@ -128,7 +133,7 @@ impl Appender {
         once: Once,
     ) -> Result<Appended, FilesError> {
         let _timer = Timer::start(&self.0.commands.histograms().appends);
-        let tail = self.tail(&request);
+        let tail = self.tail((&request.bucket, &request.key));
         let mut pieces =
             PieceWriter::new(self.0.pools.of_bucket(&request.bucket).await, &self.0.held);
         let (before, on_its_way) = {
@@ -156,10 +161,19 @@ impl Appender {
             Poll::Ready(reply) => reply?,
             Poll::Pending => run.await?,
         };
+        self.appended(path, reply)
+    }
+
+    /// What an append was answered. Now and then, it has the file's short extents joined.
+    pub(crate) fn appended(
+        &self,
+        path: (String, String),
+        reply: Reply,
+    ) -> Result<Appended, FilesError> {
         match reply {
             Reply::Appended(appended) => {
                 if appended.first.is_multiple_of(JOIN_EVERY) {
-                    let (appender, path) = (self.clone(), path);
+                    let appender = self.clone();
                     spawn(async move { appender.join(path).await });
                 }
                 Ok(appended)

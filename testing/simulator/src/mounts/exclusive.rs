@@ -7,7 +7,7 @@ use futures::future::try_join;
 use onefold_files_api::CreateOptions;
 use onefold_files_api::content::Content;
 use onefold_files_api::mount::{Ino, Posix, Refusal, mode};
-use onefold_files_namespace::{Command, Query};
+use onefold_files_namespace::Command;
 use onefold_mount_core::{Error, HandleId, Placement};
 
 use super::world::{BUCKET, LEASE_MS, Mount, Shared, read};
@@ -62,9 +62,7 @@ impl Program {
     }
 
     fn object(&self, name: &str) -> Option<Bytes> {
-        let world = self.shared.lock();
-        let file = Query(&world.table).file(BUCKET, &self.key(name)).ok()?;
-        Some(world.bytes(file.content.into(), 0..u64::MAX))
+        self.shared.lock().object(&self.key(name)).ok()
     }
 
     /// Says whether S3 could put an object that holds its own name.

@@ -5,17 +5,20 @@
 //! ```
 //!
 //! Mounts and namespace are the code that serves users. Modelled are the log (which [`crate::cluster`] runs), chunks
-//! (which [`crate::files`] runs), the network, and the kernel.
+//! (which [`crate::files`] runs), the network, the kernel, and the cipher. In half of the seeds the bucket encrypts.
 //!
 //! | promise | checked by |
 //! | --- | --- |
 //! | who opens a file sees all that was closed; an open file outlives renames and its name; inode numbers stay, and differ | [`sessions`] |
+//! | what several mounts append at once is all in the file | [`appenders`] |
 //! | no update is lost under a lock while mounts freeze, die and lose answers; a lock ends with its mount | [`counter`] |
 //! | an exclusive mount shows what its programs did; what is closed or synced is in the bucket; nothing deferred outlasts its lease | [`exclusive`] |
 //! | ranges, budgets, handles and locks agree with a recount after each step | [`onefold_mount_core::Mount::check_invariants`] |
 
+mod appenders;
 mod counter;
 mod exclusive;
+mod keys;
 mod sessions;
 mod world;
 
@@ -80,6 +83,10 @@ counted! {
     RemovedTogether,
     /// Deferred removals were refused since their lease had ended.
     RemovalFenced,
+    /// Some sectors of an encrypted file were replaced.
+    SectorsReplaced,
+    /// Sectors were refused since another mount had changed their file.
+    SectorsOutdated,
 }
 
 counted! {
@@ -103,6 +110,7 @@ fn run_unguarded(
 ) -> Result<Report<Totals>, Violation> {
     let shared = Shared::new(seed, sabotage, trace);
     shared.drive(sessions::play(shared.clone()))?;
+    shared.drive(appenders::play(shared.clone()))?;
     shared.drive(counter::play(shared.clone()))?;
     shared.drive(exclusive::play(shared.clone()))?;
     let world = shared.lock();

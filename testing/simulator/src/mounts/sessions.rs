@@ -8,7 +8,7 @@ use onefold_files_api::{
     content::Content,
     mount::{Ino, Posix, Update, mode},
 };
-use onefold_files_namespace::{Command, Query};
+use onefold_files_namespace::Command;
 use onefold_mount_core::{Error, HandleId, Placement};
 
 use super::world::{BUCKET, Mount, Shared, read};
@@ -250,12 +250,8 @@ impl Model {
             let (parent, file) = place(&mount, name).await?;
             let stat = mount.look_up(parent, file).await?.stat;
             let ((bytes, ino), world) = (&mut self.inodes[inode], self.shared.lock());
-            let object = Query(&world.table).file(BUCKET, &key(name)).map_err(Error::from)?;
-            ensure(
-                world.bytes(object.content.into(), 0..u64::MAX) == *bytes,
-                "a closed file is an object",
-                || key(name),
-            )?;
+            let object = world.object(&key(name)).map_err(Error::from)?;
+            ensure(object == *bytes, "a closed file is an object", || key(name))?;
             let links = self.names.values().filter(|it| **it == inode).count();
             let wanted = (*ino.get_or_insert(stat.ino), bytes.len() as u64, links as u32);
             let detail = || format!("{} has {stat:?}, not {wanted:?}", key(name));

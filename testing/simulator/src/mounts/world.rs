@@ -13,13 +13,16 @@ use onefold_files_api::{
     FilesError,
     content::{Content, Extent, pieces},
     mount::{Ino, MountCommand, Mounted, Nanos, Operation, Outcome, Question, Refusal, Token},
+    sectors,
+    settings::BucketSetting,
 };
 use onefold_files_namespace::{Command, Query, Reply, apply};
 use onefold_mount_core::{Cipher, Config, Error, HandleId, Host, Source};
 use onefold_table_core::{MemoryTable, Overlay, Table};
-use onefold_types::{ChunkId, NodeId, Term, Timestamp};
+use onefold_types::{ChunkId, LEVEL, NodeId, Term, Timestamp};
 use parking_lot::{Mutex, MutexGuard};
 
+use super::keys::Key;
 use super::{Branch, FaultKind, Sabotage, Totals};
 use crate::random::Random;
 use crate::tasks::{Owner, Tasks, Work};
@@ -45,6 +48,8 @@ pub(super) struct World {
     /// Of commands that are given up.
     pub(super) late_per_mille: u64,
     sabotage: Option<Sabotage>,
+    /// The format level of its commands.
+    level: u32,
     chunks: BTreeMap<ChunkId, Bytes>,
     timers: BTreeMap<Duration, Vec<oneshot::Sender<()>>>,
     begun: Vec<(Owner, Work)>,
@@ -65,7 +70,7 @@ fn mounted() -> Mounted {
 
 impl World {
     pub(super) fn run(&mut self, command: Command) -> Result<Reply, FilesError> {
-        let (mut overlay, bytes) = (Overlay::new(&self.table), command.encode());
+        let (mut overlay, bytes) = (Overlay::new(&self.table), command.encode_at(self.level));
         let reply = apply((Term(1), Timestamp(self.now.as_millis() as u64)), &mut overlay, &bytes);
         self.table.write(overlay.into_batch(b"")).expect(MEMORY);
         self.totals.commands += 1;
@@ -96,7 +101,22 @@ impl World {
         Extent { chunk, offset: 0, length }
     }
 
-    pub(super) fn bytes(&self, content: Arc<Content>, range: Range<u64>) -> Bytes {
+    /// All bytes of a file, as S3 reads them.
+    pub(super) fn object(&self, key: &str) -> Result<Bytes, FilesError> {
+        let file = Query(&self.table).file(BUCKET, key)?;
+        let key = sectors::key_id(&file.info.attributes).map(Key);
+        Ok(self.plain(file.content.into(), key, 0..file.info.size))
+    }
+
+    fn plain(&self, content: Arc<Content>, key: Option<Key>, range: Range<u64>) -> Bytes {
+        let Some(key) = key else { return self.bytes(content, range) };
+        let start = sectors::sector_start(range.start);
+        let end = range.end.next_multiple_of(sectors::SECTOR_BYTES);
+        let sealed = self.bytes(content, sectors::stored_size(start)..sectors::stored_size(end));
+        key.open(&sealed).slice((range.start - start) as usize..(range.end - start) as usize)
+    }
+
+    fn bytes(&self, content: Arc<Content>, range: Range<u64>) -> Bytes {
         let (inline, rest) = pieces(content, range);
         let mut bytes = inline.to_vec();
         for piece in rest {
@@ -128,6 +148,9 @@ impl World {
             _ => {}
         }
         if let Some((_, edit)) = operation.edit_mut() {
+            if edit.key_id().is_some() && edit.cut != Some(0) {
+                self.totals.coverage.hit(Branch::SectorsReplaced);
+            }
             for piece in edit.pieces.iter_mut().filter(|it| it.needs_chunk()) {
                 piece.extents = vec![self.store(piece.bytes.clone())];
                 stored.extents.extend(&piece.extents);
@@ -154,6 +177,7 @@ impl World {
                     outcome = self.operate(token, operation)?;
                 }
             }
+            Outcome::Refused(Refusal::Changed) => self.totals.coverage.hit(Branch::SectorsOutdated),
             Outcome::Conflict(None) => self.totals.coverage.hit(Branch::Recalled),
             Outcome::Written { stat, .. } if stat.links > 1 => {
                 self.totals.coverage.hit(Branch::LinksWritten)
@@ -177,6 +201,7 @@ impl Shared {
             table: MemoryTable::default(),
             late_per_mille: 0,
             sabotage,
+            level: 0,
             chunks: BTreeMap::new(),
             timers: BTreeMap::new(),
             begun: Vec::new(),
@@ -184,6 +209,13 @@ impl Shared {
             mounts: BTreeMap::new(),
         };
         world.run(Command::CreateBucket { bucket: BUCKET.into() }).expect("the name is free");
+        if seed % 2 == 1 {
+            world.level = LEVEL;
+            let value = Some(Bytes::from("AES256"));
+            let setting = BucketSetting::Encryption;
+            let encrypt = Command::SetSetting { bucket: BUCKET.into(), setting, value };
+            world.run(encrypt).expect("the bucket exists");
+        }
         Self(Arc::new(Mutex::new(world)))
     }
 
@@ -276,15 +308,30 @@ impl Shared {
     }
 }
 
-pub(super) struct Stored(Shared, Arc<Content>);
+pub(super) struct Stored {
+    shared: Shared,
+    content: Arc<Content>,
+    key: Option<Key>,
+}
 
 impl Source for Stored {
+    type Key = Key;
+
     fn read(&self, range: Range<u64>) -> BoxFuture<'_, Result<Bytes, Error>> {
-        self.0.pause_ms(1..=5).map(|()| Ok(self.0.lock().bytes(self.1.clone(), range))).boxed()
+        let read = |()| Ok(self.shared.lock().plain(self.content.clone(), self.key, range));
+        self.shared.pause_ms(1..=5).map(read).boxed()
     }
 
     fn extents(&self, range: Range<u64>) -> Vec<Extent> {
-        pieces(self.1.clone(), range).1.collect()
+        pieces(self.content.clone(), range).1.collect()
+    }
+
+    fn key(&self) -> Option<&Key> {
+        self.key.as_ref()
+    }
+
+    fn sealed_with(self, key: Key) -> Self {
+        Self { key: Some(key), ..self }
     }
 }
 
@@ -356,7 +403,7 @@ impl Machine {
     }
 
     fn stored(&self, content: Content) -> Stored {
-        Stored(self.shared.clone(), content.into())
+        Stored { shared: self.shared.clone(), content: content.into(), key: None }
     }
 }
 
@@ -368,8 +415,12 @@ impl Host for Machine {
         Box::pin(self.call(move |world| {
             let outcome = Query(&world.table).answer_mount(BUCKET, &question)?;
             match (&question, &outcome) {
-                (_, Outcome::Opened { content, .. }) => {
-                    return Ok((outcome.clone(), Some(self.stored(content.clone()))));
+                (_, Outcome::Opened { info, content, .. }) => {
+                    let key = sectors::key_id(&info.attributes).map(Key);
+                    return Ok((
+                        outcome.clone(),
+                        Some(Stored { key, ..self.stored(content.clone()) }),
+                    ));
                 }
                 (Question::Locate { .. }, Outcome::Refused(_)) => {
                     world.totals.coverage.hit(Branch::Orphaned)
@@ -404,15 +455,19 @@ impl Host for Machine {
         }))
     }
 
-    fn store(&self, _: String, bytes: Bytes, _: bool) -> BoxFuture<'_, Result<Stored, Error>> {
+    fn store(&self, _: String, bytes: Bytes) -> BoxFuture<'_, Result<Stored, Error>> {
         Box::pin(self.call(move |world| {
             world.totals.coverage.hit(Branch::Uploaded);
             Ok(self.stored(Content::in_chunks(vec![world.store(bytes)])))
         }))
     }
 
+    fn new_key(&self) -> Key {
+        Key(self.shared.lock().random.any())
+    }
+
     fn new_cipher(&self) -> (Vec<(String, String)>, Cipher) {
-        unreachable!("the bucket does not encrypt")
+        unreachable!("the level of a bucket that encrypts has sealed sectors")
     }
 
     /// The modelled kernel ignores no answer with attributes.

@@ -205,6 +205,7 @@ impl Command {
             | Self::ChangeHeaders { bucket, key: name, .. }
             | Self::Append { bucket, key: name, .. }
             | Self::WriteAt { bucket, key: name, .. } => key(bucket, name),
+            Self::WriteSectors(write) => key(&write.bucket, &write.key),
             Self::Truncate { file, .. }
             | Self::CopyOntoItself { file, .. }
             | Self::RemoveUnchanged { file, .. } => key(file.bucket(), file.key()),

@@ -36,6 +36,7 @@ mod write;
 use alloc::vec::Vec;
 
 pub use separate::OtherName;
+pub(crate) use splice::splice;
 
 use bytes::Bytes;
 use onefold_files_api::FilesError;
@@ -66,7 +67,7 @@ pub(super) fn question_access<'a>(bucket: &'a str, question: &'a Question) -> Ac
         | Question::Space(folder)
         | Question::Check { folder, .. }
         | Question::Locate { folder, .. } => Access::prefix(bucket, folder),
-        Question::ExclusiveMount => Access::settings(bucket),
+        Question::ExclusiveMount | Question::SealedSectors => Access::settings(bucket),
     }
 }
 

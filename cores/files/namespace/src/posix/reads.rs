@@ -76,6 +76,8 @@ impl Tree<'_> {
                 let (used, quota) = space(self.view, &self.bucket, folder)?;
                 Outcome::Space(used, quota)
             }
+            // The node knows the level, and has refused the question at an earlier one.
+            Question::SealedSectors => Outcome::Done,
             Question::ExclusiveMount => {
                 Outcome::ExclusiveMount(exclusive_mount(self.view, self.bucket.id)?)
             }

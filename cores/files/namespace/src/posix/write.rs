@@ -1,6 +1,7 @@
 //! Changes of an inode's bytes and attributes, under all its names.
 
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use onefold_files_api::attributes::Field;
 use onefold_files_api::attributes::Operation;
@@ -9,7 +10,7 @@ use onefold_files_api::limits::ATTRIBUTE_BYTES_MAX;
 use onefold_files_api::mount::{
     EXTENTS_MAX, Edit, Nanos, Outcome, PIECES_MAX, Refusal, Target, Update, mode,
 };
-use onefold_files_api::{Attributes, Removal, Versioning, etag, lock};
+use onefold_files_api::{Attributes, Removal, Versioning, etag, lock, sectors};
 use onefold_types::Feature;
 
 use super::Inodes;
@@ -30,6 +31,10 @@ const RESERVED_BYTES: usize = 4 << 10;
 struct Edited<'a> {
     edit: &'a Edit,
     etag: String,
+    /// The headers of an encrypted file after the edit.
+    encryption: Vec<(String, String)>,
+    /// Whether it then has sealed sectors.
+    is_sealed: bool,
     /// Of a file with several names, the content under the one that is written. Only that name is joined, so the
     /// others follow it.
     shared: Option<Content>,
@@ -39,9 +44,14 @@ struct Edited<'a> {
 }
 
 impl Edited<'_> {
+    fn plain_size(&self, stored: u64) -> u64 {
+        if self.is_sealed { sectors::plain_size(stored) } else { stored }
+    }
+
     fn content_after(&mut self, old: &Content) -> Applied<Content> {
         let new = splice(self.shared.as_ref().unwrap_or(old), self.edit).ok_or(Refusal::Invalid)?;
-        (self.size, self.extents) = (new.size(), extent_count(&new));
+        self.size = self.plain_size(new.size());
+        self.extents = extent_count(&new);
         require(self.extents <= EXTENTS_MAX.max(extent_count(old)), Refusal::RecordFull)?;
         Ok(new)
     }
@@ -169,8 +179,15 @@ impl Inodes<'_, '_> {
             Refusal::Invalid,
         )?;
         let (is_base, is_whole) = (node.stat_with(1).stamp == edit.base, edit.cut == Some(0));
+        let key_id = edit.key_id().filter(|_| self.change.has(Feature::SealedSectors));
+        let mut encryption = edit.encryption.clone();
         if edit.encryption.is_empty() {
             require(!self.tree(bucket)?.rules(node)?.encrypts, Refusal::MustEncrypt)?;
+        } else if key_id.is_some() && !is_whole {
+            // A copy onto itself gives a file another key, and leaves its stamp.
+            let attributes = node.info.as_ref().map(|info| &info.attributes);
+            require(is_base && attributes.and_then(sectors::key_id) == key_id, Refusal::Changed)?;
+            encryption = attributes.into_iter().flat_map(Attributes::encryption).collect();
         } else {
             let mut sent = Attributes::default();
             sent.complete(edit.encryption.iter().cloned());
@@ -183,7 +200,8 @@ impl Inodes<'_, '_> {
             Some(digest) => etag::plain(digest),
             None => self.change.changed_etag(1),
         };
-        Ok(Edited { edit, etag, shared: None, size: 0, extents: 0 })
+        let is_sealed = key_id.is_some();
+        Ok(Edited { edit, etag, encryption, is_sealed, shared: None, size: 0, extents: 0 })
     }
 
     /// What a file had stays as a version where the bucket has versions, and for `onefold fs undelete` if all of it
@@ -232,15 +250,16 @@ impl Inodes<'_, '_> {
         header: Header,
         edited: &Edited<'_>,
     ) -> Applied<()> {
-        let (FileRecord { info, content, records }, edit) = (file, edited.edit);
-        let (kept, size) = (info.size.min(edit.cut.unwrap_or(u64::MAX)), content.size());
+        let FileRecord { info, content, records } = file;
+        let kept = info.size.min(edited.plain_size(edited.edit.cut.unwrap_or(u64::MAX)));
+        let size = edited.plain_size(content.size());
         self.change.fit_records(records, info.size, kept)?;
         self.change.fit_records(records, kept, size)?;
         (info.size, info.modified, info.etag) = (size, self.change.time, edited.etag.clone());
 
         let attributes = &mut info.attributes;
         attributes.keep_for(Operation::MountWrite);
-        attributes.complete(edit.encryption.iter().cloned());
+        attributes.complete(edited.encryption.iter().cloned());
         self.store_header(header, attributes);
         set_metadata_time(attributes, header.posix.mtime);
         Ok(())

@@ -73,7 +73,11 @@ fn a_running_cluster_gets_encrypted_objects_and_an_encrypted_node() {
          onefold mr run wordcount --reducers 1 /data/ /data/out; onefold fs cat /data/out/part-r-00000 | grep TOPSECRET.400000
          onefold kv put colour ultramarine; (umask 077; head -c 32 /dev/urandom >key); absent -r TOPSECRET n?/{{chunks,log,table}}"
     ));
-    site.refuses("echo more | onefold fs append /data/a", "as a whole");
+    site.must(
+        "echo TOPSECRET more | tee -a large | onefold fs append /data/a; onefold fs cat /data/a | cmp - large
+         onefold mr run wordcount --reducers 1 /data/a /data/again; onefold fs cat /data/again/part-r-00000 | grep TOPSECRET.200001
+         absent -r TOPSECRET n?/{chunks,log,table}",
+    );
     site.kill(3);
     site.refuses(&Site::start_command(3, "--encryption-key-file key"), "--renew");
     site.until("onefold node repair --renew --data-dir n3");
