@@ -9,7 +9,7 @@ use onefold_admin::{
     NodeRemoval, NodeState, RemoveNode, Seat,
 };
 use onefold_node_core::placement::{GroupView, World, may_remove};
-use onefold_node_core::registry::{NodeRecord, change};
+use onefold_node_core::registry::{NodeRecord, Registry, change};
 use onefold_transport::Router;
 use onefold_types::NodeId;
 
@@ -54,7 +54,14 @@ pub async fn remove(placement: &Placement, removal: NodeRemoval) -> Result<(), M
     // What the registry refuses has the clearer reason.
     change::retire(&world.registry, id, force)?;
     may_remove(&world, id)?;
-    Ok(placement.member.registry.change(|registry| change::retire(registry, id, force)).await?)
+    let rules = placement.member.zone_rules.get().rules.clone();
+    let retire = |registry: &Registry| {
+        if !force {
+            change::check_beside_tie_breaker(registry, &rules, id, NodeState::Removing)?;
+        }
+        change::retire(registry, id, force)
+    };
+    Ok(placement.member.registry.change(retire).await?)
 }
 
 /// Notes another address of a node, once it is certain that it is reached there. One that has not
@@ -75,7 +82,14 @@ pub async fn relocate(
 
 async fn drain(placement: &Placement, drain: NodeDrain) -> Result<(), MembershipError> {
     let NodeDrain { node: id, undo } = drain;
-    Ok(placement.member.registry.change(|registry| change::drain(registry, id, undo)).await?)
+    let rules = placement.member.zone_rules.get().rules.clone();
+    let drain = |registry: &Registry| {
+        if !undo {
+            change::check_beside_tie_breaker(registry, &rules, id, NodeState::Draining)?;
+        }
+        change::drain(registry, id, undo)
+    };
+    Ok(placement.member.registry.change(drain).await?)
 }
 
 /// The cluster as its nodes report it now, with the latest registry.

@@ -62,13 +62,16 @@ impl ChosenReplicas {
     }
 }
 
-/// Whether three voters survive a zone, and five do not for want of the nodes that are gone. A group of three waits
-/// for silent nodes too, since a new controller does not know yet that they are dead.
+/// Whether three voters survive a zone, and five do not for want of the nodes that are dead or drained. A group of
+/// three waits for silent nodes too, since a new controller does not know yet that they are dead.
 fn is_safer_with_three(world: &World, group: GroupId) -> bool {
     let Some(view) = world.group(group) else { return false };
     let has_three = view.members.voters.len() <= VOTERS_MIN;
-    let is_gone =
-        |node: &NodeId| world.dead.contains(node) || has_three && !world.up.contains(node);
+    let is_gone = |node: &NodeId| {
+        world.dead.contains(node)
+            || world.yields_seats(*node)
+            || has_three && !world.up.contains(node)
+    };
     let mut nodes = possible_voters(&world.registry);
     let all = nodes.len();
     nodes.retain(|node| !is_gone(node));
@@ -140,6 +143,16 @@ mod tests {
         assert_eq!(count(&[1, 2, 3, 4, 5], &[]), 5, "it may only be restarting");
         assert_eq!(count(&[1, 2, 3, 4, 5], &[2]), 3);
         assert_eq!(count(&[1, 3, 5], &[]), 3, "a new controller adds no fourth");
+    }
+
+    #[test]
+    fn no_drained_node_gives_a_zone_half_of_the_voters() {
+        let mut world = in_zones("aaabbc");
+        let drained = crate::registry::change::drain(&world.registry, NodeId(4), false);
+        world.registry.apply(drained.unwrap());
+        world.groups.push(view(GroupId::SYSTEM.0, 1, voters(&[1, 2, 4, 5, 6])));
+        ChosenReplicas::default().apply(&mut world, &Catalog::default());
+        assert_eq!(world.replicas[&GroupId::SYSTEM], 3);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use onefold_types::{Location, NodeId};
 
-use crate::api::NodeState;
+use crate::api::{NodeState, ZoneRules};
 use crate::catalog::REPLICAS;
 use crate::records;
 use crate::registry::{Formed, NodeRecord, Registry};
@@ -224,6 +224,29 @@ pub fn retire(registry: &Registry, node: NodeId, force: bool) -> Decision<()> {
     replace(record, NodeRecord { state, force: record.force || force, ..record.clone() })
 }
 
+/// Refuses to remove or drain a node if that would leave the data to the tie-breaker, or to one node beside it.
+pub fn check_beside_tie_breaker(
+    registry: &Registry,
+    rules: &ZoneRules,
+    node: NodeId,
+    next: NodeState,
+) -> Result<(), ChangeRefused> {
+    let tie_breakers = registry.tie_breakers(rules);
+    let Some(state) = registry.state(node).filter(|state| state.is_staying()) else {
+        return Ok(());
+    };
+    let holds_data = |id: NodeId| id != node && !tie_breakers.contains(&id);
+    let others =
+        registry.having(|state| state == NodeState::Active).filter(|other| holds_data(other.id));
+    let needed = if next == NodeState::Draining { ACTIVE_NODES_MIN } else { 1 };
+    if tie_breakers.is_empty() || tie_breakers.contains(&node) || others.count() >= needed {
+        return Ok(());
+    }
+    let hint = "too few other nodes could take its data, since the tie-breaker holds none; add a node, or run \
+                `onefold zone tie-breaker --clear`";
+    Err(ChangeRefused::WrongState { node, state, hint })
+}
+
 /// Removes nodes at once and for good, with all that only they hold.
 pub fn give_up(registry: &Registry, lost: &BTreeSet<NodeId>) -> Change<()> {
     let records = lost.iter().filter_map(|node| registry.all.get(node));
@@ -424,6 +447,26 @@ pub(super) mod tests {
         ));
         registry.apply(drain(&registry, NodeId(1), true).unwrap());
         assert!(drain(&registry, NodeId(3), false).is_ok());
+    }
+
+    #[test]
+    fn no_data_is_left_to_a_tie_breaker() {
+        let mut registry = registry();
+        let far = Location { zone: "far".into(), ..Location::default() };
+        registry.apply(place(&registry, NodeId(3), &far).unwrap());
+        let rules = ZoneRules { tie_breaker: Some(far.zone), ..ZoneRules::default() };
+        let may = |registry: &Registry, node, next| {
+            check_beside_tie_breaker(registry, &rules, NodeId(node), next).is_ok()
+        };
+        assert!(!may(&registry, 1, NodeState::Draining));
+        assert!(may(&registry, 3, NodeState::Draining));
+        assert!(may(&registry, 2, NodeState::Removing));
+        registry.apply(retire(&registry, NodeId(2), false).unwrap());
+        assert!(!may(&registry, 1, NodeState::Removing));
+
+        assert_eq!(registry.tie_breakers(&rules), [NodeId(3)].into());
+        registry.apply(give_up(&registry, &[NodeId(1)].into()));
+        assert!(registry.tie_breakers(&rules).is_empty(), "the only node takes files");
     }
 
     #[test]

@@ -171,10 +171,13 @@ impl Registry {
         self.having(leaves).filter(|record| !waits(record)).map(|record| record.id).collect()
     }
 
-    /// The members in the zone that only votes.
+    /// The members in the zone that only votes. There are none once no other node is to stay, as after a revival.
     pub fn tie_breakers(&self, rules: &ZoneRules) -> BTreeSet<NodeId> {
         let only_votes =
             |record: &&NodeRecord| rules.tie_breaker.as_ref() == Some(&record.location.zone);
+        if self.having(NodeState::is_staying).all(|record| only_votes(&record)) {
+            return BTreeSet::new();
+        }
         self.members().filter(only_votes).map(|record| record.id).collect()
     }
 

@@ -24,7 +24,7 @@ use crate::peers::Path;
 use crate::{CallError, Class, Method, MethodId, Peers, RemoteCode, RemoteError, methods};
 
 methods! {
-    /// Shows that a node answers, and that it takes what a relay delivers.
+    /// Shows that a node answers, and that it takes what a relay delivers. The body comes back.
     30 pub(crate) Echo "transport.echo" () => (), Peer on Cluster;
     /// Has a relay make a call. The one-way message of this number has it pass a message on.
     31 pub(crate) Forward "transport.forward" Envelope => Outcome, Peer on Cluster;

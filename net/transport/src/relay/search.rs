@@ -22,6 +22,9 @@ const ECHO_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time between two echoes to a node that is relayed. It outlasts the longest backoff of a connection.
 const ECHO_INTERVAL: Duration = Duration::from_millis(1100);
 
+/// What an echo carries there and back. It is more than a jumbo frame, since some links lose only full packets.
+static PADDING: [u8; 10 << 10] = [0; _];
+
 /// The pauses between searches for a node that nobody reaches.
 const SEARCHES: RetryPolicy = RetryPolicy::doubling(Duration::from_secs(1), Duration::from_secs(4));
 
@@ -163,7 +166,7 @@ impl Peers {
 }
 
 fn echo() -> RawRequest {
-    RawRequest::new::<Echo>(&(), Bytes::new())
+    RawRequest::new::<Echo>(&(), Bytes::from_static(&PADDING))
 }
 
 /// A node up to 0.4.0 answers that it does not know the echo.

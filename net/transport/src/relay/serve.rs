@@ -13,7 +13,7 @@ use crate::{
 impl Peers {
     /// Has this node relay for others. It passes on only over its direct links, so nothing goes in a circle.
     pub fn register_relay(&self, router: &mut Router) {
-        router.answer_node(Echo, &(), async |(), _, ()| Ok(()));
+        router.node_call::<Echo, _, _>(|_, (), body| async { Ok(((), body)) });
         let peers = self.clone();
         router.node_call::<Forward, _, _>(move |_, envelope, body| {
             let peers = peers.clone();

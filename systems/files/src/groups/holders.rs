@@ -4,7 +4,7 @@
 //! next one; a single request leaves at once.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -29,6 +29,9 @@ const HOLDER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long a slow node waits for the leader before it reads its own replica after all.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Time between two attempts to read from the nearest holder again.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Shared calls under way. A command should not wait for a whole round of the leader's disk before it leaves.
 const LOOKUP_CALLS_MAX: usize = 1;
@@ -74,6 +77,8 @@ pub(super) struct Holders {
     /// The holders that are asked first: for reads one that has answered, for commands the leader.
     reader: AtomicU64,
     leader: AtomicU64,
+    /// Whether a nearer holder than `reader` is being asked for a sign of life.
+    is_probing: AtomicBool,
     lookups: Batcher<Arc<Lookup>, Outcome<Answer>>,
     proposals: Batcher<Proposal, Forwarded>,
 }
@@ -87,7 +92,16 @@ impl Holders {
     pub(super) fn new(id: GroupId, peers: Peers, route: watch::Receiver<Route>) -> Self {
         let (lookups, proposals) =
             (Batcher::new(LOOKUP_CALLS_MAX), Batcher::new(PROPOSAL_CALLS_MAX));
-        Self { id, peers, route, reader: 0.into(), leader: 0.into(), lookups, proposals }
+        Self {
+            id,
+            peers,
+            route,
+            reader: 0.into(),
+            leader: 0.into(),
+            is_probing: false.into(),
+            lookups,
+            proposals,
+        }
     }
 
     /// Nothing if the route has changed.
@@ -109,9 +123,30 @@ impl Holders {
                 Err(_) => return Err(FilesError::Unavailable { reason: self.late() }),
             }
         }
+        self.return_to_nearest();
         let (request, wait) = ((self.id, lookup.clone(), consistency, seen), wait_of(lookup));
         let call = Call { request: &request, class: Class::Call, first: &self.reader, wait, until };
         Box::pin(self.ask::<LookUp>(call, &mut None)).await
+    }
+
+    /// Has reads that have left for another zone come back, once the nearest holder answers again.
+    fn return_to_nearest(self: &Arc<Self>) {
+        let Route::Remote(holders) = self.route.borrow().clone() else { return };
+        let Some(&nearest) = holders.first().filter(|_| self.id != ROOT) else { return };
+        let reader = NodeId(self.reader.load(Ordering::Relaxed));
+        if self.peers.distance(reader) <= self.peers.distance(nearest)
+            || self.is_probing.swap(true, Ordering::Relaxed)
+        {
+            return;
+        }
+        let holders = self.clone();
+        spawn(async move {
+            if holders.peers.answers(nearest, PROBE_INTERVAL).await {
+                holders.reader.store(nearest.get(), Ordering::Relaxed);
+            }
+            sleep(PROBE_INTERVAL).await;
+            holders.is_probing.store(false, Ordering::Relaxed);
+        });
     }
 
     /// Asks the leader once, for a node that can fall back on its own replica. Nothing if it gives no state.
