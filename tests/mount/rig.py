@@ -1,4 +1,7 @@
-"""A local cluster, and mounts of it. The program is $ONEFOLD, its ports start at $BASE_PORT."""
+"""A local cluster, and mounts of it.
+
+The program is $ONEFOLD, its ports start at $BASE_PORT, and its buckets are of $BUCKET_KIND.
+"""
 
 import contextlib
 import errno
@@ -11,7 +14,6 @@ import tempfile
 import time
 import unittest
 from pathlib import Path
-from typing import ClassVar
 
 PROGRAM = os.environ.get("ONEFOLD", "onefold")
 BASE_PORT = int(os.environ.get("BASE_PORT", "23000"))
@@ -27,6 +29,13 @@ VERSIONS = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfig
 ENCRYPTION = b"""<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>
 <SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule>
 </ServerSideEncryptionConfiguration>"""
+# What a bucket of each kind is given before it is mounted, by the query of S3's request.
+BUCKET_KINDS = {
+    "plain": {},
+    "versioned": {"versioning": VERSIONS},
+    "encrypted": {"encryption": ENCRYPTION},
+}
+BUCKET_KIND = os.environ.get("BUCKET_KIND", "plain")
 
 
 def repetitions(usual):
@@ -60,8 +69,7 @@ class Rig(unittest.TestCase):
 
     NODES = 1 if IS_EMULATED else 3
     FLAGS = ([], [])
-    # What each test's bucket is given before it is mounted, by the query of S3's request.
-    SETTINGS: ClassVar = {}
+    KIND = BUCKET_KIND
 
     @classmethod
     def setUpClass(cls):
@@ -99,7 +107,7 @@ class Rig(unittest.TestCase):
         self.processes = {}
         self.bucket = f"/bucket{next(NUMBERS)}"
         self.fs("mkdir", self.bucket)
-        for query, value in self.SETTINGS.items():
+        for query, value in BUCKET_KINDS[self.KIND].items():
             self.s3("PUT", f"?{query}=", value)
         self.a, self.b = (self.mount(*flags) for flags in self.FLAGS)
 

@@ -3,15 +3,14 @@
 import os
 import random
 from concurrent.futures import ThreadPoolExecutor
-from typing import ClassVar
 
-from rig import ENCRYPTION, PROGRAM, Rig, outcome, repetitions, run, tests_the_nodes
+from rig import PROGRAM, Rig, outcome, repetitions, run, tests_the_nodes
 
 MIB = 1 << 20
 
 
 class Encrypted(Rig):
-    SETTINGS: ClassVar = {"encryption": ENCRYPTION}
+    KIND = "encrypted"
 
     def assert_has(self, key, data):
         self.assertTrue(self.s3("GET", key) == data)

@@ -43,6 +43,17 @@ class Users(Rig):
         self.assertFalse(may("chown 1003 f", at))
         self.assertEqual([shown(at / "f"), shown(self.mount() / "f")], ["1001:1002 770", "0:0 700"])
 
+    def test_a_mask_keeps_the_modes_of_an_archive_and_of_a_private_file(self) -> None:
+        at = self.mount("--umask=022")
+        script = f"""umask 022; mkdir set; echo a >set/f; echo a >private; chmod 600 private
+            cd {at}; mkdir by-tar; tar c -C {self.a} set | tar x -C by-tar; cp -a {self.a}/set by-cp
+            install -m 755 set/f by-install; sed -i s/a/b/ private; chmod +x private"""
+        run("sh", "-ec", script, cwd=self.a)
+        plain = self.mount()
+        modes = {"by-tar/set": 755, "by-tar/set/f": 644, "by-cp": 755, "by-cp/f": 644}
+        for name, mode in {**modes, "by-install": 755, "private": 700}.items():
+            self.assertEqual(shown(plain / name), f"0:0 {mode}", name)
+
     def test_a_squashed_root_has_the_rights_of_its_user(self) -> None:
         tree = """chmod 755 .; mkdir -m 1777 shared; mkdir -m 700 private; umask 022
             for name in public secret shared/other private/f; do echo text >$name; done

@@ -70,7 +70,9 @@ pub use keys::{
     NameS3Key, NewAccountKey, NewS3Key, RemoveS3Key, RotateS3Key, S3Account, S3Key, S3KeyDetails,
     S3KeyDetailsList, S3KeyMatch, S3KeyName, SetObjectOwnership,
 };
-pub use logins::{Explain, Explanation, ListLogins, LoginInfo, Logins, RevokeLogins, SetRole};
+pub use logins::{
+    Explain, Explanation, ListLogins, LoginInfo, Logins, RenewLogin, RevokeLogins, SetRole,
+};
 pub use named_keys::{
     CreateNamedKey, DisableNamedKey, EnableNamedKey, KeyringStatus, ListNamedKeys, NamedKey,
     NamedKeyList, NewNamedKey, RemoveNamedKey, RotateNamedKey,

@@ -15,6 +15,8 @@ methods! {
     472 pub RevokeLogins "user.revoke_login" (String, Logins) => (), Administer on Cluster;
     /// Decides (user, action, resource), written as for `onefold user can`, and says why. Changes nothing.
     473 pub Explain "user.can" (String, String, String) => Explanation, Read on User;
+    /// New certificates for the caller's own login, whose public key this is. The login keeps its id.
+    476 pub RenewLogin "user.renew_login" Vec<u8> => String, Read on User;
 }
 
 /// Which of a user's logins.

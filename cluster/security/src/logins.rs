@@ -1,16 +1,17 @@
-//! Changing a user's role, and listing and revoking its logins.
+//! Changing a user's role, and listing, renewing and revoking its logins.
 //!
-//! Both changes stand in the user's record, so backups and standbys carry them. The list of logins does not: it says
+//! Roles and revocations stand in the user's record, so backups and standbys carry them. The list of logins does not: it says
 //! what this cluster's CA has issued, and a standby, whose records of users are read-only, issues logins too.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use onefold_admin::{ListLogins, LoginInfo, Logins, RevokeLogins, SetRole, User};
+use onefold_admin::{ListLogins, LoginInfo, Logins, RenewLogin, RevokeLogins, SetRole, User};
 use onefold_authz::revocation::Revoked;
 use onefold_authz::{LoginId, Role, Subject};
 use onefold_records::{Consistency, Table, commit, schema};
+use onefold_tls::subject_of_pem;
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +24,9 @@ use crate::{
 pub(crate) const LOGIN_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
 /// Of one user's listed logins, where the oldest gives way, and of its revoked ones.
 const LOGINS_MAX: usize = 1000;
+
+const NOT_RENEWABLE: &str =
+    "only a login from a token of `onefold user add` is renewed, and only by itself";
 
 methods! {
     /// Answered by every node that enforces changed roles and revoked logins; release 0.2.0 does not know it.
@@ -53,6 +57,8 @@ pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
         propagated(&control, revoke(&control, &name, logins)).await
     });
     router.answer(ListLogins, control, async |control, name| list(&control, &name).await);
+    // The calls of users do not get here.
+    router.answer(RenewLogin, &(), async |(), _| invalid(NOT_RENEWABLE));
     router.answer_node(EnforcesRevocations, &(), async |(), _, ()| Ok(()));
 }
 
@@ -148,6 +154,29 @@ async fn revoke(control: &AccessControl, name: &str, logins: Logins) -> Result<(
     update_with(control, USERS.record(name), change).await?;
     revocations::until_next_second(control).await;
     Ok(())
+}
+
+/// Certificates for another [`LOGIN_LIFETIME`]. They have the caller's key and generation, so what revokes its login
+/// revokes them too. A person who has signed in at a provider has to do that again.
+pub(crate) async fn renew(
+    control: &AccessControl,
+    caller: &Subject,
+    public_key: &[u8],
+) -> Result<String, RemoteError> {
+    let directory = current(control).await?;
+    let user = caller.user.and_then(|number| directory.find(&caller.name, number));
+    let record = user.map(|user| &user.record).filter(|record| {
+        let is_root = record.user.name == crate::directory::root().name;
+        record.federation.is_none() && !record.has_revoked(caller) && !is_root
+    });
+    let (Some(record), Some(id)) = (record, caller.login) else { return invalid(NOT_RENEWABLE) };
+    let subject = Subject { generation: caller.generation, ..record.subject() };
+    let signed = control.security.ca()?.sign(public_key, &subject, &[], LOGIN_LIFETIME);
+    let is_own =
+        |certificates: &String| subject_of_pem(certificates).is_ok_and(|new| new.login == Some(id));
+    let Some(certificates) = signed.ok().filter(is_own) else { return invalid(NOT_RENEWABLE) };
+    note_issued(control, record, id, LOGIN_LIFETIME).await?;
+    Ok(certificates)
 }
 
 /// The listed logins of a user.

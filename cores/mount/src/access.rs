@@ -4,7 +4,7 @@
 
 use onefold_files_api::mount::{Ino, Posix, Refusal, Update, mode};
 
-use crate::{Error, HandleId, Host, Mount, Owners, Result, User};
+use crate::{Caller, Error, HandleId, Host, Mount, Owners, Result, User};
 
 /// `S_ISVTX`.
 const STICKY: u32 = 0o1000;
@@ -39,6 +39,8 @@ pub struct Access {
     pub owners: Owners,
     /// Whom the caller counts as, if it is root and is squashed. Without that, no mode is checked.
     pub squashed: Option<User>,
+    /// Its thread.
+    pub caller: Caller,
 }
 
 fn require(is_permitted: bool) -> Result<()> {
@@ -160,11 +162,57 @@ impl Access {
         update: Update,
         times: Times,
     ) -> Result<Update> {
-        self.update_of(&mount.known_posix(ino)?, update, times)
+        let posix = mount.known_posix(ino)?;
+        let stored = self.owners.stored_update(&posix, update, self.has_created(mount, ino))?;
+        self.permitted(&posix, (update, stored), times)
     }
 
-    fn update_of(&self, posix: &Posix, update: Update, times: Times) -> Result<Update> {
-        let mut stored = self.owners.stored_update(posix, update)?;
+    /// Is called when the caller has made an inode.
+    pub fn note_creation<H: Host>(&self, mount: &Mount<H>, ino: Ino) {
+        if let (Some(_), Ok(inode)) = (self.owners.umask, mount.inode(ino)) {
+            inode.with(|state| state.creator = self.caller.0);
+        }
+    }
+
+    fn has_created<H: Host>(&self, mount: &Mount<H>, ino: Ino) -> bool {
+        let creator = mount.inode(ino).ok().and_then(|inode| inode.with(|state| state.creator));
+        creator.is_some() && creator == self.caller.0
+    }
+
+    /// Is called before a rename. `sed -i` gives its new file the mode that it was shown of the one that it replaces,
+    /// so that file's stored mode has to go on.
+    pub async fn keep_private<H: Host>(
+        &self,
+        mount: &Mount<H>,
+        from: (Ino, &[u8]),
+        to: (Ino, &[u8]),
+    ) -> Result<()> {
+        if self.owners.umask.is_none() {
+            return Ok(());
+        }
+        let new = mount.find(&*mount.inode(from.0)?, from.1).await?.stat;
+        if !self.has_created(mount, new.ino) {
+            return Ok(());
+        }
+        let only_shown = match mount.find(&*mount.inode(to.0)?, to.1).await {
+            Err(Error::Refused(Refusal::NotFound)) => 0,
+            replaced => self.owners.only_shown(&replaced?.stat.posix),
+        };
+        if new.posix.mode & only_shown != 0 {
+            let update =
+                Update { permissions: Some(new.posix.mode & !only_shown), ..Update::default() };
+            mount.set_attributes(new.ino, update, None).await?;
+        }
+        Ok(())
+    }
+
+    /// What may be `stored` of an `update`.
+    fn permitted(
+        &self,
+        posix: &Posix,
+        (update, mut stored): (Update, Update),
+        times: Times,
+    ) -> Result<Update> {
         let Some(user) = self.squashed else { return Ok(stored) };
         let owner = self.owners.owner(posix);
         let needs_owner = times == Times::Given
@@ -189,7 +237,11 @@ mod tests {
     use super::*;
 
     fn squashed() -> Access {
-        Access { owners: Owners::default(), squashed: Some(User { uid: 9, gid: 9 }) }
+        Access {
+            owners: Owners::default(),
+            squashed: Some(User { uid: 9, gid: 9 }),
+            caller: Caller(None),
+        }
     }
 
     fn file(permissions: u32, uid: u32, gid: u32) -> Posix {
@@ -208,7 +260,9 @@ mod tests {
 
     #[test]
     fn a_squashed_root_changes_only_its_own_files_and_gives_none_away() {
-        let may = |posix: Posix, update, times| squashed().update_of(&posix, update, times).is_ok();
+        let may = |posix: Posix, update, times| {
+            squashed().permitted(&posix, (update, update), times).is_ok()
+        };
         let nothing = Update::default();
         let chmod = Update { permissions: Some(0o777), ..nothing };
         assert!(may(file(0o000, 9, 0), chmod, Times::Given));

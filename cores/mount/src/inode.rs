@@ -75,6 +75,8 @@ pub(crate) struct State<H: Host> {
     pub(crate) locks: Locks,
     /// Of a symbolic link that the kernel has read.
     pub(crate) link_target: Option<Box<[u8]>>,
+    /// The thread that has made it through this mount, if that shows other modes than the stored ones.
+    pub(crate) creator: Option<u32>,
 }
 
 impl<H: Host> Inode<H> {
@@ -95,6 +97,7 @@ impl<H: Host> Inode<H> {
             file: None,
             locks: Locks::default(),
             link_target: None,
+            creator: None,
         };
         Arc::new(Self { ino, gate: Gate::new(), resizing: Gate::new(), state: state.into() })
     }

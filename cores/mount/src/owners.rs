@@ -52,15 +52,26 @@ impl Owners {
         (permissions & !ALL) | (widest & !umask)
     }
 
-    /// What is stored of a change. Programs set again what they were shown, which must not reach other mounts.
-    pub(crate) fn stored_update(&self, stored: &Posix, mut update: Update) -> Result<Update> {
+    /// The permissions of group and others that only the mask shows.
+    pub(crate) fn only_shown(&self, stored: &Posix) -> u32 {
+        // The owner's are stored, or no `chmod` could give them back.
+        self.permissions(stored) & !stored.mode & GROUP_AND_OTHERS
+    }
+
+    /// What is stored of a change. Programs set again what they were shown, which must not reach other mounts. But
+    /// tar, cp and install make a file private at first, so the mode from its creator counts as it is.
+    pub(crate) fn stored_update(
+        &self,
+        stored: &Posix,
+        mut update: Update,
+        is_of_creator: bool,
+    ) -> Result<Update> {
         for (shown, asked) in [(self.uid, &mut update.uid), (self.gid, &mut update.gid)] {
             if shown.is_some() && asked.take().is_some_and(|asked| Some(asked) != shown) {
                 return Err(Refusal::NotPermitted.into());
             }
         }
-        // The owner's are stored, or no `chmod` could give them back.
-        let only_shown = self.permissions(stored) & !stored.mode & GROUP_AND_OTHERS;
+        let only_shown = if is_of_creator { 0 } else { self.only_shown(stored) };
         update.permissions = update.permissions.map(|asked| asked & !only_shown);
         Ok(update)
     }
@@ -98,10 +109,14 @@ mod tests {
         let asked =
             Update { permissions: Some(0o766), uid: Some(7), gid: Some(3), ..Update::default() };
         let wanted = Update { permissions: Some(0o700), uid: None, ..asked };
-        assert_eq!(owners.stored_update(&file, asked), Ok(wanted));
-        assert_eq!(Owners::default().stored_update(&file, asked), Ok(asked));
-        assert_eq!(owners.stored_update(&stored(mode::FILE | 0o400), asked), Ok(wanted));
+        assert_eq!(owners.stored_update(&file, asked, false), Ok(wanted));
+        assert_eq!(Owners::default().stored_update(&file, asked, false), Ok(asked));
+        assert_eq!(owners.stored_update(&stored(mode::FILE | 0o400), asked, false), Ok(wanted));
+        assert_eq!(owners.stored_update(&file, asked, true), Ok(Update { uid: None, ..asked }));
         let other_owner = Update { uid: Some(8), ..asked };
-        assert_eq!(owners.stored_update(&file, other_owner), Err(Refusal::NotPermitted.into()));
+        assert_eq!(
+            owners.stored_update(&file, other_owner, false),
+            Err(Refusal::NotPermitted.into())
+        );
     }
 }

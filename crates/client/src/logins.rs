@@ -1,7 +1,7 @@
 //! A user's role and logins, and why a user may or may not do something.
 
 use onefold_admin::{
-    Explain, Explanation, ListLogins, LoginInfo, Logins, RevokeLogins, SetRole, User,
+    Explain, Explanation, ListLogins, LoginInfo, Logins, RenewLogin, RevokeLogins, SetRole, User,
 };
 use onefold_tls::Role;
 
@@ -23,6 +23,15 @@ impl Client {
     /// When there is no such user, or no node answers.
     pub async fn logins(&self, user: &str) -> Result<Vec<LoginInfo>, ClientError> {
         self.ask::<ListLogins>(&user.to_owned()).await
+    }
+
+    /// New certificates for this client's own login, whose public key that is.
+    ///
+    /// # Errors
+    /// When the login is not from a token, or no node answers.
+    #[doc(hidden)]
+    pub async fn renew_login(&self, public_key: Vec<u8>) -> Result<String, ClientError> {
+        self.ask::<RenewLogin>(&public_key).await
     }
 
     /// Revokes logins of a user, at every node that answers, with their connections and console sessions.

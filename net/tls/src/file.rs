@@ -39,6 +39,16 @@ fn content(path: &Path) -> Result<(Vec<u8>, Result<(), TlsError>), TlsError> {
     Ok((bytes, if is_exposed { Err(TlsError::Exposed(about.mode() & 0o777)) } else { Ok(()) }))
 }
 
+/// The regular file behind a path, if a new file in its place would have the same owner.
+#[cfg(feature = "node")]
+pub(crate) fn own_file(path: &Path) -> io::Result<std::path::PathBuf> {
+    let about = path.metadata()?;
+    if !about.is_file() || about.uid() != effective_user()? {
+        return Err(io::Error::other("it is another user's, or no regular file"));
+    }
+    path.canonicalize()
+}
+
 /// `std` lacks `geteuid`, but POSIX gives a new pipe to that user. It saves every client three crates.
 fn effective_user() -> io::Result<u32> {
     let (reader, _writer) = io::pipe()?;

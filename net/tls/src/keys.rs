@@ -1,6 +1,6 @@
 //! What one side shows, and whom it believes.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 use std::time::UNIX_EPOCH;
 
@@ -105,6 +105,19 @@ impl Keys {
     /// Whom the own certificate names.
     pub fn subject(&self) -> Option<Subject> {
         subject_of(self.chain()?.first()?)
+    }
+
+    /// That of the own certificate, as an authority signs it.
+    #[doc(hidden)]
+    pub fn public_key(&self) -> Option<Vec<u8>> {
+        Some(Certificate::parse(self.chain()?.first()?)?.public_key.to_vec())
+    }
+
+    /// The login that they were read from.
+    #[doc(hidden)]
+    pub fn login_path(&self) -> Option<&Path> {
+        let Some(Origin::Login(path)) = &self.origin else { return None };
+        Some(path)
     }
 
     /// Whether the own certificate names the host of `address`, `HOST:PORT`.

@@ -30,7 +30,7 @@ impl Login {
     pub fn read(path: impl AsRef<Path>) -> Result<Self, TlsError> {
         file::read(path.as_ref(), |text| {
             let mut keys = Keys::from_pem(text)?;
-            keys.origin = Some(Origin::Login(path.as_ref().to_owned()));
+            keys.origin = Some(Origin::Login(std::path::absolute(&path)?));
             Ok(Self { addresses: addresses(text), keys })
         })
     }
@@ -48,6 +48,22 @@ impl Login {
     #[cfg(feature = "node")]
     pub fn write(path: &Path, addresses: &[String], keys: &str) -> Result<(), TlsError> {
         crate::write_secret(path, &Self::text(addresses, keys))
+    }
+
+    /// Gives a login other certificates for the key that it has.
+    ///
+    /// # Errors
+    /// When they are not for that key, the file is another user's, or it cannot be replaced.
+    #[cfg(feature = "node")]
+    #[doc(hidden)]
+    pub fn replace_certificates(path: &Path, certificates: &str) -> Result<(), TlsError> {
+        let path = file::own_file(path).map_err(|error| TlsError::from(error).at(path))?;
+        let renewed = file::read(&path, |text| {
+            let key = crate::keys::private_key(text)?;
+            let keys = certificates.to_owned() + &crate::keys::pem("PRIVATE KEY", key.secret_der());
+            Keys::from_pem(&keys).map(|_| Self::text(&addresses(text), &keys))
+        })?;
+        crate::write_secret(&path, &renewed)
     }
 
     /// The content of the file that [`write`](Self::write) makes.

@@ -66,7 +66,7 @@ pub async fn resolve_folders(files: &Files, path: &FilePath) -> Result<FilePath>
 /// As [`follow`], and when it leads to a folder.
 pub async fn follow_to_file(files: &Files, link: &FilePath) -> Result<FilePath> {
     match follow(files, link).await? {
-        Followed::File(file, _) => Ok(file),
+        Followed::File(file, info) => check_has_bytes(&file, &info).map(|()| file),
         Followed::Folder(folder) => {
             Err(Error::Unfit(format!("{link} is a link to the folder {folder}")))
         }
@@ -81,9 +81,10 @@ pub async fn file_to_change(files: &Files, path: &FilePath) -> Result<FilePath> 
     let path = &resolve_folders(files, path).await?;
     match files.stat(path.bucket(), path.key()).await {
         Ok(info) if is_symlink(&info.attributes) => follow_to_file(files, path).await,
+        Ok(info) => check_has_bytes(path, &info).map(|()| path.clone()),
         Err(error) if error.is_retryable() => Err(error.into()),
         // The change may create the file, and needs no right to read. The nodes refuse it for a link.
-        Ok(_) | Err(_) => Ok(path.clone()),
+        Err(_) => Ok(path.clone()),
     }
 }
 
@@ -100,7 +101,7 @@ pub async fn open(files: &Files, path: &FilePath) -> Result<FileReader> {
     }
     let reader = opened?;
     if !is_symlink(&reader.info().attributes) {
-        return Ok(reader);
+        return check_has_bytes(&path, reader.info()).map(|()| reader);
     }
     let file = follow_to_file(files, &path).await?;
     Ok(files.open(file.bucket(), file.key()).await?)
@@ -199,10 +200,7 @@ impl<'a> Walk<'a> {
             };
             match found {
                 Ok(Followed::File(_, info)) if is_special(&info) => {
-                    self.observer.notice(&format!(
-                        "left out: {:?} is a pipe, a socket or a device",
-                        stored.to_string()
-                    ));
+                    leave_out(&*self.observer, &stored)
                 }
                 Ok(Followed::File(path, info)) => return Ok(Some(Ok(Entry { name, path, info }))),
                 Ok(Followed::Folder(path)) => {
@@ -245,8 +243,28 @@ pub(crate) async fn walk(
     Ok(())
 }
 
-fn is_special(info: &FileInfo) -> bool {
-    kind_of(&info.attributes).is_some_and(|kind| kind != mode::FILE && kind != mode::DIRECTORY)
+/// Whether it is a pipe, a socket or a device.
+pub(crate) fn is_special(info: &FileInfo) -> bool {
+    let ordinary = [mode::FILE, mode::DIRECTORY, mode::SYMLINK];
+    kind_of(&info.attributes).is_some_and(|kind| !ordinary.contains(&kind))
+}
+
+/// Tells that such a file is not read.
+pub(crate) fn leave_out(observer: &dyn Observer, path: &FilePath) {
+    observer.notice(&format!("left out: {:?} is a pipe, a socket or a device", path.to_string()));
+}
+
+/// Refuses to read or change a pipe, a socket or a device.
+///
+/// # Errors
+/// When it is one.
+pub fn check_has_bytes(path: &FilePath, info: &FileInfo) -> Result<()> {
+    if is_special(info) {
+        return Err(Error::Unfit(format!(
+            "{path} is a pipe, a socket or a device; use it in a mount"
+        )));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -4,16 +4,28 @@ use std::collections::BTreeSet;
 
 use futures::TryStreamExt;
 use globset::{GlobBuilder, GlobMatcher};
-use onefold_files::{FilePath, ListRequest};
+use onefold_copy::Observer;
+use onefold_files::posix::is_symlink;
+use onefold_files::symlinks::Followed;
+use onefold_files::{FileInfo, FilePath, ListRequest};
 
 use crate::paths::{as_folder, file_exists, folder_exists};
-use crate::{Error, Files, Result};
+use crate::{Error, Files, Result, links};
 
 /// Characters that make a pattern of a path, as for `hdfs dfs`; `**` also leads through folders.
 const WILDCARDS: [char; 4] = ['*', '?', '[', '{'];
 
 /// Most paths that the braces of one pattern stand for.
 const ALTERNATIVES_MAX: usize = 1000;
+
+/// What a pattern makes of links and special files.
+#[derive(Clone, Copy)]
+enum Purpose<'a> {
+    /// It names them as they are, and passes through no link.
+    Naming,
+    /// It passes through links to folders, as a shell does. Special files are left out, which this observer is told.
+    Reading(&'a dyn Observer),
+}
 
 /// Whether an argument could be a pattern.
 pub fn has_wildcards(text: &str) -> bool {
@@ -26,6 +38,10 @@ pub fn has_wildcards(text: &str) -> bool {
 /// # Errors
 /// When it is no path or pattern, nothing matches, or the cluster fails.
 pub async fn expand(files: &Files, argument: &str) -> Result<Vec<FilePath>> {
+    expand_for(files, argument, Purpose::Naming).await
+}
+
+async fn expand_for(files: &Files, argument: &str, purpose: Purpose<'_>) -> Result<Vec<FilePath>> {
     let literal = argument.parse::<FilePath>();
     if !has_wildcards(argument) {
         return Ok(vec![literal?]);
@@ -38,7 +54,7 @@ pub async fn expand(files: &Files, argument: &str) -> Result<Vec<FilePath>> {
     }
     let mut found = BTreeSet::new();
     for pattern in alternatives(argument)? {
-        found.extend(matching(files, &pattern).await?);
+        found.extend(matching(files, &pattern, purpose).await?);
     }
     if found.is_empty() {
         return Err(Error::NothingMatches(argument.to_owned()));
@@ -56,10 +72,30 @@ pub fn is_literal(path: &FilePath, argument: &str) -> bool {
 /// # Errors
 /// When [`expand`] fails for any argument.
 pub async fn expand_all(files: &Files, arguments: &[String]) -> Result<Vec<FilePath>> {
+    expand_all_for(files, arguments, Purpose::Naming).await
+}
+
+/// As [`expand_all`] for a command that reads bytes: patterns pass through links to folders, and match no special file.
+///
+/// # Errors
+/// As there.
+pub async fn expand_to_read(
+    files: &Files,
+    arguments: &[String],
+    observer: &dyn Observer,
+) -> Result<Vec<FilePath>> {
+    expand_all_for(files, arguments, Purpose::Reading(observer)).await
+}
+
+async fn expand_all_for(
+    files: &Files,
+    arguments: &[String],
+    purpose: Purpose<'_>,
+) -> Result<Vec<FilePath>> {
     let mut all: Vec<FilePath> = Vec::new();
     let mut known = BTreeSet::new();
     for argument in arguments {
-        let found = expand(files, argument).await?;
+        let found = expand_for(files, argument, purpose).await?;
         all.extend(found.into_iter().filter(|path| known.insert(path.clone())));
     }
     Ok(all)
@@ -129,47 +165,52 @@ fn matcher(name: &str) -> Result<GlobMatcher> {
 }
 
 /// What matches a pattern without braces.
-async fn matching(files: &Files, pattern: &str) -> Result<Vec<FilePath>> {
+async fn matching(files: &Files, pattern: &str, purpose: Purpose<'_>) -> Result<Vec<FilePath>> {
     let Some(rest) = pattern.strip_prefix('/') else {
         return Err(Error::Unfit("a path starts with /BUCKET".to_owned()));
     };
     let (bucket, key) = rest.split_once('/').unwrap_or((rest, ""));
-    let mut found = Vec::new();
     if !has_wildcards(bucket) {
-        below(files, bucket, key, &mut found).await?;
-        return Ok(found);
+        return below(files, bucket, key, purpose).await;
     }
     let matcher = matcher(bucket)?;
+    let mut found = Vec::new();
     for bucket in files.list_buckets().await? {
         if matcher.is_match(&bucket.name) {
-            below(files, &bucket.name, key, &mut found).await?;
+            found.extend(below(files, &bucket.name, key, purpose).await?);
         }
     }
     Ok(found)
 }
 
 /// What matches in one bucket.
-async fn below(files: &Files, bucket: &str, key: &str, found: &mut Vec<FilePath>) -> Result<()> {
+async fn below(
+    files: &Files,
+    bucket: &str,
+    key: &str,
+    purpose: Purpose<'_>,
+) -> Result<Vec<FilePath>> {
     let mut folders = vec![FilePath::new(bucket, "")?];
     let names: Vec<&str> = key.split('/').collect();
     let (last, above) = names.split_last().expect("a split has a part");
     for name in above {
         let mut next = Vec::new();
         for folder in &folders {
-            if *name == "**" {
-                next.extend(all_folders(files, folder).await?);
-            } else if has_wildcards(name) {
-                let inside = list(files, folder, name).await?;
-                next.extend(inside.into_iter().filter(FilePath::is_directory));
-            } else {
-                next.push(folder.join(&format!("{name}/"))?);
-            }
+            next.extend(folders_in(files, folder, name, purpose).await?);
         }
         folders = next;
     }
+    let mut found = Vec::new();
     for folder in folders {
         if has_wildcards(last) {
-            found.extend(list(files, &folder, last).await?);
+            for (path, info) in list(files, &folder, last).await? {
+                match (purpose, info) {
+                    (Purpose::Reading(observer), Some(info)) if links::is_special(&info) => {
+                        links::leave_out(observer, &path)
+                    }
+                    _ => found.push(path),
+                }
+            }
             continue;
         }
         let path = if last.is_empty() { folder } else { folder.join(last)? };
@@ -179,11 +220,55 @@ async fn below(files: &Files, bucket: &str, key: &str, found: &mut Vec<FilePath>
             found.push(path);
         }
     }
-    Ok(())
+    Ok(found)
 }
 
-/// Files and folders in a folder whose names match.
-async fn list(files: &Files, folder: &FilePath, name: &str) -> Result<Vec<FilePath>> {
+/// The folders that one name of a pattern leads to. `**` passes through no link, since links may form a circle.
+async fn folders_in(
+    files: &Files,
+    folder: &FilePath,
+    name: &str,
+    purpose: Purpose<'_>,
+) -> Result<Vec<FilePath>> {
+    if name == "**" {
+        return Ok(Vec::from_iter(all_folders(files, folder).await?));
+    }
+    let follows_links = matches!(purpose, Purpose::Reading(_));
+    if !has_wildcards(name) {
+        let path = folder.join(&format!("{name}/"))?;
+        let linked = if follows_links {
+            unless_broken(links::resolve_folders(files, &path).await)?
+        } else {
+            None
+        };
+        return Ok(vec![linked.unwrap_or(path)]);
+    }
+    let mut folders = Vec::new();
+    for (path, info) in list(files, folder, name).await? {
+        if path.is_directory() {
+            folders.push(path);
+        } else if follows_links
+            && info.is_some_and(|info| is_symlink(&info.attributes))
+            && let Some(Followed::Folder(target)) =
+                unless_broken(links::follow(files, &path).await)?
+        {
+            folders.push(target);
+        }
+    }
+    Ok(folders)
+}
+
+/// Nothing for a link that cannot be followed: no match lies behind it.
+fn unless_broken<T>(followed: Result<T>) -> Result<Option<T>> {
+    if let Err(Error::Unfit(_)) = followed { Ok(None) } else { followed.map(Some) }
+}
+
+/// Files and folders in a folder whose names match. Only files are described.
+async fn list(
+    files: &Files,
+    folder: &FilePath,
+    name: &str,
+) -> Result<Vec<(FilePath, Option<FileInfo>)>> {
     let matcher = matcher(name)?;
     let start =
         &name[..name.find([WILDCARDS.as_slice(), &['\\']].concat().as_slice()).unwrap_or(0)];
@@ -198,11 +283,11 @@ async fn list(files: &Files, folder: &FilePath, name: &str) -> Result<Vec<FilePa
             limit: usize::MAX,
         };
         let page = files.list(request).await?;
-        let keys = page.entries.into_iter().map(|entry| entry.key);
-        for key in keys.chain(page.common_prefixes) {
+        let entries = page.entries.into_iter().map(|entry| (entry.key, Some(entry.info)));
+        for (key, info) in entries.chain(page.common_prefixes.into_iter().map(|key| (key, None))) {
             let name = &key[folder.key().len()..];
             if !name.is_empty() && matcher.is_match(name.strip_suffix('/').unwrap_or(name)) {
-                found.push(FilePath::new(folder.bucket(), &key)?);
+                found.push((FilePath::new(folder.bucket(), &key)?, info));
             }
         }
         start_after = page.next;
@@ -270,5 +355,25 @@ pub(crate) mod tests {
             let error = expand(&files, nothing).await.unwrap_err().to_string();
             assert_eq!(error, format!("nothing matches {nothing}"));
         }
+    }
+
+    #[tokio::test]
+    async fn only_a_reader_passes_through_links_and_leaves_pipes_out() {
+        use crate::links::tests::{FILE, LINK, bucket_of};
+        let files = bucket_of(&[
+            ("days/1/log", FILE, "monday"),
+            ("days/1/pipe", 0o010_644, ""),
+            ("in/broken", LINK, "absent"),
+            ("in/today", LINK, "../days/1"),
+        ])
+        .await;
+        for pattern in ["/bucket/in/today/*", "/bucket/in/*/*", "/bucket/in/*/log"] {
+            let found = expand_to_read(&files, &[pattern.into()], &onefold_copy::Silent).await;
+            assert_eq!(found.unwrap(), ["/bucket/days/1/log".parse().unwrap()], "{pattern}");
+            assert!(expand(&files, pattern).await.is_err(), "{pattern}");
+        }
+        let pipe = "/bucket/days/1/pipe".parse().unwrap();
+        assert!(links::open(&files, &pipe).await.is_err());
+        assert!(links::file_to_change(&files, &pipe).await.is_err());
     }
 }

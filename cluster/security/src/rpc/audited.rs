@@ -86,6 +86,7 @@ pub(super) fn describe(control: &AccessControl, call: &PendingCall) -> Option<Au
         RemoveUser(name) => name,
         SetRole(user) => user,
         RevokeLogins(revoked) => revoked,
+        RenewLogin(_) => (),
         RemoveGroup(name) => name,
         AddProvider((provider, _)) => provider.decode().map(|new| json!({ "name": new.name, "issuer": new.issuer, "roles": new.roles })).ok()?,
         RemoveProvider(name) => name,

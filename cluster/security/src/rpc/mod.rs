@@ -17,12 +17,13 @@ mod withheld;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use onefold_admin::RenewLogin;
 use onefold_authz::{
     Action, Actor, AuditEvent, AuditLog, Context, Outcome, Permissions, Principal, RequestContext,
     Resource, ResourceKind, Role, decide,
 };
 use onefold_cipher::Key;
-use onefold_transport::{EncodedAnswer, Interceptor, PendingCall, RemoteCode, RemoteError};
+use onefold_transport::{EncodedAnswer, Interceptor, Method, PendingCall, RemoteCode, RemoteError};
 use tokio::sync::OnceCell;
 
 use self::audited::Audited;
@@ -78,6 +79,7 @@ impl Authorizing {
             ResourceKind::Service => asked.on_service(call).await,
             ResourceKind::Job => asked.on_job(call).await,
             _ if mounts::METHODS.contains(&call.method) => asked.on_mount(call).await,
+            _ if call.method == RenewLogin::ID => asked.renew_login(call).await,
             // Whoever may do this to the whole cluster needs no look at the request.
             _ if user.is_admin() => asked.on_everything(call).await,
             ResourceKind::Keyspace => asked.on_keyspace(call).await,

@@ -2,14 +2,14 @@
 
 use onefold_admin::{
     CreateS3Key, CreateUserKey, DescribeS3Keys, Explain, ListLogins, ListNetworkGrants, ListRights,
-    ListS3Accounts, ListS3Keys, NameS3Key, NewS3Key, RemoveS3Key, RotateS3Key,
+    ListS3Accounts, ListS3Keys, NameS3Key, NewS3Key, RemoveS3Key, RenewLogin, RotateS3Key,
 };
 use onefold_authz::Resource;
 use onefold_transport::{EncodedAnswer, Method, PendingCall};
 use onefold_types::tagged::Tagged;
 
 use super::{Answer, UserCall};
-use crate::{access_keys, network, users};
+use crate::{access_keys, logins, network, users};
 
 impl UserCall<'_> {
     pub(super) async fn on_user(&self, call: PendingCall) -> Answer {
@@ -39,6 +39,13 @@ impl UserCall<'_> {
         };
         self.require_on(Resource::User { is_own: name == self.user.name })?;
         call.run().await
+    }
+
+    pub(super) async fn renew_login(&self, call: PendingCall) -> Answer {
+        self.require_on(Resource::User { is_own: true })?;
+        let Some(caller) = &self.context.subject else { return call.run().await };
+        let public_key = call.request::<RenewLogin>()?;
+        EncodedAnswer::new::<RenewLogin>(&logins::renew(self.control, caller, &public_key).await?)
     }
 
     async fn create_key(&self, name: &str, new: NewS3Key) -> Answer {

@@ -8,7 +8,7 @@ use onefold_files::posix::is_symlink;
 use onefold_files::symlinks::Followed;
 use onefold_files::{Condition, CopyOptions, FilePath, FilesError};
 use onefold_transfer::paths::{Target, as_folder, file_exists, folder_exists, mend_slashes, name};
-use onefold_transfer::patterns::{expand_all, is_literal};
+use onefold_transfer::patterns::{expand_all, expand_to_read, is_literal};
 use onefold_transfer::{self as transfer, Failures, Fidelity, Found, Pair, Times, folders, links};
 
 use super::{Files, Native, uri};
@@ -117,7 +117,7 @@ pub(super) async fn get(files: &Files, paths: &[OsString], recursive: bool) -> a
         *source = uri::without_scheme(source).to_owned();
         mend_slashes(files, source).await;
     }
-    let found = expand_all(files, &sources).await?;
+    let found = expand_to_read(files, &sources, &*terminal()).await?;
     // What the shell sends standard output to is open already, and not to be replaced.
     if target == "-" || target == "/dev/stdout" {
         return print(files, &found).await;
@@ -175,8 +175,12 @@ async fn find_source(files: &Files, path: &FilePath, recursive: bool) -> anyhow:
     }
 }
 
+pub(super) async fn cat(files: &Files, arguments: &[String]) -> anyhow::Result<()> {
+    print(files, &expand_to_read(files, arguments, &*terminal()).await?).await
+}
+
 /// Writes files to standard output, one after the other.
-pub(super) async fn print(files: &Files, paths: &[FilePath]) -> anyhow::Result<()> {
+async fn print(files: &Files, paths: &[FilePath]) -> anyhow::Result<()> {
     let mut out = tokio::io::stdout();
     let mut failures = failures();
     for path in paths {

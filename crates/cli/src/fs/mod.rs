@@ -11,6 +11,7 @@ pub mod home;
 pub mod import;
 mod list;
 pub mod mount;
+mod mount_login;
 mod mount_nodes;
 mod other_store;
 mod quotas;
@@ -384,10 +385,7 @@ pub async fn run(mut command: FsCommand, client: &Client, format: Format) -> any
         FsCommand::Sync(arguments) => {
             interruptible(sync::run(client, &files, arguments, format)).await
         }
-        FsCommand::Cat { paths } => {
-            copies::print(&files, &onefold_transfer::patterns::expand_all(&files, &paths).await?)
-                .await
-        }
+        FsCommand::Cat { paths } => copies::cat(&files, &paths).await,
         FsCommand::Cp { paths, recursive } => {
             interruptible(copies::copy(&files, &native, &paths, recursive)).await
         }

@@ -213,10 +213,11 @@ pub(super) async fn run(
         Format::Json => println!("{mounted}"),
         Format::Table => println!("{} is mounted on {}", plain(source), plain(directory)),
     }
+    let login = client.keys().and_then(|keys| keys.login_path());
     let stop = async {
         tokio::select! {
             () = stop => {}
-            () = mount_nodes::follow(client, among_members, &files) => {}
+            () = mount_nodes::follow(client, among_members, &files, login) => {}
         }
     };
     Ok(attached.serve_until(stop).await?)

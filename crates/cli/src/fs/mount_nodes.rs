@@ -1,26 +1,39 @@
 //! The nodes that a mount turns to. Unlike other verbs it may outlive those that were named.
 
-use std::time::Duration;
+use std::path::Path;
+use std::time::{Duration, Instant};
 
 use onefold_client::Client;
 use onefold_files::RemoteFiles;
 use tokio::time::sleep;
 
+use super::mount_login;
+
 /// Time between two questions for the members. One node answers each by itself.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Keeps telling `files` of the named nodes and the present members. Never ends.
-pub(super) async fn follow(named: &Client, mut asked: Client, files: &RemoteFiles) {
+/// Keeps telling `files` of the named nodes and the present members, and keeps the `login` valid at them. Never ends.
+pub(super) async fn follow(
+    named: &Client,
+    mut asked: Client,
+    files: &RemoteFiles,
+    login: Option<&Path>,
+) {
     let mut known = Vec::new();
+    let mut login_due = Instant::now();
     loop {
         sleep(FOLLOW_INTERVAL).await;
-        if let Ok(members) = asked.members().await
-            && members.addresses != known
+        let Ok(members) = asked.members().await else { continue };
+        if members.addresses != known
             && let Ok(among_members) = named.among(&members)
         {
             files.set_nodes_of_mounts(among_members.addresses());
             asked = among_members;
             known = members.addresses;
+        }
+        if let Some(login) = login.filter(|_| login_due <= Instant::now()) {
+            mount_login::renew_if_due(&asked, login).await;
+            login_due = Instant::now() + mount_login::CHECK_INTERVAL;
         }
     }
 }

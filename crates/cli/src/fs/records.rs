@@ -207,6 +207,7 @@ pub(super) async fn tail(
     let plain: Files = files.clone();
     path = links::resolve_folders(&plain, &path).await?;
     let info = files.stat(path.bucket(), path.key()).await?;
+    links::check_has_bytes(&path, &info)?;
     if is_symlink(&info.attributes) {
         path = links::follow_to_file(&plain, &path).await?;
     }

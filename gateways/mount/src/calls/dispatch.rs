@@ -57,7 +57,7 @@ impl Calls {
 
     pub(crate) fn access(&self, request: &Request) -> Access {
         let squashed = self.squashed_root.filter(|_| request.uid() == Some(0));
-        Access { owners: self.owners, squashed }
+        Access { owners: self.owners, squashed, caller: caller(request) }
     }
 
     /// For a call that must not be carried out twice.
@@ -159,7 +159,9 @@ impl Calls {
             if posix.is(libc::S_IFCHR) || posix.is(libc::S_IFBLK) {
                 access.check_privilege()?;
             }
-            mount.make(parent, &name, posix, content).await
+            let attr = mount.make(parent, &name, posix, content).await?;
+            access.note_creation(&mount, attr.stat.ino);
+            Ok(attr)
         });
     }
 

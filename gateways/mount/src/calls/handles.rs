@@ -83,6 +83,9 @@ impl Calls {
             } else {
                 mount.create(parent, &name, posix).await?
             };
+            if attr.stat.size == 0 {
+                access.note_creation(&mount, attr.stat.ino);
+            }
             mount.host().readers().note_open(attr.stat.ino, caller, flags);
             copies.note_open(handle, flags);
             let (valid_for, file) = (attr.valid_for, FileHandle(handle.0));
