@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use clap::Subcommand;
+use onefold_admin::doctor::judge_zone_loss;
 use onefold_admin::{
     Maintenance, NewNode, NodeDrain, NodeInfo, NodeRemoval, NodeState, Seat, group_name,
 };
@@ -144,6 +145,7 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
                 return Ok(());
             }
             wait(&client, node, Goal::Removed { force }).await?;
+            warn_of_zone_loss(&client).await;
             print_state(format, node, "removed", "its data directory can be deleted")
         }
         NodeCommand::Drain { node, undo, no_wait } => {
@@ -255,6 +257,15 @@ fn print_repair(format: Format, data_dir: &Path, repaired: &Repair) -> anyhow::R
             }
             Ok(())
         }
+    }
+}
+
+/// The fragments of a node that has left may now crowd into one zone.
+async fn warn_of_zone_loss(client: &Client) {
+    let Ok(Ok(redundancy)) = client.redundancy().await else { return };
+    let Ok(nodes) = client.nodes().await else { return };
+    if let Some(finding) = judge_zone_loss(&redundancy, &nodes) {
+        eprintln!("warning: {}; {}", finding.problem, finding.remedy);
     }
 }
 

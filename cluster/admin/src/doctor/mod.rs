@@ -54,7 +54,7 @@ pub use delays::judge_delays;
 pub use machines::{OPEN_FILES_SCARCE, OPEN_FILES_WANTED, judge_machine};
 pub use mounts::judge_mounts;
 pub use workers::failing_workers;
-pub use zones::{judge_tie_breaker, judge_zones};
+pub use zones::{judge_tie_breaker, judge_zone_loss, judge_zones};
 
 /// The former name of [`GetSupportBundle`].
 #[deprecated(since = "0.3.0", note = "use `GetSupportBundle`")]

@@ -59,7 +59,9 @@ impl Prober {
     /// A call begins.
     pub(super) fn probe_if_due(&self) {
         let knows_leader = self.ranking().leader().is_some();
-        self.probe_each(if knows_leader { CALM_INTERVAL } else { SEARCH_INTERVAL });
+        if self.probe_each(if knows_leader { CALM_INTERVAL } else { SEARCH_INTERVAL }) {
+            self.ranking().sort_by_distance(|node| self.peers.distance(node));
+        }
     }
 
     /// A call waits, or has failed.
@@ -89,11 +91,13 @@ impl Prober {
         }
     }
 
-    fn probe_each(&self, interval: Duration) {
+    /// Says whether any holder was due.
+    fn probe_each(&self, interval: Duration) -> bool {
         let due = self.ranking().take_due(Instant::now(), interval);
-        for node in due {
-            spawn(self.clone().probe(node));
+        for node in &due {
+            spawn(self.clone().probe(*node));
         }
+        !due.is_empty()
     }
 
     /// Notes how a holder stands, and answers whether it is the leader.

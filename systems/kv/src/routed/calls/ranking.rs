@@ -226,6 +226,11 @@ impl Ranking {
         self.holders.sort_by_key(|holder| holder.node == node);
     }
 
+    /// Lets a near holder that has failed a call come before the far ones again.
+    pub(super) fn sort_by_distance(&mut self, distance: impl Fn(NodeId) -> Duration) {
+        self.holders.sort_by_cached_key(|holder| distance(holder.node));
+    }
+
     fn find(&self, node: NodeId) -> Option<&Holder> {
         self.holders.iter().find(|holder| holder.node == node)
     }
