@@ -36,6 +36,7 @@ BUCKET_KINDS = {
     "encrypted": {"encryption": ENCRYPTION},
 }
 BUCKET_KIND = os.environ.get("BUCKET_KIND", "plain")
+needs_plain_bytes = unittest.skipIf(BUCKET_KIND == "encrypted", "no copy or cache has their bytes")
 
 
 def repetitions(usual):

@@ -4,7 +4,7 @@ import os
 import tempfile
 from pathlib import Path
 
-from rig import ENCRYPTION, Rig, outcome
+from rig import ENCRYPTION, Rig, needs_plain_bytes, outcome
 
 SIZE = 5_000_000
 
@@ -37,6 +37,7 @@ class Cache(Rig):
         self.assertTrue(file.read_bytes() == data)
         self.assertGreater(self.metric("reads_total"), before)
 
+    @needs_plain_bytes
     def test_the_next_mount_fetches_only_what_is_damaged(self) -> None:
         data = os.urandom(SIZE)
         self.s3("PUT", "f", data)

@@ -7,7 +7,17 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from rig import ENCRYPTION, PROGRAM, VERSIONS, Rig, outcome, repetitions, run, tests_the_nodes
+from rig import (
+    ENCRYPTION,
+    PROGRAM,
+    VERSIONS,
+    Rig,
+    needs_plain_bytes,
+    outcome,
+    repetitions,
+    run,
+    tests_the_nodes,
+)
 
 SIZE = 9_000_000
 
@@ -25,6 +35,7 @@ class Copies(Rig):
     def etag(self, name: str) -> str:
         return self.json("fs", "stat", f"{self.bucket}/{name}")["etag"]
 
+    @needs_plain_bytes
     def test_cp_stores_nothing_and_the_copy_outlives_its_source(self) -> None:
         data = self.source()
         before = self.stored()
@@ -37,6 +48,7 @@ class Copies(Rig):
         self.fs("rm", "--for-good", self.bucket + "/f")
         self.assertTrue(self.s3("GET", "g") == data)
 
+    @needs_plain_bytes
     def test_a_copy_that_differs_has_another_etag(self) -> None:
         self.source()
         source = self.open(self.b / "f")
@@ -117,6 +129,7 @@ class Copies(Rig):
         self.assertIn(b"quota", refused.stderr)
 
     @tests_the_nodes
+    @needs_plain_bytes
     def test_a_restore_stores_shared_bytes_once(self) -> None:
         self.s3("PUT", "?versioning=", VERSIONS)
         self.source()

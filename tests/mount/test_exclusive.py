@@ -50,7 +50,8 @@ class Exclusive(Rig):
         return files
 
     def test_calls_do_what_they_do_on_a_local_disk(self):
-        for seed in [0, 1, random.randrange(2, 1 << 32)]:
+        # In the third, a directory is looked up while a creation in it is deferred.
+        for seed in [0, 1, 225029983, random.randrange(2, 1 << 27)]:
             (self.a / str(seed)).mkdir()
             with tempfile.TemporaryDirectory() as local:
                 compare(local, self.a / str(seed), seed, repetitions(1500))

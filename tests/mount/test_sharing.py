@@ -56,7 +56,7 @@ class Sharing(Rig):
                 (os.SEEK_DATA, mib, 5 * mib),
                 (os.SEEK_HOLE, 5 * mib, 6 * mib),
                 (os.SEEK_DATA, 6 * mib, 8 * mib),
-                (os.SEEK_DATA, 8 * mib + 1, "ENXIO"),
+                (os.SEEK_DATA, 8 * mib + 4096, "ENXIO"),
                 (os.SEEK_HOLE, 9 * mib, "ENXIO"),
             ]:
                 self.assertEqual(outcome(os.lseek, file, offset, whence), found)

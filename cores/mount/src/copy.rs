@@ -15,9 +15,9 @@ use onefold_files_api::content::Extent;
 use crate::file::Data;
 use crate::host::Original;
 use crate::ranges::Span;
-use crate::read::{Handle, fetch_span};
+use crate::read::{Handle, Plan, fetch_span};
 use crate::write::{HEAD_BYTES, check_size};
-use crate::{Error, HandleId, Host, Mount, Result, Source};
+use crate::{Error, HandleId, Host, Mount, Result, Sought, Source};
 
 /// Most bytes of one call. Callers go on after a short copy, and FUSE counts in 32 bits.
 const COPY_BYTES_MAX: u64 = 1 << 30;
@@ -61,13 +61,15 @@ impl<H: Host> Mount<H> {
         let source = self.readable(from.handle)?;
         let target = self.handle(to.handle)?;
         let range = from.offset..from.offset.saturating_add(length.min(COPY_BYTES_MAX));
-        let plan = self.plan_read(&source.inode, &range).await?;
+        let mut plan = self.plan_read(&source.inode, &range).await?;
         let is_short =
             length < SHARED_BYTES_MIN && range.end < source.inode.with_file(|file| file.size())?;
-        // Each encrypted file has a key of its own.
-        let encrypts = |handle: &Handle<H>| handle.inode.with_file(|file| file.rules.encrypts);
-        if is_short || encrypts(&source)? || encrypts(&target)? {
+        if is_short {
             return Ok(None);
+        }
+        let encrypts = |handle: &Handle<H>| handle.inode.with_file(|file| file.rules.encrypts);
+        if encrypts(&source)? || encrypts(&target)? {
+            plan = self.first_run(from, plan).await?;
         }
         let length: u64 = plan.iter().map(Span::length).sum();
         if length == 0 {
@@ -90,6 +92,23 @@ impl<H: Host> Mount<H> {
             return Err(error);
         }
         Ok(Some(length))
+    }
+
+    /// The hole with which a plan begins, or else its first bytes in memory. Each encrypted file has a key of its own, so
+    /// it shares nothing but holes.
+    async fn first_run(&self, from: Position, plan: Plan<H>) -> Result<Plan<H>> {
+        let Some(end) = plan.last().map(|span| span.end) else { return Ok(plan) };
+        let start = from.offset;
+        let hole = self
+            .seek_before(from.handle, start..end.min(start + PART_BYTES_MAX), Sought::Hole)
+            .await?;
+        if hole == Some(start) {
+            let end = self.seek_before(from.handle, start..end, Sought::Data).await?.unwrap_or(end);
+            return Ok(Vec::from([Span { start, end, skip: 0, data: Data::Zeros }]));
+        }
+        let end = hole.unwrap_or(end).min(start + PART_BYTES_MAX);
+        let bytes = self.read(from.handle, start, (end - start) as u32).await?;
+        Ok(Vec::from([Data::in_memory(start, bytes)]))
     }
 
     async fn put_parts(self: &Arc<Self>, target: &Handle<H>, parts: Vec<Part<H>>) -> Result<()> {

@@ -58,12 +58,23 @@ fn first_in(window: Range<u64>, holes: &[Range<u64>], sought: Sought) -> Option<
 impl<H: Host> Mount<H> {
     /// lseek(2): the first offset from this one on that has what is sought. Nothing stands for `ENXIO`.
     pub async fn seek(&self, handle: HandleId, offset: u64, sought: Sought) -> Result<Option<u64>> {
+        self.seek_before(handle, offset..u64::MAX, sought).await
+    }
+
+    /// The same within a range, whose end counts as that of the file.
+    pub(crate) async fn seek_before(
+        &self,
+        handle: HandleId,
+        range: Range<u64>,
+        sought: Sought,
+    ) -> Result<Option<u64>> {
         let handle = self.readable(handle)?;
+        let offset = range.start;
         let mut start = offset;
         loop {
             let length = (start - offset).max(WINDOW_BYTES_MIN);
-            let plan =
-                self.plan_read(&handle.inode, &(start..start.saturating_add(length))).await?;
+            let window = start..start.saturating_add(length).min(range.end);
+            let plan = self.plan_read(&handle.inode, &window).await?;
             let Some(end) = plan.last().map(|span| span.end) else {
                 return Ok((sought == Sought::Hole && start > offset).then_some(start));
             };

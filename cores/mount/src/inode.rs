@@ -58,6 +58,8 @@ pub(crate) struct State<H: Host> {
     pub(crate) as_of: Moment,
     /// When this mount last changed the entries of this directory.
     pub(crate) entered_at: Moment,
+    /// The time of the last such change that was deferred, until the cluster shows it.
+    deferred_time: Option<Nanos>,
     pub(crate) removed_by: Option<Remover>,
     /// Why the cluster has not taken a file whose creation was [deferred](crate::exclusive).
     pub(crate) failed_creation: Option<Error>,
@@ -86,6 +88,7 @@ impl<H: Host> Inode<H> {
             stat,
             as_of,
             entered_at: Moment::default(),
+            deferred_time: None,
             removed_by: None,
             failed_creation: None,
             lost_entries: None,
@@ -189,7 +192,12 @@ impl<H: Host> State<H> {
     }
 
     /// Takes in an answer that was asked for and has come while the gate was held.
-    pub(crate) fn learn_in_turn(&mut self, stat: Stat, as_of: Moment) {
+    pub(crate) fn learn_in_turn(&mut self, mut stat: Stat, as_of: Moment) {
+        self.deferred_time.take_if(|time| *time <= stat.posix.ctime);
+        if let Some(time) = self.deferred_time {
+            stat.posix.mtime = time;
+            stat.posix.ctime = time;
+        }
         let seen =
             |it: &Stat| (it.stamp, it.posix.mtime, it.posix.mode, it.posix.uid, it.posix.gid);
         if seen(&stat) != seen(&self.stat) {
@@ -219,6 +227,7 @@ impl<H: Host> State<H> {
     pub(crate) fn note_deferred_change(&mut self, time: Nanos, now: Moment) {
         self.stat.posix.mtime = time;
         self.stat.posix.ctime = time;
+        self.deferred_time = Some(time);
         self.entered_at = now;
         self.as_of.number = now.number;
     }
