@@ -113,7 +113,7 @@ def turn(name: str, steps: list[str], options: argparse.Namespace) -> dict[str, 
             if step in COLD:
                 mount.renew()
             found[step] = attempt(mount, work, step, options.patience)
-            is_compared = step == ("read" if "read" in steps else "write") and name != "exclusive"
+            is_compared = step == ("read" if "read" in steps else "write") and name == "onefold"
             if is_compared and isinstance(mount, Onefold):
                 found.update(put_and_cat(mount, work))
     if set(EVERYDAY) <= set(steps):
@@ -128,10 +128,11 @@ def report(medians: dict[str, dict[str, Outcome]]) -> None:
         ["medians", *(it for name in medians for it in (f"{name}, s", "CPU s"))],
         [[step, *(it for of in medians.values() for it in cells(of[step]))] for step in steps],
     )
-    others = {name: it for name, it in medians.items() if name != "moosefs"}
-    if others and (base := medians.get("moosefs")):
+    base_name = "moosefs" if "moosefs" in medians else "onefold"
+    others = {name: it for name, it in medians.items() if name != base_name}
+    if others and (base := medians.get(base_name)):
         table(
-            ["times moosefs", *(it for name in others for it in (name, "CPU"))],
+            [f"times {base_name}", *(it for name in others for it in (name, "CPU"))],
             [
                 [step, *(it for of in others.values() for it in ratio(of[step], base[step]))]
                 for step in steps
@@ -178,7 +179,11 @@ def main() -> int:
         return 1
     medians = {name: {step: median(it) for step, it in of.items()} for name, of in found.items()}
     report(medians)
-    own = [cost for name in ("onefold", "exclusive") for cost in medians.get(name, {}).values()]
+    own = [
+        cost
+        for name in ("onefold", "exclusive", "encrypted")
+        for cost in medians.get(name, {}).values()
+    ]
     return int(any(isinstance(it, str) or it.failed_its_check for it in own))
 
 

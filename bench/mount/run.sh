@@ -3,9 +3,10 @@
 #
 #   bench/mount/run.sh [FLAG]...            beside MooseFS, SeaweedFS and s3fs; the flags of mounts.py
 #   bench/mount/run.sh everyday [FLAG]...   only the everyday steps, beside MooseFS
+#   bench/mount/run.sh encrypted [FLAG]...  a bucket that encrypts beside a plain one
 #   bench/mount/run.sh cache [FLAG]...      a second pass through --cache-dir; the flags of large.py
 #   bench/mount/run.sh copy [FLAG]...       the space that cp takes; the flags of large.py
-#   bench/mount/run.sh short [FLAG]...      these three with less data, in about two minutes
+#   bench/mount/run.sh short [FLAG]...      everyday, cache and copy with less data, in about two minutes
 #   bench/mount/run.sh counts [FLAG]...     the requests of each everyday step; the flags of counts.py
 #   bench/mount/run.sh growth [FLAG]...     Onefold alone; the flags of scaling.py
 #
@@ -20,6 +21,7 @@ short)
   bash run.sh cache --scale 0.375 "${@:2}"
   exec bash run.sh copy --scale 0.25 "${@:2}"
   ;;
+encrypted) set -- --systems onefold,encrypted "${@:2}" ;;
 everyday) set -- --systems onefold,exclusive,moosefs --only everyday "${@:2}" ;;
 esac
 

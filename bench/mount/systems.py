@@ -18,6 +18,9 @@ BUCKET = "work"
 WEED = os.environ.get("BENCH_SEAWEEDFS") or "weed"
 UNMOUNT_SECONDS_MAX = 30
 SEAWEEDFS_WARM_UP_SECONDS = 20
+ENCRYPTION = """<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>
+<SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule>
+</ServerSideEncryptionConfiguration>"""
 
 
 def set_up_network() -> None:
@@ -97,6 +100,17 @@ class Onefold(Mount):
 
 def exclusive(stack: ExitStack, setup: Setup) -> Mount:
     return Onefold(stack, setup, "--exclusive")
+
+
+def encrypted(stack: ExitStack, setup: Setup) -> Mount:
+    """In a bucket with SSE-S3 as its default, which the key of `onefold dev` sets."""
+    mount = Onefold(stack, setup)
+    sign = ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", "onefold:onefold-secret"]
+    sign += ["--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
+    url = f"http://{mount.nodes[0].s3}/{BUCKET}?encryption="
+    put = ["curl", "--silent", "--fail", "--request", "PUT", "--data-binary", ENCRYPTION]
+    subprocess.run([*put, *sign, url], env=variables(setup), check=True)
+    return mount
 
 
 def s3fs(stack: ExitStack, setup: Setup) -> Mount:
@@ -202,6 +216,7 @@ def seaweedfs(stack: ExitStack, setup: Setup) -> Mount:
 SYSTEMS: dict[str, Callable[[ExitStack, Setup], Mount]] = {
     "onefold": Onefold,
     "exclusive": exclusive,
+    "encrypted": encrypted,
     "moosefs": moosefs,
     "seaweedfs": seaweedfs,
     "s3fs": s3fs,

@@ -37,3 +37,11 @@ onefold fs quota /lab/eve --bytes 2M
 fails eve fs quota /lab/eve --none
 eve fs quota /lab/eve | grep 'of 2'
 fails cp as-eve/eve/noise as-eve/eve/third
+
+# A mount renews a login that it takes for five months old.
+cp eve former
+mkdir later
+trap 'umount -l as-eve later' EXIT
+faketime -f +150d onefold --login eve fs mount --background /lab later >/dev/null 2>&1
+timeout 60 sh -c 'while cmp -s eve former; do sleep 1; done'
+eve fs cat /lab/eve/words | grep apple

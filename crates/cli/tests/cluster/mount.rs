@@ -12,13 +12,20 @@ pub fn has_fuse() -> bool {
 }
 
 fn run_module(module: &str) {
+    run_on_buckets(module, "plain");
+}
+
+fn run_on_buckets(module: &str, kind: &str) {
     if has_fuse()
         && ["python3", "curl", "rsync", "sqlite3"]
             .iter()
             .all(|it| onefold_untested::program(it).is_some())
     {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/mount");
-        let command = format!("BASE_PORT={} python3 -B -m unittest {module}", free_base_port());
+        let command = format!(
+            "BUCKET_KIND={kind} BASE_PORT={} python3 -B -m unittest {module}",
+            free_base_port()
+        );
         let output = shell(&folder, &command).output().expect("bash");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
@@ -68,8 +75,10 @@ fn copies_share_bytes_and_puts_keep_modes() {
 
 #[test]
 #[ignore = "needs root"]
-fn encrypted_files_change_in_place() {
-    run_module("test_encrypted");
+fn encrypted_files_behave_as_others() {
+    let modules =
+        "test_encrypted test_sharing test_tools test_races test_copies test_exclusive test_quotas";
+    run_on_buckets(modules, "encrypted");
 }
 
 #[test]

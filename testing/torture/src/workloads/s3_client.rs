@@ -152,6 +152,17 @@ impl S3Client {
         success(answer).map(drop)
     }
 
+    /// Has the bucket encrypt new files by default, or no longer.
+    pub async fn set_encryption(&mut self, encrypts: bool) -> anyhow::Result<()> {
+        const DEFAULT: &str = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\
+            <SSEAlgorithm>AES256</SSEAlgorithm>\
+            </ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>";
+        if encrypts {
+            return self.configure("encryption", DEFAULT).await;
+        }
+        success(self.send(Method::Delete, "", &[("encryption", "")], Bytes::new()).await?).map(drop)
+    }
+
     /// Sets a part of the bucket's configuration, such as `lifecycle`.
     pub async fn configure(&mut self, part: &str, xml: &'static str) -> anyhow::Result<()> {
         let digest = content_md5(xml.as_bytes());

@@ -19,6 +19,7 @@ mod posix;
 mod publish;
 mod puts;
 mod rollbacks;
+mod sectors;
 mod steps;
 mod storage;
 mod summaries;

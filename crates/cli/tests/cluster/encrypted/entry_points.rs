@@ -274,3 +274,23 @@ fn every_kind_of_principal_gets_at_each_entry_point_what_the_table_says() {
     ));
     site.refuses("onefold --login client kv put a 2", "permission denied");
 }
+
+#[tokio::test]
+async fn a_login_renews_only_itself_and_stays_revocable() {
+    let mut site = Site::new();
+    site.start(1, "--tls");
+    site.until("grep 'is ready' n1.log");
+    site.must("for login in laptop phone; do onefold user add ann | onefold --login $login login; done; cp laptop former");
+    let key_of = |name| Login::read(site.path(name)).unwrap().keys.public_key().unwrap();
+    let laptop = client_of(&site, "laptop");
+    assert!(laptop.renew_login(key_of("phone")).await.is_err());
+    let root = "n1/tls/admin.pem";
+    assert!(client_of(&site, root).renew_login(key_of(root)).await.is_err());
+
+    let certificates = laptop.renew_login(key_of("laptop")).await.unwrap();
+    Login::replace_certificates(&site.path("laptop"), &certificates).unwrap();
+    site.must("fails cmp laptop former; onefold --login laptop user logins ann");
+    site.must("onefold user revoke-login ann --certificate former");
+    site.refuses("onefold --login laptop user logins ann", "revoked");
+    assert!(laptop.renew_login(key_of("laptop")).await.is_err());
+}

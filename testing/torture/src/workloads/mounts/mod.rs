@@ -120,6 +120,12 @@ impl Mounts {
     async fn begin_folder(&mut self, run: &Run, round: u64) -> anyhow::Result<()> {
         self.folder = format!("round{round}");
         let node = &run.cluster.members()[0];
+        // An older mount cannot read what a newer one has encrypted.
+        if round > 0 && run.cluster.machines.older_program().is_none() {
+            let encrypt =
+                || async { S3Client::new(node, BUCKET).set_encryption(round % 2 == 1).await };
+            retry_for(TIMEOUT, encrypt).await?;
+        }
         let key = format!("{}/{SAVED}", self.folder);
         let put = || async { S3Client::new(node, BUCKET).put(&key, Bytes::new()).await };
         retry_for(TIMEOUT, put).await
