@@ -108,7 +108,10 @@ impl Report {
         if cluster.nodes.iter().all(|member| member.workers.is_none()) {
             report.passed.retain(|check| *check != Check::Workers);
         }
-        if !report.passed.contains(&Check::Leaders) {
+        let lacks_leader = |finding: &Finding| {
+            finding.check == Check::Leaders && finding.severity != Severity::Note
+        };
+        if report.findings.iter().any(lacks_leader) {
             // What the nodes know of these may be out of date.
             report
                 .passed

@@ -30,6 +30,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the cluster may give no answer while a node goes, as it may when leaders change.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
+/// A node that is in no group is removed within this time, unless a group has no leader.
+const LAST_STEP_TIME: Duration = Duration::from_secs(10);
+
 /// What can be done.
 #[derive(Subcommand)]
 pub enum NodeCommand {
@@ -378,6 +381,7 @@ async fn wait(client: &Client, node: NodeId, goal: Goal) -> anyhow::Result<()> {
     let mut progress = Progress::new(&format!("node {node}"), Unit::Items, 0);
     let mut chunks_most = 0;
     let mut answered = Instant::now();
+    let mut last_in_group = Instant::now();
     loop {
         let answer = match (client.nodes().await, &others) {
             (Err(_), Some(others)) => Client::nodes(others).await,
@@ -389,7 +393,11 @@ async fn wait(client: &Client, node: NodeId, goal: Goal) -> anyhow::Result<()> {
                 others = others.or_else(|| all_but(client, node, &nodes));
                 let info = nodes.into_iter().find(|info| info.node == node);
                 let info = info.with_context(|| format!("node {node} is not listed any more"))?;
-                let Some(left) = remaining_work(&info, goal)? else { break };
+                if !info.groups.is_empty() {
+                    last_in_group = Instant::now();
+                }
+                let is_stuck = last_in_group.elapsed() > LAST_STEP_TIME;
+                let Some(left) = remaining_work(&info, goal, is_stuck)? else { break };
                 let chunks = info.chunks_left.unwrap_or(0);
                 chunks_most = chunks_most.max(chunks);
                 progress.rename(&format!("node {node}: {left}"));
@@ -406,7 +414,7 @@ async fn wait(client: &Client, node: NodeId, goal: Goal) -> anyhow::Result<()> {
 }
 
 /// What is left to do in words; nothing when the node is where it should come to.
-fn remaining_work(info: &NodeInfo, goal: Goal) -> anyhow::Result<Option<String>> {
+fn remaining_work(info: &NodeInfo, goal: Goal, is_stuck: bool) -> anyhow::Result<Option<String>> {
     let node = info.node;
     match (info.state, goal) {
         (NodeState::Removed, _) => return Ok(None),
@@ -418,6 +426,7 @@ fn remaining_work(info: &NodeInfo, goal: Goal) -> anyhow::Result<Option<String>>
     }
     let leaves = || {
         Some(match info.groups.len() {
+            0 if !is_stuck => "has left its groups".to_owned(),
             // Only groups with a leader are listed.
             0 => {
                 "is in no group that has a leader; if this lasts, `onefold status` names the group \

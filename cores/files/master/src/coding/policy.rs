@@ -249,8 +249,8 @@ impl Nodes {
         let code = self.code_for(storage, None, false);
         let problem = match storage {
             Storage::Code(asked) if self.is_lost_with_site(asked) => Some(format!(
-                "the code {asked} would not survive the loss of one of the two sites; choose auto, copies, or a code \
-                 such as 2+2, with as many parity fragments as data fragments"
+                "the code {asked} would not survive the loss of one of the two sites; choose auto or copies, or \
+                 give each site a node for each data fragment, and the code as many parity fragments"
             )),
             Storage::Code(asked) if code.is_none() => Some(self.too_wide(asked)),
             _ => None,
