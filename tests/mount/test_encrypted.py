@@ -4,7 +4,7 @@ import os
 import random
 from concurrent.futures import ThreadPoolExecutor
 
-from rig import PROGRAM, Rig, outcome, repetitions, run, tests_the_nodes
+from rig import ENCRYPTION, PROGRAM, Rig, outcome, repetitions, run, tests_the_nodes
 
 MIB = 1 << 20
 
@@ -56,6 +56,38 @@ class Encrypted(Rig):
         self.assertFalse(
             any(isinstance(found, bytes) and b"secretsecret" in found for found in stored)
         )
+
+    def test_long_writes_get_their_turn_beside_short_ones(self):
+        long = b"long\n" * (4 * MIB)
+        (self.a / "log").write_bytes(b"first\n")
+
+        def append_long():
+            with open(self.a / "log", "ab") as log:
+                for start in range(0, len(long), 500_000):
+                    os.write(log.fileno(), long[start : start + 500_000])
+            self.fs("append", f"{self.bucket}/log", input=long[: 5 * MIB])
+
+        lines = 0
+        with ThreadPoolExecutor() as pool:
+            appending = pool.submit(append_long)
+            while not appending.done():
+                with open(self.b / "log", "ab") as log:
+                    log.write(b"short\n")
+                lines += 1
+            appending.result()
+        found = self.s3("GET", "log")
+        self.assertEqual((found.count(b"long\n"), found.count(b"short\n")), (5 * MIB, lines))
+
+    def test_a_plain_file_keeps_its_records_and_holes_when_it_is_encrypted(self):
+        self.s3("DELETE", "?encryption=")
+        self.fs("append", "--lines", f"{self.bucket}/log", input=b"0\n1\n2\n")
+        self.fs("truncate", f"{self.bucket}/log", f"--size={1 << 40}")
+        self.s3("PUT", "?encryption=", ENCRYPTION)
+        with open(self.a / "log", "r+b") as log:
+            log.write(b"A")
+        self.assertEqual(os.lseek(self.open(self.b / "log"), 0, os.SEEK_HOLE), 4096)
+        os.truncate(self.a / "log", 6)
+        self.assertEqual(self.fs("tail", "--from-record=1", f"{self.bucket}/log"), b"1\n2\n")
 
     @tests_the_nodes
     def test_commands_write_and_truncate_as_on_a_disk(self):

@@ -9,6 +9,9 @@ use crate::{Caller, Error, HandleId, Host, Mount, Owners, Result, User};
 /// `S_ISVTX`.
 const STICKY: u32 = 0o1000;
 
+/// Most threads of which a mount remembers that they have opened a file with a masked mode.
+const MISLED_THREADS_MAX: usize = 1024;
+
 /// The bits of one class of users in a mode.
 pub mod right {
     /// Reading a file, or listing a directory.
@@ -163,7 +166,7 @@ impl Access {
         times: Times,
     ) -> Result<Update> {
         let posix = mount.known_posix(ino)?;
-        let stored = self.owners.stored_update(&posix, update, self.has_created(mount, ino))?;
+        let stored = self.owners.stored_update(&posix, update, self.meant(mount, ino))?;
         self.permitted(&posix, (update, stored), times)
     }
 
@@ -174,12 +177,36 @@ impl Access {
         }
     }
 
+    /// Is called when the caller opens an inode. It may pass the mode that it is shown on to a copy, as gzip does.
+    pub fn note_opening<H: Host>(&self, mount: &Mount<H>, ino: Ino) {
+        let (Some(thread), Some(_)) = (self.caller.0, self.owners.umask) else { return };
+        let only_shown = mount.known_posix(ino).map_or(0, |posix| self.owners.only_shown(&posix));
+        if only_shown == 0 || self.has_created(mount, ino) {
+            return;
+        }
+        let mut misled = mount.misled_threads.lock();
+        if !misled.contains(&(thread, only_shown)) {
+            misled.truncate(MISLED_THREADS_MAX - 1);
+            misled.push_front((thread, only_shown));
+        }
+    }
+
+    /// The permissions that the caller can have from no mask, if it has made an inode.
+    fn meant<H: Host>(&self, mount: &Mount<H>, ino: Ino) -> u32 {
+        if !self.has_created(mount, ino) {
+            return 0;
+        }
+        let misled = mount.misled_threads.lock();
+        let own = misled.iter().filter(|(thread, _)| Some(*thread) == self.caller.0);
+        own.fold(mode::PERMISSIONS, |meant, (_, only_shown)| meant & !only_shown)
+    }
+
     fn has_created<H: Host>(&self, mount: &Mount<H>, ino: Ino) -> bool {
         let creator = mount.inode(ino).ok().and_then(|inode| inode.with(|state| state.creator));
         creator.is_some() && creator == self.caller.0
     }
 
-    /// Is called before a rename. `sed -i` gives its new file the mode that it was shown of the one that it replaces,
+    /// Is called before a rename. Programs give a new file the mode that they were shown of the one that it replaces,
     /// so that file's stored mode has to go on.
     pub async fn keep_private<H: Host>(
         &self,

@@ -7,6 +7,7 @@ use onefold_files_api::content::Extent;
 use onefold_files_api::sectors::{plain_size, stored_size};
 
 use crate::file::Data;
+use crate::ranges::Span;
 use crate::{HandleId, Host, Mount, Result, Source};
 
 /// What a seek looks for.
@@ -35,8 +36,23 @@ fn holes_among(extents: &[Extent], end: u64) -> Vec<Range<u64>> {
     holes
 }
 
+/// The ranges of a span that are holes, ascending.
+pub(crate) async fn holes_of<H: Host>(span: &Span<Data<H>>) -> Result<Vec<Range<u64>>> {
+    let mut holes = Vec::new();
+    match &span.data {
+        Data::Zeros => holes.push(span.start..span.end),
+        Data::Memory(_) => {}
+        Data::Stored(stored) => {
+            let in_file = |offset| offset - span.skip + span.start;
+            let found = stored_holes(&*stored.get().await?, span.inner()).into_iter();
+            holes.extend(found.map(|hole| in_file(hole.start)..in_file(hole.end)));
+        }
+    }
+    Ok(holes)
+}
+
 /// The holes of a range of plain bytes.
-fn holes_of(source: &impl Source, range: Range<u64>) -> Vec<Range<u64>> {
+fn stored_holes(source: &impl Source, range: Range<u64>) -> Vec<Range<u64>> {
     if source.key().is_none() {
         return holes_among(&source.extents(range.clone()), range.end);
     }
@@ -80,15 +96,7 @@ impl<H: Host> Mount<H> {
             };
             let mut holes = Vec::new();
             for span in plan {
-                match &span.data {
-                    Data::Zeros => holes.push(span.start..span.end),
-                    Data::Memory(_) => {}
-                    Data::Stored(stored) => {
-                        let in_file = |offset| offset - span.skip + span.start;
-                        let found = holes_of(&*stored.get().await?, span.inner()).into_iter();
-                        holes.extend(found.map(|hole| in_file(hole.start)..in_file(hole.end)));
-                    }
-                }
+                holes.extend(holes_of(&span).await?);
             }
             if let Some(found) = first_in(start..end, &holes, sought) {
                 return Ok(Some(found));

@@ -1,6 +1,6 @@
 //! A mount's tables, and how a request follows an inode that others have renamed.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -53,6 +53,8 @@ pub struct Mount<H: Host> {
     pub(crate) listings: Mutex<H, BTreeMap<HandleId, Arc<Listing<H>>>>,
     /// The kernel's limit on threads bounds it.
     pub(crate) retries: Mutex<H, Retries>,
+    /// The last threads that have opened a file, each with the permissions that only the mask has shown of it.
+    pub(crate) misled_threads: Mutex<H, VecDeque<(u32, u32)>>,
     pub(crate) lease: Mutex<H, Lease>,
     /// Held while a lease is begun.
     pub(crate) leasing: Gate<H>,
@@ -84,6 +86,7 @@ impl<H: Host> Mount<H> {
             handles: Default::default(),
             listings: Default::default(),
             retries: Default::default(),
+            misled_threads: Default::default(),
             lease: Default::default(),
             leasing: Gate::new(),
             exclusive: is_exclusive.then(Default::default),

@@ -59,19 +59,19 @@ impl Owners {
     }
 
     /// What is stored of a change. Programs set again what they were shown, which must not reach other mounts. But
-    /// tar, cp and install make a file private at first, so the mode from its creator counts as it is.
+    /// tar, cp and install make a file private at first, so the permissions that are `meant` count as they are.
     pub(crate) fn stored_update(
         &self,
         stored: &Posix,
         mut update: Update,
-        is_of_creator: bool,
+        meant: u32,
     ) -> Result<Update> {
         for (shown, asked) in [(self.uid, &mut update.uid), (self.gid, &mut update.gid)] {
             if shown.is_some() && asked.take().is_some_and(|asked| Some(asked) != shown) {
                 return Err(Refusal::NotPermitted.into());
             }
         }
-        let only_shown = if is_of_creator { 0 } else { self.only_shown(stored) };
+        let only_shown = self.only_shown(stored) & !meant;
         update.permissions = update.permissions.map(|asked| asked & !only_shown);
         Ok(update)
     }
@@ -109,14 +109,11 @@ mod tests {
         let asked =
             Update { permissions: Some(0o766), uid: Some(7), gid: Some(3), ..Update::default() };
         let wanted = Update { permissions: Some(0o700), uid: None, ..asked };
-        assert_eq!(owners.stored_update(&file, asked, false), Ok(wanted));
-        assert_eq!(Owners::default().stored_update(&file, asked, false), Ok(asked));
-        assert_eq!(owners.stored_update(&stored(mode::FILE | 0o400), asked, false), Ok(wanted));
-        assert_eq!(owners.stored_update(&file, asked, true), Ok(Update { uid: None, ..asked }));
+        assert_eq!(owners.stored_update(&file, asked, 0), Ok(wanted));
+        assert_eq!(Owners::default().stored_update(&file, asked, 0), Ok(asked));
+        assert_eq!(owners.stored_update(&stored(mode::FILE | 0o400), asked, 0), Ok(wanted));
+        assert_eq!(owners.stored_update(&file, asked, ALL), Ok(Update { uid: None, ..asked }));
         let other_owner = Update { uid: Some(8), ..asked };
-        assert_eq!(
-            owners.stored_update(&file, other_owner, false),
-            Err(Refusal::NotPermitted.into())
-        );
+        assert_eq!(owners.stored_update(&file, other_owner, 0), Err(Refusal::NotPermitted.into()));
     }
 }

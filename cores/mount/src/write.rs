@@ -7,7 +7,6 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
 use core::sync::atomic::Ordering::Relaxed;
-use core::time::Duration;
 
 use bytes::Bytes;
 use md5::{Digest, Md5};
@@ -40,14 +39,8 @@ const REMOVED_SPANS_MAX: usize = 1 << 20;
 const COMMITS_MAX: usize = 256;
 const CLEAN_SPANS_MAX: usize = 8192;
 
-/// How often the commit of an encrypted file is made anew while others change it too. One that has stored many bytes
-/// counts for so many.
-const ATTEMPTS_MAX: u32 = 1024;
-const ATTEMPTS_PER_REWRITE: u32 = 64;
-
-/// Before it is made anew, it waits for up to so many times as long as it took, which counts up to the second.
-const BACKOFF_MAX: u32 = 8;
-const BACKOFF_TIME_MAX: Duration = Duration::from_millis(250);
+/// How often the commit of an encrypted file is made anew. Other mounts come between only below format level 5.
+const ATTEMPTS_MAX: usize = 16;
 
 /// Writes among these first bytes stay in memory until the commit, since the file's record may have to take them.
 pub(crate) const HEAD_BYTES: u64 = INLINE_BYTES_MAX as u64;
@@ -82,8 +75,8 @@ struct Commit<H: Host> {
     sources: Vec<Arc<H::Source>>,
     /// Set if it writes sealed sectors.
     key: Option<Key<H>>,
-    /// It has stored bytes that another attempt has to store again.
-    is_rewrite: bool,
+    /// When it has last taken its turn at the file, if it has met another writer.
+    turn_taken: Option<core::time::Duration>,
 }
 
 impl<H: Host> Mount<H> {
@@ -319,7 +312,10 @@ impl<H: Host> Mount<H> {
                 false => HEAD_BYTES..u64::MAX,
             };
             let rest = dirty.runs(0..range.start).chain(dirty.runs(range.end..u64::MAX));
-            let (bytes, runs) = dirty.gather(range);
+            let (mut bytes, mut runs) = dirty.gather(range);
+            if sealing_key.is_some() {
+                encrypted::align(&mut bytes, &mut runs);
+            }
             let charge = core::mem::replace(&mut dirty.charge, self.write_budget.charge(0));
             dirty.memory = Ranges::new();
             rest.for_each(|run| dirty.write(run.start, run.bytes()));
@@ -429,20 +425,20 @@ impl<H: Host> Mount<H> {
         turn: &Turn<'_, H>,
         stays_open: bool,
     ) -> Result<()> {
-        let mut attempts = 0;
-        while attempts < ATTEMPTS_MAX {
-            let began = self.host.now();
-            let Some(commit) = self.prepare(inode, turn).await? else { return Ok(()) };
+        let mut has_turn = false;
+        for _ in 0..ATTEMPTS_MAX {
+            let Some(commit) = self.prepare(inode, turn, has_turn).await? else { return Ok(()) };
             let is_known_here = commit.edit.encryption.is_empty() || commit.key.is_some();
-            attempts += if commit.is_rewrite { ATTEMPTS_PER_REWRITE } else { 1 };
+            let seals = commit.key.is_some();
             let has_too_many = |file: &mut File<H>| {
                 file.commits > COMMITS_MAX || file.clean.len() > CLEAN_SPANS_MAX
             };
             match self.send(inode, commit, stays_open).await {
                 Err(Error::Refused(Refusal::MustEncrypt | Refusal::Changed)) => {
-                    // The clock's microseconds part writers that would meet again.
-                    let turns = (self.host.wall_time() / 1000) as u32 % attempts.min(BACKOFF_MAX);
-                    self.host.sleep((self.host.now() - began).min(BACKOFF_TIME_MAX) * turns).await;
+                    if seals {
+                        self.take_turn(inode).await?;
+                        has_turn = true;
+                    }
                     self.reload(inode, turn).await?;
                 }
                 Ok(()) if !is_known_here || inode.with_file(has_too_many)? => {
@@ -457,7 +453,12 @@ impl<H: Host> Mount<H> {
     }
 
     /// Nothing for a file that is not dirty.
-    async fn prepare(&self, inode: &Inode<H>, turn: &Turn<'_, H>) -> Result<Option<Commit<H>>> {
+    async fn prepare(
+        &self,
+        inode: &Inode<H>,
+        turn: &Turn<'_, H>,
+        has_turn: bool,
+    ) -> Result<Option<Commit<H>>> {
         let encrypts = inode.with_file(|file| file.rules.encrypts && file.dirty.is_some());
         if encrypts == Ok(true) {
             // The cluster would refuse sectors that repeat outdated bytes.
@@ -465,6 +466,7 @@ impl<H: Host> Mount<H> {
         }
         let Some(mut commit) = begin_commit(inode)? else { return Ok(None) };
         if encrypts == Ok(true) {
+            commit.turn_taken = has_turn.then(|| self.host.now());
             self.encrypt(inode, &mut commit).await?;
         } else {
             commit.collect(inode).await?;
@@ -575,7 +577,7 @@ fn begin_commit<H: Host>(inode: &Inode<H>) -> Result<Option<Commit<H>>> {
         spans: Vec::new(),
         sources: Vec::new(),
         key: None,
-        is_rewrite: false,
+        turn_taken: None,
     }))
 }
 

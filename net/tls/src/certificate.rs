@@ -55,6 +55,12 @@ impl Certificate {
         )
     }
 
+    /// The key without the name of its algorithm.
+    pub(crate) fn raw_public_key(&self) -> Option<Vec<u8>> {
+        let [_, key] = elements(&self.public_key)?.try_into().ok()?;
+        Some(yasna::parse_der(&key, |reader| reader.read_bitvec_bytes()).ok()?.0)
+    }
+
     /// The length of the modulus, if the key is one of RSA.
     pub(crate) fn rsa_bits(&self) -> Option<usize> {
         let [algorithm, key] = elements(&self.public_key)?.try_into().ok()?;

@@ -110,7 +110,7 @@ impl Keys {
     /// That of the own certificate, as an authority signs it.
     #[doc(hidden)]
     pub fn public_key(&self) -> Option<Vec<u8>> {
-        Some(Certificate::parse(self.chain()?.first()?)?.public_key.to_vec())
+        Certificate::parse(self.chain()?.first()?)?.raw_public_key()
     }
 
     /// The login that they were read from.

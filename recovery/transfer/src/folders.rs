@@ -36,10 +36,11 @@ pub async fn move_file(
     if from.bucket() != to.bucket()
         && let Ok(moved) = files.stat(to.bucket(), to.key()).await
         && moved.attributes.is_encrypted()
+        && onefold_files::sectors::key_id(&moved.attributes).is_none()
         && has_appended(&moved.etag)
     {
         observer.notice(&format!(
-            "warning: {to} is encrypted, and so has no records; `onefold fs undelete {from}` brings back the file that has them"
+            "warning: {to} was encrypted anew, and so has no records; `onefold fs undelete {from}` brings back the file that has them"
         ));
     }
     Ok(())

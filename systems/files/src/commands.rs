@@ -107,6 +107,11 @@ impl Commands {
         Self { once: None, ..self.clone() }
     }
 
+    /// A handle without a name, a guard or a presumption.
+    pub(crate) fn plain(&self) -> Self {
+        Self { once: None, swap: None, presumption: None, ..self.clone() }
+    }
+
     /// A handle for one command, which is carried out only together with this swap.
     pub(crate) fn guarded(&self, swap: GuardSwap) -> Self {
         Self { swap: Some(Arc::new(swap)), ..self.clone() }

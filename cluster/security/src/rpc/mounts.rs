@@ -79,6 +79,7 @@ fn of_operation(operation: Operation) -> Vec<Right> {
         Operation::Write { file, .. }
         | Operation::WriteOpen { file, .. }
         | Operation::Close(file)
+        | Operation::TakeTurn(file)
         | Operation::SetXattr { file, .. } => {
             vec![On(Write, file.key)]
         }

@@ -255,14 +255,19 @@ pub struct Edit {
     pub pieces: Vec<Piece>,
     /// Of the whole result, if the file is as in `base` or is cut to nothing.
     pub md5: Option<[u8; 16]>,
-    /// The headers of an encrypted file, which must be as in `base`. With a `cut` at 0 they are all of its new ones.
-    /// Otherwise it has [sealed sectors](crate::sectors), and this is only the header that names its key.
+    /// The headers of an encrypted file, which must be as in `base`. If they [bring a key](Self::brings_key), the pieces
+    /// are all of the file. Otherwise it has [sealed sectors](crate::sectors), and this only names their key.
     pub encryption: Vec<(String, String)>,
     /// These are the first bytes of a file that the mount has created: the empty one is no version to keep.
     pub is_first: bool,
 }
 
 impl Edit {
+    /// Whether it encrypts the whole file anew. Without a `cut` at 0 that is a conversion, and keeps the records.
+    pub fn brings_key(&self) -> bool {
+        self.encryption.iter().any(|(name, _)| name != crate::sectors::LAYOUT_HEADER)
+    }
+
     /// The id of the key, if it writes sealed sectors. Its offsets then count stored bytes.
     pub fn key_id(&self) -> Option<u64> {
         self.encryption.iter().find_map(|(name, value)| crate::sectors::key_id_in((name, value)))
@@ -399,6 +404,9 @@ pub enum Operation {
     /// Ends the lease `before` of this mounted `folder`, and begins one that has the `locks` of these files. It is
     /// refused unless the former lease has them still. This is of format level 5.
     Resume { folder: String, before: Token, locks: Vec<(Ino, Vec<Lock>)> },
+    /// Keeps other writers of sealed sectors away from a file until this mount's next edit, or for a few seconds. It is
+    /// refused as [changed](Refusal::Changed) during another one's turn. This is of format level 5.
+    TakeTurn(Target),
 }
 
 impl Operation {

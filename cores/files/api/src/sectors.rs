@@ -18,6 +18,9 @@ pub const SEAL_BYTES: u64 = 32;
 /// Stored bytes of each sector but the last.
 pub const SEALED_SECTOR_BYTES: u64 = SECTOR_BYTES + SEAL_BYTES;
 
+/// How long a writer has a file to itself after it has taken its turn, in milliseconds. A long write takes it again.
+pub const TURN_MS: u64 = 5000;
+
 /// Says which pieces an encrypted file consists of. A release that does not know its value refuses to read the file.
 pub const LAYOUT_HEADER: &str = "x-onefold-sse-parts";
 

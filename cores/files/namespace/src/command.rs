@@ -368,6 +368,12 @@ pub enum Command {
     },
     /// `Append`, `WriteAt` and `Truncate` for an encrypted file. It needs format level 5.
     WriteSectors(Box<SectorWrite>),
+    /// Keeps other writers of sectors away from a file for a moment. During another one's turn it is `Outdated`.
+    TakeTurn {
+        bucket: String,
+        key: String,
+        writer: u64,
+    },
 }
 
 /// What a command answers when it was carried out.

@@ -232,6 +232,9 @@ impl Command {
                 adds_data: write.edit.size_min > 0,
                 ..USER
             },
+            Self::TakeTurn { .. } => {
+                Description { needs: Some(SEALED_SECTORS), has_small_answer: true, ..USER }
+            }
             Self::Truncate { file, .. } => {
                 Description { destroys: Destroys::Path(file), cause: Cause::Write, ..USER }
             }
@@ -447,6 +450,7 @@ impl Command {
             | Self::SetFolderQuota { .. }
             | Self::MakeDirectory { .. }
             | Self::Truncate { .. }
+            | Self::TakeTurn { .. }
             | Self::ChangeHeaders { .. }
             | Self::CreateUpload { .. }
             | Self::CompleteUpload { .. }
@@ -529,6 +533,7 @@ fn describe_mount(command: &MountCommand) -> Description<'_> {
             | Operation::Evict(_)
             | Operation::Lock { .. }
             | Operation::Close(_)
+            | Operation::TakeTurn(_)
     );
     let destroys =
         if changes_no_file { Destroys::Nothing } else { Destroys::Prefix(&command.bucket, "") };
@@ -542,7 +547,8 @@ fn describe_mount(command: &MountCommand) -> Description<'_> {
     };
     let removes = matches!(operation, Operation::Remove(_) | Operation::RemoveFiles { .. });
     let resumes = matches!(operation, Operation::Resume { .. });
-    let seals = operation.edit().is_some_and(|edit| edit.key_id().is_some());
+    let seals = matches!(operation, Operation::TakeTurn(_))
+        || operation.edit().is_some_and(|edit| edit.key_id().is_some());
     Description {
         needs: resumes.then_some(RESUMED_LEASES).or(seals.then_some(SEALED_SECTORS)),
         adds_data,

@@ -39,6 +39,7 @@
 //! | `l` | bucket; bucket, 0, inode; bucket, 1, mount | how many locks it has; the locks on a file, by mount; the files that a mount is writing |
 //! | `m` | bucket, mount | its lease |
 //! | `n` | class | how many these are, and their bytes |
+//! | `o` | one of a few thousand slots | the [`Turn`](super::turns::Turn) of a writer of sealed sectors |
 //! | `p` | chunk, group | [`Pin`](super::pin::Pin) |
 //! | `q` | account | its [`Ledger`](super::accounts::Ledger), if it has a quota |
 //! | `r` | bucket name | in the root: its [`Route`](super::groups::Route) |
@@ -104,6 +105,10 @@ pub(super) fn buckets() -> Vec<u8> {
 /// The name in the key of a bucket; nothing for any other key.
 pub(super) fn parse_bucket(key: &[u8]) -> Option<&str> {
     str::from_utf8(key.strip_prefix(b"B")?).ok()
+}
+
+pub(super) fn turn(slot: u64) -> Vec<u8> {
+    key(b'o', &[slot], b"")
 }
 
 pub(super) fn ledger(account: &str) -> Vec<u8> {

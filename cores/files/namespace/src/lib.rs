@@ -7,7 +7,7 @@
 //! Command ─▶ apply ─┬─ tree     directories and their entries; `folder_quotas` bounds their totals
 //!                   ├─ files    put, remove, rename, copy
 //!                   ├─ replace  a folder in the place of another one
-//!                   ├─ append   records at the end of files, ranges written anew; `sectors` in encrypted ones
+//!                   ├─ append   records at the end of files, ranges written anew; `sectors` and `turns` in encrypted ones
 //!                   ├─ removed  what can be brought back
 //!                   ├─ snapshot second directories with the same content, by layers
 //!                   ├─ versions what was replaced and removed, settings of buckets
@@ -78,6 +78,7 @@ mod removed;
 mod replace;
 mod sectors;
 mod snapshot;
+mod splice;
 mod splits;
 mod state;
 mod storage;
@@ -86,6 +87,7 @@ mod target;
 mod tests;
 mod tombstones;
 mod tree;
+mod turns;
 mod uploads;
 mod version_list;
 mod versions;

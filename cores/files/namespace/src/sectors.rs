@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use super::append::check_offset;
 use super::command::Reply;
 use super::files::{check_attributes, invalid};
-use super::posix::splice;
 use super::records::FileRecord;
+use super::splice::splice;
 use super::state::{Applied, Change, Stop};
 use super::tree::{find_file, no_such_key};
 
@@ -25,6 +25,8 @@ pub struct SectorWrite {
     pub bucket: String,
     /// The file's key.
     pub key: String,
+    /// A random number, by which it may have taken its turn.
+    pub writer: u64,
     /// The file as the writer has found it, if there was one.
     pub read: Option<FileInfo>,
     /// In stored bytes. It has headers if the file gets sealed sectors by it.
@@ -46,12 +48,12 @@ pub struct NewRecords {
 
 impl Change<'_> {
     pub(super) fn write_sectors(&mut self, write: SectorWrite) -> Applied<Reply> {
-        let SectorWrite { bucket, key, read, edit, records } = write;
+        let SectorWrite { bucket, key, writer, read, edit, records } = write;
         let path = (&bucket[..], &key[..]);
         validate_key(&key)?;
         self.check_no_versions(&bucket)?;
         let found = find_file(&self.table, &self.bucket(&bucket)?.tree, &key)?;
-        if found.map(|file| file.info) != read {
+        if found.map(|file| file.info) != read || !self.end_turn(path, writer)? {
             return Err(Stop::Outdated);
         }
         let Some(NewRecords { lengths, options, offset }) = records else {

@@ -338,6 +338,10 @@ impl<'a> Change<'a> {
                 self.write_at((&bucket, &key), offset, extents, etag.as_deref())
             }
             Command::WriteSectors(write) => self.write_sectors(*write),
+            Command::TakeTurn { bucket, key, writer } => self
+                .take_turn((&bucket, &key), writer)?
+                .then_some(Reply::Done)
+                .ok_or(Stop::Outdated),
             Command::Truncate { file, size } => self.truncate((file.bucket(), file.key()), size),
             Command::SetVersioning { bucket, versioning } => {
                 self.set_versioning(&bucket, versioning)

@@ -8,19 +8,21 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
 use core::sync::atomic::Ordering::Relaxed;
+use core::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use md5::{Digest, Md5};
-use onefold_files_api::mount::{PIECES_MAX, Piece, Question};
-use onefold_files_api::sectors::{SECTOR_BYTES, layout_header, sector_start, stored_size};
+use onefold_files_api::mount::{Operation, PIECES_MAX, Piece, Question, Refusal};
+use onefold_files_api::sectors::{SECTOR_BYTES, TURN_MS, layout_header, sector_start, stored_size};
 
 use super::{Commit, UPLOAD_BYTES, zeros};
 use crate::file::{Data, File};
+use crate::holes::holes_of;
 use crate::host::Key;
 use crate::inode::Inode;
 use crate::ranges::Span;
-use crate::read::fetch;
+use crate::read::{Plan, fetch};
 use crate::sync::Promise;
 use crate::{Error, Host, Mount, Result, SealingKey, Source};
 
@@ -29,6 +31,23 @@ const ENCRYPTED_BYTES_MAX: u64 = (PIECES_MAX * UPLOAD_BYTES) as u64;
 
 /// How many ranges are read at once.
 const READS_MAX: usize = 16;
+
+/// Time between two requests for a turn that another writer has.
+const TURN_PAUSE: Duration = Duration::from_millis(10);
+
+/// A long commit takes its turn again after this time.
+const TURN_RENEWAL: Duration = Duration::from_millis(TURN_MS / 4);
+
+/// Puts zeros before the bytes of an upload, so that the sectors of its first run are those of the file.
+pub(super) fn align(bytes: &mut Bytes, runs: &mut [Span<()>]) {
+    let lead = runs.first().map_or(0, |run| run.start % SECTOR_BYTES);
+    if lead > 0 {
+        *bytes = [&alloc::vec![0; lead as usize], &bytes[..]].concat().into();
+        for run in runs {
+            run.skip += lead;
+        }
+    }
+}
 
 /// The ranges of whole sectors that a commit writes, ascending and apart.
 fn changed_sectors<H: Host>(file: &File<H>, cut: Option<u64>) -> Vec<Range<u64>> {
@@ -60,6 +79,26 @@ fn push_merging(ranges: &mut Vec<Range<u64>>, range: Range<u64>) {
         Some(last) if range.start <= last.end => last.end = last.end.max(range.end),
         _ => ranges.push(range),
     }
+}
+
+/// Replaces the spans that are stored without sealed sectors by their holes, since nothing else of them can be ready.
+async fn with_holes<H: Host>(plan: Plan<H>) -> Result<Plan<H>> {
+    let mut spans = Vec::new();
+    for span in plan {
+        match &span.data {
+            Data::Stored(stored) if stored.get().await?.key().is_none() => {
+                let holes = holes_of(&span).await?.into_iter();
+                spans.extend(holes.map(|Range { start, end }| Span {
+                    start,
+                    end,
+                    skip: 0,
+                    data: Data::Zeros,
+                }));
+            }
+            _ => spans.push(span),
+        }
+    }
+    Ok(spans)
 }
 
 /// The whole sectors of a span, if they are a hole or were uploaded just as the file needs them.
@@ -136,6 +175,16 @@ impl<H: Host> Mount<H> {
         Ok(self.seals_sectors.load(Relaxed))
     }
 
+    /// Waits until other writers have to leave a file to this mount. Each of them keeps its turn only while it works.
+    pub(super) async fn take_turn(&self, inode: &Inode<H>) -> Result<()> {
+        loop {
+            match self.change_at([inode], |[file]| Operation::TakeTurn(file)).await {
+                Err(Error::Refused(Refusal::Changed)) => self.host.sleep(TURN_PAUSE).await,
+                taken => return taken.map(drop),
+            }
+        }
+    }
+
     /// Stores plain bytes as sectors, for the file of this `name`.
     pub(super) async fn store_sealed(
         &self,
@@ -178,8 +227,11 @@ impl<H: Host> Mount<H> {
         }
         let mut batches = batches(ranges);
         let last = batches.pop().unwrap_or_default();
-        commit.is_rewrite = !batches.is_empty();
         for batch in batches {
+            if commit.turn_taken.is_some_and(|taken| taken + TURN_RENEWAL < self.host.now()) {
+                self.take_turn(inode).await?;
+                commit.turn_taken = Some(self.host.now());
+            }
             let plain = read_all(inode, &batch).await?.concat();
             let source = self.store_sealed(self.target(inode).key, &plain, key.clone()).await?;
             let data = Data::Stored(Promise::ready(Arc::new(source)));
@@ -215,7 +267,6 @@ impl<H: Host> Mount<H> {
             }
             commit.edit.pieces.push(piece);
         }
-        commit.is_rewrite = true;
         commit.edit.cut = Some(0);
         commit.edit.md5 = Some(md5.finalize().into());
         commit.edit.encryption = headers;
@@ -234,7 +285,7 @@ impl<H: Host> Commit<H> {
         let mut unsealed = Vec::new();
         for sectors in changed {
             let mut start = sectors.start;
-            for span in inode.with_file(|file| file.plan(sectors.clone()))? {
+            for span in with_holes(inode.with_file(|file| file.plan(sectors.clone()))?).await? {
                 let Some(ready) = ready_sectors(span, key).await? else { continue };
                 push_merging(&mut unsealed, start..ready.start);
                 start = ready.end;
@@ -268,7 +319,7 @@ impl<H: Host> Commit<H> {
                 _ => self.edit.pieces.push(piece),
             }
         }
-        self.edit.cut = self.cut.map(stored_size);
+        self.edit.cut = self.edit.cut.map(stored_size);
         self.edit.size_min = stored_size(size);
         self.edit.encryption =
             if self.cut == Some(0) { key.headers() } else { Vec::from([layout_header(key.id())]) };

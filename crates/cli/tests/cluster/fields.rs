@@ -176,9 +176,9 @@ async fn each_field_has_its_fate_in_each_operation() {
         &cluster,
         folder,
         &format!(
-            r#"{s3} onefold fs mkdir /late; echo bytes | onefold fs put - /late/in/older
+            r#"{s3} onefold fs mkdir /late; echo bytes | onefold fs put - /late/in/older; onefold fs cp /late/in/older /late/written
                set -- vault; s3 PUT "late?encryption=" -d "{default}"
-               echo plain | fails onefold fs write /late/in/older --offset 0
+               echo plain | onefold fs write /late/written --offset 0; onefold fs stat /late/written | grep 'with vault'
                seq 2 | onefold fs append --lines /plain/log; onefold fs mv /plain/log /vault/log 2>&1 | grep 'no records'
                onefold fs undelete /plain/log; onefold fs tail --from-record 1 /plain/log | grep 2
                onefold fs cp -r /late/in /late/copy; onefold fs stat /late/copy/older | grep 'with vault'

@@ -51,6 +51,7 @@ impl Calls {
             if flags.0 & libc::O_DIRECTORY != 0 {
                 mount.check_not_removed(Ino(ino.0)).await?;
             }
+            access.note_opening(&mount, Ino(ino.0));
             let handle = mount.open_directory(Ino(ino.0))?;
             let sent = reply.send(|reply| reply.opened(FileHandle(handle.0), FopenFlags::empty()));
             sent.inspect_err(|_| mount.close_directory(handle))

@@ -42,6 +42,7 @@ impl Calls {
         self.serve_by_name(request, ino, reply, |mount, reply| async move {
             access.check(&mount, Ino(ino.0), rights_to_open(flags.0))?;
             let handle = mount.open_for(caller, Ino(ino.0), is_for_writing(flags.0)).await?;
+            access.note_opening(&mount, Ino(ino.0));
             mount.host().readers().note_open(Ino(ino.0), caller, flags.0);
             copies.note_open(handle, flags.0);
             let mut answer = open_flags(flags.0);

@@ -132,7 +132,8 @@ impl Holders {
     /// Has reads that have left for another zone come back, once the nearest holder answers again.
     fn return_to_nearest(self: &Arc<Self>) {
         let Route::Remote(holders) = self.route.borrow().clone() else { return };
-        let Some(&nearest) = holders.first().filter(|_| self.id != ROOT) else { return };
+        let nearest = holders.iter().min_by_key(|holder| self.peers.distance(**holder));
+        let Some(&nearest) = nearest.filter(|_| self.id != ROOT) else { return };
         let reader = NodeId(self.reader.load(Ordering::Relaxed));
         if self.peers.distance(reader) <= self.peers.distance(nearest)
             || self.is_probing.swap(true, Ordering::Relaxed)

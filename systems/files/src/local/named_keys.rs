@@ -118,7 +118,7 @@ impl LocalFiles {
         (bucket, key): (&str, &str),
         edit: &mut Edit,
     ) -> Result<(), FilesError> {
-        if edit.encryption.is_empty() || edit.cut != Some(0) {
+        if !edit.brings_key() {
             return Ok(());
         }
         let former = match self.find(bucket, key).await {

@@ -3,13 +3,16 @@
 //! The node reads the sectors at the edges of a change, and seals them anew with the new bytes. A file that has no
 //! sealed sectors yet is first written again as a whole.
 
+use std::convert::Infallible;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use futures::TryStreamExt;
 use onefold_files_namespace::{Command, Lookup, NewRecords, Reply, SEALED_SECTORS, SectorWrite};
+use tokio::time::{Instant, sleep};
 
 use super::LocalFiles;
 use crate::api::limits::{FILE_BYTES_MAX, PIECE_BYTES_MAX};
@@ -28,8 +31,15 @@ use crate::write::PieceWriter;
 /// Most bytes that are written again within one call, to give a file sealed sectors.
 const CONVERTED_BYTES_MAX: u64 = 256 << 20;
 
-/// How often a change is made anew while other nodes and mounts change the file too.
-const ATTEMPTS_MAX: usize = 100;
+/// How often a change is made anew. Within its turn only a put, a rename or new attributes come between.
+const ATTEMPTS_MAX: usize = 4;
+
+/// How long a call waits for its turn, and how often it asks.
+const TURN_WAIT_MAX: Duration = Duration::from_secs(15);
+const TURN_PAUSE: Duration = Duration::from_millis(10);
+
+/// A turn is taken again after this time.
+const TURN_RENEWAL: Duration = Duration::from_millis(sectors::TURN_MS / 4);
 
 /// What is done to a file.
 #[derive(Clone, Copy)]
@@ -51,6 +61,10 @@ struct SectorWriter {
     runs: Vec<Range<u64>>,
     /// The last bytes, which are not sealed yet.
     pending: BytesMut,
+}
+
+fn busy() -> FilesError {
+    FilesError::Unavailable { reason: "others are changing the encrypted file".to_owned() }
 }
 
 impl LocalFiles {
@@ -83,21 +97,53 @@ impl LocalFiles {
         path: (&str, &str),
         change: Change<'_>,
     ) -> Result<Reply, FilesError> {
-        let _turn = self.appender.turn(path).await;
-        for _ in 0..ATTEMPTS_MAX {
-            match Box::pin(self.try_change_sectors(path, change)).await? {
-                Reply::Outdated => {}
-                reply => return Ok(reply),
+        let _queue = self.appender.turn(path).await;
+        let writer = rand::random();
+        let mut reply = Box::pin(self.try_change_sectors(path, change, writer)).await?;
+        for _ in 1..ATTEMPTS_MAX {
+            if reply != Reply::Outdated {
+                break;
+            }
+            self.take_turn(path, writer).await?;
+            reply = tokio::select! {
+                reply = Box::pin(self.try_change_sectors(path, change, writer)) => reply?,
+                never = self.keep_turn(path, writer) => match never {},
+            };
+        }
+        if reply == Reply::Outdated { Err(busy()) } else { Ok(reply) }
+    }
+
+    /// Waits until other writers have to leave a file to this one.
+    async fn take_turn(&self, (bucket, key): (&str, &str), writer: u64) -> Result<(), FilesError> {
+        let command = Command::TakeTurn { bucket: bucket.to_owned(), key: key.to_owned(), writer };
+        let until = Instant::now() + TURN_WAIT_MAX;
+        let commands = self.commands.plain();
+        loop {
+            match commands.run(&command).await {
+                Ok(Reply::Outdated) if Instant::now() < until => sleep(TURN_PAUSE).await,
+                Ok(Reply::Outdated) => return Err(busy()),
+                // Nothing of the file is in doubt.
+                Err(FilesError::Unknown { reason }) => {
+                    return Err(FilesError::Unavailable { reason });
+                }
+                taken => return taken.map(drop),
             }
         }
-        let reason = "others change the encrypted file all the time; try again".to_owned();
-        Err(FilesError::Unavailable { reason })
+    }
+
+    async fn keep_turn(&self, path: (&str, &str), writer: u64) -> Infallible {
+        loop {
+            sleep(TURN_RENEWAL).await;
+            // The write itself learns whether the turn was lost.
+            let _ = self.take_turn(path, writer).await;
+        }
     }
 
     async fn try_change_sectors(
         &self,
         path: (&str, &str),
         change: Change<'_>,
+        number: u64,
     ) -> Result<Reply, FilesError> {
         let records = if let Change::Append(records, _) = change { Some(records) } else { None };
         let requested = records.map(|records| records.options.attributes.clone());
@@ -107,7 +153,7 @@ impl LocalFiles {
             Change::WriteAt(offset, bytes) => writer.write_at(offset, bytes).await?,
             Change::Truncate(size) => writer.truncate(size).await?,
         }
-        self.commands.run(&writer.into_command(path, records.cloned()).await?).await
+        self.commands.run(&writer.into_command(path, number, records.cloned()).await?).await
     }
 
     /// A writer of one record of any size, which has to start at `offset`.
@@ -245,6 +291,7 @@ impl SectorWriter {
     async fn into_command(
         mut self,
         (bucket, key): (&str, &str),
+        writer: u64,
         records: Option<NewRecords>,
     ) -> Result<Command, FilesError> {
         if !self.pending.is_empty() {
@@ -265,8 +312,14 @@ impl SectorWriter {
             start = end;
         }
         let read = self.former.map(|reader| reader.info().clone());
-        let write =
-            SectorWrite { bucket: bucket.to_owned(), key: key.to_owned(), read, edit, records };
+        let write = SectorWrite {
+            bucket: bucket.to_owned(),
+            key: key.to_owned(),
+            writer,
+            read,
+            edit,
+            records,
+        };
         Ok(Command::WriteSectors(write.into()))
     }
 }
@@ -299,15 +352,14 @@ impl FileWriter for RecordWriter {
         attributes.complete(writer.edit.encryption.iter().cloned());
         let records =
             NewRecords { lengths: vec![writer.position() - asked], options, offset: Some(asked) };
-        let command = writer.into_command((&bucket, &key), Some(records)).await?;
+        let command = writer.into_command((&bucket, &key), rand::random(), Some(records)).await?;
         match files.commands.run(&command).await? {
             Reply::Outdated => {
                 let size = files.find(&bucket, &key).await?.info.size;
                 if size != asked {
                     return Err(FilesError::WrongOffset { bucket, key, asked, size });
                 }
-                let reason = "the encrypted file was changed meanwhile; try again".to_owned();
-                Err(FilesError::Unavailable { reason })
+                Err(busy())
             }
             reply => Ok(FileInfo { attributes, ..reply.into_response()?.try_into()? }),
         }

@@ -31,7 +31,7 @@ impl SealingKey for Key {
     }
 
     fn headers(&self) -> Vec<(String, String)> {
-        vec![layout_header(self.0)]
+        vec![layout_header(self.0), ("x-onefold-sse-key".into(), self.0.to_string())]
     }
 
     fn seal(&self, plain: &[u8]) -> Bytes {

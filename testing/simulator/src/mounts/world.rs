@@ -148,7 +148,7 @@ impl World {
             _ => {}
         }
         if let Some((_, edit)) = operation.edit_mut() {
-            if edit.key_id().is_some() && edit.cut != Some(0) {
+            if edit.key_id().is_some() && !edit.brings_key() {
                 self.totals.coverage.hit(Branch::SectorsReplaced);
             }
             for piece in edit.pieces.iter_mut().filter(|it| it.needs_chunk()) {

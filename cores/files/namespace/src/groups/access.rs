@@ -204,6 +204,7 @@ impl Command {
             | Self::AbortUpload { bucket, key: name, .. }
             | Self::ChangeHeaders { bucket, key: name, .. }
             | Self::Append { bucket, key: name, .. }
+            | Self::TakeTurn { bucket, key: name, .. }
             | Self::WriteAt { bucket, key: name, .. } => key(bucket, name),
             Self::WriteSectors(write) => key(&write.bucket, &write.key),
             Self::Truncate { file, .. }

@@ -30,17 +30,17 @@ mod others;
 mod puts;
 mod reads;
 mod separate;
-mod splice;
 mod write;
 
 use alloc::vec::Vec;
 
+pub(crate) use nodes::hash;
 pub use separate::OtherName;
-pub(crate) use splice::splice;
 
 use bytes::Bytes;
 use onefold_files_api::FilesError;
-use onefold_files_api::mount::{MountCommand, Operation, Question, Refusal};
+use onefold_files_api::mount::{MountCommand, Operation, Outcome, Question, Refusal};
+use onefold_types::Feature;
 
 use self::open_files::Opening;
 use super::command::Reply;
@@ -97,6 +97,13 @@ impl Inodes<'_, '_> {
             self.change.notes.origin.requester = self.lease(bucket, mount)?.user().into();
         }
         self.check_exclusion(bucket, mount, &operation)?;
+        if let Operation::Write { file, edit: Some(edit), .. }
+        | Operation::WriteOpen { file, edit: Some(edit), .. } = &operation
+            && edit.key_id().is_some()
+            && self.change.has(Feature::SealedSectors)
+        {
+            require(self.change.end_turn((bucket, &file.key), mount.0)?, Refusal::Changed)?;
+        }
         let opening = Opening::of(&operation);
         let outcome = match operation {
             Operation::Begin { mounted, before } => {
@@ -134,6 +141,10 @@ impl Inodes<'_, '_> {
             }
             Operation::RemoveFiles { directory, names, time } => {
                 self.remove_files(bucket, &directory, &names, time)
+            }
+            Operation::TakeTurn(file) => {
+                require(self.change.take_turn((bucket, &file.key), mount.0)?, Refusal::Changed)?;
+                Ok(Outcome::Done)
             }
             Operation::Close(file) => self.close_node(bucket, &file),
             Operation::Write { file, update, edit }

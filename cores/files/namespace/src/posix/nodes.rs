@@ -29,7 +29,7 @@ use crate::records::{BucketRecord, Directory, EntryHead, FileRecord, decode, enc
 use crate::state::Applied;
 
 /// Part of the format: inode numbers follow from it.
-pub(super) fn hash(number: u64, text: &str) -> u64 {
+pub(crate) fn hash(number: u64, text: &str) -> u64 {
     let digest = Md5::new().chain_update(number.to_be_bytes()).chain_update(text).finalize();
     u128::from_be_bytes(digest.into()) as u64
 }

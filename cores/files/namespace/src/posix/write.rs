@@ -18,10 +18,10 @@ use super::compat::header_or_remains;
 use super::header::{Header, has_xattr, set_metadata_time, store_xattr};
 use super::nodes::Node;
 use super::require;
-use super::splice::{splice, touched_by};
 use crate::groups::Access;
 use crate::pages::extent_count;
 use crate::records::FileRecord;
+use crate::splice::{splice, touched_by};
 use crate::state::Applied;
 
 /// What extended attributes leave of a record's bound, for tags, locks and keys.
@@ -49,7 +49,10 @@ impl Edited<'_> {
     }
 
     fn content_after(&mut self, old: &Content) -> Applied<Content> {
-        let new = splice(self.shared.as_ref().unwrap_or(old), self.edit).ok_or(Refusal::Invalid)?;
+        let nothing = Content::default();
+        let kept =
+            if self.edit.brings_key() { &nothing } else { self.shared.as_ref().unwrap_or(old) };
+        let new = splice(kept, self.edit).ok_or(Refusal::Invalid)?;
         self.size = self.plain_size(new.size());
         self.extents = extent_count(&new);
         require(self.extents <= EXTENTS_MAX.max(extent_count(old)), Refusal::RecordFull)?;
@@ -183,7 +186,7 @@ impl Inodes<'_, '_> {
         let mut encryption = edit.encryption.clone();
         if edit.encryption.is_empty() {
             require(!self.tree(bucket)?.rules(node)?.encrypts, Refusal::MustEncrypt)?;
-        } else if key_id.is_some() && !is_whole {
+        } else if key_id.is_some() && !edit.brings_key() {
             // A copy onto itself gives a file another key, and leaves its stamp.
             let attributes = node.info.as_ref().map(|info| &info.attributes);
             require(is_base && attributes.and_then(sectors::key_id) == key_id, Refusal::Changed)?;
@@ -193,7 +196,7 @@ impl Inodes<'_, '_> {
             sent.complete(edit.encryption.iter().cloned());
             let is_small = sent.size_bytes() <= RESERVED_BYTES;
             let is_only_key = sent.fields().all(|field| field == Field::Encryption);
-            require(is_whole && is_small && is_only_key, Refusal::Invalid)?;
+            require((is_whole || key_id.is_some()) && is_small && is_only_key, Refusal::Invalid)?;
             require(is_base, Refusal::Changed)?;
         }
         let etag = match edit.md5.filter(|_| is_base || is_whole) {
@@ -218,10 +221,13 @@ impl Inodes<'_, '_> {
         let is_empty = node.stat_with(1).size == 0;
         if !has_versions && (is_empty || edited.edit.cut != Some(0)) {
             return self.change.change_in_place(bucket, &node.key, |change, file| {
-                let (is_shared, is_touched) = (edited.shared.is_some(), touched_by(edited.edit));
-                change.edit_paged(&mut file.content, &|it| is_shared || is_touched(it), |old| {
-                    edited.content_after(old)
-                })?;
+                let is_replaced = edited.shared.is_some() || edited.edit.brings_key();
+                let is_touched = touched_by(edited.edit);
+                change.edit_paged(
+                    &mut file.content,
+                    &|range| is_replaced || is_touched(range),
+                    |old| edited.content_after(old),
+                )?;
                 change.posix().describe_edited(file, header, edited)
             });
         }

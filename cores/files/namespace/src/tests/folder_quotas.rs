@@ -95,7 +95,7 @@ fn a_lowered_quota_replaces_the_one_that_a_rename_has_left() {
     store.run(rename("home/ann/", "away/")).unwrap();
     store.run(rename("away/", "home/ann/")).unwrap();
     store.bound("home/ann/", Quota { bytes: Some(70), files: None }).unwrap();
-    store.run(rename("home/ann/", "away/")).unwrap();
+    store.run_at(Feature::FairFolderQuotas.level(), rename("home/ann/", "away/")).unwrap();
     assert_refused(store.fill("away/b", 11));
     store.fill("away/b", 10).unwrap();
 }

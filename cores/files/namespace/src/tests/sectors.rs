@@ -19,12 +19,20 @@ fn whole(store: &mut Store, size: u64) -> Edit {
     Edit { cut: Some(0), pieces, encryption: vec![layout_header(1)], ..Edit::default() }
 }
 
+const WRITER: u64 = 7;
+
 fn append(store: &mut Store, read: Option<FileInfo>, length: u64) -> Result<Reply, FilesError> {
     let edit = whole(store, read.as_ref().map_or(0, |info| info.size) + length);
     let records =
         NewRecords { lengths: vec![length], options: CreateOptions::default(), offset: None };
-    let write =
-        SectorWrite { bucket: BUCKET.into(), key: "f".into(), read, edit, records: Some(records) };
+    let write = SectorWrite {
+        bucket: BUCKET.into(),
+        key: "f".into(),
+        writer: WRITER,
+        read,
+        edit,
+        records: Some(records),
+    };
     store.run_at(LEVEL, Command::WriteSectors(write.into()))
 }
 
@@ -90,4 +98,25 @@ fn splits_count_plain_bytes() {
     };
     let splits = with_file().query().splits(request).unwrap().splits;
     assert_eq!(splits.last().map(|split| split.offset + split.length), Some(SIZE));
+}
+
+#[test]
+fn a_turn_keeps_others_away_until_its_write_or_its_time() {
+    let mut store = with_file();
+    let take = |store: &mut Store, writer| {
+        let command = Command::TakeTurn { bucket: BUCKET.into(), key: "f".into(), writer };
+        store.run_at(LEVEL, command) == Ok(Reply::Done)
+    };
+    let write = |store: &mut Store| {
+        let read = store.query().file(BUCKET, "f").unwrap().info;
+        append(store, Some(read), 1) != Ok(Reply::Outdated)
+    };
+    assert!(take(&mut store, WRITER));
+    assert!(!take(&mut store, 8));
+    assert!(write(&mut store));
+    assert!(take(&mut store, 8));
+    assert!(!write(&mut store));
+    store.time += onefold_files_api::sectors::TURN_MS;
+    assert!(write(&mut store));
+    store.check();
 }

@@ -30,7 +30,7 @@ struct Splicer<'a> {
 }
 
 /// Nothing if the edit is malformed.
-pub(crate) fn splice(old: &Content, edit: &Edit) -> Option<Content> {
+pub(super) fn splice(old: &Content, edit: &Edit) -> Option<Content> {
     let kept = old.size().min(edit.cut.unwrap_or(u64::MAX));
     let (next, end) = ((0, old.inline.len() as u64), kept.max(edit.size_min));
     let mut splicer =
