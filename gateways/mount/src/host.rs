@@ -15,7 +15,7 @@ use onefold_mount_core::{Cipher, Error, Host, Original, Source};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use crate::cache::{Cache, Remote, Version};
+use crate::cache::{Cache, CacheSlot, Remote, Version};
 use crate::convert::{nanos, reason};
 use crate::kernel::Kernel;
 use crate::readers::Readers;
@@ -28,7 +28,7 @@ type Answer = Result<(Outcome, Option<Stored>), Error>;
 
 pub(crate) struct ClusterHost {
     client: MountClient,
-    cache: Option<Arc<Cache>>,
+    cache: CacheSlot,
     kernel: OnceLock<Arc<Kernel>>,
     readers: Arc<Readers>,
     refreshes: Semaphore,
@@ -109,10 +109,10 @@ impl Source for Stored {
 }
 
 impl ClusterHost {
-    pub(crate) fn new(client: MountClient, cache: Option<Cache>) -> Self {
+    pub(crate) fn new(client: MountClient, cache: CacheSlot) -> Self {
         Self {
             client,
-            cache: cache.map(Arc::new),
+            cache,
             kernel: OnceLock::new(),
             readers: Arc::default(),
             refreshes: Semaphore::new(REFRESHES_MAX),
@@ -152,7 +152,7 @@ impl ClusterHost {
 
     fn opened(&self, outcome: &Outcome, bytes: StoredBytes) -> Stored {
         let Outcome::Opened { info, rules, .. } = outcome else { return Stored::uncached(bytes) };
-        let cache = self.cache.clone();
+        let cache = self.cache.get().cloned();
         let version = cache.as_ref().and_then(|cache| cache.version(info, bytes.content(), *rules));
         let md5 = etag::from_hexadecimal(&info.etag);
         let original = md5.map(|md5| Original { size: info.size, md5 });

@@ -43,8 +43,8 @@ pub use onefold_mount_core::User;
 use onefold_mount_core::{Config, Error};
 use tokio::task::JoinHandle;
 
-use crate::cache::Cache;
 pub use crate::cache::CacheOptions;
+use crate::cache::{Cache, CacheSlot};
 use crate::calls::Calls;
 pub use crate::guard::run_if_guard;
 use crate::host::ClusterHost;
@@ -130,8 +130,8 @@ pub async fn attach(files: RemoteFiles, options: Options) -> Result<Attached, Mo
         lease_ms,
     };
     let cache = match &options.cache {
-        Some(cache) => Some(Cache::open(cache, &directory).await?),
-        None => None,
+        Some(cache) => Cache::open_soon(cache.clone(), directory.clone()).await?,
+        None => CacheSlot::default(),
     };
     let client = MountClient::new(files, source.bucket().to_owned(), options.timeout);
     let host = ClusterHost::new(client.with_staleness(options.staleness), cache);

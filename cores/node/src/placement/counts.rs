@@ -148,6 +148,7 @@ mod tests {
     #[test]
     fn no_drained_node_gives_a_zone_half_of_the_voters() {
         let mut world = in_zones("aaabbc");
+        world.may_move = true;
         let drained = crate::registry::change::drain(&world.registry, NodeId(4), false);
         world.registry.apply(drained.unwrap());
         world.groups.push(view(GroupId::SYSTEM.0, 1, voters(&[1, 2, 4, 5, 6])));

@@ -12,18 +12,20 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures::TryFutureExt;
 use futures::future::BoxFuture;
 use onefold_files::mount::Rules;
 use onefold_files::{Content, FileInfo};
 use onefold_mount_core::{BlockId, Error, block_around};
-use onefold_worker::blocking;
+use onefold_worker::{blocking, spawn};
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use tokio::sync::OnceCell;
+use tokio::time::timeout;
 
 use self::folder::Folder;
 use crate::MountFailure;
@@ -34,6 +36,9 @@ const FETCHES_MAX: usize = 128;
 /// A mount that was just unmounted has its cache until it has ended its lease.
 const OPEN_ATTEMPTS_MAX: u32 = 50;
 const OPEN_PAUSE: Duration = Duration::from_millis(100);
+
+/// A mount begins without its cache if that takes longer to open: because its disk hangs, or has millions of blocks.
+const OPEN_PATIENCE: Duration = Duration::from_secs(8);
 
 /// A disk that takes longer for one block is passed by until it has answered.
 const DISK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -126,7 +131,33 @@ fn open_folder(options: &CacheOptions, mountpoint: &Path) -> io::Result<Folder> 
     Folder::open(&directory, options.bytes_max)
 }
 
+/// Has a mount's cache once that is open.
+pub(crate) type CacheSlot = Arc<OnceLock<Arc<Cache>>>;
+
 impl Cache {
+    /// [Opens](Self::open) the cache, in the background if that takes long.
+    pub(crate) async fn open_soon(
+        options: CacheOptions,
+        mountpoint: PathBuf,
+    ) -> Result<CacheSlot, MountFailure> {
+        let slot = CacheSlot::default();
+        let filled = slot.clone();
+        let directory = options.directory.clone();
+        let mut opening = Box::pin(async move {
+            let cache = Self::open(&options, &mountpoint).await?;
+            filled.get_or_init(|| Arc::new(cache));
+            Ok(())
+        });
+        if let Ok(opened) = timeout(OPEN_PATIENCE, &mut opening).await {
+            return opened.map(|()| slot);
+        }
+        tracing::warn!(
+            "the cache in {directory:?} is not open yet; reads go to the cluster until it is"
+        );
+        spawn(opening.inspect_err(|failure: &MountFailure| tracing::error!("{failure}")));
+        Ok(slot)
+    }
+
     /// The cache for a mount on the real path `mountpoint`.
     pub(crate) async fn open(
         options: &CacheOptions,
@@ -221,7 +252,7 @@ impl Cache {
         }
         let folder = self.folder.clone();
         let mut call = Box::pin(blocking(move || work(&folder)));
-        if let Ok(done) = tokio::time::timeout(DISK_TIMEOUT, &mut call).await {
+        if let Ok(done) = timeout(DISK_TIMEOUT, &mut call).await {
             return done.inspect_err(|error| self.log(error)).ok();
         }
         self.log(&io::Error::new(io::ErrorKind::TimedOut, "its disk does not answer"));

@@ -94,7 +94,8 @@ async fn objects_of_every_size_are_stored_encrypted_and_read_in_any_range() {
 
 #[tokio::test]
 async fn an_encrypted_object_grows_by_appends_and_keeps_its_key() {
-    let (server, client) = Server::start_with_bucket().await;
+    let server = Server::start_on(onefold_s3::Config::default(), true).await;
+    let client = server.with_bucket().await;
     let body = text(3 << 20);
     let append = |kind: Kind, range: std::ops::Range<usize>| {
         let put = kind.creating("PUT", "/bucket/a").body(&body[range.clone()]);

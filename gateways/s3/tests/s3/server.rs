@@ -76,10 +76,15 @@ impl Server {
     }
 
     pub(crate) async fn start_with(config: Config) -> Self {
+        Self::start_on(config, is_through_relay()).await
+    }
+
+    /// On real nodes, or else on files in memory.
+    pub(crate) async fn start_on(config: Config, has_nodes: bool) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let shutdown = CancellationToken::new();
-        let nodes = if is_through_relay() { Some(Box::pin(Nodes::start()).await) } else { None };
+        let nodes = if has_nodes { Some(Box::pin(Nodes::start()).await) } else { None };
         let in_memory = || -> Arc<dyn VersionedFiles> { Arc::new(MemoryFiles::new()) };
         let files = nodes.as_ref().map_or_else(in_memory, Nodes::files);
         let served = nodes.as_ref().map_or_else(|| Arc::clone(&files), Nodes::for_gateway);

@@ -173,8 +173,10 @@ impl LocalFiles {
             {
                 Some(FileKey::create(&mut options.attributes, None))
             }
-            (WriteTarget::Record { bucket, key, .. }, _)
-                if encrypts || self.is_encrypted(bucket, key).await? =>
+            (WriteTarget::Record { bucket, key, options, .. }, _)
+                if encrypts
+                    || options.attributes.is_encrypted()
+                    || self.is_encrypted(bucket, key).await? =>
             {
                 return Err(no_appends());
             }
