@@ -48,7 +48,7 @@ class Users(Rig):
         script = f"""umask 022; mkdir set; echo a >set/f; echo a >private; chmod 600 private
             cd {at}; mkdir by-tar; tar c -C {self.a} set | tar x -C by-tar; cp -a {self.a}/set by-cp
             install -m 755 set/f by-install; sed -i s/a/b/ private; sed -i.bak s/b/c/ private
-            gzip private; gunzip private; chmod +x private"""
+            gzip private; gunzip private; chmod u+x private"""
         run("sh", "-ec", script, cwd=self.a)
         plain = self.mount()
         modes = {"by-tar/set": 755, "by-tar/set/f": 644, "by-cp": 755, "by-cp/f": 644}

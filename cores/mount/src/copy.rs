@@ -6,6 +6,7 @@
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
@@ -61,15 +62,11 @@ impl<H: Host> Mount<H> {
         let source = self.readable(from.handle)?;
         let target = self.handle(to.handle)?;
         let range = from.offset..from.offset.saturating_add(length.min(COPY_BYTES_MAX));
-        let mut plan = self.plan_read(&source.inode, &range).await?;
+        let plan = self.plan_read(&source.inode, &range).await?;
         let is_short =
             length < SHARED_BYTES_MIN && range.end < source.inode.with_file(|file| file.size())?;
         if is_short {
             return Ok(None);
-        }
-        let encrypts = |handle: &Handle<H>| handle.inode.with_file(|file| file.rules.encrypts);
-        if encrypts(&source)? || encrypts(&target)? {
-            plan = self.first_run(from, plan).await?;
         }
         let length: u64 = plan.iter().map(Span::length).sum();
         if length == 0 {
@@ -77,38 +74,49 @@ impl<H: Host> Mount<H> {
         }
         check_size(to.offset.saturating_add(length))?;
 
-        let mut parts = Vec::new();
-        for span in plan {
-            let start = to.offset + (span.start - from.offset);
-            match divide(Span { start, end: start + span.length(), ..span }).await {
-                // A read asks where the bytes are now.
-                Err(Error::Files(_)) => return Ok(None),
-                divided => parts.extend(divided?),
-            }
-        }
-        if let Err(error) = self.put_parts(&target, parts).await {
-            // The kernel drops its pages of the range only after a success.
-            target.inode.with(|state| state.pages.note_change(0));
-            return Err(error);
-        }
-        Ok(Some(length))
+        let encrypts = |handle: &Handle<H>| handle.inode.with_file(|file| file.rules.encrypts);
+        let copied = if encrypts(&source)? || encrypts(&target)? {
+            self.copy_runs(from, to, length).await.map(Some)
+        } else {
+            let Some(parts) = parts_of(plan, from, to).await? else { return Ok(None) };
+            self.put_parts(&target, parts).await.map(|()| Some(length))
+        };
+        // The kernel drops its pages of the range only after a success.
+        copied.inspect_err(|_| target.inode.with(|state| state.pages.note_change(0)))
     }
 
-    /// The hole with which a plan begins, or else its first bytes in memory. Each encrypted file has a key of its own, so
-    /// it shares nothing but holes.
-    async fn first_run(&self, from: Position, plan: Plan<H>) -> Result<Plan<H>> {
-        let Some(end) = plan.last().map(|span| span.end) else { return Ok(plan) };
-        let start = from.offset;
-        let hole = self
-            .seek_before(from.handle, start..end.min(start + PART_BYTES_MAX), Sought::Hole)
-            .await?;
-        if hole == Some(start) {
-            let end = self.seek_before(from.handle, start..end, Sought::Data).await?.unwrap_or(end);
-            return Ok(Vec::from([Span { start, end, skip: 0, data: Data::Zeros }]));
+    /// Each encrypted file has a key of its own, so it shares nothing but holes. Says how many bytes it has copied.
+    async fn copy_runs(self: &Arc<Self>, from: Position, to: Position, length: u64) -> Result<u64> {
+        let target = self.handle(to.handle)?;
+        let mut rest = from.offset..from.offset + length;
+        while let Some(run) = self.first_run(from.handle, rest.clone()).await? {
+            rest.start = run.end;
+            let start = to.offset + (run.start - from.offset);
+            let parts = divide(Span { start, end: start + run.length(), ..run }).await?;
+            self.put_parts(&target, parts).await?;
         }
-        let end = hole.unwrap_or(end).min(start + PART_BYTES_MAX);
-        let bytes = self.read(from.handle, start, (end - start) as u32).await?;
-        Ok(Vec::from([Data::in_memory(start, bytes)]))
+        Ok(rest.start - from.offset)
+    }
+
+    /// The hole with which a range begins, or else its first bytes. Nothing at the end of the range or the file.
+    async fn first_run(
+        &self,
+        handle: HandleId,
+        range: Range<u64>,
+    ) -> Result<Option<Span<Data<H>>>> {
+        let start = range.start;
+        let part = start..range.end.min(start + PART_BYTES_MAX);
+        let Some(hole) = self.seek_before(handle, part, Sought::Hole).await? else {
+            return Ok(None);
+        };
+        if hole == start {
+            let end =
+                self.seek_before(handle, range.clone(), Sought::Data).await?.unwrap_or(range.end);
+            // Another writer may have filled the hole meanwhile.
+            return Ok((start < end).then_some(Span { start, end, skip: 0, data: Data::Zeros }));
+        }
+        let bytes = self.read(handle, start, (hole - start) as u32).await?;
+        Ok((!bytes.is_empty()).then(|| Data::in_memory(start, bytes)))
     }
 
     async fn put_parts(self: &Arc<Self>, target: &Handle<H>, parts: Vec<Part<H>>) -> Result<()> {
@@ -147,6 +155,23 @@ impl<H: Host> Mount<H> {
         let prefix_of = original.filter(|_| continues_original && !is_behind);
         inode.with_file(|file| file.prefix_of = prefix_of)
     }
+}
+
+/// What the target takes of a plan. Nothing if the bytes are no longer where it says: a read asks where they are now.
+async fn parts_of<H: Host>(
+    plan: Plan<H>,
+    from: Position,
+    to: Position,
+) -> Result<Option<Vec<Part<H>>>> {
+    let mut parts = Vec::new();
+    for span in plan {
+        let start = to.offset + (span.start - from.offset);
+        match divide(Span { start, end: start + span.length(), ..span }).await {
+            Err(Error::Files(_)) => return Ok(None),
+            divided => parts.extend(divided?),
+        }
+    }
+    Ok(Some(parts))
 }
 
 /// The parts of a span that has its offsets in the target.
