@@ -22,6 +22,8 @@ from nodes import wait_until
 from sites import BUCKET, Cluster, Node, running
 
 ONE_WAY_MS = {"AB": 20, "AC": 60, "BC": 60, "AD": 200, "BD": 200, "CD": 200}
+# The first bucket is older than the further namespace groups of a larger cluster, so it is in the root.
+LATER_BUCKET = "later"
 TRIES = 9
 SNAPSHOT_MIB = 90
 PLAIN_PORT = 7900
@@ -50,13 +52,15 @@ def costs_at(cluster: Cluster, node: Node) -> dict[str, float]:
         "S3 get, 10 s stale": lambda: node.s3("GET", "medium", stale_seconds=10),
     }
     costs = {name: round_trips(cluster, request) for name, request in requests.items()}
-    return costs | {"new file in a mount": cost_of_new_file(cluster, node)}
+    costs["new file in a mount"] = cost_of_new_file(cluster, node, LATER_BUCKET)
+    costs["the same, first bucket"] = cost_of_new_file(cluster, node, BUCKET)
+    return costs
 
 
-def cost_of_new_file(cluster: Cluster, node: Node) -> float:
-    folder = cluster.folder / f"mount-{node.host}"
+def cost_of_new_file(cluster: Cluster, node: Node, bucket: str) -> float:
+    folder = cluster.folder / f"mount-{node.host}-{bucket}"
     folder.mkdir()
-    node.command("fs", "mount", f"/{BUCKET}", str(folder), "--background")
+    node.command("fs", "mount", f"/{bucket}", str(folder), "--background")
     names = (folder / f"{node.site}-{number}" for number in itertools.count())
     try:
         return round_trips(cluster, lambda: next(names).write_bytes(bytes(1 << 10)))
@@ -66,6 +70,7 @@ def cost_of_new_file(cluster: Cluster, node: Node) -> float:
 
 def measure_requests(cluster: Cluster) -> None:
     cluster.lead_from("A")
+    cluster.nodes[0].command("fs", "mkdir", f"/{LATER_BUCKET}")
     columns = [costs_at(cluster, cluster.first_at(site)) for site in "ABC"]
     print(f"{'round trips, from site':<24}" + "".join(f"{site:>6}" for site in "ABC"))
     for name in columns[0]:
