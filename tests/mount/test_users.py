@@ -48,11 +48,12 @@ class Users(Rig):
         script = f"""umask 022; mkdir set; echo a >set/f; echo a >private; chmod 600 private
             cd {at}; mkdir by-tar; tar c -C {self.a} set | tar x -C by-tar; cp -a {self.a}/set by-cp
             install -m 755 set/f by-install; sed -i s/a/b/ private; sed -i.bak s/b/c/ private
-            gzip private; gunzip private; chmod u+x private"""
+            gzip private; gunzip private; chmod u+x private
+            rsync -a private by-rsync"""
         run("sh", "-ec", script, cwd=self.a)
         plain = self.mount()
         modes = {"by-tar/set": 755, "by-tar/set/f": 644, "by-cp": 755, "by-cp/f": 644}
-        for name, mode in {**modes, "by-install": 755, "private": 700}.items():
+        for name, mode in {**modes, "by-install": 755, "private": 700, "by-rsync": 700}.items():
             self.assertEqual(shown(plain / name), f"0:0 {mode}", name)
 
     def test_a_squashed_root_has_the_rights_of_its_user(self) -> None:

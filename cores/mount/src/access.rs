@@ -9,8 +9,8 @@ use crate::{Caller, Error, HandleId, Host, Mount, Owners, Result, User};
 /// `S_ISVTX`.
 const STICKY: u32 = 0o1000;
 
-/// Most threads of which a mount remembers that they have opened a file with a masked mode.
-const MISLED_THREADS_MAX: usize = 1024;
+/// Most process groups of which a mount remembers that they have opened a file with a masked mode.
+const MISLED_GROUPS_MAX: usize = 1024;
 
 /// The bits of one class of users in a mode.
 pub mod right {
@@ -44,6 +44,8 @@ pub struct Access {
     pub squashed: Option<User>,
     /// Its thread.
     pub caller: Caller,
+    /// Its process group, if the mount has a mask and can tell.
+    pub group: Option<u32>,
 }
 
 fn require(is_permitted: bool) -> Result<()> {
@@ -177,27 +179,27 @@ impl Access {
         }
     }
 
-    /// Is called when the caller opens an inode. It may pass the mode that it is shown on to a copy, as gzip does.
+    /// Is called when the caller opens an inode. Its pipeline may pass the mode that is shown on to a copy, as rsync does.
     pub fn note_opening<H: Host>(&self, mount: &Mount<H>, ino: Ino) {
-        let (Some(thread), Some(_)) = (self.caller.0, self.owners.umask) else { return };
+        let Some(group) = self.group else { return };
         let only_shown = mount.known_posix(ino).map_or(0, |posix| self.owners.only_shown(&posix));
         if only_shown == 0 || self.has_created(mount, ino) {
             return;
         }
-        let mut misled = mount.misled_threads.lock();
-        if !misled.contains(&(thread, only_shown)) {
-            misled.truncate(MISLED_THREADS_MAX - 1);
-            misled.push_front((thread, only_shown));
+        let mut misled = mount.misled_groups.lock();
+        if !misled.contains(&(group, only_shown)) {
+            misled.truncate(MISLED_GROUPS_MAX - 1);
+            misled.push_front((group, only_shown));
         }
     }
 
     /// The permissions that the caller can have from no mask, if it has made an inode.
     fn meant<H: Host>(&self, mount: &Mount<H>, ino: Ino) -> u32 {
-        if !self.has_created(mount, ino) {
+        if self.group.is_none() || !self.has_created(mount, ino) {
             return 0;
         }
-        let misled = mount.misled_threads.lock();
-        let own = misled.iter().filter(|(thread, _)| Some(*thread) == self.caller.0);
+        let misled = mount.misled_groups.lock();
+        let own = misled.iter().filter(|(group, _)| Some(*group) == self.group);
         own.fold(mode::PERMISSIONS, |meant, (_, only_shown)| meant & !only_shown)
     }
 
@@ -268,6 +270,7 @@ mod tests {
             owners: Owners::default(),
             squashed: Some(User { uid: 9, gid: 9 }),
             caller: Caller(None),
+            group: None,
         }
     }
 

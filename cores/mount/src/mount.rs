@@ -53,8 +53,8 @@ pub struct Mount<H: Host> {
     pub(crate) listings: Mutex<H, BTreeMap<HandleId, Arc<Listing<H>>>>,
     /// The kernel's limit on threads bounds it.
     pub(crate) retries: Mutex<H, Retries>,
-    /// The last threads that have opened a file, each with the permissions that only the mask has shown of it.
-    pub(crate) misled_threads: Mutex<H, VecDeque<(u32, u32)>>,
+    /// The last process groups that have opened a file, each with the permissions that only the mask has shown of it.
+    pub(crate) misled_groups: Mutex<H, VecDeque<(u32, u32)>>,
     pub(crate) lease: Mutex<H, Lease>,
     /// Held while a lease is begun.
     pub(crate) leasing: Gate<H>,
@@ -86,7 +86,7 @@ impl<H: Host> Mount<H> {
             handles: Default::default(),
             listings: Default::default(),
             retries: Default::default(),
-            misled_threads: Default::default(),
+            misled_groups: Default::default(),
             lease: Default::default(),
             leasing: Gate::new(),
             exclusive: is_exclusive.then(Default::default),

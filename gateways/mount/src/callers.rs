@@ -45,6 +45,14 @@ pub(crate) fn is_in_proc(pid: u32) -> bool {
     pid != 0 && *IS_PROC_OURS
 }
 
+/// That of a thread. Nothing outside the mount's PID namespace, and 0 if only the group's leader is.
+#[expect(unsafe_code, reason = "rustix takes the answer 0 for impossible")]
+pub(crate) fn process_group(pid: u32) -> Option<u32> {
+    // SAFETY: the call takes and gives only numbers.
+    let group = (pid != 0).then(|| unsafe { libc::getpgid(pid.cast_signed()) })?;
+    u32::try_from(group).ok()
+}
+
 pub(crate) fn own_thread() -> u32 {
     rustix::thread::gettid().as_raw_nonzero().get().cast_unsigned()
 }

@@ -8,6 +8,7 @@ use fuser::{Generation, INodeNo, Owner, ReplyEmpty, ReplyEntry, Request};
 use onefold_files::mount::{Ino, Posix, Refusal};
 use onefold_mount_core::{Access, Attr, Error, Locker, OwnedLock, Owners, User, right};
 
+use crate::callers::process_group;
 use crate::convert::{caller, file_attr, owned};
 use crate::copies::Copies;
 use crate::mountpoint::Device;
@@ -57,7 +58,8 @@ impl Calls {
 
     pub(crate) fn access(&self, request: &Request) -> Access {
         let squashed = self.squashed_root.filter(|_| request.uid() == Some(0));
-        Access { owners: self.owners, squashed, caller: caller(request) }
+        let group = self.owners.umask.and_then(|_| process_group(request.pid()));
+        Access { owners: self.owners, squashed, caller: caller(request), group }
     }
 
     /// For a call that must not be carried out twice.

@@ -166,7 +166,8 @@ impl Filesystem for Calls {
             if source != target {
                 access.check_move(&mount, Ino(source.0), &from).await?;
             }
-            let (from, to) = ((Ino(source.0), &from[..]), (Ino(target.0), &to[..]));
+            let from = (Ino(source.0), &from[..]);
+            let to = (Ino(target.0), &to[..]);
             access.keep_private(&mount, from, to).await?;
             mount.rename(from, to, flags.is_empty()).await
         });
