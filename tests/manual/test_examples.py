@@ -17,6 +17,7 @@ WITHOUT_EXAMPLE = {
     "services.md": "needs cargo; cluster/services_page.rs runs its commands",
     "services/programming.md": "needs cargo; cluster/services_page.rs deploys the same program",
     "deletions.md": "a list for look-up",
+    "files/mount-details.md": "a list for look-up",
     "flags.md": "generated from --help",
     "glossary.md": "a list for look-up",
     "kv/compatibility.md": "a list for look-up",
