@@ -94,6 +94,18 @@ class Quotas(Rig):
         os.truncate(self.a / "log", 5000)
         self.assertEqual(outcome(os.truncate, self.mount() / "home/ann/log", 6000), "EDQUOT")
 
+    def test_the_names_of_a_file_count_once_wherever_their_folders_go(self) -> None:
+        home = self.a / "home/ann"
+        free = os.statvfs(home).f_bavail
+        for day in range(5):
+            (home / f"day{day}").mkdir()
+            os.link(home / "f", home / f"day{day}/f")
+        (home / "day0").rename(home / "day5")
+        self.fs("rm", "-r", f"{self.ann}/day1")
+        (home / "f").unlink()
+        self.assertEqual(os.statvfs(home).f_bavail, free)
+        self.assertEqual(outcome(os.truncate, home / "day5/f", MIB + 1), "EDQUOT")
+
     def test_df_and_the_command_show_it(self) -> None:
         self.fs("quota", self.ann, "--files=10")
         for at in [self.mount(source=self.ann), self.a / "home/ann/f"]:

@@ -152,8 +152,8 @@ pub enum Feature {
     PresumedSettings,
     /// A mount can carry its locks over to a new lease.
     ResumedLeases,
-    /// A renamed folder's quota replaces one that an earlier rename has left, and a write counts only in the folders of
-    /// the name that it goes through.
+    /// A renamed folder's quota replaces one that an earlier rename has left. Hard links count once, and a write counts
+    /// only in the folders of the name that it goes through.
     FairFolderQuotas,
     /// An encrypted file can consist of sectors that are sealed one by one, and then changes in place.
     SealedSectors,

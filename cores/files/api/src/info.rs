@@ -81,7 +81,7 @@ pub struct BucketInfo {
     pub name: String,
     /// When it was created.
     pub created: Timestamp,
-    /// What it holds, all versions included.
+    /// What it holds, all versions included. The hard links of a file count once.
     pub used: Totals,
     /// What it may hold.
     pub quota: Quota,

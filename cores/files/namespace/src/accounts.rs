@@ -221,15 +221,17 @@ impl Accounting<'_, '_> {
             if bucket.starts_with(HIDDEN) {
                 continue;
             }
-            let former_used = former.as_ref().map(BucketRecord::used).unwrap_or_default();
+            let mut former_used = Totals::default();
             if let Some(record) = former {
+                former_used = record.charged(before)?;
                 let difference = differences.entry(owner(before, record.id)?).or_default();
                 difference.before = plus(difference.before, former_used);
             }
             if let Some(record) = present {
                 let difference = differences.entry(owner(self.table, record.id)?).or_default();
-                difference.after = plus(difference.after, record.used());
-                if minus(record.used(), former_used) != Totals::default() {
+                let used = record.charged(self.table)?;
+                difference.after = plus(difference.after, used);
+                if minus(used, former_used) != Totals::default() {
                     bucket.clone_into(&mut difference.grown_bucket);
                 }
             }
@@ -317,7 +319,7 @@ pub(super) fn count(view: &dyn View) -> Result<BTreeMap<String, Totals>, TableEr
         if keys::parse_bucket(&key).is_some_and(|bucket| !bucket.starts_with(HIDDEN)) {
             let record: BucketRecord = decode("bucket", &row)?;
             let sum = counted.entry(owner(view, record.id)?).or_default();
-            *sum = plus(*sum, record.used());
+            *sum = plus(*sum, record.charged(view)?);
         }
     }
     Ok(counted)

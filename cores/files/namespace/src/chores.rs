@@ -53,6 +53,8 @@ pub enum Chore {
     Reclaim,
     /// Merges the layers of directories that have too many.
     Merge,
+    /// Counts the hard links of buckets whose directories or quotas have changed.
+    CountLinks,
     /// Tells the journals of the files that dead mounts have left open.
     CloseAbandoned,
     /// Forgets chunks that nothing has referred to for so long.
@@ -63,8 +65,15 @@ pub enum Chore {
 
 impl Chore {
     /// All that are repeated while they answer [`Reply::Progress`](super::Reply::Progress).
-    pub fn on_rows(undelete_grace: Duration) -> [Self; 5] {
-        [Self::Purge(undelete_grace), Self::Sweep, Self::Reclaim, Self::Merge, Self::CloseAbandoned]
+    pub fn on_rows(undelete_grace: Duration) -> [Self; 6] {
+        [
+            Self::Purge(undelete_grace),
+            Self::Sweep,
+            Self::Reclaim,
+            Self::Merge,
+            Self::CountLinks,
+            Self::CloseAbandoned,
+        ]
     }
 
     /// Its next step, if there is anything to do: a group in which nothing happens gets no commands.
@@ -90,6 +99,8 @@ impl Chore {
             Self::Sweep => (query.has_discarded()?, GroupCommand::Sweep { limit }.into()),
             Self::Reclaim => (query.has_ownerless()?, Command::Reclaim { limit }),
             Self::Merge => (query.has_merges()?, Command::Merge { limit }),
+            // Recounts begin only at level 5, so every replica knows the command.
+            Self::CountLinks => (!query.recounts()?.is_empty(), Command::CountLinks),
             Self::CloseAbandoned => {
                 let mount = query.abandoned_mount(now.earliest())?;
                 return Ok(mount.map(|mount| Command::CloseAbandoned {

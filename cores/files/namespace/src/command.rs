@@ -374,6 +374,8 @@ pub enum Command {
         key: String,
         writer: u64,
     },
+    /// Takes a step in counting the hard links of a bucket. Of format level 5.
+    CountLinks,
 }
 
 /// What a command answers when it was carried out.

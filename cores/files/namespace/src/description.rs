@@ -359,6 +359,7 @@ impl Command {
             | Self::Purge { .. }
             | Self::Reclaim { .. }
             | Self::Merge { .. }
+            | Self::CountLinks
             | Self::Relocate { .. }
             | Self::Join { .. }
             | Self::Settle => UPKEEP,
@@ -485,6 +486,7 @@ impl Command {
             | Self::Purge { .. }
             | Self::Reclaim { .. }
             | Self::Merge { .. }
+            | Self::CountLinks
             | Self::Settle => {}
         }
     }

@@ -2,10 +2,10 @@
 //!
 //! All those of a bucket are one of its settings, so they move with the bucket and are in its images. They are kept by
 //! key and not with the directory: whoever may empty, replace or rename a folder must not thereby lift its quota.
-//! Every directory has its totals anyway, so nothing more is counted.
+//! Every directory has its totals anyway, so only the [`Duplicates`] of hard links are counted beside them.
 
 use alloc::borrow::ToOwned;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -21,6 +21,7 @@ use super::command::Reply;
 use super::files::invalid;
 use super::groups::Access;
 use super::keys;
+use super::posix::Duplicates;
 use super::query::Query;
 use super::records::{BucketId, BucketRecord, decode, encode};
 use super::state::{Applied, Change, excess};
@@ -66,6 +67,13 @@ fn quotas_of(view: &dyn View, bucket: BucketId) -> Result<Quotas, TableError> {
     Ok(row.and_then(|row| decode("quotas", &row.0).ok()).unwrap_or_default())
 }
 
+pub(super) fn bounded_folders(
+    view: &dyn View,
+    bucket: BucketId,
+) -> Result<BTreeSet<String>, TableError> {
+    Ok(quotas_of(view, bucket)?.into_keys().collect())
+}
+
 fn totals_of(view: &dyn View, bucket: &BucketRecord, folder: &str) -> Result<Totals, TableError> {
     let directory = find_directory(view, &bucket.tree, &components(folder).0)?;
     Ok(directory.map(|directory| directory.totals).unwrap_or_default())
@@ -78,8 +86,9 @@ fn usage_where(
 ) -> Result<Vec<FolderQuota>, FilesError> {
     let mut found = Vec::new();
     let Some(row) = Row::read(view, bucket.id)? else { return Ok(found) };
+    let duplicates = Duplicates::read(view, bucket.id)?;
     for (folder, placed) in row.entries()?.into_iter().filter(|(folder, _)| is_wanted(folder)) {
-        let used = totals_of(view, bucket, folder)?;
+        let used = duplicates.deducted(folder, totals_of(view, bucket, folder)?);
         found.push(FolderQuota::new(folder.to_owned(), used, placed.quota));
     }
     Ok(found)
@@ -97,7 +106,7 @@ pub(super) fn space(
     bucket: &BucketRecord,
     folder: &str,
 ) -> Result<(Totals, Quota), FilesError> {
-    let mut used = bucket.used();
+    let mut used = bucket.charged(view)?;
     let mut quota = bucket.quota;
     for inner in usage_where(view, bucket, |above| folder.starts_with(above))? {
         let bytes = quota.bytes.map(|most| most.saturating_sub(used.bytes) + inner.used.bytes);
@@ -194,6 +203,7 @@ impl Change<'_> {
             );
             return Err(invalid(reason).into());
         }
+        self.posix().note_bucket(bucket)?;
         if quotas.is_empty() {
             self.table.delete(key);
         } else {
@@ -270,12 +280,16 @@ impl Change<'_> {
             let Some(record) = get_bucket(&self.table, bucket)? else { continue };
             let Some(row) = Row::read(&self.table, record.id)? else { continue };
             let Some(former) = get_bucket(before, bucket)? else { continue };
+            let duplicates = Duplicates::read(&self.table, record.id)?;
+            let former_duplicates = self.links.former(record.id).unwrap_or(&duplicates);
             for (folder, Placed { quota, .. }) in row.entries()? {
                 if !growth.concerns(folder) {
                     continue;
                 }
-                let used = totals_of(&self.table, &record, folder)?;
-                if let Some(excess) = excess(quota, totals_of(before, &former, folder)?, used) {
+                let used = duplicates.deducted(folder, totals_of(&self.table, &record, folder)?);
+                let used_before =
+                    former_duplicates.deducted(folder, totals_of(before, &former, folder)?);
+                if let Some(excess) = excess(quota, used_before, used) {
                     // Files that have been renamed into another group may still be counted here.
                     Access::prefix(bucket, folder).check((self.group, &self.state), &self.table)?;
                     return Err(exceeded(bucket, folder, &excess).into());

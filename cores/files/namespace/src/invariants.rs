@@ -18,6 +18,7 @@ use super::keys;
 use super::layers::Entries;
 use super::pages::{expand, extent_count, pages};
 use super::pin::Pin;
+use super::posix::are_duplicates_true;
 use super::query::Query;
 use super::records::{
     BucketId, BucketRecord, Counters, Directory, Entry, FileRecord, PartRecord, RemovedEntry,
@@ -72,6 +73,8 @@ impl Checker<'_> {
             );
             assert_eq!(bucket.older, older, "a bucket counts its older versions");
             assert_eq!(bucket.part_bytes, self.part_bytes(&bucket), "a bucket counts its parts");
+            let are_true = are_duplicates_true(self.table, bucket);
+            assert!(matches!(are_true, Ok(true)), "hard links spare a quota no more than they add");
         }
         for (_, removed) in self.with_tag::<RemovedRecord>(b'T') {
             found.expected.removed = found.expected.removed + removed.what.totals();

@@ -29,7 +29,9 @@
 //! | `Y` | bucket, key (escaped), number | when it was removed: where in `T` it is |
 //! | `Z` | bucket | it is gone, and what was removed from it can be given up |
 //! | `a` | | how often a storage setting was changed; in the root also that new buckets get `auto` |
+//! | `b` | bucket | the [`Duplicates`](super::posix::Duplicates) that hard links add to its totals |
 //! | `c` | chunk | what its [`Layout`](onefold_files_layout::Layout) has beside its record, and the claims of groups |
+//! | `d` | bucket | how far the recount of those duplicates has come |
 //! | `e` | page | [extents](super::pages) of one entry |
 //! | `g` | | in the root: the [other groups](super::groups::Enrolled) |
 //! | `h` | bucket, inode, its directory, name | a hint to a name of the inode |
@@ -66,6 +68,7 @@ use super::records::{BucketId, SharedId, UploadId, encode};
 pub(super) const COUNTERS: &[u8] = b"N";
 pub(super) const FENCE: &[u8] = b"F";
 pub(super) const HAS_LEDGERS: &[u8] = b"Q";
+pub(super) const RECOUNTS: &[u8] = b"d";
 pub(super) const GROUPS: &[u8] = b"g";
 pub(super) const GROUP_STATE: &[u8] = b"i";
 pub(super) const STORAGE: &[u8] = b"a";
@@ -493,9 +496,18 @@ pub(super) fn generation(bucket: BucketId, place: u64) -> Vec<u8> {
     key(b'v', &[bucket.0, place], b"")
 }
 
+pub(super) fn duplicates(bucket: BucketId) -> Vec<u8> {
+    key(b'b', &[bucket.0], b"")
+}
+
+pub(super) fn recount(bucket: BucketId) -> Vec<u8> {
+    key(RECOUNTS[0], &[bucket.0], b"")
+}
+
 /// What the keys of all rows start with that a bucket has only for mounts.
-pub(super) fn of_mounts(bucket: BucketId) -> [Vec<u8>; 4] {
-    [hints(bucket), lock_count(bucket), leases(bucket), key(b'v', &[bucket.0], b"")]
+pub(super) fn of_mounts(bucket: BucketId) -> [Vec<u8>; 5] {
+    let generations = key(b'v', &[bucket.0], b"");
+    [duplicates(bucket), hints(bucket), lock_count(bucket), leases(bucket), generations]
 }
 
 /// The key of such a row in another bucket.

@@ -141,6 +141,7 @@ impl Change<'_> {
     ) -> Applied<()> {
         let id = self.bucket(bucket)?.id;
         self.forget_settings(id)?;
+        self.posix().note_bucket(bucket)?;
         for (number, value) in settings {
             self.table.put([&keys::settings(id)[..], &[number]].concat(), value);
         }

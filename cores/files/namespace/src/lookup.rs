@@ -411,7 +411,7 @@ impl Lookup {
             Self::JournalPart(bucket, from) => {
                 Found::JournalPart(query.journal_part(bucket, from.as_ref())?)
             }
-            Self::Frozen(bucket) => Found::Bucket(query.bucket(bucket)?),
+            Self::Frozen(bucket) => Found::Bucket(query.frozen_bucket(bucket)?),
         })
     }
 }

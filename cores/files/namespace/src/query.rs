@@ -55,9 +55,9 @@ pub(super) fn text(key: Vec<u8>) -> Answer<String> {
     String::from_utf8(key).map_err(|error| corrupt("name", error).into())
 }
 
-fn info(name: String, record: &BucketRecord) -> BucketInfo {
+fn info(name: String, record: &BucketRecord, used: Totals) -> BucketInfo {
     let BucketRecord { created, quota, versioning, .. } = *record;
-    BucketInfo { name, created, used: record.used(), quota, versioning }
+    BucketInfo { name, created, used, quota, versioning }
 }
 
 impl Query<'_> {
@@ -91,7 +91,14 @@ impl Query<'_> {
 
     /// One bucket.
     pub fn bucket(&self, bucket: &str) -> Answer<BucketInfo> {
-        Ok(info(bucket.to_owned(), &self.bucket_record(bucket)?))
+        let record = self.bucket_record(bucket)?;
+        Ok(info(bucket.to_owned(), &record, record.charged(self.0)?))
+    }
+
+    /// One bucket with every name of a file counted, as its copy in another group has to be.
+    pub(super) fn frozen_bucket(&self, bucket: &str) -> Answer<BucketInfo> {
+        let record = self.bucket_record(bucket)?;
+        Ok(info(bucket.to_owned(), &record, record.used()))
     }
 
     /// All buckets, by name.
@@ -113,7 +120,8 @@ impl Query<'_> {
         let mut buckets = Vec::new();
         for pair in self.0.scan(KeyRange::prefix(&keys::buckets()), Order::Ascending) {
             let (key, value) = pair?;
-            buckets.push(info(text(key[1..].to_vec())?, &decode("bucket", &value)?));
+            let record: BucketRecord = decode("bucket", &value)?;
+            buckets.push(info(text(key[1..].to_vec())?, &record, record.charged(self.0)?));
         }
         Ok(buckets)
     }

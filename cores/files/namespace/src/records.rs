@@ -79,7 +79,7 @@ pub(crate) struct BucketRecord {
 }
 
 impl BucketRecord {
-    /// What its quota bounds.
+    /// What it holds, with every name of a file.
     pub(crate) fn used(&self) -> Totals {
         self.tree.totals + self.older + Totals { files: 0, bytes: self.part_bytes }
     }

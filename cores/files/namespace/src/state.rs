@@ -23,6 +23,7 @@ use super::groups::{Access, Declined, GroupState, ROOT, SessionSummary, is_inter
 use super::journal_notes::Notes;
 use super::keys;
 use super::load::Fence;
+use super::posix::{Duplicates, LinkNotes};
 use super::records::{BucketRecord, Counters, corrupt, decode, encode};
 use super::tree::{get_any_bucket, get_bucket, no_such_bucket};
 
@@ -103,6 +104,8 @@ pub(super) struct Change<'a> {
     pub(super) touched: Vec<String>,
     /// By bucket, for the quotas of folders.
     pub(super) growth: BTreeMap<String, Growth>,
+    /// For counting hard links once.
+    pub(super) links: LinkNotes,
     /// For the journals of its buckets.
     pub(super) notes: Notes,
 }
@@ -183,6 +186,15 @@ impl<'a> Change<'a> {
         self.table.put(keys::bucket(bucket), row);
     }
 
+    fn excess_of_bucket(&self, record: &BucketRecord, before: Totals) -> Applied<Option<String>> {
+        if record.quota == Quota::default() {
+            return Ok(None);
+        }
+        let duplicates = Duplicates::read(&self.table, record.id)?;
+        let before = self.links.former(record.id).unwrap_or(&duplicates).deducted("", before);
+        Ok(excess(record.quota, before, duplicates.deducted("", record.used())))
+    }
+
     /// Writes the changed buckets, unless one holds more than it may and more than before.
     pub(super) fn settle_buckets(&mut self) -> Applied<()> {
         for bucket in core::mem::take(&mut self.touched) {
@@ -190,7 +202,7 @@ impl<'a> Change<'a> {
         }
         for (name, (record, before)) in core::mem::take(&mut self.buckets) {
             let used = record.used();
-            let broken = excess(record.quota, before, used);
+            let broken = self.excess_of_bucket(&record, before)?;
             if let Some(reason) = broken.filter(|_| !self.ignores_quota && !is_internal(&name)) {
                 // Files that have been renamed into another group may still be counted here.
                 Access::prefix(&name, "").check((self.group, &self.state), &self.table)?;
@@ -215,6 +227,7 @@ impl<'a> Change<'a> {
         let reply = self.execute(command)?;
         self.settle_journals()?;
         self.chunks().settle_digests(before)?;
+        self.posix().settle_duplicates(before)?;
         self.settle_buckets()?;
         if heeds_folder_quotas {
             self.check_folder_quotas(before)?;
@@ -314,6 +327,7 @@ impl<'a> Change<'a> {
             Command::Purge { grace_ms, limit } => self.purge(grace_ms, limit),
             Command::Reclaim { limit } => self.reclaim(limit),
             Command::Merge { limit } => self.merge(limit),
+            Command::CountLinks => self.posix().count_links(),
             Command::Import(import) => self.import_versions(import),
             Command::Load(load) => self.load(load),
             Command::Group(command) => self.dispatch_group(command),
@@ -412,6 +426,7 @@ pub fn apply_in(
         buckets: BTreeMap::new(),
         touched: Vec::new(),
         growth: BTreeMap::new(),
+        links: LinkNotes::default(),
         notes: Notes::new(&command.describe()),
     };
     let reply = match change.carry_out(command, &*table) {

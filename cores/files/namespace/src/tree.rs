@@ -5,6 +5,7 @@
 //! at once.
 
 use alloc::borrow::ToOwned;
+use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -16,6 +17,7 @@ use onefold_table_core::{TableError, View};
 use super::keys;
 use super::layers::{Found, find_entry};
 use super::pages::expand;
+use super::posix::{directory_salt, may_be_linked};
 use super::records::{BucketRecord, Directory, Entry, FileRecord, SharedId, decode};
 use super::state::{Applied, Change};
 
@@ -237,12 +239,24 @@ impl Change<'_> {
         Ok(())
     }
 
+    /// A name that parts from the other names of its file takes room in a quota, even if no total grows.
+    fn note_link(&mut self, bucket: &str, above: &[&str], name: &str) -> Applied<()> {
+        self.note_growth(bucket, above);
+        self.posix().note_key(bucket, [&above.concat(), name].concat())
+    }
+
     /// Enters something where nothing is.
     fn enter(&mut self, bucket: &str, above: &[&str], name: &str, entry: &Entry) -> Applied<()> {
         if let Entry::Directory(directory) = entry {
             self.merge_later(directory, bucket, &[&above.concat(), name].concat())?;
         }
+        if matches!(entry, Entry::File(file) if may_be_linked(&file.info.attributes)) {
+            self.note_link(bucket, above, name)?;
+        }
         let way = self.open_path(bucket, above)?;
+        if name.is_empty() && way.end().totals.files > 0 {
+            self.posix().note_key(bucket, above.concat())?;
+        }
         self.table.put(keys::entry(way.end().own(), name.as_bytes()), entry.encode());
         self.close_path(way, Totals::default(), entry.totals())
     }
@@ -291,6 +305,13 @@ impl Change<'_> {
             }
             Entry::Gone => unreachable!("what is gone is not found"),
         };
+        match &taken {
+            Entry::File(file) if may_be_linked(&file.info.attributes) => {
+                self.note_link(bucket, above, name)?;
+            }
+            Entry::File(_) if !name.is_empty() => {}
+            _ => self.posix().note_key(bucket, [&above.concat(), name].concat())?,
+        }
         self.hide(way.end(), name)?;
         self.close_path(way, taken.totals(), Totals::default())?;
         Ok(Some(taken))
@@ -317,7 +338,14 @@ impl Change<'_> {
         let before = file.totals();
         let etag = file.info.etag.clone();
         let modified = file.info.modified;
+        if may_be_linked(&file.info.attributes) {
+            self.note_link(bucket, &above, name)?;
+        }
+        let salt = name.is_empty().then(|| directory_salt(&file.info.attributes));
         change(self, &mut file)?;
+        if salt.is_some_and(|salt| salt != directory_salt(&file.info.attributes)) {
+            self.posix().note_key(bucket, key.to_owned())?;
+        }
         let is_same =
             file.info.etag == etag && file.info.modified == modified && file.totals() == before;
         let kind = if is_same { ChangeKind::Metadata } else { ChangeKind::Created };
@@ -353,6 +381,7 @@ impl Change<'_> {
             if self.bucket(bucket)?.tree.totals.files == 0 {
                 return Ok(None);
             }
+            self.posix().note_key(bucket, String::new())?;
             let empty = Directory::new(SharedId(self.next_id()));
             return Ok(Some(core::mem::replace(&mut self.change_bucket(bucket)?.tree, empty)));
         };

@@ -284,6 +284,7 @@ impl Command {
             | Self::Purge { .. }
             | Self::Reclaim { .. }
             | Self::Merge { .. }
+            | Self::CountLinks
             | Self::Relocate { .. }
             | Self::Join { .. }
             | Self::Pack(_)

@@ -17,7 +17,7 @@ use onefold_table_core::{KeyRange, Order, View};
 use super::Inodes;
 use super::nodes::{Node, Tree};
 use crate::keys;
-use crate::records::{corrupt, encode};
+use crate::records::{BucketId, corrupt, encode};
 use crate::state::Applied;
 
 /// Hints that are checked with each renewal of a lease.
@@ -70,7 +70,11 @@ impl Tree<'_> {
 impl Inodes<'_, '_> {
     /// Whether anything in a bucket may have a number from another place.
     pub(super) fn has_hints(&self, bucket: &str) -> Applied<bool> {
-        let all = KeyRange::prefix(&keys::hints(self.change.bucket(bucket)?.id));
+        self.has_hints_in(self.change.bucket(bucket)?.id)
+    }
+
+    pub(super) fn has_hints_in(&self, bucket: BucketId) -> Applied<bool> {
+        let all = KeyRange::prefix(&keys::hints(bucket));
         Ok(self.change.table.scan(all, Order::Ascending).next().transpose()?.is_some())
     }
 

@@ -263,6 +263,7 @@ impl Inodes<'_, '_> {
         let lease = self.lease(bucket, mount)?;
         require(lease.info.mounted.folder == folder, Refusal::Invalid)?;
         self.sweep_hints(bucket)?;
+        self.count_links_once(bucket)?;
         self.put_lease(bucket, lease)
     }
 

@@ -15,7 +15,7 @@ use super::nodes::{Node, Tree};
 use crate::command::Reply;
 use crate::query::Query;
 use crate::state::Applied;
-use crate::tree::get_bucket;
+use crate::tree::{components, get_bucket};
 
 /// The fields that S3's rights depend on.
 const ACCESS_FIELDS: [Field; 3] = [Field::Owner, Field::Acl, Field::Tags];
@@ -61,6 +61,7 @@ impl Inodes<'_, '_> {
     ) -> Applied<Reply> {
         let tree = self.tree(bucket)?;
         let others = tree.other_names(&tree.target(file)?)?;
+        let own_growth = core::mem::take(&mut self.change.growth);
         for mut other in others.into_iter().filter(|other| !kept.contains(&other.key)) {
             self.drop_hint(bucket, &other)?;
             let salt = self.new_salt();
@@ -69,6 +70,9 @@ impl Inodes<'_, '_> {
                 set_former_number(attributes, file.ino)
             })?;
         }
+        // As for the write itself, only the folders of the written name can refuse this.
+        self.change.growth = own_growth;
+        self.change.note_growth(bucket, &components(&file.key).0);
         Ok(Reply::Done)
     }
 }

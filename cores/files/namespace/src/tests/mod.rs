@@ -5,6 +5,7 @@ mod accounts;
 mod damaged_attributes;
 mod digests;
 mod doubt;
+mod duplicates;
 mod exclusive;
 mod flat;
 mod folder_quotas;
