@@ -43,6 +43,18 @@ class Users(Rig):
         self.assertFalse(may("chown 1003 f", at))
         self.assertEqual([shown(at / "f"), shown(self.mount() / "f")], ["1001:1002 770", "0:0 700"])
 
+    def test_a_member_of_the_given_group_owns_what_it_makes(self) -> None:
+        at = self.mount("--allow-other", "--uid=1001", "--gid=1002", "--umask=007")
+        (at / "others").write_text("text")
+        member = ["setpriv", "--reuid=1003", "--regid=1003", "--groups=1002"]
+        script = """export HOME=/nonexistent; mkdir d d/out; cd d; echo a >f; chmod +x f
+            tar c f | tar x -C out; cp -p f g; git init -q r; git -C r status; test -O f
+            if chmod 600 ../others || chown 1004 f; then exit 1; fi"""
+        run(*member, "sh", "-ec", script, cwd=at)
+        self.assertEqual(shown(at / "d/g"), "1001:1002 770")
+        self.assertTrue(may("echo b >>d/g; chmod u-x d/g", at, 1001))
+        self.assertFalse(may("cat d/f", at, 1003))
+
     def test_a_mask_keeps_the_modes_of_an_archive_and_of_a_private_file(self) -> None:
         at = self.mount("--umask=022")
         script = f"""umask 022; mkdir set; echo a >set/f; echo a >private; chmod 600 private

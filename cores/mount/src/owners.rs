@@ -7,7 +7,8 @@ use crate::Result;
 /// Reading, writing and executing, for the owner, the group and the others.
 const ALL: u32 = 0o777;
 const OWNER_EXECUTE: u32 = 0o100;
-const GROUP_AND_OTHERS: u32 = 0o077;
+const GROUP: u32 = 0o070;
+const OTHERS: u32 = 0o007;
 
 /// A user and a group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -30,13 +31,33 @@ pub struct Owners {
     /// Everything is shown with all permissions but these. A file is executable only if its stored mode lets its owner
     /// execute it.
     pub umask: Option<u32>,
+    /// The user who asks, if the mask lets that user change everything. The kernel lets only an owner set modes and
+    /// times, so this user is shown as the owner of the files that are stored as that user's.
+    pub member: Option<u32>,
 }
 
 impl Owners {
+    /// How they are shown to one user, of whom `is_in` says whether that user is in a group.
+    #[must_use]
+    pub fn for_user(self, uid: u32, is_in: impl FnOnce(u32) -> bool) -> Self {
+        let (Some(owner), Some(umask)) = (self.uid, self.umask) else { return self };
+        if uid == 0 || uid == owner {
+            return self;
+        }
+        let may_change = umask & GROUP == 0 && (umask & OTHERS == 0 || self.gid.is_some_and(is_in));
+        Self { member: may_change.then_some(uid), ..self }
+    }
+
+    /// Whether other users are shown another owner.
+    pub fn is_members_own(&self, stored: &Posix) -> bool {
+        self.member.is_some() && self.member == stored.uid
+    }
+
     /// The owner and the group that are shown.
     pub fn owner(&self, stored: &Posix) -> User {
+        let given = self.uid.filter(|_| !self.is_members_own(stored));
         User {
-            uid: self.uid.or(stored.uid).unwrap_or(self.mounter.uid),
+            uid: given.or(stored.uid).unwrap_or(self.mounter.uid),
             gid: self.gid.or(stored.gid).unwrap_or(self.mounter.gid),
         }
     }
@@ -55,7 +76,7 @@ impl Owners {
     /// The permissions of group and others that only the mask shows.
     pub(crate) fn only_shown(&self, stored: &Posix) -> u32 {
         // The owner's are stored, or no `chmod` could give them back.
-        self.permissions(stored) & !stored.mode & GROUP_AND_OTHERS
+        self.permissions(stored) & !stored.mode & (GROUP | OTHERS)
     }
 
     /// What is stored of a change. Programs set again what they were shown, which must not reach other mounts. But
@@ -66,6 +87,7 @@ impl Owners {
         mut update: Update,
         meant: u32,
     ) -> Result<Update> {
+        update.uid.take_if(|asked| self.is_members_own(stored) && self.member == Some(*asked));
         for (shown, asked) in [(self.uid, &mut update.uid), (self.gid, &mut update.gid)] {
             if shown.is_some() && asked.take().is_some_and(|asked| Some(asked) != shown) {
                 return Err(Refusal::NotPermitted.into());
@@ -91,6 +113,17 @@ mod tests {
         assert_eq!(plain.owner(&stored(0)), User { uid: 1, gid: 6 });
         let given = Owners { uid: Some(7), gid: Some(8), ..plain };
         assert_eq!(given.owner(&stored(0)), User { uid: 7, gid: 8 });
+    }
+
+    #[test]
+    fn only_a_user_who_may_change_everything_is_shown_as_an_owner() {
+        let shown = |umask, uid, is_in_group| {
+            let owners = Owners { uid: Some(7), gid: Some(8), umask, ..Owners::default() };
+            owners.for_user(uid, |gid| gid == 8 && is_in_group).owner(&stored(0)).uid
+        };
+        assert_eq!([shown(Some(0o007), 1, true), shown(Some(0), 1, false)], [1, 1]);
+        assert_eq!([shown(Some(0o007), 1, false), shown(Some(0o007), 2, true)], [7, 7]);
+        assert_eq!([shown(Some(0o027), 1, true), shown(None, 1, true)], [7, 7]);
     }
 
     #[test]

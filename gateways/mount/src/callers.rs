@@ -53,6 +53,14 @@ pub(crate) fn process_group(pid: u32) -> Option<u32> {
     u32::try_from(group).ok()
 }
 
+/// Whether a thread has a supplementary group. FUSE tells only the primary one.
+pub(crate) fn has_group(pid: u32, gid: u32) -> bool {
+    let status =
+        is_in_proc(pid).then(|| read_of_thread(pid, "status")).flatten().unwrap_or_default();
+    let groups = status.lines().find_map(|line| line.strip_prefix("Groups:")).unwrap_or_default();
+    groups.split_whitespace().any(|group| group.parse() == Ok(gid))
+}
+
 pub(crate) fn own_thread() -> u32 {
     rustix::thread::gettid().as_raw_nonzero().get().cast_unsigned()
 }

@@ -41,6 +41,11 @@ pub(crate) fn times(asked: [Option<TimeOrNow>; 2], truncates: bool) -> Times {
     }
 }
 
+/// How long the kernel may keep attributes. It keeps one owner for all users, so it must ask again after a member.
+pub(crate) fn shown_for(attr: &Attr, owners: &Owners) -> Duration {
+    if owners.is_members_own(&attr.stat.posix) { Duration::ZERO } else { attr.valid_for }
+}
+
 pub(crate) fn file_attr(attr: &Attr, owners: &Owners) -> FileAttr {
     let Stat { ino, posix, size, links, .. } = attr.stat;
     let User { uid, gid } = owners.owner(&posix);

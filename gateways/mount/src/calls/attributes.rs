@@ -7,7 +7,7 @@ use onefold_files::mount::{Ino, Update};
 use onefold_mount_core::{Error, HandleId, Host, NAME_BYTES_MAX};
 
 use super::dispatch::Calls;
-use crate::convert::{file_attr, nanos, times};
+use crate::convert::{file_attr, nanos, shown_for, times};
 
 /// The unit in which `df` is told of space, and what it is told is free in a bucket without a quota.
 const BLOCK_BYTES: u64 = 4096;
@@ -31,10 +31,10 @@ impl Calls {
         if self.mount.host().resized_by(request.pid()) == Some(Ino(ino.0)) {
             return self.serve_refresh(request, ino, reply);
         }
-        let owners = self.owners;
+        let owners = self.owners(request);
         self.serve_by_name(request, ino, reply, |mount, reply| async move {
             let attr = mount.shown_attributes(Ino(ino.0)).await?;
-            reply.send(|reply| reply.attr(&attr.valid_for, &file_attr(&attr, &owners)))
+            reply.send(|reply| reply.attr(&shown_for(&attr, &owners), &file_attr(&attr, &owners)))
         });
     }
 
@@ -72,19 +72,20 @@ impl Calls {
                 mount.drop_privileges(ino).await?;
             }
             let attr = mount.set_attributes(ino, update, size).await?;
-            reply.send(|reply| reply.attr(&attr.valid_for, &file_attr(&attr, &access.owners)))
+            let owners = access.owners;
+            reply.send(|reply| reply.attr(&shown_for(&attr, &owners), &file_attr(&attr, &owners)))
         });
     }
 
     /// Answers the mount's own thread, which [lowers the kernel's size](crate::resize).
     fn serve_refresh(&self, request: &Request, ino: INodeNo, reply: ReplyAttr) {
-        let owners = self.owners;
+        let owners = self.owners(request);
         self.serve_repeatable(request, ino, reply, |mount, reply| async move {
             let ino = Ino(ino.0);
             let refresh = mount.host().refresh_of(ino).ok_or(Error::Interrupted)?;
             let invalidate = |from| mount.host().invalidate(ino, from);
             let attr = refresh.answer(mount.refreshed_attr(ino), invalidate).await?;
-            reply.send(|reply| reply.attr(&attr.valid_for, &file_attr(&attr, &owners)))
+            reply.send(|reply| reply.attr(&shown_for(&attr, &owners), &file_attr(&attr, &owners)))
         });
     }
 

@@ -12,7 +12,7 @@ use onefold_mount_core::{Attr, HandleId, right};
 
 use super::dispatch::{Calls, GENERATION};
 use crate::Mount;
-use crate::convert::{caller, file_attr, owned};
+use crate::convert::{caller, file_attr, owned, shown_for};
 use crate::requests::CallKind;
 
 impl Calls {
@@ -66,12 +66,12 @@ impl Calls {
         position: u64,
         reply: ReplyDirectoryPlus,
     ) {
-        let owners = self.owners;
+        let owners = self.owners(request);
         self.serve_repeatable(request, ino, reply, |mount, reply| async move {
             let take = |name: &[u8], attr: Attr, next| {
                 let (name, file) = (OsStr::from_bytes(name), file_attr(&attr, &owners));
                 let is_full = reply.with(|reply| {
-                    reply.add(file.ino, next, name, &attr.valid_for, &file, GENERATION)
+                    reply.add(file.ino, next, name, &shown_for(&attr, &owners), &file, GENERATION)
                 });
                 is_full == Some(false)
             };

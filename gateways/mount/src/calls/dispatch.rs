@@ -8,8 +8,8 @@ use fuser::{Generation, INodeNo, Owner, ReplyEmpty, ReplyEntry, Request};
 use onefold_files::mount::{Ino, Posix, Refusal};
 use onefold_mount_core::{Access, Attr, Error, Locker, OwnedLock, Owners, User, right};
 
-use crate::callers::process_group;
-use crate::convert::{caller, file_attr, owned};
+use crate::callers::{has_group, process_group};
+use crate::convert::{caller, file_attr, owned, shown_for};
 use crate::copies::Copies;
 use crate::mountpoint::Device;
 use crate::requests::{CallKind, Pending, Reply, Requests};
@@ -25,7 +25,7 @@ pub(crate) struct Calls {
     pub(crate) requests: Arc<Requests>,
     pub(crate) habits: Arc<Habits>,
     pub(crate) copies: Arc<Copies>,
-    pub(crate) owners: Owners,
+    owners: Owners,
     pub(crate) reads_directly: bool,
     /// Only with a cache on the local disk, which is fast enough for the pages to be its bottleneck.
     pub(crate) scans: Option<Arc<ScanSampler>>,
@@ -44,7 +44,7 @@ impl Calls {
             mount,
             habits: Arc::default(),
             copies: Copies::new(options.is_synchronous),
-            owners: Owners { mounter, uid, gid, umask },
+            owners: Owners { mounter, uid, gid, umask, member: None },
             reads_directly: options.reads_directly,
             scans: options.cache.is_some().then(ScanSampler::new),
             squashed_root,
@@ -56,10 +56,16 @@ impl Calls {
         self.access(request).squashed.map_or(caller, |User { uid, gid }| Owner { uid, gid })
     }
 
+    /// How owners and modes are shown to the caller.
+    pub(crate) fn owners(&self, request: &Request) -> Owners {
+        let is_in = |gid| request.gid() == Some(gid) || has_group(request.pid(), gid);
+        request.uid().map_or(self.owners, |uid| self.owners.for_user(uid, is_in))
+    }
+
     pub(crate) fn access(&self, request: &Request) -> Access {
         let squashed = self.squashed_root.filter(|_| request.uid() == Some(0));
         let group = self.owners.umask.and_then(|_| process_group(request.pid()));
-        Access { owners: self.owners, squashed, caller: caller(request), group }
+        Access { owners: self.owners(request), squashed, caller: caller(request), group }
     }
 
     /// For a call that must not be carried out twice.
@@ -137,11 +143,14 @@ impl Calls {
         F: Future<Output = Result<Attr, Error>> + Send + 'static,
     {
         let work = work(self.mount.clone());
-        let owners = self.owners;
+        let owners = self.owners(request);
         self.requests.start(request, ino, kind, reply, |mount, reply| async move {
             let attr = work.await?;
             let shown = file_attr(&attr, &owners);
-            let sent = reply.send(|reply| reply.entry(&attr.valid_for, &shown, GENERATION));
+            let shown_for = shown_for(&attr, &owners);
+            let sent = reply.send(|reply| {
+                reply.entry_with_ttls(&shown_for, &attr.valid_for, &shown, GENERATION)
+            });
             sent.inspect_err(|_| mount.forget(attr.stat.ino, 1))
         });
     }

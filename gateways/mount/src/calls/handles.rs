@@ -10,7 +10,8 @@ use onefold_mount_core::{Attr, Error, Existing, HandleId, right};
 use super::dispatch::{Calls, GENERATION};
 use crate::Mount;
 use crate::convert::{
-    caller, file_attr, is_for_writing, open_flags, posix, rights_to_open, surely_may_open,
+    caller, file_attr, is_for_writing, open_flags, posix, rights_to_open, shown_for,
+    surely_may_open,
 };
 
 /// The arguments of open(2) with `O_CREAT`.
@@ -67,7 +68,7 @@ impl Calls {
         let caller = caller(request);
         let Creation { name, mode, flags, owner } = creation;
         let access = self.access(request);
-        let owners = self.owners;
+        let owners = access.owners;
         let copies = self.copies.clone();
         self.serve(request, parent, reply, |mount, reply| async move {
             let (parent, posix) = (Ino(parent.0), posix(mode, owner));
@@ -89,10 +90,17 @@ impl Calls {
             }
             mount.host().readers().note_open(attr.stat.ino, caller, flags);
             copies.note_open(handle, flags);
-            let (valid_for, file) = (attr.valid_for, FileHandle(handle.0));
+            let file = FileHandle(handle.0);
             let shown = file_attr(&attr, &owners);
             let sent = reply.send(|reply| {
-                reply.created(&valid_for, &shown, GENERATION, file, open_flags(flags))
+                reply.created_with_ttls(
+                    &shown_for(&attr, &owners),
+                    &attr.valid_for,
+                    &shown,
+                    GENERATION,
+                    file,
+                    open_flags(flags),
+                )
             });
             if sent.is_err() {
                 copies.forget(handle);
