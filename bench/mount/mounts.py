@@ -128,16 +128,17 @@ def report(medians: dict[str, dict[str, Outcome]]) -> None:
         ["medians", *(it for name in medians for it in (f"{name}, s", "CPU s"))],
         [[step, *(it for of in medians.values() for it in cells(of[step]))] for step in steps],
     )
-    base_name = "moosefs" if "moosefs" in medians else "onefold"
-    others = {name: it for name, it in medians.items() if name != base_name}
-    if others and (base := medians.get(base_name)):
-        table(
-            [f"times {base_name}", *(it for name in others for it in (name, "CPU"))],
-            [
-                [step, *(it for of in others.values() for it in ratio(of[step], base[step]))]
-                for step in steps
-            ],
-        )
+    peers = [name for name in ("moosefs", "cephfs") if name in medians]
+    for base_name in peers or ["onefold"]:
+        others = {name: it for name, it in medians.items() if name != base_name}
+        if others and (base := medians.get(base_name)):
+            table(
+                [f"times {base_name}", *(it for name in others for it in (name, "CPU"))],
+                [
+                    [step, *(it for of in others.values() for it in ratio(of[step], base[step]))]
+                    for step in steps
+                ],
+            )
     if set(own := medians.get("onefold", {})) & set(WITHOUT_MOUNT):
         table(
             ["without a mount", "s", "CPU s", "the mount, times that", "CPU"],

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Times work on a mount. Needs root.
 #
-#   bench/mount/run.sh [FLAG]...            beside MooseFS, SeaweedFS and s3fs; the flags of mounts.py
-#   bench/mount/run.sh everyday [FLAG]...   only the everyday steps, beside MooseFS
+#   bench/mount/run.sh [FLAG]...            beside MooseFS, CephFS, SeaweedFS and s3fs; the flags of mounts.py
+#   bench/mount/run.sh everyday [FLAG]...   only the everyday steps, beside MooseFS and CephFS
 #   bench/mount/run.sh encrypted [FLAG]...  a bucket that encrypts beside a plain one
 #   bench/mount/run.sh cache [FLAG]...      a second pass through --cache-dir; the flags of large.py
 #   bench/mount/run.sh copy [FLAG]...       the space that cp takes; the flags of large.py
@@ -17,12 +17,12 @@ cd "$(dirname "$0")"
 
 case ${1:-} in
 short)
-  bash run.sh everyday --scale 0.2 --rounds 2 "${@:2}"
+  bash run.sh everyday --systems onefold,exclusive,moosefs --scale 0.2 --rounds 2 "${@:2}"
   bash run.sh cache --scale 0.375 "${@:2}"
   exec bash run.sh copy --scale 0.25 "${@:2}"
   ;;
 encrypted) set -- --systems onefold,encrypted "${@:2}" ;;
-everyday) set -- --systems onefold,exclusive,moosefs --only everyday "${@:2}" ;;
+everyday) set -- --systems onefold,exclusive,moosefs,cephfs --only everyday "${@:2}" ;;
 esac
 
 flags="$* $extra"
@@ -45,6 +45,10 @@ else
   if is_wanted moosefs; then
     command -v mfsmaster >/dev/null || for part in master chunkserver client; do install_package moosefs-$part; done
     note+=" MooseFS $(mfsmaster -v | sed -n 1p);" || true
+  fi
+  if is_wanted cephfs; then
+    for part in mon osd mds fuse common; do dpkg -s ceph-$part >/dev/null 2>&1 || install_package ceph-$part; done
+    note+=" CephFS $(ceph-fuse --version | cut -d' ' -f3);" || true
   fi
   if is_wanted s3fs; then
     command -v s3fs >/dev/null || install_package s3fs

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
+from ceph import start_ceph
 from nodes import Cluster, Setup, running, wait_until
 
 # MooseFS refuses a master at 127.0.0.1, so the namespace's loopback device gets this address too.
@@ -167,6 +168,18 @@ def moosefs(stack: ExitStack, setup: Setup) -> Mount:
     return mount
 
 
+def cephfs(stack: ExitStack, setup: Setup) -> Mount:
+    """Through ceph-fuse. Three stores each sync a copy of the bytes, and of the journal of names."""
+    settings = Path(setup.data_dir, "ceph", "ceph.conf")
+    settings.parent.mkdir()
+
+    def serve(*command: str) -> int:
+        return start(stack, setup, *command).pid
+
+    pids = start_ceph(settings, ADDRESS, setup.base_port + 700, serve)
+    return Mount(stack, setup, ["ceph-fuse", f"--conf={settings}", "-f"], pids)
+
+
 def seaweedfs(stack: ExitStack, setup: Setup) -> Mount:
     """One master, one filer and three volume servers, which are told to sync a copy each."""
     port, weed = setup.base_port + 600, [WEED, "-logtostderr"]
@@ -218,7 +231,8 @@ SYSTEMS: dict[str, Callable[[ExitStack, Setup], Mount]] = {
     "exclusive": exclusive,
     "encrypted": encrypted,
     "moosefs": moosefs,
+    "cephfs": cephfs,
     "seaweedfs": seaweedfs,
     "s3fs": s3fs,
 }
-PROGRAMS = {"moosefs": "mfsmaster", "seaweedfs": WEED, "s3fs": "s3fs"}
+PROGRAMS = {"moosefs": "mfsmaster", "cephfs": "ceph-fuse", "seaweedfs": WEED, "s3fs": "s3fs"}
