@@ -103,6 +103,15 @@ fn aggregate_has_hadoops_functions() {
 }
 
 #[test]
+#[ignore = "slow: waits until the search is given up"]
+fn a_mapper_that_hangs_ends_the_search_for_its_bad_record() {
+    let place = Place::new(&[("a", b"bad\n")]);
+    let mapper = "if read line; then exit 3; fi; sleep 100000";
+    let error = place.fail(job(&place, streaming(mapper, None, None), 0, &[]));
+    assert!(error.contains("exit code 3") && !error.contains("at record"), "{error}");
+}
+
+#[test]
 fn bad_records_are_named_or_skipped_and_kept() {
     let place = Place::new(&[("a", b"1\n2\nbad 3\n4\nbad 5\n")]);
     let mapper =

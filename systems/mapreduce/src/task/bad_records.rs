@@ -61,11 +61,11 @@ impl<'a> Trials<'a> {
         self.attempt.count("map_input_bytes", bytes);
         let mut pending = Vec::from_iter((count > 0).then_some(0..count));
         while let Some(records) = pending.pop() {
-            let Some(failure) = self.failure(records.clone())? else {
+            let Some(failure) = self.failure(records.clone(), None)? else {
                 self.replay(sink)?;
                 continue;
             };
-            if records == (0..count) && self.failure(0..0)?.is_some() {
+            if records == (0..count) && self.failure(0..0, None)?.is_some() {
                 return Err(TaskError::user(format!("even without any record, {failure}")));
             }
             if let Some((first, second)) = halves(&records) {
@@ -85,10 +85,12 @@ impl<'a> Trials<'a> {
 
     /// Says on which record the mapper fails, if that is found soon. `took` is the time of the failed run.
     pub(super) fn culprit(&self, took: Duration) -> Option<String> {
-        let deadline = Instant::now() + NAMING_TIME_MAX.checked_sub(2 * took)?;
+        let deadline = Instant::now() + NAMING_TIME_MAX;
+        // The halves take about twice as long as the whole.
+        (2 * took < NAMING_TIME_MAX).then_some(())?;
         let fails = |records| {
-            (Instant::now() < deadline).then_some(())?;
-            Some(self.failure(records).ok()?.is_some())
+            let failure = self.failure(records, Some(deadline)).ok()?;
+            (Instant::now() < deadline).then_some(failure.is_some())
         };
         (!fails(0..0)?).then_some(())?;
         let mut records = 0..self.skip(u64::MAX).ok()?.1;
@@ -128,7 +130,11 @@ impl<'a> Trials<'a> {
     }
 
     /// Runs the mapper on some records, and says how it failed if it did. Such a run counts nothing.
-    fn failure(&self, records: Range<u64>) -> Result<Option<String>, TaskError> {
+    fn failure(
+        &self,
+        records: Range<u64>,
+        deadline: Option<Instant>,
+    ) -> Result<Option<String>, TaskError> {
         let (attempt, path) = (self.attempt, self.spool_path());
         let file = Vault::scratch()
             .create_file(&path)
@@ -139,7 +145,8 @@ impl<'a> Trials<'a> {
         let mut log = std::mem::take(&mut *attempt.lock_log());
         let is_single = records.end - records.start == 1;
         let folder = streaming::fresh_working_folder(attempt)?;
-        let ran = Command::mapper(attempt, self.command, &folder, self.source.range).run(
+        let mapper = Command::mapper(attempt, self.command, &folder, self.source.range);
+        let ran = mapper.until(deadline).run(
             |stdin| {
                 let mut bytes = reader.header().to_vec();
                 for _ in records {
@@ -199,6 +206,9 @@ impl<'a> Skipped<'a> {
         source: RecordSource<'a>,
         reader: &mut RecordReader<'_>,
     ) -> Result<(), TaskError> {
+        if reader.has_unread_escapes() {
+            attempt.lock_warnings().unread_escapes.add(source.range.shown_name());
+        }
         let absent = reader.absent_members();
         if std::mem::replace(&mut self.has_read, true) {
             attempt

@@ -4,6 +4,8 @@ use std::io::{ErrorKind, PipeReader, PipeWriter, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::ExitStatus;
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::time::Instant;
 
 use onefold_sandbox::{Job, Session};
 
@@ -24,6 +26,7 @@ pub(crate) struct Command<'a> {
     line: &'a str,
     folder: &'a Path,
     environment: Vec<(String, String)>,
+    deadline: Option<Instant>,
 }
 
 /// A command's standard input.
@@ -51,19 +54,19 @@ impl<'a> Command<'a> {
         range: &FileRange,
     ) -> Self {
         let environment = environment(attempt, folder, Some(range));
-        Self { attempt, role: "mapper", line, folder, environment }
+        Self { attempt, role: "mapper", line, folder, environment, deadline: None }
     }
 
     /// The combiner.
     pub(super) fn combiner(attempt: &'a Attempt, line: &'a str, folder: &'a Path) -> Self {
         let environment = environment(attempt, folder, None);
-        Self { attempt, role: "combiner", line, folder, environment }
+        Self { attempt, role: "combiner", line, folder, environment, deadline: None }
     }
 
     /// The reducer.
     pub(crate) fn reducer(attempt: &'a Attempt, line: &'a str, folder: &'a Path) -> Self {
         let environment = environment(attempt, folder, None);
-        Self { attempt, role: "reducer", line, folder, environment }
+        Self { attempt, role: "reducer", line, folder, environment, deadline: None }
     }
 
     /// The runtime of Python jobs, which lies in the folder.
@@ -77,7 +80,13 @@ impl<'a> Command<'a> {
             line: "python3 .onefold",
             folder,
             environment: variables,
+            deadline: None,
         }
+    }
+
+    /// The same run, which is killed at this time.
+    pub(crate) fn until(self, deadline: Option<Instant>) -> Self {
+        Self { deadline, ..self }
     }
 
     /// Runs the command to its end: `feed` writes its input on a thread of its own, while `sink`
@@ -125,6 +134,15 @@ impl<'a> Command<'a> {
             .map_err(|reason| self.explain(TaskError::user(reason)))?;
         let group = process.group();
         let (fed, read, exit, codes) = std::thread::scope(|scope| {
+            let (running, ended) = channel::<()>();
+            if let Some(deadline) = self.deadline {
+                scope.spawn(move || {
+                    let left = deadline.saturating_duration_since(Instant::now());
+                    if ended.recv_timeout(left) == Err(RecvTimeoutError::Timeout) {
+                        attempt.stop.kill_group(group);
+                    }
+                });
+            }
             let reporter = scope.spawn(move || reporter::follow(attempt, stderr));
             let feeder = scope.spawn(move || {
                 let fed = feed(&mut Input { stdin });
@@ -147,7 +165,9 @@ impl<'a> Command<'a> {
             }
             let fed = feeder.join().expect("the feeding thread does not panic");
             let codes = reporter.join().expect("the reporting thread does not panic");
-            (fed, read, wait(), codes)
+            let exit = wait();
+            drop(running);
+            (fed, read, exit, codes)
         });
         // Why it was stopped says more than how it ended then.
         attempt.stop.check()?;
