@@ -157,6 +157,9 @@ pub enum Feature {
     FairFolderQuotas,
     /// An encrypted file can consist of sectors that are sealed one by one, and then changes in place.
     SealedSectors,
+    /// A job in Python can have a partitioner, an order of values, and functions at the start and the end of a task. It
+    /// can write JSON Lines without declared columns.
+    PythonHooks,
 }
 
 impl Feature {
@@ -229,7 +232,8 @@ impl Feature {
             | Self::PresumedSettings
             | Self::ResumedLeases
             | Self::FairFolderQuotas
-            | Self::SealedSectors => 5,
+            | Self::SealedSectors
+            | Self::PythonHooks => 5,
         }
     }
 

@@ -37,6 +37,8 @@ impl Described {
         let mut outline = StepOutline::default();
         outline.has_batches = self.has("map_batches");
         outline.has_combine = self.has("combine");
+        let basic = ["map", "map_batches", "combine", "reduce"];
+        outline.has_hooks = self.functions.iter().any(|name| !basic.contains(&name.as_str()));
         outline.reducers = if self.has("reduce") { self.reducers.or(reducers) } else { Some(0) };
         outline
     }

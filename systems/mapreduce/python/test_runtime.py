@@ -9,8 +9,9 @@ import sys
 import tempfile
 import types
 import unittest
-from datetime import date, datetime, timedelta, timezone
+from datetime import date, datetime, timedelta, timezone, tzinfo
 from decimal import Decimal
+from unittest import mock
 
 from onefold_job import (
     JobError,
@@ -131,7 +132,67 @@ class Pairs(unittest.TestCase):
         exec("def map(line): yield from ((line, reducer(n, 1)) for n in [1])", vars(module))
         self.assertEqual(list(run(module, ["a"])), [("a", 2)])
 
+    def test_a_stop_iteration_ends_no_input(self):
+        with self.assertRaises(RuntimeError):
+            run(job(map=lambda record: [next(iter(record))]), ["a", "", "b"])
+
+    def test_the_repeated_hour_has_two_keys(self):
+        class Autumn(tzinfo):
+            def utcoffset(self, moment):
+                return timedelta(hours=2 - moment.fold)
+
+        hours = [
+            datetime(2026, 10, 25, 2, tzinfo=zone, fold=fold)
+            for zone in [Autumn()]
+            for fold in (0, 1, 0)
+        ]
+        for wrapped in (lambda hour: hour, lambda hour: ("a", hour)):
+            groups = []
+            grouper = shuffle.Grouper(None, lambda key, values: groups.append(key), 1 << 20)
+            with mock.patch.object(shuffle, "pickled", repr):
+                grouper.add((wrapped(hour), 2) for hour in hours)
+                grouper.finish()
+            self.assertEqual(groups, [keys.encode(wrapped(hour)) for hour in hours[:2]])
+
+    def test_values_can_be_read_in_pieces(self):
+        def in_slices(key, values):
+            while piece := list(itertools.islice(values, 2)):
+                yield piece
+
+        def first_and_rest(key, values):
+            yield next(iter(values)), list(values)
+
+        pairs = [(0, value) for value in range(3)]
+        self.assertEqual(run(job(map=same, reduce=in_slices), pairs), [[0, 1], [2]])
+        self.assertEqual(run(job(map=same, reduce=first_and_rest), pairs), [(0, [1, 2])])
+        self.assertEqual(run(job(map=same, reduce=first_and_rest), pairs[:1]), [(0, [])])
+
+    def test_values_come_in_their_order(self):
+        draw = random.Random(1)
+        pairs = [(draw.choice([1, 1.0, 2]), draw.randrange(2000)) for _ in range(5000)]
+        steps = [Step(same, reduce=listed, sort_values_by=lambda value: -value)]
+        expected = [
+            (key, sorted((v for k, v in pairs if k == key), reverse=True)) for key in (1, 2)
+        ]
+        self.assertEqual(run(job(steps=steps), pairs), expected)
+        with self.assertRaisesRegex(JobError, "from 0 to 0"):
+            run(job(steps=[Step(same, reduce=listed, partitioner=lambda key, count: 1)]), pairs)
+
+    def test_functions_at_the_ends_of_a_task_are_called_or_refused(self):
+        module = job(map=same, reduce=listed)
+        exec("def mapper_init(): yield 0, 'a'\ndef map_final(): yield 0, 'z'", vars(module))
+        exec("def reducer_final(): return ['end']", vars(module))
+        self.assertEqual(run(module, [(0, "b")]), [(0, ["a", "b", "z"]), "end"])
+        exec("def cleanup(): ...", vars(module))
+        with self.assertRaisesRegex(JobError, "`cleanup` would never run"):
+            run(module, [])
+
     def test_results_become_lines(self):
+        document = lines.LineFormat([], []).document
+        self.assertEqual(
+            document(("é\ud83d", -timedelta(1, 90, 500))),
+            '["é\\ud83d","-P0M1DT90.0005S"]\n'.encode(),
+        )
         line = lines.LineFormat([], []).line
         self.assertEqual(line((("a\t\\", None), (True, 3e-7))), b"a\\t\\\\\t\\N\ttrue\t3e-07\n")
         self.assertEqual(line("C:\\temp\udcff"), b"C:\\temp\xff\n")
@@ -161,10 +222,15 @@ class Files(unittest.TestCase):
         path = self.write("from functools import reduce\nmap = str.split")
         self.assertEqual(describe.describe(path)[0]["functions"], ["map"])
 
+    def test_a_function_that_the_top_level_calls_is_no_hook(self):
+        path = self.write("def setup(): ...\nsetup()\ndef map(line): yield line")
+        self.assertEqual(run(path, ["a"]), ["a"])
+
     def test_a_task_logs_prints_and_tells_its_record(self):
         path = self.write("def map(line):\n    print('saw', line)\n    yield 1, int(line)")
         order = {"file": path, "index": 0, "steps": 1, "has_reduce": False, "has_batches": False}
         order.update(reads="lines", skip=0, writes="lines", output_columns=[], folders=[])
+        order.update(input_columns=[])
         frames = [(pipe.TASK, json.dumps(order).encode()), (pipe.LINES, b"1\nx\n2\n")]
         sent = b"".join(pipe.HEADER.pack(kind, len(data)) + data for kind, data in frames)
         command = [sys.executable, "-B", str(pathlib.Path(__file__).parent)]

@@ -1,11 +1,12 @@
 //! Hive's conventions for tables: fields of a line with tabs between them, and folders named `column=value`.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use percent_encoding::percent_decode_str;
 
-use crate::api::position_of;
+use crate::api::{Load, position_of};
 
 /// The field that stands for null.
 pub(crate) const NULL: &[u8] = br"\N";
@@ -51,6 +52,12 @@ pub(crate) fn field_value(mut field: &[u8]) -> Option<Cow<'_, [u8]>> {
     }
 }
 
+/// Whether text has what stands for null or for a character in a field.
+pub(crate) fn has_escape(text: &[u8]) -> bool {
+    let mut backslashes = memchr::memchr_iter(b'\\', text);
+    backslashes.any(|at| matches!(text.get(at + 1), Some(b'N' | b't' | b'n' | b'r' | b'\\')))
+}
+
 /// Lines of fields as the text that they stand for. Null is none.
 pub(crate) fn plain_text(lines: &[u8]) -> Vec<u8> {
     let mut text = Vec::with_capacity(lines.len());
@@ -77,6 +84,42 @@ fn append_escaped(text: &str, out: &mut String) {
             out.push(character);
         }
     }
+}
+
+/// The folders within one folder of a table, by what their names mean. Programs differ in what they escape.
+#[derive(Debug, Default)]
+pub(crate) struct Spellings(BTreeMap<(Vec<u8>, Vec<u8>), Vec<String>>);
+
+impl Spellings {
+    pub(crate) fn add(&mut self, name: &str) {
+        if let Some(meaning) = meaning(name) {
+            let names = self.0.entry(meaning).or_default();
+            names.push(name.to_owned());
+            names.sort_unstable();
+        }
+    }
+
+    /// The folder that means the same as this name.
+    ///
+    /// # Errors
+    /// There are several, and the load would replace only one of them.
+    pub(crate) fn find(&self, name: &str, load: Load) -> Result<Option<&str>, String> {
+        let names = meaning(name).and_then(|meaning| self.0.get(&meaning));
+        match names.map_or(&[][..], Vec::as_slice) {
+            [first, second, ..] if load == Load::OverwritePartitions => Err(format!(
+                "the table has one partition in the two folders {first:?} and {second:?}; move the files of one into \
+                 the other, and remove it"
+            )),
+            names => Ok(names.first().map(String::as_str)),
+        }
+    }
+}
+
+/// The column and the value.
+fn meaning(folder: &str) -> Option<(Vec<u8>, Vec<u8>)> {
+    let (column, value) = folder.split_once('=')?;
+    let value = if value == NULL_FOLDER { "" } else { value };
+    Some((percent_decode_str(column).collect(), percent_decode_str(value).collect()))
 }
 
 /// A column whose value is in the name of a folder.

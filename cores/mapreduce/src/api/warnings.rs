@@ -86,6 +86,8 @@ pub struct Warnings {
     pub not_numbers: u64,
     /// Fields of the output that had escapes, although the commands had read text without any.
     pub unescaped_fields: u64,
+    /// Outputs of jobs that were read as standard TSV, and have what looks like the escapes of fields.
+    pub unread_escapes: NotedFiles,
 }
 
 /// All that [`Warnings`] consist of, always in the same order.
@@ -163,6 +165,7 @@ impl Warnings {
             absent_members,
             not_numbers,
             unescaped_fields,
+            unread_escapes,
         } = self;
         let mut numbers = vec![
             not_numbers,
@@ -178,7 +181,8 @@ impl Warnings {
             resumed_maps,
         ];
         let mut names = vec![large_keys, absent_members];
-        for files in [hidden, own_output, no_file, repeated, not_text, not_decoded, whole_tables] {
+        let of_reading = [not_text, not_decoded, whole_tables, unread_escapes];
+        for files in [hidden, own_output, no_file, repeated].into_iter().chain(of_reading) {
             let NotedFiles { count, paths } = files;
             numbers.push(count);
             names.push(paths);

@@ -54,6 +54,10 @@ fn the_pages_run_as_they_stand() {
     assert!(said.contains("step 2 of 2") && said.contains("job.lines = 1"), "{said}");
     assert!(said.ends_with("2\tto\n2\tbe\n"), "{said}");
     assert!(!run("onefold fs ls /shop/").contains("_temporary"));
+    let said = run("printf 'user,second\\na,5000\\na,9\\na,1\\n' | onefold fs put - /shop/clicks
+         onefold mr run sessions.py --input-format csv /shop/clicks /shop/sessions
+         onefold fs cat '/shop/sessions/part-*'");
+    assert!(said.ends_with("a\t1\t9\na\t5000\t5000\n"), "{said}");
     assert!(run(block(PYTHON_PAGE, "pytest")).contains("1 passed"));
     cluster.stop();
 }

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import ast
 import json
+import os
 import sys
 
 from . import pipe
 from .errors import explain
-from .steps import FUNCTIONS, check_functions, functions_of, load, steps_of
+from .steps import FUNCTIONS, HOOKS, PATH_VARIABLE, check_functions, functions_of, load, steps_of
 
 
 def plain_functions(path: str) -> set[str] | None:
@@ -29,7 +30,9 @@ def plain_functions(path: str) -> set[str] | None:
             defined |= bound
         elif bound & {"*", "steps", *FUNCTIONS}:
             return None
-    return defined & set(FUNCTIONS)
+    used = {node.id for node in ast.walk(tree) if isinstance(node, ast.Name)}
+    hooks = {name for name, other in HOOKS.items() if {name, other} & (defined - used)}
+    return defined & set(FUNCTIONS) | hooks
 
 
 def bound_name(node: ast.AST) -> str:
@@ -53,6 +56,7 @@ def main(path: str) -> None:
     _, output = pipe.take_standard_streams()
     sys.path.insert(1, "")
     sys.argv = [path]
+    os.environ[PATH_VARIABLE] = os.path.abspath(path)
     answer: dict[str, object]
     try:
         answer = {"Ok": describe(path)}

@@ -25,6 +25,9 @@ def explain(error: BaseException) -> str:
 
     if isinstance(error, JobError):
         return str(error)
+    if isinstance(error, RuntimeError) and isinstance(error.__cause__, StopIteration):
+        # Python wraps one that leaves a generator, which may be this package's.
+        error = error.__cause__
     report = traceback.TracebackException.from_exception(error)
     internal = (os.path.dirname(__file__), "<frozen ")
     frames = [frame for frame in report.stack if not frame.filename.startswith(internal)]

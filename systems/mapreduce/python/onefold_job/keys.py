@@ -1,7 +1,7 @@
 """Keys as bytes that are equal where Python's values are, and sort as they do.
 
-Nothing decodes them: the key itself travels with its values. Nodes of different releases must
-agree on these bytes.
+These bytes decide: two moments are one key only if they are the same instant. Nothing decodes
+them, since the key itself travels with its values. Nodes of different releases must agree on them.
 """
 
 from __future__ import annotations
@@ -10,11 +10,13 @@ import numbers
 import sys
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
+from typing import Any
 
 from .errors import JobError, shown
 
 INVERTED = bytes(range(255, -1, -1))
 MICROSECOND = timedelta(microseconds=1)
+PLAIN_TYPES = {bytes, bool, float, Decimal, date, timedelta, type(None)}
 
 
 def encode(key: object) -> bytes:
@@ -38,7 +40,11 @@ def encode(key: object) -> bytes:
     if isinstance(key, time):
         return b"c" + encode(datetime.combine(date(1970, 1, 1), key))
     if isinstance(key, timedelta):
-        return b"e" + _number(key // MICROSECOND)
+        # pandas has nanoseconds.
+        nanoseconds = getattr(key, "nanoseconds", 0)
+        return b"e" + _microseconds(key // MICROSECOND * 1000 + nanoseconds)
+    if "numpy" in sys.modules and isinstance(key, sys.modules["numpy"].generic):
+        return _of_numpy(key)
     if isinstance(key, numbers.Integral):
         return encode(int(key))
     if "uuid" in sys.modules and isinstance(key, sys.modules["uuid"].UUID):
@@ -49,8 +55,35 @@ def encode(key: object) -> bytes:
     )
 
 
+def is_unambiguous(key: object) -> bool:
+    """Whether Python finds a key equal only to those with the same bytes."""
+    if type(key) is str or type(key) is int:
+        return True
+    if isinstance(key, tuple):
+        return type(key).__eq__ is tuple.__eq__ and all(map(is_unambiguous, key))
+    if type(key) is datetime:
+        # Within one zone Python compares what the clock shows, which repeats when it goes back.
+        return key.utcoffset() == key.replace(fold=1 - key.fold).utcoffset()
+    return type(key) in PLAIN_TYPES
+
+
+def _of_numpy(key: Any) -> bytes:
+    value = key.item()
+    if key.dtype.kind in "Mm" and isinstance(value, int):
+        # No type of Python has the unit.
+        nanoseconds = int(key.astype(f"{key.dtype.kind}8[ns]").item())
+        duration = b"e" + _microseconds(nanoseconds)
+        return b"l" + duration if key.dtype.kind == "M" else duration
+    return encode(float(key) if key.dtype.kind == "f" else value)
+
+
 def _terminated(text: bytes) -> bytes:
     return text.replace(b"\0", b"\0\1") + b"\0\0"
+
+
+def _microseconds(nanoseconds: int) -> bytes:
+    # A division would be rounded as the job's context says.
+    return _number(Decimal(f"{nanoseconds}e-3"))
 
 
 def _number(number: float | Decimal) -> bytes:

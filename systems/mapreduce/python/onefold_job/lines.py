@@ -6,7 +6,7 @@ import binascii
 import json
 import math
 import numbers
-from datetime import date, time
+from datetime import date, time, timedelta
 from decimal import Decimal
 from typing import Any
 
@@ -20,6 +20,8 @@ def plain(value: Any) -> Any:
     """What stands for a value that JSON has no type for."""
     if isinstance(value, (date, time)):
         return value.isoformat()
+    if isinstance(value, timedelta):
+        return _duration(value)
     if isinstance(value, Decimal):
         return f"{value:f}"
     if isinstance(value, (bytes, bytearray)):
@@ -32,8 +34,17 @@ def plain(value: Any) -> Any:
         return value.tolist()
     raise JobError(
         f"the {type(value).__name__} {shown(value)} cannot be written; yield strings, bytes,"
-        " numbers, dates, times, None, or lists and dicts of these"
+        " numbers, dates, times, durations, None, or lists and dicts of these"
     )
+
+
+def _duration(value: timedelta) -> str:
+    """ISO 8601, in the form that a column of the type `interval` has."""
+    sign = "-" if value < timedelta(0) else ""
+    length = abs(value)
+    nanoseconds = length.microseconds * 1000 + getattr(length, "nanoseconds", 0)
+    seconds = f"{length.seconds}.{nanoseconds:09}".rstrip("0").rstrip(".")
+    return f"{sign}P0M{length.days}DT{seconds}S"
 
 
 _encode = json.JSONEncoder(
@@ -43,9 +54,11 @@ _encode = json.JSONEncoder(
 
 def to_json(value: Any) -> str:
     try:
-        return _encode(value)
+        encoded = _encode(value)
     except (ValueError, TypeError):
-        return _encode(_as_json(value))
+        encoded = _encode(_as_json(value))
+    # Half a surrogate pair has no UTF-8, so it stays an escape.
+    return encoded if encoded.isascii() else encoded.encode("utf-8", "backslashreplace").decode()
 
 
 def _as_json(value: Any) -> Any:
@@ -91,6 +104,14 @@ class LineFormat:
 
     def line(self, result: Any) -> bytes:
         return (self._text(result) + "\n").encode("utf-8", "surrogateescape")
+
+    def document(self, result: Any) -> bytes:
+        """A line of JSON, whatever the result is."""
+        if isinstance(result, dict):
+            return self.line(result)
+        if self._folders:
+            raise JobError(f"{shown(result)} has no columns for --partition-by; yield a dict")
+        return self.line(to_json(result))
 
     def _text(self, result: Any) -> str:
         if self._names:

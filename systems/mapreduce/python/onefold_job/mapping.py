@@ -1,27 +1,28 @@
-"""Calls a step's map or map_batches."""
+"""Calls the functions of a step."""
 
 from __future__ import annotations
 
 import pickle
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 from typing import Any, Callable
 
 from .context import position
 from .errors import JobError
-from .shuffle import pickled, results_of
-from .steps import Mapper, Step
+from .placing import reduce_in_order
+from .shuffle import pickled, reduce_all, results_of
+from .steps import Hook, Mapper, Step
 
 CO_GENERATOR = 0x20  # As in `inspect`, which is slow to import.
 
 
-def map_batch(step: Step, batch: Any) -> Iterable[Any]:
-    """The results for a list of records, or for a table."""
+def map_batch(step: Step, batch: Any, expected: Sequence[dict[str, Any]] = ()) -> Iterable[Any]:
+    """The results for a list of records, or for a table. A table gets the `expected` columns."""
     if step.map_batches is None:
         return _map_records(step.map, batch)
     from . import tables
 
-    table = tables.from_records(batch) if isinstance(batch, list) else batch
+    table = tables.from_records(batch, expected) if isinstance(batch, list) else batch
     next(position.through("map_batches", "table", (table,)))
     return tables.results(step.map_batches(table), wants_pairs=step.reduce is not None)
 
@@ -30,11 +31,47 @@ def _map_records(function: Mapper | None, batch: Sequence[Any]) -> Iterable[Any]
     records = position.through("map", "record", batch)
     if function is None:
         return records
-    returned: Iterable[Any] = map(function, records)
     code = getattr(function, "__code__", None)
-    if code is None or not code.co_flags & CO_GENERATOR:
-        returned = map(results_of, returned)
-    return chain.from_iterable(returned)
+    if code is not None and code.co_flags & CO_GENERATOR:
+        generators: Iterable[Any] = map(function, records)
+        return chain.from_iterable(generators)
+    # The built-in `map` would take a StopIteration of the function for the end of the records.
+    return chain.from_iterable(results_of(function(record)) for record in records)
+
+
+def map_task(step: Step, batches: Iterable[Iterable[Any]]) -> Iterator[Any]:
+    """All that a map task yields, given the results for each of its batches."""
+    first = _map_hook(step, step.map_init)
+    last = _map_hook(step, step.map_final)
+    return chain.from_iterable(chain([first], batches, [last]))
+
+
+def _map_hook(step: Step, function: Hook | None) -> Iterator[Any]:
+    if function is None:
+        return
+    position.leave()
+    if step.map_batches is None:
+        yield from results_of(function())
+        return
+    from . import tables
+
+    yield from tables.results(function(), wants_pairs=step.reduce is not None)
+
+
+def reduce_task(step: Step, records: Iterable[tuple[bytes, bytes]]) -> Iterator[Any]:
+    """All that a reduce task yields."""
+    assert step.reduce is not None
+    reduce_keys = reduce_in_order if step.sort_values_by else reduce_all
+    return chain(
+        _results_of_call(step.reduce_init),
+        reduce_keys(step.reduce, records),
+        _results_of_call(step.reduce_final),
+    )
+
+
+def _results_of_call(function: Hook | None) -> Iterator[Any]:
+    if function is not None:
+        yield from results_of(function())
 
 
 def skipping(function: Mapper, allowed: int, skip: Callable[[Any, Exception], None]) -> Mapper:

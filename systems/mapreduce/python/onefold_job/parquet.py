@@ -15,6 +15,7 @@ from .errors import JobError
 from .tables import SchemaCheck
 
 TABLE_BYTES = 32 << 20
+BATCH_ROWS = 4096
 ROW_GROUP_BYTES = 64 << 20
 FOLDERS_MAX = 10_000
 
@@ -49,8 +50,10 @@ class NodeFile(io.RawIOBase):
         return bytes(self.read_buffer(self._size if size < 0 else size))
 
 
-def read(node: pipe.Pipe, about: dict[str, Any], wanted: str | None) -> Iterator[pa.Table]:
-    """The row groups that begin in one range of a file."""
+def read(
+    node: pipe.Pipe, about: dict[str, Any], wanted: str | None, expected: list[str]
+) -> Iterator[pa.Table]:
+    """The row groups that begin in one range of a file, with columns in the `expected` order."""
     path = about["local_path"]
     source = pa.OSFile(path) if path else pa.PythonFile(NodeFile(node, about["size"]), "r")
     try:
@@ -63,6 +66,8 @@ def read(node: pipe.Pipe, about: dict[str, Any], wanted: str | None) -> Iterator
     names = [*stored, *folders]
     if wanted:
         names = [_find_column(name.strip(), names) for name in wanted.split(",")]
+    elif set(names) == set(expected) and len(names) == len(expected):
+        names = expected
     decoded = [name for name in names if name not in folders]
     for index in range(file.num_row_groups):
         group = file.metadata.row_group(index)
@@ -71,14 +76,41 @@ def read(node: pipe.Pipe, about: dict[str, Any], wanted: str | None) -> Iterator
         start = min(max(group.column(0).data_page_offset, 0), about["size"] - 1)
         if not about["start"] <= start < about["end"]:
             continue
-        row_bytes = max(group.total_byte_size // group.num_rows, 8 * group.num_columns)
-        rows = max(1, TABLE_BYTES // row_bytes)
-        for batch in file.iter_batches(rows, [index], decoded, use_threads=False):
-            table = pa.Table.from_batches([batch])
+        for table in _tables(file, index, decoded):
+            rows = table.num_rows
             for name, value in folders.items():
-                column = pa.repeat(pa.scalar(value, pa.string()), batch.num_rows)
-                table = table.append_column(name, column)
-            yield table.select(names) if wanted else table
+                table = table.append_column(name, pa.repeat(pa.scalar(value, pa.string()), rows))
+            yield table if table.column_names == names else table.select(names)
+
+
+def _tables(file: pq.ParquetFile, index: int, names: list[str]) -> Iterator[pa.Table]:
+    """One row group, in tables of about `TABLE_BYTES`."""
+    group = file.metadata.row_group(index)
+    row_bytes = max(group.total_byte_size // group.num_rows, 8 * group.num_columns)
+    rows = max(1, TABLE_BYTES // row_bytes)
+    # The stored size does not tell how much the texts of a dictionary take.
+    chunks = map(group.column, range(group.num_columns))
+    if not any(
+        chunk.has_dictionary_page and "BYTE_ARRAY" in chunk.physical_type for chunk in chunks
+    ):
+        for batch in file.iter_batches(rows, [index], names, use_threads=False):
+            yield pa.Table.from_batches([batch])
+        return
+    held: list[pa.RecordBatch] = []
+    size = 0
+    for batch in file.iter_batches(min(rows, BATCH_ROWS), [index], names, use_threads=False):
+        batch_bytes = batch.nbytes
+        step = max(1, batch.num_rows * TABLE_BYTES // max(batch_bytes, 1))
+        for start in range(0, batch.num_rows, step):
+            piece_bytes = min(batch_bytes, TABLE_BYTES)
+            if held and size + piece_bytes > TABLE_BYTES:
+                yield pa.Table.from_batches(held).combine_chunks()
+                held = []
+                size = 0
+            held.append(batch.slice(start, step))
+            size += piece_bytes
+    if held:
+        yield pa.Table.from_batches(held).combine_chunks()
 
 
 def _find_column(wanted: str, names: list[str]) -> str:
@@ -144,12 +176,20 @@ class Writer:
 
     def _checked(self, tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
         check = SchemaCheck()
-        for table in filter(check.admits, tables):
+        without_rows = None
+        for table in tables:
+            if not check.admits(table):
+                without_rows = table
+                continue
             if not self.rows:
                 self._node.send(pipe.SCHEMA, check.schema.encode())
             self.rows += table.num_rows
             # Without metadata and "not null", in which batches may differ.
             yield pa.table(table.columns, names=table.column_names)
+        if not self.rows and without_rows is not None and without_rows.num_columns:
+            file = pa.BufferOutputStream()
+            pq.write_table(without_rows, file)
+            self._node.send(pipe.NO_ROWS, file.getvalue().to_pybytes())
 
     def _partitions(self, table: pa.Table) -> Iterator[tuple[tuple[str, ...], pa.Table]]:
         if not set(self._folders) < set(table.column_names):
@@ -182,12 +222,19 @@ def _row_groups(tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
     held = []
     size = 0
     for table in tables:
-        held.append(table)
-        # A slice keeps all of its table alive.
-        size += table.get_total_buffer_size()
+        held.append(_copied(table))
+        size += held[-1].nbytes
         if size >= ROW_GROUP_BYTES:
             yield pa.concat_tables(held)
             held = []
             size = 0
     if held:
         yield pa.concat_tables(held)
+
+
+def _copied(table: pa.Table) -> pa.Table:
+    """A table as it is now. It may share the memory of an array that the job fills again."""
+    buffer = pa.BufferOutputStream()
+    with pa.ipc.new_stream(buffer, table.schema) as stream:
+        stream.write_table(table)
+    return pa.ipc.open_stream(buffer.getvalue()).read_all()

@@ -26,6 +26,8 @@ SLICE_PAIRS = 4096
 # Values in one record of the shuffle.
 RECORD_VALUES_MAX = 1024
 
+_BY_ENCODING = object()
+
 
 def pickled(value: object) -> bytes:
     try:
@@ -52,17 +54,21 @@ class Values:
     """The values of a key. They may be too many for memory, so a second pass is an error."""
 
     def __init__(self, values: Iterator[Any]) -> None:
-        self._values = values
-        self._is_taken = False
+        self._end: Any = _nothing()
+        self._values = chain(values, self._end)
 
     def __iter__(self) -> Iterator[Any]:
-        if self._is_taken:
+        # A loop that takes slices until one is empty has to ask once more at the end.
+        if self._end.gi_frame is None and "islice" not in sys._getframe(1).f_code.co_names:
             raise JobError("it reads its values twice; begin with `values = list(values)`")
-        self._is_taken = True
         return self._values
 
     def __next__(self) -> Any:
         return next(self._values)
+
+
+def _nothing() -> Iterator[Any]:
+    yield from ()
 
 
 def _thawed(values: Iterable[Any]) -> Iterator[Any]:
@@ -73,12 +79,19 @@ class Grouper:
     """Holds pairs by key, and emits records of an encoded key and some of its values."""
 
     def __init__(
-        self, combine: Reducer | None, emit: Callable[[bytes, bytes], None], bytes_max: int
+        self,
+        combine: Reducer | None,
+        emit: Callable[[bytes, bytes], None],
+        bytes_max: int,
+        encode: Callable[[Any], bytes] = keys.encode,
     ) -> None:
+        self._encode = encode
         self._bytes_max = bytes_max
         self._combine = combine
         self._emit = emit
         self._groups: dict[Any, list[Any]] = {}
+        # For each group, in the same order.
+        self._keys: list[Any] = []
         self._encoded: list[bytes] = []
         self._key_bytes = 0
         self._value_bytes = 0
@@ -122,7 +135,7 @@ class Grouper:
         with position.aside():
             words = position.through("combine", "key", list(counts))
             for word, count in zip(words, counts.values()):
-                encoded = keys.encode(word)
+                encoded = self._encode(word)
                 if self._combine and count > 1:
                     combined = self._combined(self._combine, word, repeat(1, count))
                     self._emit_group(encoded, word, combined)
@@ -136,12 +149,12 @@ class Grouper:
         pair = None
         for pair in islice(pairs, SLICE_PAIRS):
             if type(pair) is not tuple:
-                _check_pair(pair)
+                check_pair(pair)
             try:
                 key, value = pair
                 values = groups[key]
             except (KeyError, TypeError, ValueError):
-                _check_pair(pair)
+                check_pair(pair)
                 values = self._new_group(key)
             if type(value) is int:
                 values.append(value)
@@ -152,10 +165,15 @@ class Grouper:
         return pair is not None
 
     def _new_group(self, key: object) -> list[Any]:
-        encoded = keys.encode(key)
-        self._encoded.append(encoded)
-        self._key_bytes += KEY_BYTES + 2 * len(encoded)
-        return self._groups.setdefault(key, [])
+        """A key that Python would take for another one has its group under its encoded form."""
+        encoded = self._encode(key)
+        name = key if keys.is_unambiguous(key) else (_BY_ENCODING, encoded)
+        if name not in self._groups:
+            self._groups[name] = []
+            self._keys.append(key)
+            self._encoded.append(encoded)
+            self._key_bytes += KEY_BYTES + 2 * len(encoded)
+        return self._groups[name]
 
     def _frozen(self, value: Any) -> Any:
         """A value as it is now: the job may change it afterwards. A bytearray holds a pickle."""
@@ -173,7 +191,7 @@ class Grouper:
             return
         self._value_bytes = 0
         with position.aside():
-            taken = position.through("combine", "key", list(self._groups))
+            taken = position.through("combine", "key", self._keys)
             for key, held in zip(taken, self._groups.values()):
                 if len(held) > 1:
                     values = _thawed(held) if self._has_frozen else iter(held)
@@ -185,16 +203,17 @@ class Grouper:
     def _combined(self, combine: Reducer, key: object, values: Iterator[Any]) -> list[Any]:
         combined = []
         for pair in results_of(combine(key, Values(values))):
-            _check_pair(pair)
+            check_pair(pair)
             if pair[0] is not key and pair[0] != key:
                 raise JobError(f"it yielded the key {shown(pair[0])}; only reduce may change keys")
             combined.append(self._frozen(pair[1]))
         return combined
 
     def _emit_all(self) -> None:
-        for encoded, (key, values) in zip(self._encoded, self._groups.items()):
+        for encoded, key, values in zip(self._encoded, self._keys, self._groups.values()):
             self._emit_group(encoded, key, values)
         self._groups.clear()
+        self._keys.clear()
         self._encoded.clear()
         self._key_bytes = 0
         self._value_bytes = 0
@@ -223,7 +242,7 @@ def _take_ones(pairs: Iterator[Any]) -> tuple[list[str], list[Any]]:
     return words, []
 
 
-def _check_pair(pair: object) -> None:
+def check_pair(pair: object) -> None:
     if not isinstance(pair, (tuple, list)) or len(pair) != 2:
         raise JobError(f"{shown(pair)} is not a pair; write `yield key, value`") from None
 
@@ -235,15 +254,15 @@ def reduce_all(reduce: Reducer, records: Iterable[tuple[bytes, bytes]]) -> Itera
         all_values = _thawed(values) if has_frozen else iter(values)
         second = next(group, None)
         if second is not None:
-            further = chain.from_iterable(map(_values_in, group))
-            all_values = chain(all_values, _values_in(second), further)
+            further = chain.from_iterable(unpickled(record)[1] for record in chain([second], group))
+            all_values = chain(all_values, further)
         next(position.through("reduce", "key", (key,)))
         yield from results_of(reduce(key, Values(all_values)))
     position.leave()
 
 
-def _values_in(record: tuple[bytes, bytes]) -> Iterable[Any]:
-    values: list[Any]
-    _, values, has_frozen = pickle.loads(record[1])
+def unpickled(record: tuple[bytes, bytes]) -> tuple[Any, Iterable[Any]]:
+    """The key and the values of a record."""
+    key, values, has_frozen = pickle.loads(record[1])
     position.batches += 1
-    return _thawed(values) if has_frozen else values
+    return key, _thawed(values) if has_frozen else values

@@ -10,14 +10,34 @@ from typing import Any, Callable, NamedTuple, Optional
 from .errors import JobError
 
 Mapper = Callable[[Any], Optional[Iterable[Any]]]
+Hook = Callable[[], Any]
 Reducer = Callable[[Any, Iterator[Any]], Optional[Iterable[Any]]]
 
 FUNCTIONS = ("map", "combine", "reduce", "map_batches")
 # What mrjob calls the functions that a job may lack.
 MRJOB_NAMES = {"combine": "combiner", "reduce": "reducer"}
+# The further functions that a step may have, with mrjob's or another name for each.
+HOOKS = {
+    "map_init": "mapper_init",
+    "map_final": "mapper_final",
+    "reduce_init": "reducer_init",
+    "reduce_final": "reducer_final",
+    "partitioner": "get_partition",
+    "sort_values_by": "secondary_sort",
+}
+# What Hadoop or mrjob would call, and what to do instead.
+NEVER_CALLED = {
+    "setup": "call it `map_init` or `reduce_init`",
+    "cleanup": "call it `map_final` or `reduce_final`",
+    "combiner_init": "do that at the top level",
+    "combiner_final": "do that in `reduce_final`",
+    "mapper_raw": "call it `map`, with --input-format raw",
+}
 STEPS_MAX = 1000
 # Pickle finds a job's classes by the name of their module, which must not be that of a library.
 MODULE_NAME = "__job__"
+# Tells `__job__.py` where the job is.
+PATH_VARIABLE = "ONEFOLD_JOB_FILE"
 
 
 class Step(NamedTuple):
@@ -31,10 +51,16 @@ class Step(NamedTuple):
     reduce: Reducer | None = None
     map_batches: Callable[[Any], Any] | None = None
     reducers: int | None = None
+    map_init: Hook | None = None
+    map_final: Hook | None = None
+    reduce_init: Hook | None = None
+    reduce_final: Hook | None = None
+    partitioner: Callable[[Any, int], int] | None = None
+    sort_values_by: Callable[[Any], Any] | None = None
 
 
 def functions_of(step: Step) -> list[str]:
-    return [name for name in FUNCTIONS if getattr(step, name) is not None]
+    return [name for name in (*FUNCTIONS, *HOOKS) if getattr(step, name) is not None]
 
 
 def load(path: str) -> ModuleType:
@@ -58,7 +84,10 @@ def steps_of(module: ModuleType) -> list[Step]:
         for name, other in MRJOB_NAMES.items():
             if name not in own and is_unused_function(module, other):
                 raise JobError(f"`{other}` would never run; call it `{name}`, or remove it")
-        steps = [Step(**own)]
+        steps = [Step(**own, **hooks_of(module))]
+    elif hooks := hooks_of(module):
+        unused = ", ".join(f"`{hook.__name__}`" for hook in hooks.values())
+        raise JobError(f"{unused} would never run; give that to one of the steps, or remove it")
     is_list = isinstance(steps, (list, tuple)) and all(isinstance(step, Step) for step in steps)
     if not is_list or not 1 <= len(steps) <= STEPS_MAX:
         raise JobError(f"`steps` must be a list of 1 to {STEPS_MAX} onefold_job.Step")
@@ -73,14 +102,43 @@ def steps_of(module: ModuleType) -> list[Step]:
     return list(steps)
 
 
+def hooks_of(module: ModuleType) -> dict[str, Any]:
+    """A function of such a name that the job calls itself is none."""
+    for name, advice in NEVER_CALLED.items():
+        if is_unused_function(module, name):
+            raise JobError(f"`{name}` would never run; {advice}, or remove it")
+    hooks = {}
+    for name, other in HOOKS.items():
+        found = [each for each in (name, other) if is_unused_function(module, each)]
+        if len(found) > 1:
+            raise JobError(f"it has both `{name}` and `{other}`; keep one")
+        if found:
+            hooks[name] = getattr(module, found[0])
+    return hooks
+
+
 def is_unused_function(module: ModuleType, name: str) -> bool:
-    """Whether the job has a function of this name, which none of its functions names."""
+    """Whether the job has a function of this name, which none of its code names."""
     functions = {
         key: value for key, value in vars(module).items() if isinstance(value, FunctionType)
     }
     if name not in functions or functions[name].__module__ != module.__name__:
         return False
-    return not any(has_name(function.__code__, name) for function in functions.values())
+    if any(has_name(function.__code__, name) for function in functions.values()):
+        return False
+    return not is_read_in_file(module, name)
+
+
+def is_read_in_file(module: ModuleType, name: str) -> bool:
+    """The top level and the methods of classes can call a function too."""
+    import ast  # Slow to import, and few jobs come here.
+
+    path = getattr(module, "__file__", None)
+    if path is None:
+        return False
+    with open(path, "rb") as file:
+        nodes = ast.walk(ast.parse(file.read()))
+    return any(isinstance(node, ast.Name) and node.id == name for node in nodes)
 
 
 def has_name(code: CodeType, name: str) -> bool:
@@ -96,3 +154,8 @@ def check_functions(names: Collection[str], index: int) -> None:
         raise JobError(f"{subject} has no map; define map(record) or map_batches(table)")
     if "combine" in names and "reduce" not in names:
         raise JobError(f"{subject} has combine, which may never run, but no reduce; add one")
+    for name in ("reduce_init", "reduce_final", "partitioner", "sort_values_by"):
+        if name in names and "reduce" not in names:
+            raise JobError(f"{subject} has {name}, which would never run without reduce; add one")
+    if "combine" in names and "sort_values_by" in names:
+        raise JobError(f"{subject} has combine, which would undo sort_values_by; keep one")

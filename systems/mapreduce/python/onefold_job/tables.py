@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import pyarrow as pa
@@ -16,14 +16,23 @@ ALIASES = {name: name for name in ("string", "binary", "float", "double", "null"
 ALIASES["date"] = "date32"
 
 
-def from_records(records: list[Any]) -> pa.Table:
+def from_records(records: list[Any], expected: Sequence[dict[str, Any]]) -> pa.Table:
     """Dicts are rows, pairs make the columns `key` and `value`, and all else the column `line`."""
     if all(isinstance(record, dict) for record in records):
-        names = dict.fromkeys(name for record in records for name in record)
-        return pa.table({name: [record.get(name) for record in records] for name in names})
+        types = {column["name"]: _type(column) for column in expected}
+        names = dict.fromkeys([*types, *(name for record in records for name in record)])
+        members = {name: [record.get(name) for record in records] for name in names}
+        return pa.table({name: _member(members[name], types.get(name)) for name in names})
     if all(isinstance(record, tuple) and len(record) == 2 for record in records):
         return pa.table(dict(zip(("key", "value"), zip(*records))))
     return pa.table({"line": records})
+
+
+def _member(values: list[Any], expected: pa.DataType | None) -> pa.Array:
+    """A batch may have only nulls of a member, or only whole numbers of one with fractions."""
+    array = pa.array(values)
+    is_narrower = array.type == pa.null() or (array.type, expected) == (pa.int64(), pa.float64())
+    return array.cast(expected) if is_narrower and expected is not None else array
 
 
 def from_columns(read: list[columns.Column]) -> pa.Table:

@@ -11,19 +11,16 @@ import pickle
 import sys
 import threading
 from collections.abc import Iterable, Iterator
-from itertools import chain
 from typing import Any
 
-from . import columns, lines, pipe
+from . import columns, lines, pipe, placing
 from .context import counters, position
 from .errors import JobError, explain
-from .mapping import map_batch, skipping
-from .shuffle import Grouper, pickled, reduce_all
-from .steps import Step, load, steps_of
+from .mapping import map_batch, map_task, reduce_task, skipping
+from .shuffle import Grouper, pickled
+from .steps import HOOKS, PATH_VARIABLE, Step, load, steps_of
 
 ALIVE_SECONDS = 0.4
-# By default the collector would walk the held pairs again and again.
-COLLECT_AFTER_OBJECTS = 100_000
 
 
 class Task:
@@ -40,20 +37,32 @@ class Task:
         if step.reduce is None:
             self._write(self._map(step), are_tables=step.map_batches is not None)
         elif self._order["is_map"]:
-            frames = pipe.Frames(self._node, pipe.PAIRS)
-            grouper = Grouper(step.combine, frames.write_pair, self._order["held_bytes"])
-            grouper.add(self._map(step))
-            grouper.finish()
-            frames.flush()
+            self._shuffle(step)
         else:
-            self._write(reduce_all(step.reduce, self._sorted_records()), are_tables=False)
+            self._write(reduce_task(step, self._sorted_records()), are_tables=False)
+
+    def _shuffle(self, step: Step) -> None:
+        kind = pipe.PLACED_PAIRS if placing.is_placed(step) else pipe.PAIRS
+        frames = pipe.Frames(self._node, kind)
+        encode = placing.encoder(step, self._order["reducers"])
+        grouper = Grouper(step.combine, frames.write_pair, self._order["held_bytes"], encode)
+        grouper.add(placing.with_order(step, self._map(step)))
+        grouper.finish()
+        frames.flush()
 
     def _load_step(self) -> Step:
         order = self._order
-        steps = steps_of(load(os.path.abspath(order["file"])))
+        path = os.path.abspath(order["file"])
+        os.environ[PATH_VARIABLE] = path
+        steps = steps_of(load(path))
         if len(steps) == order["steps"]:
             step: Step = steps[order["index"]]
             shape = (step.reduce is not None, step.map_batches is not None)
+            if any(getattr(step, name) for name in HOOKS) and not order["has_hooks"]:
+                raise JobError(
+                    "it has functions that were not seen where it was submitted; define them at"
+                    " its top level, and submit it with release 0.5.0 or later"
+                )
             if shape == (order["has_reduce"], order["has_batches"]):
                 return step
         raise JobError("it has other steps here than where it was submitted; set them with --env")
@@ -65,13 +74,13 @@ class Task:
             step = step._replace(map=lambda line: function(json.loads(line)))
         if step.map and self._order["skip"]:
             step = step._replace(map=skipping(step.map, self._order["skip"], self._skip))
-        return chain.from_iterable(self._mapped_batches(step))
+        return map_task(step, self._mapped_batches(step))
 
     def _mapped_batches(self, step: Step) -> Iterator[Iterable[Any]]:
         for kind, payload in iter(self._node.receive, None):
             batches = self._open(payload) if kind == pipe.FILE else [self._decode(kind, payload)]
             for batch in filter(len, batches):
-                yield map_batch(step, batch)
+                yield map_batch(step, batch, self._order["input_columns"])
                 position.leave()
         position.file = ""
 
@@ -83,7 +92,8 @@ class Task:
             return
         from . import parquet
 
-        for table in parquet.read(self._node, about, self._order["wanted_columns"]):
+        expected = [column["name"] for column in self._order["input_columns"]]
+        for table in parquet.read(self._node, about, self._order["wanted_columns"], expected):
             self.rows_read += table.num_rows
             yield table if self._order["has_batches"] else table.to_pylist()
         self._node.send(pipe.NEXT_FILE)
@@ -133,7 +143,8 @@ class Task:
             return
         if are_tables:
             results = self._rows_of(results)
-        line = lines.LineFormat(order["output_columns"], order["folders"]).line
+        form = lines.LineFormat(order["output_columns"], order["folders"])
+        line = form.document if order["writes"] == "json" else form.line
         are_pickles = order["writes"] == "pickles"
         frames = pipe.Frames(self._node, pipe.OUTPUT)
         for result in results:
@@ -170,7 +181,6 @@ def main() -> None:
     sys.argv = [order["file"]]
     sys.path.insert(1, os.getcwd())
     faulthandler.enable(all_threads=False)
-    gc.set_threshold(COLLECT_AFTER_OBJECTS)
     ended = threading.Event()
     reporter = threading.Thread(target=report_progress, args=(node, ended))
     reporter.start()

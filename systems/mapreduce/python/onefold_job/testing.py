@@ -10,9 +10,10 @@ from operator import itemgetter
 from types import ModuleType
 from typing import Any
 
+from . import placing
 from .context import counters, position
-from .mapping import map_batch
-from .shuffle import Grouper, pickled, reduce_all
+from .mapping import map_batch, map_task, reduce_task
+from .shuffle import Grouper, pickled
 from .steps import Step, load, steps_of
 
 
@@ -44,12 +45,15 @@ def run(
 
 
 def _run_step(step: Step, batches: list[Any]) -> Iterable[Any]:
-    mapped = (result for batch in batches if len(batch) for result in map_batch(step, batch))
+    mapped = map_task(step, (map_batch(step, batch) for batch in batches if len(batch)))
     if step.reduce is None:
         return mapped
     records: list[tuple[bytes, bytes]] = []
-    grouper = Grouper(step.combine, lambda key, values: records.append((key, values)), sys.maxsize)
-    grouper.add(mapped)
+    encode = placing.encoder(step, 1)
+    grouper = Grouper(
+        step.combine, lambda key, values: records.append((key, values)), sys.maxsize, encode
+    )
+    grouper.add(placing.with_order(step, mapped))
     grouper.finish()
     position.file = ""
-    return reduce_all(step.reduce, sorted(records, key=itemgetter(0)))
+    return reduce_task(step, sorted(records, key=itemgetter(0)))

@@ -143,6 +143,7 @@ impl Record for JobDefinition {
         let mut features = self.settings.required();
         features.extend(self.needs_typed_rows().then_some(Feature::TypedRows));
         features.extend(self.is_python().then_some(Feature::PythonJobs));
+        features.extend(self.needs_python_hooks().then_some(Feature::PythonHooks));
         features
     }
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::rules::first_broken;
 use super::steps::LaterSteps;
-use super::{JobDefinition, JobProgram};
+use super::{JobDefinition, JobProgram, OutputFormat};
 
 /// Most steps of one file, as in `steps.py`.
 const STEPS_MAX: usize = 1000;
@@ -24,6 +24,9 @@ pub struct PythonStep {
     pub has_batches: bool,
     /// Whether it has `combine`.
     pub has_combine: bool,
+    /// Whether it has a partitioner, an order of values, or a function at the start or the end of a task.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_hooks: bool,
     /// See [`JobDefinition::next_step`].
     #[serde(default)]
     pub(super) later: Option<Box<LaterSteps>>,
@@ -36,7 +39,15 @@ impl PythonStep {
     /// The only step of a file with `map`.
     pub fn new(file: impl Into<String>) -> Self {
         let file = file.into();
-        Self { file, index: 0, steps: 1, has_batches: false, has_combine: false, later: None }
+        Self {
+            file,
+            index: 0,
+            steps: 1,
+            has_batches: false,
+            has_combine: false,
+            has_hooks: false,
+            later: None,
+        }
     }
 
     /// Whether it writes the job's result.
@@ -84,6 +95,27 @@ impl JobDefinition {
             && self.reducers == Some(0)
             && self.writes_parquet()
             && self.settings.output_columns.is_none()
+    }
+
+    /// Whether Python writes each result as a line of JSON, which then needs no declared columns.
+    pub(crate) fn writes_python_documents(&self) -> bool {
+        self.is_python()
+            && self.settings.output_format == Some(OutputFormat::Jsonl)
+            && self.settings.output_columns.is_none()
+    }
+
+    /// Whether any of its steps does what the runtime of 0.4.0 would refuse or leave out.
+    pub(super) fn needs_python_hooks(&self) -> bool {
+        self.steps().any(|job| {
+            job.writes_python_documents() || job.python_step().is_some_and(|step| step.has_hooks)
+        })
+    }
+
+    /// Whether Python makes tables of its input itself, which all get the columns of the first files.
+    pub(crate) fn reads_own_tables(&self) -> bool {
+        let reads_documents = self.reads_json_lines() && !self.gives_python_rows();
+        self.python_step().is_some_and(|step| step.has_batches && step.index == 0)
+            && (reads_documents || self.reads_with_pyarrow())
     }
 
     pub(super) fn broken_python(&self, step: &PythonStep) -> Option<String> {

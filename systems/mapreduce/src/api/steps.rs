@@ -12,6 +12,9 @@ pub struct StepOutline {
     pub has_batches: bool,
     /// Whether it has `combine`.
     pub has_combine: bool,
+    /// Whether it has a partitioner, an order of values, or a function at the start or the end of a task.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_hooks: bool,
     /// As [`JobDefinition::reducers`]; 0 if it has no `reduce`.
     pub reducers: Option<u32>,
 }
@@ -97,6 +100,7 @@ impl JobDefinition {
         step.index = index;
         step.has_batches = outline.has_batches;
         step.has_combine = outline.has_combine;
+        step.has_hooks = outline.has_hooks;
         self.reducers = outline.reducers;
         if step.steps > 1 {
             self.name = format!("{}, step {number} of {}", steps.name, step.steps);

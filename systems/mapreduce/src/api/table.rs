@@ -109,7 +109,8 @@ impl JobDefinition {
                 settings.output_format.is_some()
                     && !self.passes_rows()
                     && settings.output_columns.is_none()
-                    && !self.writes_with_pyarrow(),
+                    && !self.writes_with_pyarrow()
+                    && !self.writes_python_documents(),
                 "--output-format needs --output-columns, as in word:string,count:bigint",
             ),
             (

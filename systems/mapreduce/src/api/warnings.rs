@@ -82,6 +82,11 @@ fn about_files(warnings: &Warnings) -> Vec<String> {
             &warnings.whole_tables,
             "read by one task, since --input-format does not say how to split it (csv, tsv or text)",
         ),
+        sentence(
+            &warnings.unread_escapes,
+            "read with its backslashes as text; if a job wrote them as escapes, such as \\N for null, give \
+             --dialect postgres",
+        ),
     ];
     sentences.into_iter().flatten().collect()
 }

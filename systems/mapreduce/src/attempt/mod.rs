@@ -29,7 +29,9 @@ pub(crate) use self::files::{InputFile, OutputFile, Pieces, TaskFiles};
 use self::log::Log;
 pub use self::memory::limit_task_memory;
 pub(crate) use self::memory::{Grant, MemoryPool};
-pub(crate) use self::names::{SKIPPED_PREFIX, final_name, stamped_name, temporary_name};
+pub(crate) use self::names::{
+    NO_ROWS_NAME, SKIPPED_PREFIX, final_name, name_without_rows, stamped_name, temporary_name,
+};
 pub(crate) use self::spool::{download, upload};
 pub(crate) use self::stop::Stop;
 pub(crate) use self::timeline::Timeline;

@@ -1,10 +1,23 @@
 //! The names of output files.
 
-use crate::api::{Codec, JobDefinition, OutputFormat, TaskName};
+use crate::api::{Codec, JobDefinition, OutputFormat, Parts, TaskKind, TaskName};
 use crate::job::AttemptId;
 
 /// What the names begin with of the files that hold the records which map tasks have skipped.
 pub(crate) const SKIPPED_PREFIX: &str = "_skipped-";
+
+/// The temporary Parquet file with the columns that `map_batches` has returned, and no rows.
+pub(crate) const NO_ROWS_NAME: &str = "python-no-rows";
+
+/// The name that this file gets in a result that has no other, so that readers find the columns.
+pub(crate) fn name_without_rows(spec: &JobDefinition) -> Option<String> {
+    let settings = &spec.settings;
+    let may_lack_files = settings.parts.is_some_and(|parts| parts != Parts::All)
+        || settings.load.is_some()
+        || settings.output_folders.is_some();
+    let first = TaskName { kind: TaskKind::Map, index: 0 };
+    (spec.writes_with_pyarrow() && !may_lack_files).then(|| final_name(spec, first))
+}
 
 /// The name that an attempt's output has until it is committed.
 pub(crate) fn temporary_name(task: TaskName, attempt: AttemptId) -> String {

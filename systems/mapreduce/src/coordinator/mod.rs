@@ -26,6 +26,7 @@ mod level;
 mod links;
 mod observer;
 mod output;
+mod partitions;
 mod plan;
 mod purge;
 mod records;

@@ -22,10 +22,13 @@ use onefold_types::Timestamp;
 
 use super::changes::{LOAD_CHANGES_MAX, LoadChanges, Table};
 use super::layouts::add_above;
+use super::partitions::Partitions;
 use super::purge::{purge_files, purge_folder};
 use super::retry::Retry;
 use crate::api::{COPY, FileRange, JobDefinition, JobId, Load, MapReduceError, TaskName};
-use crate::attempt::{SKIPPED_PREFIX, final_name, stamped_name, temporary_name};
+use crate::attempt::{
+    NO_ROWS_NAME, SKIPPED_PREFIX, final_name, name_without_rows, stamped_name, temporary_name,
+};
 use crate::input::layout::{Layouts, is_part};
 use crate::input::pattern::leads_through_hidden;
 use crate::input::{ResultNames, check_joinable};
@@ -54,6 +57,7 @@ pub(crate) struct OutputFolder {
     /// Tells the job from those of the same number in other clusters.
     stamp: String,
     changes: Arc<LoadChanges>,
+    partitions: Arc<Partitions>,
     pub(super) retry: Retry,
 }
 
@@ -88,6 +92,7 @@ impl OutputFolder {
             gathering: None,
             stamp: String::new(),
             changes: Arc::new(LoadChanges::new(LOAD_CHANGES_MAX)),
+            partitions: Arc::default(),
             retry: Retry::default(),
         })
     }
@@ -396,12 +401,15 @@ impl OutputFolder {
         };
         let pieces: Vec<_> =
             manifest.read(0..manifest.info().size.min(MANIFEST_BYTES_MAX)).try_collect().await?;
-        let renames = renames(&pieces.concat(), temporary, name);
+        let mut renames = renames(&pieces.concat(), temporary, name);
         if let Some(load) = spec.settings.load {
-            let partitions = renames.iter().filter_map(|(_, to)| to.strip_suffix(name));
-            let partitions = partitions.map(str::to_owned).collect();
             let files = self.files.as_ref();
             let table = Table { files, bucket: &self.bucket, folder: &self.folder, load };
+            for (_, to) in &mut renames {
+                *to = self.partitions.as_in_table(&table, to).await?;
+            }
+            let partitions = renames.iter().filter_map(|(_, to)| to.strip_suffix(name));
+            let partitions = partitions.map(str::to_owned).collect();
             self.changes.add(table, name, partitions).await?;
         }
         let mut commits = futures::stream::iter(renames)
@@ -472,8 +480,12 @@ impl OutputFolder {
         }
         if spec.drops_empty_parts() {
             let mut parts = self.list(format!("{}part-", self.result())).await?;
+            let has_rows = parts.iter().any(|entry| entry.info.size > 0);
             parts.retain(|entry| entry.info.size == 0);
             purge_files(self.files.as_ref(), &self.bucket, &parts, Removal::Final).await?;
+            if let Some(name) = name_without_rows(spec).filter(|_| !has_rows) {
+                self.try_commit(NO_ROWS_NAME, &name).await?;
+            }
         }
         Ok(())
     }

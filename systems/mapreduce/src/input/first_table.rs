@@ -3,7 +3,7 @@
 use super::columns::store_columns;
 use super::source::RecordSource;
 use super::split::MapInput;
-use super::survey::plan_table;
+use super::survey::{plan_table, store_usual_columns};
 use super::{parquet, table};
 use crate::api::JobDefinition;
 use crate::attempt::{TaskError, TaskFiles};
@@ -14,6 +14,9 @@ pub(crate) fn expect_columns(
     splits: &[MapInput],
     files: &dyn TaskFiles,
 ) -> Result<(), TaskError> {
+    if spec.reads_own_tables() {
+        return store_usual_columns(spec, splits, files);
+    }
     if spec.reads_with_pyarrow() {
         return Ok(());
     }

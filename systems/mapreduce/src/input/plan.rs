@@ -47,6 +47,14 @@ impl TablePlan {
         serde_json::from_slice(&stored).map_err(|_| lost())
     }
 
+    /// No columns if the job was planned by a release that stored none for it.
+    pub(crate) fn load_if_stored(files: &dyn TaskFiles) -> Result<Self, TaskError> {
+        if files.open_path(&files.temporary(PLAN))?.is_none() {
+            return Ok(Self::default());
+        }
+        Self::load(files)
+    }
+
     pub(super) fn store(&self, files: &dyn TaskFiles) -> Result<(), TaskError> {
         let mut file = files.create(&files.temporary(PLAN))?;
         file.write(serde_json::to_vec(self).expect("plain data serializes").into())?;

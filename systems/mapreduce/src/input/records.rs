@@ -197,6 +197,11 @@ impl RecordReader<'_> {
         if let Framing::Json(json) = &self.framing { json.absent() } else { Vec::new() }
     }
 
+    /// Whether rows of TSV had what a job writes as an escape, which their dialect takes for text.
+    pub(crate) fn has_unread_escapes(&self) -> bool {
+        matches!(&self.framing, Framing::Rows(table) if table.has_unread_escapes == Some(true))
+    }
+
     /// Whether the last block so far ends within a line.
     pub(crate) fn is_open(&self) -> bool {
         !self.is_framed && self.lines.is_open()

@@ -1,5 +1,7 @@
 //! Makes the [`TablePlan`] of a job from its flags and from the beginnings or footers of its files.
 
+use std::collections::BTreeSet;
+
 use super::plan::{Origin, TablePlan, advice_on_lack, lacks, make_distinct, numbered};
 use super::source::RecordSource;
 use super::split::MapInput;
@@ -19,13 +21,45 @@ pub(super) fn plan_table(
     splits: &[MapInput],
     files: &dyn TaskFiles,
 ) -> Result<TablePlan, TaskError> {
+    let ranges = beginnings(spec, splits);
+    let found = survey(spec, &ranges, files)?;
+    let path = ranges.first().map_or("the input", |range| range.shown_name());
+    Planner { spec, path, found, plan: TablePlan::default() }.plan().map_err(TaskError::input)
+}
+
+/// Stores the columns that the first files have, for tasks that decode their input themselves.
+pub(super) fn store_usual_columns(
+    spec: &JobDefinition,
+    splits: &[MapInput],
+    files: &dyn TaskFiles,
+) -> Result<(), TaskError> {
+    let mut ranges = beginnings(spec, splits);
+    if spec.reads_parquet() {
+        ranges.truncate(1);
+    }
+    let mut plan = TablePlan::default();
+    match survey(spec, &ranges, files) {
+        Ok(columns) => plan.columns = columns,
+        // pyarrow reads more than the node does, and its task tells of a file that is damaged.
+        Err(TaskError::Input { .. }) => {}
+        Err(error) => return Err(error),
+    }
+    if spec.reads_json_lines() {
+        // Python gets the lines as they are, without the columns of their folders.
+        let folders = ranges.iter().flat_map(|range| FolderColumn::of(range.shown_name()));
+        let names = BTreeSet::from_iter(folders.map(|folder| folder.name));
+        plan.columns.retain(|column| !names.contains(&column.name));
+    }
+    plan.store(files)
+}
+
+/// The ranges whose columns can differ, by name.
+fn beginnings<'a>(spec: &JobDefinition, splits: &'a [MapInput]) -> Vec<&'a FileRange> {
     let mut ranges = Vec::from_iter(splits.iter().flat_map(|split| &split.ranges));
     ranges.sort_by_key(|range| (range.shown_name(), range.offset));
     // Only the members of JSON can change within a file.
     ranges.retain(|range| range.offset == 0 || spec.reads_json_lines());
-    let found = survey(spec, &ranges, files)?;
-    let path = ranges.first().map_or("the input", |range| range.shown_name());
-    Planner { spec, path, found, plan: TablePlan::default() }.plan().map_err(TaskError::input)
+    ranges
 }
 
 /// The columns of the first file, or of all, with types that suit each file that was looked at.

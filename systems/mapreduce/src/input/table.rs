@@ -42,6 +42,8 @@ pub(super) struct Table {
     pub(super) header: Vec<u8>,
     /// The names of the columns.
     pub(super) names: Vec<String>,
+    /// Whether a row had an escape of a field. Only standard TSV under the name of a job's plain output is searched.
+    pub(super) has_unread_escapes: Option<bool>,
 }
 
 /// The names in a file's header; none if it is blank.
@@ -158,6 +160,7 @@ impl Table {
             is_cut: false,
             has_empty_rows: width == 1 && spec.settings.typed_rows,
             header: Vec::new(),
+            has_unread_escapes: may_be_fields(source).then_some(false),
             names,
         };
         if header == Header::Keep {
@@ -213,6 +216,9 @@ impl Table {
         {
             Ok(Frame::Gap(bytes))
         } else if fields == width {
+            if self.has_unread_escapes == Some(false) {
+                self.has_unread_escapes = Some(hive::has_escape(row));
+            }
             Ok(Frame::Record(bytes))
         } else if self.parser.is_blank(text) {
             Ok(Frame::Gap(bytes))
@@ -273,6 +279,15 @@ impl Table {
         }
         Ok(())
     }
+}
+
+fn may_be_fields(source: RecordSource<'_>) -> bool {
+    let settings = &source.spec.settings;
+    let name = source.range.shown_name().rsplit('/').next().unwrap_or_default();
+    settings.table == Some(TableFormat::Tsv)
+        && settings.dialect == Dialect::Standard
+        && name.starts_with("part-")
+        && !name.contains(".tsv")
 }
 
 /// Whether the row that was parsed last is one cell, which a spreadsheet has padded to the width of its table.

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use std::{fs, io};
 
+use crate::api::Load;
+use crate::hive::Spellings;
 use crate::input::pattern::is_hidden;
 
 /// The data file within a folder that was written last.
@@ -24,6 +26,31 @@ pub(super) fn latest_file(folder: &Path) -> io::Result<Option<(SystemTime, PathB
         }
     }
     Ok(latest)
+}
+
+/// Gives the folders of `result` the names that `table` has for the same partitions.
+pub(super) fn adopt_spellings(table: &Path, result: &Path, load: Load) -> io::Result<()> {
+    let mut spellings = Spellings::default();
+    for name in folders_in(table)? {
+        spellings.add(&name);
+    }
+    for name in folders_in(result)? {
+        let Some(stored) = spellings.find(&name, load).map_err(io::Error::other)? else { continue };
+        fs::rename(result.join(&name), result.join(stored))?;
+        adopt_spellings(&table.join(stored), &result.join(stored), load)?;
+    }
+    Ok(())
+}
+
+fn folders_in(folder: &Path) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            names.extend(entry.file_name().into_string());
+        }
+    }
+    Ok(names)
 }
 
 /// Links what `table` has into `result`. Folders at `replaced_depth` that the result has get nothing.

@@ -9,9 +9,9 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use super::files::size_and_etag;
 use super::layouts::LayoutFinder;
-use super::load::{latest_file, link_kept};
+use super::load::{adopt_spellings, latest_file, link_kept};
 use crate::api::{FileRange, JobDefinition, Load, MapReduceError};
-use crate::attempt::{SKIPPED_PREFIX, stamped_name};
+use crate::attempt::{NO_ROWS_NAME, SKIPPED_PREFIX, name_without_rows, stamped_name};
 use crate::input::{ResultNames, check_joinable};
 use crate::output::renames;
 use crate::timing::wall_clock;
@@ -156,15 +156,10 @@ impl Output {
                 self.rename(name, &stamped_name(spec, name, &self.stamp))?;
             }
         }
-        fs::remove_dir_all(self.temporary())?;
         if spec.drops_empty_parts() {
-            for entry in fs::read_dir(&self.making)? {
-                let entry = entry?;
-                if entry.file_type()?.is_file() && entry.metadata()?.len() == 0 {
-                    fs::remove_file(entry.path())?;
-                }
-            }
+            self.drop_empty_parts(spec)?;
         }
+        fs::remove_dir_all(self.temporary())?;
         fs::write(self.making.join("_SUCCESS"), b"")?;
         match spec.settings.load {
             Some(load) => self.join_table(spec, load)?,
@@ -178,6 +173,24 @@ impl Output {
         onefold_disk::sync_folder(&self.place.folder.join(".."))
     }
 
+    fn drop_empty_parts(&self, spec: &JobDefinition) -> io::Result<()> {
+        let mut has_rows = false;
+        for entry in fs::read_dir(&self.making)? {
+            let entry = entry?;
+            if !entry.file_type()?.is_file() {
+                continue;
+            }
+            if entry.metadata()?.len() == 0 {
+                fs::remove_file(entry.path())?;
+            } else {
+                has_rows = true;
+            }
+        }
+        let has_columns = self.temporary().join(NO_ROWS_NAME).exists();
+        let name = name_without_rows(spec).filter(|_| has_columns && !has_rows);
+        name.map_or(Ok(()), |name| self.rename(NO_ROWS_NAME, &name))
+    }
+
     fn join_table(&self, spec: &JobDefinition, load: Load) -> io::Result<()> {
         // Two loads that end together would each leave out the files of the other.
         let parent = fs::File::open(self.making.join(".."))?;
@@ -185,6 +198,7 @@ impl Output {
         let exists = self.place.folder.exists();
         if exists {
             let depth = (load == Load::OverwritePartitions).then(|| spec.partition_columns().len());
+            adopt_spellings(&self.place.folder, &self.making, load)?;
             link_kept(&self.place.folder, &self.making, depth)?;
         }
         self.put_in_place(exists)

@@ -27,9 +27,11 @@ fn create<'a>(
     name: &str,
 ) -> Result<Box<dyn Writer + 'a>, TaskError> {
     let file = || files.create(&files.temporary(name));
+    let keeps_lines =
+        attempt.spec.settings.output_format.is_none() || attempt.spec.writes_python_documents();
     Ok(match attempt.spec.output_table().map_err(TaskError::user)? {
         None => Box::new(TextFile::new(&attempt.spec, file()?)?),
-        Some(table) if attempt.spec.settings.output_format.is_none() => {
+        Some(table) if keeps_lines => {
             Box::new(Rows::new(attempt, FolderLines::new(attempt, files, name, table)?))
         }
         Some(table) => {

@@ -55,7 +55,11 @@ pub(super) fn map(
             let progress = Progress::new(attempt, input);
             Split { attempt, input, files, progress, skipped: Skipped::new(attempt) }.feed(feed)
         };
-        python::run(attempt, files, &[], &mut feed_split, results)?
+        let mut usual = TablePlan::default();
+        if attempt.spec.reads_own_tables() {
+            usual = TablePlan::load_if_stored(files)?;
+        }
+        python::run(attempt, files, &usual.columns, &mut feed_split, results)?
     };
     attempt.count("map_output_records", written);
     Ok(())

@@ -130,6 +130,56 @@ class Quick(Case):
         for flags in ["--columns row_lists", "--union-by-name"]:
             self.assertEqual(pq.read_table(here(self.job(SAME_TABLE, folder, flags))), table)
 
+    def test_tables_have_the_columns_of_the_first_file_and_keep_them_without_rows(self):
+        folder = put(pa.table({"shop": [1], "sold": [10]}), pa.table({"sold": [20], "shop": [1]}))
+        summed = SAME_TABLE + "\ndef reduce(shop, sold): yield shop, sum(sold)"
+        self.assertEqual(lines(self.job(summed, folder, "--maps 2")), [b"1\t30"])
+        nothing = pq.read_table(here(self.job(SAME_TABLE + "[:0]", folder, "--maps 2")))
+        self.assertEqual((nothing.column_names, len(nothing)), (["shop", "sold"], 0))
+        folder = put(b'{"a":1}\n', b'{"b":"x","a":0.5}\n')
+        found = pq.read_table(here(self.job(SAME_TABLE, folder, "--input-format jsonl")))
+        self.assertCountEqual(found.to_pylist(), [{"a": 1.0, "b": None}, {"a": 0.5, "b": "x"}])
+
+    def test_a_table_is_written_as_it_was_when_yielded(self):
+        source = """
+            import pyarrow as pa
+            def map_batches(table):
+                memory = bytearray(1)
+                for memory[0] in range(3):
+                    array = pa.Array.from_buffers(pa.int8(), 1, [None, pa.py_buffer(memory)])
+                    yield pa.table({"n": array})
+        """
+        found = pq.read_table(here(self.job(source, put(AWKWARD))))
+        self.assertEqual(found["n"].to_pylist(), [0, 1, 2])
+
+    def test_a_spawned_process_finds_the_job_and_dicts_become_json_lines(self):
+        source = """
+            import multiprocessing
+            def row(text): return {"day": "a", "text": text}
+            def map(line):
+                with multiprocessing.get_context("spawn").Pool(1) as pool:
+                    yield pool.apply(row, [line])
+        """
+        output = self.job(source, put(b"x\n"), "--output-format jsonl --partition-by day")
+        self.assertEqual(lines(output, "day=a/*.jsonl"), [b'{"text":"x"}'])
+
+    def test_a_job_chooses_partitions_and_the_order_of_values(self):
+        source = """
+            def map(line): yield line[0], int(line[1])
+            def partitioner(key, reducers): return 0 if key == "b" else reducers - 1
+            def sort_values_by(number): return -number
+            def reduce(key, numbers): yield key + "".join(str(number) for number in numbers)
+            def reducer_final(): yield "end"
+        """
+        output = self.job(source, put(b"a1\nb5\na3\n", b"a2\nb7\n"), "--maps 2 --reducers 3")
+        parts = [part.read_text() for part in sorted(here(output).glob("part-*"))]
+        self.assertEqual(parts, ["b75\nend\n", "", "a321\nend\n"])
+
+    def test_escapes_that_are_read_as_text_get_a_warning(self):
+        fields = self.job("def map(line): yield line, None", put(b"a\n"))
+        self.job("def map(row): yield row", fields, "--input-format tsv --header none")
+        self.assertIn("--dialect postgres", self.done.stderr)
+
     def test_loads_change_only_their_partitions(self):
         table = new_path()
         for rows, flag, expected in [
@@ -212,6 +262,14 @@ class Thorough(Case):
         self.refused("schemas differ", SAME_TABLE, folder, "--maps 1")
         self.refused("schemas differ.*another task", SAME_TABLE, folder, "--maps 2")
         self.refused("--input-format", SAME_TABLE, put(b"no table at all\n"))
+
+    def test_texts_of_a_dictionary_come_in_bounded_tables(self):
+        source = "def map_batches(table): yield 0, (table.nbytes, len(table))"
+        source += "\ndef reduce(_, sizes): yield from sizes"
+        output = self.job(source, put(pa.table({"text": ["a" * 100_000] * 1000})))
+        sizes = [list(map(int, line.split())) for line in lines(output)]
+        self.assertLess(max(size for size, _ in sizes), 40 << 20)
+        self.assertEqual(sum(rows for _, rows in sizes), 1000)
 
     def test_polars_and_duckdb_follow_each_other(self):
         source = """

@@ -14,12 +14,14 @@ pub(crate) const COLUMNS: u8 = b'C';
 pub(crate) const GROUPS: u8 = b'G';
 
 pub(super) const PAIRS: u8 = b'P';
+pub(super) const PLACED_PAIRS: u8 = b'Q';
 pub(super) const OUTPUT: u8 = b'O';
 pub(super) const READ: u8 = b'A';
 pub(super) const NEXT_FILE: u8 = b'N';
 pub(super) const SCHEMA: u8 = b'S';
 pub(super) const BEGIN_FILE: u8 = b'B';
 pub(super) const WRITE: u8 = b'W';
+pub(super) const NO_ROWS: u8 = b'Y';
 pub(super) const SKIPPED: u8 = b'K';
 pub(super) const ALIVE: u8 = b'H';
 pub(super) const FAILED: u8 = b'E';

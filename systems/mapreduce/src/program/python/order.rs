@@ -64,6 +64,8 @@ pub(super) fn describe_task(
     let output_columns = declared.map(|table| table.columns).unwrap_or_default();
     let writes = if spec.writes_with_pyarrow() {
         "parquet"
+    } else if spec.writes_python_documents() {
+        "json"
     } else if step.is_last() {
         "lines"
     } else {
@@ -81,6 +83,8 @@ pub(super) fn describe_task(
         "steps": step.steps,
         "has_batches": step.has_batches,
         "has_reduce": attempt.reduces > 0,
+        "has_hooks": step.has_hooks,
+        "reducers": attempt.reduces,
         "is_map": attempt.task.kind == TaskKind::Map,
         "reads": Reads::of(spec),
         "wanted_columns": settings.columns,

@@ -13,7 +13,9 @@ use super::frames::{self, malformed};
 use super::order::describe_task;
 use super::runtime::write_python_runtime;
 use crate::api::{Column, RESERVED_NAME};
-use crate::attempt::{Attempt, InputFile, OutputFile, SKIPPED_PREFIX, TaskError, TaskFiles};
+use crate::attempt::{
+    Attempt, InputFile, NO_ROWS_NAME, OutputFile, SKIPPED_PREFIX, TaskError, TaskFiles,
+};
 use crate::output::Part;
 use crate::program::streaming::{Command, Input, working_folder};
 use crate::shuffle::{Collector, partition_of};
@@ -147,11 +149,18 @@ impl Answers<'_, '_, '_> {
 
     fn take(&mut self, kind: u8, mut payload: &[u8]) -> Result<(), TaskError> {
         match (kind, &mut self.results) {
-            (frames::PAIRS, Results::Pairs(collector)) => {
+            (frames::PAIRS | frames::PLACED_PAIRS, Results::Pairs(collector)) => {
+                let reduces = self.attempt.reduces;
                 while !payload.is_empty() {
                     let key = frames::take_item(&mut payload)?;
                     let values = frames::take_item(&mut payload)?;
-                    collector.emit_to(partition_of(key, self.attempt.reduces), key, values)?;
+                    let partition = if kind == frames::PAIRS {
+                        partition_of(key, reduces)
+                    } else {
+                        let named = key.first_chunk().copied().map(u32::from_be_bytes);
+                        named.filter(|partition| *partition < reduces).ok_or_else(malformed)?
+                    };
+                    collector.emit_to(partition, key, values)?;
                 }
             }
             (frames::OUTPUT, Results::Lines(part)) => {
@@ -162,6 +171,10 @@ impl Answers<'_, '_, '_> {
                 tables.begin(&frames::parse::<Vec<String>>(payload)?)?;
             }
             (frames::WRITE, Results::Tables(tables)) => tables.write(payload)?,
+            (frames::NO_ROWS, Results::Tables(_)) => {
+                let path = self.files.temporary(NO_ROWS_NAME);
+                self.files.create_once(&path, Bytes::copy_from_slice(payload))?;
+            }
             (frames::SCHEMA, _) => self.check_schema(payload)?,
             (frames::SKIPPED, _) => self.keep_skipped(payload)?,
             (frames::ALIVE, _) => {}

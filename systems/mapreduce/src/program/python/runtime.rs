@@ -13,8 +13,8 @@ macro_rules! sources {
 
 const PACKAGE: &[(&str, &str)] = sources! {
     "__init__.py" "columns.py" "context.py" "describe.py" "errors.py" "keys.py" "lines.py" "mapping.py"
-    "nested.py" "parquet.py" "pipe.py" "py.typed" "shuffle.py" "steps.py" "tables.py" "task.py"
-    "testing.py"
+    "nested.py" "parquet.py" "pipe.py" "placing.py" "py.typed" "shuffle.py" "steps.py" "tables.py"
+    "task.py" "testing.py"
 };
 
 /// Writes the package `onefold_job` into a folder, and answers its path.
@@ -32,7 +32,11 @@ pub fn write_python_package(folder: &Path) -> io::Result<PathBuf> {
 /// # Errors
 /// What the system says when it cannot be written.
 pub fn write_python_runtime(folder: &Path) -> io::Result<()> {
-    write_readable(folder, &[("__main__.py", include_str!("../../../python/__main__.py"))])?;
+    let modules = [
+        ("__main__.py", include_str!("../../../python/__main__.py")),
+        ("__job__.py", include_str!("../../../python/__job__.py")),
+    ];
+    write_readable(folder, &modules)?;
     write_python_package(folder).map(drop)
 }
 

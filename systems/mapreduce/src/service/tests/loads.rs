@@ -44,6 +44,24 @@ async fn loads_change_only_their_partitions_and_leave_no_temporary_version() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_partition_is_replaced_however_its_folder_is_spelled() {
+    let cluster = Cluster::start(1).await;
+    let client = cluster.client();
+    cluster.put("in/rows", "New York\tnew\n").await;
+    cluster.put("out/day=New%20York/part-0", "old\n").await;
+    let job = client.submit_job(load("cat", Load::OverwritePartitions)).await.expect("accepted");
+    cluster.wait(job).await;
+    assert_eq!(cluster.output().await, ["new"]);
+
+    cluster.put("out/day=New York/part-0", "old\n").await;
+    let job = client.submit_job(load("cat", Load::OverwritePartitions)).await.expect("accepted");
+    let status = cluster.wait(job).await;
+    assert!(format!("{status:?}").contains("in the two folders"), "{status:?}");
+    assert_eq!(cluster.output().await, ["new", "old"]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_load_that_an_earlier_coordinator_has_published_is_not_called_cancelled() {
     let cluster = Cluster::start(1).await;
     cluster.put("in/rows", "1\ta\n").await;
