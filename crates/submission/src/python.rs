@@ -3,21 +3,57 @@
 use std::process::{Command, Stdio};
 
 use onefold_mapreduce::{
-    JobDefinition, JobProgram, OutputFormat, PythonStep, StepOutline, TableFormat,
-    write_python_runtime,
+    JobDefinition, JobProgram, JobSettings, OutputFormat, PythonStep, Rounds, StepOutline,
+    StepRoute, StepSource, TableFormat, write_python_runtime,
 };
 use serde::Deserialize;
 
 use crate::side_files::{PYTHON_ENVIRONMENT, SideFiles};
 use crate::{Error, Result};
 
-/// Which formats the flags have named. `map_batches` reads and writes Parquet otherwise.
-#[derive(Clone, Copy)]
-pub struct NamedFormats {
-    /// Whether that of the input was named.
-    pub input: bool,
-    /// Whether that of the output was named.
-    pub output: bool,
+/// What the flags have named. Without a format, `map_batches` reads and writes Parquet.
+pub struct Named {
+    /// Whether the format of the input was named.
+    pub input_format: bool,
+    /// Whether that of the output was.
+    pub output_format: bool,
+    /// The name of each of the job's input paths; empty if they have none.
+    pub inputs: Vec<String>,
+}
+
+/// The steps of a job. Only one in Python has any.
+#[derive(Default)]
+pub struct Steps {
+    described: Vec<Described>,
+    outlines: Vec<StepOutline>,
+    input_names: Vec<String>,
+}
+
+impl Steps {
+    /// Whether there are results between steps.
+    pub fn are_several(&self) -> bool {
+        self.outlines.len() > 1
+    }
+
+    /// The job to submit. See [`JobDefinition::into_first_step`] for `between`.
+    pub fn first(&self, whole: &JobDefinition, between: &str) -> JobDefinition {
+        let routes = Vec::from_iter(self.described.iter().map(|step| self.route(step, whole)));
+        whole.clone().into_first_routed_step(&self.outlines, &routes, between)
+    }
+
+    fn route(&self, step: &Described, whole: &JobDefinition) -> StepRoute {
+        let mut route = StepRoute::default();
+        route.rounds.clone_from(&step.rounds);
+        if step.has_side_input {
+            route.source = StepSource::Same;
+        }
+        if let Some(DescribedInput { name, settings }) = &step.input {
+            let own = self.input_names.iter().zip(&whole.input).filter(|(given, _)| *given == name);
+            let paths = own.map(|(_, path)| path.clone()).collect();
+            route.source = StepSource::Named { paths, settings: settings.clone() };
+        }
+        route
+    }
 }
 
 /// What `describe.py` says of a step.
@@ -25,6 +61,17 @@ pub struct NamedFormats {
 struct Described {
     functions: Vec<String>,
     reducers: Option<u32>,
+    input: Option<DescribedInput>,
+    #[serde(default)]
+    has_side_input: bool,
+    rounds: Option<Rounds>,
+}
+
+/// The named input that a step maps.
+#[derive(Deserialize)]
+struct DescribedInput {
+    name: String,
+    settings: Box<JobSettings>,
 }
 
 impl Described {
@@ -47,16 +94,16 @@ impl Described {
 /// The steps of a job in Python, whose formats it sets where no flag has. Any other job has none.
 ///
 /// # Errors
-/// When Python is missing or refuses the file, or the number of reducers does not fit it.
-pub fn steps(
-    whole: &mut JobDefinition,
-    side_files: &SideFiles,
-    named: NamedFormats,
-) -> Result<Vec<StepOutline>> {
+/// When Python is missing or refuses the file, or the flags do not fit it.
+pub fn steps(whole: &mut JobDefinition, side_files: &SideFiles, named: Named) -> Result<Steps> {
     let JobProgram::Python(PythonStep { file, .. }) = &whole.program else {
-        return Ok(Vec::new());
+        if !named.inputs.is_empty() {
+            return Error::unfit("only a job in Python has named inputs; give --input");
+        }
+        return Ok(Steps::default());
     };
     let all = describe(file, whole, side_files)?;
+    check_inputs(file, &all, whole, &named)?;
     let has_reduce = all.iter().any(|step| step.has("reduce"));
     if has_reduce && whole.reducers == Some(0) {
         return Error::unfit(format!("{file} has reduce, which needs at least one reducer"));
@@ -65,13 +112,38 @@ pub fn steps(
         return Error::unfit(format!("{file} has no reduce; leave out --reducers"));
     }
     let steps = Vec::from_iter(all.iter().map(|step| step.outline(whole.reducers)));
-    if steps.first().is_some_and(|first| first.has_batches) && !named.input {
+    if steps.first().is_some_and(|first| first.has_batches) && !named.input_format {
         whole.settings.table.get_or_insert(TableFormat::Parquet);
     }
-    if steps.last().is_some_and(StepOutline::writes_tables) && !named.output {
+    if steps.last().is_some_and(StepOutline::writes_tables) && !named.output_format {
         whole.settings.output_format.get_or_insert(OutputFormat::Parquet);
     }
-    Ok(steps)
+    Ok(Steps { described: all, outlines: steps, input_names: named.inputs })
+}
+
+/// Each input of the file needs a path, and each path an input.
+fn check_inputs(
+    file: &str,
+    steps: &[Described],
+    whole: &JobDefinition,
+    named: &Named,
+) -> Result<()> {
+    let inputs = steps.iter().filter_map(|step| step.input.as_ref());
+    let declared = Vec::from_iter(inputs.map(|input| &input.name));
+    if let Some(unknown) = named.inputs.iter().find(|name| !declared.contains(name)) {
+        return Error::unfit(format!(
+            "{file} has no input named {unknown}; add it to its `inputs`"
+        ));
+    }
+    if let Some(missing) = declared.iter().find(|name| !named.inputs.contains(name)) {
+        return Error::unfit(format!("{file} has named inputs; give --named-input {missing}=PATH"));
+    }
+    if !declared.is_empty() && (named.input_format || whole.has_input_format()) {
+        return Error::unfit(format!(
+            "each input of {file} has its own format; give such options to its Input, and not as flags"
+        ));
+    }
+    Ok(())
 }
 
 /// Asks this machine's Python, in a folder like that of a task.

@@ -94,11 +94,15 @@ pub async fn run_all_here<E>(
 ) -> Result<JobState, E> {
     let mut earlier: Option<JobState> = None;
     loop {
-        let next = step.next_step();
-        let mut state = run(step).await?;
-        if let Some(earlier) = &earlier {
+        let mut state = run(step.clone()).await?;
+        // Before the counters of earlier steps are added.
+        let next = step.successor(&state.counters);
+        let needed = next.as_ref().map(JobDefinition::earlier_results).unwrap_or_default();
+        for result in step.earlier_results().iter().filter(|result| !needed.contains(result)) {
             // The scratch folder's end removes what this does not.
-            let _ = std::fs::remove_dir_all(&earlier.output);
+            let _ = std::fs::remove_dir_all(result);
+        }
+        if let Some(earlier) = &earlier {
             carry_over(earlier, &mut state, observer);
         }
         match next {

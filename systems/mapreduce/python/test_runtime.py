@@ -230,7 +230,7 @@ class Files(unittest.TestCase):
         path = self.write("def map(line):\n    print('saw', line)\n    yield 1, int(line)")
         order = {"file": path, "index": 0, "steps": 1, "has_reduce": False, "has_batches": False}
         order.update(reads="lines", skip=0, writes="lines", output_columns=[], folders=[])
-        order.update(input_columns=[])
+        order.update(input_columns=[], has_side_input=False, round=0, is_map=True)
         frames = [(pipe.TASK, json.dumps(order).encode()), (pipe.LINES, b"1\nx\n2\n")]
         sent = b"".join(pipe.HEADER.pack(kind, len(data)) + data for kind, data in frames)
         command = [sys.executable, "-B", str(pathlib.Path(__file__).parent)]

@@ -66,8 +66,8 @@ pub use api::{
     AttemptFailure, AttemptLog, AttemptOutcome, AttemptSpan, Counters, Demands, Dialect, Header,
     InputFormat, JobDefinition, JobDescription, JobId, JobPage, JobProgram, JobSettings, JobState,
     JobSummary, JobTimeline, Load, LogRequest, MapReduceError, NotedFiles, OutputFormat, Parts,
-    Phase, Property, PythonStep, ShippedFile, SideFile, StepOutline, TableFormat, TaskCounts,
-    TaskKind, TaskName, Warnings, Words, limits,
+    Phase, Property, PythonStep, Rounds, ShippedFile, SideFile, StepOutline, StepRoute, StepSource,
+    TableFormat, TaskCounts, TaskKind, TaskName, Warnings, Words, limits,
 };
 #[cfg(feature = "engines")]
 pub use attempt::limit_task_memory;
@@ -79,7 +79,7 @@ pub use input::decompress;
 #[cfg(feature = "engines")]
 pub use input::pattern::leads_through_hidden;
 #[cfg(feature = "engines")]
-pub use local::{LocalOptions, local_etag, run_local, run_local_job};
+pub use local::{LocalOptions, ScratchFolder, local_etag, run_local, run_local_job};
 #[cfg(feature = "engines")]
 pub use program::python::{write_python_package, write_python_runtime};
 #[cfg(feature = "engines")]

@@ -28,6 +28,10 @@ pub struct RunArgs {
     #[arg(short, long, env = "ONEFOLD_INPUT", value_name = "PATH")]
     pub(super) input: Vec<String>,
 
+    /// In place of --input, for a job in Python with `inputs`: a path of the input with this name.
+    #[arg(long, value_name = "NAME=PATH", value_parser = named_input)]
+    pub(super) named_input: Vec<(String, String)>,
+
     /// For grep: a regular expression.
     #[arg(short = 'e', long, env = "ONEFOLD_PATTERN")]
     pub(super) pattern: Option<String>,
@@ -280,6 +284,12 @@ const UNSUPPORTED: [(&str, &str); 5] = [
     ("-reducedebug", "write -reducer 'COMMAND || { SCRIPT >&2; exit 1; }'"),
     ("-tokenCacheFile", "a job has the rights of the login that submits it"),
 ];
+
+fn named_input(text: &str) -> Result<(String, String), &'static str> {
+    let parts = text.split_once('=').filter(|(name, path)| !name.is_empty() && !path.is_empty());
+    let (name, path) = parts.ok_or("write NAME=PATH, as in orders=/shop/orders")?;
+    Ok((name.to_owned(), path.to_owned()))
+}
 
 /// Gives the flags of Hadoop Streaming the second dash that they have here.
 pub fn accept_single_dashes(arguments: &mut [OsString]) -> anyhow::Result<()> {

@@ -44,6 +44,11 @@ pub(super) fn spec(
         None => words.pop().context("where shall the output go? Give --output PATH")?,
     };
     spec.input = [arguments.input.clone(), words].concat();
+    ensure!(
+        spec.input.is_empty() || arguments.named_input.is_empty(),
+        "either all inputs have names or none; give each as --named-input NAME=PATH"
+    );
+    spec.input.extend(arguments.named_input.iter().map(|(_, path)| path.clone()));
     ensure!(!spec.input.is_empty(), "what shall be read? Give --input PATH");
     if is_hadoop {
         spec.reducers = Some(1);

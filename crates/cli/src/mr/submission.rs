@@ -7,13 +7,14 @@ use std::sync::atomic::Ordering;
 use anyhow::{Context, bail, ensure};
 use onefold_files::{FilePath, FileSystem};
 use onefold_local::interrupted;
-use onefold_mapreduce::{JobDefinition, JobId, JobState, LocalOptions, MapReduce, MapReduceError};
-use onefold_submission::python::{self, NamedFormats};
+use onefold_mapreduce::{
+    JobDefinition, JobId, JobState, LocalOptions, MapReduce, MapReduceError, ScratchFolder,
+};
+use onefold_submission::python::{self, Named};
 use onefold_submission::side_files::SideFiles;
 use onefold_submission::{Error, steps};
 use onefold_transfer::paths::mend_slashes;
 use onefold_worker::spawn;
-use tempfile::TempDir;
 
 use super::properties::Properties;
 use super::python::with_traceback;
@@ -31,7 +32,7 @@ type Observer<'a> = &'a mut (dyn FnMut(&JobState) + Send);
 pub struct Submission {
     spec: JobDefinition,
     side_files: SideFiles,
-    named_formats: NamedFormats,
+    named: Named,
     pub is_local: bool,
     is_detached: bool,
     /// Hadoop makes the folders above the output.
@@ -56,16 +57,18 @@ impl Submission {
         let side_files = side_files::of(&arguments)?;
         let (is_local, is_detached, is_verbose) =
             (arguments.local, arguments.detach, arguments.verbose);
-        let named_formats = NamedFormats {
-            input: arguments.input_format.is_some(),
-            output: arguments.output_format.is_some(),
+        let mut named = Named {
+            input_format: arguments.input_format.is_some(),
+            output_format: arguments.output_format.is_some(),
+            inputs: Vec::from_iter(arguments.named_input.iter().map(|(name, _)| name.clone())),
         };
         let mut spec = spec(arguments, output, properties, &side_files, home.is_some())?;
         let is_local = is_local
             || (uri::local(&spec.output).is_some()
                 && spec.input.iter().all(|it| uri::local(it).is_some()));
         ensure!(!(is_local && is_detached), "a job on this machine's files cannot be detached");
-        resolve_paths(&mut spec, is_local, home)?;
+        let origins = resolve_paths(&mut spec, is_local, home)?;
+        named.inputs = origins.iter().filter_map(|at| named.inputs.get(*at).cloned()).collect();
         if let Some(home) = home {
             spec.environment.entry("HADOOP_USER_NAME".to_owned()).or_insert(home.user.clone());
         }
@@ -74,29 +77,20 @@ impl Submission {
                 eprintln!("{name}={}", value.escape_debug());
             }
         }
-        Ok(Self {
-            spec,
-            side_files,
-            named_formats,
-            is_local,
-            is_detached,
-            makes_bucket: home.is_some(),
-        })
+        Ok(Self { spec, side_files, named, is_local, is_detached, makes_bucket: home.is_some() })
     }
 
     /// Starts the job, and waits for it unless it is to be detached.
     pub async fn run(mut self, global: &Global, observer: Observer<'_>) -> anyhow::Result<Outcome> {
-        let outlines =
-            python::steps(&mut self.spec, &self.side_files, self.named_formats).map_err(lift)?;
-        let has_several = outlines.len() > 1;
-        let scratch = (has_several && self.is_local).then(tempfile::tempdir).transpose();
-        let scratch = scratch.context("no scratch folder can be made")?;
-        let between = if has_several {
-            steps::between(&self.spec, scratch.as_ref().map(TempDir::path)).map_err(lift)?
+        let plan = python::steps(&mut self.spec, &self.side_files, self.named).map_err(lift)?;
+        let scratch = (plan.are_several() && self.is_local).then(|| ScratchFolder::new(None));
+        let scratch = scratch.transpose().context("no scratch folder can be made")?;
+        let between = if plan.are_several() {
+            steps::between(&self.spec, scratch.as_ref().map(ScratchFolder::path)).map_err(lift)?
         } else {
             String::new()
         };
-        let first_step = |whole: &JobDefinition| whole.clone().into_first_step(&outlines, &between);
+        let first_step = |whole: &JobDefinition| plan.first(whole, &between);
         // Before much is packed and sent.
         first_step(&self.spec).validate()?;
         self.side_files.prepare(&mut self.spec).map_err(lift)?;
@@ -139,12 +133,12 @@ fn lift(error: Error) -> anyhow::Error {
     }
 }
 
-/// Makes plain paths of URIs and of lists.
+/// Makes plain paths of URIs and of lists. Answers for each input path which of the former ones it is from.
 fn resolve_paths(
     spec: &mut JobDefinition,
     is_local: bool,
     home: Option<&Home>,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Vec<usize>> {
     let resolve = |path: &str| {
         let is_elsewhere =
             if is_local { uri::split_scheme(path).is_some() } else { uri::local(path).is_some() };
@@ -165,7 +159,8 @@ fn resolve_paths(
             || piece.contains(":/")
             || (is_local && (Path::new(piece).exists() || piece.contains(['*', '?', '[', '{'])))
     };
-    for typed in std::mem::take(&mut spec.input) {
+    let mut origins = Vec::new();
+    for (origin, typed) in std::mem::take(&mut spec.input).into_iter().enumerate() {
         let pieces = uri::split_list(&typed);
         let is_name = is_local && Path::new(&typed).exists();
         let is_list =
@@ -173,11 +168,12 @@ fn resolve_paths(
         for piece in if is_list { pieces } else { vec![typed.as_str()] } {
             for path in uri::spread_braces(piece)? {
                 spec.input.push(resolve(&path)?);
+                origins.push(origin);
             }
         }
     }
     spec.output = resolve(&spec.output)?;
-    Ok(())
+    Ok(origins)
 }
 
 /// Ctrl-C cancels the job, which may succeed all the same.

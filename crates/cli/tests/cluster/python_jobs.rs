@@ -58,6 +58,19 @@ fn the_pages_run_as_they_stand() {
          onefold mr run sessions.py --input-format csv /shop/clicks /shop/sessions
          onefold fs cat '/shop/sessions/part-*'");
     assert!(said.ends_with("a\t1\t9\na\t5000\t5000\n"), "{said}");
+    let said = run("printf 'x,y\\n0,0\\n2,2\\n9,9\\n11,11\\n' | onefold fs put - /shop/points
+         onefold mr run kmeans.py --input-format csv /shop/points /shop/centers
+         onefold fs cat '/shop/centers/part-*'");
+    assert!(said.ends_with("1.0\t1.0\n10.0\t10.0\n"), "{said}");
+    let said = run("printf 'id,name\\n1,Ann\\n' | onefold fs put - /shop/names
+         printf 'customer,amount\\n1,5\\n' | onefold fs put - /shop/bills.csv
+         onefold mr run convert --input-format csv --column-types customer:int \\
+             --output-format parquet /shop/bills.csv /shop/bills
+         onefold mr run join.py --named-input customers=/shop/names \\
+             --named-input orders=/shop/bills --output /shop/joined
+         onefold fs cat '/shop/joined/part-*'");
+    assert!(said.ends_with("Ann\t5\n"), "{said}");
+    assert!(!run("onefold fs ls /shop/").contains("_temporary"));
     assert!(run(block(PYTHON_PAGE, "pytest")).contains("1 passed"));
     cluster.stop();
 }

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import operator
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
@@ -59,6 +59,26 @@ class Position:
 position = Position()
 
 
+class Earlier:
+    """What the steps and rounds before a task have left to it."""
+
+    def __init__(self) -> None:
+        self.begin(0, ())
+
+    def begin(self, rounds: int, results: Iterable[Any]) -> None:
+        """`results` are read when the job asks: its classes have to be defined by then."""
+        self.rounds = rounds
+        self._unread = iter(results)
+        self._results: list[Any] = []
+
+    def results(self) -> list[Any]:
+        self._results.extend(self._unread)
+        return self._results
+
+
+earlier = Earlier()
+
+
 def count(name: str, amount: int = 1) -> None:
     """Adds to the counter `job.NAME`. A task counts once, however often it is attempted."""
     if not isinstance(name, str) or amount < 0:
@@ -69,3 +89,13 @@ def count(name: str, amount: int = 1) -> None:
 def input_file() -> str:
     """The path of the file that the current record or table is from; empty in `reduce`."""
     return position.file
+
+
+def side_input() -> list[Any]:
+    """All that the step or round before has yielded, if that has `as_side_input`; else nothing."""
+    return earlier.results()
+
+
+def round_number() -> int:
+    """Which round of its step the task belongs to, from 1."""
+    return earlier.rounds + 1

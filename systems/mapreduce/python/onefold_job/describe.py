@@ -9,7 +9,8 @@ import sys
 
 from . import pipe
 from .errors import explain
-from .steps import FUNCTIONS, HOOKS, PATH_VARIABLE, check_functions, functions_of, load, steps_of
+from .stages import Stage, rounds_of, stages_of
+from .steps import FUNCTIONS, HOOKS, PATH_VARIABLE, check_functions, functions_of, load
 
 
 def plain_functions(path: str) -> set[str] | None:
@@ -31,6 +32,9 @@ def plain_functions(path: str) -> set[str] | None:
         elif bound & {"*", "steps", *FUNCTIONS}:
             return None
     used = {node.id for node in ast.walk(tree) if isinstance(node, ast.Name)}
+    attributes = {node.attr for node in ast.walk(tree) if isinstance(node, ast.Attribute)}
+    if "inputs" in map(bound_name, ast.walk(tree)) and "Input" in used | attributes:
+        return None
     hooks = {name for name, other in HOOKS.items() if {name, other} & (defined - used)}
     return defined & set(FUNCTIONS) | hooks
 
@@ -48,8 +52,23 @@ def describe(path: str) -> list[dict[str, object]]:
     if functions is not None:
         check_functions(functions, 0)
         return [{"functions": sorted(functions)}]
-    steps = steps_of(load(path))
-    return [{"functions": functions_of(step), "reducers": step.reducers} for step in steps]
+    return [describe_stage(stage) for stage in stages_of(load(path))]
+
+
+def describe_stage(stage: Stage) -> dict[str, object]:
+    step = stage.step
+    rounds = {
+        "count_max": rounds_of(step),
+        "while_counter": step.repeat_while,
+        "keeps_input": bool(step.as_side_input),
+    }
+    return {
+        "functions": functions_of(step),
+        "reducers": step.reducers,
+        "input": stage.input,
+        "has_side_input": bool(stage.has_side_input),
+        "rounds": rounds if rounds_of(step) else None,
+    }
 
 
 def main(path: str) -> None:

@@ -10,7 +10,7 @@ from typing import Any, Callable
 from .context import position
 from .errors import JobError
 from .placing import reduce_in_order
-from .shuffle import pickled, reduce_all, results_of
+from .shuffle import is_table, pickled, reduce_all, results_of
 from .steps import Hook, Mapper, Step
 
 CO_GENERATOR = 0x20  # As in `inspect`, which is slow to import.
@@ -67,6 +67,17 @@ def reduce_task(step: Step, records: Iterable[tuple[bytes, bytes]]) -> Iterator[
         reduce_keys(step.reduce, records),
         _results_of_call(step.reduce_final),
     )
+
+
+def with_rows_of_tables(results: Iterable[Any]) -> Iterator[Any]:
+    """What reduce has yielded, with a dict for each row in place of a table."""
+    for result in results:
+        if type(result) is tuple or not is_table(result):
+            yield result
+            continue
+        from . import tables
+
+        yield from tables.as_table(result).to_pylist()
 
 
 def _results_of_call(function: Hook | None) -> Iterator[Any]:

@@ -16,6 +16,8 @@ from .tables import SchemaCheck
 
 TABLE_BYTES = 32 << 20
 BATCH_ROWS = 4096
+# What a column takes beside its values, which counts when reduce yields a table for each key.
+COLUMN_BYTES = 1024
 ROW_GROUP_BYTES = 64 << 20
 FOLDERS_MAX = 10_000
 
@@ -194,7 +196,7 @@ class Writer:
     def _partitions(self, table: pa.Table) -> Iterator[tuple[tuple[str, ...], pa.Table]]:
         if not set(self._folders) < set(table.column_names):
             raise JobError(
-                "--partition-by must name some, and not all, of the columns that map_batches"
+                "--partition-by must name some, and not all, of the columns that the job"
                 f" returns: {', '.join(table.column_names)}"
             )
         numbers = pa.array(range(table.num_rows))
@@ -223,7 +225,7 @@ def _row_groups(tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
     size = 0
     for table in tables:
         held.append(_copied(table))
-        size += held[-1].nbytes
+        size += held[-1].nbytes + table.num_columns * COLUMN_BYTES
         if size >= ROW_GROUP_BYTES:
             yield pa.concat_tables(held)
             held = []

@@ -18,6 +18,7 @@ LINES = b"L"
 RECORDS = b"R"
 COLUMNS = b"C"
 GROUPS = b"G"
+SIDE_INPUT = b"I"
 # To the node.
 PAIRS = b"P"
 PLACED_PAIRS = b"Q"

@@ -38,12 +38,19 @@ def pickled(value: object) -> bytes:
         ) from None
 
 
+def is_table(value: object) -> bool:
+    """Whether it is a table of pyarrow, Polars, pandas or DuckDB, none of which is imported here."""
+    return hasattr(type(value), "columns") and hasattr(value, "__arrow_c_stream__")
+
+
 def results_of(returned: Iterable[Any] | None) -> Iterable[Any]:
     """What a function has yielded, or returned as a list."""
     if type(returned) is GeneratorType:
         return returned
     if returned is None:
         return ()
+    if is_table(returned):
+        return (returned,)
     if isinstance(returned, (tuple, str, bytes, dict)) or not hasattr(returned, "__iter__"):
         if returned != ():
             raise JobError(f"it returned {shown(returned)}; write yield in place of return")

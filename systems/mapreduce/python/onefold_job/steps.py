@@ -41,9 +41,12 @@ PATH_VARIABLE = "ONEFOLD_JOB_FILE"
 
 
 class Step(NamedTuple):
-    """One round of MapReduce. Its records are what the step before has yielded.
+    """One map and reduce. Its records are what the step before has yielded.
 
     Without `map`, those records are its pairs. `reducers` takes the place of `--reducers`.
+    It runs `rounds` times, or until a round leaves the counter `repeat_while` at 0. With
+    `as_side_input`, the next round or step reads the same records, and gets its result from
+    `side_input()`.
     """
 
     map: Mapper | None = None
@@ -57,6 +60,9 @@ class Step(NamedTuple):
     reduce_final: Hook | None = None
     partitioner: Callable[[Any, int], int] | None = None
     sort_values_by: Callable[[Any], Any] | None = None
+    as_side_input: bool = False
+    rounds: int | None = None
+    repeat_while: str | None = None
 
 
 def functions_of(step: Step) -> list[str]:
@@ -74,7 +80,7 @@ def load(path: str) -> ModuleType:
     return module
 
 
-def steps_of(module: ModuleType) -> list[Step]:
+def steps_of(module: ModuleType, has_inputs: bool) -> list[Step]:
     names = vars(module)
     steps = names.get("steps")
     if steps is None:
@@ -92,7 +98,7 @@ def steps_of(module: ModuleType) -> list[Step]:
     if not is_list or not 1 <= len(steps) <= STEPS_MAX:
         raise JobError(f"`steps` must be a list of 1 to {STEPS_MAX} onefold_job.Step")
     for index, step in enumerate(steps):
-        check_functions(functions_of(step), index)
+        check_functions(functions_of(step), index, has_inputs)
         for name in functions_of(step):
             if not callable(getattr(step, name)):
                 raise JobError(f"`{name}` is not a function; give that variable another name")
@@ -146,11 +152,12 @@ def has_name(code: CodeType, name: str) -> bool:
     return name in code.co_names or any(has_name(nested, name) for nested in inner)
 
 
-def check_functions(names: Collection[str], index: int) -> None:
+def check_functions(names: Collection[str], index: int, has_inputs: bool = False) -> None:
     subject = f"step {index + 1}" if index else "it"
     if "map" in names and "map_batches" in names:
         raise JobError(f"{subject} has both map and map_batches; keep one, or list two steps")
-    if "map" not in names and "map_batches" not in names and (index == 0 or not names):
+    gets_pairs = index > 0 or has_inputs
+    if "map" not in names and "map_batches" not in names and not (gets_pairs and names):
         raise JobError(f"{subject} has no map; define map(record) or map_batches(table)")
     if "combine" in names and "reduce" not in names:
         raise JobError(f"{subject} has combine, which may never run, but no reduce; add one")

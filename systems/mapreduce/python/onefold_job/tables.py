@@ -1,4 +1,4 @@
-"""The tables that map_batches gets and returns. Only jobs with map_batches import pyarrow."""
+"""The tables that a job gets and returns. Only jobs with tables import pyarrow."""
 
 from __future__ import annotations
 
@@ -94,7 +94,7 @@ def results(returned: Any, wants_pairs: bool) -> Iterator[Any]:
                 raise JobError(f"{shown(result)} is not a table; return one, or define reduce")
             yield result
             continue
-        table = _as_table(result)
+        table = as_table(result)
         if not wants_pairs:
             yield table
             continue
@@ -104,11 +104,18 @@ def results(returned: Any, wants_pairs: bool) -> Iterator[Any]:
         yield from zip(key, rest[0] if len(rest) == 1 else zip(*rest))
 
 
+def of_reduce(result: Any) -> pa.Table:
+    """What reduce has yielded for a Parquet file without declared columns."""
+    if not _is_table(result):
+        raise JobError(f"{shown(result)} is not a table; yield tables, or give --output-columns")
+    return as_table(result)
+
+
 def _is_table(value: object) -> bool:
     return isinstance(value, (pa.Table, pa.RecordBatch)) or hasattr(value, "__arrow_c_stream__")
 
 
-def _as_table(value: Any) -> pa.Table:
+def as_table(value: Any) -> pa.Table:
     if isinstance(value, pa.Table):
         return value
     if type(value).__module__.startswith("pandas"):
@@ -132,7 +139,7 @@ class SchemaCheck:
         self.schema = self.schema or schema
         if schema != self.schema:
             raise JobError(
-                f"map_batches returned tables whose schemas differ: ({self.schema}) and"
+                f"it returned tables whose schemas differ: ({self.schema}) and"
                 f" ({schema}); cast them to one"
             )
         return True

@@ -14,11 +14,12 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from . import columns, lines, pipe, placing
-from .context import counters, position
+from .context import counters, earlier, position
 from .errors import JobError, explain
-from .mapping import map_batch, map_task, reduce_task, skipping
+from .mapping import map_batch, map_task, reduce_task, skipping, with_rows_of_tables
 from .shuffle import Grouper, pickled
-from .steps import HOOKS, PATH_VARIABLE, Step, load, steps_of
+from .stages import stages_of
+from .steps import HOOKS, PATH_VARIABLE, Step, load
 
 ALIVE_SECONDS = 0.4
 
@@ -33,6 +34,8 @@ class Task:
         self.written = 0
 
     def run(self) -> None:
+        side_input = self._node.receive() if self._order["has_side_input"] else None
+        earlier.begin(self._order["round"], unpickled_lines(side_input[1] if side_input else b""))
         step = self._load_step()
         if step.reduce is None:
             self._write(self._map(step), are_tables=step.map_batches is not None)
@@ -54,7 +57,7 @@ class Task:
         order = self._order
         path = os.path.abspath(order["file"])
         os.environ[PATH_VARIABLE] = path
-        steps = steps_of(load(path))
+        steps = [stage.step for stage in stages_of(load(path))]
         if len(steps) == order["steps"]:
             step: Step = steps[order["index"]]
             shape = (step.reduce is not None, step.map_batches is not None)
@@ -112,7 +115,7 @@ class Task:
         if kind == pipe.RECORDS:
             return [record.decode("utf-8", "surrogateescape") for record in pipe.split(payload)]
         if reads == "pickles":
-            return [pickle.loads(binascii.a2b_base64(line)) for line in payload.split()]
+            return list(unpickled_lines(payload))
         texts = payload.decode("utf-8", "surrogateescape").removesuffix("\n").split("\n")
         if reads != "json":
             return texts
@@ -135,14 +138,16 @@ class Task:
     def _write(self, results: Iterable[Any], are_tables: bool) -> None:
         order = self._order
         if order["writes"] == "parquet":
-            from . import parquet
+            from . import parquet, tables
 
             writer = parquet.Writer(self._node, order["folders"], order["codec"])
-            writer.write(results)
+            writer.write(results if are_tables else map(tables.of_reduce, results))
             self.written = writer.rows
             return
         if are_tables:
             results = self._rows_of(results)
+        elif not order["is_map"]:
+            results = with_rows_of_tables(results)
         form = lines.LineFormat(order["output_columns"], order["folders"])
         line = form.document if order["writes"] == "json" else form.line
         are_pickles = order["writes"] == "pickles"
@@ -160,6 +165,11 @@ class Task:
             if not self.written:
                 self._node.send(pipe.SCHEMA, check.schema.encode())
             yield from table.to_pylist()
+
+
+def unpickled_lines(text: bytes) -> Iterator[Any]:
+    """The records in the result of an earlier step."""
+    return map(pickle.loads, map(binascii.a2b_base64, text.split()))
 
 
 def report_progress(node: pipe.Pipe, ended: threading.Event) -> None:

@@ -17,6 +17,7 @@ mod parsers;
 mod property;
 mod python;
 mod range;
+mod routes;
 mod rows;
 mod rules;
 mod settings;
@@ -43,6 +44,8 @@ pub(crate) use parsers::compile_pattern;
 pub use property::Property;
 pub use python::PythonStep;
 pub(crate) use range::{COPY, FileRange};
+pub(crate) use routes::COUNTER_GROUP;
+pub use routes::{Rounds, StepRoute, StepSource};
 pub(crate) use rows::RowFormat;
 pub(crate) use settings::or_tab;
 pub use settings::{

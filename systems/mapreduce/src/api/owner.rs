@@ -3,7 +3,7 @@
 use onefold_authz::{Action, Principal};
 use onefold_files::FilePath;
 
-use super::{JobDefinition, PythonStep};
+use super::JobDefinition;
 
 impl JobDefinition {
     /// Records whose rights the job runs with. A node that authenticates its caller does so, and overwrites
@@ -35,11 +35,12 @@ impl JobDefinition {
     /// What the paths begin with of all that it may read.
     pub(crate) fn reads(&self) -> Vec<String> {
         let mut paths = Vec::new();
-        for pattern in &self.input {
+        for pattern in self.input.iter().chain(self.later_inputs()) {
             let literal = pattern.split(['*', '?', '[', '{', '\\']).next().unwrap_or_default();
             paths.push(literal.to_owned());
         }
         paths.extend(self.side_files.iter().map(|file| file.path.clone()));
+        paths.extend(self.python_step().and_then(|step| step.flow.side_input.clone()));
         paths.extend(self.checkpoint_folder());
         // A load reads the columns of its table.
         paths.extend(self.settings.load.map(|_| self.output.trim_end_matches('/').to_owned()));
@@ -63,20 +64,16 @@ impl JobDefinition {
         paths
     }
 
-    /// Where side files, or the result of the step before, were stored for this job alone.
+    /// Where side files, or the results of earlier steps, were stored for this job alone.
     pub(crate) fn staged_folders(&self) -> impl Iterator<Item = FilePath> {
         let side_files =
             self.side_files.iter().filter_map(|file| file.path.strip_suffix(&file.name));
         let side_files = side_files.filter(|folder| folder.contains("_temporary/files-"));
-        side_files.filter_map(|folder| folder.parse().ok()).chain(self.earlier_results())
+        side_files.filter_map(|folder| folder.parse().ok()).chain(self.earlier_folders())
     }
 
-    /// The result of the step before.
-    pub(crate) fn earlier_results(&self) -> impl Iterator<Item = FilePath> {
-        let is_later_step = self.python_step().is_some_and(|step| step.index > 0);
-        let inputs = self.input.iter();
-        let inputs =
-            inputs.filter(move |path| is_later_step && path.contains(PythonStep::INTERMEDIATE));
-        inputs.filter_map(|folder| folder.parse().ok())
+    /// The [results of earlier steps](Self::earlier_results) in a cluster.
+    pub(crate) fn earlier_folders(&self) -> impl Iterator<Item = FilePath> {
+        self.earlier_results().into_iter().filter_map(|folder| folder.parse().ok())
     }
 }

@@ -2,11 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::routes::Flow;
 use super::rules::first_broken;
 use super::steps::LaterSteps;
 use super::{JobDefinition, JobProgram, OutputFormat};
 
-/// Most steps of one file, as in `steps.py`.
+/// Most steps of one file, and most rounds of one step, as in `steps.py`.
 const STEPS_MAX: usize = 1000;
 
 /// What the nodes know of one step of a Python file. Each step is a job of its own, which reads the output of the step
@@ -30,6 +31,8 @@ pub struct PythonStep {
     /// See [`JobDefinition::next_step`].
     #[serde(default)]
     pub(super) later: Option<Box<LaterSteps>>,
+    #[serde(default, skip_serializing_if = "Flow::is_plain")]
+    pub(crate) flow: Box<Flow>,
 }
 
 impl PythonStep {
@@ -47,12 +50,22 @@ impl PythonStep {
             has_combine: false,
             has_hooks: false,
             later: None,
+            flow: Box::default(),
         }
     }
 
     /// Whether it writes the job's result.
     pub fn is_last(&self) -> bool {
         self.index + 1 == self.steps
+    }
+
+    /// Tells it from the job's other steps and rounds in the names of files.
+    pub(crate) fn label(&self) -> String {
+        let number = self.index.saturating_add(1);
+        match self.flow.round {
+            0 => number.to_string(),
+            round => format!("{number}-{}", round.saturating_add(1)),
+        }
     }
 }
 
@@ -64,13 +77,21 @@ impl JobDefinition {
         }
     }
 
+    pub(super) fn python_step_mut(&mut self) -> Option<&mut PythonStep> {
+        match &mut self.program {
+            JobProgram::Python(step) => Some(step),
+            _ => None,
+        }
+    }
+
     pub(crate) fn is_python(&self) -> bool {
         self.python_step().is_some()
     }
 
     /// Whether the job's own pyarrow decodes its input.
     pub(crate) fn reads_with_pyarrow(&self) -> bool {
-        let has_pyarrow = self.python_step().is_some_and(|step| step.has_batches || step.index > 0);
+        let has_batches = self.python_step().is_some_and(|step| step.has_batches);
+        let has_pyarrow = has_batches || self.reads_earlier_result();
         has_pyarrow && self.reads_parquet() && !self.reshapes_columns()
     }
 
@@ -91,8 +112,7 @@ impl JobDefinition {
 
     /// Whether the job's own pyarrow encodes its output, which then needs no declared columns.
     pub(crate) fn writes_with_pyarrow(&self) -> bool {
-        self.python_step().is_some_and(|step| step.has_batches)
-            && self.reducers == Some(0)
+        self.python_step().is_some_and(|step| step.has_batches || self.reducers != Some(0))
             && self.writes_parquet()
             && self.settings.output_columns.is_none()
     }
@@ -106,21 +126,32 @@ impl JobDefinition {
 
     /// Whether any of its steps does what the runtime of 0.4.0 would refuse or leave out.
     pub(super) fn needs_python_hooks(&self) -> bool {
-        self.steps().any(|job| {
-            job.writes_python_documents() || job.python_step().is_some_and(|step| step.has_hooks)
-        })
+        self.steps().any(|job| job.is_beyond_level_4())
+    }
+
+    fn is_beyond_level_4(&self) -> bool {
+        let Some(step) = self.python_step() else { return false };
+        let reduces_to_tables = self.writes_with_pyarrow() && self.reducers != Some(0);
+        let skips_in_steps = step.steps > 1 && self.settings.skip_bad_records.is_some();
+        step.has_hooks
+            || !step.flow.is_plain()
+            || reduces_to_tables
+            || skips_in_steps
+            || self.writes_python_documents()
     }
 
     /// Whether Python makes tables of its input itself, which all get the columns of the first files.
     pub(crate) fn reads_own_tables(&self) -> bool {
         let reads_documents = self.reads_json_lines() && !self.gives_python_rows();
-        self.python_step().is_some_and(|step| step.has_batches && step.index == 0)
+        self.python_step().is_some_and(|step| step.has_batches)
+            && !self.reads_earlier_result()
             && (reads_documents || self.reads_with_pyarrow())
     }
 
     pub(super) fn broken_python(&self, step: &PythonStep) -> Option<String> {
         let later = self.later_steps();
         let following = later.map_or(0, |later| later.outlines.len());
+        let rounds = step.flow.rounds.as_ref().map_or(0, |rounds| rounds.count_max);
         first_broken(&[
             (step.steps > STEPS_MAX, "it has more than 1,000 steps"),
             (step.index.saturating_add(following) >= step.steps, "its step is none of the file's"),
@@ -132,12 +163,10 @@ impl JobDefinition {
                 later.is_some() && self.settings.resumable,
                 "a job with several steps cannot be --resumable",
             ),
+            (rounds > STEPS_MAX, "it has more than 1,000 rounds"),
+            (rounds > 0 && following == 0, "its last step cannot have rounds"),
             (
-                later.is_some() && self.settings.skip_bad_records.is_some(),
-                "a job with several steps cannot keep skipped records; catch the exception in map",
-            ),
-            (
-                step.has_batches && self.settings.skip_bad_records.is_some(),
+                step.has_batches && step.steps == 1 && self.settings.skip_bad_records.is_some(),
                 "map_batches fails for a whole table, so it cannot have --skip-bad-records",
             ),
         ])

@@ -21,7 +21,8 @@ impl JobDefinition {
     /// [`MapReduceError::Invalid`] with the first thing that is wrong.
     pub fn validate(&self) -> Result<(), MapReduceError> {
         let later = || self.next_step()?.steps().find_map(|step| step.broken_rule());
-        match self.broken_rule().or_else(later) {
+        let later_rounds = || self.steps().find_map(|step| step.next_round()?.broken_rule());
+        match self.broken_rule().or_else(later).or_else(later_rounds) {
             None => Ok(()),
             Some(reason) => Err(MapReduceError::Invalid { reason }),
         }

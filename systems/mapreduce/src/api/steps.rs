@@ -2,7 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{InputFormat, JobDefinition, JobProgram, JobSettings, OutputFormat, TableFormat};
+use super::{
+    JobDefinition, JobProgram, JobSettings, OutputFormat, PythonStep, StepRoute, StepSource,
+};
 
 /// What the nodes have to know of a step before it runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +32,9 @@ impl StepOutline {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct LaterSteps {
     pub(super) outlines: Vec<StepOutline>,
+    /// For each outline; empty if all have the default.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) routes: Vec<StepRoute>,
     /// The name of the whole job.
     name: String,
     /// What the paths of the results between steps begin with.
@@ -45,6 +50,21 @@ impl LaterSteps {
     pub(super) fn loaded_table(&self) -> Option<&str> {
         self.settings.load.map(|_| self.output.trim_end_matches('/'))
     }
+
+    /// The name of the job of a step.
+    pub(super) fn name_of(&self, step: &PythonStep) -> String {
+        let name =
+            format!("{}, step {} of {}", self.name, step.index.saturating_add(1), step.steps);
+        match step.flow.rounds {
+            Some(_) => format!("{name}, round {}", step.flow.round.saturating_add(1)),
+            None => name,
+        }
+    }
+
+    /// Where a step writes that is not the last.
+    pub(super) fn result_of(&self, step: &PythonStep) -> String {
+        format!("{}{}/", self.between, step.label())
+    }
 }
 
 impl JobDefinition {
@@ -53,11 +73,29 @@ impl JobDefinition {
     /// The paths of the results between steps begin with `between`, which has to contain
     /// [`INTERMEDIATE`](super::PythonStep::INTERMEDIATE).
     #[must_use]
-    pub fn into_first_step(mut self, outlines: &[StepOutline], between: &str) -> Self {
+    pub fn into_first_step(self, outlines: &[StepOutline], between: &str) -> Self {
+        self.into_first_routed_step(outlines, &[], between)
+    }
+
+    /// As [`into_first_step`](Self::into_first_step), with a route for each outline.
+    #[must_use]
+    pub fn into_first_routed_step(
+        mut self,
+        outlines: &[StepOutline],
+        routes: &[StepRoute],
+        between: &str,
+    ) -> Self {
+        if let Some(StepRoute { source: StepSource::Named { paths, settings }, .. }) =
+            routes.first()
+        {
+            self.take_named_input(paths, settings);
+        }
+        let are_plain = routes.iter().all(|route| *route == StepRoute::default());
         let JobProgram::Python(step) = &mut self.program else { return self };
         step.steps = outlines.len().max(1);
         let mut steps = LaterSteps {
             outlines: outlines.to_vec(),
+            routes: if are_plain { Vec::new() } else { routes.to_vec() },
             name: self.name.clone(),
             between: between.to_owned(),
             output: self.output.clone(),
@@ -68,14 +106,12 @@ impl JobDefinition {
         self
     }
 
-    /// The job that reads the result of this one. A cluster submits it when this one has succeeded.
+    /// The step that follows the last round of this one. See [`successor`](Self::successor).
     pub fn next_step(&self) -> Option<Self> {
         let step = self.python_step()?;
         let later = step.later.clone().filter(|later| !later.outlines.is_empty())?;
-        let mut next = self.clone();
-        next.input = vec![self.output.clone()];
-        next.settings = without_input(&self.settings);
-        next.settings.table = self.writes_parquet().then_some(TableFormat::Parquet);
+        let source = later.routes.first().map_or(&StepSource::Earlier, |route| &route.source);
+        let mut next = self.followed_by(source)?;
         next.become_step(step.index.saturating_add(1), *later);
         Some(next)
     }
@@ -83,6 +119,12 @@ impl JobDefinition {
     /// This job and those that follow it.
     pub(crate) fn steps(&self) -> impl Iterator<Item = Self> {
         std::iter::successors(Some(self.clone()), Self::next_step)
+    }
+
+    /// The output of the whole job, and what the paths of the results between its steps begin with. `None` unless
+    /// another step follows.
+    pub(crate) fn final_output(&self) -> Option<(&str, &str)> {
+        self.later_steps().map(|later| (later.output.as_str(), later.between.as_str()))
     }
 
     pub(super) fn later_steps(&self) -> Option<&LaterSteps> {
@@ -96,14 +138,16 @@ impl JobDefinition {
             return;
         }
         let outline = steps.outlines.remove(0);
-        let number = index.saturating_add(1);
+        if !steps.routes.is_empty() {
+            step.flow.rounds = steps.routes.remove(0).rounds;
+        }
         step.index = index;
         step.has_batches = outline.has_batches;
         step.has_combine = outline.has_combine;
         step.has_hooks = outline.has_hooks;
         self.reducers = outline.reducers;
         if step.steps > 1 {
-            self.name = format!("{}, step {number} of {}", steps.name, step.steps);
+            self.name = steps.name_of(step);
         }
         if steps.outlines.is_empty() {
             copy_output(&steps.settings, &mut self.settings);
@@ -113,26 +157,9 @@ impl JobDefinition {
         }
         copy_output(&JobSettings::default(), &mut self.settings);
         self.settings.output_format = outline.writes_tables().then_some(OutputFormat::Parquet);
-        self.output = format!("{}{number}/", steps.between);
+        self.output = steps.result_of(step);
         step.later = Some(Box::new(steps));
     }
-}
-
-/// The settings of a step that reads what another one has written.
-fn without_input(earlier: &JobSettings) -> JobSettings {
-    let mut settings = JobSettings {
-        input_format: Some(InputFormat::Text),
-        maps: earlier.maps,
-        map_attempts: earlier.map_attempts,
-        reduce_attempts: earlier.reduce_attempts,
-        map_speculative: earlier.map_speculative,
-        reduce_speculative: earlier.reduce_speculative,
-        archives: earlier.archives.clone(),
-        python_environment: earlier.python_environment.clone(),
-        ..JobSettings::default()
-    };
-    settings.set_demands(earlier.demands());
-    settings
 }
 
 fn copy_output(from: &JobSettings, to: &mut JobSettings) {
@@ -152,7 +179,7 @@ mod tests {
     use onefold_authz::Action;
 
     use super::*;
-    use crate::api::{Load, PythonStep};
+    use crate::api::{Load, TableFormat};
 
     fn first_step() -> JobDefinition {
         let program = JobProgram::Python(PythonStep::new("j.py"));

@@ -30,7 +30,8 @@ use self::log::Log;
 pub use self::memory::limit_task_memory;
 pub(crate) use self::memory::{Grant, MemoryPool};
 pub(crate) use self::names::{
-    NO_ROWS_NAME, SKIPPED_PREFIX, final_name, name_without_rows, stamped_name, temporary_name,
+    NO_ROWS_NAME, SKIPPED_PREFIX, final_name, name_without_rows, skipped_name, stamped_name,
+    temporary_name,
 };
 pub(crate) use self::spool::{download, upload};
 pub(crate) use self::stop::Stop;

@@ -6,7 +6,7 @@ use crate::job::AttemptId;
 /// What the names begin with of the files that hold the records which map tasks have skipped.
 pub(crate) const SKIPPED_PREFIX: &str = "_skipped-";
 
-/// The temporary Parquet file with the columns that `map_batches` has returned, and no rows.
+/// The temporary Parquet file with the columns that a job in Python has returned, and no rows.
 pub(crate) const NO_ROWS_NAME: &str = "python-no-rows";
 
 /// The name that this file gets in a result that has no other, so that readers find the columns.
@@ -17,6 +17,14 @@ pub(crate) fn name_without_rows(spec: &JobDefinition) -> Option<String> {
         || settings.output_folders.is_some();
     let first = TaskName { kind: TaskKind::Map, index: 0 };
     (spec.writes_with_pyarrow() && !may_lack_files).then(|| final_name(spec, first))
+}
+
+/// The name in the result of a task's file of skipped records. In a job of several steps it names the step.
+pub(crate) fn skipped_name(spec: &JobDefinition, name: &str) -> String {
+    match spec.python_step().filter(|step| step.steps > 1) {
+        Some(step) => format!("{name}-of-step-{}", step.label()),
+        None => name.to_owned(),
+    }
 }
 
 /// The name that an attempt's output has until it is committed.

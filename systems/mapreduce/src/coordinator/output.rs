@@ -27,7 +27,8 @@ use super::purge::{purge_files, purge_folder};
 use super::retry::Retry;
 use crate::api::{COPY, FileRange, JobDefinition, JobId, Load, MapReduceError, TaskName};
 use crate::attempt::{
-    NO_ROWS_NAME, SKIPPED_PREFIX, final_name, name_without_rows, stamped_name, temporary_name,
+    NO_ROWS_NAME, SKIPPED_PREFIX, final_name, name_without_rows, skipped_name, stamped_name,
+    temporary_name,
 };
 use crate::input::layout::{Layouts, is_part};
 use crate::input::pattern::leads_through_hidden;
@@ -473,10 +474,7 @@ impl OutputFolder {
     /// Adds skipped records to the result, and takes empty parts out.
     async fn tidy(&self, spec: &JobDefinition) -> Result<(), FilesError> {
         if spec.settings.skip_bad_records.is_some() {
-            for entry in self.list(self.temporary() + SKIPPED_PREFIX).await? {
-                let name = &entry.key[self.temporary().len()..];
-                self.try_commit(name, &stamped_name(spec, name, &self.stamp)).await?;
-            }
+            self.gather_skipped(spec).await?;
         }
         if spec.drops_empty_parts() {
             let mut parts = self.list(format!("{}part-", self.result())).await?;
@@ -485,6 +483,24 @@ impl OutputFolder {
             purge_files(self.files.as_ref(), &self.bucket, &parts, Removal::Final).await?;
             if let Some(name) = name_without_rows(spec).filter(|_| !has_rows) {
                 self.try_commit(NO_ROWS_NAME, &name).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Moves what the job and the steps before it have skipped into its result.
+    async fn gather_skipped(&self, spec: &JobDefinition) -> Result<(), FilesError> {
+        for entry in self.list(self.temporary() + SKIPPED_PREFIX).await? {
+            let name = &entry.key[self.temporary().len()..];
+            let kept = stamped_name(spec, &skipped_name(spec, name), &self.stamp);
+            self.try_commit(name, &kept).await?;
+        }
+        for folder in spec.earlier_folders().filter(|folder| folder.bucket() == self.bucket) {
+            for entry in self.list(format!("{}{SKIPPED_PREFIX}", folder.key())).await? {
+                let kept = stamped_name(spec, &entry.key[folder.key().len()..], &self.stamp);
+                let from = FilePath::new(&self.bucket, &entry.key)?;
+                let to = FilePath::new(&self.bucket, &format!("{}{kept}", self.result()))?;
+                self.files.rename(&from, &to, Condition::Always).await?;
             }
         }
         Ok(())

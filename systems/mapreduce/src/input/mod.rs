@@ -14,6 +14,7 @@ mod lines;
 #[cfg(test)]
 mod lines_tests;
 mod loaded;
+mod padding;
 mod parquet;
 pub(crate) mod pattern;
 mod plan;

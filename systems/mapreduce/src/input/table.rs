@@ -7,6 +7,7 @@
 use std::ops::Range;
 
 use super::lines::LineBlocks;
+use super::padding::Padding;
 use super::plan::{Chosen, TablePlan, make_distinct, numbered, push_text};
 use super::row::{Malformed, RowParser};
 use super::source::{Frame, RecordSource};
@@ -38,6 +39,8 @@ pub(super) struct Table {
     is_cut: bool,
     /// Whether an empty line is a row, as it is in a table of one column.
     has_empty_rows: bool,
+    /// `None` unless the first row is as a spreadsheet writes it.
+    padding: Option<Padding>,
     /// The header as the mapper reads it, if it does.
     pub(super) header: Vec<u8>,
     /// The names of the columns.
@@ -89,6 +92,9 @@ impl Table {
         if !lines.is_decoded() {
             *span = table.next_row(source, span.start)?..table.next_row(source, span.end)?;
             table.is_cut = span.end < u64::MAX;
+        }
+        if let Some(padding) = table.padding.as_mut().filter(|_| table.is_cut) {
+            padding.cut_before(&Window::read(&mut source.unframed(span.end..u64::MAX)?)?.text);
         }
         if span.start > span.end {
             return Err(TaskError::input(format!(
@@ -151,7 +157,9 @@ impl Table {
             Header::None => head.text.len() - all.len(),
             _ => head.text.len() - text.len() + first_bytes,
         };
+        let may_be_padded = width > 1 && text[..first_bytes].ends_with(b"\r\n");
         let mut table = Self {
+            padding: may_be_padded.then(|| Padding::new(parser.delimiter)),
             parser,
             width,
             body: if text.is_empty() { u64::MAX } else { head.offset + before_body as u64 },
@@ -219,7 +227,10 @@ impl Table {
             if self.has_unread_escapes == Some(false) {
                 self.has_unread_escapes = Some(hive::has_escape(row));
             }
-            Ok(Frame::Record(bytes))
+            Ok(match &mut self.padding {
+                Some(padding) => padding.frame(text, bytes, offset, is_last),
+                None => Frame::Record(bytes),
+            })
         } else if self.parser.is_blank(text) {
             Ok(Frame::Gap(bytes))
         } else {

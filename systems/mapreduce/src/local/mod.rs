@@ -8,6 +8,7 @@ mod layouts;
 mod load;
 mod output;
 mod run;
+mod scratch;
 
 #[cfg(test)]
 mod habits;
@@ -25,3 +26,4 @@ mod wrong_results;
 pub use compat::run_local;
 pub use files::local_etag;
 pub use run::{LocalOptions, run_local_job};
+pub use scratch::ScratchFolder;

@@ -10,8 +10,9 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use super::files::size_and_etag;
 use super::layouts::LayoutFinder;
 use super::load::{adopt_spellings, latest_file, link_kept};
+use super::scratch::ScratchFolder;
 use crate::api::{FileRange, JobDefinition, Load, MapReduceError};
-use crate::attempt::{NO_ROWS_NAME, SKIPPED_PREFIX, name_without_rows, stamped_name};
+use crate::attempt::{NO_ROWS_NAME, SKIPPED_PREFIX, name_without_rows, skipped_name, stamped_name};
 use crate::input::{ResultNames, check_joinable};
 use crate::output::renames;
 use crate::timing::wall_clock;
@@ -101,6 +102,8 @@ fn check_replaceable(folder: &Path, shown: &str) -> Result<(), MapReduceError> {
 pub(super) struct Output {
     place: Place,
     making: PathBuf,
+    /// Removes what was not finished, or what stood in the place before.
+    _scratch: ScratchFolder,
     /// Tells its files from those of other jobs.
     stamp: String,
 }
@@ -111,13 +114,14 @@ impl Output {
         let name = place.folder.file_name().unwrap_or_default().to_string_lossy();
         let making = format!(".{name}.{:016x}", rand::random::<u64>());
         let making = place.folder.with_file_name(making);
+        let scratch = ScratchFolder::at(making.clone());
         let checkpoints = spec.checkpoint_folder().map_or(Ok(()), fs::create_dir_all);
         checkpoints.and_then(|()| fs::create_dir_all(making.join(TEMPORARY))).map_err(|error| {
             let shown = place.folder.display();
             MapReduceError::invalid(format!("its output {shown} cannot be created: {error}"))
         })?;
         let stamp = format!("{}-{}", wall_clock().get(), rand::random::<u16>());
-        Ok(Self { place, making, stamp })
+        Ok(Self { place, making, _scratch: scratch, stamp })
     }
 
     /// Where attempts write.
@@ -149,13 +153,7 @@ impl Output {
 
     /// Marks the output as complete and puts it into its place. What it replaces is removed.
     pub(super) fn succeed(&self, spec: &JobDefinition) -> io::Result<()> {
-        for entry in fs::read_dir(self.temporary())? {
-            if let Some(name) =
-                entry?.file_name().to_str().filter(|it| it.starts_with(SKIPPED_PREFIX))
-            {
-                self.rename(name, &stamped_name(spec, name, &self.stamp))?;
-            }
-        }
+        self.gather_skipped(spec)?;
         if spec.drops_empty_parts() {
             self.drop_empty_parts(spec)?;
         }
@@ -171,6 +169,24 @@ impl Output {
             tracing::warn!(folder, %error, "checkpoints were not removed");
         }
         onefold_disk::sync_folder(&self.place.folder.join(".."))
+    }
+
+    /// Moves what the job and the steps before it have skipped into its result.
+    fn gather_skipped(&self, spec: &JobDefinition) -> io::Result<()> {
+        for name in skipped_files(&self.temporary())? {
+            self.rename(&name, &stamped_name(spec, &skipped_name(spec, &name), &self.stamp))?;
+        }
+        for folder in spec.earlier_results().iter().map(Path::new) {
+            for name in skipped_files(folder)? {
+                // The results between steps may be on another disk.
+                fs::copy(
+                    folder.join(&name),
+                    self.making.join(stamped_name(spec, &name, &self.stamp)),
+                )?;
+                fs::remove_file(folder.join(name))?;
+            }
+        }
+        Ok(())
     }
 
     fn drop_empty_parts(&self, spec: &JobDefinition) -> io::Result<()> {
@@ -225,14 +241,11 @@ impl Output {
     }
 }
 
-impl Drop for Output {
-    /// Removes what was not finished, or what stood in the place before.
-    fn drop(&mut self) {
-        match fs::remove_dir_all(&self.making) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                tracing::warn!(folder = %self.making.display(), %error, "a folder was not removed");
-            }
-            _ => {}
-        }
+fn skipped_files(folder: &Path) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        names.extend(entry?.file_name().into_string());
     }
+    names.retain(|name| name.starts_with(SKIPPED_PREFIX));
+    Ok(names)
 }

@@ -13,6 +13,7 @@ use onefold_types::NodeId;
 use super::files::DiskFiles;
 use super::find::splits;
 use super::output::{Output, Place};
+use super::scratch::ScratchFolder;
 use crate::api::{JobDefinition, JobId, JobState, MapReduceError, Phase, TaskKind, TaskName};
 use crate::attempt::{Attempt, Running, TaskError, TaskLimits, final_name, temporary_name};
 use crate::input::MapInput;
@@ -76,11 +77,7 @@ pub(super) fn run_with_limits(
     let spec = spec.with_typed_rows();
     let place = Place::check(&spec)?;
     let (inputs, notes) = splits(&spec, &place.folder, options.threads)?;
-    let scratch = match &options.scratch {
-        Some(folder) => tempfile::tempdir_in(folder),
-        None => tempfile::tempdir(),
-    };
-    let scratch = scratch.map_err(|error| {
+    let scratch = ScratchFolder::new(options.scratch.as_deref()).map_err(|error| {
         MapReduceError::invalid(format!("no scratch folder can be made: {error}"))
     })?;
     let loaded = place.loaded.clone();

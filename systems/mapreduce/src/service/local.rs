@@ -62,7 +62,7 @@ impl LocalMapReduce {
                 "--resumable stores tasks beside the output; name a folder in the bucket",
             ));
         }
-        for input in &spec.input {
+        for input in spec.input.iter().chain(spec.later_inputs()) {
             check_input(self.files.as_ref(), input, &output).await?;
         }
         self.check_output(&spec).await?;

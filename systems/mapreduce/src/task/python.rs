@@ -18,13 +18,22 @@ pub(super) fn map_only(
     input: &MapInput,
     files: &dyn TaskFiles,
 ) -> Result<(), TaskError> {
+    write_output(attempt, files, |results| map(attempt, input, files, results))
+}
+
+/// Gives `work` the attempt's output to write to.
+fn write_output(
+    attempt: &Attempt,
+    files: &dyn TaskFiles,
+    work: impl FnOnce(Results<'_, '_>) -> Result<(), TaskError>,
+) -> Result<(), TaskError> {
     let bytes = if attempt.spec.writes_with_pyarrow() {
         let mut tables = ParquetFiles::new(attempt, files);
-        map(attempt, input, files, Results::Tables(&mut tables))?;
+        work(Results::Tables(&mut tables))?;
         tables.finish()?
     } else {
         let mut part = Part::create(attempt, files)?;
-        map(attempt, input, files, Results::Lines(&mut part))?;
+        work(Results::Lines(&mut part))?;
         part.finish()?
     };
     attempt.count("output_bytes", bytes);
@@ -77,12 +86,21 @@ fn columns_of(batch: &Batch) -> Vec<u8> {
     frame
 }
 
-/// Reduces a partition. Python is not started for an empty one.
+/// Reduces a partition into the attempt's output.
 pub(super) fn reduce(
     attempt: &Attempt,
     input: &mut impl Sorted,
     files: &dyn TaskFiles,
-    part: &mut Part<'_>,
+) -> Result<(), TaskError> {
+    write_output(attempt, files, |results| reduce_to(attempt, input, files, results))
+}
+
+/// Python is not started for an empty partition.
+fn reduce_to(
+    attempt: &Attempt,
+    input: &mut impl Sorted,
+    files: &dyn TaskFiles,
+    results: Results<'_, '_>,
 ) -> Result<(), TaskError> {
     let mut frame = Vec::new();
     fill_with_groups(&mut frame, input)?;
@@ -96,7 +114,7 @@ pub(super) fn reduce(
         }
         Ok(())
     };
-    let written = python::run(attempt, files, &[], &mut feed_all, Results::Lines(part))?;
+    let written = python::run(attempt, files, &[], &mut feed_all, results)?;
     attempt.count("output_records", written);
     Ok(())
 }

@@ -58,9 +58,14 @@ pub(crate) fn run_reduce(
         attempt.count("reduce_input_records", input.read);
         return Ok(());
     }
+    if attempt.spec.is_python() {
+        python::reduce(attempt, &mut input, files)?;
+        input.report();
+        return Ok(());
+    }
     let mut part = Part::create(attempt, files)?;
     match &attempt.spec.program {
-        JobProgram::Python(_) => python::reduce(attempt, &mut input, files, &mut part)?,
+        JobProgram::Python(_) => unreachable!("Python writes its output itself"),
         JobProgram::Module { .. } => wasm::reduce(attempt, &mut input, &mut part)?,
         JobProgram::Sort => sort::reduce(attempt, &mut input, &mut part)?,
         JobProgram::Convert => unreachable!("convert has no reducers"),
@@ -78,10 +83,7 @@ pub(crate) fn run_reduce(
         }
         JobProgram::Commands { reducer: None, .. } => copy_records(&mut input, &mut part)?,
     }
-    attempt.count("reduce_input_records", input.read);
-    if let Some((key, records)) = input.large_key.filter(|(_, records)| *records > input.read / 2) {
-        attempt.lock_warnings().large_keys.insert(key, records);
-    }
+    input.report();
     let bytes = part.finish()?;
     attempt.count("output_bytes", bytes);
     Ok(())
@@ -102,6 +104,15 @@ struct Input<'a> {
 }
 
 impl Input<'_> {
+    /// Counts what was read, and names a key that had most of it.
+    fn report(self) {
+        self.attempt.count("reduce_input_records", self.read);
+        if let Some((key, records)) = self.large_key.filter(|(_, records)| *records > self.read / 2)
+        {
+            self.attempt.lock_warnings().large_keys.insert(key, records);
+        }
+    }
+
     fn advance(&mut self) -> Result<(), TaskError> {
         self.merge.advance()?;
         self.read += 1;

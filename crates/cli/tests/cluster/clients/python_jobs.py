@@ -11,6 +11,7 @@ import unittest
 from datetime import date, datetime, time, timezone
 from decimal import Decimal
 from pathlib import Path
+from time import sleep
 
 import pyarrow as pa
 import pyarrow.parquet as pq
@@ -41,6 +42,14 @@ AWKWARD = pa.table(
 
 def onefold(*arguments, **options):
     return subprocess.run(["onefold", *arguments], capture_output=True, timeout=300, **options)
+
+
+def wait_until(holds):
+    for _ in range(1200):
+        if holds():
+            return
+        sleep(0.05)
+    raise TimeoutError
 
 
 def new_path():
@@ -270,6 +279,72 @@ class Thorough(Case):
         sizes = [list(map(int, line.split())) for line in lines(output)]
         self.assertLess(max(size for size, _ in sizes), 40 << 20)
         self.assertEqual(sum(rows for _, rows in sizes), 1000)
+
+    def test_named_inputs_have_their_own_formats(self):
+        source = """
+            from onefold_job import Input
+            def name(row): yield int(row["id"]), row["name"]
+            def amount(row): yield row["id"], str(row["amount"])
+            inputs = {"a": Input(name, "csv", delimiter=":"), "b": Input(amount, "parquet")}
+            def reduce(key, values): yield key, " ".join(sorted(values))
+        """
+        names = "--named-input=a=" + put(b"id:name\n1:Ann")
+        amounts = [put(pa.table({"id": [1], "amount": [amount]})) for amount in (5, 7)]
+        flags = " ".join(f"--named-input b={folder}" for folder in amounts)
+        self.assertEqual(lines(self.job(source, names, flags)), [b"1\t5 7 Ann"])
+        self.refused("--named-input b=PATH", source, names)
+        self.refused("no input named c", source, names, f"{flags} --named-input c={amounts[0]}")
+        self.refused("its own format", source, names, f"{flags} --columns id")
+        self.refused("nowhere", source, names, f"--named-input b={ROOT}/nowhere")
+
+    def test_rounds_go_on_until_their_counter_says_stop(self):
+        source = """
+            from onefold_job import Step, count, round_number, side_input
+            def halve(n):
+                count("large", n // 2 > 10)
+                yield n // 2
+            def total(_, parts): yield sum(parts) + sum(side_input())
+            steps = [
+                Step(lambda line: [int(line)]),
+                Step(halve, repeat_while="large"),
+                Step(lambda n: [(0, n * round_number())], reduce=total, as_side_input=True, rounds=3),
+                Step(lambda n: [(n, *side_input())]),
+            ]
+        """
+        output = self.job(source, put(b"80\n", b"x\n16\n"), "--skip-bad-records 1")
+        self.assertEqual(lines(output), [b"10\t72", b"2\t72"])
+        self.assertEqual(lines(output, "_skipped-*"), [b"x"])
+
+    def test_reduce_yields_tables(self):
+        source = """
+            import pyarrow as pa
+            def map(line): yield line, 1
+            def reduce(word, ones): return pa.table({"word": [word], "ones": [list(ones)]})
+        """
+        folder = put(b"a\nb\na\n")
+        table = pq.read_table(here(self.job(source, folder, "--output-format parquet")))
+        self.assertEqual(table.sort_by("word").to_pydict(), {"word": ["a", "b"], "ones": [[1, 1], [1]]})
+        self.assertEqual(json.loads(lines(self.job(source, folder))[1]), {"word": "b", "ones": [1]})
+        source = "def map(line): yield line, 1\ndef reduce(word, _): yield word, 1"
+        self.refused("--output-columns", source, folder, "--output-format parquet")
+
+    def test_the_padding_of_a_spreadsheet_is_no_row_however_it_is_split(self):
+        folder = put(b"a,b\r\n1,2\r\n" + b",\r\n" * 50 + b"3,4\r\n" + b",\r\n" * 200)
+        for maps in (1, 7):
+            output = self.job("def map(row): yield row", folder, f"--input-format csv --maps {maps}")
+            self.assertEqual(len(lines(output)), 52)
+
+    def test_a_killed_local_job_leaves_nothing(self):
+        place = Path(f"killed-{next(NUMBERS)}").absolute()
+        place.mkdir()
+        Path("in").write_text("1\n")
+        Path("slow.py").write_text("import time\ndef map(_): time.sleep(60)")
+        command = ["onefold", "mr", "run", "slow.py", "in", place / "out", "--local"]
+        environment = {**os.environ, "TMPDIR": str(place)}
+        with subprocess.Popen(command, env=environment, stderr=subprocess.PIPE) as job:
+            wait_until(lambda: any(place.glob(".out.*")))
+            job.kill()
+        wait_until(lambda: not any(place.iterdir()))
 
     def test_polars_and_duckdb_follow_each_other(self):
         source = """

@@ -8,7 +8,7 @@ use onefold_types::retry::RetryPolicy;
 use onefold_worker::boxed;
 
 use super::{Done, Term};
-use crate::api::{JobDefinition, JobId, JobState, Phase};
+use crate::api::{Counters, JobDefinition, JobId, JobState, Phase};
 use crate::coordinator::context::Context;
 use crate::coordinator::output::OutputFolder;
 use crate::coordinator::purge::remove_staged;
@@ -26,11 +26,12 @@ async fn end_job(
     spec: Arc<JobDefinition>,
     output: OutputFolder,
     outcome: Outcome,
+    counters: Counters,
 ) -> Done {
     let mut outcome = end_output(&context, id, &spec, &output, outcome).await;
     let mut next_step = None;
     let mut staged = BTreeSet::from_iter(spec.staged_folders());
-    if let Some(next) = spec.next_step() {
+    if let Some(next) = spec.successor(&counters) {
         if outcome == Outcome::Succeeded {
             match submit_next_step(&context, id, &next).await {
                 Ok(job) => next_step = Some(job),
@@ -38,10 +39,11 @@ async fn end_job(
             }
         }
         if next_step.is_some() {
-            // The next step needs the side files too.
-            staged = spec.earlier_results().collect();
+            for needed in next.staged_folders() {
+                staged.remove(&needed);
+            }
         } else {
-            staged.extend(next.earlier_results());
+            staged.extend(next.earlier_folders());
         }
     }
     remove_staged(context.files.as_ref(), staged).await;
@@ -115,12 +117,14 @@ impl Term {
         if job.committing > 0 {
             return;
         }
+        let counters = self.present_status(id).map(|status| status.counters).unwrap_or_default();
         let ending = end_job(
             self.context.clone(),
             id,
             job.spec.clone(),
             job.output.clone(),
             outcome.clone(),
+            counters,
         );
         self.background.spawn(boxed(ending));
     }

@@ -429,11 +429,13 @@ impl Term {
         }
         self.preparing = Some(job);
         let others = self.jobs.values().map(|job| job.output.clone()).collect();
+        let other_specs = self.jobs.values().map(|job| job.spec.clone()).collect();
         let nodes = self.context.peers.addresses().len().max(self.scheduler.workers_alive());
         // Not every worker may have reported yet.
         let slots = nodes * self.slots as usize;
         let (context, epoch) = (self.context.clone(), self.epoch);
-        let prepare = Prepare { context, epoch, job, may_plan: is_ready, others, nodes, slots };
+        let prepare =
+            Prepare { context, epoch, job, may_plan: is_ready, others, other_specs, nodes, slots };
         // It lists and samples the input.
         self.background.spawn_on(boxed(prepare.run()), &self.context.peers.bulk_runtime());
     }

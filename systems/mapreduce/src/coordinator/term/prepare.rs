@@ -1,6 +1,8 @@
 //! From a submission to a plan: splits computed, output reserved, both on record. A job that has a
 //! plan already is loaded instead.
 
+use std::sync::Arc;
+
 use onefold_kv::Operation;
 use onefold_types::retry::RetryPolicy;
 use tokio::time::Instant;
@@ -53,6 +55,8 @@ pub(super) struct Prepare {
     pub(super) may_plan: bool,
     /// Where the jobs that are under way write.
     pub(super) others: Vec<OutputFolder>,
+    /// Those jobs.
+    pub(super) other_specs: Vec<Arc<JobDefinition>>,
     /// Nodes of the cluster.
     pub(super) nodes: usize,
     /// Tasks that all workers can work on at once.
@@ -230,16 +234,34 @@ impl Prepare {
         spec.reducers.unwrap_or(default_reduces(self.nodes))
     }
 
+    /// Refuses a job whose output another one writes, or will write in its last step.
+    fn check_unclaimed(&self, spec: &JobDefinition) -> Result<(), MapReduceError> {
+        let folder = |path| OutputFolder::new(self.context.files.clone(), path, self.job);
+        let earlier_results = spec.earlier_results();
+        let mut claimed = self.others.clone();
+        for (output, between) in self.other_specs.iter().filter_map(|other| other.final_output()) {
+            // The step before has not quite ended.
+            let is_own = earlier_results.iter().any(|result| result.starts_with(between));
+            claimed.extend(folder(output).ok().filter(|_| !is_own));
+        }
+        let final_output = spec.final_output().filter(|_| earlier_results.is_empty());
+        for path in [spec.output.as_str()].into_iter().chain(final_output.map(|(path, _)| path)) {
+            let own = folder(path)?;
+            if claimed.iter().any(|other| other.overlaps(&own)) {
+                let reason = format!("another job is writing to {path}");
+                return Err(MapReduceError::Invalid { reason });
+            }
+        }
+        Ok(())
+    }
+
     /// Whether the result is gathered elsewhere, to replace an earlier one or to join a table.
     async fn must_replace(
         &self,
         spec: &JobDefinition,
         output: &OutputFolder,
     ) -> Result<bool, Failure> {
-        if self.others.iter().any(|other| other.overlaps(output)) {
-            let reason = format!("another job is writing to {}", spec.output);
-            return Err(MapReduceError::Invalid { reason }.into());
-        }
+        self.check_unclaimed(spec)?;
         if spec.settings.load.is_some() {
             output.check_loadable(spec).await?;
             return Ok(true);

@@ -12,6 +12,7 @@ pub(crate) const LINES: u8 = b'L';
 pub(crate) const RECORDS: u8 = b'R';
 pub(crate) const COLUMNS: u8 = b'C';
 pub(crate) const GROUPS: u8 = b'G';
+pub(super) const SIDE_INPUT: u8 = b'I';
 
 pub(super) const PAIRS: u8 = b'P';
 pub(super) const PLACED_PAIRS: u8 = b'Q';

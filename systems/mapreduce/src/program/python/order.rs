@@ -35,7 +35,7 @@ impl Reads {
         let settings = &spec.settings;
         if spec.reads_with_pyarrow() {
             Self::Parquet
-        } else if spec.python_step().is_some_and(|step| step.index > 0) {
+        } else if spec.reads_earlier_result() {
             Self::Pickles
         } else if spec.reads_typed_rows() {
             Self::Rows
@@ -81,6 +81,8 @@ pub(super) fn describe_task(
         "file": step.file,
         "index": step.index,
         "steps": step.steps,
+        "round": step.flow.round,
+        "has_side_input": step.flow.side_input.is_some(),
         "has_batches": step.has_batches,
         "has_reduce": attempt.reduces > 0,
         "has_hooks": step.has_hooks,
@@ -135,7 +137,7 @@ fn describe_column(column: &Column) -> Value {
 /// The frame before the records of a range. Only pyarrow needs the file's `size`.
 pub(crate) fn describe_range(attempt: &Attempt, range: &FileRange, size: Option<u64>) -> Vec<u8> {
     let mut folders = Vec::new();
-    if attempt.spec.python_step().is_some_and(|step| step.index == 0) {
+    if !attempt.spec.reads_earlier_result() {
         let columns = FolderColumn::of(range.shown_name());
         folders.extend(columns.into_iter().map(|column| (column.name, column.value)));
     }

@@ -12,7 +12,7 @@ use super::files::ParquetFiles;
 use super::frames::{self, malformed};
 use super::order::describe_task;
 use super::runtime::write_python_runtime;
-use crate::api::{Column, RESERVED_NAME};
+use crate::api::{COUNTER_GROUP, Column, RESERVED_NAME};
 use crate::attempt::{
     Attempt, InputFile, NO_ROWS_NAME, OutputFile, SKIPPED_PREFIX, TaskError, TaskFiles,
 };
@@ -23,8 +23,8 @@ use crate::shuffle::{Collector, partition_of};
 /// The file among the job's temporary ones that has the schema of the first table.
 const SCHEMA_NAME: &str = "python-schema";
 
-/// The group of the counters that a job counts itself.
-const COUNTER_GROUP: &str = "job";
+/// Most bytes of a side input as it is stored. Every task holds all of it.
+const SIDE_INPUT_BYTES_MAX: u64 = 256 << 20;
 
 /// Where the results of a task go.
 pub(crate) enum Results<'a, 'o> {
@@ -51,6 +51,11 @@ impl Feed<'_> {
         header[1..].copy_from_slice(&length.to_le_bytes());
         self.write(&header)?;
         self.write(payload)
+    }
+
+    fn begin(&mut self, order: &str, side_input: Option<Vec<u8>>) -> Result<(), TaskError> {
+        self.send(frames::TASK, order.as_bytes())?;
+        side_input.map_or(Ok(()), |bytes| self.send(frames::SIDE_INPUT, &bytes))
     }
 
     /// Sends the ranges of a file that are asked for, until the next file is.
@@ -87,6 +92,8 @@ pub(crate) fn run(
 ) -> Result<u64, TaskError> {
     let step = attempt.spec.python_step().expect("only Python jobs come here");
     let order = describe_task(attempt, step, input_columns)?.to_string();
+    let side_input = step.flow.side_input.as_ref();
+    let side_input = side_input.map(|folder| read_side_input(folder, files)).transpose()?;
     let folder = working_folder(attempt)?;
     let runtime = folder.join(RESERVED_NAME);
     write_python_runtime(&runtime).map_err(|source| TaskError::disk("write", &runtime, source))?;
@@ -97,12 +104,27 @@ pub(crate) fn run(
         &mut None,
         move |stdin| {
             let mut feed = Feed { stdin, requests, is_closed: false };
-            let fed = feed.send(frames::TASK, order.as_bytes()).and_then(|()| feed_all(&mut feed));
+            let fed = feed.begin(&order, side_input).and_then(|()| feed_all(&mut feed));
             if feed.is_closed { Ok(()) } else { fed }
         },
         |stdout| answers.take_all(stdout, sender),
     )?;
     answers.finish()
+}
+
+/// The result that the one reducer of an earlier step has left in a folder.
+fn read_side_input(folder: &str, files: &dyn TaskFiles) -> Result<Vec<u8>, TaskError> {
+    let path = format!("{folder}part-r-00000");
+    files.authorize_read(&path)?;
+    let removed = || TaskError::input("its side input was removed while the job ran");
+    let file = files.open_path(&path)?.ok_or_else(removed)?;
+    if file.size() > SIDE_INPUT_BYTES_MAX {
+        return Err(TaskError::input(format!(
+            "its side input has {} bytes, at most {SIDE_INPUT_BYTES_MAX} are allowed; join by a key instead",
+            file.size()
+        )));
+    }
+    file.read_all(0..file.size())
 }
 
 /// The last frame.
@@ -200,7 +222,7 @@ impl Answers<'_, '_, '_> {
             return Ok(());
         }
         Err(TaskError::input(format!(
-            "map_batches returned tables whose schemas differ: ({}) in another task and ({}) in this one; cast them to one",
+            "it returned tables whose schemas differ: ({}) in another task and ({}) in this one; cast them to one",
             String::from_utf8_lossy(&first),
             String::from_utf8_lossy(schema)
         )))

@@ -13,8 +13,8 @@ macro_rules! sources {
 
 const PACKAGE: &[(&str, &str)] = sources! {
     "__init__.py" "columns.py" "context.py" "describe.py" "errors.py" "keys.py" "lines.py" "mapping.py"
-    "nested.py" "parquet.py" "pipe.py" "placing.py" "py.typed" "shuffle.py" "steps.py" "tables.py"
-    "task.py" "testing.py"
+    "nested.py" "parquet.py" "pipe.py" "placing.py" "py.typed" "shuffle.py" "stages.py" "steps.py"
+    "tables.py" "task.py" "testing.py"
 };
 
 /// Writes the package `onefold_job` into a folder, and answers its path.

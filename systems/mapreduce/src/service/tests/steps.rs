@@ -66,6 +66,9 @@ async fn steps_follow_each_other_without_their_client_and_leave_only_a_result() 
     job.settings.map_attempts = None;
     let first = client.submit_job(job.clone()).await.expect("accepted");
     let second = ended(&cluster, first).await.next_step.expect("a second step");
+    let rival = JobDefinition::new(JobProgram::Sort, job.input.clone(), "/books/out");
+    let rival = ended(&cluster, client.submit_job(rival).await.expect("accepted")).await;
+    assert_eq!(rival.summary.phase, Phase::Failed, "the output is claimed");
     let coordinator = cluster.coordinator().await;
     cluster.kill(coordinator);
     std::fs::write(cluster.folder.path().join("opens"), "").expect("a file");
