@@ -1,6 +1,7 @@
 """Nodes and mounts that die or hang."""
 
 import fcntl
+import mmap
 import os
 import signal
 import subprocess
@@ -208,6 +209,18 @@ class Faults(Rig):
         self.processes[self.a].terminate()
         self.assertEqual(self.processes[self.a].wait(), 0)
         self.assertEqual((os.listdir(self.a), self.s3("GET", "f")), ([], b"written"))
+
+    def test_a_mount_that_is_stopped_loses_no_accepted_write(self):
+        mapped, log = self.open(self.a / "mapped"), self.open(self.a / "log", os.O_APPEND)
+        os.write(mapped, b"old")
+        with mmap.mmap(mapped, 3) as pages:
+            pages[:] = b"new"
+            self.processes[self.a].terminate()
+            accepted = 0
+            while outcome(os.write, log, b"1") == 1:
+                accepted += 1
+            self.assertEqual(self.processes[self.a].wait(), 0)
+        self.assertEqual((len(self.s3("GET", "log")), self.s3("GET", "mapped")), (accepted, b"new"))
 
     def test_a_mount_that_wakes_after_its_lease_writes_nothing(self):
         at = self.mount("--lease-seconds=2")

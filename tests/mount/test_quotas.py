@@ -78,6 +78,7 @@ class Quotas(Rig):
         file = self.open(self.a / "home/ann/weights")
         os.write(file, b"kept")
         self.assertEqual(outcome(os.posix_fallocate, file, 0, 4097), "EDQUOT")
+        self.assertEqual(outcome(os.ftruncate, file, 4097), "EDQUOT")
         os.posix_fallocate(file, 0, 4096)
         self.assertEqual(outcome((self.b / "home/ann/g").write_bytes, b"1"), "EDQUOT")
         self.assertEqual((self.b / "home/ann/weights").read_bytes(), b"kept".ljust(4096, b"\0"))

@@ -90,6 +90,20 @@ class Sharing(Rig):
         self.assertIn(b"x-amz-meta-mtime: 1.500000000", self.s3("GET", "f", flags=["-i"]))
 
     @tests_the_nodes
+    def test_a_close_brings_no_former_rights_back(self):
+        for mode in (0o640, 0o644):
+            name = f"notes-{mode:o}"
+            file = os.open(self.a / name, os.O_CREAT | os.O_WRONLY, 0o640)
+            os.write(file, b"one")
+            os.fchmod(file, mode)
+            os.fchown(file, 0, 1001)
+            os.chmod(self.b / name, 0o600)
+            os.chown(self.b / name, 1002, 1002)
+            os.write(file, b"secret")
+            os.close(file)
+            stat = os.stat(self.mount() / name)
+            self.assertEqual((stat.st_mode & 0o777, stat.st_uid, stat.st_gid), (0o600, 1002, 1002))
+
     def test_a_copy_onto_itself_that_encrypts_a_file_loses_no_write(self):
         older = self.open(self.a / "older")
         os.write(older, b"one")

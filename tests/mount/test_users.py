@@ -46,6 +46,8 @@ class Users(Rig):
     def test_a_member_of_the_given_group_owns_what_it_makes(self) -> None:
         at = self.mount("--allow-other", "--uid=1001", "--gid=1002", "--umask=007")
         (at / "others").write_text("text")
+        # The shell and git go by absolute paths.
+        at.parent.chmod(0o711)
         member = ["setpriv", "--reuid=1003", "--regid=1003", "--groups=1002"]
         script = """export HOME=/nonexistent; mkdir d d/out; cd d; echo a >f; chmod +x f
             tar c f | tar x -C out; cp -p f g; git init -q r; git -C r status; test -O f

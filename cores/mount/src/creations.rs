@@ -60,7 +60,7 @@ impl<H: Host> Creation<H> {
 
 impl<H: Host> Exclusive<H> {
     pub(crate) fn recently_created(&self, now: Duration) -> Option<EmptyFile> {
-        self.last_created.filter(|file| now < file.valid_until)
+        self.last_created.filter(|file| now < file.valid_until && !self.is_stopping)
     }
 
     /// The cluster has created a file that was `asked` for at that time.

@@ -33,6 +33,8 @@ pub(crate) struct Exclusive<H: Host> {
     /// Those that are not sent yet.
     pub(crate) removals: Option<Batch<H>>,
     pub(crate) defers_removals_until: Duration,
+    /// Whether the mount is ending, and so defers nothing.
+    pub(crate) is_stopping: bool,
 }
 
 impl<H: Host> Default for Exclusive<H> {
@@ -43,6 +45,7 @@ impl<H: Host> Default for Exclusive<H> {
             last_created: None,
             removals: None,
             defers_removals_until: Duration::ZERO,
+            is_stopping: false,
         }
     }
 }

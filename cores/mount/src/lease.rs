@@ -31,6 +31,8 @@ pub(crate) struct Lease {
     token: Option<Token>,
     phase: Phase,
     epoch: u64,
+    /// Whether the last commits have begun, which would miss further writes.
+    is_stopping: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -77,6 +79,10 @@ impl<H: Host> Mount<H> {
 
     pub(crate) fn check_epoch(&self, epoch: u64) -> Result<()> {
         if epoch == self.epoch() { Ok(()) } else { Err(Refusal::LeaseEnded.into()) }
+    }
+
+    pub(crate) fn check_not_stopping(&self) -> Result<()> {
+        if self.lease.lock().is_stopping { Err(Refusal::LeaseEnded.into()) } else { Ok(()) }
     }
 
     pub(crate) fn end_epoch(&self, epoch: u64, why: &Error) {
@@ -271,8 +277,14 @@ impl<H: Host> Mount<H> {
         }
     }
 
-    /// Commits what is dirty, and gives up the lease with all locks.
+    /// Commits what is dirty, and gives up the lease with all locks. Programs that go on writing get errors.
     pub async fn stop(&self) -> Result<()> {
+        let mut written = self.open_inodes();
+        written.retain(|inode| inode.with_file(|file| file.writers > 0) == Ok(true));
+        // The kernel writes mapped pages back before it forgets them.
+        join_all(written.iter().map(|inode| self.host.invalidate(inode.ino, 0))).await;
+        self.lease.lock().is_stopping = true;
+        self.if_exclusive(|state| state.is_stopping = true);
         let open = self.open_inodes();
         let committed = join_all(open.iter().map(|inode| self.commit_now(inode))).await;
         let sent = self.send_all_deferred().await;

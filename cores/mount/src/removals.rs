@@ -35,7 +35,7 @@ impl<H: Host> Mount<H> {
     /// The file of an entry, if its removal may be deferred.
     fn deferrable(&self, directory: &Inode<H>, entry: &str) -> Option<Arc<Inode<H>>> {
         let ino = self.if_exclusive(|state| {
-            let is_in_run = self.host.now() < state.defers_removals_until;
+            let is_in_run = self.host.now() < state.defers_removals_until && !state.is_stopping;
             let ino = state.entries.get(directory.ino, entry)?;
             (is_in_run && !state.creations.contains_key(&ino)).then_some(ino)
         })??;

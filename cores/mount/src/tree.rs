@@ -125,14 +125,15 @@ impl<H: Host> Mount<H> {
         Ok(())
     }
 
+    /// Rights never wait in the dirty state: a later commit would put them over those that others have set since.
     async fn update(&self, inode: &Inode<H>, turn: &Turn<'_, H>, update: Update) -> Result<()> {
-        let shown = inode.attr(self.host.now()).stat.posix;
-        let rights = |posix: Posix| (posix.mode, posix.uid, posix.gid);
-        if rights(update.applied_to(shown)) == rights(shown) {
-            if self.join_dirty(inode, update) {
-                return Ok(());
-            }
-        } else if self.commit_with(inode, turn, update).await {
+        let update = self.without_present_owner(inode, update);
+        let is_done = if update == times_of(update) {
+            self.join_dirty(inode, update)
+        } else {
+            self.commit_with(inode, turn, update).await
+        };
+        if is_done {
             return Ok(());
         }
         match self.amend(inode, turn, |file| Operation::Write { file, update, edit: None }).await {
@@ -144,11 +145,21 @@ impl<H: Host> Mount<H> {
         }
     }
 
-    /// Has an update go with a file's dirty bytes, and says whether there are any, or about to be.
+    /// tar and SQLite give each new file the owner that it has, which needs no command while that is known.
+    fn without_present_owner(&self, inode: &Inode<H>, mut update: Update) -> Update {
+        let Attr { stat, valid_for } = inode.attr(self.host.now());
+        if !valid_for.is_zero() && inode.with_file(|file| file.is_new) == Ok(true) {
+            update.uid.take_if(|uid| stat.posix.uid == Some(*uid));
+            update.gid.take_if(|gid| stat.posix.gid == Some(*gid));
+        }
+        update
+    }
+
+    /// Has new times go with a file's dirty bytes, and says whether there are any, or about to be.
     fn join_dirty(&self, inode: &Inode<H>, update: Update) -> bool {
         let dirty = Dirty::new(self.epoch(), self.host.now(), self.write_budget.charge(0));
         let joined = inode.with_file(|file| {
-            // Its first bytes are about to come: SQLite gives each new journal the owner that it has.
+            // Its first bytes are about to come.
             if file.is_new && file.writers > 0 {
                 file.dirty.get_or_insert(dirty);
             }
@@ -163,8 +174,8 @@ impl<H: Host> Mount<H> {
         let is_joined = inode.with_file(|file| {
             let is_cheap = !self.has_costly_commits(file);
             let Some(dirty) = &mut file.dirty else { return false };
-            // Also before a later commit, which must not bring former rights back.
-            dirty.update = dirty.update.then(update);
+            // Also before a later commit, which must not bring former times back.
+            dirty.update = dirty.update.then(if is_cheap { update } else { times_of(update) });
             is_cheap
         });
         is_joined == Ok(true) && self.commit(inode, turn).await.is_ok()
@@ -405,6 +416,10 @@ impl<H: Host> Mount<H> {
 
 /// `PATH_MAX` without its NUL. `onefold fs append` can make a link's record longer.
 const LINK_BYTES_MAX: u64 = 4095;
+
+fn times_of(update: Update) -> Update {
+    Update { permissions: None, uid: None, gid: None, ..update }
+}
 
 /// Whether a call on a removed inode can be meant for it. Otherwise the kernel has followed an old name, and looks
 /// again when the call fails.

@@ -92,6 +92,7 @@ impl<H: Host> Mount<H> {
         epoch: u64,
         work: impl FnOnce(&mut Dirty<H>, u64, &mut Option<Md5>, &mut Pages),
     ) -> Result<()> {
+        self.check_not_stopping()?;
         let (since, time) = (self.host.now(), Some(self.host.wall_time()));
         let state = &mut *inode.state.lock();
         let file = state.file.as_deref_mut().ok_or(Error::BadHandle)?;
@@ -209,7 +210,10 @@ impl<H: Host> Mount<H> {
         update: Update,
     ) -> Result<()> {
         check_size(size)?;
-        if !inode.is_open() {
+        if inode.is_open() {
+            // A refused commit would lose the bytes of its writers too.
+            self.check_room(inode, size).await?;
+        } else {
             self.reload(inode, turn).await?;
         }
         self.place_appended(inode, turn).await?;

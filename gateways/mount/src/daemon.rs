@@ -3,11 +3,13 @@
 use std::fs;
 use std::io;
 use std::os::unix::net::UnixDatagram;
+use std::time::Duration;
 
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Where journald and syslogd take messages.
 const SYSLOG_SOCKET: &str = "/dev/log";
+const RECONNECT_PAUSE: Duration = Duration::from_secs(1);
 
 /// Leaves the terminal and the directory from which this process was started.
 ///
@@ -18,14 +20,16 @@ pub fn leave_session() -> io::Result<()> {
     std::env::set_current_dir("/")
 }
 
-/// Sends what this process logs to the machine's log, if it has one.
-pub fn log_to_syslog() {
-    let redirected = UnixDatagram::unbound().and_then(|socket| {
-        socket.connect(SYSLOG_SOCKET)?;
-        Ok(rustix::stdio::dup2_stderr(socket)?)
-    });
-    if let Err(error) = redirected {
-        tracing::debug!(%error, "the machine has no syslog");
+/// Sends what this process logs to the machine's log, whenever it has one. It never ends.
+pub async fn log_to_syslog() {
+    let Ok(socket) = UnixDatagram::unbound() else { return };
+    loop {
+        // A syslog daemon that starts later, or anew, has another socket under the same name.
+        let connected = socket.connect(SYSLOG_SOCKET);
+        if let Err(error) = connected.and_then(|()| Ok(rustix::stdio::dup2_stderr(&socket)?)) {
+            tracing::trace!(%error, "the machine has no syslog");
+        }
+        tokio::time::sleep(RECONNECT_PAUSE).await;
     }
 }
 

@@ -204,7 +204,7 @@ pub(super) async fn run(
     if arguments.background {
         daemon::leave_session().context("cannot detach the mount's process")?;
         if arguments.log_file.is_none() {
-            daemon::log_to_syslog();
+            onefold_worker::spawn(daemon::log_to_syslog());
         }
     }
     let mounted = json!({ "source": source, "directory": directory, "pid": std::process::id() });
