@@ -304,6 +304,22 @@ class Sharing(Rig):
         self.fs("undelete", self.bucket + "/then/f")
         self.assertEqual((self.a / "then/f").stat().st_mode, 0o100400)
 
+    def test_a_file_comes_back_in_its_private_folders(self):
+        script = "mkdir -m 700 d d/e; echo secret >d/e/f; touch d/other; chown -R 1001 d"
+        run("sh", "-ec", script, cwd=self.a)
+        backups = self.folder / "private-backups"
+        run(PROGRAM, "backup", "create", backups)
+        run(PROGRAM, "backup", "restore", backups, "--path", self.bucket + "/d/e/f", "--to", "one")
+        places = [self.mount(source="/one")]
+        if self.KIND != "versioned":
+            run("rm", "-r", self.a / "d")
+            self.fs("undelete", self.bucket + "/d/e/f")
+            places.append(self.mount())
+        for at in places:
+            self.assertEqual((os.listdir(at / "d"), (at / "d/e/f").read_text()), (["e"], "secret\n"))
+            for stat in ((at / "d").stat(), (at / "d/e").stat()):
+                self.assertEqual((stat.st_mode, stat.st_uid), (0o40700, 1001))
+
     def test_a_quota_is_shown_and_kept(self):
         self.fs("quota", self.bucket, "--bytes=1M", "--files=1")
         file = self.open(self.a / "f")

@@ -5,7 +5,7 @@ use onefold_client::Client;
 use onefold_files::{
     CopyOptions, FilePath, FilesError, RemovedBucket, RemovedInfo, Totals, Versioning,
 };
-use onefold_transfer::paths::{Target, as_folder};
+use onefold_transfer::paths::{Target, as_folder, folder_exists};
 use serde::Serialize;
 
 use super::{Files, Native};
@@ -130,6 +130,9 @@ pub(super) async fn undelete(
         return print_totals(Totals::default(), format);
     }
     let recursive = recursive || (to.is_none() && was_removed_singly(files, &path).await);
+    if to.is_none() {
+        undelete_folders_above(files, &path).await?;
+    }
     let undeleted = if recursive {
         undelete_below(files, &as_folder(&path)?).await
     } else {
@@ -140,6 +143,27 @@ pub(super) async fn undelete(
         bail!("the whole bucket was removed; `onefold fs undelete /{bucket}` brings it back");
     }
     print_totals(undeleted?, format)
+}
+
+/// Brings back the markers of the removed folders above a path. They have the owners and modes that keep it private.
+async fn undelete_folders_above(files: &Native, path: &FilePath) -> anyhow::Result<()> {
+    // The undeletion itself says what is wrong with its path, and a user's rights may end below a folder.
+    let removed =
+        async |key| files.list_removed(path.bucket(), key, None).await.unwrap_or_default();
+    if removed(path.key()).await.is_empty() {
+        return Ok(());
+    }
+    let plain: Files = files.clone();
+    for (slash, _) in path.key().trim_end_matches('/').match_indices('/') {
+        let key = &path.key()[..=slash];
+        let newest = removed(key).await.into_iter().rfind(|removed| removed.key == key);
+        let is_marker = newest.is_some_and(|newest| newest.totals == Totals { files: 1, bytes: 0 });
+        let folder = FilePath::existing(path.bucket(), key);
+        if is_marker && !folder_exists(&plain, &folder).await? {
+            files.restore(&folder, None).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Whether a path names a folder of which only single files are kept, as after `rm -r` while versioning is suspended.

@@ -108,6 +108,8 @@ impl Plan<'_> {
         let mut latest: Option<StoredVersion> = None;
         let mut last_key = String::new();
         let mut last_copies = LastCopies::new(self, bucket, name);
+        // They have the owners and modes that keep a file private, and come only with the first one.
+        let mut markers_above = Vec::new();
         while let Some((new, old)) = next_pair(&mut wanted, &mut has).await? {
             seen += u64::from(new.as_ref().is_some_and(|new| new.info.is_some()));
             if scopes.is_some() && old.as_ref().is_some_and(|old| old.info.is_some()) {
@@ -116,9 +118,15 @@ impl Plan<'_> {
             if let Some(old) = old.as_ref().filter(|old| old.slot.sequence.is_none()) {
                 latest = Some(old.clone());
             }
+            markers_above.extend(new.as_ref().filter(|new| is_marker_above(new, folder)).cloned());
             // The marker of a folder whose snapshot became a bucket has no key, and no load takes it.
             let new =
                 new.filter(|new| !new.slot.key.is_empty() && is_within(&new.slot.key, folder));
+            if new.is_some() {
+                for marker in markers_above.drain(..) {
+                    steps.push_later(self.copy(&bucket.name, name, storage, marker, false)).await?;
+                }
+            }
             if let Some(new) = new.as_ref().filter(|new| new.slot.key != last_key) {
                 last_key.clone_from(&new.slot.key);
                 if gap.get().is_some() && new.slot.sequence.is_some() && new.info.is_some() {
@@ -262,6 +270,13 @@ impl Plan<'_> {
 pub fn is_within(key: &str, path: &str) -> bool {
     let is_folder = path.is_empty() || path.ends_with('/');
     key.strip_prefix(path).is_some_and(|rest| is_folder || rest.is_empty() || rest.starts_with('/'))
+}
+
+/// Whether it is the present marker of a folder that a path leads through.
+fn is_marker_above(version: &StoredVersion, path: &str) -> bool {
+    let key = &version.slot.key;
+    let is_present = version.slot.sequence.is_none() && version.info.is_some();
+    is_present && key.ends_with('/') && path.starts_with(key) && !is_within(key, path)
 }
 
 fn is_records(entry: &BucketEntry) -> bool {
