@@ -152,6 +152,11 @@ impl Global {
 
     /// The same for a cluster that may take this long to come up.
     async fn client_within(&self, patience: Duration) -> anyhow::Result<Client> {
+        if let Some(path) = self.login.as_ref().filter(|_| !patience.is_zero()) {
+            // A node that is encrypted at rest writes its login when it starts. What is still wrong is told below.
+            let exists = || async { Ok(std::fs::metadata(path)?) };
+            let _ = onefold_local::retry_for(patience, exists).await;
+        }
         let given = self.is_endpoint_given.then_some(&self.endpoint[..]);
         let login = self.find_login()?;
         let of_login = login.as_ref().map(|it| &it.addresses[..]).filter(|it| !it.is_empty());

@@ -9,8 +9,8 @@ use fuser::{
     Errno, FileAttr, FileHandle, FileType, FopenFlags, INodeNo, LockOwner, Owner, Request,
     TimeOrNow,
 };
-use onefold_files::ErrorKind;
 use onefold_files::mount::{Lock, Nanos, Posix, Refusal, SECOND, Stat, mode};
+use onefold_files::{ErrorKind, FilesError};
 use onefold_mount_core::{Attr, Caller, Error, HandleId, OwnedLock, Owners, Times, User, right};
 
 /// What programs size their buffers by.
@@ -79,7 +79,13 @@ pub(crate) fn file_attr(attr: &Attr, owners: &Owners) -> FileAttr {
 /// For people, where the error number does not say it all.
 pub(crate) fn reason(error: &Error) -> String {
     match error {
-        Error::Files(error) => error.to_string(),
+        Error::Files(error) => match &**error {
+            // Without a bucket, it is the mount itself that has found a quota too small.
+            FilesError::QuotaExceeded { bucket, reason } if bucket.is_empty() => {
+                format!("a quota has {reason}; raise that quota, or remove files")
+            }
+            other => other.to_string(),
+        },
         Error::Denied(reason) => reason.clone(),
         Error::Unanswered => {
             "the cluster has not answered in time; see `onefold status`".to_owned()
