@@ -6,6 +6,9 @@ use crate::encrypted::site::Site;
 use crate::local_cluster::free_base_port;
 use crate::readme::shell;
 
+/// For unittest, which then also finds the modules that are added later.
+const ALL_MODULES: &str = "discover";
+
 pub fn has_fuse() -> bool {
     let may_mount = rustix::process::geteuid().is_root() && Path::new("/dev/fuse").exists();
     onefold_untested::require(may_mount, "root and /dev/fuse")
@@ -76,9 +79,13 @@ fn copies_share_bytes_and_puts_keep_modes() {
 #[test]
 #[ignore = "needs root"]
 fn encrypted_files_behave_as_others() {
-    let modules =
-        "test_encrypted test_sharing test_tools test_races test_copies test_exclusive test_quotas";
-    run_on_buckets(modules, "encrypted");
+    run_on_buckets(ALL_MODULES, "encrypted");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn files_with_versions_behave_as_others() {
+    run_on_buckets(ALL_MODULES, "versioned");
 }
 
 #[test]

@@ -22,8 +22,6 @@ use crate::run::{Round, Run};
 
 /// Its name on both sides.
 const BUCKET: &str = "imported";
-const VERSIONING: &str =
-    "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
 const KEYS: u32 = 12;
 /// Files that are stored in the table, and in chunks.
 const SIZES_BYTES: [usize; 4] = [16, 2_000, 20_000, 300_000];
@@ -62,7 +60,7 @@ impl Imports {
         let create_bucket = || async {
             let mut client = S3Client::new(&source, BUCKET);
             client.create_bucket().await?;
-            client.configure("versioning", VERSIONING).await
+            client.set_versioning(true).await
         };
         retry_for(TIMEOUT, create_bucket).await?;
         Ok(Self { _site: site, source, callers: Callers::new() })

@@ -30,8 +30,6 @@ use crate::run::{Round, Run};
 const MODULE: &str = include_str!("orders.wat");
 const BUCKET: &str = "orders";
 const KEY: &str = "orders";
-const VERSIONING: &str =
-    "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
 
 /// Which of a node's ten ports the service has.
 const PORT: u16 = 7;
@@ -92,8 +90,7 @@ impl Orders {
         let node = &cluster.members()[0];
         create_s3_key(cluster).await?;
         create_bucket(cluster, BUCKET).await?;
-        let keep_versions =
-            || async { S3Client::new(node, BUCKET).configure("versioning", VERSIONING).await };
+        let keep_versions = || async { S3Client::new(node, BUCKET).set_versioning(true).await };
         retry_for(TIMEOUT, keep_versions).await?;
         let port = run.base_port + PORT;
         let new = NewService {

@@ -163,11 +163,20 @@ impl S3Client {
         success(self.send(Method::Delete, "", &[("encryption", "")], Bytes::new()).await?).map(drop)
     }
 
+    /// Has the bucket keep versions, or suspends that.
+    pub async fn set_versioning(&mut self, keeps: bool) -> anyhow::Result<()> {
+        let status = if keeps { "Enabled" } else { "Suspended" };
+        let body =
+            format!("<VersioningConfiguration><Status>{status}</Status></VersioningConfiguration>");
+        self.configure("versioning", &body).await
+    }
+
     /// Sets a part of the bucket's configuration, such as `lifecycle`.
-    pub async fn configure(&mut self, part: &str, xml: &'static str) -> anyhow::Result<()> {
+    pub async fn configure(&mut self, part: &str, xml: &str) -> anyhow::Result<()> {
         let digest = content_md5(xml.as_bytes());
         let headers = [("content-md5", digest.as_str())];
-        let answer = self.send_with(Method::Put, "", &[(part, "")], &headers, xml.into()).await?;
+        let body = Bytes::from(xml.to_owned());
+        let answer = self.send_with(Method::Put, "", &[(part, "")], &headers, body).await?;
         success(answer).map(drop)
     }
 

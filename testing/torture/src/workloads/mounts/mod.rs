@@ -126,6 +126,11 @@ impl Mounts {
                 || async { S3Client::new(node, BUCKET).set_encryption(round % 2 == 1).await };
             retry_for(TIMEOUT, encrypt).await?;
         }
+        if round >= 2 {
+            let keep_versions =
+                || async { S3Client::new(node, BUCKET).set_versioning(round % 4 >= 2).await };
+            retry_for(TIMEOUT, keep_versions).await?;
+        }
         let key = format!("{}/{SAVED}", self.folder);
         let put = || async { S3Client::new(node, BUCKET).put(&key, Bytes::new()).await };
         retry_for(TIMEOUT, put).await
