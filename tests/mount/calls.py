@@ -14,7 +14,7 @@ import stat
 import struct
 import sys
 
-from rig import outcome
+from rig import KEEPS_VERSIONS, outcome
 
 NAMES = [b"a", b"b", b"c", "ä ö".encode(), b"\xff\xfe"]
 SIZES = [0, 1, 100, 4095, 4096, 4097, 9000, 70_000, 1_100_000, 5_000_000]
@@ -87,6 +87,8 @@ class Player:
 
     def on_path(self):
         pick, path, other = self.chance.choice, self.path(), self.path()
+        # A folder with versions takes no other name.
+        new = path if KEEPS_VERSIONS and os.path.isdir(path) else other
         mode, size, name = self.chance.randrange(0o10000), self.size(), pick(["user.a", "user.b"])
         flags = pick([os.O_RDONLY, os.O_WRONLY, os.O_RDWR, os.O_RDWR]) | pick(
             [0, os.O_CREAT, os.O_CREAT]
@@ -95,7 +97,7 @@ class Player:
         time, owner = self.chance.randrange(-(10**17), SET_TIME_MAX_NS), pick([-1, 0, 7])
         return pick(
             [("open", self.open, path, flags, mode)] * 6
-            + [("mkdir", os.mkdir, path, mode), ("rename", os.rename, path, other)] * 3
+            + [("mkdir", os.mkdir, path, mode), ("rename", os.rename, path, new)] * 3
             + [
                 ("unlink", os.unlink, path),
                 ("rmdir", os.rmdir, path),
@@ -103,7 +105,7 @@ class Player:
             ]
             * 2
             + [
-                ("rename to a new name", libc, "renameat2", 0, path, 0, other, 1),
+                ("rename to a new name", libc, "renameat2", 0, path, 0, new, 1),
                 ("symlink", os.symlink, pick(NAMES), path),
                 ("mknod", os.mknod, path, pick([stat.S_IFIFO, stat.S_IFSOCK, stat.S_IFREG]) | mode),
                 ("readlink", os.readlink, path),

@@ -37,6 +37,11 @@ BUCKET_KINDS = {
 }
 BUCKET_KIND = os.environ.get("BUCKET_KIND", "plain")
 needs_plain_bytes = unittest.skipIf(BUCKET_KIND == "encrypted", "no copy or cache has their bytes")
+KEEPS_VERSIONS = BUCKET_KIND == "versioned"
+renames_folders = unittest.skipIf(KEEPS_VERSIONS, "versions keep the key that they were given")
+changes_files_by_command = unittest.skipIf(KEEPS_VERSIONS, "`fs` changes no version")
+needs_commits_by_the_clock = unittest.skipIf(KEEPS_VERSIONS, "each would make a version")
+needs_no_older_versions = unittest.skipIf(KEEPS_VERSIONS, "older versions stay, and count")
 
 
 def repetitions(usual):

@@ -12,6 +12,7 @@ from rig import (
     PROGRAM,
     VERSIONS,
     Rig,
+    changes_files_by_command,
     needs_plain_bytes,
     outcome,
     repetitions,
@@ -166,6 +167,7 @@ class Puts(Rig):
             self.assertEqual(self.modes(self.a / name), self.modes(local))
             self.assertEqual(self.fs("tail", f"{self.bucket}/{name}/link"), b"one\n")
 
+    @changes_files_by_command
     def test_changes_in_place_follow_a_link(self) -> None:
         (self.a / "file").write_text("one")
         (self.a / "link").symlink_to("file")

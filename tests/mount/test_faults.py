@@ -12,7 +12,17 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from calls import same_trees, tree
-from rig import BASE_PORT, FILES_GROUP, PATIENCE_S, PROGRAM, Rig, outcome, run, until
+from rig import (
+    BASE_PORT,
+    FILES_GROUP,
+    PATIENCE_S,
+    PROGRAM,
+    Rig,
+    outcome,
+    renames_folders,
+    run,
+    until,
+)
 
 Process = subprocess.Popen[bytes]
 
@@ -311,6 +321,7 @@ class ChangingNodes(Rig):
 
 
 class SecondSite(Rig):
+    @renames_folders
     def test_a_standby_has_attributes_and_links(self):
         self.start(self.folder / "standby", BASE_PORT + 50, 1)
         there = f"--endpoint=127.0.0.1:{BASE_PORT + 50}"

@@ -4,7 +4,18 @@ import os
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-from rig import BASE_PORT, PROGRAM, Rig, outcome, repetitions, run, tests_the_nodes, until
+from rig import (
+    BASE_PORT,
+    KEEPS_VERSIONS,
+    PROGRAM,
+    Rig,
+    outcome,
+    renames_folders,
+    repetitions,
+    run,
+    tests_the_nodes,
+    until,
+)
 
 MIB = 1 << 20
 
@@ -34,7 +45,8 @@ class Quotas(Rig):
         with self.assertRaisesRegex(AssertionError, "QuotaExceeded"):
             self.s3("PUT", "home/ann/h", bytes(4097))
         self.refused("fs", "put", "-", self.ann + "/h")
-        self.refused("fs", "append", self.ann + "/f")
+        if not KEEPS_VERSIONS:
+            self.refused("fs", "append", self.ann + "/f")
         self.refused("fs", "mv", words, self.ann)
         self.refused("mr", "run", "sort", words, self.ann + "/out")
         self.fs("quota", self.ann, "--none")
@@ -80,6 +92,8 @@ class Quotas(Rig):
         self.assertEqual(outcome(os.posix_fallocate, file, 0, 4097), "EDQUOT")
         self.assertEqual(outcome(os.ftruncate, file, 4097), "EDQUOT")
         os.posix_fallocate(file, 0, 4096)
+        if KEEPS_VERSIONS:
+            os.fsync(file)
         self.assertEqual(outcome((self.b / "home/ann/g").write_bytes, b"1"), "EDQUOT")
         self.assertEqual((self.b / "home/ann/weights").read_bytes(), b"kept".ljust(4096, b"\0"))
 
@@ -95,6 +109,7 @@ class Quotas(Rig):
         os.truncate(self.a / "log", 5000)
         self.assertEqual(outcome(os.truncate, self.mount() / "home/ann/log", 6000), "EDQUOT")
 
+    @renames_folders
     def test_the_names_of_a_file_count_once_wherever_their_folders_go(self) -> None:
         home = self.a / "home/ann"
         free = os.statvfs(home).f_bavail
@@ -115,6 +130,7 @@ class Quotas(Rig):
         self.assertGreater(os.statvfs(self.a).f_blocks, MIB)
         self.assertEqual(self.json("fs", "quota", self.ann)["quota"], {"bytes": MIB, "files": 10})
 
+    @renames_folders
     def test_renaming_a_folder_does_not_free_its_path(self) -> None:
         os.rename(self.a / "home/ann", self.a / "aside")
         (self.a / "home/ann").mkdir()
@@ -124,6 +140,7 @@ class Quotas(Rig):
             self.assertEqual(outcome((self.b / folder / "g").write_bytes, bytes(MIB + 1)), "EDQUOT")
 
     @tests_the_nodes
+    @renames_folders
     def test_renames_moves_and_backups_carry_it(self) -> None:
         os.rename(self.a / "home", self.a / "users")
         self.fs("mkdir", "/far")

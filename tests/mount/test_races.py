@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from calls import LIBC, NOISE, PUNCH_HOLE, libc
-from rig import PATIENCE_S, Rig, outcome, repetitions, run, until
+from rig import PATIENCE_S, Rig, changes_files_by_command, outcome, repetitions, run, until
 
 RWF_NOAPPEND = 0x20
 AT_ONCE = fcntl.LOCK_EX | fcntl.LOCK_NB
@@ -269,6 +269,7 @@ class Races(Rig):
             os.fsync(first)
             self.assertEqual(self.s3("GET", name), wanted, name)
 
+    @changes_files_by_command
     def test_a_removed_file_has_the_bytes_that_its_size_has_shown(self):
         (self.a / "f").write_bytes(NOISE[:10])
         reader = self.open(self.b / "f")

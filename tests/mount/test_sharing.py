@@ -11,10 +11,14 @@ from concurrent.futures import ThreadPoolExecutor
 from calls import NOISE, compare, same_trees, tree
 from rig import (
     ENCRYPTION,
+    KEEPS_VERSIONS,
     PROGRAM,
     VERSIONS,
     Rig,
+    needs_commits_by_the_clock,
+    needs_no_older_versions,
     outcome,
+    renames_folders,
     repetitions,
     run,
     tests_the_nodes,
@@ -35,7 +39,7 @@ class Sharing(Rig):
         log = self.open(self.b / "log")
         with tempfile.TemporaryFile() as shipped:
             self.assertEqual(os.sendfile(shipped.fileno(), log, None, 1 << 20), 12_000)
-            os.write(self.open(self.a / "log", os.O_APPEND), b"later\n")
+            os.write(self.open(self.a / "log", os.O_APPEND | os.O_SYNC), b"later\n")
             until(lambda: os.sendfile(shipped.fileno(), log, None, 1 << 20))
             self.assertEqual(os.pread(shipped.fileno(), 99, 12_000), b"later\n")
 
@@ -148,10 +152,14 @@ class Sharing(Rig):
             self.assertEqual(modes, [0o755, 0o700, 0o700], top)
 
         (self.a / "link").symlink_to("put/private")
-        self.fs("append", self.bucket + "/link/f", input=b"s")
+        if KEEPS_VERSIONS:
+            (self.a / "link/f").write_text("secrets")
+        else:
+            self.fs("append", self.bucket + "/link/f", input=b"s")
         for verb in ["cat", "tail"]:
             self.assertEqual(self.fs(verb, self.bucket + "/link/f"), b"secrets")
 
+    @needs_commits_by_the_clock
     def test_a_file_that_stays_open_shows_what_others_write(self):
         (self.a / "f").write_bytes(b"old")
         writer, reader = self.open(self.a / "f"), self.open(self.b / "f")
@@ -161,6 +169,7 @@ class Sharing(Rig):
         self.fs("append", self.bucket + "/f", input=b"er")
         until(lambda: os.pread(reader, 9, 0) == b"newer")
 
+    @renames_folders
     def test_an_open_file_follows_renames_and_outlives_its_name(self):
         self.s3("PUT", "d/e/f", NOISE[:9000])
         file = self.open(self.a / "d/e/f")
@@ -226,6 +235,7 @@ class Sharing(Rig):
         fcntl.flock(one, AT_ONCE)
         self.assertEqual(os.read(one, 99), b"under the lock")
 
+    @needs_no_older_versions
     def test_every_key_has_a_name(self):
         names = {"a": "%file%a", "a/b": "a/b", "a//c": "a/%dir%/c", "a/..": "a/%file%.."}
         names.update({"d/": "d/%file%", "n%00": "%file%n%00", "l" * 900: "l" * 900})
@@ -269,6 +279,7 @@ class Sharing(Rig):
         self.play(2, 500)
 
     @tests_the_nodes
+    @renames_folders
     def test_moves_backups_snapshots_and_undelete_carry_attributes(self):
         self.play(3, 500)
         run("sh", "-ec", "mkdir -m 700 d; echo one >d/f; ln d/f g; mv d e", cwd=self.a)
@@ -311,15 +322,18 @@ class Sharing(Rig):
         run(PROGRAM, "backup", "create", backups)
         run(PROGRAM, "backup", "restore", backups, "--path", self.bucket + "/d/e/f", "--to", "one")
         places = [self.mount(source="/one")]
-        if self.KIND != "versioned":
+        if not KEEPS_VERSIONS:
             run("rm", "-r", self.a / "d")
             self.fs("undelete", self.bucket + "/d/e/f")
             places.append(self.mount())
         for at in places:
-            self.assertEqual((os.listdir(at / "d"), (at / "d/e/f").read_text()), (["e"], "secret\n"))
+            self.assertEqual(
+                (os.listdir(at / "d"), (at / "d/e/f").read_text()), (["e"], "secret\n")
+            )
             for stat in ((at / "d").stat(), (at / "d/e").stat()):
                 self.assertEqual((stat.st_mode, stat.st_uid), (0o40700, 1001))
 
+    @needs_no_older_versions
     def test_a_quota_is_shown_and_kept(self):
         self.fs("quota", self.bucket, "--bytes=1M", "--files=1")
         file = self.open(self.a / "f")
@@ -334,6 +348,7 @@ class Sharing(Rig):
         os.fsync(file)
         self.assertEqual(self.s3("GET", "f"), NOISE[:9000])
 
+    @needs_no_older_versions
     def test_a_full_quota_allows_a_rename(self):
         self.s3("PUT", "d/f", b"text")
         self.fs("quota", self.bucket, "--files=1")
