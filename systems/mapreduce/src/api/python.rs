@@ -59,6 +59,17 @@ impl PythonStep {
         self.index + 1 == self.steps
     }
 
+    /// The same step without the paths of results, which differ in each run of the job.
+    pub(crate) fn in_any_run(&self) -> Self {
+        let flow = Flow { side_input: None, waiting: Vec::new(), ..*self.flow.clone() };
+        Self { later: None, flow: Box::new(flow), ..self.clone() }
+    }
+
+    /// The file that its tasks get as a whole: the result of the one reducer of an earlier step.
+    pub(crate) fn side_input_path(&self) -> Option<String> {
+        self.flow.side_input.as_ref().map(|folder| format!("{folder}part-r-00000"))
+    }
+
     /// Tells it from the job's other steps and rounds in the names of files.
     pub(crate) fn label(&self) -> String {
         let number = self.index.saturating_add(1);
@@ -132,11 +143,11 @@ impl JobDefinition {
     fn is_beyond_level_4(&self) -> bool {
         let Some(step) = self.python_step() else { return false };
         let reduces_to_tables = self.writes_with_pyarrow() && self.reducers != Some(0);
-        let skips_in_steps = step.steps > 1 && self.settings.skip_bad_records.is_some();
+        let recovers = self.settings.skip_bad_records.is_some() || self.settings.resumable;
         step.has_hooks
             || !step.flow.is_plain()
             || reduces_to_tables
-            || skips_in_steps
+            || (step.steps > 1 && recovers)
             || self.writes_python_documents()
     }
 
@@ -158,10 +169,6 @@ impl JobDefinition {
             (
                 later.is_some_and(|later| !later.between.contains(PythonStep::INTERMEDIATE)),
                 "the results between its steps need a temporary folder",
-            ),
-            (
-                later.is_some() && self.settings.resumable,
-                "a job with several steps cannot be --resumable",
             ),
             (rounds > STEPS_MAX, "it has more than 1,000 rounds"),
             (rounds > 0 && following == 0, "its last step cannot have rounds"),

@@ -175,6 +175,7 @@ fn without_input(earlier: &JobSettings) -> JobSettings {
     let mut settings = JobSettings {
         input_format: Some(InputFormat::Text),
         maps: earlier.maps,
+        resumable: earlier.resumable,
         skip_bad_records: earlier.skip_bad_records,
         map_attempts: earlier.map_attempts,
         reduce_attempts: earlier.reduce_attempts,

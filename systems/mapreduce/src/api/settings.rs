@@ -337,11 +337,16 @@ impl JobDefinition {
         self.settings.archives.iter().any(|archive| archive == name)
     }
 
-    /// Where a resumable job keeps its finished map tasks: beside its output; ends in `/`.
+    /// Where a resumable job keeps its finished map tasks: beside the output of its last step; ends in `/`.
     pub(crate) fn checkpoint_folder(&self) -> Option<String> {
-        let output = self.output.trim_end_matches('/');
+        let output = self.last_output().trim_end_matches('/');
         let (parent, name) = output.split_at(output.rfind('/').map_or(0, |slash| slash + 1));
         self.settings.resumable.then(|| format!("{parent}_{name}.checkpoint/"))
+    }
+
+    /// The same if its success makes them needless: a later step may still fail.
+    pub(crate) fn finished_checkpoint_folder(&self) -> Option<String> {
+        self.checkpoint_folder().filter(|_| self.final_output().is_none())
     }
 
     pub(crate) fn policy(&self) -> Policy {

@@ -127,6 +127,11 @@ impl JobDefinition {
         self.later_steps().map(|later| (later.output.as_str(), later.between.as_str()))
     }
 
+    /// The output of the whole job.
+    pub(crate) fn last_output(&self) -> &str {
+        self.later_steps().map_or(&self.output, |later| &later.output)
+    }
+
     pub(super) fn later_steps(&self) -> Option<&LaterSteps> {
         self.python_step()?.later.as_deref()
     }

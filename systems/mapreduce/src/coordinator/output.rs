@@ -465,7 +465,7 @@ impl OutputFolder {
         } else {
             self.remove_for_good(&format!("{}_temporary/", self.folder)).await?;
         }
-        match spec.checkpoint_folder().and_then(|folder| folder.parse::<FilePath>().ok()) {
+        match spec.finished_checkpoint_folder().and_then(|folder| folder.parse::<FilePath>().ok()) {
             Some(folder) => self.remove_for_good(folder.key()).await,
             None => Ok(()),
         }

@@ -163,7 +163,7 @@ impl Output {
             Some(load) => self.join_table(spec, load)?,
             None => self.put_in_place(self.place.exists)?,
         }
-        if let Some(folder) = spec.checkpoint_folder()
+        if let Some(folder) = spec.finished_checkpoint_folder()
             && let Err(error) = fs::remove_dir_all(&folder)
         {
             tracing::warn!(folder, %error, "checkpoints were not removed");

@@ -56,7 +56,7 @@ impl LocalMapReduce {
         // The coordinator looks again; this look tells the user at once.
         let output = OutputFolder::new(self.files.clone(), &spec.output, JobId::default())?;
         if spec.checkpoint_folder().is_some()
-            && spec.output.parse::<onefold_files::FilePath>()?.is_bucket()
+            && spec.last_output().parse::<onefold_files::FilePath>()?.is_bucket()
         {
             return Err(MapReduceError::invalid(
                 "--resumable stores tasks beside the output; name a folder in the bucket",

@@ -7,15 +7,17 @@ use std::path::Path;
 
 use onefold_cipher::Vault;
 use onefold_types::tagged::{self, Tagged};
+use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
 use crate::api::limits::COUNTER_NAME_BYTES_MAX;
-use crate::api::{Counters, JobDefinition, JobProgram, JobSettings};
+use crate::api::{Counters, FileRange, JobDefinition, JobProgram, JobSettings};
 use crate::attempt::{
     Attempt, InputFile, OutputFile, TaskError, TaskFiles, download, temporary_name, upload,
 };
 use crate::compat::{Form, checkpoint_identity, counters_of, tally_of};
 use crate::input::MapInput;
 use crate::job::Tally;
+use crate::program::python::read_side_input;
 use crate::shuffle::Run;
 
 const VERSION: u8 = 1;
@@ -40,13 +42,13 @@ impl<'a> Checkpoint<'a> {
         attempt: &'a Attempt,
         input: &MapInput,
         files: &'a dyn TaskFiles,
-    ) -> Option<Self> {
-        let folder = attempt.spec.checkpoint_folder()?;
-        let ranges: Vec<_> = input
-            .ranges
-            .iter()
-            .map(|it| (it.shown_name(), &it.etag, it.offset, it.length))
-            .collect();
+    ) -> Result<Option<Self>, TaskError> {
+        let Some(folder) = attempt.spec.checkpoint_folder() else { return Ok(None) };
+        let mut ranges = Vec::new();
+        for range in &input.ranges {
+            let (name, version) = file_identity(attempt, range, files)?;
+            ranges.push((name, version, range.offset, range.length));
+        }
         let identity = postcard::to_allocvec(&(VERSION, ranges, attempt.reduces));
         let mut identity = identity.expect("plain data serializes");
         let mapping = mapping_of(&attempt.spec);
@@ -54,8 +56,11 @@ impl<'a> Checkpoint<'a> {
         identity.extend(
             checkpoint_identity(&mapping).unwrap_or_else(|| tagged::encode(&mapping).into()),
         );
-        let hash = xxhash_rust::xxh3::xxh3_128(&identity);
-        Some(Self { attempt, files, path: format!("{folder}{hash:032x}") })
+        if let Some(step) = attempt.spec.python_step() {
+            identity.extend(read_side_input(step, files)?.unwrap_or_default());
+        }
+        let hash = xxh3_128(&identity);
+        Ok(Some(Self { attempt, files, path: format!("{folder}{hash:032x}") }))
     }
 
     /// Makes the stored result that of the attempt, if there is one. `output` is for the reducers.
@@ -129,6 +134,31 @@ impl<'a> Checkpoint<'a> {
     }
 }
 
+/// The name and the version of an input file. Each run writes the results between its steps anew, in other folders,
+/// so those are known by their content.
+fn file_identity<'a>(
+    attempt: &Attempt,
+    range: &'a FileRange,
+    files: &dyn TaskFiles,
+) -> Result<(&'a str, String), TaskError> {
+    let path = range.shown_name();
+    if !attempt.spec.reads_earlier_result() {
+        return Ok((path, range.etag.clone()));
+    }
+    let name = path.rsplit_once('/').map_or(path, |(_, name)| name);
+    // Only on a local disk does the ETag not follow from the content.
+    if !attempt.is_local {
+        return Ok((name, range.etag.clone()));
+    }
+    let file = files.open(range)?;
+    let mut pieces = file.read(0..file.size());
+    let mut hasher = Xxh3::new();
+    while let Some(piece) = pieces.next()? {
+        hasher.update(&piece);
+    }
+    Ok((name, hasher.digest128().to_string()))
+}
+
 /// What a checkpoint begins with.
 fn encode_head(tally: Tally, form: Form) -> Vec<u8> {
     let head = match form {
@@ -152,8 +182,10 @@ fn take_head(bytes: &[u8]) -> Option<(Tally, &[u8])> {
 /// left out here.
 fn mapping_of(job: &JobDefinition) -> JobDefinition {
     let mut program = job.program.clone();
-    if let JobProgram::Commands { reducer, .. } = &mut program {
-        *reducer = None;
+    match &mut program {
+        JobProgram::Commands { reducer, .. } => *reducer = None,
+        JobProgram::Python(step) => *step = step.in_any_run(),
+        _ => {}
     }
     let settings = JobSettings {
         skip_bad_records: None,

@@ -39,7 +39,7 @@ pub(crate) fn run_map<'a>(
     output: &Path,
 ) -> Result<(), TaskError> {
     attempt.stop.check()?;
-    let checkpoint = Checkpoint::of(attempt, input, files);
+    let checkpoint = Checkpoint::of(attempt, input, files)?;
     if let Some(checkpoint) = &checkpoint
         && checkpoint.restore(output)?
     {

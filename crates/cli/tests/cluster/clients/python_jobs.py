@@ -315,6 +315,26 @@ class Thorough(Case):
         self.assertEqual(lines(output), [b"10\t72", b"2\t72"])
         self.assertEqual(lines(output, "_skipped-*"), [b"x"])
 
+    def test_a_resumed_job_maps_again_only_what_has_changed(self):
+        source = """
+            from onefold_job import Step, side_input
+            def total(_, numbers): yield sum(numbers) + {extra}
+            def last(_, texts): yield from {texts}
+            steps = [
+                Step(lambda line: [int(line) * {factor}]),
+                Step(lambda n: [(0, n * {factor})], reduce=total, as_side_input=True),
+                Step(lambda n: [(0, f"{{n * {factor}}} {{side_input()}}")], reduce=last),
+            ]
+        """
+        # The factor shows which map tasks are repeated.
+        for extra, result in [(0, b"7 [7]"), (1, b"70 [8]")]:
+            folder, output = put(b"7\n"), new_path()
+            self.start(source.format(extra=0, factor=1, texts=0), folder, "--resumable", output)
+            self.assertIn("not iterable", self.done.stderr)
+            mended = source.format(extra=extra, factor=10, texts="texts")
+            self.assertEqual(lines(self.job(mended, folder, "--resumable", output)), [result])
+            self.assertFalse(here(output.replace(f"{ROOT}/", f"{ROOT}/_") + ".checkpoint").exists())
+
     def test_reduce_yields_tables(self):
         source = """
             import pyarrow as pa

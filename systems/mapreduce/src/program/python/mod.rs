@@ -9,5 +9,5 @@ mod runtime;
 
 pub(crate) use files::ParquetFiles;
 pub(crate) use order::{Reads, describe_range};
-pub(crate) use process::{Feed, Results, run};
+pub(crate) use process::{Feed, Results, read_side_input, run};
 pub use runtime::{write_python_package, write_python_runtime};

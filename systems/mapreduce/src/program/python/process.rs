@@ -12,7 +12,7 @@ use super::files::ParquetFiles;
 use super::frames::{self, malformed};
 use super::order::describe_task;
 use super::runtime::write_python_runtime;
-use crate::api::{COUNTER_GROUP, Column, RESERVED_NAME};
+use crate::api::{COUNTER_GROUP, Column, PythonStep, RESERVED_NAME};
 use crate::attempt::{
     Attempt, InputFile, NO_ROWS_NAME, OutputFile, SKIPPED_PREFIX, TaskError, TaskFiles,
 };
@@ -92,8 +92,7 @@ pub(crate) fn run(
 ) -> Result<u64, TaskError> {
     let step = attempt.spec.python_step().expect("only Python jobs come here");
     let order = describe_task(attempt, step, input_columns)?.to_string();
-    let side_input = step.flow.side_input.as_ref();
-    let side_input = side_input.map(|folder| read_side_input(folder, files)).transpose()?;
+    let side_input = read_side_input(step, files)?;
     let folder = working_folder(attempt)?;
     let runtime = folder.join(RESERVED_NAME);
     write_python_runtime(&runtime).map_err(|source| TaskError::disk("write", &runtime, source))?;
@@ -112,9 +111,12 @@ pub(crate) fn run(
     answers.finish()
 }
 
-/// The result that the one reducer of an earlier step has left in a folder.
-fn read_side_input(folder: &str, files: &dyn TaskFiles) -> Result<Vec<u8>, TaskError> {
-    let path = format!("{folder}part-r-00000");
+/// The side input of a step, as it is stored.
+pub(crate) fn read_side_input(
+    step: &PythonStep,
+    files: &dyn TaskFiles,
+) -> Result<Option<Vec<u8>>, TaskError> {
+    let Some(path) = step.side_input_path() else { return Ok(None) };
     files.authorize_read(&path)?;
     let removed = || TaskError::input("its side input was removed while the job ran");
     let file = files.open_path(&path)?.ok_or_else(removed)?;
@@ -124,7 +126,7 @@ fn read_side_input(folder: &str, files: &dyn TaskFiles) -> Result<Vec<u8>, TaskE
             file.size()
         )));
     }
-    file.read_all(0..file.size())
+    file.read_all(0..file.size()).map(Some)
 }
 
 /// The last frame.
