@@ -182,6 +182,17 @@ pub(crate) enum Nested {
     Map(Box<[Column; 2]>),
 }
 
+impl Nested {
+    /// The columns within it.
+    pub(crate) fn parts(&self) -> &[Column] {
+        match self {
+            Self::Struct(members) => members,
+            Self::List(item) => std::slice::from_ref(item),
+            Self::Map(pair) => &pair[..],
+        }
+    }
+}
+
 impl Column {
     pub(crate) fn new(name: impl Into<String>, kind: ColumnType) -> Self {
         Self { name: name.into(), kind, nested: None }

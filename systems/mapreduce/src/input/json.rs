@@ -8,7 +8,7 @@ use crate::api::{Column, ColumnType};
 use crate::attempt::{TaskError, quoted};
 use crate::hive::{self, FolderColumn};
 use crate::rows::json::{Members, append_json, members, unquoted};
-use crate::rows::{Batch, Value};
+use crate::rows::{RowBuffer, Value};
 
 /// Bytes at the beginning of a range that tell its members and their types.
 const SAMPLE_BYTES: usize = 1 << 20;
@@ -92,18 +92,18 @@ impl<'a> JsonLines<'a> {
         Ok(())
     }
 
-    /// Appends the row of such a line. After an error, the batch may have a part of it.
+    /// Appends the row of such a line. After an error, the buffer may have a part of it.
     pub(super) fn push(
         &mut self,
         line: &[u8],
         plan: &TablePlan,
-        batch: &mut Batch,
+        buffer: &mut RowBuffer,
     ) -> Result<(), String> {
         let broken = |error| no_object(&error, line);
         if self.keeps_lines {
             self.line.clear();
             append_whole(line, &self.folders, &mut self.line).map_err(broken)?;
-            batch.columns[0].push(Value::Bytes(&self.line));
+            buffer.columns[0].push(Value::Bytes(&self.line));
             if self.wanted.is_empty() {
                 return Ok(());
             }
@@ -126,7 +126,7 @@ impl<'a> JsonLines<'a> {
         for (place, wanted) in self.wanted.iter_mut().enumerate() {
             let at = place + usize::from(self.keeps_lines);
             let column = &plan.columns[at];
-            let values = &mut batch.columns[at];
+            let values = &mut buffer.columns[at];
             let value =
                 if is_regular { Some(object[place].1) } else { member(&object, wanted.name) };
             wanted.is_found |= value.is_some();

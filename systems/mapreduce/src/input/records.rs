@@ -15,12 +15,12 @@ use super::table::{ROW_BYTES_MAX, Table};
 use super::text::Reading;
 use crate::api::{TableFormat, or_tab};
 use crate::attempt::TaskError;
-use crate::rows::Batch;
+use crate::rows::RowBuffer;
 
 /// Most bytes of the malformed rows that are skipped in one range. They are held until it is read.
 const BAD_BYTES_MAX: usize = 64 << 20;
 
-/// Rows that are added to a batch between two looks at its size, unless they are long.
+/// Rows that are added to a buffer between two looks at its size, unless they are long.
 const STEP_ROWS: usize = 64;
 
 /// A malformed row that was left out.
@@ -34,7 +34,7 @@ pub(crate) struct BadRow {
 enum Target<'t> {
     /// It is appended as a mapper reads it.
     Text(&'t mut Vec<u8>),
-    Row(&'t TablePlan, &'t mut Batch),
+    Row(&'t TablePlan, &'t mut RowBuffer),
 }
 
 /// How records are found.
@@ -225,15 +225,15 @@ impl RecordReader<'_> {
         self.next(&mut Target::Text(out))
     }
 
-    /// Adds a few rows of a table to a batch, and answers whether more may follow.
+    /// Adds a few rows of a table to a buffer, and answers whether more may follow.
     pub(super) fn push_rows(
         &mut self,
         plan: &TablePlan,
-        batch: &mut Batch,
+        buffer: &mut RowBuffer,
     ) -> Result<bool, TaskError> {
         let end = self.offset + BLOCK_BYTES as u64;
         for _ in 0..STEP_ROWS {
-            if self.next(&mut Target::Row(plan, batch))?.is_none() {
+            if self.next(&mut Target::Row(plan, buffer))?.is_none() {
                 return Ok(false);
             }
             if self.offset > end {
@@ -373,10 +373,10 @@ fn table_row(
     let Frame::Record(bytes) = frame else { return Ok(frame) };
     match target {
         Target::Text(out) => table.append(rest, out),
-        Target::Row(plan, batch) => {
-            let rows = batch.rows();
-            if let Err(fault) = table.push(rest, plan, batch) {
-                batch.truncate(rows);
+        Target::Row(plan, buffer) => {
+            let rows = buffer.rows();
+            if let Err(fault) = table.push(rest, plan, buffer) {
+                buffer.truncate(rows);
                 return Ok(Frame::Bad(bytes, fault));
             }
         }
@@ -403,9 +403,9 @@ fn json_line(
             let length = out.len();
             json.append(line, out).inspect_err(|_| out.truncate(length))
         }
-        Target::Row(plan, batch) => {
-            let rows = batch.rows();
-            json.push(line, plan, batch).inspect_err(|_| batch.truncate(rows))
+        Target::Row(plan, buffer) => {
+            let rows = buffer.rows();
+            json.push(line, plan, buffer).inspect_err(|_| buffer.truncate(rows))
         }
     };
     match taken {

@@ -5,7 +5,7 @@ use super::plan::TablePlan;
 use super::records::RecordReader;
 use super::source::RecordSource;
 use crate::attempt::TaskError;
-use crate::rows::Batch;
+use crate::rows::{Batch, RowBuffer};
 
 /// Reads the rows that a range owns.
 pub(crate) struct RowReader<'a> {
@@ -14,7 +14,7 @@ pub(crate) struct RowReader<'a> {
 }
 
 enum Format<'a> {
-    Text(Box<RecordReader<'a>>),
+    Text(Box<RecordReader<'a>>, RowBuffer),
     Parquet(Box<parquet::Rows<'a>>),
 }
 
@@ -23,29 +23,26 @@ impl<'a> RowReader<'a> {
         let format = if source.spec.reads_parquet() {
             Format::Parquet(Box::new(parquet::Rows::open(source, Some(plan))?))
         } else {
-            Format::Text(Box::new(source.open(true, Some(plan))?))
+            Format::Text(Box::new(source.open(true, Some(plan))?), RowBuffer::new(&plan.columns))
         };
         Ok(Self { plan, format })
     }
 
-    /// Adds rows until the batch is full, and answers how many. 0 is the end of the range.
-    pub(crate) fn fill(&mut self, batch: &mut Batch) -> Result<usize, TaskError> {
-        assert!(!batch.is_full(), "a full batch has to be passed on first");
-        let before = batch.rows();
-        let mut has_more = true;
-        while has_more && !batch.is_full() {
-            has_more = match &mut self.format {
-                Format::Text(reader) => reader.push_rows(self.plan, batch)?,
-                Format::Parquet(rows) => rows.push_rows(self.plan, batch)?,
-            };
+    /// The next rows; at least one. `None` is the end of the range.
+    pub(crate) fn next_batch(&mut self) -> Result<Option<Batch>, TaskError> {
+        match &mut self.format {
+            Format::Text(reader, buffer) => {
+                while reader.push_rows(self.plan, buffer)? && !buffer.is_full() {}
+                Ok((buffer.rows() > 0).then(|| buffer.take()))
+            }
+            Format::Parquet(rows) => rows.next_batch(self.plan),
         }
-        Ok(batch.rows() - before)
     }
 
     /// Stored bytes that are done with.
     pub(crate) fn consumed(&self) -> u64 {
         match &self.format {
-            Format::Text(reader) => reader.lines.consumed(),
+            Format::Text(reader, _) => reader.lines.consumed(),
             Format::Parquet(rows) => rows.consumed(),
         }
     }
@@ -53,7 +50,7 @@ impl<'a> RowReader<'a> {
     /// What finds the rows, if they are text.
     pub(crate) fn records(&mut self) -> Option<&mut RecordReader<'a>> {
         match &mut self.format {
-            Format::Text(reader) => Some(reader),
+            Format::Text(reader, _) => Some(reader),
             Format::Parquet(_) => None,
         }
     }

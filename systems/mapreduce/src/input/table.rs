@@ -14,7 +14,7 @@ use super::source::{Frame, RecordSource};
 use crate::api::{Dialect, Header, TableFormat, position_of};
 use crate::attempt::{TaskError, quoted};
 use crate::hive;
-use crate::rows::Batch;
+use crate::rows::RowBuffer;
 
 /// Most bytes of a row.
 pub(super) const ROW_BYTES_MAX: usize = 16 << 20;
@@ -272,15 +272,16 @@ impl Table {
         out.push(b'\n');
     }
 
-    /// Appends its values to a batch. After an error, that may have some of them.
+    /// Appends its values to a buffer. After an error, that may have some of them.
     pub(super) fn push(
         &mut self,
         text: &[u8],
         plan: &TablePlan,
-        batch: &mut Batch,
+        buffer: &mut RowBuffer,
     ) -> Result<(), String> {
         let chosen = self.columns.as_deref().unwrap_or_default();
-        for ((chosen, column), values) in chosen.iter().zip(&plan.columns).zip(&mut batch.columns) {
+        for ((chosen, column), values) in chosen.iter().zip(&plan.columns).zip(&mut buffer.columns)
+        {
             match chosen {
                 Chosen::Stored(at) => push_text(column, self.parser.value(text, *at), values)?,
                 Chosen::Constant(field) => {

@@ -14,7 +14,7 @@ use super::writer::{TableWriter, Writer};
 use crate::api::{Column, OutputTable, position_of};
 use crate::attempt::{Attempt, OutputFile, TaskError, TaskFiles, final_name, quoted};
 use crate::hive;
-use crate::rows::{Batch, RowDecoder, RowEncoder, Values, append_text, steps_of};
+use crate::rows::{Batch, RowBuffer, RowDecoder, RowEncoder, Values, append_text, steps_of};
 use crate::shuffle::{Collector, CollectorLimits, Merge, Source, SourceBytes};
 
 /// Most folders that one task writes to.
@@ -191,6 +191,7 @@ impl RowWriter for FolderLines<'_> {
 /// Typed rows.
 pub(super) struct FolderRows<'a> {
     folders: Folders<'a>,
+    columns: Vec<Column>,
     /// The columns that name folders, the outermost first.
     keys: Vec<(&'a str, usize)>,
     /// The others, and where they are in a row.
@@ -215,18 +216,20 @@ impl<'a> FolderRows<'a> {
         );
         let stored = places.iter().map(|place| columns[*place].clone()).collect();
         let folders = Folders::new(attempt, files, name)?;
-        Ok(Self { folders, keys, stored, places, encoder: RowEncoder::default() })
+        let columns = columns.to_vec();
+        Ok(Self { folders, columns, keys, stored, places, encoder: RowEncoder::default() })
     }
 }
 
 impl TableWriter for FolderRows<'_> {
     fn write(&mut self, batch: &Batch) -> Result<(), TaskError> {
         let mut bytes = Vec::new();
-        for rows in steps_of(batch) {
-            self.encoder.encode(self.places.iter().map(|at| &batch.columns[*at]), rows.clone());
+        let buffer = batch.to_rows(&self.columns).map_err(TaskError::input)?;
+        for rows in steps_of(&buffer) {
+            self.encoder.encode(self.places.iter().map(|at| &buffer.columns[*at]), rows.clone());
             for row in rows {
                 for &(name, at) in &self.keys {
-                    let values = &batch.columns[at];
+                    let values = &buffer.columns[at];
                     append_text(values.kind(), values.get(row), &mut bytes)
                         .map_err(TaskError::input)?;
                     self.folders.descend(name, &bytes)?;
@@ -243,21 +246,20 @@ impl TableWriter for FolderRows<'_> {
         let attempt = folders.attempt;
         folders.finish(|file, folder, rows| {
             let mut file = table_file(&attempt.spec, &stored, file)?;
-            let mut batch = Batch::new(&stored);
+            let mut buffer = RowBuffer::new(&stored);
             let mut decoder = RowDecoder::default();
             while let Some((_, row)) = rows.peek().filter(|(next, _)| *next == folder) {
                 if decoder.push(row) {
-                    decoder.decode(&mut batch).expect("this task has encoded them");
+                    decoder.decode(&mut buffer).expect("this task has encoded them");
                 }
-                if batch.is_full() {
+                if buffer.is_full() {
                     attempt.stop.proceed()?;
-                    file.write(&batch)?;
-                    batch.clear();
+                    file.write(&buffer.take())?;
                 }
                 rows.advance()?;
             }
-            decoder.decode(&mut batch).expect("this task has encoded them");
-            file.write(&batch)?;
+            decoder.decode(&mut buffer).expect("this task has encoded them");
+            file.write(&buffer.take())?;
             file.finish()
         })
     }

@@ -8,7 +8,7 @@ use super::writer::{TableWriter, Writer};
 use crate::api::{Column, ColumnType, JobDefinition, OutputTable};
 use crate::attempt::{Attempt, TaskError, quoted};
 use crate::hive;
-use crate::rows::{Batch, Value, Values, misfit};
+use crate::rows::{RowBuffer, Value, Values, misfit};
 
 /// A [`Writer`] of whole lines, without their ends.
 pub(super) trait RowWriter {
@@ -60,7 +60,7 @@ pub(super) struct ParsedLines<'a> {
     unescaped: u64,
     table: OutputTable,
     unescape: Unescape,
-    batch: Batch,
+    buffer: RowBuffer,
     writer: Box<dyn TableWriter + 'a>,
 }
 
@@ -80,7 +80,7 @@ impl<'a> ParsedLines<'a> {
             attempt,
             unescaped: 0,
             unescape: unescape(&attempt.spec),
-            batch: Batch::new(&columns),
+            buffer: RowBuffer::new(&columns),
             writer: create(&columns)?,
         })
     }
@@ -90,7 +90,7 @@ impl RowWriter for ParsedLines<'_> {
     fn write(&mut self, line: &[u8]) -> Result<(), TaskError> {
         let fields = fields(line, self.table.columns.len(), false)?;
         for ((column, values), field) in
-            self.table.columns.iter().zip(&mut self.batch.columns).zip(fields)
+            self.table.columns.iter().zip(&mut self.buffer.columns).zip(fields)
         {
             let text = (self.unescape)(column.kind, field);
             self.unescaped += u64::from(text.as_ref().is_some_and(|text| text.len() < field.len()));
@@ -99,9 +99,8 @@ impl RowWriter for ParsedLines<'_> {
             }
             push_text(column, text.as_deref(), values)?;
         }
-        if self.batch.is_full() {
-            self.writer.write(&self.batch)?;
-            self.batch.clear();
+        if self.buffer.is_full() {
+            self.writer.write(&self.buffer.take())?;
         }
         Ok(())
     }
@@ -111,7 +110,7 @@ impl RowWriter for ParsedLines<'_> {
         if spec.has_commands() && !spec.pipes_fields() {
             self.attempt.lock_warnings().unescaped_fields += self.unescaped;
         }
-        self.writer.write(&self.batch)?;
+        self.writer.write(&self.buffer.take())?;
         self.writer.finish()
     }
 }

@@ -6,7 +6,9 @@ use super::writer::{TableWriter, Writer};
 use crate::api::{Column, ColumnType, JobDefinition, RowFormat};
 use crate::attempt::{OutputFile, TaskError};
 use crate::rows::json::append_json;
-use crate::rows::{Batch, Value, append_field, append_json_value, append_text, quote_if_needed};
+use crate::rows::{
+    Batch, RowBuffer, Value, append_field, append_json_value, append_text, quote_if_needed,
+};
 
 /// Starts a file in the job's format.
 pub(super) fn table_file<'a>(
@@ -55,12 +57,13 @@ pub(super) fn table_file<'a>(
     if !spec.drops_empty_parts() {
         file.write(std::mem::take(&mut header))?;
     }
-    Ok(Box::new(TextTable { file, format, printed, header }))
+    Ok(Box::new(TextTable { file, format, columns: columns.to_vec(), printed, header }))
 }
 
 struct TextTable<'a> {
     file: Box<TextFile<'a>>,
     format: RowFormat,
+    columns: Vec<Column>,
     /// For each column, what stands before its value and the type that this is printed as.
     printed: Vec<(Vec<u8>, ColumnType)>,
     /// Empty once it is written.
@@ -68,8 +71,8 @@ struct TextTable<'a> {
 }
 
 impl TextTable<'_> {
-    fn append_row(&self, batch: &Batch, row: usize, out: &mut Vec<u8>) -> Result<(), String> {
-        for ((prefix, kind), values) in self.printed.iter().zip(&batch.columns) {
+    fn append_row(&self, rows: &RowBuffer, row: usize, out: &mut Vec<u8>) -> Result<(), String> {
+        for ((prefix, kind), values) in self.printed.iter().zip(&rows.columns) {
             out.extend_from_slice(prefix);
             let value = values.get(row);
             match self.format {
@@ -97,9 +100,10 @@ impl TableWriter for TextTable<'_> {
             return Ok(());
         }
         let mut text = std::mem::take(&mut self.header);
-        text.reserve(batch.bytes());
-        for row in 0..batch.rows() {
-            self.append_row(batch, row, &mut text).map_err(TaskError::input)?;
+        let rows = batch.to_rows(&self.columns).map_err(TaskError::input)?;
+        text.reserve(rows.bytes());
+        for row in 0..rows.rows() {
+            self.append_row(&rows, row, &mut text).map_err(TaskError::input)?;
         }
         self.file.write(text)
     }

@@ -1,181 +1,71 @@
-//! Some rows of a table, column by column. No value has an allocation of its own.
+//! What readers of tables give, and writers take.
 
-use crate::api::{Column, ColumnType};
+use arrow_array::{Array, ArrayRef};
 
-/// A batch is full with so many rows or bytes. It becomes one page of each column in Parquet.
-const BATCH_ROWS: usize = 8192;
-const BATCH_BYTES: usize = 4 << 20;
+use super::flat::byte_strings;
+use super::nested::Parts;
+use super::values::{BATCH_BYTES, RowBuffer, Values};
+use crate::api::Column;
 
-/// Values of up to so many bytes are copied with a fixed size, which needs no call.
-pub(super) const SHORT_BYTES: usize = 32;
-
-/// Appends the first bytes of a source, which is best if it has more.
-#[inline(always)]
-pub(crate) fn append_short(out: &mut Vec<u8>, source: &[u8], length: usize) {
-    if let Some(short) = source.first_chunk::<SHORT_BYTES>().filter(|_| length <= SHORT_BYTES) {
-        let end = out.len() + length;
-        out.extend_from_slice(short);
-        out.truncate(end);
-    } else {
-        out.extend_from_slice(&source[..length]);
-    }
-}
-
-/// A value, whose meaning the type of its column gives.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Value<'a> {
-    Null,
-    /// An integer, an unscaled decimal, or the bits of an `f64` or a `u64`.
-    Word(i64),
-    /// As Parquet stores them. A wide decimal is a big-endian `i128`.
-    Bytes(&'a [u8]),
-}
-
-impl Value<'_> {
-    pub(crate) fn of_float(number: f64) -> Self {
-        Self::Word(number.to_bits() as i64)
-    }
-}
-
-/// One column of a batch.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Values {
-    kind: ColumnType,
-    is_word: bool,
-    pub(super) present: Vec<bool>,
-    /// For each row its value, or where that ends in `bytes`.
-    pub(super) words: Vec<i64>,
-    pub(super) bytes: Vec<u8>,
-}
-
-impl Values {
-    pub(crate) fn new(kind: ColumnType) -> Self {
-        Self {
-            kind,
-            is_word: kind.is_word(),
-            present: Vec::new(),
-            words: Vec::new(),
-            bytes: Vec::new(),
-        }
-    }
-
-    pub(crate) fn kind(&self) -> ColumnType {
-        self.kind
-    }
-
-    pub(crate) fn len(&self) -> usize {
-        self.words.len()
-    }
-
-    /// For each row, whether it has a value.
-    pub(crate) fn present(&self) -> &[bool] {
-        &self.present
-    }
-
-    /// For each row its word, which is 0 for null, or where its value ends in [`Self::bytes`].
-    pub(crate) fn words(&self) -> &[i64] {
-        &self.words
-    }
-
-    pub(crate) fn bytes(&self) -> &[u8] {
-        &self.bytes
-    }
-
-    #[inline(always)]
-    pub(crate) fn get(&self, row: usize) -> Value<'_> {
-        if !self.present[row] {
-            Value::Null
-        } else if self.is_word {
-            Value::Word(self.words[row])
-        } else {
-            Value::Bytes(&self.bytes[self.start(row)..self.words[row] as usize])
-        }
-    }
-
-    /// Appends a value, which has to be of the column's type.
-    #[inline(always)]
-    pub(crate) fn push(&mut self, value: Value<'_>) {
-        self.present.push(!matches!(value, Value::Null));
-        let word = match value {
-            Value::Word(word) => word,
-            Value::Null => self.bytes.len() as i64,
-            Value::Bytes(bytes) => {
-                self.bytes.extend_from_slice(bytes);
-                self.bytes.len() as i64
-            }
-        };
-        self.words.push(word);
-    }
-
-    /// Appends rows to a column of words. There is a word for each row that is present.
-    #[inline(always)]
-    pub(crate) fn extend_words(
-        &mut self,
-        present: impl Iterator<Item = bool>,
-        mut words: impl ExactSizeIterator<Item = i64>,
-    ) {
-        let known = self.len();
-        self.present.extend(present);
-        let added = &self.present[known..];
-        if added.len() == words.len() {
-            self.words.extend(words);
-            return;
-        }
-        let word = |is_present: &bool| if *is_present { words.next().unwrap_or(0) } else { 0 };
-        self.words.extend(added.iter().map(word));
-    }
-
-    pub(crate) fn truncate(&mut self, rows: usize) {
-        if !self.is_word {
-            self.bytes.truncate(self.start(rows));
-        }
-        self.present.truncate(rows);
-        self.words.truncate(rows);
-    }
-
-    /// The bytes of memory that its values take.
-    pub(crate) fn size(&self) -> usize {
-        self.bytes().len() + size_of_val(self.words()) + self.present.len()
-    }
-
-    /// Where the bytes of a row begin.
-    #[inline(always)]
-    pub(super) fn start(&self, row: usize) -> usize {
-        row.checked_sub(1).map_or(0, |before| self.words[before] as usize)
-    }
-}
-
-/// Rows whose columns all have the same length.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Some rows, as an Arrow array for each of the [`Column`]s that its reader or writer was made for.
+///
+/// A flat column has the [type of its stored values](super::flat). A nested one is a struct, a list or a map of such
+/// arrays, or else JSON: it stays that from the shuffle on, until a writer needs it [structured](super::structured).
+#[derive(Clone, Debug)]
 pub(crate) struct Batch {
-    pub(crate) columns: Vec<Values>,
+    pub(crate) columns: Vec<ArrayRef>,
 }
 
 impl Batch {
-    pub(crate) fn new(columns: &[Column]) -> Self {
-        Self { columns: columns.iter().map(|column| Values::new(column.kind)).collect() }
-    }
-
     pub(crate) fn rows(&self) -> usize {
-        self.columns.first().map_or(0, Values::len)
+        self.columns.first().map_or(0, |array| array.len())
     }
 
+    /// About what a copy of its values takes. The arrays may take far less, since equal strings can share their bytes.
     pub(crate) fn bytes(&self) -> usize {
-        self.columns.iter().map(Values::size).sum()
+        self.columns.iter().map(|array| copied_bytes(array)).sum()
     }
 
-    /// Whether it should be passed on before more rows are added.
-    pub(crate) fn is_full(&self) -> bool {
-        self.rows() >= BATCH_ROWS || self.bytes() >= BATCH_BYTES
-    }
-
-    pub(crate) fn truncate(&mut self, rows: usize) {
-        for values in &mut self.columns {
-            values.truncate(rows);
+    /// Its rows in order, in batches that have a single row or are small enough to be copied.
+    pub(crate) fn into_small_ones(self) -> Vec<Self> {
+        let rows = self.rows();
+        if rows <= 1 || self.bytes() <= BATCH_BYTES {
+            return vec![self];
         }
+        let half = rows / 2;
+        let mut batches = self.slice(0, half).into_small_ones();
+        batches.extend(self.slice(half, rows - half).into_small_ones());
+        batches
     }
 
-    pub(crate) fn clear(&mut self) {
-        self.truncate(0);
+    fn slice(&self, start: usize, rows: usize) -> Self {
+        Self { columns: self.columns.iter().map(|array| array.slice(start, rows)).collect() }
     }
+
+    /// A copy for those who go row by row. Fails for a nested value that has no JSON.
+    pub(crate) fn to_rows(&self, columns: &[Column]) -> Result<RowBuffer, String> {
+        let pairs = columns.iter().zip(&self.columns);
+        let columns = pairs.map(|(column, array)| Values::of_column(column, array));
+        Ok(RowBuffer { columns: columns.collect::<Result<_, _>>()? })
+    }
+}
+
+impl RowBuffer {
+    /// Moves its rows into a batch.
+    pub(crate) fn take(&mut self) -> Batch {
+        let columns = self.columns.iter().map(Values::to_array).collect();
+        self.truncate(0);
+        Batch { columns }
+    }
+}
+
+fn copied_bytes(array: &dyn Array) -> usize {
+    let within: usize = if let Some(parts) = Parts::of(array) {
+        parts.arrays.iter().map(|part| copied_bytes(part)).sum()
+    } else if let Some(strings) = byte_strings(array) {
+        strings.total_bytes()
+    } else {
+        0
+    };
+    within + size_of::<i64>() * array.len()
 }

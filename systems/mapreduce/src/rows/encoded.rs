@@ -4,11 +4,11 @@
 
 use std::ops::Range;
 
-use super::batch::{Batch, SHORT_BYTES, Values, append_short};
 use super::ordered::{
     END, ESCAPE, NULL, Number, SIGN, ZERO, find_special, of_float, of_signed, of_unsigned,
     tag_of_bytes,
 };
+use super::values::{RowBuffer, SHORT_BYTES, Values, append_short};
 use crate::api::ColumnType;
 
 /// Rows that are worked on together, and about their most bytes. They fit the processor's first cache.
@@ -18,9 +18,9 @@ const STEP_BYTES: usize = 64 << 10;
 /// Most bytes of a number with its tag. So many are read and written for each, whatever its length.
 const NUMBER_BYTES: usize = 9;
 
-/// The rows of a batch, in the steps in which they are best encoded.
-pub(crate) fn steps_of(batch: &Batch) -> impl Iterator<Item = Range<usize>> {
-    let rows = batch.rows();
+/// The rows of a buffer, in the steps in which they are best encoded.
+pub(crate) fn steps_of(buffer: &RowBuffer) -> impl Iterator<Item = Range<usize>> {
+    let rows = buffer.rows();
     (0..rows).step_by(STEP_ROWS).map(move |start| start..rows.min(start + STEP_ROWS))
 }
 
@@ -55,7 +55,7 @@ impl RowEncoder {
         }
     }
 
-    /// One of those rows, by its number in the batch.
+    /// One of those rows, by its number in the buffer.
     #[inline]
     pub(crate) fn row(&self, row: usize) -> &[u8] {
         let at = row - self.first_row;
@@ -148,7 +148,7 @@ fn put_escaped(mut value: &[u8], room: &mut [u8]) -> usize {
     length + value.len()
 }
 
-/// Gathers encoded rows, and appends them to a batch.
+/// Gathers encoded rows, and appends them to a buffer.
 #[derive(Default)]
 pub(crate) struct RowDecoder {
     bytes: Vec<u8>,
@@ -167,10 +167,10 @@ impl RowDecoder {
         self.ends.len() >= STEP_ROWS || self.bytes.len() >= STEP_BYTES
     }
 
-    /// Moves its rows into a batch. `None` if any is no row of these columns; neither is of use then.
-    pub(crate) fn decode(&mut self, batch: &mut Batch) -> Option<()> {
+    /// Moves its rows into a buffer. `None` if any is no row of these columns; neither is of use then.
+    pub(crate) fn decode(&mut self, buffer: &mut RowBuffer) -> Option<()> {
         self.bytes.extend([END; SHORT_BYTES]);
-        for values in &mut batch.columns {
+        for values in &mut buffer.columns {
             match values.kind() {
                 kind if !kind.is_word() => self.take_bytes(values)?,
                 ColumnType::Float | ColumnType::Double => self.take_words(values, float_of)?,

@@ -2,8 +2,8 @@
 //!
 //! No value's encoding is the beginning of another's, so what follows it only decides ties.
 
-use super::batch::Value;
 use super::json::unquoted;
+use super::values::Value;
 use crate::api::ColumnType;
 use crate::api::key_options::{Comparison, invert};
 

@@ -5,9 +5,9 @@ use jiff::civil::{Date, Time};
 use jiff::fmt::temporal::Pieces;
 use serde_json::value::RawValue;
 
-use super::batch::{Value, Values};
 use super::json::append_json;
 use super::print::{DAY_SECONDS, EPOCH};
+use super::values::{Value, Values};
 use crate::api::{Column, ColumnType};
 use crate::attempt::quoted;
 

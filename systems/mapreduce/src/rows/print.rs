@@ -8,8 +8,8 @@ use base64::prelude::BASE64_STANDARD;
 use jiff::SignedDuration;
 use jiff::civil::DateTime;
 
-use super::batch::Value;
 use super::json::{append_json, unquoted};
+use super::values::Value;
 use crate::api::ColumnType;
 use crate::attempt::quoted;
 use crate::hive;
@@ -51,7 +51,7 @@ pub(crate) fn append_field(
 }
 
 /// Whether the text of a value is a number or a boolean of JSON.
-pub(crate) fn is_bare_in_json(kind: ColumnType, value: Value<'_>) -> bool {
+fn is_bare_in_json(kind: ColumnType, value: Value<'_>) -> bool {
     match (kind, value) {
         (ColumnType::Float | ColumnType::Double, Value::Word(bits)) => {
             f64::from_bits(bits as u64).is_finite()

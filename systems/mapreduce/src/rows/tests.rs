@@ -6,22 +6,22 @@ use super::*;
 use crate::api::key_options::Comparison;
 use crate::api::{Column, ColumnType};
 
-fn batch_of(type_name: &str, text: &str) -> Option<Batch> {
-    let mut batch = Batch::new(&[Column::new("a", ColumnType::named(type_name).unwrap())]);
-    batch.columns[0].push_text(text.as_bytes())?;
-    Some(batch)
+fn batch_of(type_name: &str, text: &str) -> Option<RowBuffer> {
+    let mut buffer = RowBuffer::new(&[Column::new("a", ColumnType::named(type_name).unwrap())]);
+    buffer.columns[0].push_text(text.as_bytes())?;
+    Some(buffer)
 }
 
 /// The text of a value that has been through the shuffle.
 fn printed(type_name: &str, text: &str) -> Option<String> {
-    let mut batch = batch_of(type_name, text)?;
+    let mut buffer = batch_of(type_name, text)?;
     let mut encoder = RowEncoder::default();
-    encoder.encode(batch.columns.iter(), 0..1);
+    encoder.encode(buffer.columns.iter(), 0..1);
     let mut decoder = RowDecoder::default();
     decoder.push(encoder.row(0));
-    decoder.decode(&mut batch).unwrap();
+    decoder.decode(&mut buffer).unwrap();
     let mut text = Vec::new();
-    append_text(batch.columns[0].kind(), batch.columns[0].get(1), &mut text).ok()?;
+    append_text(buffer.columns[0].kind(), buffer.columns[0].get(1), &mut text).ok()?;
     String::from_utf8(text).ok()
 }
 
@@ -107,24 +107,24 @@ proptest! {
         least_byte in prop::sample::select(&[0_u8, 2][..]),
     ) {
         let columns = Column::list("a:bigint,b:binary,c:uint64,d:binary").unwrap();
-        let mut batch = Batch::new(&columns);
+        let mut buffer = RowBuffer::new(&columns);
         for (number, shift, bytes) in rows {
             let bytes = bytes.map(|bytes| Vec::from_iter(bytes.iter().map(|byte| least_byte.max(*byte))));
             let word = number.map_or(Value::Null, |number| Value::Word(number >> (shift % 64)));
-            for pair in batch.columns.chunks_mut(2) {
+            for pair in buffer.columns.chunks_mut(2) {
                 pair[0].push(word);
                 pair[1].push(bytes.as_deref().map_or(Value::Null, Value::Bytes));
             }
         }
         let mut encoder = RowEncoder::default();
         let mut decoder = RowDecoder::default();
-        let mut decoded = Batch::new(&columns);
+        let mut decoded = RowBuffer::new(&columns);
         let ascending = Comparison { is_numeric: false, is_reversed: false };
-        for step in steps_of(&batch) {
-            encoder.encode(batch.columns.iter(), step.clone());
+        for step in steps_of(&buffer) {
+            encoder.encode(buffer.columns.iter(), step.clone());
             for row in step {
                 let mut keys = Vec::new();
-                for values in &batch.columns {
+                for values in &buffer.columns {
                     encode_key(values.kind(), values.get(row), ascending, &mut keys);
                 }
                 prop_assert_eq!(encoder.row(row), &keys[..]);
@@ -132,7 +132,7 @@ proptest! {
             }
         }
         prop_assert!(decoder.decode(&mut decoded).is_some());
-        prop_assert_eq!(&decoded, &batch);
+        prop_assert_eq!(&decoded, &buffer);
         decoder.push(&[0xff; 3]);
         prop_assert!(decoder.decode(&mut decoded).is_none());
     }

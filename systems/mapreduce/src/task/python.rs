@@ -9,7 +9,7 @@ use crate::input::{MapInput, RecordSource, TablePlan};
 use crate::output::Part;
 use crate::program::python::frames::{self, FRAME_BYTES, append_item};
 use crate::program::python::{self, Feed, ParquetFiles, Reads, Results, describe_range};
-use crate::rows::Batch;
+use crate::rows::{Batch, RowBuffer};
 use crate::shuffle::Sorted;
 
 /// Maps a split into the attempt's output.
@@ -50,13 +50,12 @@ pub(super) fn map(
     let written = if attempt.spec.reads_typed_rows() {
         let plan = TablePlan::load(files)?;
         let mut feed_rows = |feed: &mut Feed<'_>| {
-            let send = |range: &FileRange, batch: &mut Batch| {
+            let send = |range: &FileRange, batch: &Batch| {
+                let rows = batch.to_rows(&plan.columns).map_err(TaskError::input)?;
                 feed.send(frames::FILE, &describe_range(attempt, range, None))?;
-                feed.send(frames::COLUMNS, &columns_of(batch))?;
-                batch.clear();
-                Ok(())
+                feed.send(frames::COLUMNS, &columns_of(&rows))
             };
-            read_rows(attempt, input, files, &plan, send).map(drop)
+            read_rows(attempt, input, files, &plan, send)
         };
         python::run(attempt, files, &plan.columns, &mut feed_rows, results)?
     } else {
@@ -74,9 +73,9 @@ pub(super) fn map(
     Ok(())
 }
 
-fn columns_of(batch: &Batch) -> Vec<u8> {
-    let mut frame = Vec::with_capacity(batch.bytes());
-    for values in &batch.columns {
+fn columns_of(rows: &RowBuffer) -> Vec<u8> {
+    let mut frame = Vec::with_capacity(rows.bytes());
+    for values in &rows.columns {
         let present = Vec::from_iter(values.present().iter().copied().map(u8::from));
         let words = Vec::from_iter(values.words().iter().copied().map(i64::to_ne_bytes));
         append_item(&mut frame, &present);

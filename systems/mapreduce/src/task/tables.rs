@@ -10,27 +10,25 @@ use crate::program::sort::Sorter;
 use crate::rows::Batch;
 use crate::shuffle::Collector;
 
-/// Reads a split into a batch, and calls `take` whenever that has grown. `take` has to clear a full batch.
-/// Answers the rows that it has left.
+/// Gives `take` the rows of a split.
 pub(super) fn read_rows(
     attempt: &Attempt,
     input: &MapInput,
     files: &dyn TaskFiles,
     plan: &TablePlan,
-    mut take: impl FnMut(&FileRange, &mut Batch) -> Result<(), TaskError>,
-) -> Result<Batch, TaskError> {
+    mut take: impl FnMut(&FileRange, &Batch) -> Result<(), TaskError>,
+) -> Result<(), TaskError> {
     let mut progress = Progress::new(attempt, input);
     let mut skipped = Skipped::new(attempt);
-    let mut batch = Batch::new(&plan.columns);
     for range in &input.ranges {
         let source = source(attempt, files, range);
         let mut reader = RowReader::open(source, plan)?;
         if let Some(records) = reader.records() {
             records.skip_bad_rows();
         }
-        while let rows @ 1.. = reader.fill(&mut batch)? {
-            progress.note_consumed(range, reader.consumed(), rows as u64)?;
-            take(range, &mut batch)?;
+        while let Some(batch) = reader.next_batch()? {
+            progress.note_consumed(range, reader.consumed(), batch.rows() as u64)?;
+            take(range, &batch)?;
         }
         if let Some(records) = reader.records() {
             skipped.end_range(attempt, source, records)?;
@@ -38,8 +36,7 @@ pub(super) fn read_rows(
         attempt.count("map_input_bytes", range.length);
         progress.end(range, false);
     }
-    skipped.finish()?;
-    Ok(batch)
+    skipped.finish()
 }
 
 /// The built-in job `convert`.
@@ -50,18 +47,10 @@ pub(super) fn convert(
 ) -> Result<(), TaskError> {
     let plan = TablePlan::load(files)?;
     let mut out = create_table(attempt, files, &plan.columns)?;
-    let mut write = |batch: &Batch| {
+    read_rows(attempt, input, files, &plan, |_, batch| {
         attempt.count("map_output_records", batch.rows() as u64);
         out.write(batch)
-    };
-    let rest = read_rows(attempt, input, files, &plan, |_, batch| {
-        if batch.is_full() {
-            write(batch)?;
-            batch.clear();
-        }
-        Ok(())
     })?;
-    write(&rest)?;
     attempt.count("output_bytes", out.finish()?);
     Ok(())
 }
@@ -76,9 +65,7 @@ pub(super) fn map_for_sort(
     let mut sorter = Sorter::open(attempt, files, Some(&plan))?;
     read_rows(attempt, input, files, &plan, |range, batch| {
         sorter.read_from(range);
-        sorter.map_rows(batch, out)?;
-        batch.clear();
-        Ok(())
+        sorter.map_rows(&batch.to_rows(&plan.columns).map_err(TaskError::input)?, out)
     })?;
     attempt.lock_warnings().not_numbers += sorter.not_numbers();
     Ok(())

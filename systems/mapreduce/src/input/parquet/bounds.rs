@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use parquet::basic::{Compression, Encoding, Type};
 use parquet::column::page::{Page, PageMetadata, PageReader};
-use parquet::errors::Result;
-use parquet::schema::types::ColumnDescPtr;
+use parquet::errors::{ParquetError, Result};
+use parquet::schema::types::{ColumnDescPtr, ColumnDescriptor};
 
 use super::{brotli, delta, fault};
 use crate::attempt::{Grant, MemoryPool};
@@ -24,6 +24,15 @@ const DECODED_BYTES_MAX: u64 = 1 << 30;
 
 /// What a decoded string takes beside its bytes.
 pub(super) const ENTRY_BYTES: u64 = 32;
+
+/// What a decoded value of a column takes, with its levels and without the bytes of a string.
+pub(super) fn entry_bytes(column: &ColumnDescriptor) -> u64 {
+    match column.physical_type() {
+        Type::BYTE_ARRAY => ENTRY_BYTES,
+        Type::FIXED_LEN_BYTE_ARRAY => 16 + u64::from(column.type_length().unsigned_abs()),
+        _ => 16,
+    }
+}
 
 /// A part of the memory that the open columns of one file hold.
 pub(super) struct Reservation {
@@ -80,13 +89,15 @@ pub(super) fn unpacks_beyond(codec: Compression, stored: &[u8], plain_bytes: u64
     io::copy(&mut decoder.take(plain_bytes + 1), &mut io::sink()).is_ok_and(|it| it > plain_bytes)
 }
 
-/// What the pages have taken that were read for one batch. Its column resets this.
+/// What the pages have taken that were read for one batch. Its reader resets this.
 #[derive(Default)]
 pub(super) struct BatchPages {
     /// Their size, if all their values were decoded.
     pub(super) decoded_bytes: AtomicU64,
     /// The size of those before the current one, which decoded strings keep in memory.
     pub(super) passed_bytes: AtomicU64,
+    /// Why a page could not be read.
+    pub(super) failure: Mutex<Option<ParquetError>>,
 }
 
 /// The pages of a column, each checked before its values are decoded.
@@ -102,6 +113,24 @@ pub(super) struct BoundedPages {
 }
 
 impl BoundedPages {
+    fn next_admitted(&mut self) -> Result<Option<Page>> {
+        let Some(mut page) = self.pages.get_next_page()? else { return Ok(None) };
+        if let Some(bytes) = &self.brotli_bytes {
+            brotli::unpack(&mut page, bytes.load(Ordering::Relaxed))?;
+        }
+        if page.is_data_page() {
+            self.admit(&page)?;
+        }
+        Ok(Some(page))
+    }
+
+    /// Keeps an error for the reader, and answers one for the crate.
+    fn note_failure(&self, error: ParquetError) -> ParquetError {
+        let told = fault(error.to_string());
+        *self.batch.failure.lock() = Some(error);
+        told
+    }
+
     fn admit(&mut self, page: &Page) -> Result<()> {
         let damaged = || fault(format!("a page of the column {} is damaged", self.column.path()));
         let values = u64::from(page.num_values());
@@ -119,13 +148,10 @@ impl BoundedPages {
         self.growth.resize(growth)?;
         let bytes = page.buffer().len() as u64 + growth;
         let passed = std::mem::replace(&mut self.current_bytes, bytes);
-        let entry_bytes = match self.column.physical_type() {
-            Type::BYTE_ARRAY | Type::FIXED_LEN_BYTE_ARRAY => {
-                self.batch.passed_bytes.fetch_add(passed, Ordering::Relaxed);
-                ENTRY_BYTES
-            }
-            _ => 16,
-        };
+        if self.column.physical_type() == Type::BYTE_ARRAY {
+            self.batch.passed_bytes.fetch_add(passed, Ordering::Relaxed);
+        }
+        let entry_bytes = entry_bytes(&self.column);
         // All entries of a list may be in one row; other columns have one for each of a few rows.
         let decoded =
             bytes + if self.column.max_rep_level() > 0 { entry_bytes * values } else { 0 };
@@ -169,16 +195,12 @@ impl BoundedPages {
 
 impl PageReader for BoundedPages {
     fn get_next_page(&mut self) -> Result<Option<Page>> {
-        let mut page = self.pages.get_next_page()?;
-        if let (Some(page), Some(bytes)) = (&mut page, &self.brotli_bytes) {
-            brotli::unpack(page, bytes.load(Ordering::Relaxed))?;
-        }
-        page.iter().filter(|it| it.is_data_page()).try_for_each(|it| self.admit(it))?;
-        Ok(page)
+        let page = self.next_admitted();
+        page.map_err(|error| self.note_failure(error))
     }
 
     fn peek_next_page(&mut self) -> Result<Option<PageMetadata>> {
-        self.pages.peek_next_page()
+        self.pages.peek_next_page().map_err(|error| self.note_failure(error))
     }
 
     fn skip_next_page(&mut self) -> Result<()> {
@@ -186,7 +208,7 @@ impl PageReader for BoundedPages {
     }
 
     fn at_record_boundary(&mut self) -> Result<bool> {
-        self.pages.at_record_boundary()
+        self.pages.at_record_boundary().map_err(|error| self.note_failure(error))
     }
 }
 

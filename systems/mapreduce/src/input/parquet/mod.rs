@@ -4,11 +4,11 @@
 
 mod bounds;
 mod brotli;
-mod column;
 mod delta;
-mod field;
+mod group;
 mod pages;
 mod scalar;
+mod schema;
 mod thrift;
 
 use std::collections::BTreeSet;
@@ -16,26 +16,24 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use arrow_array::ArrayRef;
 use bytes::Bytes;
 use parquet::errors::{ParquetError, Result};
-use parquet::file::metadata::RowGroupMetaData;
+use parquet::file::metadata::ParquetMetaData;
 
-use self::field::{Assembler, Field};
+use self::group::GroupReader;
 use self::pages::ParquetFile;
+use self::schema::{Field, FileSchema, Projection};
 use super::columns::check_columns;
 use super::json::append_member;
 use super::lines::LineBlocks;
 use super::plan::{Chosen, TablePlan, make_distinct, numbered, push_text};
-use super::source::{BLOCK_BYTES, RecordSource};
+use super::source::RecordSource;
 use super::text::Reading;
 use crate::api::Column;
 use crate::attempt::{InputFile, Pieces, TaskError};
 use crate::hive::{self, FolderColumn};
-use crate::rows::Batch;
-
-/// Rows are added to a batch in steps, which double up to so many rows while they stay below so many bytes.
-const STEP_ROWS_MAX: usize = 1024;
-const STEP_BYTES: usize = 1 << 20;
+use crate::rows::{Batch, JsonValues, Values, append_field, convert};
 
 /// All columns of a file.
 pub(super) fn columns(source: RecordSource<'_>) -> Result<Vec<Column>, TaskError> {
@@ -46,7 +44,7 @@ pub(super) fn columns(source: RecordSource<'_>) -> Result<Vec<Column>, TaskError
 pub(super) fn columns_of(name: &str, stored: Box<dyn InputFile>) -> Result<Vec<Column>, TaskError> {
     naming(name, || {
         let (_, metadata) = ParquetFile::open(stored.into())?;
-        let fields = field::of_schema(metadata.file_metadata().schema())?;
+        let fields = FileSchema::of(metadata.file_metadata().schema())?.fields;
         let mut columns = Vec::from_iter(fields.iter().map(|field| field.column(&field.name)));
         make_distinct(columns.iter_mut().map(|column| &mut column.name));
         Ok(columns)
@@ -84,7 +82,7 @@ impl Layout {
         make_distinct(fields.iter_mut().map(|field| &mut field.name));
         let names = Vec::from_iter(fields.iter().map(|field| field.name.clone()));
         let find = |name: &str| {
-            field::find(&fields, name)
+            schema::find(&fields, name)
                 .or_else(|| fields.get(numbered(name, fields.len())?))
                 .cloned()
         };
@@ -118,33 +116,75 @@ impl Layout {
         }
     }
 
-    /// Appends the next row. There is an assembler for each [stored](Self::stored) field.
-    fn append_row(&self, assemblers: &mut [Assembler], out: &mut Vec<u8>) -> Result<()> {
-        let mut assemblers = assemblers.iter_mut();
+    /// The lines of some rows. `stored` has an array for each [stored](Self::stored) field, which is that of `columns`.
+    fn lines(&self, rows: usize, columns: &[Column], stored: &Batch) -> Result<Vec<u8>, String> {
+        let mut out = Vec::new();
         match self {
-            Self::Object(fields, folders) => {
-                out.push(b'{');
-                for (field, assembler) in fields.iter().zip(assemblers) {
-                    assembler.append_member(field, out)?;
+            Self::Object(_, folders) => {
+                let pairs = columns.iter().zip(&stored.columns);
+                let members = Vec::from_iter(pairs.map(|(of, array)| JsonValues::of(of, array)));
+                for row in 0..rows {
+                    append_object(&members, folders, row, &mut out)?;
                 }
-                folders.iter().for_each(|column| append_member(column, out));
-                out.push(b'}');
             }
             Self::Chosen(chosen) => {
-                for (place, column) in chosen.iter().enumerate() {
-                    out.extend((place > 0).then_some(b'\t'));
-                    match column {
-                        Chosen::Stored(field) => {
-                            assemblers.next().expect("one for each").append_field(field, out)?
-                        }
-                        Chosen::Constant(field) => out.extend_from_slice(field),
-                    }
+                let stored = stored.to_rows(columns)?;
+                for row in 0..rows {
+                    append_fields(chosen, &stored.columns, row, &mut out)?;
                 }
             }
         }
-        out.push(b'\n');
-        Ok(())
+        Ok(out)
     }
+}
+
+fn append_object(
+    members: &[JsonValues<'_>],
+    folders: &[FolderColumn],
+    row: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), String> {
+    out.push(b'{');
+    for member in members {
+        member.append_member(row, out)?;
+    }
+    for folder in folders {
+        append_member(folder, out);
+    }
+    out.extend_from_slice(b"}\n");
+    Ok(())
+}
+
+fn append_fields(
+    chosen: &[Chosen<Field>],
+    stored: &[Values],
+    row: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), String> {
+    let mut stored = stored.iter();
+    for (place, column) in chosen.iter().enumerate() {
+        out.extend((place > 0).then_some(b'\t'));
+        match column {
+            Chosen::Stored(_) => {
+                let values = stored.next().expect("one for each");
+                append_field(values.kind(), values.get(row), out)?;
+            }
+            Chosen::Constant(field) => out.extend_from_slice(field),
+        }
+    }
+    out.push(b'\n');
+    Ok(())
+}
+
+/// A column that has the value of a folder's name in each row.
+fn constant(field: &[u8], column: &Column, rows: usize) -> Result<ArrayRef, String> {
+    let text = hive::field_value(field);
+    let mut values = Values::new(column.kind);
+    for _ in 0..rows {
+        push_text(column, text.as_deref(), &mut values)
+            .map_err(|reason| format!("its path {reason}"))?;
+    }
+    Ok(values.to_array())
 }
 
 /// Fails if a column would have to be converted to a narrower type, which the user has not asked for.
@@ -172,13 +212,12 @@ fn check_types(plan: &TablePlan, chosen: &[Chosen<Field>]) -> Result<(), String>
 pub(super) struct Rows<'a> {
     name: &'a str,
     file: ParquetFile,
+    metadata: ParquetMetaData,
     layout: Layout,
-    /// The row groups that are still to be opened.
-    groups: std::vec::IntoIter<RowGroupMetaData>,
-    /// Of the open row group.
-    assemblers: Vec<Assembler>,
-    rows_left: i64,
-    step_rows: usize,
+    projection: Projection,
+    /// The numbers of the row groups that are still to be opened.
+    groups: std::vec::IntoIter<usize>,
+    open_group: Option<GroupReader>,
     /// The share of the range that each row stands for in the task's progress.
     row_bytes: f64,
     rows_read: u64,
@@ -194,40 +233,48 @@ impl<'a> Rows<'a> {
         let (name, stored) = (range.shown_name(), files.open(range)?);
         naming(name, || {
             let (file, metadata) = ParquetFile::open(stored.into())?;
-            let fields = field::of_schema(metadata.file_metadata().schema())?;
-            let layout = Layout::new(fields, source, plan)
+            let schema = FileSchema::of(metadata.file_metadata().schema())?;
+            let layout = Layout::new(schema.fields.clone(), source, plan)
                 .map_err(|reason| fault(format!("it {reason}")))?;
             let mut groups = Vec::new();
-            for group in metadata.row_groups().iter().filter(|it| it.num_rows() != 0) {
-                groups.extend(range.span().contains(&file.middle(group)?).then(|| group.clone()));
+            let mut rows = 0.0;
+            for (number, group) in metadata.row_groups().iter().enumerate() {
+                if group.num_rows() != 0 && range.span().contains(&file.middle(group)?) {
+                    groups.push(number);
+                    rows += group.num_rows() as f64;
+                }
             }
-            let rows: f64 = groups.iter().map(|it| it.num_rows() as f64).sum();
             Ok(Self {
                 name,
                 file,
+                metadata,
+                projection: schema.project(&layout.stored())?,
                 layout,
                 groups: groups.into_iter(),
-                assemblers: Vec::new(),
-                rows_left: 0,
-                step_rows: 1,
-                row_bytes: range.length as f64 / rows.max(1.0),
+                open_group: None,
+                row_bytes: range.length as f64 / f64::max(rows, 1.0),
                 rows_read: 0,
                 consumed: Arc::default(),
             })
         })
     }
 
-    /// Whether there is another row, whose row group is then open.
-    fn has_row(&mut self) -> Result<bool> {
-        if self.rows_left == 0 {
-            self.assemblers.drain(..).try_for_each(Assembler::finish)?;
-            let Some(group) = self.groups.next() else { return Ok(false) };
-            for field in self.layout.stored() {
-                self.assemblers.push(Assembler::open(field, &self.file, &group)?);
+    /// The [stored](Layout::stored) fields of the next rows, and the number of those.
+    fn next_stored(&mut self) -> Result<Option<(usize, Batch)>> {
+        loop {
+            if let Some(group) = &mut self.open_group
+                && let Some((rows, batch)) = group.next(&self.projection)?
+            {
+                self.rows_read += rows as u64;
+                return Ok(Some((rows, batch)));
             }
-            self.rows_left = group.num_rows();
+            // Its memory is needed for the next one.
+            self.open_group = None;
+            let Some(number) = self.groups.next() else { return Ok(None) };
+            let group = self.metadata.row_group(number);
+            let reader = GroupReader::open(&self.file, &self.metadata, group, &self.projection)?;
+            self.open_group = Some(reader);
         }
-        Ok(true)
     }
 
     /// The bytes of the range that the rows so far stand for.
@@ -235,59 +282,37 @@ impl<'a> Rows<'a> {
         (self.rows_read as f64 * self.row_bytes) as u64
     }
 
-    /// Adds some rows to a batch, and answers whether there were any.
-    pub(super) fn push_rows(
-        &mut self,
-        plan: &TablePlan,
-        batch: &mut Batch,
-    ) -> Result<bool, TaskError> {
+    /// The next rows, with the columns of the plan that it was opened with.
+    pub(super) fn next_batch(&mut self, plan: &TablePlan) -> Result<Option<Batch>, TaskError> {
         naming(self.name, || {
-            if !self.has_row()? {
-                return Ok(false);
-            }
-            let rows = self.step_rows.min(self.rows_left.try_into()?);
-            let before = batch.bytes();
-            self.push_columns(rows, plan, batch)?;
-            let step_rows =
-                if batch.bytes() - before < STEP_BYTES { 2 * self.step_rows } else { rows / 2 };
-            self.step_rows = step_rows.clamp(1, STEP_ROWS_MAX);
-            self.rows_left -= rows as i64;
-            self.rows_read += rows as u64;
-            Ok(true)
+            let Some((rows, stored)) = self.next_stored()? else { return Ok(None) };
+            self.as_planned(plan, rows, &stored).map(Some).map_err(fault)
         })
     }
 
-    fn push_columns(&mut self, rows: usize, plan: &TablePlan, batch: &mut Batch) -> Result<()> {
+    fn as_planned(&self, plan: &TablePlan, rows: usize, stored: &Batch) -> Result<Batch, String> {
         let Layout::Chosen(chosen) = &self.layout else {
             unreachable!("a plan chooses its columns")
         };
-        let mut assemblers = self.assemblers.iter_mut();
-        for ((chosen, column), values) in chosen.iter().zip(&plan.columns).zip(&mut batch.columns) {
-            match chosen {
-                Chosen::Stored(field) => {
-                    assemblers.next().expect("one for each").push(field, rows, column, values)?
+        let mut stored = stored.columns.iter().zip(&self.projection.columns);
+        let mut columns = Vec::new();
+        for (chosen, planned) in chosen.iter().zip(&plan.columns) {
+            columns.push(match chosen {
+                Chosen::Stored(_) => {
+                    let (array, column) = stored.next().expect("one for each");
+                    convert(array, column, planned)?
                 }
-                Chosen::Constant(field) => {
-                    let text = hive::field_value(field);
-                    for _ in 0..rows {
-                        push_text(column, text.as_deref(), values)
-                            .map_err(|reason| fault(format!("its path {reason}")))?;
-                    }
-                }
-            }
+                Chosen::Constant(field) => constant(field, planned, rows)?,
+            });
         }
-        Ok(())
+        Ok(Batch { columns })
     }
 
     fn next_lines(&mut self) -> Result<Option<Bytes>> {
-        let mut lines = Vec::new();
-        while lines.len() < BLOCK_BYTES && self.has_row()? {
-            self.layout.append_row(&mut self.assemblers, &mut lines)?;
-            self.rows_left -= 1;
-            self.rows_read += 1;
-        }
+        let Some((rows, stored)) = self.next_stored()? else { return Ok(None) };
+        let lines = self.layout.lines(rows, &self.projection.columns, &stored).map_err(fault)?;
         self.consumed.store(self.consumed(), Ordering::Relaxed);
-        Ok((!lines.is_empty()).then(|| lines.into()))
+        Ok(Some(lines.into()))
     }
 }
 

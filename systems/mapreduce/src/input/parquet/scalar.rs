@@ -2,6 +2,7 @@
 
 use std::io::Write;
 
+use arrow_array::{Array, ArrayRef};
 use num_bigint::BigInt;
 use parquet::basic::{ConvertedType, LogicalType, TimeUnit, Type as Stored};
 use parquet::errors::Result;
@@ -9,29 +10,16 @@ use parquet::schema::types::Type;
 
 use super::fault;
 use crate::api::ColumnType;
-use crate::rows::{Value, append_instant, append_text, is_bare_in_json};
+use crate::rows::{Value, Values, append_instant, byte_strings, is_storage_of};
+
+/// The timestamp of Spark and Hive: 64 bits of nanoseconds, and 32 of a Julian day.
+pub(super) const INT96_BYTES: usize = 12;
 
 const JULIAN_DAY_OF_EPOCH: i128 = 2_440_588;
 const DAY_NANOSECONDS: i128 = 86_400_000_000_000;
 
 /// Most bytes, and most digits behind the point, of a decimal. Arrow's widest has 32 and 76.
 const DECIMAL_SIZE_MAX: usize = 256;
-
-/// A value as it is stored.
-#[derive(Clone, Copy)]
-pub(super) enum Physical<'a> {
-    Integer(i64),
-    /// The timestamp of Spark and Hive: nanoseconds in two words, and a Julian day.
-    Int96(&'a [u32]),
-    Float(f64),
-    Bytes(&'a [u8]),
-}
-
-/// What the text of a value is within JSON.
-pub(super) enum Text {
-    Json,
-    String,
-}
 
 /// What the values of a leaf stand for.
 #[derive(Clone, Copy)]
@@ -43,6 +31,8 @@ pub(super) enum Meaning {
     Huge {
         scale: usize,
     },
+    /// A `VARIANT`, or a part of one. Only its nulls can be read.
+    Variant,
 }
 
 impl Meaning {
@@ -101,66 +91,90 @@ impl Meaning {
             Self::Plain(kind) => kind,
             // As in Spark.
             Self::Int96 => ColumnType::Timestamp { digits: 6, is_utc: true },
-            Self::Huge { .. } => ColumnType::Json,
+            Self::Huge { .. } | Self::Variant => ColumnType::Json,
         }
     }
 
-    pub(super) fn append(self, stored: Physical<'_>, out: &mut Vec<u8>) -> Result<Text> {
-        match (self, stored) {
-            (_, Physical::Int96(words)) => {
-                let [low, high, day] = [0, 1, 2].map(|at| i128::from(words[at]));
-                let nanoseconds =
-                    (day - JULIAN_DAY_OF_EPOCH) * DAY_NANOSECONDS + (high << 32 | low);
-                append_instant(nanoseconds, true, out).map_err(fault)?;
-                Ok(Text::String)
-            }
-            (Self::Huge { scale }, Physical::Bytes(bytes)) => append_huge(bytes, scale, out),
-            _ => {
-                let mut wide = [0; 16];
-                let value = stored.value(self.kind(), &mut wide).ok_or_else(not_of_type)?;
-                append_text(self.kind(), value, out).map_err(fault)?;
-                Ok(if is_bare_in_json(self.kind(), value) { Text::Json } else { Text::String })
-            }
+    /// The type of what [`Self::decode`] answers. Values that no other type holds become their text.
+    pub(super) fn decoded_kind(self) -> ColumnType {
+        match self {
+            Self::Int96 => ColumnType::String,
+            Self::Huge { .. } => ColumnType::Member,
+            other => other.kind(),
         }
+    }
+
+    /// The column of a batch for the stored values of the leaf `name`.
+    pub(super) fn decode(self, name: &str, stored: ArrayRef) -> Result<ArrayRef> {
+        let kind = self.decoded_kind();
+        let strings = byte_strings(&stored);
+        match self {
+            Self::Plain(_) if is_storage_of(&stored, kind) => return Ok(stored),
+            Self::Plain(_) if strings.is_none() && kind.is_word() => {
+                return Ok(Values::of_array(kind, &stored).to_array());
+            }
+            Self::Variant if stored.null_count() < stored.len() => {
+                return Err(fault(format!(
+                    "{name:?} is a VARIANT, which is not supported; leave it out with --columns"
+                )));
+            }
+            _ => {}
+        }
+        let mut values = Values::new(kind);
+        let mut room = Vec::new();
+        for row in 0..stored.len() {
+            if stored.is_null(row) {
+                values.push(Value::Null);
+                continue;
+            }
+            let bytes = strings.and_then(|strings| strings.get(row)).ok_or_else(not_of_type)?;
+            room.clear();
+            values.push(self.value_of(bytes, &mut room)?);
+        }
+        Ok(values.to_array())
+    }
+
+    /// What stored bytes stand for. `room` is empty, and takes other bytes if those are needed.
+    fn value_of<'a>(self, bytes: &'a [u8], room: &'a mut Vec<u8>) -> Result<Value<'a>> {
+        match (self, bytes) {
+            (Self::Int96, _) => append_int96(bytes, room)?,
+            (Self::Huge { scale }, _) => append_huge(bytes, scale, room)?,
+            (Self::Plain(ColumnType::Float), &[low, high]) => {
+                return Ok(Value::of_float(half::f16::from_le_bytes([low, high]).into()));
+            }
+            (Self::Plain(kind @ ColumnType::Decimal { .. }), _) => {
+                let unscaled = unscaled(bytes).ok_or_else(not_of_type)?;
+                if kind.is_word() {
+                    return unscaled.try_into().map(Value::Word).map_err(|_| not_of_type());
+                }
+                room.extend(unscaled.to_be_bytes());
+            }
+            (Self::Plain(ColumnType::Binary), _) => return Ok(Value::Bytes(bytes)),
+            _ => return Err(not_of_type()),
+        }
+        Ok(Value::Bytes(room))
     }
 }
 
-pub(super) fn not_of_type() -> parquet::errors::ParquetError {
+fn not_of_type() -> parquet::errors::ParquetError {
     fault("a value does not fit the type of its column")
 }
 
-impl<'a> Physical<'a> {
-    /// Its value in a leaf of some type. A wide decimal is put into `wide`.
-    #[inline(always)]
-    pub(super) fn value(self, kind: ColumnType, wide: &'a mut [u8; 16]) -> Option<Value<'a>> {
-        Some(match (self, kind) {
-            (Self::Integer(number), ColumnType::Integer { bits: 32, is_signed: false }) => {
-                Value::Word((number as u32).into())
-            }
-            (Self::Integer(number), _) if kind.is_word() => Value::Word(number),
-            (Self::Float(number), _) => Value::of_float(number),
-            (Self::Bytes(&[low, high]), ColumnType::Float) => {
-                Value::of_float(half::f16::from_le_bytes([low, high]).into())
-            }
-            (Self::Bytes(bytes), ColumnType::Decimal { .. }) => {
-                let sign = -i128::from(*bytes.first()? >= 0x80);
-                let add =
-                    |number: i128, byte: &u8| Some(number.checked_mul(256)? | i128::from(*byte));
-                let number = bytes.iter().try_fold(sign, add)?;
-                *wide = number.to_be_bytes();
-                if kind.is_word() {
-                    Value::Word(number.try_into().ok()?)
-                } else {
-                    Value::Bytes(wide)
-                }
-            }
-            (Self::Bytes(bytes), _) if !kind.is_word() => Value::Bytes(bytes),
-            _ => return None,
-        })
-    }
+/// The number in big-endian bytes of any length.
+fn unscaled(bytes: &[u8]) -> Option<i128> {
+    let sign = -i128::from(*bytes.first()? >= 0x80);
+    let add = |number: i128, byte: &u8| Some(number.checked_mul(256)? | i128::from(*byte));
+    bytes.iter().try_fold(sign, add)
 }
 
-fn append_huge(bytes: &[u8], scale: usize, out: &mut Vec<u8>) -> Result<Text> {
+fn append_int96(bytes: &[u8], out: &mut Vec<u8>) -> Result<()> {
+    let (&[low, high, day], []) = bytes.as_chunks() else { return Err(not_of_type()) };
+    let [low, high, day] = [low, high, day].map(|word| i128::from(u32::from_le_bytes(word)));
+    let nanoseconds = (day - JULIAN_DAY_OF_EPOCH) * DAY_NANOSECONDS + (high << 32 | low);
+    append_instant(nanoseconds, true, out).map_err(fault)
+}
+
+fn append_huge(bytes: &[u8], scale: usize, out: &mut Vec<u8>) -> Result<()> {
     if bytes.len().max(scale) > DECIMAL_SIZE_MAX {
         return Err(fault("a decimal has too many digits"));
     }
@@ -170,5 +184,5 @@ fn append_huge(bytes: &[u8], scale: usize, out: &mut Vec<u8>) -> Result<Text> {
     if scale > 0 {
         out.insert(out.len() - scale, b'.');
     }
-    Ok(Text::Json)
+    Ok(())
 }

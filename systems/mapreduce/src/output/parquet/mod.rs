@@ -1,39 +1,40 @@
 //! An output file in Parquet, written a row group at a time.
-//!
-//! Pages are encoded here, straight from batches. The `parquet` crate writes their headers and the footer.
 
-mod chunk;
-mod dictionary;
-mod encoding;
-mod index;
-mod nested;
 mod schema;
-mod statistics;
 
+use std::sync::Arc;
+
+use arrow_array::Array;
+use arrow_schema::{Field, Schema};
 use bytes::Bytes;
+use parquet::arrow::arrow_writer::{ArrowColumnWriter, ArrowRowGroupWriterFactory, compute_leaves};
 use parquet::basic::Compression;
-use parquet::errors::{ParquetError, Result};
+use parquet::column::writer::ColumnCloseResult;
+use parquet::errors::Result;
+use parquet::file::properties::WriterProperties;
+use parquet::file::statistics::Statistics;
 use parquet::file::writer::SerializedFileWriter;
 
-use self::chunk::{Chunk, Levels, PageBuffers};
-use self::nested::Leaf;
 use super::writer::TableWriter;
 use crate::api::{Codec, Column, ColumnType, JobDefinition};
 use crate::attempt::{OutputFile, TaskError, quoted};
-use crate::rows::{Batch, Value, Values};
+use crate::rows::{BATCH_ROWS, Batch, Parts, byte_strings, structured, structured_type};
 
 /// A row group ends with so many bytes of pages and dictionaries, or with so many rows.
 const GROUP_BYTES: usize = 32 << 20;
 const GROUP_ROWS: usize = 512 << 10;
+
+/// Each row group fills a dictionary in vain for a column whose values seldom repeat.
+const DICTIONARY_BYTES_MAX: usize = 128 << 10;
 
 pub(super) struct ParquetFile<'a> {
     file: Box<dyn OutputFile + 'a>,
     /// Its vector is emptied into the file after each row group.
     encoder: SerializedFileWriter<Vec<u8>>,
     columns: Vec<Column>,
-    /// One for each leaf column.
-    chunks: Vec<Chunk>,
-    buffers: PageBuffers,
+    groups: ArrowRowGroupWriterFactory,
+    /// One for each leaf column, while a row group has rows.
+    leaves: Vec<ArrowColumnWriter>,
     group_rows: usize,
     /// A part that is to be dropped is recognised by having no byte.
     is_dropped: bool,
@@ -46,57 +47,49 @@ impl<'a> ParquetFile<'a> {
         file: Box<dyn OutputFile + 'a>,
     ) -> Result<Self, TaskError> {
         let schema = schema::of(columns).map_err(not_encoded)?;
-        let encoder = SerializedFileWriter::new(Vec::new(), schema.into(), Default::default());
+        let encoder = SerializedFileWriter::new(Vec::new(), schema.into(), properties(spec).into());
         let encoder = encoder.map_err(not_encoded)?;
-        let kinds = columns.iter().flat_map(nested::leaf_types);
-        let leaves = encoder.schema_descr().columns().iter().zip(kinds);
-        let chunks = leaves.map(|(leaf, kind)| Chunk::new(leaf.clone(), kind)).collect();
-        let codec = match spec.codec() {
-            Some(Codec::Gzip) => Compression::GZIP(Default::default()),
-            Some(Codec::Zstandard) => Compression::ZSTD(Default::default()),
-            Some(Codec::Lz4) => Compression::LZ4_RAW,
-            _ => Compression::SNAPPY,
-        };
+        let field = |column: &Column| Field::new(&column.name, structured_type(column), true);
+        let fields = Schema::new(Vec::from_iter(columns.iter().map(field)));
         Ok(Self {
             file,
+            groups: ArrowRowGroupWriterFactory::new(&encoder, Arc::new(fields)),
             encoder,
             columns: columns.to_vec(),
-            chunks,
-            buffers: PageBuffers::new(codec),
+            leaves: Vec::new(),
             group_rows: 0,
             is_dropped: spec.drops_empty_parts(),
         })
     }
 
-    fn encode_pages(&mut self, batch: &Batch) -> Result<()> {
-        let mut chunks = self.chunks.iter_mut();
-        for (column, values) in self.columns.iter().zip(&batch.columns) {
-            if column.nested.is_none() {
-                let chunk = chunks.next().expect("the schema has each column");
-                chunk.write_page(values, Levels::Flat, &mut self.buffers)?;
-                continue;
-            }
-            for (leaf, chunk) in nested::shred(column, values)?.iter().zip(&mut chunks) {
-                let Leaf { values, repetitions, definitions } = leaf;
-                chunk.write_page(
-                    values,
-                    Levels::Nested { repetitions, definitions },
-                    &mut self.buffers,
-                )?;
+    fn encode_pages(&mut self, batch: &Batch) -> Result<(), TaskError> {
+        if self.group_rows == 0 {
+            let number = self.encoder.flushed_row_groups().len();
+            self.leaves = self.groups.create_column_writers(number).map_err(not_encoded)?;
+        }
+        let mut writers = self.leaves.iter_mut();
+        for (column, array) in self.columns.iter().zip(&batch.columns) {
+            let array = structured(column, array).map_err(not_encoded)?;
+            check_utf8(&column.name, column, &array)?;
+            let field = Field::new(&column.name, array.data_type().clone(), true);
+            let leaves = compute_leaves(&field, &array).map_err(not_encoded)?;
+            for (leaf, writer) in leaves.iter().zip(&mut writers) {
+                writer.write(leaf).map_err(not_encoded)?;
             }
         }
+        self.group_rows += batch.rows();
         Ok(())
     }
 
     fn encode_group(&mut self) -> Result<()> {
-        let rows = std::mem::take(&mut self.group_rows);
-        if rows == 0 {
+        if std::mem::take(&mut self.group_rows) == 0 {
             return Ok(());
         }
         let mut group = self.encoder.next_row_group()?;
-        for chunk in &mut self.chunks {
-            let (bytes, description) = chunk.close(rows, &mut self.buffers)?;
-            group.append_column(&bytes, description)?;
+        for leaf in self.leaves.drain(..) {
+            let mut chunk = leaf.close()?;
+            drop_bounds_beside_nan(chunk.close_mut())?;
+            chunk.append_to_row_group(&mut group)?;
         }
         group.close().map(drop)
     }
@@ -120,12 +113,9 @@ impl TableWriter for ParquetFile<'_> {
             return Ok(());
         }
         self.is_dropped = false;
-        for (column, values) in self.columns.iter().zip(&batch.columns) {
-            check_utf8(column, values)?;
-        }
-        self.encode_pages(batch).map_err(not_encoded)?;
-        self.group_rows += batch.rows();
-        let bytes: usize = self.chunks.iter().map(Chunk::held_bytes).sum();
+        self.encode_pages(batch)?;
+        let bytes: usize =
+            self.leaves.iter().map(ArrowColumnWriter::get_estimated_total_bytes).sum();
         if bytes < GROUP_BYTES && self.group_rows < GROUP_ROWS {
             return Ok(());
         }
@@ -144,27 +134,54 @@ impl TableWriter for ParquetFile<'_> {
     }
 }
 
-/// Readers refuse a file whose strings are no UTF-8.
-fn check_utf8(column: &Column, values: &Values) -> Result<(), TaskError> {
-    if column.kind != ColumnType::String {
-        return Ok(());
+fn properties(spec: &JobDefinition) -> WriterProperties {
+    let codec = match spec.codec() {
+        Some(Codec::Gzip) => Compression::GZIP(Default::default()),
+        Some(Codec::Zstandard) => Compression::ZSTD(Default::default()),
+        Some(Codec::Lz4) => Compression::LZ4_RAW,
+        _ => Compression::SNAPPY,
+    };
+    WriterProperties::builder()
+        .set_compression(codec)
+        .set_dictionary_page_size_limit(DICTIONARY_BYTES_MAX)
+        .set_write_batch_size(BATCH_ROWS)
+        .set_data_page_row_count_limit(BATCH_ROWS)
+        .build()
+}
+
+/// The crate's bounds leave NaN out. Readers for which it is the greatest number would then skip its rows.
+fn drop_bounds_beside_nan(chunk: &mut ColumnCloseResult) -> Result<()> {
+    let has_nan =
+        |statistics: &&Statistics| statistics.nan_count_opt().is_some_and(|nans| nans > 0);
+    let Some(statistics) = chunk.metadata.statistics().filter(has_nan) else { return Ok(()) };
+    let nulls = statistics.null_count_opt();
+    let unbounded = match statistics {
+        Statistics::Float(_) => Statistics::float(None, None, None, nulls, false),
+        _ => Statistics::double(None, None, None, nulls, false),
+    };
+    chunk.metadata = chunk.metadata.clone().into_builder().set_statistics(unbounded).build()?;
+    chunk.column_index = None;
+    Ok(())
+}
+
+/// Readers refuse a file whose strings are no UTF-8. `part` is the column of this name, or lies within it.
+fn check_utf8(name: &str, part: &Column, array: &dyn Array) -> Result<(), TaskError> {
+    if let (Some(nested), Some(parts)) = (&part.nested, Parts::of(array)) {
+        let mut pairs = nested.parts().iter().zip(&parts.arrays);
+        return pairs.try_for_each(|(part, array)| check_utf8(name, part, array));
     }
-    if let Ok(all) = str::from_utf8(values.bytes())
-        && values.words().iter().all(|end| all.is_char_boundary(*end as usize))
-    {
+    let is_text = matches!(part.kind, ColumnType::String | ColumnType::Json);
+    let Some(strings) = byte_strings(array).filter(|_| is_text) else { return Ok(()) };
+    let mut texts = (0..array.len()).filter_map(|row| strings.get(row));
+    let Some(culprit) = texts.find(|text| !text.is_ascii() && str::from_utf8(text).is_err()) else {
         return Ok(());
-    }
-    let culprit = (0..values.len()).find_map(|row| match values.get(row) {
-        Value::Bytes(text) if str::from_utf8(text).is_err() => Some(text),
-        _ => None,
-    });
+    };
     Err(TaskError::input(format!(
-        "{} in the output column {:?} is not valid UTF-8; name the input's --encoding",
-        quoted(culprit.unwrap_or_default()),
-        column.name
+        "{} in the output column {name:?} is not valid UTF-8; name the input's --encoding",
+        quoted(culprit)
     )))
 }
 
-fn not_encoded(error: ParquetError) -> TaskError {
+fn not_encoded(error: impl std::fmt::Display) -> TaskError {
     TaskError::user(format!("the output cannot be written as Parquet: {error}"))
 }

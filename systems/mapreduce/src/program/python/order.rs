@@ -122,12 +122,13 @@ fn describe_column(column: &Column) -> Value {
         other => json!({"type": other.to_string()}),
     };
     if let Some(nested) = &column.nested {
-        let (kind, parts) = match nested {
-            Nested::Struct(fields) => ("struct", fields.as_slice()),
-            Nested::List(item) => ("list", std::slice::from_ref(&**item)),
-            Nested::Map(pair) => ("map", pair.as_slice()),
+        let kind = match nested {
+            Nested::Struct(_) => "struct",
+            Nested::List(_) => "list",
+            Nested::Map(_) => "map",
         };
-        about = json!({"type": kind, "parts": Vec::from_iter(parts.iter().map(describe_column))});
+        let parts = Vec::from_iter(nested.parts().iter().map(describe_column));
+        about = json!({"type": kind, "parts": parts});
     }
     about["name"] = column.name.as_str().into();
     about["is_word"] = column.kind.is_word().into();

@@ -14,7 +14,6 @@ use crate::api::limits::{MAP_TASKS_MAX, SPLIT_FILES_MAX};
 use crate::api::{FileRange, JobDefinition};
 use crate::attempt::{Attempt, TaskError, TaskFiles};
 use crate::input::{MapInput, RecordSource, RowReader, TablePlan, is_read_whole};
-use crate::rows::Batch;
 
 /// The file with these keys, among those of the job's attempts.
 const BOUNDARIES: &str = "_boundaries";
@@ -198,15 +197,16 @@ impl Sampler {
             self.keys.push(key[..key.len().min(KEY_BYTES_MAX)].to_vec());
         };
         if let Some(plan) = &self.plan {
-            let mut batch = Batch::new(&plan.columns);
             let mut reader = RowReader::open(source, plan)?;
             if let Some(records) = reader.records() {
                 records.skip_bad_rows();
             }
-            let rows = reader.fill(&mut batch)?;
+            let Some(batch) = reader.next_batch()? else { return Ok(()) };
+            let buffer = batch.to_rows(&plan.columns).map_err(TaskError::input)?;
+            let rows = buffer.rows();
             for row in (0..rows).step_by(rows.div_ceil(count).max(1)) {
-                self.records.encode_rows(&batch, row..row + 1);
-                keep(self.records.of_row(&batch, row)?);
+                self.records.encode_rows(&buffer, row..row + 1);
+                keep(self.records.of_row(&buffer, row)?);
             }
             return Ok(());
         }

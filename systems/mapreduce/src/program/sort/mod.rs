@@ -11,7 +11,7 @@ use crate::api::FileRange;
 use crate::attempt::{Attempt, TaskError, TaskFiles};
 use crate::input::TablePlan;
 use crate::output::{Part, create_table};
-use crate::rows::{Batch, RowDecoder, steps_of};
+use crate::rows::{RowBuffer, RowDecoder, steps_of};
 use crate::shuffle::{Collector, Sorted};
 
 /// The mapper.
@@ -43,13 +43,13 @@ impl Sorter {
 
     pub(crate) fn map_rows(
         &mut self,
-        batch: &Batch,
+        buffer: &RowBuffer,
         out: &mut Collector<'_>,
     ) -> Result<(), TaskError> {
-        for rows in steps_of(batch) {
-            self.records.encode_rows(batch, rows.clone());
+        for rows in steps_of(buffer) {
+            self.records.encode_rows(buffer, rows.clone());
             for row in rows {
-                let (key, value) = self.records.of_row(batch, row)?;
+                let (key, value) = self.records.of_row(buffer, row)?;
                 out.emit_to(self.boundaries.partition_of(key), key, value)?;
             }
         }
@@ -89,7 +89,7 @@ pub(crate) fn reduce_rows(
     let plan = TablePlan::load(files)?;
     let columns = &plan.columns[..plan.width];
     let mut out = create_table(attempt, files, columns)?;
-    let mut batch = Batch::new(columns);
+    let mut buffer = RowBuffer::new(columns);
     let mut decoder = RowDecoder::default();
     let changed = || TaskError::input("the job's columns were changed while it ran");
     let mut distinct = Distinct::new(&attempt.spec);
@@ -98,14 +98,13 @@ pub(crate) fn reduce_rows(
         if !decoder.push(row) {
             continue;
         }
-        decoder.decode(&mut batch).ok_or_else(changed)?;
-        if batch.is_full() {
-            out.write(&batch)?;
-            batch.clear();
+        decoder.decode(&mut buffer).ok_or_else(changed)?;
+        if buffer.is_full() {
+            out.write(&buffer.take())?;
         }
     }
-    decoder.decode(&mut batch).ok_or_else(changed)?;
-    out.write(&batch)?;
+    decoder.decode(&mut buffer).ok_or_else(changed)?;
+    out.write(&buffer.take())?;
     attempt.count("output_records", distinct.count);
     attempt.count("output_bytes", out.finish()?);
     Ok(())

@@ -11,7 +11,7 @@ use crate::attempt::TaskError;
 use crate::input::TablePlan;
 use crate::program::keys::KeyParts;
 use crate::program::streaming::Order;
-use crate::rows::{Batch, RowEncoder};
+use crate::rows::{RowBuffer, RowEncoder};
 
 /// What follows each record, in the input and the output.
 pub(super) fn terminator(spec: &JobDefinition) -> &'static [u8] {
@@ -93,18 +93,18 @@ impl SortRecords {
     }
 
     /// Comes before [`Self::of_row`] is asked for any of these rows.
-    pub(super) fn encode_rows(&mut self, batch: &Batch, rows: Range<usize>) {
-        self.rows.encode(batch.columns[..self.row_keys.width].iter(), rows);
+    pub(super) fn encode_rows(&mut self, buffer: &RowBuffer, rows: Range<usize>) {
+        self.rows.encode(buffer.columns[..self.row_keys.width].iter(), rows);
     }
 
     #[inline]
     pub(super) fn of_row(
         &mut self,
-        batch: &Batch,
+        buffer: &RowBuffer,
         row: usize,
     ) -> Result<(&[u8], &[u8]), TaskError> {
         self.key.clear();
-        self.row_keys.encode(batch, row, &mut self.key).map_err(TaskError::input)?;
+        self.row_keys.encode(buffer, row, &mut self.key).map_err(TaskError::input)?;
         Ok(self.complete(|out, rows| out.extend_from_slice(rows.row(row))))
     }
 

@@ -5,7 +5,7 @@ use memchr::memmem::Finder;
 use crate::api::key_options::{Comparison, KeyPart, SortKey};
 use crate::api::{JobDefinition, TableFormat, or_tab};
 use crate::input::TablePlan;
-use crate::rows::{Batch, append_field, encode_key};
+use crate::rows::{RowBuffer, append_field, encode_key};
 
 enum Key {
     Column(usize, Comparison),
@@ -76,21 +76,21 @@ impl RowKeys {
 
     pub(super) fn encode(
         &mut self,
-        batch: &Batch,
+        buffer: &RowBuffer,
         row: usize,
         out: &mut Vec<u8>,
     ) -> Result<(), String> {
         for key in &self.keys {
             match key {
                 Key::Column(column, comparison) => {
-                    let values = &batch.columns[*column];
+                    let values = &buffer.columns[*column];
                     let is_understood =
                         encode_key(values.kind(), values.get(row), *comparison, out);
                     self.not_numbers += u64::from(!is_understood);
                 }
                 Key::Text(part) => {
                     self.line.clear();
-                    for values in &batch.columns[..self.width] {
+                    for values in &buffer.columns[..self.width] {
                         append_field(values.kind(), values.get(row), &mut self.line)?;
                         self.line.push(b'\t');
                     }

@@ -1,0 +1,46 @@
+//! A column as one of another type.
+
+use arrow_array::{Array, ArrayRef};
+
+use super::parse::misfit;
+use super::print::append_text;
+use super::values::{Value, Values};
+use crate::api::{Column, ColumnType};
+
+/// Converts by way of each value's text, and fails for the first one that would change.
+pub(crate) fn convert(array: &ArrayRef, from: &Column, to: &Column) -> Result<ArrayRef, String> {
+    if from.kind == to.kind && from.nested == to.nested {
+        return Ok(array.clone());
+    }
+    let is_double = to.kind == ColumnType::Double;
+    if is_double && from.kind == ColumnType::Float {
+        return Ok(Values::of_array(to.kind, array).to_array());
+    }
+    let source = Values::of_column(from, array)?;
+    if from.nested.is_some() && to.kind == ColumnType::Json {
+        return Ok(source.to_array());
+    }
+    let may_round = is_double && matches!(from.kind, ColumnType::Integer { bits: 64, .. });
+    let mut target = Values::new(to.kind);
+    let mut text = Vec::new();
+    for row in 0..array.len() {
+        let value = source.get(row);
+        if value == Value::Null {
+            target.push(value);
+            continue;
+        }
+        text.clear();
+        append_text(source.kind(), value, &mut text)?;
+        if (may_round && !is_exact_as_double(&text)) || target.push_text(&text).is_none() {
+            let misfit = misfit(to, &text);
+            return Err(format!("{misfit}; name a type that holds it with --column-types"));
+        }
+    }
+    Ok(target.to_array())
+}
+
+fn is_exact_as_double(integer: &[u8]) -> bool {
+    String::from_utf8_lossy(integer)
+        .parse()
+        .is_ok_and(|number: i128| number as f64 as i128 == number)
+}
