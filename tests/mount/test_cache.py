@@ -4,7 +4,7 @@ import os
 import tempfile
 from pathlib import Path
 
-from rig import ENCRYPTION, Rig, needs_plain_bytes, outcome
+from rig import ENCRYPTION, Rig, needs_plain_bytes, outcome, run
 
 SIZE = 5_000_000
 
@@ -54,6 +54,12 @@ class Cache(Rig):
         os.truncate(self.blocks()[0], 1000)
         self.assertTrue((self.cached() / "f").read_bytes() == data)
         self.assertGreater(self.metric("reads_total"), before)
+
+    def test_a_mount_starts_without_a_disk_that_has_failed(self) -> None:
+        run("mount", "-t", "tmpfs", "-o", "ro", "none", self.cache)
+        self.addCleanup(run, "umount", "-l", self.cache)
+        (self.a / "f").write_text("text")
+        self.assertEqual((self.cached() / "f").read_text(), "text")
 
     def test_no_change_is_hidden_by_it(self) -> None:
         at = self.cached()

@@ -316,8 +316,11 @@ class ChangingNodes(Rig):
             run(PROGRAM, "dev", "node", "add", "--data-dir", self.data)
         # A mount asks for the members every five seconds.
         time.sleep(12)
+        first = self.nodes()[0]["peer"]
         self.node("remove", 1)
         self.assertEqual((at / "f").read_bytes(), b"before")
+        after_boot = self.mount("--wait", "--endpoint", first)
+        self.assertEqual((after_boot / "f").read_bytes(), b"before")
 
 
 class SecondSite(Rig):
@@ -335,3 +338,24 @@ class SecondSite(Rig):
         self.assertEqual(outcome(os.mkdir, self.a / "late"), "EROFS")
         (self.mount(there) / "g").write_text("three")
         self.assertEqual(self.fs("cat", there, self.bucket + "/e/f"), b"three")
+
+
+class SwitchedSites(Rig):
+    NODES = 1
+
+    def test_no_lock_outlives_a_switch_and_a_promoted_site_knows_its_readers(self):
+        self.start(self.folder / "standby", BASE_PORT + 50, 1)
+        there = f"--endpoint=127.0.0.1:{BASE_PORT + 50}"
+        (self.a / "counter").write_text("1")
+        run(PROGRAM, "standby", "follow", there, "--from", self.nodes()[0]["peer"])
+        until(lambda: self.bucket[1:].encode() in self.fs("ls", there))
+        self.mount(there, "--read-only", "--lease-seconds=2")
+        # It renews its lease too seldom to notice anything.
+        counter = self.open(self.mount("--lease-seconds=3600") / "counter")
+        fcntl.flock(counter, fcntl.LOCK_EX)
+        run(PROGRAM, "standby", "switch", there)
+        until(lambda: self.json("fs", "mounts", there))
+        until(lambda: not subprocess.run([PROGRAM, "standby", "switch"], check=False).returncode)
+        outcome(os.pwrite, counter, b"2", 0)
+        self.assertEqual(outcome(os.fsync, counter), "EIO")
+        self.assertEqual(self.s3("GET", "counter"), b"1")

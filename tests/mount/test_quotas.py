@@ -86,6 +86,14 @@ class Quotas(Rig):
             self.assertEqual(os.stat(self.mount() / "home/ann/dump").st_mode & 0o777, mode)
             self.assertEqual(outcome(os.fsync, file), synced)
 
+    def test_a_later_descriptor_hears_of_a_loss_that_no_fsync_has_reported(self) -> None:
+        writer = self.open(self.a / "home/ann/log")
+        os.write(writer, bytes(5000))
+        self.assertEqual(outcome(os.close, os.dup(writer)), "EDQUOT")
+        for expected in ["EDQUOT", None]:
+            self.assertEqual(outcome(os.fsync, self.open(self.a / "home/ann/log")), expected)
+        self.assertEqual(outcome(os.fsync, writer), "EDQUOT")
+
     def test_fallocate_takes_its_room_or_fails_and_loses_nothing(self) -> None:
         file = self.open(self.a / "home/ann/weights")
         os.write(file, b"kept")
@@ -108,6 +116,20 @@ class Quotas(Rig):
         os.link(self.a / "log", self.a / "home/ann/log")
         os.truncate(self.a / "log", 5000)
         self.assertEqual(outcome(os.truncate, self.mount() / "home/ann/log", 6000), "EDQUOT")
+
+    def test_an_owner_gets_past_no_quota_by_a_link(self) -> None:
+        (self.a / "log").write_bytes(b"1")
+        os.chown(self.a / "log", 1001, 1001)
+        os.link(self.a / "log", self.a / "home/ann/log")
+        for owner, group, mode, expected in [
+            (1001, 1001, 0o500, "EDQUOT"),
+            (0, 0, 0o1777, "EDQUOT"),
+            (0, 100, 0o2775, "EDQUOT"),
+            (1002, 1002, 0o770, None),
+        ]:
+            os.chown(self.a / "home/ann", owner, group)
+            os.chmod(self.a / "home/ann", mode)
+            self.assertEqual(outcome(os.truncate, self.a / "log", 5000), expected, owner)
 
     @renames_folders
     def test_the_names_of_a_file_count_once_wherever_their_folders_go(self) -> None:

@@ -32,6 +32,15 @@ class Users(Rig):
         self.assertTrue(may("cat dump", self.a))
         self.assertFalse(may("cat dump", self.a, 65534))
 
+    def test_no_new_bytes_are_read_under_a_former_mode(self) -> None:
+        at = self.mount("--allow-other")
+        (self.a / "netrc").touch()
+        (at / "netrc").stat()
+        (self.a / "netrc").chmod(0o600)
+        (self.a / "netrc").write_text("secret")
+        self.assertFalse(may("cat netrc", at, 1002))
+        self.assertTrue(may("cat netrc", at))
+
     def test_given_owners_and_modes_are_shown_and_not_stored(self) -> None:
         at = self.mount("--allow-other", "--uid=1001", "--gid=1002", "--umask=007")
         (self.a / "f").write_text("text")

@@ -228,6 +228,8 @@ pub(crate) struct File<H: Host> {
     /// How often dirty bytes were lost, and why last.
     pub(crate) losses: u64,
     pub(crate) loss: Option<Error>,
+    /// How many of them any `fsync` has reported.
+    pub(crate) losses_reported: u64,
 }
 
 impl<H: Host> File<H> {
@@ -253,6 +255,7 @@ impl<H: Host> File<H> {
             owes_close: false,
             losses: 0,
             loss: None,
+            losses_reported: 0,
         }
     }
 

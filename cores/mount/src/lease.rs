@@ -104,6 +104,35 @@ impl<H: Host> Mount<H> {
         self.host.warn(format_args!("{what}"));
     }
 
+    /// The cluster has become a standby, so another site may give this mount's locks to others.
+    fn notice_standby(&self, epoch: u64, why: &Error) {
+        if self.has_locks() {
+            self.end_epoch(epoch, why);
+        }
+        self.stop_deferring();
+        let mut lease = self.lease.lock();
+        if self.mounted.is_read_only && matches!(lease.phase, Phase::Held | Phase::Wanted) {
+            lease.phase = Phase::Without;
+        }
+    }
+
+    /// Takes a lease if the standby has been promoted. Locks that only this machine knew are lost then.
+    async fn notice_promotion(&self) {
+        let token = self.host.new_token();
+        let before = self.lease.lock().token;
+        let begin = Operation::Begin { mounted: self.mounted.clone(), before };
+        if unless_refused(self.host.change(token, begin, Vec::new()).await).is_err() {
+            return;
+        }
+        let mut lease = self.lease.lock();
+        if lease.phase == Phase::Without {
+            // The next lease replaces it, once programs have given up those locks.
+            lease.token = Some(token);
+            lease.phase = Phase::Wanted;
+            lease.epoch += 1;
+        }
+    }
+
     pub(crate) fn has_locks(&self) -> bool {
         self.open_inodes().iter().any(|inode| inode.with(|it| !it.locks.is_empty()))
     }
@@ -144,8 +173,10 @@ impl<H: Host> Mount<H> {
             Operation::Begin { mounted, before }
         };
         if let Err(error) = unless_refused(self.host.change(token, begin, Vec::new()).await) {
-            if error == Refusal::Evicted.into() {
-                self.end_epoch(epoch, &error);
+            match &error {
+                Error::Refused(Refusal::Evicted) => self.end_epoch(epoch, &error),
+                Error::Files(cause) if cause.is_closed() => self.notice_standby(epoch, &error),
+                _ => {}
             }
             return Err(error);
         }
@@ -176,6 +207,7 @@ impl<H: Host> Mount<H> {
                 Error::Unanswered | Error::Refused(Refusal::LeaseEnded | Refusal::Evicted) => {
                     self.end_epoch(epoch, error)
                 }
+                Error::Files(cause) if cause.is_closed() => self.notice_standby(epoch, error),
                 Error::Refused(_) => {}
                 _ => self.stop_deferring(),
             }
@@ -209,13 +241,12 @@ impl<H: Host> Mount<H> {
     }
 
     pub(crate) async fn start_lease(self: &Arc<Self>) -> Result<()> {
-        match self.first_token().await {
-            Ok(_) => self.host.spawn(Box::pin(self.clone().renew())),
-            Err(Error::Files(error)) if error.is_closed() && self.mounted.is_read_only => {
-                self.lease.lock().phase = Phase::Without
-            }
-            Err(error) => return Err(error),
+        if let Err(error) = self.first_token().await
+            && !self.is_without_lease()
+        {
+            return Err(error);
         }
+        self.host.spawn(Box::pin(self.clone().renew()));
         self.host.spawn(Box::pin(self.clone().watch_open_files()));
         self.host.spawn(Box::pin(self.clone().watch_retries()));
         Ok(())
@@ -235,6 +266,9 @@ impl<H: Host> Mount<H> {
             Operation::Renew(self.mounted.folder.clone())
         };
         while self.pause(pause).await {
+            if self.is_without_lease() {
+                self.notice_promotion().await;
+            }
             self.resume_lease().await;
             // The next call of a program meets the same error.
             let _ = self.change_anew(renewal.clone()).await;

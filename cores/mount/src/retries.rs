@@ -190,10 +190,26 @@ impl<H: Host> Mount<H> {
         let handle = if self.has_pinned(caller, ino) {
             self.open_pinned(caller, ino, is_for_writing).await?
         } else {
-            self.open(ino, is_for_writing).await?
+            self.open_as_permitted(ino, is_for_writing).await?
         };
         self.show_truncations(&inode).await;
         Ok(handle)
+    }
+
+    /// The kernel has permitted the call by the mode and the owner that it knew. If others have changed those, it has to
+    /// decide again, or bytes that were written after a `chmod` would be read under the mode before it.
+    async fn open_as_permitted(&self, ino: Ino, is_for_writing: bool) -> Result<HandleId> {
+        let inode = self.inode(ino)?;
+        let rights = || {
+            let Posix { mode, uid, gid, .. } = inode.with(|state| state.stat.posix);
+            (mode, uid, gid)
+        };
+        let known = rights();
+        let handle = self.open(ino, is_for_writing).await?;
+        if rights() == known {
+            return Ok(handle);
+        }
+        self.release(handle).await.and(Err(Refusal::Stale.into()))
     }
 
     async fn open_pinned(

@@ -52,10 +52,15 @@ pub(crate) fn check_size(size: u64) -> Result<()> {
 impl<H: Host> Handle<H> {
     /// Fails if dirty bytes were lost since its last `fsync`. Only that clears the error, since any child process
     /// that closes its copy of a descriptor would otherwise swallow it.
+    ///
+    /// As on Linux, an `fsync` also reports a loss from before its `open` that no other one has.
     pub(crate) fn check_losses(&self, clears: bool) -> Result<()> {
         let (losses, loss) = self.inode.with_file(|it| (it.losses, it.loss.clone()))?;
         let seen = if clears {
-            self.losses_seen.swap(losses, Relaxed)
+            let reported = self
+                .inode
+                .with_file(|file| core::mem::replace(&mut file.losses_reported, losses))?;
+            self.losses_seen.swap(losses, Relaxed).min(reported)
         } else {
             self.losses_seen.load(Relaxed)
         };

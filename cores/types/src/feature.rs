@@ -150,10 +150,10 @@ pub enum Feature {
     ZoneRules,
     /// A put can name the settings of its bucket by which it was judged, and counts only if they still hold.
     PresumedSettings,
-    /// A mount can carry its locks over to a new lease.
+    /// A mount can carry its locks over to a new lease, and a namespace that is closed ends all leases.
     ResumedLeases,
-    /// A renamed folder's quota replaces one that an earlier rename has left. Hard links count once, and a write counts
-    /// only in the folders of the name that it goes through.
+    /// A renamed folder's quota replaces one that an earlier rename has left. Hard links count once, and one that
+    /// a stranger has made stops no write.
     FairFolderQuotas,
     /// An encrypted file can consist of sectors that are sealed one by one, and then changes in place.
     SealedSectors,

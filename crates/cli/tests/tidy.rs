@@ -70,7 +70,7 @@ fn only_the_codecs_of_fields_reach_into_stored_headers() {
         "cores/files/api/src/lock.rs",
         "cores/files/api/src/posix.rs",
         "cores/files/api/src/sectors.rs",
-        "cores/files/namespace/src/posix/header.rs",
+        "cores/files/namespace/src/header/mod.rs",
         "gateways/s3/src/fields.rs",
         "systems/files/src/encryption/",
     ];

@@ -18,10 +18,10 @@ use onefold_types::Feature;
 use serde::{Deserialize, Serialize};
 
 use super::command::Reply;
+use super::duplicates::Duplicates;
 use super::files::invalid;
 use super::groups::Access;
 use super::keys;
-use super::posix::Duplicates;
 use super::query::Query;
 use super::records::{BucketId, BucketRecord, decode, encode};
 use super::state::{Applied, Change, excess};

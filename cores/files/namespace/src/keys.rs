@@ -29,7 +29,7 @@
 //! | `Y` | bucket, key (escaped), number | when it was removed: where in `T` it is |
 //! | `Z` | bucket | it is gone, and what was removed from it can be given up |
 //! | `a` | | how often a storage setting was changed; in the root also that new buckets get `auto` |
-//! | `b` | bucket | the [`Duplicates`](super::posix::Duplicates) that hard links add to its totals |
+//! | `b` | bucket | the [`Duplicates`](super::duplicates::Duplicates) that hard links add to its totals |
 //! | `c` | chunk | what its [`Layout`](onefold_files_layout::Layout) has beside its record, and the claims of groups |
 //! | `d` | bucket | how far the recount of those duplicates has come |
 //! | `e` | page | [extents](super::pages) of one entry |

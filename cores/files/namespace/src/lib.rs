@@ -16,7 +16,7 @@
 //!                   ├─ accounts quotas over all buckets of an owner; `allowances` divides them
 //!                   ├─ load     copies of another cluster's buckets
 //!                   ├─ groups   routes, pins and transfers between the groups
-//!                   ├─ posix    what mounts need: inodes, links, leases, locks
+//!                   ├─ posix    what mounts need: inodes, links, leases, locks; `header` has modes and owners
 //!                   ├─ pages    long lists of extents; `join` shortens them
 //!                   ├─ packing  cold small files leave their rows for chunks
 //!                   ├─ storage  copies or fragments: what buckets want, and what chunks have
@@ -46,12 +46,14 @@ mod chunks;
 mod command;
 mod compat;
 mod description;
+mod duplicates;
 mod envelope;
 mod extents;
 mod files;
 mod folder_quotas;
 mod groups;
 mod guards;
+mod header;
 mod image;
 mod imported;
 mod invariants;

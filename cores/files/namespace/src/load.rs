@@ -72,6 +72,7 @@ impl Change<'_> {
                 bucket_of(&step).map(|bucket| self.enter_any_bucket(bucket)).transpose()?;
             match step {
                 LoadStep::Close(reason) => {
+                    self.posix().end_all_leases()?;
                     self.table.put(keys::FENCE, encode(&Fence { epoch, closed: Some(reason) }));
                 }
                 LoadStep::Open => {

@@ -17,13 +17,13 @@ use super::accounts::Accounting;
 use super::chunks::Chunks;
 use super::command::{Command, DECLINED, OUTDATED, Reply, encode_answer};
 use super::description::Description;
+use super::duplicates::{Duplicates, LinkNotes};
 use super::envelope::{enveloped, level_of};
 use super::folder_quotas::Growth;
 use super::groups::{Access, Declined, GroupState, ROOT, SessionSummary, is_internal};
 use super::journal_notes::Notes;
 use super::keys;
 use super::load::Fence;
-use super::posix::{Duplicates, LinkNotes};
 use super::records::{BucketRecord, Counters, corrupt, decode, encode};
 use super::tree::{get_any_bucket, get_bucket, no_such_bucket};
 

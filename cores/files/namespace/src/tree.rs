@@ -14,10 +14,10 @@ use onefold_files_api::journal::ChangeKind;
 use onefold_files_api::{FilesError, Totals};
 use onefold_table_core::{TableError, View};
 
+use super::header::{directory_salt, may_be_linked};
 use super::keys;
 use super::layers::{Found, find_entry};
 use super::pages::expand;
-use super::posix::{directory_salt, may_be_linked};
 use super::records::{BucketRecord, Directory, Entry, FileRecord, SharedId, decode};
 use super::state::{Applied, Change};
 

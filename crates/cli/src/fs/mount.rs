@@ -197,7 +197,8 @@ pub(super) async fn run(
         buffer_bytes: usize::try_from(arguments.buffer_bytes)?,
         cache,
     };
-    let among_members = client.among(&client.members().await?)?;
+    let members = client.members().await?;
+    let among_members = client.among(&members)?;
     let files = files(&among_members);
     let attached = onefold_mount::attach(files.clone(), options).await?;
     let stop = daemon::stop_signal(!arguments.background)?;
@@ -217,7 +218,7 @@ pub(super) async fn run(
     let stop = async {
         tokio::select! {
             () = stop => {}
-            () = mount_nodes::follow(client, among_members, &files, login) => {}
+            () = mount_nodes::follow(members.cluster, client, among_members, &files, login) => {}
         }
     };
     Ok(attached.serve_until(stop).await?)

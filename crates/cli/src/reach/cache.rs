@@ -37,8 +37,10 @@ struct Cluster {
 impl AddressCache {
     /// What the user's commands have found so far.
     pub fn of_user() -> Self {
-        let absolute = |name| std::env::var_os(name).map(PathBuf::from).filter(|p| p.is_absolute());
-        let folder = absolute("XDG_CACHE_HOME").or_else(|| Some(absolute("HOME")?.join(".cache")));
+        let named = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
+        // systemd gives a mount no `HOME`.
+        let usual = std::env::home_dir().map(|home| home.join(".cache"));
+        let folder = named.into_iter().chain(usual).find(|folder| folder.is_absolute());
         folder.map(|folder| Self::at(folder.join("onefold/clusters.json"))).unwrap_or_default()
     }
 

@@ -32,6 +32,12 @@ pub async fn learn(client: &Client) {
     }
 }
 
+/// Notes the present nodes of a cluster that was reached before. A disk that hangs holds up no caller.
+pub fn remember_soon(members: Members) {
+    let remember = move || AddressCache::of_user().remember(&[], &members);
+    onefold_worker::spawn(async move { onefold_worker::blocking(remember).await });
+}
+
 /// What was said about where the cluster is.
 pub struct Endpoints<'a> {
     /// Addresses of nodes.
@@ -53,7 +59,9 @@ impl Endpoints<'_> {
             client = client.with_login(login)?;
         }
         let memory = AddressCache::of_user();
-        let known = if self.is_typed { None } else { memory.find(self.addresses) };
+        // A command that waits for its cluster runs at boot, from a line that is just as old.
+        let is_recent = self.is_typed && self.patience.is_zero();
+        let known = if is_recent { None } else { memory.find(self.addresses) };
         let give_up = Instant::now() + self.patience.max(TIMEOUT);
         let (client, members) = loop {
             match first(&client, known.clone()).await {

@@ -24,8 +24,8 @@ use onefold_mount_core::{BlockId, Error, block_around};
 use onefold_worker::{blocking, spawn};
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
-use tokio::sync::OnceCell;
-use tokio::time::timeout;
+use tokio::sync::{OnceCell, oneshot};
+use tokio::time::{sleep, timeout};
 
 use self::folder::Folder;
 use crate::MountFailure;
@@ -131,11 +131,18 @@ fn open_folder(options: &CacheOptions, mountpoint: &Path) -> io::Result<Folder> 
     Folder::open(&directory, options.bytes_max)
 }
 
+/// Any other error comes of a wrong `--cache-dir`.
+fn is_fault_of_disk(error: &io::Error) -> bool {
+    use libc::{EBADMSG, EDQUOT, EIO, ENODEV, ENOSPC, ENXIO, EROFS, EUCLEAN};
+    let faults = [EBADMSG, EDQUOT, EIO, ENODEV, ENOSPC, ENXIO, EROFS, EUCLEAN];
+    error.raw_os_error().is_some_and(|code| faults.contains(&code))
+}
+
 /// Has a mount's cache once that is open.
 pub(crate) type CacheSlot = Arc<OnceLock<Arc<Cache>>>;
 
 impl Cache {
-    /// [Opens](Self::open) the cache, in the background if that takes long.
+    /// [Opens](Self::open) the cache, in the background if that takes long or its disk has failed.
     pub(crate) async fn open_soon(
         options: CacheOptions,
         mountpoint: PathBuf,
@@ -143,13 +150,16 @@ impl Cache {
         let slot = CacheSlot::default();
         let filled = slot.clone();
         let directory = options.directory.clone();
+        let (failed, has_failed) = oneshot::channel();
         let mut opening = Box::pin(async move {
-            let cache = Self::open(&options, &mountpoint).await?;
+            let cache = Self::open_once_sound(&options, &mountpoint, failed).await?;
             filled.get_or_init(|| Arc::new(cache));
             Ok(())
         });
-        if let Ok(opened) = timeout(OPEN_PATIENCE, &mut opening).await {
-            return opened.map(|()| slot);
+        tokio::select! {
+            biased;
+            opened = &mut opening => return opened.map(|()| slot),
+            _ = timeout(OPEN_PATIENCE, has_failed) => {}
         }
         tracing::warn!(
             "the cache in {directory:?} is not open yet; reads go to the cluster until it is"
@@ -158,19 +168,35 @@ impl Cache {
         Ok(slot)
     }
 
-    /// The cache for a mount on the real path `mountpoint`.
-    pub(crate) async fn open(
+    /// Tries again for as long as the disk fails, and drops `failed` when it does so for the first time.
+    async fn open_once_sound(
         options: &CacheOptions,
         mountpoint: &Path,
+        failed: oneshot::Sender<()>,
     ) -> Result<Self, MountFailure> {
+        let directory = &options.directory;
+        let mut failed = Some(failed);
+        loop {
+            let error = match Self::open(options, mountpoint).await {
+                Ok(cache) => return Ok(cache),
+                Err(error) => error,
+            };
+            if !is_fault_of_disk(&error) {
+                return Err(MountFailure(format!(
+                    "cannot keep a cache in {directory:?}: {error}; give each mount a directory of its own on a local disk"
+                )));
+            }
+            tracing::error!("the disk of the cache in {directory:?} fails: {error}; repair it");
+            drop(failed.take());
+            sleep(LOG_EVERY).await;
+        }
+    }
+
+    /// The cache for a mount on the real path `mountpoint`.
+    pub(crate) async fn open(options: &CacheOptions, mountpoint: &Path) -> io::Result<Self> {
         let given = options.clone();
         let mountpoint = mountpoint.to_owned();
-        let folder = blocking(move || open_folder(&given, &mountpoint)).await.map_err(|error| {
-            MountFailure(format!(
-                "cannot keep a cache in {:?}: {error}; give each mount a directory of its own on a local disk",
-                options.directory
-            ))
-        })?;
+        let folder = blocking(move || open_folder(&given, &mountpoint)).await?;
         Ok(Self {
             folder: Arc::new(folder),
             keeps_encrypted: options.keeps_encrypted,

@@ -119,8 +119,11 @@ impl Calls {
         room: u32,
         reply: ReplyXattr,
     ) {
+        let is_root = request.uid() == Some(0);
         self.serve_repeatable(request, ino, reply, |mount, reply| async move {
-            let all = mount.xattrs(Ino(ino.0)).await?;
+            let mut all = mount.xattrs(Ino(ino.0)).await?;
+            // The kernel hides their values, and leaves their names to the file system.
+            all.retain(|(name, _)| is_root || !name.starts_with(b"trusted."));
             let names =
                 Vec::from_iter(all.into_iter().flat_map(|(name, _)| name.into_iter().chain([0])));
             reply.send(|reply| send_sized(reply, room, &names))

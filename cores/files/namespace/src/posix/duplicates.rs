@@ -1,28 +1,27 @@
-//! What hard links add to the totals of directories, and quotas take off again
-//! (`docs/decisions/0121-hard-links-in-quotas.md`).
+//! Keeps the [`Duplicates`] of each bucket up to date.
 //!
 //! A command that changes a linked file compares that file's names before and after. One that removes or moves a whole
 //! directory cannot look at the files below, so it assumes the worst and begins a recount. The stored duplicates are
 //! therefore never more than the true ones.
 
 use alloc::borrow::ToOwned;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use onefold_files_api::mount::{Ino, mode};
-use onefold_files_api::{Attributes, Totals};
+use onefold_files_api::Totals;
+use onefold_files_api::mount::Ino;
 use onefold_table_core::{KeyRange, Order, TableError, View};
 use onefold_types::Feature;
 use serde::{Deserialize, Serialize};
 
 use super::Inodes;
-use super::compat::header_or_remains;
-use super::header::History;
 use super::nodes::{Node, Tree};
-use crate::accounts::{minus, plus};
+use crate::accounts::plus;
 use crate::command::Reply;
+use crate::duplicates::{Departure, Duplicates};
 use crate::folder_quotas::bounded_folders;
+use crate::header::History;
 use crate::keys;
 use crate::query::Query;
 use crate::records::{BucketId, BucketRecord, corrupt, decode, encode};
@@ -31,106 +30,6 @@ use crate::tree::get_any_bucket;
 
 /// Hints that one step of a recount reads, beside the rest of its last inode.
 const STEP_HINTS: usize = if cfg!(test) { 4 } else { 512 };
-
-/// The names of files beyond their first, with their sizes: in a bucket, under the empty key, and in each of its
-/// folders that has a quota.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Duplicates(BTreeMap<String, Totals>);
-
-impl Duplicates {
-    pub(crate) fn read(view: &dyn View, bucket: BucketId) -> Result<Self, TableError> {
-        Ok(Self::stored(view, bucket)?.unwrap_or_default())
-    }
-
-    /// Nothing for a bucket whose links were never counted.
-    fn stored(view: &dyn View, bucket: BucketId) -> Result<Option<Self>, TableError> {
-        view.get(&keys::duplicates(bucket))?.map(|row| decode("duplicates", &row)).transpose()
-    }
-
-    /// What counts in the quota of a folder that has these totals.
-    pub(crate) fn deducted(&self, folder: &str, totals: Totals) -> Totals {
-        minus(totals, self.of(folder))
-    }
-
-    fn of(&self, folder: &str) -> Totals {
-        self.0.get(folder).copied().unwrap_or_default()
-    }
-
-    fn set(&mut self, folder: &str, duplicates: Totals) {
-        if duplicates == Totals::default() {
-            self.0.remove(folder);
-        } else {
-            self.0.insert(folder.to_owned(), duplicates);
-        }
-    }
-
-    fn add(&mut self, more: &Self) {
-        for (folder, duplicates) in &more.0 {
-            self.set(folder, plus(self.of(folder), *duplicates));
-        }
-    }
-
-    fn subtract(&mut self, less: &Self) {
-        for (folder, duplicates) in &less.0 {
-            self.set(folder, minus(self.of(folder), *duplicates));
-        }
-    }
-
-    fn exchange(&mut self, less: &Self, more: &Self) {
-        self.add(more);
-        self.subtract(less);
-    }
-
-    fn keep(&mut self, folders: &BTreeSet<String>) {
-        self.0.retain(|folder, _| folders.contains(folder));
-    }
-
-    /// Takes the greater of two counts, neither of which is above the truth.
-    fn raise_to(&mut self, other: &Self) {
-        for (folder, duplicates) in &other.0 {
-            self.set(folder, plus(self.of(folder), minus(*duplicates, self.of(folder))));
-        }
-    }
-
-    /// Allows for a directory that has left its key: all in it may have been duplicates.
-    fn follow(&mut self, departure: &Departure) {
-        let Departure { from, to, totals } = departure;
-        for (folder, duplicates) in core::mem::take(&mut self.0) {
-            if let Some(rest) = folder.strip_prefix(from.as_str()) {
-                if let Some(to) = to {
-                    self.0.insert([to, rest].concat(), duplicates);
-                }
-            } else if departure.leaves(&folder) {
-                self.set(&folder, minus(duplicates, *totals));
-            } else {
-                self.0.insert(folder, duplicates);
-            }
-        }
-    }
-}
-
-/// A directory that has left its key, or lost its number and thereby the links of its files.
-struct Departure {
-    from: String,
-    /// Where it is now.
-    to: Option<String>,
-    totals: Totals,
-}
-
-impl Departure {
-    /// Whether it was within a folder, and is no longer.
-    fn leaves(&self, folder: &str) -> bool {
-        self.from.starts_with(folder) && !self.to.as_ref().is_some_and(|to| to.starts_with(folder))
-    }
-
-    /// Whether it can change the duplicates of a folder.
-    fn concerns(&self, folder: &str) -> bool {
-        let Some(to) = &self.to else { return true };
-        self.from.starts_with(folder) != to.starts_with(folder)
-            || folder.starts_with(&self.from)
-            || folder.starts_with(to)
-    }
-}
 
 /// What has happened at some keys between two states of a bucket.
 #[derive(Default)]
@@ -176,38 +75,6 @@ struct Recount {
 impl Recount {
     fn read(view: &dyn View, bucket: BucketId) -> Result<Option<Self>, TableError> {
         view.get(&keys::recount(bucket))?.map(|row| decode("recount", &row)).transpose()
-    }
-}
-
-/// What a command has done that can change duplicates.
-#[derive(Default)]
-pub(crate) struct LinkNotes {
-    /// The name of each bucket, with the keys of linked files and of directories.
-    changed: BTreeMap<BucketId, (String, BTreeSet<String>)>,
-    /// The duplicates that those buckets had before.
-    former: BTreeMap<BucketId, Duplicates>,
-}
-
-impl LinkNotes {
-    pub(crate) fn former(&self, bucket: BucketId) -> Option<&Duplicates> {
-        self.former.get(&bucket)
-    }
-}
-
-pub(crate) fn may_be_linked(attributes: &Attributes) -> bool {
-    header_or_remains(attributes).is_some_and(|header| header.history == History::Linked)
-}
-
-/// What a marker adds to the number of its directory, and so to those of all files below.
-pub(crate) fn directory_salt(marker: &Attributes) -> Option<u64> {
-    let header = header_or_remains(marker).filter(|header| header.posix.is(mode::DIRECTORY));
-    header.map(|header| header.salt)
-}
-
-impl BucketRecord {
-    /// What counts in its quota, and in that of its account.
-    pub(crate) fn charged(&self, view: &dyn View) -> Result<Totals, TableError> {
-        Ok(Duplicates::read(view, self.id)?.deducted("", self.used()))
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A lease that has run out is ended by the first mount that meets one of its locks, in the command that takes the
 //! lock. So no clock decides between a late write and the next holder: the order of the log does. Until then it can be
-//! renewed, and a cluster that was down costs no mount its locks.
+//! renewed. The first mount that speaks after an outage renews the others, so that costs no mount its locks.
 
 use alloc::borrow::ToOwned;
 use alloc::format;
@@ -16,7 +16,7 @@ use onefold_files_api::mount::{
     Token,
 };
 use onefold_table_core::{KeyRange, Order, TableError, View};
-use onefold_types::{ClusterTime, Timestamp};
+use onefold_types::{ClusterTime, Feature, Timestamp};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -208,6 +208,24 @@ impl Inodes<'_, '_> {
         Ok(Outcome::Done)
     }
 
+    /// Answers the [lease](Self::lease) of a mount that speaks. If it has missed renewals, the cluster may have been out,
+    /// so the leases that were running when it fell silent begin anew. Else it could take their locks before they speak.
+    fn allow_for_outage(&mut self, bucket: &str, mount: MountId) -> Applied<Lease> {
+        let own = self.lease(bucket, mount)?;
+        let now = self.change.time.0;
+        let is_late = |info: &MountInfo| now + u64::from(info.mounted.lease_ms) / 2 > info.until.0;
+        if !self.change.has(Feature::ResumedLeases) || !is_late(&own.info) {
+            return Ok(own);
+        }
+        let silent_since = own.info.until.0.saturating_sub(own.info.mounted.lease_ms.into());
+        for lease in self.leases(self.change.bucket(bucket)?.id)? {
+            if !lease.is_evicted && is_late(&lease.info) && lease.info.until.0 >= silent_since {
+                self.put_lease(bucket, lease)?;
+            }
+        }
+        self.lease(bucket, mount)
+    }
+
     pub(super) fn begin_lease(
         &mut self,
         bucket: &str,
@@ -222,7 +240,7 @@ impl Inodes<'_, '_> {
         )?;
         for former in before.map(Token::id).into_iter().chain([id]) {
             if self.find_lease(bucket, former)?.is_some() {
-                self.lease(bucket, former)?;
+                self.allow_for_outage(bucket, former)?;
                 self.end_lease(bucket, former)?;
             }
         }
@@ -260,7 +278,7 @@ impl Inodes<'_, '_> {
         mount: MountId,
         folder: &str,
     ) -> Applied<Outcome> {
-        let lease = self.lease(bucket, mount)?;
+        let lease = self.allow_for_outage(bucket, mount)?;
         require(lease.info.mounted.folder == folder, Refusal::Invalid)?;
         self.sweep_hints(bucket)?;
         self.count_links_once(bucket)?;
@@ -276,7 +294,7 @@ impl Inodes<'_, '_> {
         former: MountId,
         locked: Vec<(Ino, Vec<Lock>)>,
     ) -> Applied<Outcome> {
-        let mut lease = self.lease(bucket, former)?;
+        let mut lease = self.allow_for_outage(bucket, former)?;
         let is_new = self.find_lease(bucket, mount)?.is_none();
         require(is_new && lease.info.mounted.folder == folder, Refusal::Invalid)?;
         let id = self.claim_leases(bucket)?;
@@ -309,6 +327,21 @@ impl Inodes<'_, '_> {
             self.put_holders(id, &row, &before, &after)?;
         }
         Ok(Outcome::Done)
+    }
+
+    /// Is called when the namespace is closed. Until it opens, another site may give the same locks to others.
+    pub(crate) fn end_all_leases(&mut self) -> Applied<()> {
+        if !self.change.has(Feature::ResumedLeases) {
+            return Ok(());
+        }
+        for mount in Query(&self.change.table).mounts(Timestamp(0))? {
+            // The leases of a bucket that moves cannot change, and no closing waits for that.
+            if self.change.enter_any_bucket(&mount.bucket)? && !self.change.is_moving(&mount.bucket)
+            {
+                self.end_lease(&mount.bucket, mount.id)?;
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn evict(&mut self, bucket: &str, mount: MountId) -> Applied<Outcome> {
@@ -370,6 +403,7 @@ impl Inodes<'_, '_> {
     ) -> Applied<Outcome> {
         require(held.len() <= FILE_LOCKS_MAX, Refusal::TooManyLocks)?;
         let id = self.claim_leases(bucket)?;
+        self.allow_for_outage(bucket, mount)?;
         let row = keys::file_locks(id, file.ino);
         let obstacle = |holder: &Holder| match holder {
             _ if holder.mount == mount || wanted.is_empty() => None,

@@ -1,19 +1,18 @@
 //! What mounts need of the namespace (`docs/decisions/0061-mounts.md`).
 //!
 //! ```text
-//! header     a file's attributes, in a header of its record; a directory's, in that of its marker
 //! nodes      from a path to an inode number
 //! hints      from an inode number to its paths, for what was renamed or linked
 //! names      create, link, remove, rename
 //! separate   names of one file become files of their own
-//! duplicates what the further names of files add to totals, which quotas do not count
+//! duplicates keeps count of what the further names of files add to totals
 //! write      bytes and attributes; `splice` computes the extents
 //! leases     mounts and their locks; `open_files` has what they are writing
 //! exclusive  a mount that is the only writer of its bucket
 //! reads      the answers to questions
 //! others     what the commands of S3 and `onefold fs` do to inode numbers
 //! puts       the mode and the owner of a file that they write as a whole
-//! compat     attributes as release 0.3.0 reads them
+//! compat     the commands that release 0.2.0 must not get
 //! ```
 //!
 //! Every name has a whole, ordinary record. So whatever lists, copies, moves or backs up files carries all of this
@@ -22,7 +21,6 @@
 mod compat;
 mod duplicates;
 mod exclusive;
-mod header;
 mod hints;
 mod leases;
 mod names;
@@ -36,9 +34,7 @@ mod write;
 
 use alloc::vec::Vec;
 
-pub(crate) use duplicates::{
-    Duplicates, LinkNotes, are_duplicates_true, directory_salt, may_be_linked,
-};
+pub(crate) use duplicates::are_duplicates_true;
 pub(crate) use nodes::hash;
 pub use separate::OtherName;
 

@@ -14,10 +14,10 @@ use onefold_files_api::mount::{
 use onefold_files_api::{FilePath, Removal, Versioning};
 
 use super::Inodes;
-use super::header::{Header, History, set_metadata_time};
 use super::nodes::{Node, hash};
 use super::require;
 use crate::groups::Access;
+use crate::header::{Header, History, set_metadata_time};
 use crate::records::FileRecord;
 use crate::state::Applied;
 use crate::tree::find_file;

@@ -20,10 +20,9 @@ use onefold_table_core::{TableError, View};
 use onefold_types::Timestamp;
 
 use super::Inodes;
-use super::compat;
-use super::header::{Header, History, damaged_attributes, has_xattrs, metadata_time};
 use super::require;
 use crate::groups::Access;
+use crate::header::{Header, History, damaged_attributes, has_xattrs, metadata_time, remains};
 use crate::keys;
 use crate::records::{BucketRecord, Directory, EntryHead, FileRecord, decode, encode};
 use crate::state::Applied;
@@ -59,7 +58,7 @@ fn closed(posix: Posix) -> Posix {
 /// What a record has of a header.
 #[derive(Clone, Copy, Default)]
 struct Stored {
-    /// If it is damaged, what [remains](compat::remains) of it.
+    /// If it is damaged, what [`remains`] of it.
     header: Option<Header>,
     is_damaged: bool,
 }
@@ -69,7 +68,7 @@ impl Stored {
         let Some(info) = info else { return Self::default() };
         match Header::of(&info.attributes) {
             Ok(header) => Self { header, is_damaged: false },
-            Err(damaged) => Self { header: compat::remains(damaged), is_damaged: true },
+            Err(damaged) => Self { header: remains(damaged), is_damaged: true },
         }
     }
 }

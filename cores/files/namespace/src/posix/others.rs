@@ -13,13 +13,14 @@ use onefold_files_api::{
 };
 
 use super::Inodes;
-use super::compat::header_or_remains;
-use super::header::{Header, History, damaged_attributes, metadata_time, set_metadata_time};
 use super::nodes::{file_header, nanos};
 use crate::command::Reply;
 use crate::envelope::UserAction;
 use crate::files::check_attributes;
 use crate::groups::Access;
+use crate::header::{
+    Header, History, damaged_attributes, header_or_remains, metadata_time, set_metadata_time,
+};
 use crate::records::FileRecord;
 use crate::state::{Applied, Change};
 use crate::tree::find_file;

@@ -10,9 +10,9 @@ use onefold_files_api::posix::WantedMode;
 use onefold_files_api::{FileInfo, FilesError, Versioning};
 
 use super::Inodes;
-use super::header::Header;
 use super::nodes::file_header;
 use crate::files::invalid;
+use crate::header::Header;
 use crate::records::FileRecord;
 use crate::state::Applied;
 use crate::tree::find_file;

@@ -11,11 +11,11 @@ use onefold_files_api::limits::PAGE_ENTRIES_MAX;
 use onefold_files_api::mount::{CHECKS_MAX, Ino, Named, Outcome, Question, Refusal, Target};
 
 use super::exclusive::exclusive_mount;
-use super::header::{damaged_header, former_number, xattrs};
 use super::names::KEY_BYTES_MAX;
 use super::nodes::{Node, Tree};
 use super::require;
 use crate::folder_quotas::space;
+use crate::header::{damaged_header, former_number, xattrs};
 use crate::layers::Entries;
 use crate::query::{Query, text};
 use crate::records::FileRecord;

@@ -10,9 +10,9 @@ use onefold_files_api::mount::Target;
 use serde::{Deserialize, Serialize};
 
 use super::Inodes;
-use super::header::{Header, History, set_former_number};
 use super::nodes::{Node, Tree};
 use crate::command::Reply;
+use crate::header::{Header, History, set_former_number};
 use crate::query::Query;
 use crate::state::Applied;
 use crate::tree::{components, get_bucket};

@@ -8,21 +8,21 @@ use onefold_files_api::attributes::Operation;
 use onefold_files_api::content::Content;
 use onefold_files_api::limits::ATTRIBUTE_BYTES_MAX;
 use onefold_files_api::mount::{
-    EXTENTS_MAX, Edit, Nanos, Outcome, PIECES_MAX, Refusal, Target, Update, mode,
+    EXTENTS_MAX, Edit, Nanos, Outcome, PIECES_MAX, Posix, Refusal, Target, Update, mode,
 };
 use onefold_files_api::{Attributes, Removal, Versioning, etag, lock, sectors};
 use onefold_types::Feature;
 
 use super::Inodes;
-use super::compat::header_or_remains;
-use super::header::{Header, has_xattr, set_metadata_time, store_xattr};
 use super::nodes::Node;
 use super::require;
 use crate::groups::Access;
+use crate::header::{Header, has_xattr, header_or_remains, set_metadata_time, store_xattr};
 use crate::pages::extent_count;
 use crate::records::FileRecord;
 use crate::splice::{splice, touched_by};
 use crate::state::Applied;
+use crate::tree::components;
 
 /// What extended attributes leave of a record's bound, for tags, locks and keys.
 const RESERVED_BYTES: usize = 4 << 10;
@@ -154,14 +154,22 @@ impl Inodes<'_, '_> {
         if !others.is_empty() {
             edited.shared = Some(self.record_of(bucket, &node)?.content);
         }
-        // Whoever links a file into a full folder must not thereby stop its owner.
-        let spares_others = self.change.has(Feature::FairFolderQuotas);
-        let own_growth = spares_others.then(|| core::mem::take(&mut self.change.growth));
+        let mut spared = Vec::new();
+        let mut charged = Vec::new();
         for name in &others {
+            if self.is_spared_quota(bucket, name)? {
+                spared.push(name);
+            } else {
+                charged.push(name);
+            }
+        }
+        let own_growth = core::mem::take(&mut self.change.growth);
+        for name in spared {
             self.write_name(bucket, name, Header { posix, ..name.header }, &mut edited)?;
         }
-        if let Some(growth) = own_growth {
-            self.change.growth = growth;
+        self.change.growth = own_growth;
+        for name in charged {
+            self.write_name(bucket, name, Header { posix, ..name.header }, &mut edited)?;
         }
         self.write_name(bucket, &node, node.header, &mut edited)?;
 
@@ -173,6 +181,27 @@ impl Inodes<'_, '_> {
             before,
             extents: edited.extents,
         })
+    }
+
+    /// Whether a file may outgrow the quotas above this name by a write through another one. Whoever links a file into
+    /// a full folder must not thereby stop its owner, but owners must not get past quotas by links of their own.
+    fn is_spared_quota(&self, bucket: &str, name: &Node) -> Applied<bool> {
+        const GROUP_WRITES: u32 = 0o020;
+        const ALL_WRITE: u32 = 0o002;
+        if !self.change.has(Feature::FairFolderQuotas) {
+            return Ok(false);
+        }
+        let file = name.header.posix;
+        let is_of_user = file.uid.is_some_and(|uid| uid != 0);
+        let above = components(&name.key).0.concat();
+        let Some(directory) = self.tree(bucket)?.at(&above)?.filter(|_| is_of_user) else {
+            return Ok(true);
+        };
+        let Posix { mode, uid, gid, .. } = directory.header.posix;
+        // The cluster does not know who is in a group. One with the number of the directory's owner is a private one.
+        let may_be_member = gid == file.gid || gid != uid;
+        let is_open = mode & ALL_WRITE != 0 || (mode & GROUP_WRITES != 0 && may_be_member);
+        Ok(uid != file.uid && !is_open)
     }
 
     fn edited<'a>(&mut self, bucket: &str, node: &Node, edit: &'a Edit) -> Applied<Edited<'a>> {

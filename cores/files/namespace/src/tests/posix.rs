@@ -428,38 +428,69 @@ fn a_name_with_an_acl_of_its_own_is_told_apart() {
     assert_eq!(names, [("plain", true), ("public", false)]);
 }
 
-#[test]
-fn the_lock_of_a_mount_that_died_under_wrong_clocks_ends_one_lease_after_their_correction() {
-    const TODAY_MS: u64 = 1 << 40;
-    const LATER_YEAR_MS: u64 = TODAY_MS + (1 << 35);
-    let mut store = with_bucket();
-    store.put("f", Content::default()).unwrap();
-    let file = store.target("f");
-    let operate = |token: Token, time_ms: u64, operation: Operation| {
+const TODAY_MS: u64 = 1 << 40;
+
+/// Mounts with leases of 30 seconds that want the same lock.
+struct Rivals(Store);
+
+impl Rivals {
+    fn new() -> Self {
+        let mut store = with_bucket();
+        store.put("f", Content::default()).unwrap();
+        Self(store)
+    }
+
+    fn operate(&mut self, token: Token, time_ms: u64, operation: Operation) -> Outcome {
         let command = MountCommand { bucket: BUCKET.into(), token, now: 0, operation };
         let command = Command::Mount(command.into()).encode();
         let time = ClusterTime::new(Timestamp(time_ms), Timestamp(time_ms), true);
-        let mut overlay = Overlay::new(&store.table);
+        let mut overlay = Overlay::new(&self.0.table);
         let reply = state::apply_in(crate::ROOT, (TERM, time), &mut overlay, &command);
-        store.table.write(overlay.into_batch(b"")).unwrap();
+        self.0.table.write(overlay.into_batch(b"")).unwrap();
         let Ok(Ok(Reply::Mount(outcome))) = reply else { panic!("{reply:?}") };
         *outcome
-    };
-    let mounted = Mounted { lease_ms: 30_000, ..Mounted::default() };
-    let begin = || Operation::Begin { mounted: mounted.clone(), before: None };
-    let whole = Lock { is_flock: true, is_exclusive: true, start: 0, last: u64::MAX };
-    let lock = || Operation::Lock {
-        file: file.clone(),
-        held: vec![whole],
-        probe: None,
-        wants_delegation: false,
-    };
-    operate(Token(1), LATER_YEAR_MS, begin());
-    operate(Token(1), LATER_YEAR_MS, lock());
-    operate(Token(2), TODAY_MS, begin());
-    assert!(matches!(operate(Token(2), TODAY_MS, lock()), Outcome::Conflict(_)));
-    assert!(matches!(operate(Token(2), TODAY_MS + 29_000, lock()), Outcome::Conflict(_)));
-    assert!(matches!(operate(Token(2), TODAY_MS + 31_000, lock()), Outcome::Locked { .. }));
+    }
+
+    fn begin(&mut self, token: Token, time_ms: u64) {
+        let mounted = Mounted { lease_ms: 30_000, ..Mounted::default() };
+        self.operate(token, time_ms, Operation::Begin { mounted, before: None });
+    }
+
+    fn gets_lock(&mut self, token: Token, time_ms: u64) -> bool {
+        let whole = Lock { is_flock: true, is_exclusive: true, start: 0, last: u64::MAX };
+        let file = self.0.target("f");
+        let lock =
+            Operation::Lock { file, held: vec![whole], probe: None, wants_delegation: false };
+        matches!(self.operate(token, time_ms, lock), Outcome::Locked { .. })
+    }
+
+    /// From this time on, a mount that renews its lease waits for the lock just as long as a lease lasts.
+    fn assert_waits_one_lease(&mut self, token: Token, start_ms: u64) {
+        for waited_ms in [0, 10_000, 20_000, 29_000] {
+            assert!(!self.gets_lock(token, start_ms + waited_ms), "{waited_ms}");
+            self.operate(token, start_ms + waited_ms, Operation::Renew(String::new()));
+        }
+        assert!(self.gets_lock(token, start_ms + 31_000));
+    }
+}
+
+#[test]
+fn the_lock_of_a_mount_that_died_under_wrong_clocks_ends_one_lease_after_their_correction() {
+    const LATER_YEAR_MS: u64 = TODAY_MS + (1 << 35);
+    let mut rivals = Rivals::new();
+    rivals.begin(Token(1), LATER_YEAR_MS);
+    assert!(rivals.gets_lock(Token(1), LATER_YEAR_MS));
+    rivals.begin(Token(2), TODAY_MS);
+    rivals.assert_waits_one_lease(Token(2), TODAY_MS);
+}
+
+#[test]
+fn an_outage_does_not_count_against_the_holder_of_a_lock() {
+    let mut rivals = Rivals::new();
+    rivals.begin(Token(1), TODAY_MS);
+    rivals.begin(Token(2), TODAY_MS);
+    assert!(rivals.gets_lock(Token(1), TODAY_MS));
+    rivals.assert_waits_one_lease(Token(2), TODAY_MS + 100_000);
 }
 
 #[test]

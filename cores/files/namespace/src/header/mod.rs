@@ -3,6 +3,8 @@
 //! A further attribute is a further header, written from its format level on. Whatever rewrites or carries a record
 //! keeps the headers that it does not know.
 
+mod compat;
+
 use alloc::borrow::ToOwned;
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -11,18 +13,18 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use onefold_files_api::attributes::{Field, names};
 use onefold_files_api::etag::hexadecimal;
-use onefold_files_api::mount::{Ino, Nanos, Posix, SECOND};
+use onefold_files_api::mount::{Ino, Nanos, Posix, SECOND, mode};
 use onefold_files_api::posix::{MARK, POSIX_HEADER, XATTR_HEADERS};
 use onefold_files_api::{Attributes, FilesError};
 
-use super::compat;
+pub(crate) use self::compat::{header_or_remains, remains};
 
 /// The metadata in which `onefold fs sync` and rclone keep a file's time.
 const MTIME: &str = "mtime";
 
 /// Whether [hints](super::hints) lead to an entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum History {
+pub(crate) enum History {
     #[default]
     Created,
     Renamed,
@@ -34,7 +36,7 @@ const HISTORIES: [(History, &str); 3] =
     [(History::Created, "created"), (History::Renamed, "renamed"), (History::Linked, "linked")];
 
 impl History {
-    pub(super) fn named(word: &str) -> Option<Self> {
+    pub(crate) fn named(word: &str) -> Option<Self> {
         let (history, _) = HISTORIES.into_iter().find(|(_, name)| *name == word)?;
         Some(history)
     }
@@ -42,10 +44,10 @@ impl History {
 
 /// The value of a header that was not written so.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Damaged<'a>(pub(super) &'a str);
+pub(crate) struct Damaged<'a>(pub(crate) &'a str);
 
 /// The error for the file or directory of this key, if its [`Header`] is damaged. A mount makes `EIO` of it.
-pub(super) fn damaged_attributes(key: &str) -> FilesError {
+pub(crate) fn damaged_attributes(key: &str) -> FilesError {
     // The answers to mounts must stay small.
     let reason = format!(
         "the POSIX attributes of /{key:.1024} in its bucket are damaged; set them with `chmod` in a \
@@ -55,26 +57,26 @@ pub(super) fn damaged_attributes(key: &str) -> FilesError {
 }
 
 /// The same for one of its other headers.
-pub(super) fn damaged_header(key: &str, what: &str) -> FilesError {
+pub(crate) fn damaged_header(key: &str, what: &str) -> FilesError {
     let reason = format!("{what} of /{key} in its bucket is damaged; replace or remove the file");
     FilesError::Internal { reason }
 }
 
 /// What a record says of its inode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Header {
+pub(crate) struct Header {
     /// With the hash of its place, this makes the inode number.
-    pub(super) salt: u64,
-    pub(super) posix: Posix,
-    pub(super) history: History,
+    pub(crate) salt: u64,
+    pub(crate) posix: Posix,
+    pub(crate) history: History,
     /// Of a directory that took its number from a place which it has left: the hash of that place, and the salt of the
     /// next directory there.
-    pub(super) vacated: Option<(u64, u64)>,
+    pub(crate) vacated: Option<(u64, u64)>,
 }
 
 impl Header {
     /// Nothing for a record that no mount has written.
-    pub(super) fn of(attributes: &Attributes) -> Result<Option<Self>, Damaged<'_>> {
+    pub(crate) fn of(attributes: &Attributes) -> Result<Option<Self>, Damaged<'_>> {
         let Some(text) = attributes.headers.get(POSIX_HEADER) else { return Ok(None) };
         if !text.starts_with(MARK) {
             return Ok(compat::as_released(text));
@@ -104,7 +106,7 @@ impl Header {
         words.next().is_none().then_some(Self { salt, posix, history, vacated })
     }
 
-    pub(super) fn store(&self, attributes: &mut Attributes, is_marked: bool) {
+    pub(crate) fn store(&self, attributes: &mut Attributes, is_marked: bool) {
         let Posix { mode, uid, gid, rdev, atime, mtime, ctime } = self.posix;
         let [uid, gid] = [uid, gid].map(|id| id.map_or("-".to_owned(), |id| id.to_string()));
         let (salt, (_, history)) = (self.salt, HISTORIES[self.history as usize]);
@@ -117,7 +119,7 @@ impl Header {
 }
 
 /// The time that a file had before it was stored. Users write this metadata, so other text is no damage.
-pub(super) fn metadata_time(attributes: &Attributes) -> Option<Nanos> {
+pub(crate) fn metadata_time(attributes: &Attributes) -> Option<Nanos> {
     let text = attributes.metadata.get(MTIME)?;
     let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
     let nanos: u32 = format!("{fraction:0<9.9}").parse().ok()?;
@@ -125,19 +127,19 @@ pub(super) fn metadata_time(attributes: &Attributes) -> Option<Nanos> {
     Some(Nanos::from(seconds.parse::<i64>().ok()?) * SECOND + sign * Nanos::from(nanos))
 }
 
-pub(super) fn set_metadata_time(attributes: &mut Attributes, time: Nanos) {
+pub(crate) fn set_metadata_time(attributes: &mut Attributes, time: Nanos) {
     let sign = if time < 0 { "-" } else { "" };
     let text = format!("{sign}{}.{:09}", (time / SECOND).abs(), (time % SECOND).abs());
     attributes.metadata.insert(MTIME.to_owned(), text);
 }
 
-pub(super) fn former_number(attributes: &Attributes) -> Result<Option<Ino>, Damaged<'_>> {
+pub(crate) fn former_number(attributes: &Attributes) -> Result<Option<Ino>, Damaged<'_>> {
     let Some(text) = attributes.headers.get(names::FORMER_INODE) else { return Ok(None) };
     let number = u64::from_str_radix(text, 16).map_err(|_| Damaged(text))?;
     Ok(Some(Ino(number)))
 }
 
-pub(super) fn set_former_number(attributes: &mut Attributes, ino: Ino) {
+pub(crate) fn set_former_number(attributes: &mut Attributes, ino: Ino) {
     attributes.headers.insert(names::FORMER_INODE.to_owned(), format!("{:x}", ino.0));
 }
 
@@ -145,21 +147,21 @@ fn xattr_header(name: &[u8]) -> String {
     [XATTR_HEADERS, &hexadecimal(name)].concat()
 }
 
-pub(super) fn has_xattr(attributes: &Attributes, name: &[u8]) -> bool {
+pub(crate) fn has_xattr(attributes: &Attributes, name: &[u8]) -> bool {
     attributes.headers.contains_key(&xattr_header(name))
 }
 
 /// Sets an extended attribute, or removes it.
-pub(super) fn store_xattr(attributes: &mut Attributes, name: &[u8], value: Option<&[u8]>) {
+pub(crate) fn store_xattr(attributes: &mut Attributes, name: &[u8], value: Option<&[u8]>) {
     attributes.apply(Vec::from([(xattr_header(name), value.map(hexadecimal))]));
 }
 
-pub(super) fn has_xattrs(attributes: &Attributes) -> bool {
+pub(crate) fn has_xattrs(attributes: &Attributes) -> bool {
     attributes.has(Field::Xattrs)
 }
 
 /// The names and values of the extended attributes. A header that is not hexadecimal is a program's, and none of them.
-pub(super) fn xattrs(attributes: &Attributes) -> Vec<(Bytes, Bytes)> {
+pub(crate) fn xattrs(attributes: &Attributes) -> Vec<(Bytes, Bytes)> {
     let mut xattrs = Vec::new();
     for (header, value) in &attributes.headers {
         if let Some(name) = header.strip_prefix(XATTR_HEADERS)
@@ -175,6 +177,16 @@ pub(super) fn xattrs(attributes: &Attributes) -> Vec<(Bytes, Bytes)> {
 fn from_hexadecimal(text: &str) -> Option<Bytes> {
     let byte = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
     (0..text.len()).step_by(2).map(byte).collect()
+}
+
+pub(crate) fn may_be_linked(attributes: &Attributes) -> bool {
+    header_or_remains(attributes).is_some_and(|header| header.history == History::Linked)
+}
+
+/// What a marker adds to the number of its directory, and so to those of all files below.
+pub(crate) fn directory_salt(marker: &Attributes) -> Option<u64> {
+    let header = header_or_remains(marker).filter(|header| header.posix.is(mode::DIRECTORY));
+    header.map(|header| header.salt)
 }
 
 #[cfg(test)]
