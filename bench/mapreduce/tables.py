@@ -24,6 +24,15 @@ COLUMNS = {
     "note": ("varchar", "if(i % 10 = 0, 'late, ', '') || hex(hash(hash(i, 6)))"),
 }
 TYPES = {name: kind for name, (kind, _) in COLUMNS.items()}
+NESTED_COLUMNS = {
+    "id": ("bigint", "i"),
+    "numbers": ("bigint[]", "[i % 7, i % 11, i % 1000][1 : 1 + i % 3]"),
+    "place": (
+        "struct(city varchar, score double, tags varchar[])",
+        "('City ' || i % 500, hash(i) % 1000000 / 1e3, ['t' || i % 20, 'u' || hash(i) % 5000])",
+    ),
+    "counts": ("map(varchar, bigint)", "map {'all': i % 100, 'k' || i % 9: i}"),
+}
 # The input's format, about the bytes of a row in it, our job, and DuckDB's query.
 WORKS = {
     "convert": (
@@ -33,6 +42,7 @@ WORKS = {
         f"from read_csv('in', columns = {TYPES}, header = true, quote = '\"', auto_detect = false)",
     ),
     "sort": ("parquet", 37, ["sort", "--key=score"], "from read_parquet('in') order by score"),
+    "nested": ("parquet", 21, ["convert"], "from read_parquet('in')"),
 }
 # Leaves the time and the CPU time of the engine's start, which do not count.
 DUCKDB = """import duckdb, pathlib, sys, time
@@ -55,7 +65,7 @@ def checksum(output: Path, is_sorted: bool) -> tuple[object, ...]:
     falls = f"select score < lag(score) over () as falls from {parts}"
     if is_sorted and query(f"select bool_or(falls) from ({falls})") != (False,):
         raise SystemExit("a result is not sorted")
-    return query(f"select count(*), sum(hash({', '.join(COLUMNS)})) from {parts}")
+    return query(f"select count(*), sum(hash(whole)) from {parts} whole")
 
 
 def run(folder: Path, script: str) -> Turn:
@@ -68,7 +78,8 @@ def run(folder: Path, script: str) -> Turn:
 
 def measure(work: str, folder: Path, given: argparse.Namespace) -> None:
     form, row_bytes, job, theirs = WORKS[work]
-    values = ", ".join(f"({value})::{kind} as {name}" for name, (kind, value) in COLUMNS.items())
+    columns = NESTED_COLUMNS if work == "nested" else COLUMNS
+    values = ", ".join(f"({value})::{kind} as {name}" for name, (kind, value) in columns.items())
     rows = given.megabytes * MEGABYTE // row_bytes
     query(f"copy (select {values} from range({rows}) r(i)) to '{folder}/in' (format {form})")
     formats = [f"--input-format={form}", "--output-format=parquet"]

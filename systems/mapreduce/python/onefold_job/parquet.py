@@ -20,6 +20,9 @@ BATCH_ROWS = 4096
 COLUMN_BYTES = 1024
 ROW_GROUP_BYTES = 64 << 20
 FOLDERS_MAX = 10_000
+# Older releases of pyarrow cannot verify pages.
+CAN_VERIFY = "page_checksum_verification" in pq.ParquetFile.__init__.__code__.co_varnames
+CHECKED = {"page_checksum_verification": True} if CAN_VERIFY else {}
 
 
 class NodeFile(io.RawIOBase):
@@ -60,7 +63,7 @@ def read(
     source = pa.OSFile(path) if path else pa.PythonFile(NodeFile(node, about["size"]), "r")
     try:
         # Each range from the node costs a round trip, so neighbouring columns are read together.
-        file = pq.ParquetFile(source, pre_buffer=not path)
+        file = pq.ParquetFile(source, pre_buffer=not path, **CHECKED)
     except pa.ArrowInvalid as error:
         raise JobError(f"{error} If it is not Parquet, give its --input-format.") from None
     stored = file.schema_arrow.names
@@ -78,11 +81,41 @@ def read(
         start = min(max(group.column(0).data_page_offset, 0), about["size"] - 1)
         if not about["start"] <= start < about["end"]:
             continue
+        _check_int96(source, file, index, decoded)
         for table in _tables(file, index, decoded):
             rows = table.num_rows
             for name, value in folders.items():
                 table = table.append_column(name, pa.repeat(pa.scalar(value, pa.string()), rows))
             yield table if table.column_names == names else table.select(names)
+
+
+def _check_int96(source: pa.NativeFile, file: pq.ParquetFile, index: int, names: list[str]) -> None:
+    """pyarrow reads Spark's timestamps as nanoseconds, and wraps the years that those lack."""
+    leaves = map(file.schema.column, range(file.metadata.num_columns))
+    paths = [leaf.path for leaf in leaves if leaf.physical_type == "INT96"]
+    if not paths:
+        return
+    coarse = pq.ParquetFile(source, metadata=file.metadata, coerce_int96_timestamp_unit="ms")
+    for name in names:
+        own = [path for path in paths if f"{path}.".startswith(f"{name}.")]
+        for batch in coarse.iter_batches(BATCH_ROWS, [index], own, False) if own else ():
+            if not _fits_nanoseconds(batch.column(0)):
+                raise JobError(
+                    f"the column {name} has a time outside the years 1678 to 2261;"
+                    " with --union-by-name it is read in microseconds"
+                )
+
+
+def _fits_nanoseconds(times: pa.Array) -> bool:
+    if pa.types.is_struct(times.type):
+        return all(map(_fits_nanoseconds, times.flatten()))
+    if times.type.num_fields:
+        return _fits_nanoseconds(times.values)
+    try:
+        times.cast(pa.timestamp("ns"))
+    except pa.ArrowInvalid:
+        return False
+    return True
 
 
 def _tables(file: pq.ParquetFile, index: int, names: list[str]) -> Iterator[pa.Table]:

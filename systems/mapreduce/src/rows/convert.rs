@@ -2,6 +2,7 @@
 
 use arrow_array::{Array, ArrayRef};
 
+use super::nested::Parts;
 use super::parse::misfit;
 use super::print::append_text;
 use super::values::{Value, Values};
@@ -18,9 +19,10 @@ pub(crate) fn convert(array: &ArrayRef, from: &Column, to: &Column) -> Result<Ar
     }
     let source = Values::of_column(from, array)?;
     if from.nested.is_some() && to.kind == ColumnType::Json {
+        check_not_rounded(array, from, to)?;
         return Ok(source.to_array());
     }
-    let may_round = is_double && matches!(from.kind, ColumnType::Integer { bits: 64, .. });
+    let may_round = may_round(from, to);
     let mut target = Values::new(to.kind);
     let mut text = Vec::new();
     for row in 0..array.len() {
@@ -37,6 +39,27 @@ pub(crate) fn convert(array: &ArrayRef, from: &Column, to: &Column) -> Result<Ar
         }
     }
     Ok(target.to_array())
+}
+
+fn may_round(from: &Column, to: &Column) -> bool {
+    matches!((from.kind, to.kind), (ColumnType::Integer { bits: 64, .. }, ColumnType::Double))
+}
+
+/// Looks at the integers within a nested column. Whoever reads its JSON as doubles would round them.
+fn check_not_rounded(array: &ArrayRef, from: &Column, to: &Column) -> Result<(), String> {
+    if may_round(from, to) {
+        return convert(array, from, to).map(drop);
+    }
+    let (Some(source), Some(target), Some(parts)) = (&from.nested, &to.nested, Parts::of(array))
+    else {
+        return Ok(());
+    };
+    for (part, array) in source.parts().iter().zip(&parts.arrays) {
+        if let Some(at) = Column::position(target.parts(), &part.name) {
+            check_not_rounded(array, part, &target.parts()[at])?;
+        }
+    }
+    Ok(())
 }
 
 fn is_exact_as_double(integer: &[u8]) -> bool {

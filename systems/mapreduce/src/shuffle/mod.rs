@@ -22,7 +22,7 @@ mod read;
 mod run;
 mod sort;
 mod spare;
-pub(crate) mod varint;
+mod varint;
 
 #[cfg(test)]
 mod tests;

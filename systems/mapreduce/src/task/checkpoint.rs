@@ -15,9 +15,9 @@ use crate::attempt::{
     Attempt, InputFile, OutputFile, TaskError, TaskFiles, download, temporary_name, upload,
 };
 use crate::compat::{Form, checkpoint_identity, counters_of, tally_of};
-use crate::input::MapInput;
+use crate::input::{MapInput, TablePlan};
 use crate::job::Tally;
-use crate::program::python::read_side_input;
+use crate::program::python::{check_schema, decided_schema, read_side_input};
 use crate::shuffle::Run;
 
 const VERSION: u8 = 1;
@@ -58,6 +58,10 @@ impl<'a> Checkpoint<'a> {
         );
         if let Some(step) = attempt.spec.python_step() {
             identity.extend(read_side_input(step, files)?.unwrap_or_default());
+            // Other files of the input have a part in the columns that this task gets.
+            for column in TablePlan::load_if_stored(files)?.columns {
+                identity.extend(postcard::to_allocvec(&column).expect("plain data serializes"));
+            }
         }
         let hash = xxh3_128(&identity);
         Ok(Some(Self { attempt, files, path: format!("{folder}{hash:032x}") }))
@@ -71,6 +75,7 @@ impl<'a> Checkpoint<'a> {
         let Some((tally, rest)) = take_head(&head) else { return Ok(false) };
         let start = (head.len() - rest.len()) as u64;
         if attempt.reduces == 0 {
+            self.check_stored_schema()?;
             self.copy(&*stored, start, files.create(&self.part())?)?;
         } else {
             download(
@@ -106,6 +111,7 @@ impl<'a> Checkpoint<'a> {
         if attempt.lock_warnings().skipped_records > 0 {
             return Ok(());
         }
+        self.store_schema()?;
         let head = encode_head(attempt.tally(), attempt.form);
         let mut target = files.create(path)?;
         target.write(head.into())?;
@@ -113,6 +119,27 @@ impl<'a> Checkpoint<'a> {
             return upload(output, target, &attempt.stop);
         }
         files.open_path(&self.part())?.map_or(Ok(()), |part| self.copy(&*part, 0, target))
+    }
+
+    /// Keeps the schema of a part of tables beside it, so that it joins no parts with another one.
+    fn store_schema(&self) -> Result<(), TaskError> {
+        if !self.attempt.spec.is_python() {
+            return Ok(());
+        }
+        let Some(schema) = decided_schema(self.attempt, self.files)? else { return Ok(()) };
+        let mut file = self.files.create(&self.schema_path())?;
+        file.write(schema.into())?;
+        file.finish()
+    }
+
+    fn check_stored_schema(&self) -> Result<(), TaskError> {
+        let Some(file) = self.files.open_path(&self.schema_path())? else { return Ok(()) };
+        let schema = file.read_all(0..self.attempt.limits.record_bytes as u64)?;
+        check_schema(self.attempt, self.files, &schema)
+    }
+
+    fn schema_path(&self) -> String {
+        format!("{}.schema", self.path)
     }
 
     fn part(&self) -> String {

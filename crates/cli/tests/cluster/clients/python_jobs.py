@@ -335,6 +335,24 @@ class Thorough(Case):
             self.assertEqual(lines(self.job(mended, folder, "--resumable", output)), [result])
             self.assertFalse(here(output.replace(f"{ROOT}/", f"{ROOT}/_") + ".checkpoint").exists())
 
+    def test_a_resumed_job_mixes_no_schemas(self):
+        folder, output = put(pa.table({"n": [1]}), pa.table({"n": [0.25]})), new_path()
+        for _ in range(2):
+            self.start(SAME_TABLE, folder, "--resumable --maps 2", output)
+            self.assertIn("schemas differ", self.done.stderr)
+
+    def test_pyarrow_changes_no_value_in_silence(self):
+        def stored(table, **options):
+            buffer = io.BytesIO()
+            pq.write_table(table, buffer, compression="none", **options)
+            return buffer.getvalue()
+
+        last_day = pa.table({"valid": [{"to": [datetime(9999, 12, 31)]}]})
+        of_spark = stored(last_day, use_deprecated_int96_timestamps=True, store_schema=False)
+        self.refused("valid has a time outside", SAME_TABLE, put(of_spark))
+        checked = stored(pa.table({"text": ["xxx"]}), write_page_checksum=True)
+        self.refused("CRC", SAME_TABLE, put(checked.replace(b"xxx", b"xyx", 1)))
+
     def test_reduce_yields_tables(self):
         source = """
             import pyarrow as pa

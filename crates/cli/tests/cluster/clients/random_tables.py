@@ -4,6 +4,7 @@ It works in the current folder, with the `onefold` on the PATH.
 """
 
 import itertools
+import os
 import random
 import struct
 import subprocess
@@ -19,6 +20,10 @@ import pyarrow as pa
 FORMATS = ["csv", "tsv", "jsonl", "parquet"]
 PIECES = [*"\\\t\n\r\",;|' #\x01é😀", "\r\n", r"\N", r"C:\temp\new", "null", "007", "1e5", "{}"]
 FLOATS = ["nan", "inf", "-inf", "-0.0", "0", "3e-7", "2", "1e16", "0.1"]
+PYTHON_JOBS = {
+    "map": "def map(row): yield row",
+    "map_batches": "def map_batches(table): return table",
+}
 draw = random.Random()
 db = duckdb.connect(config={"autoinstall_known_extensions": False})
 
@@ -112,6 +117,11 @@ def copy(
     if job == "cat":
         flags = ["--mapper=cat", "--columns", ",".join(columns), "--output-columns", types]
         flags.append(f"--reducers={draw.choice([0, 2])}")
+    if job in PYTHON_JOBS:
+        Path("job.py").write_text(PYTHON_JOBS[job])
+        flags[0] = "job.py"
+        if job == "map" or forms[1] != "parquet":
+            flags += ["--output-columns", types]
     if job == "sort":
         keys = [(name, draw.choice(["asc", "desc"])) for name in draw.choices(list(columns), k=2)]
         flags += ["--reducers=3", "-s", *(f"--key={name}:{way}" for name, way in keys)]
@@ -119,7 +129,7 @@ def copy(
     flags += [
         f"--input-format={forms[0]}",
         f"--output-format={forms[1]}",
-        f"--maps={draw.randint(1, 3)}",
+        f"--maps={draw.choice([1, 7])}",
     ]
     command = ["onefold", "mr", "run", "--local", *flags, source, target, "--overwrite"]
     ran = subprocess.run(command, capture_output=True, text=True, check=False)
@@ -158,13 +168,15 @@ def check(seed: int) -> None:
     draw.shuffle(kinds)
     columns = {f"c{place}": kind for place, kind in enumerate(kinds)}
     make_table(columns, rows)
-    jobs = ["convert", "sort", "cat"]
+    jobs = ["convert", "sort", "cat", *PYTHON_JOBS]
     for first, second in itertools.product(FORMATS, FORMATS):
-        for job in draw.sample(jobs, 3 if rows < 1000 else 1):
+        for job in draw.sample(jobs, len(jobs) if rows < 1000 else 1):
             copy(job, f"in.{first}", (first, second), "one", columns)
         copy(draw.choice(jobs), "one", (second, first), "two", columns)
 
 
+# Jobs get the Python that has pyarrow.
+os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
 for argument in sys.argv[1:]:
     print("seed", argument, flush=True)
     check(int(argument))

@@ -187,7 +187,26 @@ def bad_input() -> None:
         assert words in error and not Path("never").exists(), error
 
 
+def integers_in_lists_are_not_rounded() -> None:
+    pq.write_table(pa.table({"l": [[2**53 + 1]]}), "exact")
+    pq.write_table(pa.table({"l": [[0.5]]}), "rounded")
+    flags = f"convert {READ} -i exact -i rounded --output-format parquet --output never"
+    assert "is not a valid double" in onefold(f"mr run --local {flags}", code=1)
+
+
+def long_rows_among_short_ones() -> None:
+    """The row group is read again in shorter steps, from the middle on."""
+    texts = ["a"] * 20_000 + ["x" * 2**20] * 300 + ["b"] * 600_000
+    table = pa.table({"n": range(len(texts)), "s": texts})
+    small = {"use_dictionary": False, "write_batch_size": 1, "compression": "zstd"}
+    pq.write_table(table, "uneven", **small)
+    job(f"convert {READ} -i uneven --output-format parquet --compress zstd")
+    assert pq.read_table("out") == table
+
+
 def local() -> None:
+    integers_in_lists_are_not_rounded()
+    long_rows_among_short_ones()
     nested_columns()
     logical_types()
     written_tables()

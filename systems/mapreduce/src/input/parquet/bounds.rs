@@ -11,7 +11,7 @@ use parquet::column::page::{Page, PageMetadata, PageReader};
 use parquet::errors::{ParquetError, Result};
 use parquet::schema::types::{ColumnDescPtr, ColumnDescriptor};
 
-use super::{brotli, delta, fault};
+use super::{brotli, delta, fault, levels};
 use crate::attempt::{Grant, MemoryPool};
 
 /// Most bytes that all open columns hold: a window, a dictionary, a page and a batch each. DuckDB's pages have up to
@@ -19,8 +19,12 @@ use crate::attempt::{Grant, MemoryPool};
 const HELD_BYTES_MAX: u64 = 4 << 30;
 const HELD_BYTES_GUARANTEED: usize = 512 << 20;
 
-/// Most bytes that the pages of one batch may decode to.
-const DECODED_BYTES_MAX: u64 = 1 << 30;
+/// Most bytes that the lists in the pages of one step may decode to.
+const ENTRIES_BYTES_MAX: u64 = 3 << 30;
+
+/// Most bytes of pages that the strings of one step keep in memory, with several rows and with one.
+const PASSED_BYTES_MAX: u64 = 256 << 20;
+const PASSED_BYTES_OF_ROW_MAX: u64 = 1 << 30;
 
 /// What a decoded string takes beside its bytes.
 pub(super) const ENTRY_BYTES: u64 = 32;
@@ -89,22 +93,31 @@ pub(super) fn unpacks_beyond(codec: Compression, stored: &[u8], plain_bytes: u64
     io::copy(&mut decoder.take(plain_bytes + 1), &mut io::sink()).is_ok_and(|it| it > plain_bytes)
 }
 
-/// What the pages have taken that were read for one batch. Its reader resets this.
+/// What the pages of all columns have taken that were read for one step of rows. Their reader resets this.
 #[derive(Default)]
-pub(super) struct BatchPages {
-    /// Their size, if all their values were decoded.
-    pub(super) decoded_bytes: AtomicU64,
-    /// The size of those before the current one, which decoded strings keep in memory.
+pub(super) struct StepPages {
+    pub(super) has_one_row: bool,
+    /// The size of their lists, if all entries were decoded.
+    pub(super) entries_bytes: AtomicU64,
+    /// The size of those before the current ones, which decoded strings keep in memory.
     pub(super) passed_bytes: AtomicU64,
     /// Why a page could not be read.
     pub(super) failure: Mutex<Option<ParquetError>>,
+}
+
+impl StepPages {
+    pub(super) fn are_too_large(&self) -> bool {
+        let passed_max = if self.has_one_row { PASSED_BYTES_OF_ROW_MAX } else { PASSED_BYTES_MAX };
+        self.passed_bytes.load(Ordering::Relaxed) > passed_max
+            || self.entries_bytes.load(Ordering::Relaxed) > ENTRIES_BYTES_MAX
+    }
 }
 
 /// The pages of a column, each checked before its values are decoded.
 pub(super) struct BoundedPages {
     pub(super) pages: Box<dyn PageReader>,
     pub(super) column: ColumnDescPtr,
-    pub(super) batch: Arc<BatchPages>,
+    pub(super) step: Arc<StepPages>,
     /// For what delta-encoded strings grow by.
     pub(super) growth: Reservation,
     pub(super) current_bytes: u64,
@@ -127,69 +140,78 @@ impl BoundedPages {
     /// Keeps an error for the reader, and answers one for the crate.
     fn note_failure(&self, error: ParquetError) -> ParquetError {
         let told = fault(error.to_string());
-        *self.batch.failure.lock() = Some(error);
+        *self.step.failure.lock() = Some(error);
         told
     }
 
     fn admit(&mut self, page: &Page) -> Result<()> {
         let damaged = || fault(format!("a page of the column {} is damaged", self.column.path()));
         let values = u64::from(page.num_values());
+        if values == 0 {
+            return Ok(());
+        }
+        let mut rest = self.values_of(page).ok_or_else(damaged)?;
         let mut growth = 0;
         if let Encoding::DELTA_LENGTH_BYTE_ARRAY | Encoding::DELTA_BYTE_ARRAY = page.encoding() {
             // The crate holds two lengths for each value. This also bounds the time of the walk below.
             growth = 8 * values;
             self.growth.resize(growth)?;
-            let mut rest = self.values_of(page).ok_or_else(damaged)?;
             if page.encoding() == Encoding::DELTA_BYTE_ARRAY {
                 growth += delta::sum_of_lengths(&mut rest, values).ok_or_else(damaged)?;
             }
             delta::sum_of_lengths(&mut rest, values).ok_or_else(damaged)?;
         }
         self.growth.resize(growth)?;
-        let bytes = page.buffer().len() as u64 + growth;
-        let passed = std::mem::replace(&mut self.current_bytes, bytes);
+        let passed =
+            std::mem::replace(&mut self.current_bytes, page.buffer().len() as u64 + growth);
         if self.column.physical_type() == Type::BYTE_ARRAY {
-            self.batch.passed_bytes.fetch_add(passed, Ordering::Relaxed);
+            self.step.passed_bytes.fetch_add(passed, Ordering::Relaxed);
         }
-        let entry_bytes = entry_bytes(&self.column);
         // All entries of a list may be in one row; other columns have one for each of a few rows.
-        let decoded =
-            bytes + if self.column.max_rep_level() > 0 { entry_bytes * values } else { 0 };
-        if self.batch.decoded_bytes.fetch_add(decoded, Ordering::Relaxed) + decoded
-            > DECODED_BYTES_MAX
-        {
+        if self.column.max_rep_level() > 0 {
+            let bytes = entry_bytes(&self.column) * values;
+            self.step.entries_bytes.fetch_add(bytes, Ordering::Relaxed);
+        }
+        if self.step.are_too_large() {
             return Err(fault(format!(
                 "a few rows of the column {} may take over {} MiB; leave it out with --columns, or write smaller pages",
                 self.column.path(),
-                DECODED_BYTES_MAX >> 20
+                PASSED_BYTES_OF_ROW_MAX >> 20
             )));
         }
         Ok(())
     }
 
-    /// What follows the levels.
+    /// What follows the levels. `None` if those are damaged.
     fn values_of<'a>(&self, page: &'a Page) -> Option<&'a [u8]> {
         let mut rest = &page.buffer()[..];
-        match *page {
-            Page::DataPage { rep_level_encoding, def_level_encoding, num_values, .. } => {
-                for (level_max, encoding) in [
-                    (self.column.max_rep_level(), rep_level_encoding),
-                    (self.column.max_def_level(), def_level_encoding),
-                ] {
-                    let Some(log) = level_max.checked_ilog2() else { continue };
-                    let bytes = match encoding {
-                        Encoding::RLE => 4 + u32::from_le_bytes(*rest.first_chunk()?) as usize,
-                        _ => (num_values as usize * (log as usize + 1)).div_ceil(8),
-                    };
-                    rest = rest.get(bytes..)?;
-                }
-                Some(rest)
+        let count = page.num_values();
+        let forms = match *page {
+            Page::DataPage { rep_level_encoding, def_level_encoding, .. } => {
+                [(rep_level_encoding, None), (def_level_encoding, None)]
             }
             Page::DataPageV2 { rep_levels_byte_len, def_levels_byte_len, .. } => {
-                rest.get(rep_levels_byte_len as usize + def_levels_byte_len as usize..)
+                [rep_levels_byte_len, def_levels_byte_len].map(|bytes| (Encoding::RLE, Some(bytes)))
             }
-            Page::DictionaryPage { .. } => Some(rest),
+            Page::DictionaryPage { .. } => return Some(rest),
+        };
+        let greatest = [self.column.max_rep_level(), self.column.max_def_level()];
+        for (level_max, (encoding, stated)) in greatest.into_iter().zip(forms) {
+            let bytes = match (stated, level_max.checked_ilog2()) {
+                (Some(bytes), _) => bytes as usize,
+                (None, None) => continue,
+                (None, Some(_)) if encoding == Encoding::RLE => {
+                    u32::from_le_bytes(rest.split_off(..4)?.try_into().ok()?) as usize
+                }
+                (None, Some(log)) => (count as usize * (log as usize + 1)).div_ceil(8),
+            };
+            let encoded = rest.split_off(..bytes)?;
+            let level_max = level_max.unsigned_abs();
+            if encoding == Encoding::RLE && !levels::are_within(encoded, level_max, count.into()) {
+                return None;
+            }
         }
+        Some(rest)
     }
 }
 
@@ -247,7 +269,7 @@ mod tests {
         let mut bounded = BoundedPages {
             pages,
             column,
-            batch: Arc::default(),
+            step: Arc::default(),
             growth,
             current_bytes: 0,
             brotli_bytes: None,
@@ -262,8 +284,10 @@ mod tests {
 
     #[test]
     fn small_pages_that_decode_to_gigabytes_are_refused() {
-        assert_eq!(refusal("optional int32", Encoding::PLAIN, 1 << 30, &[]), "");
-        assert!(refusal("repeated int32", Encoding::PLAIN, 1 << 30, &[]).contains("a few rows"));
+        assert_eq!(refusal("optional int32", Encoding::PLAIN, 1 << 30, &[0; 8]), "");
+        assert!(
+            refusal("repeated int32", Encoding::PLAIN, 1 << 30, &[0; 8]).contains("a few rows")
+        );
 
         let strings = |count, bytes: Vec<u8>| {
             refusal("required binary", Encoding::DELTA_BYTE_ARRAY, count, &bytes)

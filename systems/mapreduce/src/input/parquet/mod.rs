@@ -6,6 +6,7 @@ mod bounds;
 mod brotli;
 mod delta;
 mod group;
+mod levels;
 mod pages;
 mod scalar;
 mod schema;
@@ -21,7 +22,7 @@ use bytes::Bytes;
 use parquet::errors::{ParquetError, Result};
 use parquet::file::metadata::ParquetMetaData;
 
-use self::group::GroupReader;
+use self::group::{Group, GroupReader};
 use self::pages::ParquetFile;
 use self::schema::{Field, FileSchema, Projection};
 use super::columns::check_columns;
@@ -217,7 +218,7 @@ pub(super) struct Rows<'a> {
     projection: Projection,
     /// The numbers of the row groups that are still to be opened.
     groups: std::vec::IntoIter<usize>,
-    open_group: Option<GroupReader>,
+    open_group: Option<(usize, GroupReader)>,
     /// The share of the range that each row stands for in the task's progress.
     row_bytes: f64,
     rows_read: u64,
@@ -261,9 +262,15 @@ impl<'a> Rows<'a> {
 
     /// The [stored](Layout::stored) fields of the next rows, and the number of those.
     fn next_stored(&mut self) -> Result<Option<(usize, Batch)>> {
+        let group = |number| Group {
+            file: &self.file,
+            metadata: &self.metadata,
+            number,
+            projection: &self.projection,
+        };
         loop {
-            if let Some(group) = &mut self.open_group
-                && let Some((rows, batch)) = group.next(&self.projection)?
+            if let Some((number, reader)) = &mut self.open_group
+                && let Some((rows, batch)) = reader.next(group(*number))?
             {
                 self.rows_read += rows as u64;
                 return Ok(Some((rows, batch)));
@@ -271,9 +278,7 @@ impl<'a> Rows<'a> {
             // Its memory is needed for the next one.
             self.open_group = None;
             let Some(number) = self.groups.next() else { return Ok(None) };
-            let group = self.metadata.row_group(number);
-            let reader = GroupReader::open(&self.file, &self.metadata, group, &self.projection)?;
-            self.open_group = Some(reader);
+            self.open_group = Some((number, GroupReader::open(group(number))?));
         }
     }
 

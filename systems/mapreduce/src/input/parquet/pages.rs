@@ -14,7 +14,7 @@ use parquet::file::metadata::{
 };
 use parquet::file::reader::{ChunkReader, Length, SerializedPageReader};
 
-use super::bounds::{BatchPages, BoundedPages, ENTRY_BYTES, Reservation, unpacks_beyond};
+use super::bounds::{BoundedPages, ENTRY_BYTES, Reservation, StepPages, unpacks_beyond};
 use super::{fault, thrift};
 use crate::attempt::InputFile;
 
@@ -94,7 +94,7 @@ impl ParquetFile {
         &self,
         chunk: &ColumnChunkMetaData,
         rows: usize,
-        batch: Arc<BatchPages>,
+        step: Arc<StepPages>,
     ) -> Result<Box<dyn PageReader>> {
         let mut told = chunk.clone();
         let mut brotli_bytes = None;
@@ -124,7 +124,7 @@ impl ParquetFile {
         Ok(Box::new(BoundedPages {
             pages: Box::new(SerializedPageReader::new(reader, &told, rows, None)?),
             column: chunk.column_descr_ptr(),
-            batch,
+            step,
             growth: self.reservation(),
             current_bytes: 0,
             brotli_bytes,

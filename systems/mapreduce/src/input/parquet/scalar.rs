@@ -31,7 +31,7 @@ pub(super) enum Meaning {
     Huge {
         scale: usize,
     },
-    /// A `VARIANT`, or a part of one. Only its nulls can be read.
+    /// A `VARIANT`, of which only nulls can be read.
     Variant,
 }
 

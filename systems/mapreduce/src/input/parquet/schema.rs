@@ -1,6 +1,7 @@
 //! The columns of a file, and how the `parquet` crate is to read them.
 //!
-//! The crate finds the structs, lists and maps. It is not told what leaves mean, and so gives their values as stored.
+//! The crate is told no logical type. It gives values as they are stored, a struct for each group, and a list for each
+//! repeated field. Its own rules for lists and maps differ from those of other readers in the layouts of old writers.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -40,8 +41,22 @@ pub(super) struct Field {
 enum Shape {
     Leaf(Meaning),
     Struct(Vec<Field>),
-    List(Box<Field>),
-    Map(Box<[Field; 2]>),
+    /// A list with its item, or a map with its key and its value.
+    Repeated {
+        parts: Vec<Field>,
+        levels: Levels,
+    },
+}
+
+/// The groups with which a file stores a list or a map.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Levels {
+    /// The item is itself repeated.
+    One,
+    /// It also lies in a group, which can be null.
+    Two,
+    /// That group has a repeated one, whose members are the parts.
+    Three,
 }
 
 /// Some fields of a file, which are read together.
@@ -56,13 +71,12 @@ pub(super) struct Projection {
 
 impl FileSchema {
     pub(super) fn of(root: &Type) -> Result<Self> {
-        let mut meanings = Vec::new();
-        let members = stripped_members(root, false, &mut meanings)?;
+        let fields = Field::members(root, 0, 0)?;
+        let members = stripped_members(root)?;
         let root = Type::group_type_builder(root.name()).with_fields(members).build()?;
         let physical = SchemaDescriptor::new(Arc::new(root));
         let found = parquet_to_arrow_schema(&physical, None)?;
-        let arrays: Fields = found.fields.iter().map(with_views).collect();
-        let fields = Field::siblings(&arrays, 0, 0, &meanings);
+        let arrays = found.fields.iter().map(with_views).collect();
         Ok(Self { fields, physical, arrays })
     }
 
@@ -97,7 +111,7 @@ impl Projection {
 }
 
 fn parts_of(array: &ArrayRef) -> Parts {
-    Parts::of(array).expect("the crate reads the structure that it has found")
+    Parts::of(array).expect("the crate reads the structure of its schema")
 }
 
 /// The field of this name; else, for `a.b`, the field `b` of the struct `a`.
@@ -126,48 +140,46 @@ impl Field {
             Shape::Struct(fields) => Nested::Struct(
                 fields.iter().map(|field| field.column_of(&field.name, kind)).collect(),
             ),
-            Shape::List(item) => Nested::List(Box::new(item.column_of("element", kind))),
-            Shape::Map(pair) => {
-                let [key, value] = &**pair;
-                Nested::Map(Box::new([key.column_of("key", kind), value.column_of("value", kind)]))
-            }
+            Shape::Repeated { parts, .. } => match &parts[..] {
+                [key, value] => Nested::Map(Box::new([
+                    key.column_of("key", kind),
+                    value.column_of("value", kind),
+                ])),
+                _ => Nested::List(Box::new(parts[0].column_of("element", kind))),
+            },
         };
         Column { nested: Some(nested), ..Column::new(name, ColumnType::Json) }
     }
 
-    fn siblings(arrays: &[FieldRef], depth: usize, leaf: usize, meanings: &[Meaning]) -> Vec<Self> {
+    /// `leaf` is the first one of the group.
+    fn members(group: &Type, depth: usize, leaf: usize) -> Result<Vec<Self>> {
         let mut fields: Vec<Self> = Vec::new();
-        for array in arrays {
+        for member in group.get_fields() {
             let leaf = fields.last().map_or(leaf, |last| last.leaves.end);
-            fields.push(Self::new(array, depth, leaf, meanings));
+            let mut field = Self::single(member, depth, leaf)?;
+            if is_repeated(member) {
+                let item = std::mem::replace(&mut field.shape, Shape::Struct(Vec::new()));
+                let parts = vec![Self { shape: item, ..field.clone() }];
+                field.shape = Shape::Repeated { parts, levels: Levels::One };
+            }
+            fields.push(field);
         }
-        fields
+        Ok(fields)
     }
 
-    /// `meanings` has one for each leaf of the file, and `leaf` is the first one of this field.
-    fn new(array: &FieldRef, depth: usize, leaf: usize, meanings: &[Meaning]) -> Self {
-        let within = match array.data_type() {
-            DataType::Struct(members) => &members[..],
-            DataType::List(item) => std::slice::from_ref(item),
-            DataType::Map(entry, _) => match entry.data_type() {
-                DataType::Struct(pair) => &pair[..],
-                other => unreachable!("the entry of a map is a struct, and not {other}"),
-            },
-            _ => &[],
+    /// A field as it is if it is not repeated.
+    fn single(node: &Type, depth: usize, leaf: usize) -> Result<Self> {
+        let name = node.name().to_owned();
+        if node.is_primitive() {
+            let shape = Shape::Leaf(Meaning::of(node));
+            return Ok(Self { name, depth, leaves: leaf..leaf + 1, shape });
+        }
+        let members = Self::members(node, depth + 1, leaf)?;
+        let Some(last) = members.last() else {
+            return Err(fault(format!("the struct {name:?} has no fields")));
         };
-        let mut parts = Self::siblings(within, depth + 1, leaf, meanings);
-        let end = parts.last().map_or(leaf + 1, |last| last.leaves.end);
-        let is_variant = |part: &Self| {
-            matches!(part.shape, Shape::Leaf(Meaning::Variant)) && part.name == "metadata"
-        };
-        let shape = match array.data_type() {
-            DataType::Struct(_) if parts.iter().any(is_variant) => Shape::Leaf(Meaning::Variant),
-            DataType::Struct(_) => Shape::Struct(parts),
-            DataType::List(_) => Shape::List(Box::new(parts.remove(0))),
-            DataType::Map(..) => Shape::Map(Box::new([parts.remove(0), parts.remove(0)])),
-            _ => Shape::Leaf(meanings[leaf]),
-        };
-        Self { name: array.name().clone(), depth, leaves: leaf..end, shape }
+        let leaves = leaf..last.leaves.end;
+        Ok(Self { name, depth, leaves, shape: Shape::of_group(node, members) })
     }
 
     /// See [`Projection::fields`]. The crate leaves out each field of which no leaf is read.
@@ -190,14 +202,12 @@ impl Field {
 
     /// `column` is its [`decoded_column`](Self::decoded_column).
     fn decode(&self, column: &Column, stored: ArrayRef) -> Result<ArrayRef> {
-        let fields = match &self.shape {
+        let (fields, mut parts) = match &self.shape {
             Shape::Leaf(meaning) => return meaning.decode(&self.name, stored),
-            Shape::Struct(members) => &members[..],
-            Shape::List(item) => std::slice::from_ref(&**item),
-            Shape::Map(pair) => &pair[..],
+            Shape::Struct(members) => (members, parts_of(&stored)),
+            Shape::Repeated { parts, levels } => (parts, levels.entries_of(&stored)),
         };
         let nested = column.nested.as_ref().expect("its column has its shape");
-        let mut parts = parts_of(&stored);
         for ((field, column), array) in fields.iter().zip(nested.parts()).zip(&mut parts.arrays) {
             *array = field.decode(column, array.clone())?;
         }
@@ -207,20 +217,65 @@ impl Field {
     }
 }
 
-/// The members of a group without the logical types of their leaves, which go to `meanings`.
-fn stripped_members(
-    group: &Type,
-    is_in_variant: bool,
-    meanings: &mut Vec<Meaning>,
-) -> Result<Vec<TypePtr>> {
+impl Shape {
+    /// Follows the format's rules for lists and maps, also those for older writers, whose lists have two levels.
+    fn of_group(group: &Type, mut members: Vec<Field>) -> Self {
+        use ConvertedType::{LIST, MAP, MAP_KEY_VALUE};
+        let info = group.get_basic_info();
+        if matches!(info.logical_type_ref(), Some(LogicalType::Variant(_))) {
+            return Self::Leaf(Meaning::Variant);
+        }
+        let has_only_repeated =
+            |group: &Type| matches!(group.get_fields(), [only] if is_repeated(only));
+        let is_collection =
+            matches!(info.converted_type(), LIST | MAP | MAP_KEY_VALUE) && has_only_repeated(group);
+        let (true, Self::Repeated { parts, .. }) = (is_collection, &mut members[0].shape) else {
+            return Self::Struct(members);
+        };
+        let item = parts.remove(0);
+        let has_two_levels = || {
+            item.name == "array"
+                || item.name.strip_suffix("_tuple") == Some(group.name())
+                || has_only_repeated(&group.get_fields()[0])
+        };
+        let has_three_levels = |count| match count {
+            1 => !has_two_levels(),
+            2 => info.converted_type() != LIST,
+            _ => false,
+        };
+        let is_wrapper =
+            matches!(&item.shape, Self::Struct(inner) if has_three_levels(inner.len()));
+        match item.shape {
+            Self::Struct(parts) if is_wrapper => Self::Repeated { parts, levels: Levels::Three },
+            _ => Self::Repeated { parts: vec![item], levels: Levels::Two },
+        }
+    }
+}
+
+impl Levels {
+    /// The parts of a list or a map, without the structs that stand for its groups.
+    fn entries_of(self, stored: &ArrayRef) -> Parts {
+        let mut parts = parts_of(stored);
+        if self != Self::One {
+            parts = parts_of(&parts.arrays[0]);
+        }
+        if self == Self::Three {
+            parts.arrays = parts_of(&parts.arrays[0]).arrays;
+        }
+        parts
+    }
+}
+
+fn is_repeated(node: &Type) -> bool {
+    node.get_basic_info().repetition() == Repetition::REPEATED
+}
+
+/// The members of a group without any logical type.
+fn stripped_members(group: &Type) -> Result<Vec<TypePtr>> {
     let mut members = Vec::new();
     for member in group.get_fields() {
-        let stripped = if member.is_primitive() {
-            meanings.push(if is_in_variant { Meaning::Variant } else { Meaning::of(member) });
-            stripped_leaf(member)?
-        } else {
-            stripped_group(member, is_in_variant, meanings)?
-        };
+        let stripped =
+            if member.is_primitive() { stripped_leaf(member)? } else { stripped_group(member)? };
         members.push(Arc::new(stripped));
     }
     Ok(members)
@@ -239,20 +294,9 @@ fn stripped_leaf(leaf: &Type) -> Result<Type> {
     builder.with_repetition(leaf.get_basic_info().repetition()).build()
 }
 
-fn stripped_group(group: &Type, is_in_variant: bool, meanings: &mut Vec<Meaning>) -> Result<Type> {
-    let info = group.get_basic_info();
-    let is_repeated = |field: &TypePtr| field.get_basic_info().repetition() == Repetition::REPEATED;
-    let collection = match group.get_fields() {
-        [] => return Err(fault(format!("the struct {:?} has no fields", group.name()))),
-        [only] if is_repeated(only) => info.converted_type(),
-        _ => ConvertedType::NONE,
-    };
-    let is_variant = matches!(info.logical_type_ref(), Some(LogicalType::Variant(_)));
-    Type::group_type_builder(group.name())
-        .with_repetition(info.repetition())
-        .with_converted_type(collection)
-        .with_fields(stripped_members(group, is_in_variant || is_variant, meanings)?)
-        .build()
+fn stripped_group(group: &Type) -> Result<Type> {
+    let builder = Type::group_type_builder(group.name()).with_fields(stripped_members(group)?);
+    builder.with_repetition(group.get_basic_info().repetition()).build()
 }
 
 /// The same field with views in place of copies of its strings. Copies from a dictionary could take any memory.
@@ -261,7 +305,6 @@ fn with_views(field: &FieldRef) -> FieldRef {
         DataType::Binary => DataType::BinaryView,
         DataType::Struct(members) => DataType::Struct(members.iter().map(with_views).collect()),
         DataType::List(item) => DataType::List(with_views(item)),
-        DataType::Map(entry, is_sorted) => DataType::Map(with_views(entry), *is_sorted),
         _ => return field.clone(),
     };
     Arc::new(field.as_ref().clone().with_data_type(kind))

@@ -27,6 +27,9 @@ const GROUP_ROWS: usize = 512 << 10;
 /// Each row group fills a dictionary in vain for a column whose values seldom repeat.
 const DICTIONARY_BYTES_MAX: usize = 128 << 10;
 
+/// A wider table gets none: an empty one takes more memory than a column's share of a row group.
+const DICTIONARIES_MAX: usize = 1000;
+
 pub(super) struct ParquetFile<'a> {
     file: Box<dyn OutputFile + 'a>,
     /// Its vector is emptied into the file after each row group.
@@ -46,8 +49,9 @@ impl<'a> ParquetFile<'a> {
         columns: &[Column],
         file: Box<dyn OutputFile + 'a>,
     ) -> Result<Self, TaskError> {
+        let properties = properties(spec, columns.len());
         let schema = schema::of(columns).map_err(not_encoded)?;
-        let encoder = SerializedFileWriter::new(Vec::new(), schema.into(), properties(spec).into());
+        let encoder = SerializedFileWriter::new(Vec::new(), schema.into(), properties.into());
         let encoder = encoder.map_err(not_encoded)?;
         let field = |column: &Column| Field::new(&column.name, structured_type(column), true);
         let fields = Schema::new(Vec::from_iter(columns.iter().map(field)));
@@ -134,7 +138,7 @@ impl TableWriter for ParquetFile<'_> {
     }
 }
 
-fn properties(spec: &JobDefinition) -> WriterProperties {
+fn properties(spec: &JobDefinition, columns: usize) -> WriterProperties {
     let codec = match spec.codec() {
         Some(Codec::Gzip) => Compression::GZIP(Default::default()),
         Some(Codec::Zstandard) => Compression::ZSTD(Default::default()),
@@ -143,6 +147,7 @@ fn properties(spec: &JobDefinition) -> WriterProperties {
     };
     WriterProperties::builder()
         .set_compression(codec)
+        .set_dictionary_enabled(columns <= DICTIONARIES_MAX)
         .set_dictionary_page_size_limit(DICTIONARY_BYTES_MAX)
         .set_write_batch_size(BATCH_ROWS)
         .set_data_page_row_count_limit(BATCH_ROWS)

@@ -12,6 +12,7 @@ use super::files::ParquetFiles;
 use super::frames::{self, malformed};
 use super::order::describe_task;
 use super::runtime::write_python_runtime;
+use super::schema::check_schema;
 use crate::api::{COUNTER_GROUP, Column, PythonStep, RESERVED_NAME};
 use crate::attempt::{
     Attempt, InputFile, NO_ROWS_NAME, OutputFile, SKIPPED_PREFIX, TaskError, TaskFiles,
@@ -19,9 +20,6 @@ use crate::attempt::{
 use crate::output::Part;
 use crate::program::streaming::{Command, Input, working_folder};
 use crate::shuffle::{Collector, partition_of};
-
-/// The file among the job's temporary ones that has the schema of the first table.
-const SCHEMA_NAME: &str = "python-schema";
 
 /// Most bytes of a side input as it is stored. Every task holds all of it.
 const SIDE_INPUT_BYTES_MAX: u64 = 256 << 20;
@@ -199,7 +197,7 @@ impl Answers<'_, '_, '_> {
                 let path = self.files.temporary(NO_ROWS_NAME);
                 self.files.create_once(&path, Bytes::copy_from_slice(payload))?;
             }
-            (frames::SCHEMA, _) => self.check_schema(payload)?,
+            (frames::SCHEMA, _) => check_schema(self.attempt, self.files, payload)?,
             (frames::SKIPPED, _) => self.keep_skipped(payload)?,
             (frames::ALIVE, _) => {}
             (frames::DONE, _) => self.totals = Some(frames::parse(payload)?),
@@ -211,23 +209,6 @@ impl Answers<'_, '_, '_> {
             _ => return Err(malformed()),
         }
         Ok(())
-    }
-
-    /// The first task that has a table decides for all.
-    fn check_schema(&self, schema: &[u8]) -> Result<(), TaskError> {
-        let path = self.files.temporary(SCHEMA_NAME);
-        self.files.create_once(&path, Bytes::copy_from_slice(schema))?;
-        let removed = || TaskError::input("its output was removed while the job ran");
-        let file = self.files.open_path(&path)?.ok_or_else(removed)?;
-        let first = file.read_all(0..file.size().min(self.attempt.limits.record_bytes as u64))?;
-        if first == schema {
-            return Ok(());
-        }
-        Err(TaskError::input(format!(
-            "it returned tables whose schemas differ: ({}) in another task and ({}) in this one; cast them to one",
-            String::from_utf8_lossy(&first),
-            String::from_utf8_lossy(schema)
-        )))
     }
 
     fn keep_skipped(&mut self, record: &[u8]) -> Result<(), TaskError> {
