@@ -3,7 +3,7 @@
 use onefold_files_api::image::LoadStep;
 use onefold_files_api::lock::{HOLD_HEADER, ON};
 use onefold_files_api::mount::*;
-use onefold_types::ClusterTime;
+use onefold_types::{ClusterTime, Feature};
 
 use super::*;
 
@@ -442,7 +442,7 @@ impl Rivals {
 
     fn operate(&mut self, token: Token, time_ms: u64, operation: Operation) -> Outcome {
         let command = MountCommand { bucket: BUCKET.into(), token, now: 0, operation };
-        let command = Command::Mount(command.into()).encode();
+        let command = Command::Mount(command.into()).encode_at(Feature::ResumedLeases.level());
         let time = ClusterTime::new(Timestamp(time_ms), Timestamp(time_ms), true);
         let mut overlay = Overlay::new(&self.0.table);
         let reply = state::apply_in(crate::ROOT, (TERM, time), &mut overlay, &command);
