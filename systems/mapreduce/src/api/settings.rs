@@ -344,7 +344,7 @@ impl JobDefinition {
         self.settings.resumable.then(|| format!("{parent}_{name}.checkpoint/"))
     }
 
-    /// The same if its success makes them needless: a later step may still fail.
+    /// The checkpoint folder to remove when this job has succeeded. `None` while a later step may still fail.
     pub(crate) fn finished_checkpoint_folder(&self) -> Option<String> {
         self.checkpoint_folder().filter(|_| self.final_output().is_none())
     }

@@ -32,7 +32,7 @@ impl StepOutline {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct LaterSteps {
     pub(super) outlines: Vec<StepOutline>,
-    /// For each outline; empty if all have the default.
+    /// The route of each outline; empty if all have the default.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) routes: Vec<StepRoute>,
     /// The name of the whole job.

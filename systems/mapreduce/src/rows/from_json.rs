@@ -39,9 +39,9 @@ pub(crate) fn structured_type(column: &Column) -> DataType {
 /// Gathers the values of a column, or of a part of one. After a failure it is of no use.
 struct Builder<'a> {
     column: &'a Column,
-    /// Of a flat column.
+    /// The values of a flat column.
     values: Values,
-    /// Of a nested one, as in [`Parts`].
+    /// The rows of a nested column that are not null. This and the next two become its [`Parts`].
     present: Vec<bool>,
     offsets: Vec<i32>,
     parts: Vec<Builder<'a>>,

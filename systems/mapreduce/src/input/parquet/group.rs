@@ -64,7 +64,7 @@ struct Steps {
     arrays: ParquetRecordBatchReader,
     pages: Arc<StepPages>,
     rows: usize,
-    /// For the arrays of a step, which take at least `least_bytes`.
+    /// The memory for the arrays of a step, which take at least `least_bytes`.
     memory: Reservation,
     least_bytes: u64,
     decoded_rows: usize,
@@ -111,7 +111,7 @@ pub(super) struct GroupReader {
     /// `None` if no column is chosen.
     steps: Option<Steps>,
     rows: usize,
-    /// Those that have been taken from `steps`.
+    /// The rows that have been taken from `steps`.
     rows_read: usize,
     /// What is left of the last step.
     batches: std::vec::IntoIter<Batch>,

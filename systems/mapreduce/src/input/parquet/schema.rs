@@ -63,7 +63,8 @@ enum Levels {
 pub(super) struct Projection {
     pub(super) levels: FieldLevels,
     pub(super) leaves: Vec<usize>,
-    /// Each with its place among the arrays that are read, and then among the members of each struct around it.
+    /// The chosen fields with their routes. A route is a place among the arrays that are read, and then one among the
+    /// members of each struct around the field.
     fields: Vec<(Field, Vec<usize>)>,
     /// What [`Self::decode`] makes of each.
     pub(super) columns: Vec<Column>,
@@ -182,7 +183,7 @@ impl Field {
         Ok(Self { name, depth, leaves, shape: Shape::of_group(node, members) })
     }
 
-    /// See [`Projection::fields`]. The crate leaves out each field of which no leaf is read.
+    /// The field's [route](Projection::fields). The crate leaves out each field of which no leaf is read.
     fn route(&self, mut siblings: &[Self], is_read: &[bool]) -> Vec<usize> {
         let mut route = Vec::new();
         loop {
