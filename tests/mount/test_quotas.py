@@ -94,6 +94,17 @@ class Quotas(Rig):
             self.assertEqual(outcome(os.fsync, self.open(self.a / "home/ann/log")), expected)
         self.assertEqual(outcome(os.fsync, writer), "EDQUOT")
 
+    def test_a_log_can_be_cut_in_a_full_folder_and_goes_on_without_fsync(self) -> None:
+        log = self.open(self.a / "home/ann/f", os.O_APPEND)
+        os.write(log, bytes(5000))
+        self.assertEqual(outcome(os.close, os.dup(log)), "EDQUOT")
+        self.assertEqual(outcome(os.write, log, bytes(5000)), "EDQUOT")
+        os.write(log, bytes(5000))
+        os.truncate(self.a / "home/ann/f", 2)
+        os.write(log, b"line")
+        self.assertEqual(outcome(os.fsync, log), "EDQUOT")
+        self.assertEqual((self.b / "home/ann/f").read_bytes(), b"\0\0line")
+
     def test_fallocate_takes_its_room_or_fails_and_loses_nothing(self) -> None:
         file = self.open(self.a / "home/ann/weights")
         os.write(file, b"kept")

@@ -41,6 +41,17 @@ class Users(Rig):
         self.assertFalse(may("cat netrc", at, 1002))
         self.assertTrue(may("cat netrc", at))
 
+    def test_a_directory_that_was_just_closed_lets_nobody_through(self) -> None:
+        at = self.mount("--allow-other")
+        for number, script in enumerate(["cat d/f", "ls d", "rm -f d/f", "touch d/g", "mkdir d/e"]):
+            home = f"home{number}"
+            run("sh", "-ec", f"umask 0; mkdir -p {home}/d; touch {home}/d/f", cwd=self.a)
+            script = script.replace(" d", f" {home}/d")
+            self.assertTrue(may(f"cat {home}/d/f", at, 1002))
+            (self.a / home).chmod(0o700)
+            self.assertFalse(may(script, at, 1002), script)
+            self.assertEqual(os.listdir(self.a / home / "d"), ["f"])
+
     def test_given_owners_and_modes_are_shown_and_not_stored(self) -> None:
         at = self.mount("--allow-other", "--uid=1001", "--gid=1002", "--umask=007")
         (self.a / "f").write_text("text")

@@ -42,6 +42,8 @@ pub struct Access {
     pub owners: Owners,
     /// Whom the caller counts as, if it is root and is squashed. Without that, no mode is checked.
     pub squashed: Option<User>,
+    /// The caller's user, if modes keep it apart from the other users of the mount.
+    pub guest: Option<u32>,
     /// Its thread.
     pub caller: Caller,
     /// Its process group, if the mount has a mask and can tell.
@@ -53,7 +55,7 @@ fn require(is_permitted: bool) -> Result<()> {
 }
 
 impl<H: Host> Mount<H> {
-    fn known_posix(&self, ino: Ino) -> Result<Posix> {
+    pub(crate) fn known_posix(&self, ino: Ino) -> Result<Posix> {
         Ok(self.inode(ino)?.attr(self.host.now()).stat.posix)
     }
 }
@@ -108,6 +110,7 @@ impl Access {
         parent: Ino,
         name: &[u8],
     ) -> Result<()> {
+        self.confirm_directory(mount, parent).await?;
         if self.squashed.is_none() {
             return Ok(());
         }
@@ -269,6 +272,7 @@ mod tests {
         Access {
             owners: Owners::default(),
             squashed: Some(User { uid: 9, gid: 9 }),
+            guest: Some(9),
             caller: Caller(None),
             group: None,
         }

@@ -8,6 +8,7 @@ use core::time::Duration;
 
 use onefold_files_api::mount::{Ino, Nanos, Stat};
 
+use crate::ancestors::closes_directory;
 use crate::file::{Dirty, File};
 use crate::locks::Locks;
 use crate::pages::Pages;
@@ -60,6 +61,10 @@ pub(crate) struct State<H: Host> {
     pub(crate) entered_at: Moment,
     /// The time of the last such change that was deferred, until the cluster shows it.
     deferred_time: Option<Nanos>,
+    /// Others have taken a permission from this directory, and [the kernel may not know](crate::ancestors).
+    pub(crate) is_newly_closed: bool,
+    /// When the kernel was last told of such a change.
+    pub(crate) closing_shown_at: Moment,
     pub(crate) removed_by: Option<Remover>,
     /// Why the cluster has not taken a file whose creation was [deferred](crate::exclusive).
     pub(crate) failed_creation: Option<Error>,
@@ -89,6 +94,8 @@ impl<H: Host> Inode<H> {
             as_of,
             entered_at: Moment::default(),
             deferred_time: None,
+            is_newly_closed: false,
+            closing_shown_at: Moment::default(),
             removed_by: None,
             failed_creation: None,
             lost_entries: None,
@@ -198,6 +205,7 @@ impl<H: Host> State<H> {
             stat.posix.mtime = time;
             stat.posix.ctime = time;
         }
+        self.is_newly_closed |= closes_directory(&self.stat.posix, &stat.posix);
         let seen =
             |it: &Stat| (it.stamp, it.posix.mtime, it.posix.mode, it.posix.uid, it.posix.gid);
         if seen(&stat) != seen(&self.stat) {

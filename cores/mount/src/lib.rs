@@ -13,6 +13,7 @@
 //! scans     files that are read past the kernel's pages             exclusive   what a bucket's only writer defers:
 //! room      quotas that stop a writer before its commit                         `entries`, `creations`, `removals`
 //! holes     where a file has data                                   resumption  locks that outlast an outage
+//! ancestors directories that others have just closed
 //! ```
 //!
 //! It must never acknowledge a `close` or an `fsync` whose bytes are not durable, nor write for a program whose lock
@@ -26,6 +27,7 @@
 extern crate alloc;
 
 mod access;
+mod ancestors;
 mod cache;
 mod copy;
 mod creations;

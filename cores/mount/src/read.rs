@@ -40,6 +40,8 @@ pub(crate) struct Handle<H: Host> {
     pub(crate) epoch: u64,
     /// The file's losses that were before it, or that its `fsync` has reported.
     pub(crate) losses_seen: AtomicU64,
+    /// The file's losses of which one of its appends has told.
+    pub(crate) losses_told: AtomicU64,
     ahead: Mutex<H, Ahead<H>>,
 }
 
@@ -189,8 +191,14 @@ impl<H: Host> Mount<H> {
             file.losses.into()
         })?;
         let ahead = Ahead { run: 0..0, fetched_to: 0, blocks: Vec::new(), used_at: Duration::ZERO };
-        let handle =
-            Handle { inode: inode.clone(), is_writable, epoch, losses_seen, ahead: ahead.into() };
+        let handle = Handle {
+            inode: inode.clone(),
+            is_writable,
+            epoch,
+            losses_seen,
+            losses_told: AtomicU64::new(0),
+            ahead: ahead.into(),
+        };
         self.retain(inode);
         let former = self.handles.lock().insert(id, Arc::new(handle));
         assert!(former.is_none(), "no two handles have one number");

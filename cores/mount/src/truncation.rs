@@ -66,6 +66,17 @@ impl<H: Host> File<H> {
         }
     }
 
+    /// Is called before it is cut to a size. Appended bytes that would all be cut off then need no commit of their own,
+    /// which a full folder would refuse.
+    pub(crate) fn place_appended_behind(&mut self, size: u64) {
+        if let Some(dirty) = &mut self.dirty
+            && dirty.appended_bytes() > 0
+            && size <= dirty.end(self.clean_size)
+        {
+            dirty.fix_appended(self.clean_size);
+        }
+    }
+
     /// The kernel believes that it has appended bytes at an offset.
     pub(crate) fn append_to_former(&mut self, offset: u64, bytes: &Bytes) {
         if let Some(former) = &mut self.former

@@ -66,6 +66,13 @@ impl<H: Host> Handle<H> {
         };
         loss.filter(|_| losses > seen).map_or(Ok(()), Err)
     }
+
+    /// Fails only one append for each loss. Later ones leave no hole, and a logger that never syncs has to go on.
+    fn check_losses_once(&self) -> Result<()> {
+        let losses = self.inode.with_file(|file| file.losses)?;
+        let has_told = self.losses_told.swap(losses, Relaxed) == losses;
+        if has_told { Ok(()) } else { self.check_losses(false) }
+    }
 }
 
 /// A command's worth of dirty bytes.
@@ -140,7 +147,11 @@ impl<H: Host> Mount<H> {
         let offset = (!placement.appends).then_some(placement.offset);
         let inode = &handle.inode;
         self.check_epoch(handle.epoch)?;
-        handle.check_losses(false)?;
+        if placement.appends {
+            handle.check_losses_once()?;
+        } else {
+            handle.check_losses(false)?;
+        }
         check_size(
             inode.with_file(|it| offset.unwrap_or(it.size()))?.saturating_add(bytes.len() as u64),
         )?;
@@ -221,6 +232,7 @@ impl<H: Host> Mount<H> {
         } else {
             self.reload(inode, turn).await?;
         }
+        inode.with_file(|file| file.place_appended_behind(size))?;
         self.place_appended(inode, turn).await?;
         inode.with_file(File::keep_former)?;
         self.edit(inode, self.epoch(), |dirty, before, md5, pages| {

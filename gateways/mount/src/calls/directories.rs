@@ -49,7 +49,9 @@ impl Calls {
             access.check(&mount, Ino(ino.0), right::READ)?;
             // SQLite opens a directory without this flag for each transaction, only to sync it.
             if flags.0 & libc::O_DIRECTORY != 0 {
-                mount.check_not_removed(Ino(ino.0)).await?;
+                let check = mount.check_not_removed(Ino(ino.0));
+                let (checked, confirmed) = access.while_confirming(&mount, Ino(ino.0), check).await;
+                checked.and(confirmed)?;
             }
             access.note_opening(&mount, Ino(ino.0));
             let handle = mount.open_directory(Ino(ino.0))?;

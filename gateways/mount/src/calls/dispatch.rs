@@ -30,6 +30,7 @@ pub(crate) struct Calls {
     /// Only with a cache on the local disk, which is fast enough for the pages to be its bottleneck.
     pub(crate) scans: Option<Arc<ScanSampler>>,
     squashed_root: Option<User>,
+    allows_others: bool,
 }
 
 impl Calls {
@@ -48,6 +49,7 @@ impl Calls {
             reads_directly: options.reads_directly,
             scans: options.cache.is_some().then(ScanSampler::new),
             squashed_root,
+            allows_others: options.allows_others,
         }
     }
 
@@ -65,7 +67,9 @@ impl Calls {
     pub(crate) fn access(&self, request: &Request) -> Access {
         let squashed = self.squashed_root.filter(|_| request.uid() == Some(0));
         let group = self.owners.umask.and_then(|_| process_group(request.pid()));
-        Access { owners: self.owners(request), squashed, caller: caller(request), group }
+        let user = squashed.map(|user| user.uid).or(request.uid());
+        let guest = user.filter(|uid| self.allows_others && *uid != 0);
+        Access { owners: self.owners(request), squashed, guest, caller: caller(request), group }
     }
 
     /// For a call that must not be carried out twice.
@@ -166,6 +170,7 @@ impl Calls {
         let (parent, name) = (Ino(at.0.0), owned(at.1));
         let access = self.access(request);
         self.serve_entry(request, at.0, CallKind::Change, reply, |mount| async move {
+            access.confirm_directory(&mount, parent).await?;
             access.check(&mount, parent, right::CHANGE_NAMES)?;
             if posix.is(libc::S_IFCHR) || posix.is(libc::S_IFBLK) {
                 access.check_privilege()?;

@@ -42,7 +42,12 @@ impl Calls {
         let is_direct = !is_for_writing(flags.0) && (self.reads_directly || is_scan());
         self.serve_by_name(request, ino, reply, |mount, reply| async move {
             access.check(&mount, Ino(ino.0), rights_to_open(flags.0))?;
-            let handle = mount.open_for(caller, Ino(ino.0), is_for_writing(flags.0)).await?;
+            let opening = mount.open_for(caller, Ino(ino.0), is_for_writing(flags.0));
+            let (opened, confirmed) = access.while_confirming(&mount, Ino(ino.0), opening).await;
+            let handle = opened?;
+            if confirmed.is_err() {
+                return mount.release(handle).await.and(confirmed);
+            }
             access.note_opening(&mount, Ino(ino.0));
             mount.host().readers().note_open(Ino(ino.0), caller, flags.0);
             copies.note_open(handle, flags.0);
@@ -72,6 +77,7 @@ impl Calls {
         let copies = self.copies.clone();
         self.serve(request, parent, reply, |mount, reply| async move {
             let (parent, posix) = (Ino(parent.0), posix(mode, owner));
+            access.confirm_directory(&mount, parent).await?;
             access.check(&mount, parent, right::CHANGE_NAMES)?;
             let existing = Existing {
                 is_allowed: move |attr: &Attr| {

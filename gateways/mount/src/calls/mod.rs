@@ -185,6 +185,7 @@ impl Filesystem for Calls {
         let access = self.access(request);
         let caller = caller(request);
         self.serve_entry(request, parent, CallKind::Change, reply, |mount| async move {
+            access.confirm_directory(&mount, Ino(parent.0)).await?;
             access.check(&mount, Ino(parent.0), right::CHANGE_NAMES)?;
             access.check_link(&mount, Ino(ino.0))?;
             mount.link_for(caller, Ino(ino.0), Ino(parent.0), &name).await
