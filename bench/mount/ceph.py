@@ -31,11 +31,17 @@ osd crush chooseleaf type = 0
 osd pool default pg num = 16
 osd pool default pg autoscale mode = off
 bluestore block size = {store_bytes}
+mds early reply = {replies_early}
 """
 
 
-def start_ceph(settings: Path, address: str, port: int, serve: Callable[..., int]) -> list[int]:
-    """Writes `settings`, has `serve` start each daemon, and returns their processes."""
+def start_ceph(
+    settings: Path, address: str, port: int, serve: Callable[..., int], *, syncs_names: bool
+) -> list[int]:
+    """Writes `settings`, has `serve` start each daemon, and returns their processes.
+
+    By default the metadata server answers before its journal is synced, unless it `syncs_names`.
+    """
     home, cluster = settings.parent, str(uuid.uuid4())
     monitor = f"[v2:{address}:{port},v1:{address}:{port + 1}]"
     text = SETTINGS.format(
@@ -45,6 +51,7 @@ def start_ceph(settings: Path, address: str, port: int, serve: Callable[..., int
         home=home,
         stores=STORES,
         store_bytes=STORE_BYTES,
+        replies_early=str(not syncs_names).lower(),
     )
     settings.write_text(text)
 

@@ -128,7 +128,7 @@ def report(medians: dict[str, dict[str, Outcome]]) -> None:
         ["medians", *(it for name in medians for it in (f"{name}, s", "CPU s"))],
         [[step, *(it for of in medians.values() for it in cells(of[step]))] for step in steps],
     )
-    peers: list[str] = [name for name in ("moosefs", "cephfs") if name in medians]
+    peers: list[str] = [name for name in ("moosefs", "cephfs", "cephfs-synced") if name in medians]
     for base_name in peers or ["onefold"]:
         others = {name: it for name, it in medians.items() if name != base_name}
         if others and (base := medians.get(base_name)):

@@ -22,7 +22,7 @@ short)
   exec bash run.sh copy --scale 0.25 "${@:2}"
   ;;
 encrypted) set -- --systems onefold,encrypted "${@:2}" ;;
-everyday) set -- --systems onefold,exclusive,moosefs,cephfs --only everyday "${@:2}" ;;
+everyday) set -- --systems onefold,exclusive,moosefs,cephfs,cephfs-synced --only everyday "${@:2}" ;;
 esac
 
 flags="$* $extra"

@@ -8,6 +8,7 @@ import subprocess
 import time
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
+from functools import partial
 from pathlib import Path
 
 from ceph import start_ceph
@@ -168,7 +169,7 @@ def moosefs(stack: ExitStack, setup: Setup) -> Mount:
     return mount
 
 
-def cephfs(stack: ExitStack, setup: Setup) -> Mount:
+def cephfs(stack: ExitStack, setup: Setup, *, syncs_names: bool = False) -> Mount:
     """Through ceph-fuse. Three stores each sync a copy of the bytes, and of the journal of names."""
     settings = Path(setup.data_dir, "ceph", "ceph.conf")
     settings.parent.mkdir()
@@ -176,7 +177,7 @@ def cephfs(stack: ExitStack, setup: Setup) -> Mount:
     def serve(*command: str) -> int:
         return start(stack, setup, *command).pid
 
-    pids = start_ceph(settings, ADDRESS, setup.base_port + 700, serve)
+    pids = start_ceph(settings, ADDRESS, setup.base_port + 700, serve, syncs_names=syncs_names)
     return Mount(stack, setup, ["ceph-fuse", f"--conf={settings}", "-f"], pids)
 
 
@@ -232,7 +233,14 @@ SYSTEMS: dict[str, Callable[[ExitStack, Setup], Mount]] = {
     "encrypted": encrypted,
     "moosefs": moosefs,
     "cephfs": cephfs,
+    "cephfs-synced": partial(cephfs, syncs_names=True),
     "seaweedfs": seaweedfs,
     "s3fs": s3fs,
 }
-PROGRAMS = {"moosefs": "mfsmaster", "cephfs": "ceph-fuse", "seaweedfs": WEED, "s3fs": "s3fs"}
+PROGRAMS = {
+    "moosefs": "mfsmaster",
+    "cephfs": "ceph-fuse",
+    "cephfs-synced": "ceph-fuse",
+    "seaweedfs": WEED,
+    "s3fs": "s3fs",
+}
