@@ -38,7 +38,7 @@ def values(column: Column) -> list[Any]:
     raw: list[Any] = list(struct.unpack(f"={len(column.present)}{code}", column.words))
     if not column.about["is_word"]:
         raw = [column.data[start:end] for start, end in zip(chain([0], raw), raw)]
-    convert = _converter(column.about)
+    convert = converter(column.about)
     try:
         if 0 not in column.present:
             return raw if convert is None else list(map(convert, raw))
@@ -51,7 +51,8 @@ def values(column: Column) -> list[Any]:
         ) from None
 
 
-def _converter(about: dict[str, Any]) -> Callable[[Any], Any] | None:
+def converter(about: dict[str, Any]) -> Callable[[Any], Any] | None:
+    """From a value as the node stores it; None where that is Python's already."""
     if "parts" in about:
         from . import nested
 
@@ -67,6 +68,7 @@ def _converter(about: dict[str, Any]) -> Callable[[Any], Any] | None:
         "string": lambda value: value.decode("utf-8", "surrogateescape"),
         "json": json.loads,
         "decimal": lambda value: _decimal(value, digits),
+        "wide_decimal": lambda text: Decimal(text.decode()),
         "date": lambda days: date(1970, 1, 1) + timedelta(days),
         "time": lambda ticks: (epoch + _duration(ticks, digits)).time(),
         "timestamp": lambda ticks: epoch + _duration(ticks, digits),

@@ -52,6 +52,7 @@ def _of_leaf(about: dict[str, Any]) -> Convert:
         "float": lambda value: FLOAT.unpack(FLOAT.pack(float(value)))[0],
         "double": float,
         "decimal": Decimal,
+        "wide_decimal": Decimal,
         "binary": binascii.a2b_base64,
         "uuid": UUID,
         "json": lambda value: json.loads(str(value)),

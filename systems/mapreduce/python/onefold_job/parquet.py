@@ -11,6 +11,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from . import lines, pipe
+from .arrays import widened
 from .errors import JobError
 from .tables import SchemaCheck
 
@@ -56,9 +57,9 @@ class NodeFile(io.RawIOBase):
 
 
 def read(
-    node: pipe.Pipe, about: dict[str, Any], wanted: str | None, expected: list[str]
+    node: pipe.Pipe, about: dict[str, Any], wanted: str | None, planned: dict[str, Any]
 ) -> Iterator[pa.Table]:
-    """The row groups that begin in one range of a file, with columns in the `expected` order."""
+    """The row groups that begin in one range of a file, with the `planned` columns if it has them."""
     path = about["local_path"]
     source = pa.OSFile(path) if path else pa.PythonFile(NodeFile(node, about["size"]), "r")
     try:
@@ -71,8 +72,8 @@ def read(
     names = [*stored, *folders]
     if wanted:
         names = [_find_column(name.strip(), names) for name in wanted.split(",")]
-    elif set(names) == set(expected) and len(names) == len(expected):
-        names = expected
+    elif set(names) == set(planned) and len(names) == len(planned):
+        names = list(planned)
     decoded = [name for name in names if name not in folders]
     for index in range(file.num_row_groups):
         group = file.metadata.row_group(index)
@@ -86,7 +87,17 @@ def read(
             rows = table.num_rows
             for name, value in folders.items():
                 table = table.append_column(name, pa.repeat(pa.scalar(value, pa.string()), rows))
-            yield table if table.column_names == names else table.select(names)
+            yield _as_planned(
+                table if table.column_names == names else table.select(names), planned
+            )
+
+
+def _as_planned(table: pa.Table, planned: dict[str, Any]) -> pa.Table:
+    for at, (field, column) in enumerate(zip(table.schema, table.columns)):
+        wider = widened(column, planned[field.name]) if field.name in planned else column
+        if wider is not column:
+            table = table.set_column(at, field.with_type(wider.type), wider)
+    return table
 
 
 def _check_int96(source: pa.NativeFile, file: pq.ParquetFile, index: int, names: list[str]) -> None:
@@ -246,11 +257,27 @@ class Writer:
         for group in _row_groups(tables):
             if writer is None:
                 self._node.send_json(pipe.BEGIN_FILE, folder)
-                writer = pq.ParquetWriter(output, group.schema, compression=self._codec)
+                bounded = _leaves_without_nan(group.schema)
+                writer = pq.ParquetWriter(
+                    output, group.schema, compression=self._codec, write_statistics=bounded
+                )
             writer.write_table(group)
         if writer is not None:
             writer.close()
             output.frames.flush()
+
+
+def _leaves_without_nan(schema: pa.Schema) -> list[str]:
+    """The others get no bounds: pyarrow leaves NaN out of them, and DuckDB would skip its rows."""
+    empty = pa.BufferOutputStream()
+    pq.write_metadata(schema, empty)
+    stored = pq.read_metadata(pa.BufferReader(empty.getvalue())).schema
+    leaves = map(stored.column, range(len(stored)))
+    return [
+        leaf.path
+        for leaf in leaves
+        if leaf.physical_type not in ("FLOAT", "DOUBLE") and leaf.logical_type.type != "FLOAT16"
+    ]
 
 
 def _row_groups(tables: Iterable[pa.Table]) -> Iterator[pa.Table]:

@@ -7,19 +7,15 @@ from typing import Any
 
 import pyarrow as pa
 
-from . import columns
+from .arrays import type_of
 from .errors import JobError, shown
 from .shuffle import results_of
-
-UNITS = {3: "ms", 6: "us", 9: "ns"}
-ALIASES = {name: name for name in ("string", "binary", "float", "double", "null", "boolean")}
-ALIASES["date"] = "date32"
 
 
 def from_records(records: list[Any], expected: Sequence[dict[str, Any]]) -> pa.Table:
     """Dicts are rows, pairs make the columns `key` and `value`, and all else the column `line`."""
     if all(isinstance(record, dict) for record in records):
-        types = {column["name"]: _type(column) for column in expected}
+        types = {column["name"]: type_of(column) for column in expected}
         names = dict.fromkeys([*types, *(name for record in records for name in record)])
         members = {name: [record.get(name) for record in records] for name in names}
         return pa.table({name: _member(members[name], types.get(name)) for name in names})
@@ -33,57 +29,6 @@ def _member(values: list[Any], expected: pa.DataType | None) -> pa.Array:
     array = pa.array(values)
     is_narrower = array.type == pa.null() or (array.type, expected) == (pa.int64(), pa.float64())
     return array.cast(expected) if is_narrower and expected is not None else array
-
-
-def from_columns(read: list[columns.Column]) -> pa.Table:
-    return pa.table({column.about["name"]: _array(column) for column in read})
-
-
-def _array(column: columns.Column) -> pa.Array:
-    about = column.about
-    kind = about["type"]
-    if kind in ("string", "binary"):
-        array = _view(column, "large_binary", bytes(8) + column.words, column.data)
-        return array.cast(kind)
-    if kind in ("float", "double"):
-        return _view(column, "double", column.words).cast(kind)
-    if kind in ("int", "uint"):
-        return _view(column, f"{kind}64", column.words).cast(_type(about))
-    if kind == "timestamp":
-        return _view(column, "int64", column.words).cast(_type(about))
-    if kind == "time":
-        width = "int32" if about["digits"] == 3 else "int64"
-        return _view(column, "int64", column.words).cast(width).cast(_type(about))
-    return pa.array(columns.values(column), _type(about))
-
-
-def _type(about: dict[str, Any]) -> pa.DataType | None:
-    """None where the values have to tell it, as those of JSON do."""
-    kind = about["type"]
-    if "parts" in about:
-        parts = [_type(part) for part in about["parts"]]
-        if any(part is None for part in parts):
-            return None
-        if kind == "struct":
-            return pa.struct([(part["name"], found) for part, found in zip(about["parts"], parts)])
-        return pa.list_(*parts) if kind == "list" else pa.map_(*parts)
-    if kind in ("int", "uint"):
-        return pa.type_for_alias(f"{kind}{about['bits']}")
-    if kind == "decimal":
-        return pa.decimal128(about["precision"], about["digits"])
-    if kind == "timestamp":
-        return pa.timestamp(UNITS[about["digits"]], "UTC" if about["is_utc"] else None)
-    if kind == "time":
-        return pa.time32("ms") if about["digits"] == 3 else pa.time64(UNITS[about["digits"]])
-    return pa.type_for_alias(ALIASES[kind]) if kind in ALIASES else None
-
-
-def _view(column: columns.Column, alias: str, *buffers: bytes) -> pa.Array:
-    rows = len(column.present)
-    present = pa.Array.from_buffers(pa.uint8(), rows, [None, pa.py_buffer(column.present)])
-    validity = present.cast(pa.bool_()).buffers()[1]
-    kind = pa.type_for_alias(alias)
-    return pa.Array.from_buffers(kind, rows, [validity, *map(pa.py_buffer, buffers)])
 
 
 def results(returned: Any, wants_pairs: bool) -> Iterator[Any]:

@@ -95,8 +95,8 @@ class Task:
             return
         from . import parquet
 
-        expected = [column["name"] for column in self._order["input_columns"]]
-        for table in parquet.read(self._node, about, self._order["wanted_columns"], expected):
+        planned = {column["name"]: column for column in self._order["input_columns"]}
+        for table in parquet.read(self._node, about, self._order["wanted_columns"], planned):
             self.rows_read += table.num_rows
             yield table if self._order["has_batches"] else table.to_pylist()
         self._node.send(pipe.NEXT_FILE)
@@ -104,12 +104,12 @@ class Task:
     def _decode(self, kind: bytes, payload: bytes) -> Any:
         reads = self._order["reads"]
         if kind == pipe.COLUMNS:
-            read = columns.parse(self._order["input_columns"], payload)
+            planned = self._order["input_columns"]
             if not self._order["has_batches"]:
-                return columns.rows(read)
-            from . import tables
+                return columns.rows(columns.parse(planned, payload))
+            from . import arrays
 
-            return tables.from_columns(read)
+            return arrays.from_stream(planned, payload)
         if reads == "bytes":
             return pipe.split(payload)
         if kind == pipe.RECORDS:

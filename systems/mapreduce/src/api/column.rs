@@ -171,6 +171,9 @@ pub(crate) struct Column {
     pub(crate) kind: ColumnType,
     /// What a column of [`ColumnType::Json`] is in Parquet, if it is no text there.
     pub(crate) nested: Option<Nested>,
+    /// Set if such a column is a decimal there, with more digits than [`ColumnType::Decimal`] holds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) wide_decimal_scale: Option<usize>,
 }
 
 /// The parts of a nested column.
@@ -195,7 +198,7 @@ impl Nested {
 
 impl Column {
     pub(crate) fn new(name: impl Into<String>, kind: ColumnType) -> Self {
-        Self { name: name.into(), kind, nested: None }
+        Self { name: name.into(), kind, nested: None, wide_decimal_scale: None }
     }
 
     /// See [`position_of`].
@@ -225,8 +228,13 @@ impl Column {
                 pair[1].widen(&other[1]);
             }
             _ if other.kind == ColumnType::Null => {}
+            _ if self.kind == ColumnType::Null => {
+                *self = Self { name: self.name.clone(), ..other.clone() };
+            }
             _ => {
-                self.nested = other.nested.clone().filter(|_| self.kind == ColumnType::Null);
+                let scales = self.wide_decimal_scale.zip(other.wide_decimal_scale);
+                self.wide_decimal_scale = scales.map(|(own, other)| own.max(other));
+                self.nested = None;
                 self.kind = self.kind.widened(other.kind).unwrap_or(ColumnType::String);
             }
         }

@@ -33,10 +33,7 @@ pub(super) fn store_usual_columns(
     splits: &[MapInput],
     files: &dyn TaskFiles,
 ) -> Result<(), TaskError> {
-    let mut ranges = beginnings(spec, splits);
-    if spec.reads_parquet() {
-        ranges.truncate(1);
-    }
+    let ranges = beginnings(spec, splits);
     let mut plan = TablePlan::default();
     match survey(spec, &ranges, files) {
         Ok(columns) => plan.columns = columns,
@@ -230,8 +227,7 @@ impl Planner<'_> {
                 column.name, column.kind
             ));
         }
-        column.kind = kind;
-        column.nested = None;
+        *column = Column::new(&column.name, kind);
         Ok(())
     }
 

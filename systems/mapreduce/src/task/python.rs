@@ -9,7 +9,7 @@ use crate::input::{MapInput, RecordSource, TablePlan};
 use crate::output::Part;
 use crate::program::python::frames::{self, FRAME_BYTES, append_item};
 use crate::program::python::{self, Feed, ParquetFiles, Reads, Results, describe_range};
-use crate::rows::{Batch, RowBuffer};
+use crate::rows::Batch;
 use crate::shuffle::Sorted;
 
 /// Maps a split into the attempt's output.
@@ -49,11 +49,16 @@ pub(super) fn map(
 ) -> Result<(), TaskError> {
     let written = if attempt.spec.reads_typed_rows() {
         let plan = TablePlan::load(files)?;
+        let has_batches = attempt.spec.python_step().is_some_and(|step| step.has_batches);
+        let encode = if has_batches { python::arrow_stream } else { python::plain_columns };
         let mut feed_rows = |feed: &mut Feed<'_>| {
             let send = |range: &FileRange, batch: &Batch| {
-                let rows = batch.to_rows(&plan.columns).map_err(TaskError::input)?;
+                if batch.rows() == 0 {
+                    return Ok(());
+                }
+                let rows = encode(&plan.columns, batch).map_err(TaskError::input)?;
                 feed.send(frames::FILE, &describe_range(attempt, range, None))?;
-                feed.send(frames::COLUMNS, &columns_of(&rows))
+                feed.send(frames::COLUMNS, &rows)
             };
             read_rows(attempt, input, files, &plan, send)
         };
@@ -71,18 +76,6 @@ pub(super) fn map(
     };
     attempt.count("map_output_records", written);
     Ok(())
-}
-
-fn columns_of(rows: &RowBuffer) -> Vec<u8> {
-    let mut frame = Vec::with_capacity(rows.bytes());
-    for values in &rows.columns {
-        let present = Vec::from_iter(values.present().iter().copied().map(u8::from));
-        let words = Vec::from_iter(values.words().iter().copied().map(i64::to_ne_bytes));
-        append_item(&mut frame, &present);
-        append_item(&mut frame, words.as_flattened());
-        append_item(&mut frame, values.bytes());
-    }
-    frame
 }
 
 /// Reduces a partition into the attempt's output.

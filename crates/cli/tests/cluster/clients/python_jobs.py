@@ -139,6 +139,28 @@ class Quick(Case):
         for flags in ["--columns row_lists", "--union-by-name"]:
             self.assertEqual(pq.read_table(here(self.job(SAME_TABLE, folder, flags))), table)
 
+    def test_the_nodes_batches_keep_json_wide_decimals_and_repeated_keys(self):
+        wide = Decimal("1234567890123456789012345678901234567890.12")
+        table = pa.table({
+            "wide": pa.array([wide, None], pa.decimal256(76, 2)),
+            "document": pa.array(['{"a":1}', '{"b":0.5}'], pa.json_()),
+            "pairs": pa.array([[(1, "a"), (1, "b")], None], pa.map_(pa.int32(), pa.string())),
+        })  # fmt: skip
+        folder = put(table)
+        found = pq.read_table(here(self.job(SAME_TABLE, folder, "--union-by-name")))
+        self.assertEqual(found.to_pylist(), table.to_pylist())
+        output = self.job("def map(row): yield repr(row['wide'])", folder, "--input-format parquet")
+        self.assertEqual(lines(output), [repr(wide).encode(), b"None"])
+
+    def test_narrower_files_are_widened_and_no_bounds_hide_nan(self):
+        narrow = pa.table({"n": pa.array([1], pa.int32()), "x": pa.nulls(1)})
+        folder = put(narrow, pa.table({"n": [2, 3], "x": [1.0, float("nan")]}))
+        output = here(self.job(SAME_TABLE, folder, "--maps 1"))
+        self.assertEqual(pq.read_table(output).schema.types, [pa.int64(), pa.float64()])
+        [part] = Path(output).glob("part-*")
+        chunk_of = pq.read_metadata(part).row_group(0).column
+        self.assertEqual([chunk_of(at).is_stats_set for at in (0, 1)], [True, False])
+
     def test_tables_have_the_columns_of_the_first_file_and_keep_them_without_rows(self):
         folder = put(pa.table({"shop": [1], "sold": [10]}), pa.table({"sold": [20], "shop": [1]}))
         summed = SAME_TABLE + "\ndef reduce(shop, sold): yield shop, sum(sold)"

@@ -95,6 +95,10 @@ impl Meaning {
         }
     }
 
+    pub(super) fn wide_decimal_scale(self) -> Option<usize> {
+        if let Self::Huge { scale } = self { Some(scale) } else { None }
+    }
+
     /// The type of what [`Self::decode`] answers. Values that no other type holds become their text.
     pub(super) fn decoded_kind(self) -> ColumnType {
         match self {

@@ -137,7 +137,10 @@ impl Field {
 
     fn column_of(&self, name: &str, kind: fn(Meaning) -> ColumnType) -> Column {
         let nested = match &self.shape {
-            Shape::Leaf(meaning) => return Column::new(name, kind(*meaning)),
+            Shape::Leaf(meaning) => {
+                let wide_decimal_scale = meaning.wide_decimal_scale();
+                return Column { wide_decimal_scale, ..Column::new(name, kind(*meaning)) };
+            }
             Shape::Struct(fields) => Nested::Struct(
                 fields.iter().map(|field| field.column_of(&field.name, kind)).collect(),
             ),

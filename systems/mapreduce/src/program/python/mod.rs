@@ -1,6 +1,7 @@
 //! Jobs in Python. A task starts `python3` with the runtime in `systems/mapreduce/python`, and exchanges batches with
 //! it: `docs/formats/python.md`.
 
+mod batches;
 mod files;
 pub(crate) mod frames;
 mod order;
@@ -8,6 +9,7 @@ mod process;
 mod runtime;
 mod schema;
 
+pub(crate) use batches::{arrow_stream, plain_columns};
 pub(crate) use files::ParquetFiles;
 pub(crate) use order::{Reads, describe_range};
 pub(crate) use process::{Feed, Results, read_side_input, run};

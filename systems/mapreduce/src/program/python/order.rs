@@ -108,7 +108,7 @@ fn held_bytes(spec: &JobDefinition) -> u64 {
 
 fn describe_column(column: &Column) -> Value {
     let mut about = match column.kind {
-        ColumnType::Json | ColumnType::Member => json!({"type": "json"}),
+        ColumnType::Member => json!({"type": "json", "is_member": true}),
         ColumnType::Integer { bits, is_signed } => {
             json!({"type": if is_signed { "int" } else { "uint" }, "bits": bits})
         }
@@ -121,6 +121,9 @@ fn describe_column(column: &Column) -> Value {
         }
         other => json!({"type": other.to_string()}),
     };
+    if let Some(scale) = column.wide_decimal_scale {
+        about = json!({"type": "wide_decimal", "digits": scale});
+    }
     if let Some(nested) = &column.nested {
         let kind = match nested {
             Nested::Struct(_) => "struct",
