@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the examples into target/services: build.sh [STEP…], by default all five languages.
+# Builds the examples into target/services: build.sh [STEP…], by default all of them.
 # The step `check` runs their linters and type checkers instead.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -13,7 +13,7 @@ crate() {
   echo "${found[0]}"
 }
 
-# The definitions of WASI's interfaces, which componentize-py and jco need.
+# The definitions of WASI's interfaces, for a handler in Python that uses no adapter.
 wit() {
   cp -r "$(crate wasip2 1.0.4+wasi-0.2.12)/wit" "$out"
   echo "$out/wit"
@@ -22,13 +22,17 @@ world=wasi:http/proxy@0.2.12
 
 sqlite() { echo "$(crate libsqlite3-sys 0.41.0)/sqlite3"; }
 
-componentize_py() {
+pip_install() {
   [ -x "$out/venv/bin/pip" ] || python3 -m venv "$out/venv"
-  "$out/venv/bin/pip" install --quiet --disable-pip-version-check -r python/requirements.txt
+  "$out/venv/bin/pip" install --quiet --disable-pip-version-check "$@"
+}
+
+componentize_py() {
+  pip_install -r python/requirements.txt
   "$out/venv/bin/componentize-py" --quiet --wit-path "$(wit)" --world $world "$@"
 }
 
-install_jco() {
+step_javascript_packages() {
   [ javascript/node_modules -nt javascript/package-lock.json ] || npm ci --prefix javascript --silent --no-audit --no-fund
 }
 
@@ -56,8 +60,28 @@ step_python() {
 }
 
 step_javascript() {
-  install_jco
-  javascript/node_modules/.bin/jco componentize javascript/app.js --bundle --wit "$(wit)" --world-name $world --out "$out/javascript.wasm"
+  step_javascript_packages
+  javascript/node_modules/.bin/onefold-fetch javascript/app.js "$out/javascript.wasm"
+}
+
+step_flask() {
+  pip_install ../../adapters/python
+  "$out/venv/bin/onefold-python" "$out/python-web.wasm"
+  rm -rf "$out/flask"
+  cp -r flask "$out/flask"
+  pip_install --no-compile --target "$out/flask/packages" -r flask/requirements.txt
+}
+
+check_python_adapter() {
+  local adapter=../../adapters/python/onefold_python
+  rm -rf "$out/adapter-bindings"
+  "$out/venv/bin/componentize-py" --quiet --wit-path $adapter/wit bindings "$out/adapter-bindings"
+  ruff format --quiet --check $adapter flask
+  local mypy=(mypy --strict --follow-imports silent --cache-dir "$out/mypy")
+  "${mypy[@]}" $adapter/__init__.py
+  MYPYPATH=$out/adapter-bindings:$adapter/runtime "${mypy[@]}" --python-version 3.14 --package onefold_runtime
+  pip_install -r flask/requirements.txt
+  "${mypy[@]}" --python-executable "$out/venv/bin/python" flask/app.py
 }
 
 step_check() {
@@ -70,12 +94,13 @@ step_check() {
   componentize_py bindings "$out/bindings"
   ruff format --quiet --check python
   MYPYPATH=$out/bindings mypy --strict --follow-imports silent --cache-dir "$out/mypy" python/app.py
-  install_jco
+  check_python_adapter
+  step_javascript_packages
   npm run --prefix javascript --silent check
 }
 
-[ $# -gt 0 ] || set -- rust c go python javascript
+[ $# -gt 0 ] || set -- rust c go python flask javascript
 for step in "$@"; do
-  declare -F "step_$step" >/dev/null || { echo "there is no step $step; choose from: rust c go python javascript check" >&2; exit 1; }
+  declare -F "step_$step" >/dev/null || { echo "there is no step $step; choose from: rust c go python flask javascript check" >&2; exit 1; }
   "step_$step"
 done

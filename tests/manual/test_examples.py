@@ -14,8 +14,9 @@ from examples import ROOT, check, examples_of
 WITHOUT_EXAMPLE = {
     "client.md": "needs cargo; cluster/dev.rs runs its program",
     "mapreduce/rust.md": "needs cargo; cluster/job_modules.rs runs its commands",
-    "services.md": "needs cargo; cluster/services_page.rs runs its commands",
-    "services/programming.md": "needs cargo; cluster/services_page.rs deploys the same program",
+    "services.md": "needs pip; tests/services/test_frameworks.py deploys its application",
+    "services/frameworks.md": "needs pip and npm; tests/services/test_frameworks.py does the same",
+    "services/programming.md": "needs cargo; cluster/services_page.rs runs its commands",
     "deletions.md": "a list for look-up",
     "files/mount-details.md": "a list for look-up",
     "flags.md": "generated from --help",

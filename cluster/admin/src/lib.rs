@@ -85,9 +85,10 @@ pub use onefold_types::service::{
     ServiceInfo, ServiceLine, ServiceReport, ServiceState,
 };
 pub use onefold_types::service_options::{
-    AllServiceDetails, DeployRequest, Destination, HostName, HostPattern, InvalidOption,
-    MODULE_BYTES_MAX, ModulePiece, NetworkGrant, OptionChange, OptionsSummary, Origin,
-    OriginHeader, ProgramReport, SecretText, ServiceChange, ServiceDetails, ServiceKind, UploadId,
+    AllServiceDetails, COMPUTE_SECONDS_DEFAULT, DeployRequest, Destination, FileContent, FileSet,
+    FileSetId, FilesRequest, HostName, HostPattern, InvalidOption, MODULE_BYTES_MAX, ModulePiece,
+    NetworkGrant, OptionChange, OptionsSummary, Origin, OriginHeader, ProgramReport, SecretText,
+    ServiceChange, ServiceDetails, ServiceKind, TrustedProxy, UploadId,
 };
 pub use onefold_types::worker::{WorkerError, WorkerState, WorkerStatus};
 pub use owners::{ListServiceOwners, ServiceOwner, TakeOverService};
@@ -106,7 +107,7 @@ pub use report::{
 };
 pub use services::{
     DeployService, DeployServiceWith, GetCompilation, GetServiceLog, GetServiceOptions,
-    ListServiceDetails, ListServices, MoveService, RemoveService, RestartService,
+    ListServiceDetails, ListServices, MoveService, ReadServiceFiles, RemoveService, RestartService,
     SetServiceOptions, UpgradeService, UpgradeServiceWith, UploadModule,
 };
 pub use space::{FullNodes, Shortage};

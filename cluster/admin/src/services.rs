@@ -3,7 +3,8 @@
 use onefold_transport::methods;
 use onefold_types::service::{Compilation, NewService, ServiceInfo, ServiceLine};
 use onefold_types::service_options::{
-    AllServiceDetails, DeployRequest, ModulePiece, OptionsSummary, ServiceChange,
+    AllServiceDetails, DeployRequest, FileSet, FilesRequest, ModulePiece, OptionsSummary,
+    ServiceChange,
 };
 use onefold_types::tagged::Tagged;
 
@@ -36,4 +37,6 @@ methods! {
     745 pub GetServiceOptions "service.options" String => Tagged<OptionsSummary>, Read on Service;
     /// What is known of the services beside [`ListServices`].
     746 pub ListServiceDetails "service.details" () => Tagged<AllServiceDetails>, Monitor on Service;
+    /// A page of a copy of scratch files. They may hold secrets, which whoever may upgrade the service can get anyway.
+    754 pub ReadServiceFiles "service.files" FilesRequest => Tagged<FileSet>, Write on Service;
 }

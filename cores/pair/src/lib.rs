@@ -92,9 +92,10 @@ pub use onefold_types::service::{Epoch, Mode, Position};
 pub use primary::{Primary, PrimaryOutput};
 pub use service::process;
 pub use service::{
-    Base, Cause, ChannelId, ChannelKind, Chunk, Delivery, Digest, DivergenceError, Entry,
-    EntryError, Environment, Event, Fault, Finding, Frame, Host, Image, Inbound, KEY_REUSED,
-    KEYS_EXHAUSTED, ModuleId, Modules, Number, OpenCall, Order, Ordered, Orders, ProcessReport,
-    ProcessState, Program, Question, Reply, Service, ServiceState, Step, fingerprinted,
+    Base, Budget, Cause, ChannelId, ChannelKind, Chunk, Delivery, Digest, DivergenceError, Entry,
+    EntryError, Environment, Event, Fault, Finding, Frame, Host, INTERRUPTED, Image, Inbound,
+    KEY_REUSED, KEYS_EXHAUSTED, ModuleId, Modules, Number, OpenCall, Order, Ordered, Orders,
+    ProcessReport, ProcessState, Program, Question, Reply, Service, ServiceState, Step, Timing,
+    fingerprinted,
 };
 pub use view::View;

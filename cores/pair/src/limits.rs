@@ -30,6 +30,9 @@ pub const RESEND_MS: u64 = 200;
 /// Milliseconds without progress after which a backup that lives is given up all the same.
 pub const STUCK_MS: u64 = 10_000;
 
+/// How many times as long as the primary a backup may take for one step of a process, beyond [`STUCK_MS`].
+pub const SLOWNESS_MAX: u64 = 4;
+
 /// Milliseconds since the store last said that the view holds, after which nothing is released.
 pub const CONTACT_MS: u64 = 2_000;
 

@@ -13,6 +13,8 @@ pub(crate) struct Pace {
     /// The work up to some positions of the log that is kept.
     marks: VecDeque<(Position, u64)>,
     total: u64,
+    /// The work before the first mark.
+    forgotten: u64,
     /// What the backup has done or begun, as it last said.
     reached: u64,
     /// How far the primary may go although the backup is far behind, as a new one is. It rises by half of
@@ -27,7 +29,9 @@ impl Pace {
     }
 
     pub(crate) fn forget(&mut self, up_to: Position) {
-        while self.marks.pop_front_if(|(position, _)| *position <= up_to).is_some() {}
+        while let Some((_, work)) = self.marks.pop_front_if(|(position, _)| *position <= up_to) {
+            self.forgotten = work;
+        }
     }
 
     /// A new backup begins at a position.
@@ -46,6 +50,13 @@ impl Pace {
     /// Whether the primary has to wait for a backup that has run the log up to a position.
     pub(crate) fn is_ahead_of(&self, run: Position) -> bool {
         self.total > self.granted.max(self.begun(run) + UNRUN_WORK_MICROS_MAX)
+    }
+
+    /// The microseconds of the step that a backup is at, in which it can report no progress.
+    pub(crate) fn step_behind(&self, run: Position) -> u64 {
+        let next = self.marks.partition_point(|(position, _)| *position <= run);
+        let before = next.checked_sub(1).map_or(self.forgotten, |last| self.marks[last].1);
+        self.begun(run) - before
     }
 
     /// The work that a backup is at counts as done, or the two would take turns at long steps.
@@ -68,6 +79,8 @@ mod tests {
         assert!(pace.is_ahead_of(Position(0)));
         pace.hear(Position(1));
         assert!(!pace.is_ahead_of(Position(1)));
+        pace.forget(Position(1));
+        assert_eq!([1, 2].map(|run| pace.step_behind(Position(run))), [1_000_000, 0]);
     }
 
     #[test]

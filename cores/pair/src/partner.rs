@@ -5,7 +5,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use onefold_types::NodeId;
 
-use crate::limits::{GATHER_BYTES_MAX, GATHER_MS, RESEND_MS, STUCK_MS};
+use crate::limits::{GATHER_BYTES_MAX, GATHER_MS, RESEND_MS, SLOWNESS_MAX, STUCK_MS};
+use crate::pace::Pace;
 use crate::{Held, Log, Message, Position, PrimaryOutput, Records, ReplicaId, View};
 
 #[derive(Clone, Debug)]
@@ -83,13 +84,20 @@ impl Partner {
 
     /// Whether it lacks something and was told nothing for a while. Without any progress for long it is
     /// lost.
-    pub(crate) fn is_resend_due(&mut self, end: Position, resend_ms: u64, now: u64) -> bool {
+    pub(crate) fn is_resend_due(
+        &mut self,
+        end: Position,
+        resend_ms: u64,
+        pace: &Pace,
+        now: u64,
+    ) -> bool {
         if self.run == end {
             self.progress_at = None;
             return false;
         }
         let since = *self.progress_at.get_or_insert(now);
-        self.is_lost |= now.saturating_sub(since) >= STUCK_MS;
+        let step_ms = pace.step_behind(self.run) / 1000;
+        self.is_lost |= now.saturating_sub(since) >= STUCK_MS + SLOWNESS_MAX * step_ms;
         !self.is_lost && now.saturating_sub(self.sent_at) >= resend_ms
     }
 

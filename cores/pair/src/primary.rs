@@ -434,7 +434,7 @@ impl Primary {
         let end = self.log.end();
         let resend_ms = if self.hands_over || self.is_ahead_in_work() { 0 } else { RESEND_MS };
         if let Some(partner) = &mut self.partner
-            && partner.is_resend_due(end, resend_ms, now)
+            && partner.is_resend_due(end, resend_ms, &self.pace, now)
         {
             self.send_entries(now);
             self.send_view(now);

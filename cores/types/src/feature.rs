@@ -160,6 +160,9 @@ pub enum Feature {
     /// A job in Python can have a partitioner, an order of values, and functions at the start and the end of a task. It
     /// can write JSON Lines without declared columns.
     PythonHooks,
+    /// Services compute for a time that their owner sets. A WASI program starts with version 2 of its image, and can be
+    /// given files. A service can trust a proxy, and change its mode and its memory.
+    WebServices,
 }
 
 impl Feature {
@@ -233,7 +236,8 @@ impl Feature {
             | Self::ResumedLeases
             | Self::FairFolderQuotas
             | Self::SealedSectors
-            | Self::PythonHooks => 5,
+            | Self::PythonHooks
+            | Self::WebServices => 5,
         }
     }
 

@@ -243,7 +243,7 @@ enum Command {
     Hadoop(hadoop::HadoopArgs),
     /// Run programs that survive their machine.
     #[command(subcommand)]
-    Service(service::ServiceCommand),
+    Service(Box<service::ServiceCommand>),
     /// Manage access keys of the S3 API.
     #[command(subcommand)]
     S3(s3::S3Command),
@@ -408,7 +408,7 @@ async fn run_verb(command: Command, global: &Global) -> anyhow::Result<ExitCode>
         Command::Hadoop(arguments) => return hadoop::run(arguments, global).await,
         Command::S3(command) => s3::run(command, &global.client().await?, global.format()).await?,
         Command::Service(command) => {
-            return service::run(command, &global.client().await?, global.format()).await;
+            return service::run(*command, &global.client().await?, global.format()).await;
         }
         Command::Bench(command) => {
             bench::run(command, &global.client().await?, global.format()).await?;

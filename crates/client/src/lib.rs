@@ -65,6 +65,7 @@ use onefold_transport::{AnyNode, Attempts, Class, Identity, Method, Persistence}
 use onefold_types::tagged::{Record, Tagged};
 use onefold_types::{ClusterId, GroupId, NodeId, Timestamp};
 
+pub use crate::services::ServiceFilesCopy;
 pub use bytes::Bytes;
 pub use onefold_admin as admin;
 pub use onefold_admin::Members;
@@ -539,15 +540,7 @@ impl Client {
         M: Method<Response = Tagged<T>>,
         T: Record,
     {
-        let answer = self.ask::<M>(request).await?;
-        answer.decode().map_err(|error| {
-            ClientError::Call(CallError::Protocol {
-                address: "the cluster".to_owned(),
-                method: M::NAME,
-                reason: error.to_string(),
-                unsent: false,
-            })
-        })
+        decoded::<M, T>(&self.ask::<M>(request).await?)
     }
 
     async fn ask_with<M: Method>(
@@ -561,6 +554,18 @@ impl Client {
         let attempts = Attempts { class: Class::Call, timeout, persistence, is_final: |_| true };
         Ok(self.nodes.call::<M>(request, body, attempts).await?.response)
     }
+}
+
+/// The record in a method's answer.
+fn decoded<M: Method, T: Record>(answer: &Tagged<T>) -> Result<T, ClientError> {
+    answer.decode().map_err(|error| {
+        ClientError::Call(CallError::Protocol {
+            address: "the cluster".to_owned(),
+            method: M::NAME,
+            reason: error.to_string(),
+            unsent: false,
+        })
+    })
 }
 
 #[cfg(test)]

@@ -6,16 +6,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_admin::{
-    Compilation, DeployRequest, DeployService, DeployServiceWith, GetCompilation, GetServiceLog,
-    GetServiceOptions, ListServiceDetails, ListServices, ModulePiece, MoveService, NewService,
-    OptionChange, OptionsSummary, RemoveService, RestartService, ServiceChange, ServiceDetails,
-    ServiceInfo, ServiceLine, SetServiceOptions, UpgradeService, UpgradeServiceWith, UploadId,
-    UploadModule,
+    Compilation, DeployRequest, DeployService, DeployServiceWith, FileSet, FileSetId, FilesRequest,
+    GetCompilation, GetServiceLog, GetServiceOptions, ListServiceDetails, ListServices,
+    ModulePiece, MoveService, NewService, OptionChange, OptionsSummary, ReadServiceFiles,
+    RemoveService, RestartService, ServiceChange, ServiceDetails, ServiceInfo, ServiceLine,
+    SetServiceOptions, UpgradeService, UpgradeServiceWith, UploadId, UploadModule,
 };
 use onefold_transport::{Method, RemoteCode};
-use onefold_types::tagged::Tagged;
+use onefold_types::tagged::{self, Tagged};
+use ring::digest::{SHA256, digest};
 
-use crate::{Client, ClientError};
+use crate::{Client, ClientError, decoded};
 
 /// How long a module may take to be compiled and to run. The connection to a node that dies meanwhile ends
 /// within seconds, and the next node is asked.
@@ -23,6 +24,9 @@ const DEPLOY_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// How long a service may take to move.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// How long a call may take that waits for a long computation of the program, or for its snapshot.
+const STEP_TIMEOUT: Duration = Duration::from_secs(660);
 
 /// Largest module that travels with its call: a frame holds it.
 const BODY_BYTES_MAX: usize = 19 << 20;
@@ -86,11 +90,7 @@ impl Client {
             return self.ask_with::<M>(request, module, DEPLOY_TIMEOUT).await;
         };
         let attempt = || async {
-            for offset in (0..module.len()).step_by(PIECE_BYTES) {
-                let piece = ModulePiece::new(service.to_owned(), upload, offset as u64);
-                let bytes = module.slice(offset..module.len().min(offset + PIECE_BYTES));
-                self.ask_with::<UploadModule>(&piece, bytes, PIECE_TIMEOUT).await?;
-            }
+            self.upload(service, upload, &module).await?;
             self.ask_with::<M>(request, Bytes::new(), DEPLOY_TIMEOUT).await
         };
         for _ in 1..UPLOADS_MAX {
@@ -100,6 +100,43 @@ impl Client {
             }
         }
         attempt().await
+    }
+
+    async fn upload(
+        &self,
+        service: &str,
+        upload: UploadId,
+        all: &Bytes,
+    ) -> Result<(), ClientError> {
+        for offset in (0..all.len()).step_by(PIECE_BYTES) {
+            let piece = ModulePiece::new(service.to_owned(), upload, offset as u64);
+            let bytes = all.slice(offset..all.len().min(offset + PIECE_BYTES));
+            self.ask_with::<UploadModule>(&piece, bytes, PIECE_TIMEOUT).await?;
+        }
+        Ok(())
+    }
+
+    /// Sends the files for a WASI program, each in one part. The option that it returns gives them to the service in a
+    /// deployment, an upgrade or a restart that follows within two minutes.
+    ///
+    /// # Errors
+    /// When they are larger than a module may be, or no node answers.
+    pub async fn upload_service_files(
+        &self,
+        service: &str,
+        files: &FileSet,
+    ) -> Result<OptionChange, ClientError> {
+        let encoded = tagged::encode(files);
+        let hash = digest(&SHA256, &encoded).as_ref().try_into();
+        let id = FileSetId::new(hash.expect("SHA-256 has 32 bytes"));
+        self.upload(service, id.upload(), &encoded).await?;
+        Ok(OptionChange::Files(id))
+    }
+
+    /// Begins a copy of a file or directory among the scratch files of a service.
+    pub fn copy_service_files(&self, service: &str, path: &str) -> ServiceFilesCopy<'_> {
+        let request = FilesRequest::new(service.to_owned(), path.to_owned(), random_number());
+        ServiceFilesCopy { client: self, request }
     }
 
     /// Who compiles the module of a service that is being deployed or upgraded, if anybody does.
@@ -169,7 +206,7 @@ impl Client {
         self.ask_with::<RestartService>(&Tagged::new(&change), Bytes::new(), DEPLOY_TIMEOUT).await
     }
 
-    /// Changes the allow-list, the secret headers or the host names of a service, which keeps its memory.
+    /// Changes the options of a service that need no restart. It keeps its memory.
     ///
     /// # Errors
     /// When an option is refused or [needs a restart](OptionChange::needs_restart), or no node answers.
@@ -180,7 +217,7 @@ impl Client {
     ) -> Result<ServiceInfo, ClientError> {
         let mut change = ServiceChange::new(service);
         change.options = options;
-        self.ask::<SetServiceOptions>(&Tagged::new(&change)).await
+        self.ask_with::<SetServiceOptions>(&Tagged::new(&change), Bytes::new(), STEP_TIMEOUT).await
     }
 
     /// The options of a service, without the values of its secrets.
@@ -222,5 +259,29 @@ impl Client {
 
 /// A new name for the upload of a module that needs one.
 fn upload_for(module: &[u8]) -> Option<UploadId> {
-    (module.len() > BODY_BYTES_MAX).then(|| UploadId(RandomState::new().hash_one(())))
+    (module.len() > BODY_BYTES_MAX).then(|| UploadId(random_number()))
+}
+
+fn random_number() -> u64 {
+    RandomState::new().hash_one(())
+}
+
+/// Scratch files as they were at one moment: when the first page was asked for.
+pub struct ServiceFilesCopy<'a> {
+    client: &'a Client,
+    request: FilesRequest,
+}
+
+impl ServiceFilesCopy<'_> {
+    /// The next page, with paths from the one that is copied. Nothing at the end.
+    ///
+    /// # Errors
+    /// When there is no such path, the service has got another primary since the first page, or no node answers.
+    pub async fn next_page(&mut self) -> Result<Option<FileSet>, ClientError> {
+        let asking =
+            self.client.ask_with::<ReadServiceFiles>(&self.request, Bytes::new(), STEP_TIMEOUT);
+        let page = decoded::<ReadServiceFiles, _>(&asking.await?)?;
+        self.request.page += 1;
+        Ok((!page.entries.is_empty()).then_some(page))
+    }
 }

@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use onefold_admin::{
     DeployRequest, DeployService, DeployServiceWith, GetCompilation, GetServiceLog,
-    GetServiceOptions, ListServiceDetails, ListServices, MoveService, RemoveService,
-    RestartService, ServiceChange, SetServiceOptions, UpgradeService, UpgradeServiceWith,
-    UploadModule,
+    GetServiceOptions, ListServiceDetails, ListServices, MoveService, ReadServiceFiles,
+    RemoveService, RestartService, ServiceChange, SetServiceOptions, UpgradeService,
+    UpgradeServiceWith, UploadModule,
 };
 use onefold_services::ServicesNode;
 use onefold_transport::{Method, RemoteCode, RemoteError, Router};
@@ -44,6 +44,9 @@ pub(crate) fn register(services: &ServicesNode, router: &mut Router) {
     });
     route::<GetServiceOptions, _>(services, router, async |node, name, _| {
         Ok(Tagged::new(&node.options(&name).await?))
+    });
+    route::<ReadServiceFiles, _>(services, router, async |node, request, _| {
+        node.read_files(request).await
     });
     route::<ListServiceDetails, _>(services, router, async |node, (), _| {
         Ok(Tagged::new(&node.details().await))

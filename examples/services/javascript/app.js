@@ -1,6 +1,5 @@
 // A Hono application. `/echo` returns the request's body; every other path counts its visits.
 
-import { fire } from "@bytecodealliance/jco-std/wasi/0.2.12/http/adapters/hono/server";
 import { Hono } from "hono";
 
 /** @type {Map<string, number>} */
@@ -13,6 +12,5 @@ app.get("*", (context) => {
   visits.set(context.req.path, count);
   return context.text(`${count}\n`);
 });
-fire(app);
 
-export { incomingHandler } from "@bytecodealliance/jco-std/wasi/0.2.12/http/adapters/hono/server";
+export default app;

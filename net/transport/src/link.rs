@@ -233,7 +233,7 @@ impl Link {
     /// For a message that holds its permit: one that would overtake another may not.
     fn may_write_at_once(&self, length: usize) -> bool {
         let permits = self.one_way_messages.available_permits();
-        self.class == Class::Consensus
+        self.class != Class::Bulk
             && length <= Connection::WRITTEN_AT_ONCE_BYTES_MAX
             && permits + 1 == self.context.limits.one_way_messages_max
     }

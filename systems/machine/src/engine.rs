@@ -20,6 +20,7 @@ use crate::signatures::Signatures;
 use crate::suspend;
 use crate::trusted::code;
 use crate::trusted::memory::Memories;
+use crate::watchdog::Watchdog;
 
 /// Compiles modules and runs their programs. There is one in a process; clones are the same one.
 #[derive(Clone)]
@@ -30,6 +31,7 @@ struct Shared {
     linker: Linker<Data<EventLoan>>,
     signatures: Signatures,
     memories: Arc<Memories>,
+    watchdog: Arc<Watchdog>,
     limits: Limits,
 }
 
@@ -45,12 +47,13 @@ impl Engine {
     pub(crate) fn with(limits: Limits, memories: Memories) -> wasmtime::Result<Self> {
         let memories = Arc::new(memories);
         let mut config = config();
-        config.with_host_memory(memories.clone());
+        config.with_host_memory(memories.clone()).epoch_interruption(true);
         let engine = wasmtime::Engine::new(&config)?;
         let mut linker = Linker::new(&engine);
         events::define(&mut linker)?;
         let signatures = Signatures::of(&linker, Store::new(&engine, Data::new(0)));
-        Ok(Self(Arc::new(Shared { engine, linker, signatures, memories, limits })))
+        let watchdog = Watchdog::new(engine.clone());
+        Ok(Self(Arc::new(Shared { engine, linker, signatures, memories, watchdog, limits })))
     }
 
     /// Why images look at a program's whole memory here, and not only at the pages that changed: the kernel
@@ -114,14 +117,15 @@ impl Engine {
         code: wasmtime::Module,
     ) -> Result<Module, ModuleError> {
         let memories = self.0.memories.clone();
+        let watchdog = self.0.watchdog.clone();
         let parts = rewritten.parts;
         let interface = if let Some(outline) = outline {
-            let template =
-                Template::new(&code, outline, parts, memories).map_err(ModuleError::new)?;
+            let template = Template::new(&code, outline, parts, memories, watchdog)
+                .map_err(ModuleError::new)?;
             Interface::Wasi(Arc::new(template))
         } else {
             let linked = self.0.linker.instantiate_pre(&code).map_err(ModuleError::new)?;
-            Interface::Events(Arc::new(Prepared { linked, parts, memories }))
+            Interface::Events(Arc::new(Prepared { linked, parts, memories, watchdog }))
         };
         let compiled = Compiled {
             id: ModuleId(Sha256::digest(bytes).into()),

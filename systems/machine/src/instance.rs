@@ -9,6 +9,7 @@ use crate::limits::{Limits, MEMORY_BYTES_MAX, TABLE_ELEMENTS_MAX};
 use crate::rewrite::Parts;
 use crate::state::State;
 use crate::trusted::memory::Memories;
+use crate::watchdog::{self, Alarm, Watchdog};
 
 const MIB: f64 = 1024.0 * 1024.0;
 
@@ -17,6 +18,7 @@ pub(crate) struct Prepared<C> {
     pub(crate) linked: InstancePre<Data<C>>,
     pub(crate) parts: Parts,
     pub(crate) memories: Arc<Memories>,
+    pub(crate) watchdog: Arc<Watchdog>,
 }
 
 pub(crate) struct Running<C: 'static> {
@@ -39,6 +41,7 @@ impl<C: Default + 'static> Prepared<C> {
         let data = Data::new(limits.memory_bytes.min(MEMORY_BYTES_MAX));
         let mut store = Store::new(self.linked.module().engine(), data);
         store.limiter(|data| &mut data.growth);
+        watchdog::attach(&mut store);
         store.set_fuel(limits.fuel_per_event).map_err(Fault::new)?;
         let instance = self.linked.instantiate(&mut store).map_err(|error| {
             Fault::new(format_args!("a program of this module cannot begin: {error:#}"))
@@ -53,6 +56,7 @@ impl<C: Default + 'static> Prepared<C> {
 pub(crate) struct Data<C> {
     pub(crate) context: C,
     pub(crate) growth: Growth,
+    pub(crate) alarm: Option<Alarm>,
     memory: Option<Memory>,
 }
 
@@ -62,6 +66,7 @@ impl<C: Default> Data<C> {
         Self {
             context: C::default(),
             growth: Growth { memory_bytes_max, ..Growth::default() },
+            alarm: None,
             memory: None,
         }
     }

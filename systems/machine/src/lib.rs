@@ -14,8 +14,8 @@
 //!
 //! 1. **Nothing is left open.** Where WebAssembly allows more than one result, the engine has one: NaNs have
 //!    one form, memory grows up to a limit or the event fails, time and random bytes come from the host, and
-//!    fuel ends what takes too long. Only how deep calls can nest depends on the processor: a fault that is
-//!    the primary's is in the log, so it matters only to a backup whose frames are larger.
+//!    the primary's `watchdog` ends what takes too long. How deep calls can nest depends on the processor too: a
+//!    fault that is the primary's is in the log, so that matters only to a backup whose frames are larger.
 //! 2. **Nothing is left behind.** What an image does not have does not exist: all mutable globals and changing
 //!    tables are in it, exported or not. What could not be in it is refused before it runs.
 //! 3. **Nothing is trusted.** Modules come from users. A fault, whatever it is, is the program's own, has a
@@ -56,6 +56,7 @@ mod tests;
 mod trusted;
 mod variables;
 mod wasi;
+mod watchdog;
 
 pub use check::ModuleError;
 pub use engine::{Engine, Module};

@@ -11,8 +11,11 @@ pub const MEMORY_BYTES_DEFAULT: u64 = 1 << 30;
 /// How far any program's memory may grow: what a 32-bit address reaches.
 pub const MEMORY_BYTES_MAX: u64 = 4 << 30;
 
-/// What a program may do for one event, in units of about one instruction: seconds of work.
+/// What a program may do for one event without a time budget, in units of about one instruction: half a second of work.
 pub const FUEL_PER_EVENT: u64 = 3_000_000_000;
+
+/// No processor uses the fuel of more events in a second.
+pub(crate) const EVENTS_PER_SECOND_MAX: u64 = 16;
 
 /// Bytes of the stack on which a program's functions call each other. Whoever runs a program needs a
 /// thread with [`THREAD_STACK_BYTES`].
@@ -58,7 +61,7 @@ pub(crate) const FUEL_PER_QUESTION: u64 = 200_000;
 /// in another event.
 pub(crate) const SLICES_PER_EVENT: u64 = 16;
 
-/// The fuel of so many events is what a WASI program may use without waiting or taking input.
+/// The fuel of so many events is what a WASI program without a time budget may use without waiting or taking input.
 pub const BUSY_EVENTS_MAX: u64 = 40;
 
 /// Most bytes of a WASI program's saved call stack.
@@ -96,6 +99,9 @@ pub const HANDLER_STALL_MS_MAX: u64 = 300_000;
 
 /// Milliseconds for which a handler may go on after its client has left.
 pub const HANDLER_GRACE_MS: u64 = 10_000;
+
+/// Milliseconds for which a program may sleep or compute, and still be on trial at its start.
+pub const START_SLEEP_MS_MAX: u64 = 10_000;
 
 /// Traps in a row, without a connection to blame, after which a `main` has failed.
 pub const TRAPS_MAX: u32 = 3;

@@ -109,6 +109,17 @@ impl State {
         Ok(true)
     }
 
+    /// See [`Variables::reset_stack_pointers`]. `initial` is the image of a new instance.
+    pub(crate) fn reset_stack_pointers<T>(
+        &self,
+        store: &mut Store<T>,
+        initial: &Image,
+    ) -> Result<(), Fault> {
+        let values = self.variables.decode(store, &initial.rest);
+        let values = values.ok_or_else(|| Fault::new("the state is one of another program"))?;
+        self.variables.reset_stack_pointers(store, &values)
+    }
+
     fn resize<T>(&mut self, store: &mut Store<T>, size: usize) -> Result<(), Fault> {
         let before = self.memory.data_size(&*store);
         if size < before {

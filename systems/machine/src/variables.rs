@@ -9,6 +9,9 @@ use crate::rewrite::Parts;
 
 const EXPORTED: &str = "the module was changed to export it";
 
+/// That of WebAssembly's ABI for C, which Rust and the interpreters follow.
+const STACK_ALIGNMENT: i32 = 16;
+
 /// Where a program's globals and tables are.
 pub(crate) struct Variables {
     globals: Vec<Global>,
@@ -88,6 +91,23 @@ impl Variables {
     pub(crate) fn is_longer<T>(&self, store: &Store<T>, than: &Values) -> bool {
         let mut tables = self.tables.iter().zip(&than.tables);
         tables.any(|(table, elements)| table.size(store) > elements.len() as u64)
+    }
+
+    /// Gives back the stack in memory that unfinished calls have taken. A module need not name its stack pointer, so
+    /// this takes each global for one that has moved as such a pointer does: down from its first value, and aligned.
+    pub(crate) fn reset_stack_pointers<T>(
+        &self,
+        store: &mut Store<T>,
+        initial: &Values,
+    ) -> Result<(), Fault> {
+        for (global, first) in self.globals.iter().zip(&initial.globals) {
+            let (Val::I32(top), Val::I32(now)) = (first, global.get(&mut *store)) else { continue };
+            let is_aligned = (top | now) % STACK_ALIGNMENT == 0;
+            if is_aligned && now != 0 && now.cast_unsigned() < top.cast_unsigned() {
+                global.set(&mut *store, *first).map_err(Fault::new)?;
+            }
+        }
+        Ok(())
     }
 
     /// Makes the values what they were.

@@ -203,9 +203,11 @@ impl Catalog {
 
     /// What is known of a deployment that another node has named.
     pub(crate) async fn await_known(&self, deployment: &Deployment) -> Result<Known, String> {
-        let (Deployment { name, token, .. }, mut news) = (deployment, self.subscribe());
-        let knows =
-            |all: &Arc<Services>| all.get(name).is_some_and(|it| it.deployment.token == *token);
+        let name = &deployment.name;
+        let mut news = self.subscribe();
+        let identity = |of: &Deployment| (of.token, of.mode, of.memory_bytes_max);
+        let is_same = |known: &Known| identity(&known.deployment) == identity(deployment);
+        let knows = |all: &Arc<Services>| all.get(name).is_some_and(is_same);
         match tokio::time::timeout(LAG_MAX, news.wait_for(knows)).await {
             Ok(Ok(services)) => Ok(services[name].clone()),
             _ => Err("this node does not know the service".to_owned()),

@@ -6,7 +6,9 @@ use std::time::Instant;
 use onefold_authz::Authorizer;
 use onefold_files::LocalFiles;
 use onefold_kv::Kv;
+use onefold_pair::process::Setup;
 use onefold_transport::Peers;
+use onefold_types::service_options::ServiceOptions;
 use onefold_types::{Feature, NodeId, Timestamp};
 use tokio::runtime::Handle;
 
@@ -38,6 +40,18 @@ impl Context {
     /// Whether the cluster has a feature; nothing while this node cannot find that out.
     pub(crate) async fn has(&self, feature: Feature) -> Option<bool> {
         self.files.groups().confirm(feature).await.ok()
+    }
+
+    /// What a process with these options gets beside its launch, if the cluster's level allows it.
+    pub(crate) async fn setup(&self, options: &ServiceOptions) -> Result<Option<Setup>, String> {
+        let has_feature = self.has(Feature::WebServices).await;
+        let has_feature = has_feature.ok_or("the cluster's format level is not known yet")?;
+        Ok(has_feature.then_some(Setup { files: options.files }))
+    }
+
+    /// Whether the cluster has [`Feature::WebServices`], as far as this node has heard.
+    pub(crate) fn has_web_services(&self) -> bool {
+        self.files.groups().has(Feature::WebServices)
     }
 
     /// Milliseconds on a clock that never goes back: what the cores are stepped with.

@@ -77,6 +77,9 @@ pub(crate) async fn run(supervisor: Arc<Supervisor>, worker: Worker) {
         }
         if looked_at.elapsed() >= UNUSED_INTERVAL {
             looked_at = Instant::now();
+            for member in supervisor.all() {
+                member.exports.expire();
+            }
             let running: BTreeSet<_> =
                 supervisor.all().iter().filter_map(|it| it.module()).collect();
             supervisor.context.modules.retain(|module| running.contains(&module));

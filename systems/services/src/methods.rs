@@ -6,7 +6,7 @@ use bytes::Bytes;
 use onefold_pair::{ChannelId, ChannelKind, Installed, ModuleId, Reply, View};
 use onefold_transport::methods;
 use onefold_types::service::{Compilation, ServiceEndpoint, ServiceLine, ServiceReport};
-use onefold_types::service_options::{AllServiceDetails, ServiceOptions};
+use onefold_types::service_options::{AllServiceDetails, FileSet, FilesRequest, ServiceOptions};
 use onefold_types::tagged::Tagged;
 use serde::{Deserialize, Serialize};
 
@@ -54,6 +54,10 @@ methods! {
     752 pub(crate) Relaunch "service.relaunch" (Deployment, Tagged<ServiceOptions>) => Option<String>, Peer on Cluster;
     /// Has a member's log mask the secrets of these options.
     753 pub(crate) Mask "service.mask" (String, Tagged<ServiceOptions>) => (), Peer on Cluster;
+    /// A page of a copy of a primary's scratch files, or why there is none.
+    755 pub(crate) ReadFiles "service.read_files" FilesRequest => Result<Tagged<FileSet>, String>, Peer on Cluster;
+    /// Has a primary go on with the mode and the memory of this record, or says why it cannot.
+    756 pub(crate) Reconfigure "service.reconfigure" Deployment => Result<(), String>, Peer on Cluster;
 }
 
 /// A client's message on its way to the primary.

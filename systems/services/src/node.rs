@@ -25,7 +25,8 @@ use crate::host::{Envelope, MESSAGES};
 use crate::maintenance;
 use crate::methods::{
     CallBack, CloseChannel, Exchange, ExchangeRequest, GetFront, GetPortOffset, HandOver, Holds,
-    Install, Lines, Mask, NOTHING, Piece, Relaunch, Replace, Report, ReportDetails,
+    Install, Lines, Mask, NOTHING, Piece, ReadFiles, Reconfigure, Relaunch, Replace, Report,
+    ReportDetails,
 };
 use crate::modules::{Cache, Engine, ModuleStore};
 use crate::options::launch;
@@ -286,8 +287,12 @@ impl ServicesNode {
             let stored = stored
                 .map_err(|error| RemoteError::new(RemoteCode::Unavailable, error.to_string()))?;
             let ends_secrets = !stored.secrets.is_empty() && stored.secrets != options.secrets;
+            let setup = supervisor.context.setup(&options).await;
+            let setup =
+                setup.map_err(|reason| RemoteError::new(RemoteCode::Unavailable, reason))?;
+            member.budget.set_seconds(options.compute_seconds);
             member.mask(options);
-            let relaunched = member.replace(module, launch).await;
+            let relaunched = member.replace(module, launch, setup).await;
             // The snapshot before would bring the former secrets back, which nothing masks by then.
             if ends_secrets && relaunched == Some(None) {
                 member.until_saved().await;
@@ -295,6 +300,26 @@ impl ServicesNode {
             let unknown =
                 "the service moved meanwhile, and may or may not have started anew; try again";
             relaunched.ok_or_else(|| RemoteError::new(RemoteCode::Unavailable, unknown))
+        });
+        router.answer_node(ReadFiles, &self.supervisor, async |supervisor, _, request| {
+            let member = supervisor.member(&request.service).ok_or_else(not_here)?;
+            if request.page == 0
+                && let Err(reason) = member.export(request.copy, request.path).await
+            {
+                return Ok(Err(reason));
+            }
+            let page = member.exports.page(request.copy, request.page);
+            let lost = || "it has moved meanwhile, or the copy has rested for too long; try again";
+            Ok(page.map(|page| Tagged::new(&page)).ok_or_else(|| lost().to_owned()))
+        });
+        router.answer_node(Reconfigure, &self.supervisor, async |supervisor, _, wanted| {
+            let Deployment { name, token, mode, memory_bytes_max, .. } = wanted;
+            let member = supervisor.member(&name);
+            let member = member.filter(|member| member.leads() && member.deployment.token == token);
+            let member = member.ok_or_else(not_here)?;
+            // A task, so that a caller who gives up leaves no service half-way.
+            let changing = Arc::clone(&supervisor).reconfigure(member, mode, memory_bytes_max);
+            tokio::spawn(boxed(changing)).await.map_err(|_| not_here())
         });
         router.answer_node(Mask, &self.supervisor, async |supervisor, _, (service, options)| {
             let options = options

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! services/options/<name>/<token>   all options, with secrets; read when they are needed
-//! services/profile/<name>           kind and host names, which every node's catalog follows
+//! services/profile/<name>           kind, host names, proxies and the time to compute, which every node's catalog follows
 //! ```
 //!
 //! Both are written in one transaction. A module for Onefold's own interface that never had an option has neither.
@@ -70,7 +70,7 @@ pub(crate) fn write_options(
         let target = target(checked_at.next().get().cast_signed());
         Compare { result: CompareResult::Less, target, key, range_end }
     };
-    let profile = Profile { kind, hosts: options.hosts.clone() };
+    let profile = Profile::of(kind, options);
     TxnRequest {
         compare: vec![
             older(ENTRIES, CompareTarget::CreateRevision),

@@ -172,6 +172,7 @@ impl Ports {
         }
         for (name, known) in services {
             let entrance = entrances.entry(name.clone()).or_insert_with(|| self.entrance(known));
+            entrance.route.trust(known.profile.trusted_proxies.iter().copied().collect());
             if entrance.kind != known.profile.kind {
                 entrance.kind = known.profile.kind;
                 entrance.route.set_kind(process_kind(entrance.kind));

@@ -26,6 +26,9 @@ const HELD_TIME: Duration = Duration::from_secs(1);
 /// How often the wait of one exchange begins anew.
 const RENEWALS_MAX: u32 = 3;
 
+/// How long a message waits behind the computations of a program.
+const COMPUTING_TIMEOUT: Duration = Duration::from_secs(300);
+
 /// How long the front of a client that went away tries to tell.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -89,6 +92,7 @@ impl Router {
         wait: Duration,
     ) -> Result<Vec<(u64, Reply)>, UpstreamError> {
         let mut deadline = Instant::now() + wait;
+        let computed_at = Instant::now() + COMPUTING_TIMEOUT;
         let mut renewals = 0;
         let mut news = self.supervisor.catalog.subscribe();
         loop {
@@ -108,7 +112,13 @@ impl Router {
             let has_moved = tokio::select! {
                 asked = timeout_at(late, self.ask(node, &inbound, left)) => match asked {
                     Ok(Ok(replies)) => return Ok(replies),
-                    Ok(Err(Refusal::Final(error))) => return Err(error),
+                    Ok(Err(Refusal::Final(error))) => {
+                        if error != UpstreamError::computing() || Instant::now() >= computed_at {
+                            return Err(error);
+                        }
+                        deadline = Instant::now() + wait;
+                        continue;
+                    }
                     Ok(Err(Refusal::NotHere)) | Err(_) => false,
                 },
                 () = moved => true,

@@ -10,7 +10,9 @@ use onefold_pair::limits::ABANDONED_MS;
 use onefold_pair::process::ProcessStatus;
 use onefold_types::NodeId;
 use onefold_types::service::{Compilation, ServiceInfo, ServiceReport, ServiceState};
-use onefold_types::service_options::{AllServiceDetails, ProgramReport, ServiceDetails};
+use onefold_types::service_options::{
+    AllServiceDetails, COMPUTE_SECONDS_DEFAULT, ProgramReport, ServiceDetails,
+};
 use tokio::time::timeout;
 
 use crate::catalog::{Known, Services};
@@ -18,6 +20,7 @@ use crate::host::Member;
 use crate::methods::{MemberReport, REPORT_TIMEOUT, Report, ReportDetails};
 use crate::node::ServicesNode;
 use crate::store::FAILS_AT_START;
+use crate::store::MEMORY_BYTES_DEFAULT;
 
 /// How long a keyspace may take to show that it has a majority.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -110,6 +113,10 @@ impl ServicesNode {
             let details = all.services.entry(name.clone()).or_default();
             details.kind = known.profile.kind;
             details.hosts = known.profile.hosts.clone();
+            details.memory_bytes_max =
+                known.deployment.memory_bytes_max.or(Some(MEMORY_BYTES_DEFAULT));
+            let seconds = known.profile.compute_seconds.unwrap_or(COMPUTE_SECONDS_DEFAULT);
+            details.compute_seconds = self.supervisor.context.has_web_services().then_some(seconds);
             for (node, report) in &mut reports {
                 let Some(told) = report.services.remove(name) else { continue };
                 details.nodes_without_certificate.extend(told.nodes_without_certificate);
@@ -256,6 +263,7 @@ fn program_report(primary: &Member, known: &Known) -> ProgramReport {
     if let Some(process) = primary.process() {
         report.scratch_bytes = process.file_bytes;
         report.open_calls = process.open_calls;
+        report.has_former_rules = process.has_former_rules && primary.context.has_web_services();
         match process.status {
             ProcessStatus::Starting => report.is_starting = true,
             ProcessStatus::Running => {}

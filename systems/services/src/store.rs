@@ -1,4 +1,5 @@
-//! The services in the system keyspace. A view is changed by test-and-set only, and the shard of a log never.
+//! The services in the system keyspace. A view is changed by test-and-set only, and mode, memory and the shard of a log
+//! only together with it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,15 +10,15 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use onefold_authz::{Denial, Principal};
 use onefold_kv::{
-    Compare, DeleteRangeRequest, KeyValue, Keyspaces, Kv, KvError, Operation, OperationResponse,
-    PutRequest, RangeRequest, TxnRequest,
+    Compare, CompareResult, CompareTarget, DeleteRangeRequest, KeyValue, Keyspaces, Kv, KvError,
+    Operation, OperationResponse, PutRequest, RangeRequest, TxnRequest,
 };
 use onefold_pair::{Mode, ModuleId, View};
 use onefold_records::{Record, Table, commit, schema};
 use onefold_transport::{Class, Peers, RemoteCode};
 use onefold_types::retry::RetryPolicy;
 use onefold_types::service::Protocol;
-use onefold_types::service_options::{HostName, ServiceKind, ServiceOptions};
+use onefold_types::service_options::{HostName, ServiceKind, ServiceOptions, TrustedProxy};
 use onefold_types::{Feature, GroupId, NodeId, Revision, Timestamp, tagged};
 use serde::{Deserialize, Serialize};
 
@@ -63,6 +64,9 @@ const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(2);
 /// How the problem of a deployment begins that quotes its program.
 pub(crate) const FAILS_AT_START: &str = "the program fails when it begins";
 
+/// The bound on memory that the engine sets for a service without one.
+pub(crate) const MEMORY_BYTES_DEFAULT: u64 = 1 << 30;
+
 /// What was deployed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Deployment {
@@ -79,12 +83,25 @@ pub(crate) struct Deployment {
     pub(crate) problem: Option<String>,
 }
 
-/// What every node has to know of a service to serve its port.
+/// What every node has to know of a service to serve its port, or to run it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Profile {
     pub(crate) kind: ServiceKind,
     pub(crate) hosts: BTreeSet<HostName>,
+    pub(crate) compute_seconds: Option<u32>,
+    pub(crate) trusted_proxies: BTreeSet<TrustedProxy>,
+}
+
+impl Profile {
+    pub(crate) fn of(kind: ServiceKind, options: &ServiceOptions) -> Self {
+        Self {
+            kind,
+            hosts: options.hosts.clone(),
+            compute_seconds: options.compute_seconds,
+            trusted_proxies: options.trusted_proxies.clone(),
+        }
+    }
 }
 
 impl tagged::Record for Profile {
@@ -226,10 +243,61 @@ impl Store {
         commit(self.kv(), conditions, writes).await
     }
 
-    /// Writes what is deployed of a service that exists.
-    pub(crate) async fn update(&self, entry: &Deployment) -> Result<(), KvError> {
-        let record = entry_of(&entry.name);
-        commit(self.kv(), vec![record.exists()], vec![record.put(entry)]).await.map(drop)
+    /// Changes the record of a service, unless it is gone. What others have changed in it stays.
+    pub(crate) async fn update(
+        &self,
+        service: &Deployment,
+        change: impl Fn(&mut Deployment),
+    ) -> Result<(), KvError> {
+        let record = entry_of(&service.name);
+        loop {
+            let found = self.system.get(record.key().to_owned()).await?;
+            let Some(stored) = found.kvs.first() else { return Ok(()) };
+            let mut deployment: Deployment = decode(&stored.key, &stored.value)?;
+            if deployment.token != service.token {
+                return Ok(());
+            }
+            change(&mut deployment);
+            let before = CompareTarget::Value(stored.value.clone());
+            let is_unchanged = Compare::new(stored.key.clone(), CompareResult::Equal, before);
+            if commit(self.kv(), vec![is_unchanged], vec![record.put(&deployment)]).await? {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Writes the record, the shard and the view of a service at once, if it still has the view `from`. Tries until the
+    /// fate is known.
+    pub(crate) async fn reconfigure(
+        &self,
+        from: View,
+        deployment: &Deployment,
+        log_shard: u16,
+        view: View,
+    ) -> bool {
+        let name = &deployment.name;
+        let mut backoff = RetryPolicy::ELECTION.backoff();
+        loop {
+            let writes = vec![
+                entry_of(name).put(deployment),
+                log_shard_of(name).put(&log_shard),
+                view_of(name).put(&view),
+            ];
+            let is_written = match commit(self.kv(), vec![view_of(name).has(&from)], writes).await {
+                Ok(true) => Ok(true),
+                // An earlier try may have been the one.
+                Ok(false) => {
+                    let conditions = vec![entry_of(name).has(deployment), view_of(name).has(&view)];
+                    commit(self.kv(), conditions, Vec::new()).await
+                }
+                Err(error) => Err(error),
+            };
+            match is_written {
+                Ok(is_written) => return is_written,
+                Err(error) => tracing::debug!(service = name, "changing its record: {error}"),
+            }
+            tokio::time::sleep(backoff.next_pause()).await;
+        }
     }
 
     /// Writes how often a backup took over.

@@ -29,6 +29,11 @@ pub enum UpstreamError {
 }
 
 impl UpstreamError {
+    /// A message waits while the program computes. A front of release 0.4.0 takes this for any other delay.
+    pub(crate) fn computing() -> Self {
+        Self::Unavailable { reason: "its program is busy with a long computation".to_owned() }
+    }
+
     /// Whether the same exchange may succeed later.
     pub(crate) fn may_pass(&self) -> bool {
         matches!(self, Self::Overloaded | Self::Unavailable { .. })

@@ -127,6 +127,7 @@ pub(super) fn describe(control: &AccessControl, call: &PendingCall) -> Option<Au
         UpgradeServiceWith(change) => of_change(&change.decode().ok()?),
         RestartService(change) => of_change(&change.decode().ok()?),
         SetServiceOptions(change) => of_change(&change.decode().ok()?),
+        ReadServiceFiles(request) => (request.page == 0).then(|| json!({ "service": request.service, "path": request.path }))?,
         TakeOverService(name) => name,
         MoveService(name) => name,
         RemoveService(name) => name,

@@ -3,8 +3,8 @@
 use onefold_admin::{
     DeployRequest, DeployService, DeployServiceWith, GetCompilation, GetServiceLog,
     GetServiceOptions, ListServiceDetails, ListServiceOwners, ListServices, MoveService,
-    NetworkGrant, OptionChange, RemoveService, RestartService, ServiceChange, SetServiceOptions,
-    TakeOverService, UpgradeService, UpgradeServiceWith, UploadModule,
+    NetworkGrant, OptionChange, ReadServiceFiles, RemoveService, RestartService, ServiceChange,
+    SetServiceOptions, TakeOverService, UpgradeService, UpgradeServiceWith, UploadModule,
 };
 use onefold_authz::{Action, Resource};
 use onefold_node_core::catalog::DEFAULT_NAME;
@@ -58,6 +58,7 @@ impl UserCall<'_> {
             GetCompilation::ID => call.request::<GetCompilation>()?,
             GetServiceLog::ID => call.request::<GetServiceLog>()?,
             GetServiceOptions::ID => call.request::<GetServiceOptions>()?,
+            ReadServiceFiles::ID => call.request::<ReadServiceFiles>()?.service,
             MoveService::ID => {
                 self.require_on(Resource::Service(&call.request::<MoveService>()?))?;
                 return call

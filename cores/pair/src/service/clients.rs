@@ -228,6 +228,23 @@ impl ProcessState {
         }
     }
 
+    /// Fails a request whose answer has begun. What it did stays, so its key stays used.
+    pub(super) fn break_off(&mut self, turn: &mut Turn<'_>, number: Number, reason: String) {
+        if self.finish(number).is_some() {
+            turn.settle_key(number, &Reply::NotKept);
+            turn.reply_only(number, Reply::Failed(reason));
+        }
+    }
+
+    /// Keeps the keys of the answers that have begun, since a successor gets the files that their requests wrote.
+    pub(super) fn settle_begun_answers(&mut self, turn: &mut Turn<'_>) {
+        for (number, client) in &mut self.clients {
+            if client.recording.take().is_some() {
+                turn.settle_key(*number, &Reply::NotKept);
+            }
+        }
+    }
+
     /// Another process of the same kind takes over. It gets the clients that this one never saw.
     pub(super) fn pass_on(&mut self, turn: &mut Turn<'_>, reason: &str) {
         let known = self.clients.keys().filter(|number| !self.backlog.is_arriving(**number));

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::channels::{ChannelId, ChannelKind};
 use super::image::Digest;
-use super::process::{CallProgress, Launch};
+use super::process::{CallProgress, Launch, Setup};
 use super::program::{Finding, ModuleId, Number};
 
 /// Why an entry was made.
@@ -98,6 +98,47 @@ pub enum Cause {
     },
     /// A backup became the primary while calls were open. Those that it must not repeat fail.
     TakeOver,
+    /// As [`Launch`](Self::Launch). This cause and the next are of format level 5.
+    LaunchWith {
+        /// What the process is started with.
+        launch: Launch,
+        /// What it gets beside that.
+        setup: Setup,
+    },
+    /// As [`Replace`](Self::Replace).
+    ReplaceWith {
+        /// Its module.
+        module: ModuleId,
+        /// What it is started with, if it is a process.
+        launch: Launch,
+        /// What it gets beside that.
+        setup: Setup,
+    },
+}
+
+impl Cause {
+    /// The cause with which another program takes over. `setup` needs format level 5.
+    pub fn replacing(module: ModuleId, launch: Launch, setup: Option<Setup>) -> Self {
+        match setup {
+            Some(setup) => Self::ReplaceWith { module, launch, setup },
+            None => Self::Replace { module, launch },
+        }
+    }
+
+    /// The module that takes over in this entry.
+    pub const fn next_module(&self) -> Option<ModuleId> {
+        match self {
+            Self::Upgrade { module }
+            | Self::Replace { module, .. }
+            | Self::ReplaceWith { module, .. } => Some(*module),
+            _ => None,
+        }
+    }
+
+    /// Whether it comes again by itself if its entry is [interrupted](super::Budget::Time::interrupt).
+    pub const fn comes_again(&self) -> bool {
+        matches!(self, Self::Message { .. } | Self::Timer { .. } | Self::Wake | Self::Feed)
+    }
 }
 
 /// One step of a service.
@@ -107,7 +148,7 @@ pub struct Entry {
     pub elapsed_ms: u64,
     /// Why it was made.
     pub cause: Cause,
-    /// What the program read of the cluster meanwhile, in order.
+    /// What the program read of the cluster meanwhile, in order. For a process, the readings of the clock in each step.
     pub findings: Vec<Finding>,
     /// Why the program could not handle it: it has changed nothing then.
     pub fault: Option<String>,

@@ -13,6 +13,7 @@
 mod aging;
 mod backlog;
 mod base;
+mod budget;
 mod calls;
 mod channels;
 mod clients;
@@ -41,6 +42,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 pub use base::Base;
+pub use budget::{Budget, INTERRUPTED, Timing};
 pub use calls::OpenCall;
 pub use channels::{ChannelId, ChannelKind, Reply};
 pub use clients::ProcessState;
@@ -57,7 +59,7 @@ pub use turn::Environment;
 
 use crate::{Mark, Position};
 use clock::Clock;
-use process::{Launch, Process, ProcessKind, ProcessStatus, Source};
+use process::{Export, Launch, Process, ProcessKind, ProcessStatus, Setup, Source};
 use retries::Retries;
 use turn::{Recorded, Turn};
 
@@ -76,6 +78,8 @@ pub struct ProcessReport {
     pub clients: u64,
     /// Those of them that its program has not accepted yet.
     pub waiting_clients: u64,
+    /// It was launched below format level 5.
+    pub has_former_rules: bool,
 }
 
 /// What an entry did.
@@ -87,6 +91,8 @@ pub struct Step {
     pub replies: Vec<(ChannelId, u64, Reply)>,
     /// Why the program could not handle it.
     pub fault: Option<String>,
+    /// The cause was [given up](Budget::Time::interrupt), and the entry is a checkpoint instead.
+    pub is_interrupted: bool,
 }
 
 /// Why a replica cannot go on.
@@ -209,8 +215,21 @@ impl<M: Modules> Service<M> {
     }
 
     /// The cause of a new service's first entry. Only a process takes the launch.
-    pub fn first_cause(&self, launch: Launch) -> Cause {
-        if self.program.process().is_some() { Cause::Launch { launch } } else { Cause::Start }
+    pub fn first_cause(&self, launch: Launch, setup: Option<Setup>) -> Cause {
+        match (self.program.process(), setup) {
+            (Some(_), Some(setup)) => Cause::LaunchWith { launch, setup },
+            (Some(_), None) => Cause::Launch { launch },
+            (None, _) => Cause::Start,
+        }
+    }
+
+    /// A copy of a file or directory among the scratch files of its process, as they are now.
+    ///
+    /// # Errors
+    /// When it has no process, or that has no such path.
+    pub fn export_files(&mut self, path: &str) -> Result<Export, Fault> {
+        let process = self.program.process_mut();
+        process.ok_or_else(|| Fault::new("only a WASI program has files"))?.export_files(path)
     }
 
     fn process(&self) -> Option<(&dyn Process, &ProcessState)> {
@@ -233,6 +252,7 @@ impl<M: Modules> Service<M> {
             open_calls: state.calls.open.len() as u64,
             clients: state.clients() as u64,
             waiting_clients: (state.backlog.arrivals() + process.unaccepted_clients()) as u64,
+            has_former_rules: process.has_former_rules(),
         })
     }
 
@@ -319,10 +339,16 @@ impl<M: Modules> Service<M> {
         self.is_wake_next = !matches!(cause, Cause::Wake);
         let mut entry = Entry { elapsed_ms, cause, findings: Vec::new(), fault: None };
         let handled = self.handle(&entry, environment);
+        let is_interrupted = matches!(&handled, Err(Fault(reason)) if reason == INTERRUPTED);
         let replies = match handled {
             Ok((findings, replies)) => {
                 entry.findings = findings;
                 replies
+            }
+            Err(_) if is_interrupted => {
+                self.undo(since(self.base.state.mark.position))?;
+                entry.cause = Cause::Checkpoint;
+                self.skip(&entry, environment)?
             }
             Err(Fault(reason)) => {
                 self.undo(since(self.base.state.mark.position))?;
@@ -340,7 +366,7 @@ impl<M: Modules> Service<M> {
         let bytes = entry.encode();
         self.state.mark = self.state.mark.followed_by(&bytes);
         self.after(&entry)?;
-        Ok(Step { entry: bytes, replies, fault: entry.fault })
+        Ok(Step { entry: bytes, replies, fault: entry.fault, is_interrupted })
     }
 
     /// Does what an entry did elsewhere, or here before.
@@ -386,6 +412,7 @@ impl<M: Modules> Service<M> {
             Cause::Checkpoint
             | Cause::Upgrade { .. }
             | Cause::Replace { .. }
+            | Cause::ReplaceWith { .. }
             | Cause::Anew { .. } => {
                 self.base = Base::of(self.program.as_mut(), &self.state);
                 Ok(())
@@ -406,10 +433,18 @@ impl<M: Modules> Service<M> {
     ) -> Result<Handled, Fault> {
         let Self { modules, program, state, .. } = self;
         in_turn(state, entry, environment, |turn| match &entry.cause {
-            Cause::Launch { launch } => succession::launch(program.as_mut(), turn, launch),
+            Cause::Launch { launch } => {
+                succession::launch(modules, program.as_mut(), turn, launch, None)
+            }
+            Cause::LaunchWith { launch, setup } => {
+                succession::launch(modules, program.as_mut(), turn, launch, Some(setup))
+            }
             Cause::Upgrade { module } => succession::upgrade(modules, program, turn, *module),
             Cause::Replace { module, launch } => {
-                succession::replace(modules, program, turn, *module, launch)
+                succession::replace(modules, program, turn, *module, launch, None)
+            }
+            Cause::ReplaceWith { module, launch, setup } => {
+                succession::replace(modules, program, turn, *module, launch, Some(setup))
             }
             cause => match program.process_mut() {
                 Some(process) => steps::handle(process, turn, cause, None),

@@ -3,13 +3,16 @@
 //! Where the program would block, its call stack is saved in its image. So a process can be checkpointed,
 //! undone and transferred between any two inputs, like a program that is written for events.
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use bytes::Bytes;
+pub use onefold_types::service_options::{FileContent, FileSet, FileSetId};
 use serde::{Deserialize, Serialize};
 
+use super::budget::Timing;
 use super::image::Image;
 use super::program::{Fault, Number};
 
@@ -44,6 +47,16 @@ pub struct Launch {
     /// A handler begins each request with its initial memory. Its scratch files stay.
     pub is_fresh: bool,
 }
+
+/// What a process gets beside its [`Launch`] from format level 5 on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Setup {
+    /// The files that come with it.
+    pub files: Option<FileSetId>,
+}
+
+/// A copy of scratch files, in parts of bounded size. It does not change with the process.
+pub type Export = Box<dyn Iterator<Item = (String, FileContent)> + Send>;
 
 /// The number of an outgoing call. A process uses none twice; its successor begins again at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -164,6 +177,8 @@ pub enum Output {
     HalfClose(Number),
     /// The request fails with status 500, or is cut off if its head has left; a connection is reset.
     Fail(Number, String),
+    /// The answer is cut off after its head has left, and what the request did stays.
+    BreakOff(Number, String),
     /// An outgoing call.
     Call(CallId, Call),
     /// The program wants no more of a call's response. The request may or may not have left.
@@ -214,6 +229,19 @@ pub trait Process {
     /// When the files are damaged, or larger than its memory may be.
     fn launch(&mut self, launch: &Launch, files: Option<&Image>) -> Result<(), Fault>;
 
+    /// Has a process that was just launched follow the rules of format level 5, and gives it files.
+    ///
+    /// # Errors
+    /// When the files do not fit, or would replace one that a predecessor has changed.
+    fn set_up(&mut self, _files: Option<&FileSet>, _time_ms: u64) -> Result<(), Fault> {
+        Ok(())
+    }
+
+    /// Whether it was launched without a [`Setup`], and that makes a difference.
+    fn has_former_rules(&self) -> bool {
+        false
+    }
+
     /// Takes an input, and runs the program until it waits or has used a time slice.
     ///
     /// # Errors
@@ -223,6 +251,7 @@ pub trait Process {
         &mut self,
         input: &Input,
         context: StepContext,
+        timing: &mut Timing,
         outputs: &mut Vec<Output>,
     ) -> Result<(), Fault>;
 
@@ -254,8 +283,16 @@ pub trait Process {
     /// How it is.
     fn status(&self) -> &ProcessStatus;
 
-    /// Its scratch files, without the changes of a request that its handler has not finished.
+    /// Its scratch files, without the changes of a request that can still be undone.
     fn files(&mut self) -> Image;
+
+    /// A copy of a file or directory among those [files](Self::files).
+    ///
+    /// # Errors
+    /// When there is no such path.
+    fn export_files(&mut self, path: &str) -> Result<Export, Fault> {
+        Err(Fault::new(format_args!("it has no file {path:?}")))
+    }
 
     /// Bytes that its scratch files count against its memory.
     fn file_bytes(&self) -> u64;

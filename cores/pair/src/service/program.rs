@@ -6,8 +6,10 @@ use core::fmt;
 
 use bytes::Bytes;
 pub use onefold_types::service::ModuleId;
+use onefold_types::service_options::{FileSet, FileSetId};
 use serde::{Deserialize, Serialize};
 
+use super::budget::Budget;
 use super::image::Image;
 use super::process::Process;
 
@@ -144,6 +146,11 @@ pub trait Host {
 
     /// Writes a line into the service's log.
     fn log(&mut self, line: &str);
+
+    /// What ends the program in this event. It is not the same on every replica, and the program must not see it.
+    fn budget(&self) -> Budget {
+        Budget::Fuel
+    }
 }
 
 /// A deterministic program: the same events with the same answers of the host make the same state, bit for
@@ -194,4 +201,12 @@ pub trait Modules {
     /// # Errors
     /// When the module cannot be had, or is none.
     fn make(&mut self, module: ModuleId) -> Result<Box<dyn Program + Send>, Fault>;
+
+    /// The files that a process is to be given.
+    ///
+    /// # Errors
+    /// When they cannot be had.
+    fn file_set(&mut self, id: FileSetId) -> Result<FileSet, Fault> {
+        Err(Fault::new(format_args!("its files {id} are missing")))
+    }
 }

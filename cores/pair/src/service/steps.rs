@@ -95,7 +95,12 @@ pub(super) fn step(
     let mut outputs = Vec::new();
     let stepped = match fault {
         Some(reason) => process.recover(input, reason, context, &mut outputs),
-        None => process.step(input, context, &mut outputs),
+        None => {
+            let mut timing = turn.timing();
+            let stepped = process.step(input, context, &mut timing, &mut outputs);
+            turn.record(&timing);
+            stepped
+        }
     };
     for output in &outputs {
         if let Output::Log(line) = output {
@@ -120,6 +125,7 @@ pub(super) fn carry_out(
             Output::End(number) => state.end(turn, number),
             Output::HalfClose(number) => state.half_close(turn, number),
             Output::Fail(number, reason) => state.fail(turn, number, reason, is_undone),
+            Output::BreakOff(number, reason) => state.break_off(turn, number, reason),
             Output::Call(id, call) => state.calls.begin(turn, id, call)?,
             Output::Cancel(id) => {
                 state.calls.cancel(id);

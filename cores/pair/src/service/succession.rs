@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::channels::Reply;
 use super::clients::ProcessState;
-use super::process::{Input, Launch, Process, ProcessStatus};
+use super::process::{Input, Launch, Process, ProcessStatus, Setup};
 use super::program::{Event, Fault, ModuleId, Modules, Program};
 use super::state::Timers;
 use super::steps;
@@ -19,14 +19,28 @@ type BoxedProgram = Box<dyn Program + Send>;
 
 /// Prepares the first process of a service, which starts at the next [`Wake`](super::Cause::Wake).
 pub(super) fn launch(
+    modules: &mut impl Modules,
     program: &mut dyn Program,
     turn: &mut Turn<'_>,
     launch: &Launch,
+    setup: Option<&Setup>,
 ) -> Result<(), Fault> {
     let process = program.process_mut().ok_or_else(|| Fault::new("it is not a WASI program"))?;
     process.launch(launch, None)?;
+    set_up(modules, process, turn, setup)?;
     turn.state.process = Some(ProcessState::new(process.kind()));
     Ok(())
+}
+
+fn set_up(
+    modules: &mut impl Modules,
+    process: &mut dyn Process,
+    turn: &Turn<'_>,
+    setup: Option<&Setup>,
+) -> Result<(), Fault> {
+    let Some(setup) = setup else { return Ok(()) };
+    let files = setup.files.map(|id| modules.file_set(id)).transpose()?;
+    process.set_up(files.as_ref(), turn.state.time_ms)
 }
 
 /// The new program loads what the old one saves.
@@ -54,10 +68,14 @@ pub(super) fn replace(
     turn: &mut Turn<'_>,
     module: ModuleId,
     launch: &Launch,
+    setup: Option<&Setup>,
 ) -> Result<(), Fault> {
     let mut next = modules.make(module)?;
     let kind = next.process().map(Process::kind);
     let mut inherited = turn.state.process.take().filter(|state| Some(state.kind) == kind);
+    if let Some(state) = inherited.as_mut().filter(|_| setup.is_some()) {
+        state.settle_begun_answers(turn);
+    }
     match &mut inherited {
         Some(state) => state.pass_on(turn, REPLACED),
         None => interrupt_all(turn),
@@ -66,6 +84,7 @@ pub(super) fn replace(
     if let Some(process) = next.process_mut() {
         let files = program.process_mut().map(Process::files);
         process.launch(launch, files.as_ref())?;
+        set_up(modules, process, turn, setup)?;
         let mut state = inherited.unwrap_or_else(|| ProcessState::new(process.kind()));
         start(process, &mut state, turn)?;
         turn.state.process = Some(state);

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use chacha20::ChaCha20Rng;
 use rand_core::{Rng, SeedableRng};
 
+use super::budget::{Budget, Timing};
 use super::channels::{ChannelId, Reply};
 use super::process::StepContext;
 use super::program::{Fault, Finding, Host, Number, Order, Question};
@@ -20,6 +21,16 @@ pub trait Environment {
 
     /// Takes a line of the service's log.
     fn log(&mut self, line: &str);
+
+    /// What ends the program in this entry.
+    fn budget(&self) -> Budget {
+        Budget::Fuel
+    }
+
+    /// The timing of the next step of a process.
+    fn timing(&mut self) -> Timing {
+        Timing { budget: self.budget(), readings: Vec::new() }
+    }
 }
 
 pub(super) struct Turn<'a> {
@@ -28,6 +39,8 @@ pub(super) struct Turn<'a> {
     pub(super) findings: Vec<Finding>,
     pub(super) replies: Vec<(ChannelId, u64, Reply)>,
     random: Option<ChaCha20Rng>,
+    /// The steps that a process has made.
+    steps: usize,
 }
 
 impl<'a> Turn<'a> {
@@ -35,7 +48,14 @@ impl<'a> Turn<'a> {
         state: &'a mut ServiceState,
         environment: &'a mut dyn Environment,
     ) -> Self {
-        Self { state, environment, findings: Vec::new(), replies: Vec::new(), random: None }
+        Self {
+            state,
+            environment,
+            findings: Vec::new(),
+            replies: Vec::new(),
+            random: None,
+            steps: 0,
+        }
     }
 
     /// Gives a reply to a request or on a connection, and to whoever repeated the request.
@@ -62,6 +82,19 @@ impl<'a> Turn<'a> {
         for repeated in self.state.answers.free(request) {
             self.reply_only(repeated, reply.clone());
         }
+    }
+
+    pub(super) fn timing(&mut self) -> Timing {
+        self.environment.timing()
+    }
+
+    /// Keeps the readings of a step. Most steps have none, and those at the entry's end then get no finding.
+    pub(super) fn record(&mut self, timing: &Timing) {
+        if !timing.readings.is_empty() {
+            self.findings.resize(self.steps, Finding::Absent);
+            self.findings.push(timing.to_finding());
+        }
+        self.steps += 1;
     }
 
     pub(super) fn step_context(&mut self) -> StepContext {
@@ -134,6 +167,10 @@ impl Host for Turn<'_> {
     fn log(&mut self, line: &str) {
         self.environment.log(line);
     }
+
+    fn budget(&self) -> Budget {
+        self.environment.budget()
+    }
 }
 
 /// Answers from the log.
@@ -154,4 +191,12 @@ impl Environment for Recorded {
     }
 
     fn log(&mut self, _: &str) {}
+
+    fn budget(&self) -> Budget {
+        Budget::Repetition
+    }
+
+    fn timing(&mut self) -> Timing {
+        Timing::from_finding(self.findings.next())
+    }
 }

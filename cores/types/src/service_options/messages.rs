@@ -102,6 +102,8 @@ pub struct ProgramReport {
     pub waiting_orders: u64,
     /// Outgoing calls that have not ended.
     pub open_calls: u64,
+    /// Whether it is a WASI program that was started below format level 5, in a cluster that has that level now.
+    pub has_former_rules: bool,
 }
 
 /// What is known of a service beside its `ServiceInfo`.
@@ -115,6 +117,10 @@ pub struct ServiceDetails {
     pub hosts: BTreeSet<HostName>,
     /// The encrypted nodes whose certificate lacks one of those names.
     pub nodes_without_certificate: BTreeSet<NodeId>,
+    /// Most bytes of its memory and its scratch files.
+    pub memory_bytes_max: Option<u64>,
+    /// For how many seconds its program may compute. Nothing below format level 5.
+    pub compute_seconds: Option<u32>,
     /// Nothing while its primary does not answer.
     pub program: Option<ProgramReport>,
 }

@@ -6,6 +6,8 @@
 //! host_name     names in DNS, and patterns of them
 //! address       networks, and which addresses are not public
 //! grant         users' rights to call hosts and to serve host names
+//! proxy         the proxies whose word on clients counts
+//! files         files that go into a program, and come out
 //! messages      what operators ask, and the details that they are told
 //! ```
 //!
@@ -32,21 +34,28 @@ macro_rules! serde_as_text {
 
 mod address;
 mod destination;
+mod files;
 mod grant;
 mod host_name;
 mod messages;
 mod options;
+mod proxy;
 mod secret;
 
 pub use address::Restriction;
 pub use destination::{Destination, Origin};
+pub use files::{FileContent, FileSet, FileSetId, FilesRequest};
 pub use grant::NetworkGrant;
 pub use host_name::{HostName, HostPattern};
 pub use messages::{
     AllServiceDetails, DeployRequest, MODULE_BYTES_MAX, ModulePiece, ProgramReport, ServiceChange,
     ServiceDetails, UploadId,
 };
-pub use options::{OptionChange, OptionsSummary, ServiceKind, ServiceOptions};
+pub use options::{
+    COMPUTE_SECONDS_DEFAULT, COMPUTE_SECONDS_MAX, OptionChange, OptionsSummary, ServiceKind,
+    ServiceOptions,
+};
+pub use proxy::TrustedProxy;
 pub use secret::{OriginHeader, SecretText, is_connection_header};
 
 /// Why an option or a grant is refused, and what to do.

@@ -8,13 +8,13 @@ use core::cmp::Reverse;
 use core::fmt::Display;
 
 use crate::Feature;
-use crate::service::Protocol;
+use crate::service::{Mode, Protocol};
 use crate::tagged::{self, Record};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Destination, HostName, HostPattern, InvalidOption, NetworkGrant, OriginHeader, SecretText,
-    invalid,
+    Destination, FileSetId, HostName, HostPattern, InvalidOption, NetworkGrant, OriginHeader,
+    SecretText, TrustedProxy, invalid,
 };
 
 /// Most bytes of all options of a service, as they are stored.
@@ -22,6 +22,15 @@ const OPTIONS_BYTES_MAX: usize = 128 << 10;
 
 /// Most host names of a service. Every node keeps those of all services.
 const HOSTS_MAX: usize = 16;
+
+/// Most proxies that a service trusts. Every node keeps those too.
+const PROXIES_MAX: usize = 64;
+
+/// Seconds for which a program may compute without waiting, unless its service says otherwise.
+pub const COMPUTE_SECONDS_DEFAULT: u32 = 30;
+
+/// The most that a service can say. A client waits a minute longer for its answer.
+pub const COMPUTE_SECONDS_MAX: u32 = 240;
 
 /// Shortest line of a secret that is masked. A shorter one, such as `{`, is in too much other text.
 const MASKED_BYTES_MIN: usize = 4;
@@ -94,6 +103,18 @@ pub enum OptionChange {
     Host(HostName),
     /// Removes a host name.
     RemoveHost(HostName),
+    /// Sets for how many seconds the program may compute without waiting for anything.
+    ComputeSeconds(u32),
+    /// Has a handler learn the address and the scheme of its clients from a proxy.
+    TrustProxy(TrustedProxy),
+    /// Removes that very entry.
+    DistrustProxy(TrustedProxy),
+    /// Puts files among the scratch files, in the place of those that came so before. The client uploads them first.
+    Files(FileSetId),
+    /// Changes what the service survives. It is not for a deployment, and is not kept among the options.
+    Mode(Mode),
+    /// Changes the most bytes of its memory, in the same way.
+    MemoryBytes(u64),
 }
 
 impl OptionChange {
@@ -106,7 +127,21 @@ impl OptionChange {
                 | Self::Secret(..)
                 | Self::Unset(_)
                 | Self::Fresh(_)
+                | Self::Files(_)
         )
+    }
+
+    /// What the cluster needs for it.
+    pub const fn feature(&self) -> Feature {
+        match self {
+            Self::ComputeSeconds(_)
+            | Self::TrustProxy(_)
+            | Self::DistrustProxy(_)
+            | Self::Files(_)
+            | Self::Mode(_)
+            | Self::MemoryBytes(_) => Feature::WebServices,
+            _ => Feature::ServiceOptions,
+        }
     }
 
     /// What a user needs for it, beside the right to change the service.
@@ -132,6 +167,13 @@ impl OptionChange {
             Self::RemoveSecretHeader(header) => format!("remove-secret-header {header}"),
             Self::Host(name) => format!("host {name}"),
             Self::RemoveHost(name) => format!("remove-host {name}"),
+            Self::ComputeSeconds(seconds) => format!("compute-seconds {seconds}"),
+            Self::TrustProxy(proxy) => format!("trust-proxy {proxy}"),
+            Self::DistrustProxy(proxy) => format!("distrust-proxy {proxy}"),
+            Self::Files(id) => format!("files {id}"),
+            Self::Mode(Mode::Pair) => "mode pair".into(),
+            Self::Mode(Mode::Durable) => "mode durable".into(),
+            Self::MemoryBytes(bytes) => format!("memory {bytes}"),
         }
     }
 }
@@ -155,13 +197,26 @@ pub struct ServiceOptions {
     pub secret_headers: BTreeMap<OriginHeader, SecretText>,
     /// Its host names. Without any, it has its port to itself.
     pub hosts: BTreeSet<HostName>,
+    /// For how many seconds the program may compute, if not for [`COMPUTE_SECONDS_DEFAULT`].
+    pub compute_seconds: Option<u32>,
+    /// The proxies whose word on clients counts.
+    pub trusted_proxies: BTreeSet<TrustedProxy>,
+    /// The files that the program was last given.
+    pub files: Option<FileSetId>,
 }
 
 impl Record for ServiceOptions {
     const NAME: &'static str = "the record of a service's options";
 
     fn required(&self) -> Vec<Feature> {
-        vec![Feature::ServiceOptions]
+        let mut required = vec![Feature::ServiceOptions];
+        if self.compute_seconds.is_some()
+            || !self.trusted_proxies.is_empty()
+            || self.files.is_some()
+        {
+            required.push(Feature::WebServices);
+        }
+        required
     }
 }
 
@@ -182,6 +237,12 @@ pub struct OptionsSummary {
     pub allowed: BTreeSet<Destination>,
     /// Headers that the node adds to calls.
     pub secret_headers: Vec<OriginHeader>,
+    /// For how many seconds the program may compute, if not for [`COMPUTE_SECONDS_DEFAULT`].
+    pub compute_seconds: Option<u32>,
+    /// The proxies whose word on clients counts.
+    pub trusted_proxies: BTreeSet<TrustedProxy>,
+    /// The files that the program was last given.
+    pub files: Option<FileSetId>,
 }
 
 impl Record for OptionsSummary {
@@ -203,6 +264,9 @@ impl ServiceOptions {
             is_fresh: self.is_fresh,
             allowed: self.allowed,
             secret_headers: self.secret_headers.into_keys().collect(),
+            compute_seconds: self.compute_seconds,
+            trusted_proxies: self.trusted_proxies,
+            files: self.files,
         }
     }
 
@@ -240,9 +304,14 @@ impl ServiceOptions {
         if self.hosts.len() > HOSTS_MAX {
             return invalid(format!("a service can have at most {HOSTS_MAX} host names"));
         }
+        if self.trusted_proxies.len() > PROXIES_MAX {
+            return invalid(format!(
+                "a service can trust at most {PROXIES_MAX} proxies; name their networks"
+            ));
+        }
         if tagged::encode(&self).len() > OPTIONS_BYTES_MAX {
             return invalid(format!(
-                "the options of a service may take {} KiB together; put large data into the module",
+                "the options of a service may take {} KiB together; give it large data as files",
                 OPTIONS_BYTES_MAX >> 10
             ));
         }
@@ -301,6 +370,20 @@ impl ServiceOptions {
             OptionChange::RemoveHost(name) => {
                 check_removed(self.hosts.remove(&name), "host name", &name)?;
             }
+            OptionChange::ComputeSeconds(seconds) => {
+                if !(1..=COMPUTE_SECONDS_MAX).contains(&seconds) {
+                    return invalid(format!("--compute-seconds takes 1 to {COMPUTE_SECONDS_MAX}"));
+                }
+                self.compute_seconds = Some(seconds);
+            }
+            OptionChange::TrustProxy(proxy) => {
+                self.trusted_proxies.insert(proxy);
+            }
+            OptionChange::DistrustProxy(proxy) => {
+                check_removed(self.trusted_proxies.remove(&proxy), "trusted proxy", &proxy)?;
+            }
+            OptionChange::Files(id) => self.files = Some(id),
+            OptionChange::Mode(_) | OptionChange::MemoryBytes(_) => {}
         }
         Ok(())
     }
@@ -316,6 +399,11 @@ impl ServiceOptions {
             (is_events && !self.variables.is_empty(), "has no environment for --env"),
             (is_events && !self.secrets.is_empty(), "has no environment for --secret"),
             (is_events && !self.allowed.is_empty(), "makes no calls that --allow could permit"),
+            (is_events && self.files.is_some(), "has no scratch files for --files"),
+            (
+                kind != ServiceKind::Handler && !self.trusted_proxies.is_empty(),
+                "gets a proxy's headers unchanged, and needs no --trust-proxy",
+            ),
             (
                 kind != ServiceKind::Handler && self.is_fresh,
                 "cannot be run with --fresh (--no-fresh takes it back)",
@@ -432,6 +520,8 @@ mod tests {
             // Its secret header would be left behind.
             Disallow("https://a".parse().unwrap()),
             Variable("A B".into(), "1".into()),
+            ComputeSeconds(0),
+            DistrustProxy("10.0.0.0/8".parse().unwrap()),
             Variable("A".into(), "x".repeat(OPTIONS_BYTES_MAX)),
             SecretHeader("https://a K".parse().unwrap(), SecretText::new("two\r\nlines")),
         ] {

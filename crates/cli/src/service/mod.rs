@@ -1,6 +1,8 @@
 //! `onefold service`: programs that survive their machine.
 
 mod env_file;
+mod files;
+mod logs;
 mod options;
 mod show;
 
@@ -12,11 +14,12 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use clap::{Subcommand, ValueEnum};
-use onefold_admin::{Compilation, MODULE_BYTES_MAX, Mode, NewService, Protocol, ServiceState};
+use onefold_admin::{Compilation, MODULE_BYTES_MAX, NewService, Protocol, ServiceState};
 use onefold_client::Client;
 
-use self::options::{LaunchArgs, NetworkArgs, NetworkChangeArgs, RelaunchArgs};
-use crate::output::{Format, bytes, parse_bytes, print_json, print_outcome, time};
+pub use self::options::ModeName;
+use self::options::{ChangeArgs, LaunchArgs, RelaunchArgs, SettingArgs};
+use crate::output::{Format, bytes, parse_bytes, print_outcome};
 
 /// How often a compilation is reported.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
@@ -48,7 +51,7 @@ pub enum ServiceCommand {
         #[command(flatten)]
         launch: LaunchArgs,
         #[command(flatten)]
-        network: NetworkArgs,
+        settings: SettingArgs,
     },
     /// List the services.
     List,
@@ -61,6 +64,18 @@ pub enum ServiceCommand {
     Logs {
         /// Its name.
         name: String,
+        /// Go on printing lines as they come. With --output json, each is an object on a line of its own.
+        #[arg(long, short)]
+        follow: bool,
+    },
+    /// Copy a file or directory out of a WASI program's scratch files, as it is at one moment.
+    Get {
+        /// Its name.
+        name: String,
+        /// The file or directory, such as /data.
+        path: String,
+        /// The local path of the copy, which must not exist.
+        target: PathBuf,
     },
     /// Have another module take over a service's state. If it cannot, the old one goes on. The new module runs with your rights.
     Upgrade {
@@ -71,19 +86,19 @@ pub enum ServiceCommand {
         #[command(flatten)]
         relaunch: RelaunchArgs,
     },
-    /// Start a WASI program anew, with its scratch files: after it has failed, or with other arguments or variables.
+    /// Start a WASI program anew, with its scratch files: after it has failed, or with other arguments, variables or files.
     Restart {
         /// Its name.
         name: String,
         #[command(flatten)]
         relaunch: RelaunchArgs,
     },
-    /// Change whom a service may call, its secret headers or its host names. It keeps its memory.
+    /// Change what needs no restart, such as host names, limits and the mode. The service keeps its memory.
     Set {
         /// Its name.
         name: String,
         #[command(flatten)]
-        network: NetworkChangeArgs,
+        change: ChangeArgs,
     },
     /// Let a service's backup take over, without losing a request.
     Move {
@@ -100,24 +115,6 @@ pub enum ServiceCommand {
         /// Its name.
         name: String,
     },
-}
-
-/// What a service survives.
-#[derive(Clone, Copy, Debug, ValueEnum)]
-pub enum ModeName {
-    /// One machine.
-    Pair,
-    /// The loss of power everywhere.
-    Durable,
-}
-
-impl From<ModeName> for Mode {
-    fn from(name: ModeName) -> Self {
-        match name {
-            ModeName::Pair => Self::Pair,
-            ModeName::Durable => Self::Durable,
-        }
-    }
 }
 
 /// What a service's port speaks.
@@ -138,8 +135,9 @@ pub async fn run(
     format: Format,
 ) -> anyhow::Result<ExitCode> {
     match command {
-        ServiceCommand::Deploy { module, name, port, mode, protocol, memory, launch, network } => {
-            let options = [launch.changes()?, network.changes()?].concat();
+        ServiceCommand::Deploy { module, name, port, mode, protocol, memory, launch, settings } => {
+            let module = read(&module)?;
+            let options = [settings.changes()?, launch.changes(client, &name).await?].concat();
             let new = NewService {
                 name,
                 port,
@@ -154,7 +152,7 @@ pub async fn run(
             };
             crate::upgrade::check_no_older_node(client, "services").await?;
             let name = new.name.clone();
-            let deploying = client.deploy_service_with(new, read(&module)?, options);
+            let deploying = client.deploy_service_with(new, module, options);
             let info = with_progress(client, &name, deploying).await?;
             show::outcome(info.clone(), client, format).await?;
             crate::security::users::warn_of_expiring_rights(client, "this service").await;
@@ -175,28 +173,23 @@ pub async fn run(
             show::status(found, client, format).await?;
             return Ok(if serves { ExitCode::SUCCESS } else { ExitCode::FAILURE });
         }
-        ServiceCommand::Logs { name } => {
-            let lines = client.service_log(&name).await?;
-            match format {
-                Format::Json => print_json(&lines)?,
-                Format::Table => {
-                    for line in lines {
-                        let text = crate::terminal::escaped(&line.text).replace('\n', "\\n");
-                        println!("{}  {text}", time(line.time.get()));
-                    }
-                }
-            }
+        ServiceCommand::Logs { name, follow: false } => logs::print(client, &name, format).await?,
+        ServiceCommand::Logs { name, follow: true } => logs::follow(client, &name, format).await?,
+        ServiceCommand::Get { name, path, target } => {
+            files::get(client, &name, &path, &target, format).await?;
         }
         ServiceCommand::Upgrade { name, module, relaunch } => {
-            let upgrading = client.upgrade_service_with(relaunch.change(&name)?, read(&module)?);
+            let module = read(&module)?;
+            let change = relaunch.change(client, &name).await?;
+            let upgrading = client.upgrade_service_with(change, module);
             show::outcome(with_progress(client, &name, upgrading).await?, client, format).await?;
         }
         ServiceCommand::Restart { name, relaunch } => {
-            let info = client.restart_service(relaunch.change(&name)?).await?;
+            let info = client.restart_service(relaunch.change(client, &name).await?).await?;
             show::outcome(info, client, format).await?;
         }
-        ServiceCommand::Set { name, network } => {
-            let changes = network.changes()?;
+        ServiceCommand::Set { name, change } => {
+            let changes = change.changes()?;
             ensure!(
                 !changes.is_empty(),
                 "nothing is to be changed; see `onefold service set --help`"

@@ -7,14 +7,37 @@ use std::env::VarError;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
-use clap::Args;
-use onefold_admin::{Destination, HostName, OptionChange, OriginHeader, SecretText, ServiceChange};
+use clap::{Args, ValueEnum};
+use onefold_admin::{
+    Destination, HostName, Mode, OptionChange, OriginHeader, SecretText, ServiceChange,
+    TrustedProxy,
+};
+use onefold_client::Client;
 
-use super::env_file;
+use super::{env_file, files};
+use crate::output::parse_bytes;
 use crate::text_file;
 
 /// Largest file of variables or of a secret. The cluster knows the exact bound.
 const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// What a service survives.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub enum ModeName {
+    /// One machine.
+    Pair,
+    /// The loss of power everywhere.
+    Durable,
+}
+
+impl From<ModeName> for Mode {
+    fn from(name: ModeName) -> Self {
+        match name {
+            ModeName::Pair => Self::Pair,
+            ModeName::Durable => Self::Durable,
+        }
+    }
+}
 
 /// What a WASI program is started with.
 #[derive(Args)]
@@ -32,14 +55,18 @@ pub struct LaunchArgs {
     /// Begin each request of a wasi:http handler with its initial memory. Its scratch files stay.
     #[arg(long)]
     fresh: bool,
+    /// Put the contents of this directory at / among a WASI program's scratch files, in the place of those that came so
+    /// before. Files that the program has written stay.
+    #[arg(long, value_name = "DIRECTORY")]
+    files: Option<PathBuf>,
     /// The arguments of a WASI program.
     #[arg(last = true, value_name = "ARGUMENT")]
     arguments: Vec<String>,
 }
 
-/// Whom a service may call, and by which names it is reached.
+/// Whom a service may call, how it is reached, and how long it may compute.
 #[derive(Args)]
-pub struct NetworkArgs {
+pub struct SettingArgs {
     /// Let a WASI program call this host, such as https://api.example.com or https://*.example.com. A private
     /// address has to be allowed too, as in http://10.0.0.0/8:8080.
     #[arg(long, value_name = "URL")]
@@ -51,13 +78,20 @@ pub struct NetworkArgs {
     /// Serve only requests for this host name. Services with host names can share a port.
     #[arg(long, value_name = "NAME")]
     host: Vec<HostName>,
+    /// Tell a handler the client and the scheme that a proxy at this address, or in this network, names in
+    /// X-Forwarded-For and X-Forwarded-Proto.
+    #[arg(long, value_name = "ADDRESS")]
+    trust_proxy: Vec<TrustedProxy>,
+    /// For how long the program may compute without waiting for anything, from 1 to 240. A new service has 30.
+    #[arg(long, value_name = "SECONDS")]
+    compute_seconds: Option<u32>,
 }
 
 /// What can change while a service runs.
 #[derive(Args)]
-pub struct NetworkChangeArgs {
+pub struct ChangeArgs {
     #[command(flatten)]
-    added: NetworkArgs,
+    added: SettingArgs,
     /// Take an entry off the allow-list.
     #[arg(long, value_name = "URL")]
     disallow: Vec<Destination>,
@@ -67,6 +101,15 @@ pub struct NetworkChangeArgs {
     /// Remove a host name.
     #[arg(long, value_name = "NAME")]
     remove_host: Vec<HostName>,
+    /// No longer trust a proxy.
+    #[arg(long, value_name = "ADDRESS")]
+    distrust_proxy: Vec<TrustedProxy>,
+    /// Change what it survives: the loss of one machine, or of power everywhere.
+    #[arg(long, value_enum)]
+    mode: Option<ModeName>,
+    /// Change the most bytes of its memory, such as to 2G.
+    #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
+    memory: Option<u64>,
 }
 
 /// What can change at an upgrade or a restart. Options that are not named stay.
@@ -87,11 +130,16 @@ pub struct RelaunchArgs {
     #[arg(long, conflicts_with = "fresh")]
     no_fresh: bool,
     #[command(flatten)]
-    network: NetworkChangeArgs,
+    change: ChangeArgs,
 }
 
 impl LaunchArgs {
-    pub(super) fn changes(self) -> anyhow::Result<Vec<OptionChange>> {
+    /// Uploads the files, once all else has been found right.
+    pub(super) async fn changes(
+        self,
+        client: &Client,
+        service: &str,
+    ) -> anyhow::Result<Vec<OptionChange>> {
         let mut variables = self.variables()?;
         let mut changes = Vec::new();
         for secret in &self.secret {
@@ -116,6 +164,9 @@ impl LaunchArgs {
         if !self.arguments.is_empty() {
             changes.push(OptionChange::Arguments(self.arguments));
         }
+        if let Some(directory) = &self.files {
+            changes.push(client.upload_service_files(service, &files::read(directory)?).await?);
+        }
         Ok(changes)
     }
 
@@ -138,10 +189,12 @@ impl LaunchArgs {
     }
 }
 
-impl NetworkArgs {
+impl SettingArgs {
     pub(super) fn changes(self) -> anyhow::Result<Vec<OptionChange>> {
         let mut changes: Vec<_> = self.allow.into_iter().map(OptionChange::Allow).collect();
         changes.extend(self.host.into_iter().map(OptionChange::Host));
+        changes.extend(self.trust_proxy.into_iter().map(OptionChange::TrustProxy));
+        changes.extend(self.compute_seconds.map(OptionChange::ComputeSeconds));
         for text in &self.secret_header {
             const USAGE: &str = "write --secret-header 'URL HEADER=VARIABLE' or 'URL HEADER=@FILE'";
             let (header, source) = text.split_once('=').context(USAGE)?;
@@ -155,21 +208,29 @@ impl NetworkArgs {
     }
 }
 
-impl NetworkChangeArgs {
+impl ChangeArgs {
     pub(super) fn changes(self) -> anyhow::Result<Vec<OptionChange>> {
         let mut changes = self.added.changes()?;
         changes.extend(self.disallow.into_iter().map(OptionChange::Disallow));
         changes.extend(self.remove_secret_header.into_iter().map(OptionChange::RemoveSecretHeader));
         changes.extend(self.remove_host.into_iter().map(OptionChange::RemoveHost));
+        changes.extend(self.distrust_proxy.into_iter().map(OptionChange::DistrustProxy));
+        changes.extend(self.mode.map(|mode| OptionChange::Mode(mode.into())));
+        changes.extend(self.memory.map(OptionChange::MemoryBytes));
         Ok(changes)
     }
 }
 
 impl RelaunchArgs {
-    pub(super) fn change(self, service: &str) -> anyhow::Result<ServiceChange> {
+    pub(super) async fn change(
+        self,
+        client: &Client,
+        service: &str,
+    ) -> anyhow::Result<ServiceChange> {
         let mut change = ServiceChange::new(service);
         change.may_lose_memory = self.lose_memory;
-        change.options = [self.launch.changes()?, self.network.changes()?].concat();
+        change.options = self.change.changes()?;
+        change.options.extend(self.launch.changes(client, service).await?);
         change.options.extend(self.unset.into_iter().map(OptionChange::Unset));
         if self.no_arguments {
             change.options.push(OptionChange::Arguments(Vec::new()));

@@ -150,6 +150,16 @@ fn print_details(details: &ServiceDetails) {
         Some(program) => println!("it is {kind}; waiting orders: {}", program.waiting_orders),
         None => println!("it is {kind}"),
     }
+    if let (Some(memory_bytes), Some(seconds)) = (details.memory_bytes_max, details.compute_seconds)
+    {
+        println!("it may use {} of memory, and compute for {seconds} s", bytes(memory_bytes));
+    }
+    if details.program.as_ref().is_some_and(|program| program.has_former_rules) {
+        println!(
+            "! it was started below format level 5, so a request that fails is undone even if a part of its answer was \
+             sent; `onefold service restart` ends that"
+        );
+    }
     for node in &details.nodes_without_certificate {
         println!(
             "! the certificate of node {node} lacks one of its host names; add that to --tls-name, or to the \
@@ -167,6 +177,7 @@ fn print_options(options: &OptionsSummary) {
         ("secrets", joined(&options.secrets, ", ")),
         ("it may call", joined(&options.allowed, ", ")),
         ("secret headers", joined(&options.secret_headers, ", ")),
+        ("trusted proxies", joined(&options.trusted_proxies, ", ")),
     ];
     for (label, list) in lists {
         if !list.is_empty() {

@@ -66,6 +66,7 @@ mod released;
 mod rollbacks;
 mod s3_clients;
 mod services;
+mod services_changes;
 mod services_compiling;
 mod services_liveness;
 mod services_orders;

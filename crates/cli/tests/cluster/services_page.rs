@@ -1,4 +1,4 @@
-//! The page about services says what is true: its commands run as they stand there.
+//! The pages about services say what is true: their commands run as they stand there.
 
 use std::path::Path;
 
@@ -48,7 +48,8 @@ fn ten_minutes_lead_to_a_service_that_survives() {
     }
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let root = root.canonicalize().expect("it exists");
-    let page = std::fs::read_to_string(root.join("docs/services.md")).expect("it exists");
+    let read = |page: &str| std::fs::read_to_string(root.join(page)).expect("it exists");
+    let page = read("docs/services/programming.md");
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);
     let port = cluster.base_port() + 60;
@@ -71,7 +72,8 @@ fn ten_minutes_lead_to_a_service_that_survives() {
     assert_ne!(status(&cluster, "tally")["primary"], 1, "{said}");
 
     wait_for_backup(&mut cluster, "tally");
-    let said = must(&cluster, &tally, &here("service move"));
+    let managing = block(&read("docs/services.md"), "service move").replace("notes", "tally");
+    let said = must(&cluster, &tally, &managing);
     assert!(said.contains("tally is removed"), "{said}");
     cluster.stop();
 }

@@ -14,7 +14,7 @@ use crate::services::node;
 
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
-fn build_handler() -> Option<String> {
+pub(crate) fn build_handler() -> Option<String> {
     if !onefold_untested::rust_target("wasm32-wasip2") {
         return None;
     }
@@ -25,7 +25,7 @@ fn build_handler() -> Option<String> {
 }
 
 /// The service's status, once it has a backup and all three nodes take its requests.
-fn protected(cluster: &mut LocalCluster) -> Value {
+pub(crate) fn protected(cluster: &mut LocalCluster) -> Value {
     let mut status = Value::Null;
     cluster.wait_for("a backup", |cluster| {
         let output = cluster.run(&["service", "status", "handler", "--output", "json"]);
@@ -42,7 +42,7 @@ fn connect(status: &Value, node: u64) -> Option<TcpStream> {
 }
 
 /// Sends a request once. With HTTP/1.0 the answer has no chunks, and ends with the connection.
-fn send(status: &Value, node: u64, path: &str, body: &str) -> TcpStream {
+pub(crate) fn send(status: &Value, node: u64, path: &str, body: &str) -> TcpStream {
     let mut connection = connect(status, node).expect("the node listens");
     connection.set_read_timeout(Some(TIMEOUT)).expect("the time is not zero");
     let length = body.len();
@@ -52,7 +52,7 @@ fn send(status: &Value, node: u64, path: &str, body: &str) -> TcpStream {
     connection
 }
 
-fn body(connection: TcpStream) -> String {
+pub(crate) fn body(connection: TcpStream) -> String {
     let answer = io::read_to_string(connection).expect("the answer ends");
     assert_eq!(answer.split(' ').nth(1), Some("200"), "{answer}");
     answer.split_once("\r\n\r\n").expect("the head ends").1.to_owned()

@@ -274,7 +274,7 @@ impl NamespaceGroups {
     }
 
     /// Whether the cluster's level has a feature, as far as this node has heard.
-    pub(crate) fn has(&self, feature: Feature) -> bool {
+    pub fn has(&self, feature: Feature) -> bool {
         feature.is_in(self.known_level())
     }
 

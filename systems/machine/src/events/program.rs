@@ -1,6 +1,7 @@
 //! A running program: an instance of a module, and its entry points.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_pair::{Event, Fault, Host, Image, Program};
@@ -12,6 +13,7 @@ use crate::instance::{Prepared, Running};
 use crate::limits::{Limits, UPGRADE_FACTOR};
 use crate::state::State;
 use crate::trusted::loan::lend;
+use crate::watchdog::fuel_for;
 
 /// A program of a module.
 pub(crate) struct Machine {
@@ -31,15 +33,15 @@ impl Machine {
         Ok(Self { module, limits, store, instance, handle, state })
     }
 
-    /// Lets functions of the module run, with so many times the fuel of an event.
-    fn run_event<R>(
+    /// Lets `save` or `load` run. They have fuel of their own, whatever the budget of events is.
+    fn run_upgrade<R>(
         &mut self,
-        factor: u64,
         context: &mut EventContext<'_>,
         run: impl FnOnce(&mut Store<Data>, &Instance) -> wasmtime::Result<R>,
     ) -> Result<R, Fault> {
         let Self { store, instance, limits, .. } = self;
-        let fuel = limits.fuel_per_event.saturating_mul(factor);
+        store.data_mut().alarm = None;
+        let fuel = limits.fuel_per_event.saturating_mul(UPGRADE_FACTOR);
         run_with_fuel(store, fuel, context, |store| run(store, instance))
     }
 
@@ -73,11 +75,14 @@ impl Machine {
 
 impl Program for Machine {
     fn handle(&mut self, event: Event<'_>, host: &mut dyn Host) -> Result<(), Fault> {
+        let Self { module, store, instance, handle, limits, .. } = self;
+        let budget = host.budget();
+        let fuel = fuel_for(&budget, *limits);
+        let _watched = module.watchdog.watch(store, &budget, Duration::ZERO);
         let (kind, subject, payload): (i32, u64, &[u8]) = match event {
             Event::Start => {
-                let module = self.module.clone();
-                return self.run_event(1, &mut EventContext::new(host, &[]), |store, instance| {
-                    Self::begin(&module, store, instance)?;
+                return run_with_fuel(store, fuel, &mut EventContext::new(host, &[]), |store| {
+                    Self::begin(module, store, instance)?;
                     Self::call(store, instance, "init", ()).map(drop)
                 });
             }
@@ -89,20 +94,15 @@ impl Program for Machine {
             Event::Done(order, problem) => (6, order, problem.unwrap_or_default().as_bytes()),
         };
         let length = length(payload)?;
-        let Self { store, handle, limits, .. } = self;
-        run_with_fuel(
-            store,
-            limits.fuel_per_event,
-            &mut EventContext::new(host, payload),
-            |store| handle.call(store, (kind, subject.cast_signed(), length)),
-        )
+        run_with_fuel(store, fuel, &mut EventContext::new(host, payload), |store| {
+            handle.call(store, (kind, subject.cast_signed(), length))
+        })
     }
 
     fn save(&mut self, host: &mut dyn Host) -> Result<Bytes, Fault> {
         let mut context = EventContext::new(host, &[]);
-        let is_there = self.run_event(UPGRADE_FACTOR, &mut context, |store, it| {
-            Self::call(store, it, "save", ())
-        })?;
+        let is_there =
+            self.run_upgrade(&mut context, |store, it| Self::call(store, it, "save", ()))?;
         if is_there {
             return Ok(context.saved.into());
         }
@@ -111,14 +111,11 @@ impl Program for Machine {
 
     fn load(&mut self, state: &[u8], host: &mut dyn Host) -> Result<(), Fault> {
         let (module, length) = (self.module.clone(), length(state)?);
-        let is_there = self.run_event(
-            UPGRADE_FACTOR,
-            &mut EventContext::new(host, state),
-            |store, instance| {
+        let is_there =
+            self.run_upgrade(&mut EventContext::new(host, state), |store, instance| {
                 Self::begin(&module, store, instance)?;
                 Self::call(store, instance, "load", length)
-            },
-        )?;
+            })?;
         if is_there {
             return Ok(());
         }

@@ -23,6 +23,9 @@ use crate::wasi::{Interrupt, preview2};
 /// How deeply components may be nested.
 const DEPTH_MAX: usize = 8;
 
+/// The interface that a handler may export to have its `start: func()` called before any request.
+const STARTUP: &str = "onefold:service/startup@1.0.0";
+
 /// Most exports that a refusal names.
 const NAMED_MAX: usize = 3;
 
@@ -336,7 +339,9 @@ impl<'a> Linker<'a> {
     fn entry(&mut self, exports: &Items<'a>) -> Result<Entry, ModuleError> {
         if let Some((handle, post_return)) = lifted(exports, "wasi:http/incoming-handler", "handle")
         {
-            return Ok(Entry::Handler { handle, post_return });
+            let start = exports.get(STARTUP).and_then(|instance| function_of(instance, "start"));
+            let startup = start.into_iter().flat_map(|(start, then)| [Some(start), then]).flatten();
+            return Ok(Entry::Handler { handle, post_return, startup: startup.collect() });
         }
         if let Some((main, _)) = lifted(exports, "wasi:cli/run", "run") {
             let exit = self.built_in("run", |_, arguments| {
@@ -396,6 +401,10 @@ fn without_version(interface: &str) -> Option<&str> {
 fn lifted(exports: &Items<'_>, interface: &str, name: &str) -> Option<(u32, Option<u32>)> {
     let (_, item) =
         exports.iter().find(|(exported, _)| without_version(exported) == Some(interface))?;
+    function_of(item, name)
+}
+
+fn function_of(item: &Item<'_>, name: &str) -> Option<(u32, Option<u32>)> {
     let Item::Instance(instance) = item else { return None };
     let Item::Function(Function::Lifted { function, post_return }) = instance.get(name)? else {
         return None;

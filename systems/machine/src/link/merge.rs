@@ -257,6 +257,14 @@ impl Merged {
     fn add_entries(&mut self, entry: &Entry) -> Result<(), ModuleError> {
         let mut initialize = Function::new([]);
         initialize.raw(self.initialization.iter().copied());
+        for function in entry.startup() {
+            if self.type_index(FuncType::new([], [])) != self.functions[*function as usize] {
+                return Err(ModuleError::new(
+                    "its `start` has parameters or a result; take them away",
+                ));
+            }
+            initialize.instructions().call(self.imported + function);
+        }
         let initialize = self.define(FuncType::new([], []), initialize);
         self.exports.export(INITIALIZE, ExportKind::Func, initialize);
 
@@ -266,7 +274,7 @@ impl Merged {
             Entry::Command { main, exit } => {
                 (main, FuncType::new([], exit.map(|_| ValType::I32)), exit)
             }
-            Entry::Handler { handle, post_return } => {
+            Entry::Handler { handle, post_return, .. } => {
                 enter.instructions().local_get(0).local_get(1);
                 (handle, two_handles.clone(), post_return)
             }

@@ -47,6 +47,8 @@ pub(crate) struct Linked {
 pub(crate) struct Outline {
     pub(crate) kind: ProcessKind,
     pub(crate) is_preview1: bool,
+    /// It is a handler with a function that runs at its start.
+    pub(crate) has_startup: bool,
     pub(crate) imports: Vec<Import>,
     pub(crate) allocators: usize,
 }
@@ -60,6 +62,13 @@ pub(crate) struct Import {
     pub(crate) may_suspend: bool,
 }
 
+impl Import {
+    /// Whether an event loop calls it to look for other work.
+    pub(crate) fn is_poll(&self) -> bool {
+        matches!(&*self.name, "poll" | "poll_oneoff" | "pollable.ready" | "sched_yield")
+    }
+}
+
 /// Links a component, or a module for which [`is_command`] holds.
 pub(crate) fn link(bytes: &[u8]) -> Result<Linked, ModuleError> {
     let is_preview1 = !Parser::is_component(bytes);
@@ -68,6 +77,7 @@ pub(crate) fn link(bytes: &[u8]) -> Result<Linked, ModuleError> {
     let outline = Outline {
         kind: entry.kind(),
         is_preview1,
+        has_startup: !entry.startup().is_empty(),
         allocators: plan.allocators.len(),
         imports: plan.imports,
     };

@@ -79,17 +79,23 @@ pub(super) enum Part<'a> {
 /// Where a program begins.
 pub(super) enum Entry {
     /// `_start`, or `wasi:cli/run`, whose result is then passed to `exit`.
-    Command {
-        main: u32,
-        exit: Option<u32>,
-    },
+    Command { main: u32, exit: Option<u32> },
     Handler {
         handle: u32,
         post_return: Option<u32>,
+        /// The functions that run before the first request: its `start`, and the `post-return` of that.
+        startup: Vec<u32>,
     },
 }
 
 impl Entry {
+    pub(super) fn startup(&self) -> &[u32] {
+        match self {
+            Self::Command { .. } => &[],
+            Self::Handler { startup, .. } => startup,
+        }
+    }
+
     pub(super) const fn kind(&self) -> ProcessKind {
         match self {
             Self::Command { .. } => ProcessKind::Command,

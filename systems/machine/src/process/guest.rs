@@ -1,20 +1,22 @@
 //! An instance of a WASI program: calling into it, and taking and restoring all that it has made.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use onefold_pair::{Fault, Image};
+use onefold_pair::{Budget, Fault, Image};
 use wasmtime::TypedFunc;
 
 use super::Template;
-use super::host::{Context, Exit};
+use super::host::{Context, Exit, Slicing};
 use super::image::{Snapshot, decode, encode, foreign};
 use crate::fault::explain;
 use crate::instance::Running;
 use crate::limits::Limits;
 use crate::link::{ENTER, INITIALIZE, allocator_name};
 use crate::scratch::Scratch;
-use crate::suspend::{Stack, resume};
+use crate::suspend::{Stack, abandon, resume};
 use crate::wasi::{Handles, System};
+use crate::watchdog::Watched;
 
 const LINKED: &str = "the linker has added it";
 
@@ -37,6 +39,8 @@ pub(super) enum Outcome {
     Exited,
     Waits,
     Yielded,
+    /// The same in a call by which an event loop looks for other work.
+    Polled,
 }
 
 pub(super) struct Guest {
@@ -74,9 +78,24 @@ impl Guest {
     }
 
     /// Gives the program fuel for a step. It yields when it can once it has used `slice` of it.
-    pub(super) fn refuel(&mut self, fuel: u64, slice: u64) -> Result<(), Fault> {
-        self.running.store.data_mut().context.slice_ends_at = fuel - slice;
+    pub(super) fn refuel(&mut self, fuel: u64, slice: u64, slicing: Slicing) -> Result<(), Fault> {
+        let context = &mut self.running.store.data_mut().context;
+        context.step_fuel = fuel;
+        context.slice_ends_at = fuel - slice;
+        context.slicing = slicing;
         self.running.store.set_fuel(fuel).map_err(Fault::new)
+    }
+
+    /// Has the next calls end with their budget, of which some time is `used`.
+    pub(super) fn watch(&mut self, budget: &Budget, used: Duration) -> Option<Watched> {
+        self.template.module.watchdog.watch(&mut self.running.store, budget, used)
+    }
+
+    /// Forgets the call that is suspended.
+    pub(super) fn drop_stack(&mut self, pristine: &Image) -> Result<(), Fault> {
+        let Running { store, state, .. } = &mut self.running;
+        abandon(store).map_err(Fault::new)?;
+        state.reset_stack_pointers(store, pristine)
     }
 
     pub(super) fn fuel(&self) -> u64 {
@@ -98,10 +117,11 @@ impl Guest {
         let data = store.data_mut();
         // A state that is restored may have more memory and fewer files.
         data.growth.file_bytes = 0;
-        let Context { system, stack, has_yielded, .. } = &mut data.context;
+        let Context { system, stack, has_yielded, was_polling, .. } = &mut data.context;
         stack.end_call();
         let error = match called {
             Ok(()) if !stack.is_suspended() => return Ok(Outcome::Returned),
+            Ok(()) if *has_yielded && *was_polling => return Ok(Outcome::Polled),
             Ok(()) if *has_yielded => return Ok(Outcome::Yielded),
             Ok(()) => return Ok(Outcome::Waits),
             Err(error) => error,

@@ -18,18 +18,45 @@ const PARAMETERS_MAX: usize = 17;
 /// A `realloc(address, size, alignment, new size)`.
 pub(super) type Realloc = TypedFunc<(u32, u32, u32, u32), u32>;
 
+/// Where a program whose time slice is over is suspended. A trap takes it back to that point, and no further.
+#[derive(Clone, Copy, Default)]
+pub(super) enum Slicing {
+    /// At its next input or output.
+    #[default]
+    Anywhere,
+    /// The same, but between a connection's input and the next output only at a poll. So a request that never ends can
+    /// be undone as a whole.
+    BetweenRequests,
+    /// Nowhere, so that a start is undone as a whole.
+    Never,
+}
+
 /// What a process has in its store.
 #[derive(Default)]
 pub(crate) struct Context {
     pub(super) system: System,
     pub(super) stack: Stack,
     pub(super) allocators: std::sync::Arc<[Realloc]>,
-    /// The time slice is over when less fuel than this is left.
+    /// The fuel with which the step began. The time slice is over when less than the second is left.
+    pub(super) step_fuel: u64,
     pub(super) slice_ends_at: u64,
+    pub(super) slicing: Slicing,
+    /// Its last call was a [poll](Import::is_poll).
+    pub(super) was_polling: bool,
     /// The program was suspended although it could go on.
     pub(super) has_yielded: bool,
     /// The host has called the program's `realloc`, which must not call back.
     pub(super) is_allocating: bool,
+}
+
+impl Context {
+    fn may_yield(&self) -> bool {
+        match self.slicing {
+            Slicing::Anywhere => true,
+            Slicing::BetweenRequests => self.was_polling || !self.system.owes_output(),
+            Slicing::Never => false,
+        }
+    }
 }
 
 impl AsMut<Stack> for Data<Context> {
@@ -45,13 +72,15 @@ pub(super) struct Exit(pub(super) u32);
 
 /// Gives a linked module its imports.
 pub(super) fn link(module: &Module, imports: Vec<Import>) -> Result<InstancePre<Data<Context>>> {
-    let mut linker = Linker::new(module.engine());
+    let mut linker = Linker::<Data<Context>>::new(module.engine());
     suspend::define(&mut linker)?;
     let declared = module.imports().filter(|import| import.module() == HOST);
     for (declared, import) in declared.zip(imports) {
         let ty = declared.ty().unwrap_func().clone();
         let is_wide = matches!(ty.result(0), Some(ValType::I64));
+        let is_poll = import.is_poll();
         linker.func_new(HOST, declared.name(), ty, move |mut caller, arguments, results| {
+            caller.data_mut().context.was_polling = is_poll;
             let returned = serve(&mut caller, &import, arguments)?;
             if let Some(result) = results.first_mut() {
                 let value = returned.unwrap_or(0);
@@ -78,7 +107,8 @@ fn serve(
     if context.is_allocating {
         return Err(Fault::new("its `realloc` called the host; is its memory exhausted?").into());
     }
-    if import.may_suspend && fuel < context.slice_ends_at {
+    context.system.step.stopwatch.used_fuel = context.step_fuel.saturating_sub(fuel);
+    if import.may_suspend && fuel < context.slice_ends_at && context.may_yield() {
         context.has_yielded = true;
         return Ok(None);
     }

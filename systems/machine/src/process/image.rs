@@ -7,9 +7,6 @@ use onefold_pair::{Chunk, Fault, Image};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// The first byte of an image's rest. It stands for the layout, for the suspension pass, and for what WASI returns.
-const VERSION: u8 = 1;
-
 /// Most chunks of a memory or of files: 16 GiB, which is beyond both.
 const CHUNKS_MAX: usize = 1 << 20;
 
@@ -25,6 +22,7 @@ pub(super) struct Snapshot {
 /// The whole state of a process.
 #[derive(Clone)]
 pub(super) struct Checkpoint {
+    pub(super) is_version2: bool,
     pub(super) present: Snapshot,
     /// Before the request for which its handler is suspended.
     pub(super) before_request: Option<Snapshot>,
@@ -35,6 +33,7 @@ pub(super) struct Checkpoint {
 /// The rest of an image.
 #[derive(Serialize, Deserialize)]
 struct Contents {
+    /// It stands for the layout, for the suspension pass, and for what WASI returns.
     version: u8,
     control: Bytes,
     present: Described<Extent>,
@@ -128,16 +127,16 @@ impl Checkpoint {
             handles: before.handles.clone(),
         });
         let present = Described { memory, files, handles: present.handles.clone() };
-        let contents =
-            Contents { version: VERSION, control: self.control.clone(), present, before_request };
+        let version = if self.is_version2 { 2 } else { 1 };
+        let contents = Contents { version, control: self.control.clone(), present, before_request };
         Image { chunks, rest: encode(&contents) }
     }
 
     pub(super) fn from_image(image: &Image) -> Result<Self, Fault> {
-        if image.rest.first() != Some(&VERSION) {
+        if !matches!(image.rest.first(), Some(1 | 2)) {
             return Err(Fault::new("the state is one of another program, or of a later release"));
         }
-        let Contents { control, present, before_request, .. } = decode(&image.rest)?;
+        let Contents { version, control, present, before_request } = decode(&image.rest)?;
         let present = Snapshot {
             memory: present.memory.read(&image.chunks)?,
             files: present.files.read(&image.chunks)?,
@@ -151,6 +150,6 @@ impl Checkpoint {
             }),
             None => None,
         };
-        Ok(Self { present, before_request, control })
+        Ok(Self { is_version2: version == 2, present, before_request, control })
     }
 }

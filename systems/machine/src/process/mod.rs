@@ -3,16 +3,19 @@
 mod guest;
 mod host;
 mod image;
+mod recovery;
 mod rollback;
 mod schedule;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_pair::process::{
-    Input, Launch, Output, Process, ProcessKind, ProcessStatus, Source, StepContext,
+    Export, FileSet, Input, Launch, Output, Process, ProcessKind, ProcessStatus, Source,
+    StepContext,
 };
-use onefold_pair::{Event, Fault, Host, Image, Program};
+use onefold_pair::{Event, Fault, Host, Image, Program, Timing};
 
 use self::guest::Guest;
 use self::host::Context;
@@ -25,13 +28,15 @@ use crate::link::Outline;
 use crate::rewrite::Parts;
 use crate::scratch::Scratch;
 use crate::trusted::memory::Memories;
-use crate::wasi::preview1;
+use crate::wasi::{Version2, preview1};
+use crate::watchdog::Watchdog;
 
 /// A compiled WASI program.
 pub(crate) struct Template {
     module: Prepared<Context>,
     kind: ProcessKind,
     is_preview1: bool,
+    has_startup: bool,
     allocators: usize,
 }
 
@@ -41,10 +46,11 @@ impl Template {
         outline: Outline,
         parts: Parts,
         memories: Arc<Memories>,
+        watchdog: Arc<Watchdog>,
     ) -> wasmtime::Result<Self> {
-        let Outline { kind, is_preview1, imports, allocators } = outline;
-        let module = Prepared { linked: host::link(module, imports)?, parts, memories };
-        Ok(Self { module, kind, is_preview1, allocators })
+        let Outline { kind, is_preview1, has_startup, imports, allocators } = outline;
+        let module = Prepared { linked: host::link(module, imports)?, parts, memories, watchdog };
+        Ok(Self { module, kind, is_preview1, has_startup, allocators })
     }
 }
 
@@ -59,6 +65,8 @@ pub(crate) struct WasiProcess {
     journal: Option<Journal>,
     /// Why the state is void until it is restored.
     broken: Option<Fault>,
+    /// How long it has computed on this primary since it last waited or took input. No image has it.
+    busy_time: Duration,
 }
 
 impl WasiProcess {
@@ -73,11 +81,21 @@ impl WasiProcess {
             pristine,
             journal: None,
             broken: None,
+            busy_time: Duration::ZERO,
         })
     }
 
     fn is_handler(&self) -> bool {
         self.template.kind == ProcessKind::Handler
+    }
+
+    fn is_version2(&self) -> bool {
+        self.guest.system().outside.version2.is_some()
+    }
+
+    /// What its memory leaves for files.
+    fn room_bytes(&self) -> u64 {
+        self.limits.memory_bytes.saturating_sub(self.guest.memory_bytes())
     }
 
     fn require_whole(&self) -> Result<(), Fault> {
@@ -91,7 +109,7 @@ impl Process for WasiProcess {
     }
 
     fn launch(&mut self, launch: &Launch, files: Option<&Image>) -> Result<(), Fault> {
-        let room = self.limits.memory_bytes.saturating_sub(self.guest.memory_bytes());
+        let room = self.room_bytes();
         let system = self.guest.system_mut();
         system.outside.launch = launch.clone();
         if let Some(files) = files {
@@ -112,10 +130,27 @@ impl Process for WasiProcess {
         Ok(())
     }
 
+    fn set_up(&mut self, files: Option<&FileSet>, time_ms: u64) -> Result<(), Fault> {
+        let room = self.room_bytes();
+        let system = self.guest.system_mut();
+        system.outside.version2 = Some(Version2::default());
+        let Some(files) = files else { return Ok(()) };
+        system.files.set_limit(room);
+        let imported = system.files.import(files, time_ms.saturating_mul(1_000_000));
+        // The program's first call would be charged for it on this replica, but not on one that has restored an image.
+        system.files.take_work();
+        imported
+    }
+
+    fn has_former_rules(&self) -> bool {
+        !self.is_version2()
+    }
+
     fn step(
         &mut self,
         input: &Input,
         context: StepContext,
+        timing: &mut Timing,
         outputs: &mut Vec<Output>,
     ) -> Result<(), Fault> {
         if self.is_handler() && self.is_checkpoint_due() {
@@ -123,9 +158,9 @@ impl Process for WasiProcess {
         }
         self.require_whole()?;
         let phase = self.schedule.phase;
-        let fuel = self.advance(input, context, outputs)?;
+        let fuel = self.advance(input, context, timing, outputs)?;
         if let Some(journal) = &mut self.journal {
-            journal.record(input, context, phase, fuel);
+            journal.record(input, context, timing, phase, fuel);
         }
         Ok(())
     }
@@ -137,13 +172,13 @@ impl Process for WasiProcess {
         context: StepContext,
         outputs: &mut Vec<Output>,
     ) -> Result<(), Fault> {
-        if self.is_handling() {
+        if self.may_undo_request() {
             let before_request = self.checkpoint().before_request;
             self.require_whole()?;
             self.guest.restore(&before_request.ok_or_else(foreign)?)?;
         }
         self.take(input, context);
-        self.blame(reason, context.time_ms);
+        self.blame(reason, context.time_ms)?;
         self.guest.system_mut().end_step(outputs);
         // A replay would run the program on this input.
         self.journal = None;
@@ -169,6 +204,12 @@ impl Process for WasiProcess {
     fn files(&mut self) -> Image {
         let checkpoint = self.checkpoint();
         checkpoint.before_request.unwrap_or(checkpoint.present).files
+    }
+
+    fn export_files(&mut self, path: &str) -> Result<Export, Fault> {
+        let files = Scratch::from_image(&self.files()).ok_or_else(foreign)?;
+        let missing = |_| Fault::new(format_args!("it has no file or directory {path:?}"));
+        Ok(Box::new(files.export(path).map_err(missing)?))
     }
 
     fn file_bytes(&self) -> u64 {

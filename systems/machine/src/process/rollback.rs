@@ -5,12 +5,13 @@
 //! checkpoint and the inputs since, and replays those when the state is asked for. Replicas do that at different
 //! times, and come to the same result.
 
-use onefold_pair::Fault;
 use onefold_pair::process::{CallProgress, Input, StepContext};
+use onefold_pair::{Fault, Timing};
 
 use super::WasiProcess;
 use super::image::{Checkpoint, decode, encode};
 use super::schedule::Phase;
+use crate::wasi::Outside;
 
 /// The cost of a journal, in fuel, from which a new checkpoint is taken between two requests. A large memory takes
 /// longer to look at, and adds one for each byte.
@@ -26,7 +27,8 @@ const COST_PER_BYTE: u64 = 32;
 /// A handler's last checkpoint, and what has happened since.
 pub(super) struct Journal {
     base: Checkpoint,
-    inputs: Vec<(Input, StepContext)>,
+    /// Each with the readings of the clock in its step.
+    inputs: Vec<(Input, StepContext, Vec<u64>)>,
     /// The last input before which the handler had no request. `None` if its request is that of the checkpoint.
     last_idle: Option<usize>,
     cost: u64,
@@ -41,6 +43,7 @@ impl Journal {
         &mut self,
         input: &Input,
         context: StepContext,
+        timing: &Timing,
         phase_before: Phase,
         fuel: u64,
     ) {
@@ -57,13 +60,18 @@ impl Journal {
             _ => 0,
         };
         self.cost += fuel + COST_PER_INPUT + COST_PER_BYTE * bytes as u64;
-        self.inputs.push((input.clone(), context));
+        self.inputs.push((input.clone(), context, timing.readings.clone()));
     }
 }
 
 impl WasiProcess {
-    pub(super) const fn is_handling(&self) -> bool {
+    const fn is_handling(&self) -> bool {
         matches!(self.schedule.phase, Phase::Handling { .. })
+    }
+
+    /// Whether a handler has a request of whose answer nothing has left.
+    pub(super) fn may_undo_request(&self) -> bool {
+        self.is_handling() && !self.guest.system().has_answer_begun()
     }
 
     /// Whether a handler should take a checkpoint before its next input.
@@ -75,10 +83,18 @@ impl WasiProcess {
 
     /// The whole state. If the replay fails, which takes a machine without memory, so does the next step.
     pub(super) fn checkpoint(&mut self) -> Checkpoint {
-        let control = encode(&(&self.schedule, &self.guest.system().outside));
-        let mut checkpoint =
-            Checkpoint { present: self.guest.snapshot(), before_request: None, control };
-        if let Some(journal) = self.journal.take().filter(|_| self.is_handling())
+        let outside = &self.guest.system().outside;
+        let control = match &outside.version2 {
+            Some(version2) => encode(&(&self.schedule, outside, version2)),
+            None => encode(&(&self.schedule, outside)),
+        };
+        let mut checkpoint = Checkpoint {
+            is_version2: self.is_version2(),
+            present: self.guest.snapshot(),
+            before_request: None,
+            control,
+        };
+        if let Some(journal) = self.journal.take().filter(|_| self.may_undo_request())
             && let Err(fault) = self.add_before_request(journal, &mut checkpoint)
         {
             self.broken = Some(fault);
@@ -101,15 +117,21 @@ impl WasiProcess {
             return Ok(());
         };
         self.install(&journal.base)?;
-        for (input, context) in &journal.inputs[..last_idle] {
-            self.advance(input, *context, &mut Vec::new())?;
+        for (input, context, readings) in journal.inputs.into_iter().take(last_idle) {
+            self.advance(&input, context, &mut Timing::repeating(readings), &mut Vec::new())?;
         }
         checkpoint.before_request = Some(self.guest.snapshot());
         self.install(checkpoint)
     }
 
     pub(super) fn install(&mut self, checkpoint: &Checkpoint) -> Result<(), Fault> {
-        let (schedule, outside) = decode(&checkpoint.control)?;
+        let (schedule, outside) = if checkpoint.is_version2 {
+            let (schedule, mut outside, version2): (_, Outside, _) = decode(&checkpoint.control)?;
+            outside.version2 = Some(version2);
+            (schedule, outside)
+        } else {
+            decode(&checkpoint.control)?
+        };
         self.guest.restore(&checkpoint.present)?;
         self.guest.system_mut().outside = outside;
         self.schedule = schedule;

@@ -1,16 +1,18 @@
-//! When a WASI program runs, for how long, and who bears the cost when it traps.
+//! When a WASI program runs, and for how long.
+
+use std::time::Duration;
 
 use onefold_pair::process::{Input, Output, ProcessKind, ProcessStatus, StepContext};
-use onefold_pair::{Fault, Number};
+use onefold_pair::{Budget, Fault, Number, Timing};
 use serde::{Deserialize, Serialize};
 
 use super::WasiProcess;
 use super::guest::{Entry, Outcome};
+use super::host::Slicing;
 use crate::limits::{
-    BUSY_EVENTS_MAX, HANDLER_GRACE_MS, HANDLER_STALL_MS_MAX, SLICES_PER_EVENT, TRAP_RETRY_MS,
-    TRAPS_MAX,
+    BUSY_EVENTS_MAX, HANDLER_GRACE_MS, HANDLER_STALL_MS_MAX, SLICES_PER_EVENT, START_SLEEP_MS_MAX,
 };
-use crate::wasi::Peer;
+use crate::watchdog::{fuel_for, overrun};
 
 /// Which call of the program is open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,13 +36,13 @@ pub(super) struct Schedule {
     pub(super) status: ProcessStatus,
     pub(super) phase: Phase,
     /// The program can go on, with the subject that it has.
-    has_yielded: bool,
+    pub(super) has_yielded: bool,
     /// What it has used since it last waited or took input.
-    busy_fuel: u64,
+    pub(super) busy_fuel: u64,
     /// Traps of `main` in a row for which no connection was to blame.
-    traps: u32,
+    pub(super) traps: u32,
     /// After one of those, it does not run before this time.
-    retry_at_ms: u64,
+    pub(super) retry_at_ms: u64,
 }
 
 impl Schedule {
@@ -88,13 +90,15 @@ impl WasiProcess {
         &mut self,
         input: &Input,
         context: StepContext,
+        timing: &mut Timing,
         outputs: &mut Vec<Output>,
     ) -> Result<u64, Fault> {
         self.take(input, context);
         // A program that computes gets one slice for each wake-up, so that many inputs do not delay each other.
         let is_its_turn = !self.schedule.has_yielded || *input == Input::Wake;
         let is_due = self.due_ms().is_some_and(|due_ms| due_ms <= context.time_ms);
-        let used = if is_its_turn && is_due { self.run(context.time_ms) } else { Ok(0) };
+        let used =
+            if is_its_turn && is_due { self.run_timed(context.time_ms, timing) } else { Ok(0) };
         self.guest.system_mut().end_step(outputs);
         used
     }
@@ -120,26 +124,88 @@ impl WasiProcess {
         }
     }
 
-    fn run(&mut self, time_ms: u64) -> Result<u64, Fault> {
-        let fuel = self.limits.fuel_per_event;
-        let slice = fuel / SLICES_PER_EVENT;
-        self.guest.refuel(fuel + slice, slice)?;
-        let outcome = self.enter(time_ms)?;
-        let used = fuel + slice - self.guest.fuel();
+    /// Runs the program, and adds up how long it has computed without a pause.
+    fn run_timed(&mut self, time_ms: u64, timing: &mut Timing) -> Result<u64, Fault> {
+        self.guest.system_mut().start_stopwatch(timing);
+        let used = self.run(time_ms, &timing.budget);
+        let elapsed = self.guest.system_mut().stop_stopwatch(timing);
+        let Budget::Time { limit_ms, .. } = timing.budget else { return used };
+        let is_busy = used.is_err() || self.schedule.busy_fuel > 0;
+        self.busy_time = if is_busy { self.busy_time + elapsed } else { Duration::ZERO };
+        if used.is_ok() && self.busy_time > Duration::from_millis(limit_ms) {
+            return Err(overrun(limit_ms));
+        }
+        used
+    }
 
+    fn slicing(&self) -> Slicing {
+        match (&self.schedule.status, self.template.kind) {
+            _ if !self.is_version2() => Slicing::Anywhere,
+            (ProcessStatus::Starting, _) => Slicing::Never,
+            (_, ProcessKind::Command) => Slicing::BetweenRequests,
+            (_, ProcessKind::Handler) => Slicing::Anywhere,
+        }
+    }
+
+    /// Whether a program that waits is still on its way to its first client. The runtime of Go sleeps a moment even
+    /// before it reports a panic.
+    fn is_starting(&self) -> bool {
+        self.is_version2()
+            && self.schedule.status == ProcessStatus::Starting
+            && !self.guest.system().awaits_clients()
+    }
+
+    /// Like [`Self::enter`], but a program that starts sleeps within its step, so that its failure undoes an upgrade.
+    fn enter_and_start(&mut self, time_ms: u64) -> Result<Outcome, Fault> {
+        let until_ms = self.guest.system().time_ms().saturating_add(START_SLEEP_MS_MAX);
+        loop {
+            let outcome = self.enter(time_ms)?;
+            let system = self.guest.system();
+            let sleeps =
+                outcome == Outcome::Waits && self.is_starting() && !system.has_open_calls();
+            match sleeps.then(|| system.wait_ends_ms()).flatten() {
+                Some(due_ms) if due_ms <= until_ms => self.guest.system_mut().sleep_until(due_ms),
+                _ => return Ok(outcome),
+            }
+        }
+    }
+
+    fn run(&mut self, time_ms: u64, budget: &Budget) -> Result<u64, Fault> {
+        let is_version2 = self.is_version2();
+        if self.template.has_startup && !is_version2 {
+            return Err(Fault::new(
+                "its start-up function needs format level 5; when all nodes are upgraded, run `onefold upgrade finish`",
+            ));
+        }
+        let slice = self.limits.fuel_per_event / SLICES_PER_EVENT;
+        let fuel = fuel_for(budget, self.limits) + slice;
+        self.guest.refuel(fuel, slice, self.slicing())?;
+        let busy_time = if self.schedule.busy_fuel > 0 { self.busy_time } else { Duration::ZERO };
+        let watched = self.guest.watch(budget, busy_time);
+        let outcome = self.enter_and_start(time_ms)?;
+        drop(watched);
+        let used = fuel - self.guest.fuel();
+
+        let is_starting = self.is_starting() && self.guest.system().has_open_calls();
         let schedule = &mut self.schedule;
         let system = self.guest.system_mut();
         schedule.traps = 0;
-        schedule.has_yielded = outcome == Outcome::Yielded;
-        let is_busy = schedule.has_yielded && !system.step.has_taken_input;
-        schedule.busy_fuel = if is_busy { schedule.busy_fuel + used } else { 0 };
-        if schedule.busy_fuel > fuel.saturating_mul(BUSY_EVENTS_MAX) {
+        schedule.has_yielded = matches!(outcome, Outcome::Yielded | Outcome::Polled);
+        // An event loop that polls serves its other clients.
+        let is_serving = is_version2 && outcome == Outcome::Polled && schedule.phase == Phase::Main;
+        let is_busy = schedule.has_yielded && !system.step.has_taken_input && !is_serving;
+        schedule.busy_fuel = if is_busy { schedule.busy_fuel.saturating_add(used) } else { 0 };
+        let busy_fuel_max = match budget {
+            Budget::Fuel => self.limits.fuel_per_event.saturating_mul(BUSY_EVENTS_MAX),
+            Budget::Time { .. } | Budget::Repetition => fuel,
+        };
+        if schedule.busy_fuel > busy_fuel_max {
             return Err(Fault::new(
                 "it worked for too long without waiting for anything; does it loop?",
             ));
         }
         match (outcome, schedule.phase) {
-            (Outcome::Yielded, _) => system.flush_calls(),
+            (Outcome::Yielded | Outcome::Polled, _) => system.flush_calls(),
             (Outcome::Waits, _) => {
                 system.flush();
                 if system.step.has_streamed
@@ -147,7 +213,9 @@ impl WasiProcess {
                 {
                     *deadline_ms = time_ms.saturating_add(HANDLER_STALL_MS_MAX);
                 }
-                schedule.status = ProcessStatus::Running;
+                if !is_starting {
+                    schedule.status = ProcessStatus::Running;
+                }
             }
             (Outcome::Returned | Outcome::Exited, Phase::Main) => {
                 let reason = "its `main` has ended, with exit code 0; a service has to listen, and keep running";
@@ -211,46 +279,5 @@ impl WasiProcess {
         system.reclaim();
         self.schedule.phase = Phase::Idle;
         Ok(())
-    }
-
-    /// Draws the consequences of a trap, in the state before the program ran. A handler has been rolled back.
-    pub(super) fn blame(&mut self, reason: &str, time_ms: u64) {
-        let schedule = &mut self.schedule;
-        let system = self.guest.system_mut();
-        match schedule.phase {
-            Phase::Idle => {
-                if let Some(request) = system.next_client() {
-                    system.abort(Peer::Client(request), reason);
-                }
-            }
-            Phase::Handling { request, .. } => {
-                system.abort(Peer::Client(request), reason);
-                system.cancel_calls();
-                *schedule = Schedule {
-                    status: ProcessStatus::Running,
-                    phase: Phase::Idle,
-                    ..Schedule::NEW
-                };
-            }
-            Phase::Main if schedule.status == ProcessStatus::Running => {
-                if system.outside.subject.is_some_and(|subject| system.reset(subject, reason)) {
-                    return;
-                }
-                // The next try is about no connection, so that new clients are not blamed in turn.
-                system.outside.subject = None;
-                schedule.has_yielded = true;
-                schedule.traps += 1;
-                schedule.retry_at_ms = time_ms.saturating_add(TRAP_RETRY_MS);
-                if schedule.traps >= TRAPS_MAX {
-                    self.fail(reason);
-                }
-            }
-            Phase::New | Phase::Initializing | Phase::Main => self.fail(reason),
-        }
-    }
-
-    fn fail(&mut self, reason: &str) {
-        self.guest.system_mut().abort_all(reason);
-        self.schedule.status = ProcessStatus::Failed(reason.to_owned());
     }
 }

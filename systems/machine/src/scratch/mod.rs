@@ -16,7 +16,9 @@
 
 mod blocks;
 mod data;
+mod export;
 mod image;
+mod import;
 mod names;
 mod open;
 mod paths;

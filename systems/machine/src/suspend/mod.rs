@@ -38,7 +38,7 @@ use wasmparser::{FuncValidatorAllocations, Parser, Payload, ValidPayload, Valida
 
 use self::reach::Reach;
 use self::registers::Registers;
-pub(crate) use self::stack::{Stack, define, resume};
+pub(crate) use self::stack::{Stack, abandon, define, resume};
 use crate::check::{FEATURES, ModuleError};
 
 /// From here a module imports its first functions, which are [`IMPORTS`].

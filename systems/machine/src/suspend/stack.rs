@@ -121,6 +121,13 @@ fn save<T: AsMut<Stack>>(
     Ok(())
 }
 
+/// Forgets a suspended call, so that the next one begins at its start.
+pub(crate) fn abandon<T: AsMut<Stack>>(store: &mut Store<T>) -> Result<()> {
+    let stack = store.data_mut().as_mut();
+    stack.restore(Frames::default());
+    stack.exports().state.set(store, Val::I32(0))
+}
+
 /// Goes on with a suspended call until it returns, or is suspended again.
 pub(crate) fn resume<T: AsMut<Stack>>(store: &mut Store<T>) -> Result<()> {
     let exports = store.data_mut().as_mut().exports();

@@ -21,7 +21,9 @@ fn run(module: &Module) -> Result<(Vec<Digest>, Option<Fault>), Fault> {
     for _ in 0..8 {
         let process = program.process_mut().unwrap();
         context.time_ms = context.time_ms.max(process.wake_at_ms().unwrap_or_default());
-        if let Err(fault) = process.step(&Input::Wake, context, &mut Vec::new()) {
+        if let Err(fault) =
+            process.step(&Input::Wake, context, &mut Default::default(), &mut Vec::new())
+        {
             return Ok((digests, Some(fault)));
         }
         let image = program.image();

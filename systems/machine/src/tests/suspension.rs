@@ -15,6 +15,7 @@ use crate::rewrite::rewrite;
 use crate::suspend::{self, Stack};
 use crate::trusted::memory::Memories;
 use crate::wasi::preview1;
+use crate::watchdog::Watchdog;
 
 /// An import that may suspend. Its fourth parameter, of 64 bits, carries what the test observes.
 const OBSERVE: &str = "fd_pwrite";
@@ -101,7 +102,9 @@ fn run_moved(engine: &wasmtime::Engine, memories: &Arc<Memories>, bytes: &[u8]) 
     linker.func_wrap(HOST, "0", observe).unwrap();
     let linked =
         linker.instantiate_pre(&wasmtime::Module::new(engine, &rewritten.bytes).unwrap()).unwrap();
-    let prepared = Prepared { linked, parts: rewritten.parts, memories: memories.clone() };
+    let watchdog = Watchdog::new(engine.clone());
+    let prepared =
+        Prepared { linked, parts: rewritten.parts, memories: memories.clone(), watchdog };
 
     let mut running = instantiate(&prepared);
     let initialize =

@@ -1,7 +1,7 @@
 //! Outgoing HTTP messages on their way from the program: the answer of a handler, and the requests of calls.
 //!
-//! A handler that traps is rolled back to before its request, even if it has waited meanwhile. So the part of an
-//! answer that makes it complete for the client leaves only when the handler has returned.
+//! A handler that traps is rolled back to before its request, unless a part of its answer has left. The part that makes
+//! the answer complete for the client leaves only when the handler has returned.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use super::channels::{Opening, Peer};
 use super::conditions::Condition;
 use super::messages::Head;
 use super::resources::Resource;
-use super::system::System;
+use super::system::{AnswerProgress, System};
 use crate::limits::{HANDLES_MAX, RESOURCE_BYTES_MAX};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -107,7 +107,10 @@ impl System {
         let body = open.get(&id).filter(|body| body.state == BodyState::Open)?;
         match answer {
             Some(answer)
-                if answer.body == Some(id) && !answer.is_head_only && !body.is_complete() =>
+                if answer.body == Some(id)
+                    && !answer.is_head_only
+                    && !body.is_complete()
+                    && self.answer_progress() != AnswerProgress::Muted =>
             {
                 let channel = self.outside.channels.get(Peer::Client(answer.request))?;
                 channel.credit(ANSWER_WINDOW_BYTES, body.unsent.len(), self.time_ms())
@@ -119,6 +122,7 @@ impl System {
 
     pub(super) fn write_body(&mut self, id: BodyId, bytes: &[u8]) -> Result<(), Fault> {
         self.charge(bytes.len())?;
+        let is_muted = self.answer_progress() == AnswerProgress::Muted;
         let Bodies { open, answer, .. } = &mut self.handles.bodies;
         let Some(body) = open.get_mut(&id) else { return Ok(()) };
         body.written += bytes.len() as u64;
@@ -128,6 +132,7 @@ impl System {
             )));
         }
         match answer.as_ref().filter(|answer| answer.body == Some(id)) {
+            Some(_) if is_muted => {}
             Some(answer) if answer.is_head_only && body.written > ANSWER_WINDOW_BYTES as u64 => {}
             None if body.written > CALL_BODY_BYTES_MAX as u64 => {
                 return Err(Fault::new(format_args!(
@@ -243,15 +248,61 @@ impl System {
             self.step.has_streamed = true;
             self.step.outputs.push(Output::Data(answer.request, piece.into()));
         }
+        self.set_answer_progress(AnswerProgress::Begun);
+    }
+
+    /// Version 1 does not keep track of it, and undoes any request.
+    fn answer_progress(&self) -> AnswerProgress {
+        self.outside.version2.as_ref().map_or(AnswerProgress::Unsent, |version2| version2.answer)
+    }
+
+    fn set_answer_progress(&mut self, progress: AnswerProgress) {
+        if let Some(version2) = &mut self.outside.version2 {
+            version2.answer = progress;
+        }
+    }
+
+    pub(crate) fn has_answer_begun(&self) -> bool {
+        self.answer_progress() != AnswerProgress::Unsent
+    }
+
+    /// Lets writes succeed that are for a client who is gone. False if that changes nothing.
+    pub(crate) fn mute_answer(&mut self, request: Number) -> bool {
+        let channel = self.outside.channels.get(Peer::Client(request));
+        let is_changed = self.answer_progress() == AnswerProgress::Begun
+            && channel.is_some_and(|channel| channel.is_gone);
+        if is_changed {
+            self.set_answer_progress(AnswerProgress::Muted);
+        }
+        is_changed
+    }
+
+    /// Cuts off an answer that has begun, for a handler that will not return.
+    pub(crate) fn break_off_answer(&mut self, request: Number, reason: &str) {
+        if let Some(body) = self.handles.bodies.answer.take().and_then(|answer| answer.body) {
+            self.handles.bodies.remove(body);
+        }
+        self.handles.awaited.clear();
+        if self.forget_request(request) {
+            self.step.outputs.push(Output::BreakOff(request, reason.to_owned()));
+        }
+    }
+
+    /// Says whether its client is still there.
+    fn forget_request(&mut self, request: Number) -> bool {
+        self.set_answer_progress(AnswerProgress::Unsent);
+        self.note_answered(request);
+        self.outside.channels.remove(Peer::Client(request)).is_some_and(|channel| !channel.is_gone)
     }
 
     /// The handler has returned: completes its answer.
     pub(crate) fn end_request(&mut self) -> Result<(), Fault> {
         let answer = self.handles.bodies.answer.take().expect("a request has begun");
         let body = answer.body.and_then(|id| self.handles.bodies.open.remove(&id));
-        let channel = self.outside.channels.remove(Peer::Client(answer.request));
+        let has_begun = self.has_answer_begun();
+        let has_client = self.forget_request(answer.request);
         self.flush_calls();
-        if channel.is_none_or(|channel| channel.is_gone) {
+        if !has_client {
             return Ok(());
         }
         let mut body =
@@ -260,9 +311,12 @@ impl System {
             body.state = BodyState::Finished;
         }
         if !body.is_complete() && !answer.is_head_only {
-            return Err(Fault::new(
-                "its handler did not finish the response's body, or wrote less than its content-length",
-            ));
+            let reason = "its handler did not finish the response's body, or wrote less than its content-length";
+            if !has_begun {
+                return Err(Fault::new(reason));
+            }
+            self.step.outputs.push(Output::BreakOff(answer.request, reason.to_owned()));
+            return Ok(());
         }
         let outputs = &mut self.step.outputs;
         if let Some(mut message) = answer.unsent_head {

@@ -147,7 +147,7 @@ impl Channels {
         }
     }
 
-    pub(super) fn take(&mut self, input: &Input) {
+    pub(super) fn take(&mut self, input: &Input, is_version2: bool) {
         match input {
             Input::Wake => {}
             Input::Opened(number, address) => {
@@ -165,7 +165,7 @@ impl Channels {
             }
             Input::Data(number, bytes) => self.append(Peer::Client(*number), bytes),
             Input::End(number) => self.end(Peer::Client(*number), Ok(())),
-            Input::Closed(number) => self.lose(*number),
+            Input::Closed(number) => self.lose(*number, is_version2),
             Input::Delivered(number, bytes) => {
                 if let Some(channel) = self.get_mut(Peer::Client(*number)) {
                     channel.undelivered = channel.undelivered.saturating_sub(*bytes);
@@ -206,13 +206,13 @@ impl Channels {
     }
 
     /// A client is gone. What it sent on a connection is still read; a request that has not begun never does.
-    pub(super) fn lose(&mut self, number: Number) {
+    pub(super) fn lose(&mut self, number: Number, is_version2: bool) {
         let peer = Peer::Client(number);
         let Some(channel) = self.open.get_mut(&peer) else { return };
         let is_request = matches!(channel.opening, Opening::Request(_));
         channel.is_gone = true;
-        // A body that was cut off must not look complete.
-        channel.end.get_or_insert(if is_request {
+        // Input that was cut off must not look complete. That of a connection does in version 1.
+        channel.end.get_or_insert(if is_request || is_version2 {
             Err(CallError::ConnectionTerminated)
         } else {
             Ok(())

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::bodies::BodyId;
 use super::channels::{Opening, Peer};
-use super::system::{Interrupt, NS_PER_MS, System};
+use super::clock::NS_PER_MS;
+use super::system::{Interrupt, System};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Condition {

@@ -8,6 +8,7 @@
 
 mod bodies;
 mod channels;
+mod clock;
 mod conditions;
 mod messages;
 pub(crate) mod preview1;
@@ -16,7 +17,7 @@ mod resources;
 mod system;
 
 pub(crate) use channels::Peer;
-pub(crate) use system::{Handles, Interrupt, System};
+pub(crate) use system::{Handles, Interrupt, Outside, System, Version2};
 
 /// A function of the host, and whether the program's stack can be saved at a call of it.
 #[derive(Clone, Copy)]

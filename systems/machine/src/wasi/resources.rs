@@ -1,7 +1,7 @@
 //! What a program has handles or file descriptors for.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use onefold_pair::Number;
 use onefold_pair::process::{CallError, CallId, CallTimeouts};
@@ -79,6 +79,8 @@ pub(super) enum Resource {
         call: CallId,
         is_taken: bool,
     },
+    /// The addresses of a name that the program has not taken yet. Of version 2.
+    Addresses(Vec<IpAddr>),
 }
 
 /// A resource of `wasi:filesystem`.

@@ -10,7 +10,8 @@ use rand_core::{Rng, SeedableRng};
 use serde::{Deserialize, Serialize};
 
 use super::bodies::Bodies;
-use super::channels::{Channels, Opening, Peer, Received};
+use super::channels::{Channel, Channels, Opening, Peer, Received};
+use super::clock::{NS_PER_MS, Stopwatch};
 use super::conditions::Condition;
 use super::resources::{Descriptor, Resource};
 use crate::limits::{
@@ -19,11 +20,6 @@ use crate::limits::{
 };
 use crate::lines::Lines;
 use crate::scratch::Scratch;
-
-pub(super) const NS_PER_MS: u64 = 1_000_000;
-
-/// By how much the clock advances at each reading, so that a program never sees it stand still.
-pub(super) const TICK_NS: u64 = 1000;
 
 /// Each byte may be a line of its own.
 const FUEL_PER_PRINTED_BYTE: u64 = 50;
@@ -75,6 +71,28 @@ pub(crate) struct Outside {
     pub(super) channels: Channels,
     /// The one connection whose input the program may take in this step, so that a trap has one to blame.
     pub(crate) subject: Option<Number>,
+    /// Nothing for a program of version 1. An image has it behind the rest.
+    #[serde(skip)]
+    pub(crate) version2: Option<Version2>,
+}
+
+/// What version 2 of the image adds (`docs/formats/process.md`).
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Version2 {
+    pub(super) answer: AnswerProgress,
+    /// The connections from which the program has read since it last wrote to them.
+    unanswered: BTreeSet<Number>,
+}
+
+/// How far the answer to a handler's present request is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum AnswerProgress {
+    #[default]
+    Unsent,
+    /// A part of it has left, so the request is never undone.
+    Begun,
+    /// Its client is gone as well, and the handler is not told.
+    Muted,
 }
 
 /// What is forgotten after a step.
@@ -92,6 +110,7 @@ pub(crate) struct Step {
     pub(crate) has_streamed: bool,
     /// Fuel for what the present call has done beyond copying its arguments and results, about one for each byte.
     pub(crate) work: u64,
+    pub(crate) stopwatch: Stopwatch,
 }
 
 #[derive(Default)]
@@ -108,7 +127,7 @@ impl System {
         self.step = Step { seed: context.seed, ..Step::default() };
         let time_ns = context.time_ms.saturating_mul(NS_PER_MS);
         self.outside.clock_ns = self.outside.clock_ns.max(time_ns);
-        self.outside.channels.take(input);
+        self.outside.channels.take(input, self.outside.version2.is_some());
     }
 
     pub(crate) fn end_step(&mut self, outputs: &mut Vec<Output>) {
@@ -118,6 +137,27 @@ impl System {
         outputs.extend(own);
         outputs
             .extend(unsent.into_iter().map(|(number, bytes)| Output::Data(number, bytes.into())));
+    }
+
+    /// Whether the step works on input, and has said nothing so far.
+    pub(crate) fn owes_output(&self) -> bool {
+        self.step.has_taken_input && self.step.unsent.is_empty() && self.step.outputs.is_empty()
+    }
+
+    /// Whether a program that waits does so for a new client, among other things.
+    pub(crate) fn awaits_clients(&self) -> bool {
+        let is_for_clients =
+            |condition: &Condition| matches!(condition, Condition::Backlog | Condition::Socket(_));
+        self.handles.awaited.iter().any(is_for_clients)
+    }
+
+    pub(crate) fn has_open_calls(&self) -> bool {
+        let channels = &self.outside.channels;
+        channels
+            .calls()
+            .into_iter()
+            .filter_map(|call| channels.get(call))
+            .any(|call| call.end.is_none())
     }
 
     pub(crate) fn has_room(&self, source: Source) -> bool {
@@ -153,18 +193,8 @@ impl System {
     }
 }
 
-/// Time, random bytes and the log.
+/// Random bytes and the log.
 impl System {
-    /// Reads the clock: nanoseconds since the Unix epoch. It is the monotonic clock too, since it never goes back.
-    pub(super) const fn now_ns(&mut self) -> u64 {
-        self.outside.clock_ns = self.outside.clock_ns.saturating_add(TICK_NS);
-        self.outside.clock_ns
-    }
-
-    pub(super) const fn time_ms(&self) -> u64 {
-        self.outside.clock_ns / NS_PER_MS
-    }
-
     pub(super) fn fill_random(&mut self, buffer: &mut [u8]) {
         let Step { seed, random, .. } = &mut self.step;
         random.get_or_insert_with(|| Box::new(ChaCha20Rng::from_seed(*seed))).fill_bytes(buffer);
@@ -268,8 +298,12 @@ impl System {
 
     /// Reads input without taking it.
     pub(super) fn peek(&mut self, peer: Peer, most: usize) -> Result<Received, Interrupt> {
+        let is_version2 = self.outside.version2.is_some();
+        let has_news = |channel: &Channel| {
+            channel.unread() > 0 || is_version2 && matches!(channel.end, Some(Err(_)))
+        };
         if let Peer::Client(number) = peer
-            && self.outside.channels.get(peer).is_some_and(|channel| channel.unread() > 0)
+            && self.outside.channels.get(peer).is_some_and(has_news)
         {
             self.turn_to(number)?;
         }
@@ -281,6 +315,9 @@ impl System {
         if let Received::Bytes(bytes) = &received {
             self.outside.channels.consume(peer, bytes.len());
             self.step.has_taken_input |= !bytes.is_empty();
+            if let (Some(version2), Peer::Client(number)) = (&mut self.outside.version2, peer) {
+                version2.unanswered.insert(number);
+            }
         }
         Ok(received)
     }
@@ -300,6 +337,13 @@ impl System {
         channel.count_sent(bytes.len(), time_ms);
         if !channel.is_gone && !channel.is_half_closed && !bytes.is_empty() {
             self.step.unsent.entry(number).or_default().extend_from_slice(bytes);
+        }
+        self.note_answered(number);
+    }
+
+    pub(super) fn note_answered(&mut self, number: Number) {
+        if let Some(version2) = &mut self.outside.version2 {
+            version2.unanswered.remove(&number);
         }
     }
 
@@ -331,6 +375,9 @@ impl System {
     /// Closes a connection after what was sent, or gives up a call.
     pub(super) fn close(&mut self, peer: Peer) {
         let Some(channel) = self.outside.channels.remove(peer) else { return };
+        if let Peer::Client(number) = peer {
+            self.note_answered(number);
+        }
         match peer {
             Peer::Client(number) if !channel.is_gone => {
                 self.flush_connection(number);
@@ -352,7 +399,20 @@ impl System {
             self.step.outputs.push(Output::Fail(number, reason.to_owned()));
         }
         channels.discard(Peer::Client(number));
-        channels.lose(number);
+        channels.lose(number, self.outside.version2.is_some());
+        is_changed
+    }
+
+    /// Turns a reset into the end of the input, for a program that traps at the error. That is safe only between two
+    /// messages, where no part can pass for the whole. False if it changes nothing.
+    pub(crate) fn end_cleanly(&mut self, number: Number) -> bool {
+        let Outside { version2, channels, .. } = &mut self.outside;
+        let Some(channel) = channels.get_mut(Peer::Client(number)) else { return false };
+        let is_answered = version2.as_ref().is_some_and(|own| !own.unanswered.contains(&number));
+        let is_changed = is_answered && matches!(channel.end, Some(Err(_)));
+        if is_changed {
+            channel.end = Some(Ok(()));
+        }
         is_changed
     }
 

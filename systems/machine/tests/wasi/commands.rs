@@ -12,7 +12,7 @@ static PREVIEW1: LazyLock<Option<Module>> =
 static PREVIEW2: LazyLock<Option<Module>> =
     LazyLock::new(|| build("--bins", "wasm32-wasip2", "server.wasm"));
 
-fn modules() -> impl Iterator<Item = &'static Module> {
+pub(crate) fn modules() -> impl Iterator<Item = &'static Module> {
     PREVIEW1.iter().chain(&*PREVIEW2)
 }
 
@@ -120,14 +120,39 @@ fn a_program_that_cannot_go_on_has_failed_and_leaves_its_files() {
 }
 
 #[test]
-fn long_work_goes_in_slices_and_endless_work_ends() {
-    let Some(mut driver) = PREVIEW1.as_ref().map(Driver::start) else { return };
+fn in_version_1_long_work_goes_in_slices_and_endless_work_ends() {
+    let Some(mut driver) = PREVIEW1.as_ref().map(Driver::start_former) else { return };
     let client = driver.connect();
     assert_eq!(driver.say(client, "work count\n"), "1");
     assert!(driver.steps > 20, "{} steps", driver.steps);
     driver.say(client, "toil\n");
     driver.pass(5000);
     assert!(failure(&mut driver).starts_with("it worked for too long without waiting"));
+}
+
+#[test]
+fn a_reset_is_an_error_and_costs_no_program_its_life_between_messages() {
+    for mut driver in modules().map(Driver::start) {
+        let client = driver.connect();
+        driver.say(client, "count");
+        driver.give(&Input::Closed(client));
+        assert!(driver.log.last().unwrap().starts_with("lost a client"));
+        // This command traps at a read that fails.
+        let client = driver.connect();
+        assert_eq!(driver.say(client, "count line\n"), "1");
+        driver.give(&Input::Closed(client));
+        let client = driver.connect();
+        assert_eq!(driver.say(client, "count\n"), "2");
+    }
+}
+
+#[test]
+fn a_program_that_sleeps_and_then_fails_has_never_started() {
+    for module in modules() {
+        let mut driver = Driver::launch(module, &with_variable("LATE"), None);
+        assert!(failure(&mut driver).contains("late"));
+        assert_eq!(driver.steps, 1, "one entry has all of it, so an upgrade is undone");
+    }
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::process::Command;
 use bytes::Bytes;
 use onefold_machine::{Engine, Limits, Module};
 use onefold_pair::process::{Call, CallId, Input, Launch, Output, Process, StepContext};
-use onefold_pair::{Image, Number, Program};
+use onefold_pair::{Budget, Image, Number, Program, Timing};
 
 /// Faults come soon.
 pub(crate) const LIMITS: Limits = Limits { memory_bytes: 64 << 20, fuel_per_event: 400_000_000 };
@@ -30,6 +30,10 @@ pub(crate) fn build(selection: &str, target: &str, file: &str) -> Option<Module>
     Some(Engine::new(LIMITS).compile(&bytes).unwrap())
 }
 
+fn plain_launch() -> Launch {
+    Launch { arguments: vec!["program".to_owned()], ..Launch::default() }
+}
+
 /// What a client has got.
 #[derive(Debug, Default)]
 pub(crate) struct Client {
@@ -45,6 +49,8 @@ pub(crate) struct Driver {
     staying: Box<dyn Program + Send>,
     /// The state of the one that moves.
     image: Image,
+    /// What ends a step of the primary.
+    pub(crate) budget: Budget,
     pub(crate) time_ms: u64,
     pub(crate) steps: u64,
     pub(crate) clients: BTreeMap<Number, Client>,
@@ -55,20 +61,30 @@ pub(crate) struct Driver {
 
 impl Driver {
     pub(crate) fn start(module: &Module) -> Self {
-        Self::launch(
-            module,
-            &Launch { arguments: vec!["program".to_owned()], ..Launch::default() },
-            None,
-        )
+        Self::launch(module, &plain_launch(), None)
+    }
+
+    /// Starts a program with the rules of version 1.
+    pub(crate) fn start_former(module: &Module) -> Self {
+        let mut program = module.program().unwrap();
+        program.process_mut().unwrap().launch(&plain_launch(), None).unwrap();
+        Self::run(module, program)
     }
 
     pub(crate) fn launch(module: &Module, launch: &Launch, files: Option<&Image>) -> Self {
-        let mut staying = module.program().unwrap();
-        staying.process_mut().unwrap().launch(launch, files).unwrap();
+        let mut program = module.program().unwrap();
+        let process = program.process_mut().unwrap();
+        process.launch(launch, files).unwrap();
+        process.set_up(None, 0).unwrap();
+        Self::run(module, program)
+    }
+
+    fn run(module: &Module, mut staying: Box<dyn Program + Send>) -> Self {
         let mut driver = Self {
             module: module.clone(),
             image: staying.image(),
             staying,
+            budget: Budget::Fuel,
             time_ms: 1_800_000_000_000,
             steps: 0,
             clients: BTreeMap::new(),
@@ -97,7 +113,9 @@ impl Driver {
         moving.restore(&self.image).unwrap();
         let mut outputs = Vec::new();
         let mut repeated = Vec::new();
-        if let Err(fault) = moving.process_mut().unwrap().step(input, context, &mut outputs) {
+        let mut timing = Timing { budget: self.budget.clone(), readings: Vec::new() };
+        let stepped = moving.process_mut().unwrap().step(input, context, &mut timing, &mut outputs);
+        if let Err(fault) = stepped {
             for output in outputs.drain(..).filter(|output| matches!(output, Output::Log(_))) {
                 self.take(output);
             }
@@ -106,7 +124,8 @@ impl Driver {
             moving.process_mut().unwrap().recover(input, &fault.0, context, &mut outputs).unwrap();
             self.process().recover(input, &fault.0, context, &mut repeated).unwrap();
         } else {
-            self.process().step(input, context, &mut repeated).unwrap();
+            let mut timing = Timing::repeating(timing.readings);
+            self.process().step(input, context, &mut timing, &mut repeated).unwrap();
         }
         assert!(outputs == repeated, "the outputs differ");
         self.image = moving.image();
@@ -129,7 +148,9 @@ impl Driver {
             Output::Data(number, bytes) => self.open(number).bytes.extend_from_slice(&bytes),
             Output::End(number) => self.open(number).end = Some(Ok(())),
             Output::HalfClose(number) => self.open(number).is_half_closed = true,
-            Output::Fail(number, reason) => self.open(number).end = Some(Err(reason)),
+            Output::Fail(number, reason) | Output::BreakOff(number, reason) => {
+                self.open(number).end = Some(Err(reason))
+            }
             Output::Call(id, call) => self.calls.push((id, call)),
             Output::Cancel(cancelled) => self.calls.retain(|(id, _)| *id != cancelled),
             Output::Log(line) => self.log.push(line),

@@ -10,11 +10,15 @@ use onefold_pair::process::{
 
 use crate::driver::{Driver, build};
 
-static HANDLER: LazyLock<Option<Module>> =
+pub(crate) static HANDLER: LazyLock<Option<Module>> =
     LazyLock::new(|| build("--lib", "wasm32-wasip2", "handler.wasm"));
 
 fn start() -> Option<Driver> {
     HANDLER.as_ref().map(Driver::start)
+}
+
+fn start_former() -> Option<Driver> {
+    HANDLER.as_ref().map(Driver::start_former)
 }
 
 #[test]
@@ -40,7 +44,7 @@ fn a_fresh_instance_keeps_only_its_files() {
     assert_eq!(driver.get("/count/file").unwrap(), "1x");
     driver.request("GET /file/sleep/panic", "", true);
     driver.pass(2000);
-    assert_eq!(driver.get("/count/file").unwrap(), "1xx");
+    assert_eq!(driver.get("/count/file").unwrap(), "1xxx");
 }
 
 #[test]
@@ -69,8 +73,8 @@ fn a_large_answer_waits_for_its_client() {
 }
 
 #[test]
-fn a_trap_after_waiting_takes_back_the_whole_request() {
-    let Some(mut driver) = start() else { return };
+fn in_version_1_a_trap_after_waiting_takes_back_the_whole_request() {
+    let Some(mut driver) = start_former() else { return };
     assert_eq!(driver.get("/count/file").unwrap(), "1x");
     for is_compared in [false, true] {
         let failing = driver.request("GET /count/file/sleep/count/sleep/panic", "", true);
@@ -101,8 +105,9 @@ fn an_answer_is_not_complete_while_it_can_be_taken_back() {
 #[test]
 fn a_body_that_is_cut_off_does_not_look_complete() {
     let Some(mut driver) = start() else { return };
-    let request = driver.request("POST /echo/count", "half", false);
+    let request = driver.request("POST /store/count", "half", false);
     driver.give(&Input::Closed(request));
+    driver.pass(0);
     assert_eq!(driver.get("/count").unwrap(), "1");
 }
 
@@ -133,8 +138,8 @@ fn a_slow_stream_of_events_has_no_time_limit() {
 }
 
 #[test]
-fn a_handler_that_hangs_loses_its_request() {
-    let Some(mut driver) = start() else { return };
+fn in_version_1_a_handler_that_hangs_loses_its_request() {
+    let Some(mut driver) = start_former() else { return };
     let calling = driver.request("GET /count/call", "", true);
     driver.pass(HANDLER_STALL_MS_MAX);
     assert!(driver.end(calling).unwrap().unwrap_err().starts_with("its handler has not returned"));

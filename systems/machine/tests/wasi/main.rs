@@ -3,8 +3,10 @@
 #![allow(clippy::unwrap_used)]
 
 mod commands;
+mod computing;
 mod driver;
 mod files;
 mod handlers;
+mod hangups;
 mod languages;
 mod plain;

@@ -9,10 +9,11 @@ use onefold_transport::{RemoteCode, RemoteError};
 use onefold_types::Feature;
 use onefold_types::service::ServiceInfo;
 use onefold_types::service_options::{
-    InvalidOption, OptionChange, ServiceChange, ServiceKind, ServiceOptions,
+    COMPUTE_SECONDS_MAX, InvalidOption, OptionChange, ServiceChange, ServiceKind, ServiceOptions,
 };
 use onefold_types::tagged::Tagged;
 
+use super::resources::Resources;
 use super::sharing::Claim;
 use super::{Outcome, invalid, record_owner, refuse, unanswered};
 use crate::catalog::Known;
@@ -23,14 +24,14 @@ use crate::options::write_options;
 use crate::store::Deployment;
 use crate::store::{Profile, is_deployed};
 
-/// Longest wait for a primary to take another module.
-const UPGRADE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Longest wait for a primary to take another module. The old program may be computing, and the new one too.
+const UPGRADE_TIMEOUT: Duration = Duration::from_secs(60 + 2 * COMPUTE_SECONDS_MAX as u64);
 
 /// How long a change of secret headers waits for the primary to mask them.
 const MASK_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl ServicesNode {
-    /// Changes the allow-list, the secret headers or the host names of a service, which keeps its memory.
+    /// Changes the options that need no restart. The service keeps its memory.
     ///
     /// # Errors
     /// When there is no such service, a change is invalid or needs a restart, or the cluster does not answer.
@@ -44,10 +45,12 @@ impl ServicesNode {
         self.check_change(&known, known.profile.kind, &change).await?;
         if change.options.iter().any(OptionChange::needs_restart) {
             return Err(invalid(format!(
-                "a program gets its arguments and environment when it starts; give them to `onefold service \
+                "a program gets its arguments, environment and files when it starts; give them to `onefold service \
                  restart {service}`"
             )));
         }
+        let resources = Resources::of(&known.deployment).changed(&change.options)?;
+        self.reconfigure(service, resources).await?;
         self.update_options(&known, None, user, &|options| options.changed(&change.options))
             .await?;
         self.info(service).await
@@ -64,6 +67,7 @@ impl ServicesNode {
     ) -> BoxFuture<'a, Outcome<ServiceInfo>> {
         Box::pin(async move {
             let service = &change.service;
+            let files = self.take_files(service, &change.options).await?;
             let known = self.known(service)?;
             let kind = known.profile.kind;
             if !kind.is_process() {
@@ -76,8 +80,12 @@ impl ServicesNode {
             self.check_memory(&known, kind, &change, "a restart").await?;
             let module = self.info(service).await?.module;
             let running = Deployment { module, ..known.deployment.clone() };
-            self.replace(&known, &running, kind, &change, user).await?;
+            let resources = Resources::of(&running).changed(&change.options)?;
+            self.check_change(&known, kind, &change).await?;
+            self.publish_files(&running, files).await?;
+            self.replace_with_room(&known, &running, kind, &change, user).await?;
             self.until_started(service).await?;
+            self.reconfigure(service, resources).await.map_err(in_spite_of_new_program)?;
             self.info(service).await
         })
     }
@@ -97,7 +105,9 @@ impl ServicesNode {
             let service = &change.service;
             let context = &self.supervisor.context;
             let module = context.modules.uploads.take(service, change.upload, body)?;
+            let files = self.take_files(service, &change.options).await?;
             let known = self.known(service)?;
+            let resources = Resources::of(&known.deployment).changed(&change.options)?;
             // What can be refused without the compiler is refused at once.
             if known.profile.kind.is_process() {
                 self.check_memory(&known, known.profile.kind, &change, "an upgrade").await?;
@@ -111,9 +121,14 @@ impl ServicesNode {
             // Before the module can run; but the one that runs already changes hands only if the upgrade succeeds.
             let is_new = upgraded.module != known.deployment.module;
             record_owner(context, &upgraded, upgraded.module, owner.filter(|_| is_new)).await?;
-            self.replace(&known, &upgraded, kind, &change, owner).await?;
+            self.publish_files(&upgraded, files).await?;
+            self.replace_with_room(&known, &upgraded, kind, &change, owner).await?;
             record_owner(context, &upgraded, upgraded.module, owner.filter(|_| !is_new)).await?;
-            context.store.update(&upgraded).await.map_err(unanswered)?;
+            let note = |stored: &mut Deployment| {
+                stored.module = upgraded.module;
+                stored.problem = None;
+            };
+            context.store.update(&upgraded, note).await.map_err(unanswered)?;
             if kind.is_process() {
                 self.until_started(service).await.map_err(|error| {
                     let reason = error.message;
@@ -123,6 +138,7 @@ impl ServicesNode {
                     )
                 })?;
             }
+            self.reconfigure(service, resources).await.map_err(in_spite_of_new_program)?;
             self.info(service).await
         })
     }
@@ -136,7 +152,9 @@ impl ServicesNode {
     ) -> Outcome<(Deployment, ServiceKind)> {
         let service = &known.deployment.name;
         let id = identify(&module).await;
-        let upgraded = Deployment { module: id, problem: None, ..known.deployment.clone() };
+        let Resources { memory_bytes_max, .. } =
+            Resources::of(&known.deployment).changed(&change.options)?;
+        let upgraded = Deployment { module: id, memory_bytes_max, ..known.deployment.clone() };
         let kind = self.compile(&upgraded, module.clone()).await?;
         // Compiling may have taken minutes, and a program that had failed may run again.
         self.check_memory(known, kind, change, "an upgrade").await?;
@@ -183,6 +201,27 @@ impl ServicesNode {
             present.description()
         );
         Err(refuse(RemoteCode::Conflict, reason))
+    }
+
+    /// Like [`Self::replace`], but a bound on memory that grows does so first, since the new program may need that.
+    async fn replace_with_room(
+        &self,
+        known: &Known,
+        next: &Deployment,
+        kind: ServiceKind,
+        change: &ServiceChange,
+        user: Option<&Principal>,
+    ) -> Outcome<()> {
+        let service = &change.service;
+        let present = Resources::of(&self.known(service)?.deployment);
+        self.reconfigure(service, present.with_room_of(present.changed(&change.options)?)).await?;
+        let replaced = self.replace(known, next, kind, change, user).await;
+        if replaced.is_err()
+            && let Err(left) = self.reconfigure(service, present).await
+        {
+            tracing::warn!(service, "keeps the memory that its upgrade was to have: {left}");
+        }
+        replaced
     }
 
     /// Has the primary go on with the module of `next`, and changes the options with it.
@@ -235,8 +274,14 @@ impl ServicesNode {
         options: ServiceOptions,
         changes: &[OptionChange],
     ) -> Outcome<ServiceOptions> {
-        if !changes.is_empty() {
-            self.require(Feature::ServiceOptions, "giving options to services").await?;
+        for change in changes {
+            let name = change.redacted();
+            let flag = name.split(' ').next().unwrap_or_default();
+            let what = match change.feature() {
+                Feature::ServiceOptions => "giving options to services".to_owned(),
+                _ => format!("the option --{flag}"),
+            };
+            self.require(change.feature(), &what).await?;
         }
         options.changed(changes).map_err(invalid)
     }
@@ -288,7 +333,7 @@ impl ServicesNode {
             let mut request = write_options(&known.deployment, kind, &after, revision);
             request.compare.push(is_deployed(name));
             if store.kv().txn(request).await.map_err(unanswered)?.succeeded {
-                let written = Profile { kind, hosts: after.hosts.clone() };
+                let written = Profile::of(kind, &after);
                 self.until(name, |current| current.profile == written).await?;
                 return Ok((before, after));
             }
@@ -301,4 +346,8 @@ fn replaced(service: &str) -> RemoteError {
         RemoteCode::Conflict,
         format_args!("{service:?} was removed or deployed anew meanwhile; try again"),
     )
+}
+
+fn in_spite_of_new_program(error: RemoteError) -> RemoteError {
+    refuse(error.code, format_args!("the new program runs, but {}", error.message))
 }

@@ -8,8 +8,9 @@ use onefold_pair::{Epoch, Mode, View};
 use onefold_transport::RemoteCode;
 use onefold_types::Timestamp;
 use onefold_types::service::{NewService, ServiceInfo};
-use onefold_types::service_options::{DeployRequest, ServiceOptions};
+use onefold_types::service_options::{DeployRequest, OptionChange, ServiceOptions};
 
+use super::resources::check_memory_bytes;
 use super::sharing::Claim;
 use super::{Outcome, invalid, refuse, taken, unanswered};
 use crate::catalog::{Known, Services};
@@ -23,9 +24,6 @@ use crate::store::Profile;
 
 /// Most services of a cluster.
 const SERVICES_MAX: usize = 1_000;
-
-/// What a service's memory can be bounded to.
-const MEMORY_BYTES: std::ops::RangeInclusive<u64> = 64 << 10..=4 << 30;
 
 /// Longest name.
 const NAME_CHARACTERS_MAX: usize = 63;
@@ -46,7 +44,15 @@ impl ServicesNode {
             let new = &request.service;
             let context = &self.supervisor.context;
             let module = context.modules.uploads.take(&new.name, request.upload, body)?;
+            let files = self.take_files(&new.name, &request.options).await?;
             validate(new)?;
+            let is_for_later =
+                |option: &_| matches!(option, OptionChange::Mode(_) | OptionChange::MemoryBytes(_));
+            if request.options.iter().any(is_for_later) {
+                return Err(invalid(
+                    "a new service has its mode and its memory beside its options",
+                ));
+            }
             let options = self.preview(ServiceOptions::default(), &request.options).await?;
             let claim =
                 Claim { service: &new.name, port: new.port, hosts: &options.hosts, user: owner };
@@ -71,8 +77,8 @@ impl ServicesNode {
                 return self.until_begun(&new.name).await;
             }
             self.publish_module(&deployment, module).await?;
-            let known =
-                self.place(deployment, Profile { kind, hosts: options.hosts.clone() }).await;
+            self.publish_files(&deployment, files).await?;
+            let known = self.place(deployment, Profile::of(kind, &options)).await;
             self.enter(&known, &options, &claim).await?;
             let begun = self.until_begun(&new.name).await;
             // What never served has nothing to lose.
@@ -193,10 +199,7 @@ fn validate(new: &NewService) -> Outcome<()> {
         );
         return Err(refuse(RemoteCode::Invalid, reason));
     }
-    if new.memory_bytes_max.is_some_and(|bytes| !MEMORY_BYTES.contains(&bytes)) {
-        let reason = "a service's memory can be bounded to something from 64K to 4G";
-        return Err(refuse(RemoteCode::Invalid, reason));
-    }
+    check_memory_bytes(new.memory_bytes_max)?;
     if new.port == 0 {
         return Err(refuse(RemoteCode::Invalid, "port 0 is none; choose one from 1 to 65535"));
     }

@@ -2,6 +2,8 @@
 
 mod change;
 mod deploy;
+mod files;
+mod resources;
 mod sharing;
 
 use std::collections::BTreeMap;

@@ -12,10 +12,12 @@ pub struct Limits {
     pub bytes_max: usize,
     /// Most bytes of a request's body for a program that is written for events.
     pub body_bytes_max: usize,
-    /// Most bytes of a body that are gathered for a handler. A larger one is streamed.
+    /// Most bytes of a body that a handler gets in one message. A larger one is streamed, from a buffer if it fits.
     pub gather_bytes_max: usize,
-    /// How long a body of unknown length is gathered for a handler before it is streamed.
+    /// How long a larger body, or one of unknown length, may take to show that it is an upload.
     pub gather_time: Duration,
+    /// How long an upload may pause before the handler gets what is buffered of it.
+    pub upload_pause: Duration,
     /// Longest time in which a request's body comes.
     pub body_time: Duration,
     /// Longest time in which a program answers a request.
@@ -42,6 +44,15 @@ pub struct Limits {
 impl Limits {
     /// Bytes of each connection that [`Self::bytes_max`] does not count.
     pub const UNCOUNTED_BYTES: usize = 64 << 10;
+
+    /// Bytes of a body of unknown length that make it an upload, if they come within [`Self::gather_time`].
+    pub(super) const UPLOAD_BYTES_MIN: usize = 4 << 10;
+
+    /// Most bytes of a buffered upload in one message.
+    pub(super) const UPLOAD_PIECE_BYTES: usize = 256 << 10;
+
+    /// Most pieces of an answer that are buffered for its client.
+    pub(super) const BUFFERED_PIECES_MAX: usize = 1024;
 
     /// Bytes that are read from a plain connection ahead of what the service took.
     pub(super) const INPUT_BYTES_MAX: usize = 256 << 10;
@@ -96,6 +107,11 @@ impl Limits {
 
     /// How many of them go unanswered until the client is given up.
     pub(super) const KEEP_ALIVE_TRIES: u32 = 3;
+
+    /// Most bytes of large bodies and answers that are buffered for the clients of one service.
+    pub(super) const fn buffered_bytes_max(&self) -> usize {
+        self.bytes_max / 4
+    }
 }
 
 impl Default for Limits {
@@ -106,6 +122,7 @@ impl Default for Limits {
             body_bytes_max: 16 << 20,
             gather_bytes_max: 4 << 20,
             gather_time: Duration::from_secs(1),
+            upload_pause: Duration::from_secs(20),
             body_time: Duration::from_secs(120),
             answer_time: Duration::from_secs(300),
             request_time: Duration::from_secs(60),

@@ -6,9 +6,9 @@
 //!           (hosts)  └─ connection   bytes within windows, for a command ┘
 //! ```
 //!
-//! A connection is one task and one channel of the service. What waits at a front waits nowhere else: it
-//! reads no more from a client than the service takes, and asks the service for no more than the client
-//! reads. A front keeps nothing that counts. Its messages are numbered, so whatever is asked again after a
+//! A connection is one task and one channel of the service. It reads no more from a client than the service takes, and
+//! asks the service for no more than the client reads. Only for a handler, which serves one request at a time, it
+//! buffers bodies. A front keeps nothing that counts. Its messages are numbered, so whatever is asked again after a
 //! fail-over happens once.
 
 mod channel;

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use onefold_pair::process::ProcessKind;
+use onefold_types::service_options::TrustedProxy;
 use onefold_types::share::Share;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -72,6 +73,7 @@ pub struct Route {
     pub(super) upstream: Arc<dyn Upstream>,
     protocol: Protocol,
     kind: Mutex<Option<ProcessKind>>,
+    trusted_proxies: Mutex<Vec<TrustedProxy>>,
     pub(super) connections: Share,
     pub(super) bytes: Share,
     pub(super) closed: CancellationToken,
@@ -90,6 +92,7 @@ impl Front {
             upstream,
             protocol,
             kind: Mutex::new(kind),
+            trusted_proxies: Mutex::default(),
             connections: self.shared.connections.share(),
             bytes: self.shared.bytes.share(),
             closed: CancellationToken::new(),
@@ -101,6 +104,20 @@ impl Route {
     /// Notes that a program of another kind has taken the service over.
     pub fn set_kind(&self, kind: Option<ProcessKind>) {
         *self.kind.lock() = kind;
+    }
+
+    /// Sets the proxies whose word on clients counts.
+    pub fn trust(&self, proxies: Vec<TrustedProxy>) {
+        *self.trusted_proxies.lock() = proxies;
+    }
+
+    pub(super) fn trusts(&self, address: IpAddr) -> bool {
+        self.trusted_proxies.lock().iter().any(|proxy| proxy.covers(address))
+    }
+
+    /// Whether more of a large body may wait here for a slow client. That leaves room for small ones.
+    pub(super) fn may_buffer(&self) -> bool {
+        self.bytes.taken() < self.limits().buffered_bytes_max() && self.bytes.has_room()
     }
 
     /// Ends the plain connections of a service that is removed, and tells it nothing more.

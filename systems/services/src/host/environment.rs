@@ -11,8 +11,9 @@ use onefold_files::posix::{is_symlink, refuse_symlink};
 use onefold_files::symlinks::{self, Followed, LinkError};
 use onefold_files::{FilePath, FileSystem, FilesError};
 use onefold_kv::RangeRequest;
-use onefold_pair::{Cause, Environment, Finding, ModuleId, Question};
+use onefold_pair::{Budget, Cause, Environment, Finding, ModuleId, Question};
 
+use super::budget::ComputeBudget;
 use super::lines::Lines;
 use crate::context::Context;
 use crate::owner;
@@ -33,26 +34,41 @@ pub(super) struct Cluster {
     lines: Arc<Lines>,
     /// What the present event may still read.
     room_bytes: usize,
+    compute_budget: Arc<ComputeBudget>,
+    /// Whether the present event comes again if it is given up.
+    may_be_interrupted: bool,
 }
 
 /// The cluster for a program that nobody runs yet.
 pub(crate) fn cluster(context: Arc<Context>, deployment: &Deployment) -> impl Environment + use<> {
-    Cluster::new(context, deployment, Arc::default())
+    Cluster::new(context, deployment, Arc::default(), Arc::default())
 }
 
 impl Cluster {
-    pub(super) fn new(context: Arc<Context>, deployment: &Deployment, lines: Arc<Lines>) -> Self {
+    pub(super) fn new(
+        context: Arc<Context>,
+        deployment: &Deployment,
+        lines: Arc<Lines>,
+        compute_budget: Arc<ComputeBudget>,
+    ) -> Self {
         let (deployment, modules) = (deployment.clone(), vec![deployment.module]);
-        Self { context, deployment, modules, lines, room_bytes: EVENT_BYTES_MAX }
+        Self {
+            context,
+            deployment,
+            modules,
+            lines,
+            room_bytes: EVENT_BYTES_MAX,
+            compute_budget,
+            may_be_interrupted: false,
+        }
     }
 
     /// The next event begins, in this module.
     pub(super) fn begin(&mut self, cause: &Cause, module: ModuleId) {
         self.modules.clear();
         self.modules.push(module);
-        if let Cause::Upgrade { module: next } | Cause::Replace { module: next, .. } = cause {
-            self.modules.push(*next);
-        }
+        self.modules.extend(cause.next_module());
+        self.may_be_interrupted = cause.comes_again();
         let taken = if let Cause::Message { bytes, .. } = cause { bytes.len() } else { 0 };
         self.room_bytes = EVENT_BYTES_MAX.saturating_sub(taken);
     }
@@ -132,6 +148,14 @@ impl Cluster {
 }
 
 impl Environment for Cluster {
+    fn budget(&self) -> Budget {
+        // A backup of release 0.4.0 would run out of fuel where this primary did not.
+        if !self.context.has_web_services() {
+            return Budget::Fuel;
+        }
+        self.compute_budget.for_entry(self.may_be_interrupted)
+    }
+
     fn find(&mut self, question: &Question) -> Finding {
         // A timeout has to be made within the runtime that counts it.
         let finding = async { tokio::time::timeout(FIND_TIMEOUT, self.read(question)).await };

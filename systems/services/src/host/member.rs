@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use onefold_kv::KvError;
-use onefold_pair::process::Launch;
+use onefold_pair::process::{Launch, Setup};
 use onefold_pair::{
     Backup, BackupOutput, Base, Cause, ChannelId, Epoch, Inbound, Installed, Log, Mark, Message,
     ModuleId, Orders, Position, Primary, ProcessReport, ReplicaId, Service, View,
@@ -19,6 +20,8 @@ use onefold_worker::{Priority, boxed};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
+use super::budget::ComputeBudget;
+use super::exports::Exports;
 use super::halted::Halted;
 use super::lines::Lines;
 use super::output_buffer::{Answer, OutputBuffer, Refusal, Replies};
@@ -116,6 +119,19 @@ pub(super) struct Core {
     pub(super) output_buffer: OutputBuffer,
     /// Up to where the messages went that the backup has not acknowledged.
     pub(super) under_way: VecDeque<Position>,
+    /// The log of a primary that was stopped. Its thread may still have to undo an entry.
+    last_log: Log,
+}
+
+impl Core {
+    /// The entries behind a position, by which a primary undoes a fault.
+    pub(super) fn entries_behind(&self, position: Position) -> Vec<Bytes> {
+        match &self.role {
+            Role::Primary(primary) => primary.log().behind(position).cloned().collect(),
+            _ if self.last_log.mark(position).is_none() => Vec::new(),
+            _ => self.last_log.behind(position).cloned().collect(),
+        }
+    }
 }
 
 /// What is counted of a replica.
@@ -150,6 +166,8 @@ pub(crate) struct Member {
     pub(super) provenance: Mutex<Provenance>,
     pub(crate) journal: Option<Journal>,
     pub(crate) halted: Halted,
+    pub(crate) budget: Arc<ComputeBudget>,
+    pub(crate) exports: Exports,
     /// The epoch in which this replica began to lead: the durable log is fenced with it.
     pub(super) fenced: AtomicU64,
     /// Raised when there is more for the durable log.
@@ -201,6 +219,7 @@ impl Member {
                 role,
                 output_buffer: OutputBuffer::default(),
                 under_way: VecDeque::new(),
+                last_log: Log::default(),
             }),
             lines: Arc::default(),
             counts: Counts::default(),
@@ -210,6 +229,8 @@ impl Member {
             provenance: Mutex::new(Provenance::new(service.module())),
             journal,
             halted: Halted::default(),
+            budget: Arc::default(),
+            exports: Exports::default(),
             fenced: AtomicU64::new(epoch.0),
             unwritten: Notify::new(),
             end: watch::Sender::new(None),
@@ -273,6 +294,9 @@ impl Member {
         let taken_at = taken_at.load(Ordering::Acquire);
         if is_question || (taken_at != u64::MAX && self.is_safe(Position(taken_at)).await) {
             return Ok(Replies::new());
+        }
+        if self.budget.is_computing(self.context.now()) {
+            return Err(Refusal::Final(UpstreamError::computing()));
         }
         let reason = "it takes longer than usual to make a request safe".to_owned();
         Err(Refusal::Final(UpstreamError::Unavailable { reason }))
@@ -432,8 +456,21 @@ impl Member {
         self: &Arc<Self>,
         module: ModuleId,
         launch: Launch,
+        setup: Option<Setup>,
     ) -> Option<Option<String>> {
-        self.change_program(Cause::Replace { module, launch }).await
+        self.change_program(Cause::replacing(module, launch, setup)).await
+    }
+
+    /// Begins a copy of the scratch files at a path, once no failover can undo what they hold.
+    pub(crate) async fn export(self: &Arc<Self>, copy: u64, path: String) -> Result<(), String> {
+        let moved = "it has moved meanwhile; try again";
+        let (answer, exported) = oneshot::channel();
+        self.queue.push_task(Task::Export { path, answer });
+        let (export, position) = exported.await.map_err(|_| moved)??;
+        if !self.is_safe(position).await {
+            return Err(moved.to_owned());
+        }
+        self.exports.begin(copy, export)
     }
 
     async fn change_program(self: &Arc<Self>, cause: Cause) -> Option<Option<String>> {
@@ -445,8 +482,9 @@ impl Member {
         }
     }
 
-    /// Lets the backup lead as soon as it has everything.
+    /// Lets the backup lead as soon as it has everything. A long computation begins again there.
     pub(crate) fn hand_over(&self) {
+        self.budget.set_interrupt(self.has_backup());
         self.queue.push_task(Task::HandOver);
     }
 
@@ -457,10 +495,13 @@ impl Member {
             // From here on nothing is acknowledged or answered that the last state would lack.
             let mut core = self.core.lock();
             let view = core.role.view();
-            core.role = Role::Ended;
+            if let Role::Primary(primary) = std::mem::replace(&mut core.role, Role::Ended) {
+                core.last_log = primary.log().clone();
+            }
             core.output_buffer.close(&Refusal::NotHere);
             view
         };
+        self.budget.set_interrupt(true);
         let (answer, last) = oneshot::channel();
         self.queue.push_task(Task::Stop { answer });
         let last = tokio::time::timeout(STOP_TIMEOUT, last).await;
@@ -580,6 +621,7 @@ impl Member {
         core.output_buffer.close(&Refusal::NotHere);
         drop(core);
         self.queue.end();
+        self.budget.set_interrupt(true);
         self.end.send_if_modified(|end| {
             let is_first = end.is_none();
             end.get_or_insert(why);

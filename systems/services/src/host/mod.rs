@@ -9,10 +9,12 @@
 //! Messages of the other member step the core at once, on the task that reads them: an acknowledgement
 //! lets replies go while the program is at its next event.
 
+mod budget;
 mod calls;
 mod effect;
 mod envelope;
 mod environment;
+mod exports;
 mod halted;
 mod lines;
 mod member;

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bytes::Bytes;
+use onefold_pair::process::Export;
 use onefold_pair::{Base, Cause, ChannelId, Inbound, Position, View};
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::oneshot;
@@ -20,6 +21,9 @@ const BATCH_MAX: usize = 64;
 
 /// Most bytes of them, but for one message.
 const BATCH_BYTES_MAX: usize = 1 << 20;
+
+/// How long entries gather for a backup that has just run some. Nobody waits for it, and a wake-up costs more than most entries.
+const REPEAT_DELAY: Duration = Duration::from_millis(2);
 
 /// A client's message and who waits for the replies.
 pub(crate) struct ClientMessage {
@@ -47,6 +51,8 @@ pub(super) enum Task {
     Upgrade { cause: Cause, answer: oneshot::Sender<Result<Position, String>> },
     /// Take an image of the present state.
     Image { answer: oneshot::Sender<Base> },
+    /// Begin a copy of scratch files. The answer has the last entry that went into them.
+    Export { path: String, answer: oneshot::Sender<Result<(Export, Position), String>> },
     /// Let the backup lead.
     HandOver,
     /// Say the present state: nothing is to be run any more.
@@ -71,6 +77,8 @@ struct Lists {
     accepts: bool,
     /// Something may have become due since the thread last looked.
     is_nudged: bool,
+    /// The thread has just run entries of the primary, and looks for more by itself.
+    expects_entries: bool,
     ended: bool,
 }
 
@@ -84,12 +92,15 @@ pub(super) struct Queue {
 impl Queue {
     pub(super) fn push_task(&self, task: Task) {
         let mut lists = self.lists.lock();
+        let may_wait = lists.expects_entries && matches!(task, Task::Repeat(_));
         // Whoever waits for the answer to a task that nobody will take learns so when it is dropped.
         if !lists.ended {
             lists.tasks.push_back(task);
         }
         drop(lists);
-        self.has_work.notify_one();
+        if !may_wait {
+            self.has_work.notify_one();
+        }
     }
 
     /// Takes a message, or gives it back if too many wait.
@@ -149,6 +160,7 @@ impl Queue {
                 return Next::End;
             }
             if let Some(task) = lists.tasks.pop_front() {
+                lists.expects_entries = matches!(task, Task::Repeat(_));
                 return Next::Task(task);
             }
             if lists.accepts && !lists.messages.is_empty() {
@@ -162,6 +174,11 @@ impl Queue {
             }
             if std::mem::take(&mut lists.is_nudged) {
                 return Next::Nothing;
+            }
+            if lists.expects_entries {
+                self.has_work.wait_for(&mut lists, REPEAT_DELAY);
+                lists.expects_entries = false;
+                continue;
             }
             match timeout {
                 Some(Duration::ZERO) => return Next::Nothing,

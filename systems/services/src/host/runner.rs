@@ -36,6 +36,9 @@ const DUE_MAX: usize = 64;
 /// says how far it is.
 const TURN_TIME: Duration = Duration::from_millis(5);
 
+/// The time from which an event counts as work, as all steps of a process do.
+const LONG_EVENT_TIME: Duration = Duration::from_secs(1);
+
 /// Runs a service's program: from messages as the primary, from the log as the backup.
 pub(super) struct Runner {
     member: Arc<Member>,
@@ -48,6 +51,8 @@ pub(super) struct Runner {
     work: Duration,
     /// Why the program failed at the last entry.
     last_fault: Option<String>,
+    /// Whether the cause of the last entry was given up.
+    was_interrupted: bool,
     /// What was done since the last checkpoint.
     entries: u64,
     bytes: u64,
@@ -71,12 +76,14 @@ impl Runner {
             Arc::clone(&member.context),
             &member.deployment,
             Arc::clone(&member.lines),
+            Arc::clone(&member.budget),
         );
         Self {
             calls: Calls::new(Arc::clone(&member)),
             are_calls_next: true,
             work: Duration::ZERO,
             last_fault: None,
+            was_interrupted: false,
             member,
             service,
             environment,
@@ -140,7 +147,7 @@ impl Runner {
             }
             self.append_entry(cause)?;
             // Undoing a fault takes long, so clients get their turn after each.
-            if self.last_fault.is_some() || self.work >= TURN_TIME {
+            if self.last_fault.is_some() || self.was_interrupted || self.work >= TURN_TIME {
                 break;
             }
         }
@@ -173,14 +180,17 @@ impl Runner {
         let mut messages = messages.into_iter();
         for asked in messages.by_ref() {
             self.take(asked)?;
-            if self.work >= TURN_TIME {
+            if self.last_fault.is_some() || self.was_interrupted || self.work >= TURN_TIME {
                 break;
             }
         }
         if messages.len() > 0 {
             self.member.queue.put_back(messages);
         }
-        if self.work >= TURN_TIME {
+        if self.was_interrupted {
+            return self.flush();
+        }
+        if self.last_fault.is_some() || self.work >= TURN_TIME {
             self.send();
         }
         // Under load there is no pause in which timers would get their turn.
@@ -210,6 +220,10 @@ impl Runner {
         };
         for cause in causes {
             self.append_entry(cause)?;
+            if self.was_interrupted {
+                let _ = front.send(Err(Refusal::NotHere));
+                return Ok(());
+            }
         }
         let position = self.service.mark().position;
         taken_at.store(position.0, Ordering::Release);
@@ -264,7 +278,14 @@ impl Runner {
                 let _ = answer.send(self.service.present());
                 Ok(())
             }
+            Task::Export { path, answer } => {
+                let position = self.service.mark().position;
+                let export = self.service.export_files(&path).map_err(|fault| fault.0);
+                let _ = answer.send(export.map(|export| (export, position)));
+                Ok(())
+            }
             Task::HandOver => {
+                self.member.budget.set_interrupt(false);
                 self.member.as_primary(|primary, _| primary.hand_over());
                 Ok(())
             }
@@ -420,10 +441,8 @@ impl Runner {
         let began = Instant::now();
         self.environment.begin(&cause, self.service.module());
         let member = &self.member;
-        let since = |position| match &member.core.lock().role {
-            Role::Primary(primary) => primary.log().behind(position).cloned().collect(),
-            _ => Vec::new(),
-        };
+        let since = |position| member.core.lock().entries_behind(position);
+        member.budget.begin_entry(member.context.now());
         let step =
             self.service.run(cause, self.member.context.wall_ms(), &mut self.environment, since)?;
         member.provenance.lock().note(self.service.module(), self.service.orders());
@@ -433,6 +452,7 @@ impl Runner {
                 member.lines.add(&format!("request {request} has failed: {reason}"));
             }
         }
+        self.was_interrupted = step.is_interrupted;
         self.last_fault =
             step.fault.map(|fault| format!("the program could not handle an event: {fault}"));
         if let Some(line) = &self.last_fault {
@@ -443,7 +463,10 @@ impl Runner {
         self.bytes += step.entry.len() as u64;
         let elapsed = began.elapsed();
         self.time += elapsed;
-        if self.service.process_kind().is_some() {
+        member.budget.end_entry(elapsed.as_millis() as u64);
+        // The backup repeats neither a fault nor what was given up. Events are short enough to be paced by their bytes.
+        let is_repeated = self.last_fault.is_none() && !self.was_interrupted;
+        if is_repeated && (self.service.process_kind().is_some() || elapsed >= LONG_EVENT_TIME) {
             self.work += elapsed;
         }
         let mut core = member.core.lock();

@@ -75,7 +75,7 @@ impl Member {
     }
 
     fn handle_primary_output(self: &Arc<Self>, core: &mut Core, now: u64) -> Option<MemberEnd> {
-        let Core { role, output_buffer, under_way } = core;
+        let Core { role, output_buffer, under_way, .. } = core;
         let Role::Primary(primary) = role else { return None };
         let released = primary.released(now);
         output_buffer.release(released);

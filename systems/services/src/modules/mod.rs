@@ -22,9 +22,9 @@ use onefold_files::{FileSystem, FilesError};
 use onefold_pair::process::{Process, ProcessKind};
 use onefold_pair::{Fault, ModuleId, Modules, Program};
 use onefold_transport::Peers;
-use onefold_types::NodeId;
 use onefold_types::service::Compilation;
-use onefold_types::service_options::ServiceKind;
+use onefold_types::service_options::{FileSet, FileSetId, ServiceKind};
+use onefold_types::{NodeId, tagged};
 use onefold_worker::{spawn, try_blocking};
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
@@ -75,6 +75,10 @@ pub(crate) async fn identify(module: &[u8]) -> ModuleId {
         tokio::task::yield_now().await;
     }
     ModuleId(hasher.finalize().into())
+}
+
+fn files_key(deployment: &Deployment, id: FileSetId) -> String {
+    format!("{}files/{id}", bucket::folder(deployment))
 }
 
 /// How far this node is with a module.
@@ -163,6 +167,31 @@ impl ModuleStore {
         bucket::write(self.files.as_ref(), &file.key, [module]).await
     }
 
+    /// Puts an encoded set of files where all nodes find it.
+    pub(crate) async fn publish_files(
+        &self,
+        deployment: &Deployment,
+        id: FileSetId,
+        encoded: Bytes,
+    ) -> Result<(), FilesError> {
+        bucket::write(self.files.as_ref(), &files_key(deployment, id), [encoded]).await
+    }
+
+    async fn read_files(&self, deployment: &Deployment, id: FileSetId) -> Result<FileSet, String> {
+        let key = files_key(deployment, id);
+        let encoded = self.read_whole(&key).await;
+        let encoded = encoded.map_err(|error| format!("its files are missing: {error}"))?;
+        if FileSetId::new(identify(&encoded).await.0) != id {
+            return Err(format!("its files /{BUCKET}/{key} were changed; bring them back"));
+        }
+        tagged::decode(&encoded).map_err(|error| error.to_string())
+    }
+
+    async fn read_whole(&self, key: &str) -> Result<Bytes, FilesError> {
+        let opened = self.files.open(BUCKET, key).await?;
+        opened.read_bytes(0..opened.info().size).await
+    }
+
     /// A module, ready to run.
     pub(crate) async fn get(self: &Arc<Self>, file: &ModuleFile) -> Result<Compiled, String> {
         let known = self.slots.lock().get(&file.id).map(|slot| slot.phase.clone());
@@ -189,8 +218,7 @@ impl ModuleStore {
 
     async fn read(&self, file: &ModuleFile) -> Result<Bytes, String> {
         let missing = |error: FilesError| format!("its module is missing: {error}");
-        let opened = self.files.open(BUCKET, &file.key).await.map_err(missing)?;
-        let module = opened.read_bytes(0..opened.info().size).await.map_err(missing)?;
+        let module = self.read_whole(&file.key).await.map_err(missing)?;
         if identify(&module).await != file.id {
             return Err(format!("its module /{BUCKET}/{} was changed; bring it back", file.key));
         }
@@ -351,5 +379,9 @@ impl Modules for ModuleLoader {
         let file = ModuleFile::of(&self.deployment, module);
         let compiled = self.runtime.block_on(self.modules.get(&file)).map_err(Fault)?;
         compiled(self.deployment.memory_bytes_max)
+    }
+
+    fn file_set(&mut self, id: FileSetId) -> Result<FileSet, Fault> {
+        self.runtime.block_on(self.modules.read_files(&self.deployment, id)).map_err(Fault)
     }
 }

@@ -1,4 +1,4 @@
-//! Modules that arrive in pieces, since they are larger than a frame. They wait in memory for the call that uses them.
+//! Modules and sets of files that arrive in pieces, since they are larger than a frame. They wait in memory for the call that uses them.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -61,7 +61,10 @@ impl Uploads {
             return Err(RemoteError::new(RemoteCode::Invalid, reason));
         }
         upload.module.extend_from_slice(bytes.get(repeated_bytes..).unwrap_or_default());
-        upload.touched_at = Instant::now();
+        // The files of a service wait while its module comes.
+        for (_, upload) in uploads.iter_mut().filter(|((service, _), _)| *service == key.0) {
+            upload.touched_at = Instant::now();
+        }
         Ok(())
     }
 
@@ -85,7 +88,10 @@ impl Uploads {
 
 /// A client that has changed its node gets this, and begins again.
 fn lost() -> RemoteError {
-    RemoteError::new(RemoteCode::NotFound, "this node lacks a part of the module; send it again")
+    RemoteError::new(
+        RemoteCode::NotFound,
+        "this node lacks a part of the module or its files; send them again",
+    )
 }
 
 #[cfg(test)]

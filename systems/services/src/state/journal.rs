@@ -271,11 +271,16 @@ impl Journal {
         self.delete_before(kept).await
     }
 
-    /// Removes the whole log of a service that is removed.
+    /// Removes all entries, once a snapshot has more than they do. The fence stays.
+    pub(crate) async fn forget_all(&self) -> Result<(), KvError> {
+        self.delete_before(Position(u64::MAX)).await
+    }
+
+    /// Removes the whole log of a service that is removed, or needs none any more.
     pub(crate) async fn remove(&self) -> Result<(), KvError> {
         // Without a fence nobody adds to it.
         self.kv().delete_range(DeleteRangeRequest::key(self.fence_key())).await?;
-        self.delete_before(Position(u64::MAX)).await
+        self.forget_all().await
     }
 
     async fn delete_before(&self, end: Position) -> Result<(), KvError> {

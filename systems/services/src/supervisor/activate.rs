@@ -172,11 +172,12 @@ async fn initial_service(
     let options = context.store.options(deployment).await;
     let options = options.map_err(|error| format!("its options cannot be read: {error}"))?;
     let launch = crate::options::launch(&deployment.name, &options);
+    let setup = context.setup(&options).await?;
     let now_ms = context.wall_ms();
     let beginning = tokio::task::spawn_blocking(move || {
         let mut cluster = cluster;
         let mut service = Service::new(loader, module, rand::random())?;
-        for cause in [service.first_cause(launch), Cause::Checkpoint] {
+        for cause in [service.first_cause(launch, setup), Cause::Checkpoint] {
             let step = service.run(cause, now_ms, &mut cluster, |_| Vec::new());
             if let Some(fault) = step.map_err(Fault::new)?.fault {
                 return Err(Fault(fault));

@@ -3,6 +3,7 @@
 mod activate;
 mod appoint;
 mod probes;
+mod reconfigure;
 mod roster;
 mod suspects;
 mod watched;
@@ -266,6 +267,7 @@ impl Supervisor {
         member: Arc<Member>,
         absent: &BTreeSet<NodeId>,
     ) {
+        member.budget.set_seconds(known.profile.compute_seconds);
         if member.view().is_some_and(|view| view.epoch < known.view.epoch) {
             member.ask_store();
         }
@@ -404,8 +406,10 @@ impl Supervisor {
             former.finish(MemberEnd::Replaced);
         }
         let context = Arc::clone(&self.context);
+        let seconds = self.catalog.get().get(&name).and_then(|known| known.profile.compute_seconds);
         match Member::start(context, deployment, start, self.requests.clone()) {
             Ok(member) => {
+                member.budget.set_seconds(seconds);
                 members.insert(name, Arc::clone(&member));
                 Some(member)
             }
@@ -479,9 +483,9 @@ impl Supervisor {
         if let Some(problem) = &problem {
             tracing::warn!(service = name, "{problem}");
         }
+        let note = |stored: &mut Deployment| stored.problem.clone_from(&problem);
         if deployment.problem != problem
-            && let Err(error) =
-                self.context.store.update(&Deployment { problem, ..deployment.clone() }).await
+            && let Err(error) = self.context.store.update(deployment, note).await
         {
             tracing::debug!(service = name, "writing down what went wrong: {error}");
         }

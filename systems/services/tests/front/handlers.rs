@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_pair::limits::INPUT_WINDOW_BYTES;
+use onefold_pair::process::ANSWER_WINDOW_BYTES;
 use onefold_services::front::Limits;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -47,6 +48,23 @@ async fn a_slow_client_with_a_small_body_does_not_occupy_the_handler() {
     assert_eq!(other.request("GET /sized", "").await.body, "abcd");
     slow.send("b").await;
     assert_eq!(slow.answer().await.body, "true");
+}
+
+#[tokio::test]
+async fn a_slow_client_with_a_large_body_or_answer_does_not_occupy_the_handler() {
+    let (port, mut slow) = handler(Limits::default()).await;
+    let mut other = Client::new(port.connect().await);
+    let body = pattern(2 * ANSWER_WINDOW_BYTES);
+    let (start, rest) = body.split_at(1 << 20);
+    let head = format!("PUT /echo HTTP/1.0\r\ncontent-length: {}\r\n\r\n", body.len());
+    slow.send([head.as_bytes(), start].concat()).await;
+    assert_eq!(other.request("GET /sized", "").await.body, "abcd");
+    slow.send(rest).await;
+    assert_eq!(slow.head().await.status, 200);
+    assert_eq!(other.request("GET /sized", "").await.body, "abcd");
+    let mut seen = Vec::new();
+    slow.0.read_to_end(&mut seen).await.unwrap();
+    assert!(seen == body, "something is lost, doubled or out of order");
 }
 
 #[tokio::test]

@@ -90,6 +90,7 @@ impl Process for Streamer {
         &mut self,
         input: &Input,
         context: StepContext,
+        _: &mut onefold_pair::Timing,
         outputs: &mut Vec<Output>,
     ) -> Result<(), Fault> {
         match input {

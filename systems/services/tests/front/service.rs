@@ -134,7 +134,7 @@ impl Mock {
 
     pub(crate) fn of(module: ModuleId, seed: u64, faults: Faults) -> Arc<Self> {
         let mut state = State::new(module, seed);
-        state.run(state.service.first_cause(Launch::default()), 0);
+        state.run(state.service.first_cause(Launch::default(), None), 0);
         state.safe = 1;
         let (changed, runs) = (Notify::new(), watch::Sender::new(true));
         Arc::new(Self { state: Mutex::new(state), faults, changed, runs, began: Instant::now() })

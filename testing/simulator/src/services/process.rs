@@ -84,6 +84,7 @@ impl Process for TestProcess {
         &mut self,
         input: &Input,
         context: StepContext,
+        _: &mut onefold_pair::Timing,
         outputs: &mut Vec<Output>,
     ) -> Result<(), Fault> {
         let program = &mut self.program;

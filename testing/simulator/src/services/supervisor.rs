@@ -339,7 +339,7 @@ impl World {
         let Some(member) = self.member(id).filter(|_| mark == Mark::default()) else {
             return Ok(());
         };
-        let cause = member.service.first_cause(Launch::default());
+        let cause = member.service.first_cause(Launch::default(), Some(Default::default()));
         self.make(id, cause)
     }
 }

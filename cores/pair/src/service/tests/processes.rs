@@ -62,7 +62,7 @@ impl Pair {
             kind: if module == COMMAND { ChannelKind::Command } else { ChannelKind::Handler },
             fronts: BTreeMap::new(),
         };
-        pair.run(pair.primary.first_cause(launch("")));
+        pair.run(pair.primary.first_cause(launch(""), None));
         assert_eq!(pair.primary.next_due(pair.now_ms), Some((0, Cause::Wake)));
         pair.run(Cause::Wake);
         assert_eq!(pair.heard(), ["wake"]);
@@ -373,4 +373,25 @@ fn a_process_that_begins_anew_hears_of_its_lost_clients_and_calls() {
     assert_eq!(pair.heard(), ["request", "call 1 Failed(ConnectionTerminated)", "closed"]);
     assert_eq!(pair.offer(1, None, Bytes::new()), Delivery::Broken);
     assert_eq!(pair.ask(3, "answer"), answer("0 0"));
+}
+
+#[test]
+fn a_request_whose_answer_breaks_off_is_not_done_again_under_its_key() {
+    let mut pair = Pair::new(HANDLER);
+    let replies = pair.ask_with_key(1, "count head break");
+    assert_eq!(replies.last(), Some(&Reply::Failed("broken".into())));
+    assert_eq!(pair.ask_with_key(2, "count head break"), [Reply::NotKept]);
+}
+
+#[test]
+fn an_interrupted_message_leaves_no_trace_and_can_come_again() {
+    let mut pair = Pair::new(HANDLER);
+    let counted = pair.ask(1, "count answer");
+    let interrupted = Frame::Request("count interrupted".into()).encode();
+    let Delivery::New(causes) = pair.offer(1, None, interrupted) else { panic!("it is not taken") };
+    for cause in causes {
+        assert_eq!(pair.run(cause), None);
+    }
+    assert_eq!(pair.replies(1), []);
+    assert_eq!(pair.ask(1, "answer"), counted);
 }

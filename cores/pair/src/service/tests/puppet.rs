@@ -61,6 +61,8 @@ impl Puppet {
             "megabyte" => outputs.push(Output::Data(client, vec![0; 1 << 20].into())),
             "end" => outputs.push(Output::End(client)),
             "refuse" => outputs.push(Output::Fail(client, "refused".into())),
+            "break" => outputs.push(Output::BreakOff(client, "broken".into())),
+            "interrupted" => return Err(Fault::new(crate::INTERRUPTED)),
             "trap" => return Err(Fault::new("trapped")),
             "exit" => self.status = Some(ProcessStatus::Failed("exited".into())),
             "deaf" | "listen" => self.is_deaf = word == "deaf",
@@ -79,7 +81,7 @@ impl Puppet {
             }
             _ => panic!("{word} is not a word of the script"),
         }
-        self.client.take_if(|_| matches!(word, "answer" | "end" | "refuse"));
+        self.client.take_if(|_| matches!(word, "answer" | "end" | "refuse" | "break"));
         Ok(())
     }
 }
@@ -99,6 +101,7 @@ impl Process for Puppet {
         &mut self,
         input: &Input,
         _: StepContext,
+        _: &mut crate::Timing,
         outputs: &mut Vec<Output>,
     ) -> Result<(), Fault> {
         outputs.push(Output::Log(match input {

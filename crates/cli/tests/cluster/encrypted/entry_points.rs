@@ -126,6 +126,7 @@ const TABLE: &[(&str, &str)] = &[
     ("finds_no service peer service set shop --remove-host a.test", "A----G---"),
     ("finds_no service peer service set shop --allow https://a.test", "A--------"),
     ("peer user grant grantee serve:a.test", "A--------"),
+    ("finds_no service peer service get shop / copy", "A----G---"),
     ("finds_no service peer service take-over shop", "A----G---"),
     ("peer mr run wordcount /data/a /data/out-$who", "A----G---"),
     ("peer mr status job-000001", "AOR------"),

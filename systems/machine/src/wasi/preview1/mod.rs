@@ -13,8 +13,9 @@ use wasm_encoder::{FuncType, ValType};
 pub(crate) use self::call::Call;
 use super::Binding;
 use super::channels::Peer;
+use super::clock::TICK_NS;
 use super::resources::Descriptor;
-use super::system::{Interrupt, System, TICK_NS};
+use super::system::{Interrupt, System};
 
 /// The name from which modules import it.
 pub(crate) const MODULE: &str = "wasi_snapshot_preview1";
@@ -26,6 +27,7 @@ pub(crate) struct Errno(pub(crate) u16);
 impl Errno {
     const AGAIN: Self = Self(6);
     const BADF: Self = Self(8);
+    const CONNRESET: Self = Self(15);
     const INVAL: Self = Self(28);
     const MFILE: Self = Self(33);
     const NOSYS: Self = Self(52);

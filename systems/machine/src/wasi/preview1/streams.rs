@@ -134,7 +134,11 @@ fn read_connection(system: &mut System, call: &mut Call<'_>, flags: u32) -> Resu
     }
     let received =
         if flags & PEEK == 0 { system.receive(peer, most)? } else { system.peek(peer, most)? };
-    let bytes = if let Received::Bytes(bytes) = received { bytes } else { Bytes::new() };
+    let bytes = match received {
+        Received::Bytes(bytes) => bytes,
+        Received::Nothing | Received::End => Bytes::new(),
+        Received::Failed(_) => return Err(Errno::CONNRESET.into()),
+    };
     call.scatter(&buffers, &bytes)?;
     Ok(bytes.len())
 }

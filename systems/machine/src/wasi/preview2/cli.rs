@@ -5,9 +5,10 @@ use onefold_pair::Fault;
 use super::{Function, Returned, create};
 use crate::abi::{Arguments, Value};
 use crate::limits::ARGUMENT_BYTES_MAX;
+use crate::wasi::clock::TICK_NS;
 use crate::wasi::conditions::Condition;
 use crate::wasi::resources::Resource;
-use crate::wasi::system::{Interrupt, System, TICK_NS};
+use crate::wasi::system::{Interrupt, System};
 
 const NS_PER_S: u64 = 1_000_000_000;
 

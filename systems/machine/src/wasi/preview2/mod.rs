@@ -24,6 +24,7 @@ mod cli;
 mod filesystem;
 mod http;
 mod io;
+mod names;
 mod sockets;
 
 use onefold_pair::Fault;
@@ -54,6 +55,7 @@ pub(crate) fn find(interface: &str, name: &str) -> Option<Binding<Function>> {
         "filesystem" => filesystem::find(name),
         "http" => http::find(name),
         "io" => io::find(name),
+        "sockets" if interface == "ip-name-lookup" => names::find(name),
         "sockets" => sockets::find(name),
         _ => return None,
     };

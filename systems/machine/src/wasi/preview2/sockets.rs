@@ -19,10 +19,9 @@ pub(super) fn find(name: &str) -> Option<Function> {
     use SocketState::{BindStarted, Bound, ListenStarted, Listening};
     Some(match name.trim_start_matches("[method]tcp-socket.") {
         "instance-network" => |system, _| create(system, Resource::Network),
-        "network-error-code" => |_, _| Ok(Value::none()),
+        "network-error-code" => error_code,
         "create-tcp-socket" => create_socket,
         "create-udp-socket" => |system, _| refuse(system, "UDP"),
-        "resolve-addresses" => |system, _| refuse(system, "looking up a host's name"),
         "start-connect" => |system, _| refuse(system, "an outgoing TCP connection"),
         "finish-connect" => |_, _| error("not-in-progress"),
         "start-bind" => start_bind,
@@ -78,11 +77,20 @@ fn socket<'a>(system: &'a mut System, arguments: &Arguments) -> Result<&'a mut S
     Ok(resource!(system, arguments[0], Resource::Socket(socket) => socket))
 }
 
-fn error(code: &'static str) -> Returned {
+/// What a stream's error means to a socket. The input of a connection fails only by a reset.
+fn error_code(system: &mut System, arguments: &Arguments) -> Returned {
+    let error = system.handles.resources.get(&arguments[0].handle()?);
+    if system.outside.version2.is_some() && matches!(error, Some(Resource::StreamError(_))) {
+        return Ok(Value::some(Value::named("connection-reset")));
+    }
+    Ok(Value::none())
+}
+
+pub(super) fn error(code: &'static str) -> Returned {
     Ok(Value::error(Value::named(code)))
 }
 
-fn refuse(system: &mut System, what: &str) -> Returned {
+pub(super) fn refuse(system: &mut System, what: &str) -> Returned {
     system.log(&format!("{what} is not supported in a service; listen on an IP address, and call others through wasi:http"));
     error("not-supported")
 }

@@ -41,6 +41,7 @@ fn run(commands: &str, request: &IncomingRequest, output: &mut OutputStream) -> 
     for command in commands.split('/').skip(1) {
         match command {
             "count" => write!(output, "{}", COUNT.fetch_add(1, Ordering::Relaxed) + 1)?,
+            "stack" => write!(output, "{:p}", std::hint::black_box(&command))?,
             "file" => {
                 fs::File::options()
                     .append(true)
@@ -60,6 +61,15 @@ fn run(commands: &str, request: &IncomingRequest, output: &mut OutputStream) -> 
             }
             "split" => write!(output, "{:?}", Fields::new().append("a", b"1\r\nb: 2"))?,
             "echo" => drop(io::copy(&mut request.consume().unwrap().stream().unwrap(), output)?),
+            "space" => output.write_all(b" ")?,
+            "store" => {
+                let body = request.consume().unwrap();
+                io::copy(&mut body.stream().unwrap(), &mut io::sink())?;
+            }
+            "events" => loop {
+                output.write_all(b".")?;
+                thread::sleep(Duration::from_secs(1));
+            },
             "large" => output.write_all(&vec![b'.'; 20 << 20])?,
             "call" => call(output)?,
             "sleep" => thread::sleep(Duration::from_secs(1)),

@@ -12,11 +12,15 @@ fn main() -> io::Result<()> {
     if env::var_os("REFUSE").is_some() {
         return Err(io::Error::other("refused"));
     }
+    if env::var_os("LATE").is_some() {
+        thread::sleep(Duration::from_millis(20));
+        return Err(io::Error::other("late"));
+    }
     let listener = if cfg!(target_env = "p1") {
         // SAFETY: the host has opened it for this.
         unsafe { TcpListener::from_raw_fd(3) }
     } else {
-        TcpListener::bind("0.0.0.0:8080")?
+        TcpListener::bind("localhost:8080")?
     };
     println!("started with {:?} and {:?}", env::args().collect::<Vec<_>>(), env::var("NAME"));
     let mut count = 0;
@@ -58,6 +62,18 @@ fn serve(mut connection: &TcpStream, count: &mut u64) -> io::Result<()> {
                 "flood" => loop {
                     connection.write_all(&[b'.'; 1 << 16])?;
                 },
+                "search" => {
+                    let began = Instant::now();
+                    while began.elapsed() < Duration::from_millis(50) {
+                        black_box((0..20_000_u64).map(black_box).sum::<u64>());
+                    }
+                    write!(connection, "{}", began.elapsed().as_micros())?;
+                }
+                "hash" => write!(connection, "{}", (0..100_000_000_u64).map(black_box).sum::<u64>())?,
+                "line" => {
+                    let mut line = String::new();
+                    BufReader::new(connection).read_line(&mut line).unwrap();
+                }
                 "work" => work(20),
                 "toil" => work(usize::MAX),
                 "exit" => process::exit(0),

@@ -1,33 +1,38 @@
 //! A request to a handler. Its body and its answer may be streams, and may flow at the same time.
 //!
-//! Nothing here runs by itself: the service is asked for more only when the client has taken what was there.
+//! The handler serves nobody else until it has written its answer. So the front takes that as fast as it comes, within
+//! [a bound](crate::front::Route::may_buffer), and gives it to the client as fast as that reads.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::TryStreamExt;
 use http_body_util::{BodyExt, Either, Full, StreamBody};
-use hyper::body::Incoming;
 use hyper::header::{CONNECTION, HeaderValue};
 use hyper::{Response, StatusCode};
 use onefold_pair::{Frame, Inbound, Reply};
-use tokio::sync::OwnedMappedMutexGuard;
+use onefold_types::share::Taken;
+use tokio::sync::{OwnedMappedMutexGuard, mpsc};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::answer::{self, Body};
 use super::refusal::Refusal;
-use super::request::{PendingRequest, next_data};
+use super::request::{PendingRequest, Upload, next_of_upload};
 use crate::front::Limits;
 use crate::front::channel::{Channel, persist};
 
 /// The channel of a connection, which nothing else uses meanwhile.
 pub(super) type HeldChannel = OwnedMappedMutexGuard<Option<Channel>, Channel>;
 
+/// A piece of an answer, and its place among the service's bytes.
+type BufferedPiece = Result<(Bytes, Taken), Refusal>;
+
 /// A request that the handler has not ended.
 struct Exchange {
     channel: HeldChannel,
-    /// What the client has yet to send of the body.
-    upload: Option<Incoming>,
+    /// What the handler has not been sent of the body.
+    upload: Option<Upload>,
     replies: VecDeque<Reply>,
     has_head: bool,
 }
@@ -41,7 +46,7 @@ pub(super) async fn ask(
     let is_to_head = request.is_head;
     let text = request.text(&route).await?;
     let key = request.key(&text, &route).await;
-    let upload = request.body.take();
+    let upload = request.take_upload();
     let frame = if upload.is_some() { Frame::Head(text) } else { Frame::Request(text) };
     let message = Inbound { key, ..channel.frame(&frame) };
     drop(frame);
@@ -74,10 +79,55 @@ impl Exchange {
         } else if length == Some(0) {
             self.expect_end().await?;
         } else {
-            let pieces = futures::stream::try_unfold((self, length), next_of_body);
+            let (sender, mut buffer) = mpsc::channel(Limits::BUFFERED_PIECES_MAX);
+            onefold_worker::spawn(async move {
+                tokio::select! {
+                    () = sender.closed() => {}
+                    () = self.fill_buffer(length, &sender) => {}
+                }
+            });
+            let pieces = futures::stream::poll_fn(move |context| buffer.poll_recv(context));
+            let pieces = pieces.map_ok(|(piece, _)| hyper::body::Frame::data(piece));
             return Ok(response.map(|()| Either::Right(StreamBody::new(pieces).boxed_unsync())));
         }
         Ok(response.map(|()| Either::Left(Full::default())))
+    }
+
+    /// Takes the body of the answer, of which `left` bytes are announced. An error resets the connection, so that the
+    /// client does not take a part for the whole.
+    async fn fill_buffer(&mut self, mut left: Option<usize>, buffer: &mpsc::Sender<BufferedPiece>) {
+        let route = Arc::clone(&self.channel.route);
+        while let Some(piece) = self.next_of_body(&mut left).await.transpose() {
+            let has_failed = piece.is_err();
+            let counted = piece.map(|piece| {
+                let taken = route.bytes.hold(piece.len());
+                (piece, taken)
+            });
+            if buffer.send(counted).await.is_err() || has_failed {
+                return;
+            }
+            if !route.may_buffer() {
+                // All places are free once the client has taken all pieces.
+                drop(buffer.reserve_many(Limits::BUFFERED_PIECES_MAX).await);
+            }
+        }
+    }
+
+    async fn next_of_body(&mut self, left: &mut Option<usize>) -> Result<Option<Bytes>, Refusal> {
+        if *left == Some(0) {
+            return Ok(None);
+        }
+        let Some(piece) = self.next_piece().await? else {
+            return if left.is_some() { Err(wrong_length()) } else { Ok(None) };
+        };
+        if let Some(left) = left {
+            *left = left.checked_sub(piece.len()).ok_or_else(wrong_length)?;
+        }
+        if *left == Some(0) {
+            // The last byte tells the client that its request is done, and the handler may still fail.
+            self.expect_end().await?;
+        }
+        Ok(Some(piece))
     }
 
     async fn skip_body(&mut self) -> Result<(), Refusal> {
@@ -118,7 +168,7 @@ impl Exchange {
             // Only a question may be given up, so messages are sent outside of this.
             let message = tokio::select! {
                 biased;
-                data = next_data(&mut self.upload), if wants_upload => {
+                data = next_of_upload(&mut self.upload), if wants_upload => {
                     self.channel.frame(&data?.map_or(Frame::End, Frame::Data))
                 }
                 () = async {}, if owes_acknowledgement => self.channel.message(Bytes::new()),
@@ -155,29 +205,6 @@ impl Exchange {
         }
         Ok(())
     }
-}
-
-/// An answer that is being streamed, and how many bytes of its `content-length` are left.
-type Streaming = (Exchange, Option<usize>);
-
-/// An error resets the connection, so that the client does not take a part for the whole.
-async fn next_of_body(
-    (mut exchange, mut left): Streaming,
-) -> Result<Option<(hyper::body::Frame<Bytes>, Streaming)>, Refusal> {
-    if left == Some(0) {
-        return Ok(None);
-    }
-    let Some(piece) = exchange.next_piece().await? else {
-        return if left.is_some() { Err(wrong_length()) } else { Ok(None) };
-    };
-    if let Some(left) = &mut left {
-        *left = left.checked_sub(piece.len()).ok_or_else(wrong_length)?;
-    }
-    if left == Some(0) {
-        // The last byte tells the client that its request is done, and the handler may still fail and be undone.
-        exchange.expect_end().await?;
-    }
-    Ok(Some((hyper::body::Frame::data(piece), (exchange, left))))
 }
 
 fn wrong_length() -> Refusal {

@@ -1,6 +1,7 @@
 //! An HTTP connection: its requests go to their services one after the other.
 
 mod answer;
+mod forwarded;
 mod handler;
 mod idempotency;
 mod refusal;

@@ -11,14 +11,12 @@ use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode, Version};
 use onefold_pair::ChannelKind;
 use onefold_types::share::{Share, Taken};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
+use super::forwarded::{FORWARDED_BYTES_MAX, client_of, headers_for, is_about_client};
 use super::idempotency::{IDEMPOTENCY_KEY, IdempotencyKey};
 use super::refusal::Refusal;
 use crate::front::{Limits, Peer, Route};
-
-/// Room for the headers that name a client.
-const FORWARDED_BYTES_MAX: usize = 192;
 
 /// Headers that concern one connection (RFC 9110, section 7.6.1), or that the front answers itself.
 static NOT_PASSED_ON: [HeaderName; 10] = [
@@ -43,7 +41,7 @@ pub(super) struct PendingRequest {
     pub(super) is_head: bool,
     text: BytesMut,
     /// What is not read of the body.
-    pub(super) body: Option<Incoming>,
+    body: Option<Incoming>,
     /// The place of a large one among the bytes that the node holds.
     held: Option<Taken>,
 }
@@ -68,7 +66,8 @@ impl PendingRequest {
         }
         check_room(&route.bytes)?;
         let mut text = BytesMut::with_capacity(head_bytes_max(&head) + length);
-        write_head(&head, is_for_handler.then_some(peer), &mut text)?;
+        let client = is_for_handler.then(|| client_of(&head.headers, peer, |ip| route.trusts(ip)));
+        write_head(&head, client, &mut text)?;
         Ok(Self {
             key,
             head_bytes: text.len(),
@@ -80,15 +79,32 @@ impl PendingRequest {
         })
     }
 
-    /// The whole request, once its body is there. For a handler it may be the beginning, with the rest left in
-    /// [`Self::body`].
+    /// The whole request, once its body is there. For a handler it may be the beginning, with the rest left for
+    /// [`Self::take_upload`].
     pub(super) async fn text(&mut self, route: &Route) -> Result<Bytes, Refusal> {
         if let Some(body) = &self.body {
             let length = body.size_hint().exact();
             // In a box, so that requests without a body do not carry the room for it.
             Box::pin(self.gather(length, route)).await?;
         }
+        let is_large = self.text.len() - self.head_bytes > route.limits().gather_bytes_max;
+        if is_large && self.kind == ChannelKind::Handler {
+            return Ok(self.text.split_to(self.head_bytes).freeze());
+        }
         Ok(self.text.split().freeze())
+    }
+
+    fn is_streamed(&self) -> bool {
+        self.body.is_some() || !self.text.is_empty()
+    }
+
+    /// What the request's [text](Self::text) lacks of its body.
+    pub(super) fn take_upload(&mut self) -> Option<Upload> {
+        self.is_streamed().then(|| Upload {
+            buffered: self.text.split().freeze(),
+            body: self.body.take(),
+            held: self.held.take(),
+        })
     }
 
     /// The key that goes to the service with the request's [text](Self::text).
@@ -97,24 +113,48 @@ impl PendingRequest {
         if !route.upstream.takes_fingerprints().await {
             return Some(key.given());
         }
-        Some(key.with_fingerprint(self.body.is_none().then(|| &text[self.head_bytes..])))
+        Some(key.with_fingerprint((!self.is_streamed()).then(|| &text[self.head_bytes..])))
     }
 
     async fn gather(&mut self, length: Option<u64>, route: &Route) -> Result<(), Refusal> {
         let limits = route.limits();
         let may_stream = self.kind == ChannelKind::Handler;
         let bytes_max = if may_stream { limits.gather_bytes_max } else { limits.body_bytes_max };
-        if may_stream && length.is_none() {
-            // Its client may send no more until it has seen some of the answer.
-            let reading = self.read_body(bytes_max, &route.bytes);
-            return timeout(limits.gather_time, reading).await.unwrap_or(Ok(()));
+        let is_small = length.is_some_and(|length| length <= bytes_max as u64);
+        if may_stream && !is_small {
+            return self.buffer(length, route).await;
         }
-        if length.is_none_or(|length| length <= bytes_max as u64) {
+        if is_small || length.is_none() {
             let read = timeout(limits.body_time, self.read_body(bytes_max, &route.bytes)).await;
             read.map_err(|_| Refusal::slow_body(limits.body_time))??;
         }
-        if self.body.is_some() && !may_stream {
+        if self.body.is_some() {
             return Err(too_large(limits));
+        }
+        Ok(())
+    }
+
+    /// Reads an upload ahead of the handler, which would serve nobody else meanwhile. A client that sends little or
+    /// pauses may be waiting for a part of the answer, so its body is streamed.
+    async fn buffer(&mut self, length: Option<u64>, route: &Route) -> Result<(), Refusal> {
+        let limits = route.limits();
+        if length.is_some_and(|length| length > limits.buffered_bytes_max() as u64) {
+            return Ok(());
+        }
+        let upload_bytes = if length.is_some() { 1 } else { Limits::UPLOAD_BYTES_MIN };
+        let mut deadline = Instant::now() + limits.gather_time;
+        while let Ok(data) = timeout_at(deadline, next_data(&mut self.body)).await
+            && let Some(data) = data?
+        {
+            self.text.extend_from_slice(&data);
+            self.held.get_or_insert_with(|| route.bytes.hold(0)).resize(self.text.len());
+            let body_bytes = self.text.len() - self.head_bytes;
+            if body_bytes > Limits::UNCOUNTED_BYTES && !route.may_buffer() {
+                break;
+            }
+            if body_bytes >= upload_bytes {
+                deadline = Instant::now() + limits.upload_pause;
+            }
         }
         Ok(())
     }
@@ -137,8 +177,31 @@ impl PendingRequest {
     }
 }
 
-/// The next bytes of a body, which is taken away at its end. Dropping the future loses none.
-pub(super) async fn next_data(body: &mut Option<Incoming>) -> Result<Option<Bytes>, Refusal> {
+/// The part of a body that is streamed to a handler.
+pub(super) struct Upload {
+    buffered: Bytes,
+    /// What the client has yet to send.
+    body: Option<Incoming>,
+    held: Option<Taken>,
+}
+
+/// The next bytes of an upload, which is taken away at its end. Dropping the future loses none.
+pub(super) async fn next_of_upload(upload: &mut Option<Upload>) -> Result<Option<Bytes>, Refusal> {
+    let Some(Upload { buffered, body, held }) = upload else { return Ok(None) };
+    if !buffered.is_empty() {
+        return Ok(Some(buffered.split_to(buffered.len().min(Limits::UPLOAD_PIECE_BYTES))));
+    }
+    *buffered = Bytes::new();
+    *held = None;
+    let data = next_data(body).await?;
+    if data.is_none() {
+        *upload = None;
+    }
+    Ok(data)
+}
+
+/// The next bytes of a body, in the same way.
+async fn next_data(body: &mut Option<Incoming>) -> Result<Option<Bytes>, Refusal> {
     while let Some(incoming) = body
         && let Some(frame) = incoming.frame().await
     {
@@ -201,31 +264,10 @@ fn write_head(head: &Parts, peer: Option<Peer>, text: &mut BytesMut) -> Result<(
         }
     }
     if let Some(peer) = peer {
-        text.extend_from_slice(forwarded(peer).as_bytes());
+        text.extend_from_slice(headers_for(peer).as_bytes());
     }
     text.extend_from_slice(b"\r\n");
     Ok(())
-}
-
-/// Whether programs take a header for a proxy's word. CGI and WSGI do not tell `_` from `-`.
-fn is_about_client(name: &HeaderName) -> bool {
-    let mut words = name.as_str().split(['-', '_']);
-    matches!(
-        [words.next(), words.next(), words.next()],
-        [Some("forwarded"), None, _]
-            | [Some("x"), Some("forwarded"), _]
-            | [Some("x"), Some("real"), Some("ip")]
-    )
-}
-
-/// The header of RFC 7239, and the two older ones that more frameworks read.
-fn forwarded(peer: Peer) -> String {
-    let address = peer.address;
-    let ip = address.ip();
-    let scheme = if peer.is_encrypted { "https" } else { "http" };
-    format!(
-        "forwarded: for=\"{address}\";proto={scheme}\r\nx-forwarded-for: {ip}\r\nx-forwarded-proto: {scheme}\r\n"
-    )
 }
 
 #[cfg(test)]

@@ -5,10 +5,11 @@ use onefold_pair::process::CallTimeouts;
 
 use crate::abi::{Arguments, Value};
 use crate::limits::HEADER_BYTES_MAX;
+use crate::wasi::clock::NS_PER_MS;
 use crate::wasi::messages::{Head, is_token};
 use crate::wasi::preview2::{Function, Returned, create};
 use crate::wasi::resources::Resource;
-use crate::wasi::system::{NS_PER_MS, System};
+use crate::wasi::system::System;
 
 /// The cases of `method` and `scheme` before `other`.
 const METHODS: [&str; 9] =

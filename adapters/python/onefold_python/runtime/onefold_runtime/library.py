@@ -1,0 +1,83 @@
+"""Keeps Python's standard library in the module, since its files exist only while that is built."""
+
+import hashlib
+import hmac
+import importlib
+import os
+import sys
+import zlib
+from collections.abc import Sequence
+from importlib.abc import MetaPathFinder, SourceLoader
+from importlib.machinery import ModuleSpec
+from importlib.util import spec_from_loader
+from pathlib import Path
+from types import ModuleType
+
+# Frameworks import these, and a service starts sooner if it need not compile them.
+PRELOADED = """argparse ast base64 calendar contextvars csv dataclasses datetime decimal difflib
+email.message email.parser email.utils encodings.idna gettext html http.client http.cookies
+http.server importlib.metadata importlib.resources inspect json logging mimetypes pathlib pickle
+pkgutil platform pprint secrets shutil socket string tempfile textwrap typing urllib.request uuid
+zipfile""".split()
+
+LEFT_OUT = {"idlelib", "site-packages", "test", "tkinter", "turtledemo"}
+
+
+class EmbeddedLibrary(MetaPathFinder, SourceLoader):
+    def __init__(self, top: Path) -> None:
+        self.paths: dict[str, str] = {}
+        self.sources: dict[str, bytes] = {}
+        for path in top.rglob("*.py"):
+            parts = path.relative_to(top).with_suffix("").parts
+            if parts[0] not in LEFT_OUT:
+                self.paths[".".join(parts).removesuffix(".__init__")] = str(path)
+                self.sources[str(path)] = zlib.compress(path.read_bytes(), 1)
+
+    def find_spec(
+        self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None
+    ) -> ModuleSpec | None:
+        return spec_from_loader(fullname, self) if fullname in self.paths else None
+
+    def get_filename(self, fullname: str) -> str:
+        return self.paths[fullname]
+
+    def get_data(self, path: str) -> bytes:
+        if path not in self.sources:
+            raise FileNotFoundError(path)
+        return zlib.decompress(self.sources[path])
+
+
+def pbkdf2_hmac(
+    hash_name: str, password: bytes, salt: bytes, iterations: int, dklen: int | None = None
+) -> bytes:
+    """RFC 8018, section 5.2. Python has this function only with OpenSSL."""
+    if iterations < 1 or (dklen is not None and dklen < 1):
+        raise ValueError("the iterations and the length of a key must be greater than 0")
+    inner, outer = hashlib.new(hash_name), hashlib.new(hash_name)
+    key = (
+        hashlib.new(hash_name, password).digest() if len(password) > inner.block_size else password
+    )
+    inner.update(bytes(byte ^ 0x36 for byte in bytes(key).ljust(inner.block_size, b"\0")))
+    outer.update(bytes(byte ^ 0x5C for byte in bytes(key).ljust(inner.block_size, b"\0")))
+    length = dklen or inner.digest_size
+    derived = b""
+    while len(derived) < length:
+        number = len(derived) // inner.digest_size + 1
+        digest = hmac.digest(password, bytes(salt) + number.to_bytes(4), hash_name)
+        block = int.from_bytes(digest)
+        for _ in range(iterations - 1):
+            first, second = inner.copy(), outer.copy()
+            first.update(digest)
+            second.update(first.digest())
+            digest = second.digest()
+            block ^= int.from_bytes(digest)
+        derived += block.to_bytes(inner.digest_size)
+    return derived[:length]
+
+
+def embed() -> None:
+    for name in PRELOADED:
+        importlib.import_module(name)
+    # Behind the finder of files, so that a module of the application wins, as on any machine.
+    sys.meta_path.append(EmbeddedLibrary(Path(os.__file__).parent))
+    vars(hashlib).setdefault("pbkdf2_hmac", pbkdf2_hmac)

@@ -1,0 +1,48 @@
+"""A Starlette application with the routes that all frameworks are tested by."""
+
+import asyncio
+import contextlib
+import itertools
+
+from starlette.applications import Starlette
+from starlette.responses import RedirectResponse, Response, StreamingResponse
+from starlette.routing import Route
+
+
+@contextlib.asynccontextmanager
+async def lifespan(_):
+    yield {"counter": itertools.count(1)}
+
+
+def count(request):
+    return Response(str(next(request.state.counter)))
+
+
+async def echo(request):
+    return Response(await request.body())
+
+
+async def moved(_):
+    response = RedirectResponse("/count", 302)
+    response.set_cookie("a", "1")
+    response.set_cookie("b", "2")
+    return response
+
+
+async def ticks():
+    while True:
+        yield "data: tick\n\n"
+        await asyncio.sleep(0.05)
+
+
+routes = [
+    Route("/count", count),
+    Route("/echo", echo, methods=["POST"]),
+    Route("/who", lambda request: Response(f"{request.client.host} {request.url.scheme}")),
+    Route("/moved", moved),
+    Route("/empty", lambda _: Response(status_code=204)),
+    Route("/large", lambda _: Response(b"x" * (20 << 20))),
+    Route("/events", lambda _: StreamingResponse(ticks())),
+    Route("/fail", lambda _: 1 / 0),
+]
+app = Starlette(routes=routes, lifespan=lifespan)
