@@ -3,7 +3,6 @@
 import hashlib
 import hmac
 import importlib
-import os
 import sys
 import zlib
 from collections.abc import Sequence
@@ -79,5 +78,5 @@ def embed() -> None:
     for name in PRELOADED:
         importlib.import_module(name)
     # Behind the finder of files, so that a module of the application wins, as on any machine.
-    sys.meta_path.append(EmbeddedLibrary(Path(os.__file__).parent))
+    sys.meta_path.append(EmbeddedLibrary(Path(hmac.__file__).parent))
     vars(hashlib).setdefault("pbkdf2_hmac", pbkdf2_hmac)
