@@ -17,6 +17,23 @@ const OF_THE_CONNECTION = /^(connection|host|http2-settings|keep-alive|proxy-(au
 
 const DISPOSE = Symbol.dispose ?? Symbol.for("dispose");
 
+/**
+ * Stands in for `Response.clone`, which the engine lacks.
+ * @this {Response}
+ */
+function clone() {
+  const [own, other] = this.body?.tee() ?? [null, null];
+  const kept = new Response(own, this);
+  for (const name of /** @type {const} */ (["body", "bodyUsed"])) {
+    Object.defineProperty(this, name, { configurable: true, get: () => kept[name] });
+  }
+  for (const name of /** @type {const} */ (["arrayBuffer", "blob", "formData", "json", "text"])) {
+    Object.defineProperty(this, name, { configurable: true, value: () => kept[name]() });
+  }
+  return new Response(other, this);
+}
+Response.prototype.clone ??= clone;
+
 /** @param {any[]} resources */
 function drop(...resources) {
   for (const resource of resources) resource?.[DISPOSE]?.();
@@ -75,7 +92,8 @@ function toRequest(incoming, stream) {
   drop(fields);
   const body = method === "GET" || method === "HEAD" ? null : readable(stream);
   const { origin } = new URL(`${scheme}://${host}`);
-  return new Request(`${origin}${incoming.pathWithQuery() ?? "/"}`, { method, headers, body });
+  const url = `${origin}${incoming.pathWithQuery() ?? "/"}`;
+  return new Request(url, { method, headers, body });
 }
 
 /** @param {Response} response */
@@ -125,7 +143,8 @@ async function send(source, body) {
   const reader = source?.getReader();
   try {
     for (let piece; reader && !(piece = await reader.read()).done; ) {
-      if (!(piece.value instanceof Uint8Array)) throw new TypeError("a body consists of bytes");
+      // The bytes of a request are of another realm, so `instanceof` would refuse them.
+      if (!ArrayBuffer.isView(piece.value)) throw new TypeError("a body consists of bytes");
       if (!write(stream, piece.value)) return await reader.cancel();
     }
   } catch (error) {

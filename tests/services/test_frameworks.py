@@ -106,12 +106,13 @@ class AnyFramework(Deployed):
 
     def test_memory_outlasts_an_exception_and_a_client_that_leaves_a_stream(self):
         before = int(self.get("/count"))
+        faults = self.status()["running"]["faults"]
         with self.open("/fail") as failed:
             self.assertEqual(failed.status, 500)
         with self.open("/events") as events:
             self.assertEqual(events.read(36), b"data: tick\n\n" * 3)
         self.assertEqual(int(self.get("/count")), before + 1)
-        self.assertEqual(self.status()["running"]["faults"], 0)
+        self.assertEqual(self.status()["running"]["faults"], faults)
 
     def test_only_a_trusted_proxy_names_the_client(self):
         told = {"x-forwarded-for": "192.0.2.7", "x-forwarded-proto": "https"}
@@ -127,6 +128,14 @@ class Starlette(AnyFramework, unittest.TestCase):
 class Hono(AnyFramework, unittest.TestCase):
     MODULE, FILES, PORT = "hono", "flask", BASE_PORT + 110
 
+    def test_a_body_is_passed_on(self):
+        self.assertEqual(self.get("/pipe", method="POST", body="abc"), b"abc")
+
+    def test_a_middleware_clones_the_response(self):
+        with self.open("/tagged") as tagged:
+            self.assertEqual(tagged.read(), b"hello")
+            self.assertIn(hashlib.sha1(b"hello").hexdigest(), tagged.getheader("etag"))
+
     def test_files_and_variables(self):
         self.assertEqual(self.get("/static/style.css"), b"p { color: green }\n")
         self.assertEqual(self.get("/secret"), b"key")
@@ -140,6 +149,12 @@ class Flask(AnyFramework, unittest.TestCase):
         self.assertEqual(self.get("/static/style.css"), b"p { color: green }\n")
         expected = hashlib.pbkdf2_hmac("sha256", b"sesame", b"salt", 20_000, 40)
         self.assertEqual(self.get("/hash").decode(), expected.hex())
+
+    def test_a_client_leaves_a_stream_during_a_long_pause(self):
+        before = int(self.get("/count"))
+        with self.open("/events?pause=15") as events:
+            self.assertEqual(events.read(12), b"data: tick\n\n")
+        self.assertEqual(int(self.get("/count")), before + 1)
 
     def test_a_failed_start_keeps_the_old_program_with_its_memory(self):
         before = int(self.get("/count"))

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
+use jiff::tz::TimeZone;
 use percent_encoding::percent_decode_str;
 
 use crate::api::{Load, position_of};
@@ -119,7 +120,22 @@ impl Spellings {
 fn meaning(folder: &str) -> Option<(Vec<u8>, Vec<u8>)> {
     let (column, value) = folder.split_once('=')?;
     let value = if value == NULL_FOLDER { "" } else { value };
-    Some((percent_decode_str(column).collect(), percent_decode_str(value).collect()))
+    let value = Vec::from_iter(percent_decode_str(value));
+    let usual = str::from_utf8(&value).ok().and_then(usual_spelling);
+    Some((percent_decode_str(column).collect(), usual.map_or(value, String::into_bytes)))
+}
+
+/// One spelling for a timestamp, or for a number with an exponent. A folder does not tell its type, so forms such as
+/// `1.10`, which are often text, stay as they are.
+fn usual_spelling(value: &str) -> Option<String> {
+    if matches!(value.as_bytes(), [_, _, _, _, b'-', _, _, b'-', _, _, b'T' | b' ', _, _, b':', ..])
+    {
+        let instant = value.parse().map(|instant| TimeZone::UTC.to_datetime(instant));
+        return instant.or_else(|_| value.parse()).ok().map(|time| time.to_string());
+    }
+    let number: f64 = value.parse().ok()?;
+    let has_exponent = value.contains("e+") || value.contains("e-");
+    serde_json::to_string(&number).ok().filter(|_| has_exponent && number.is_finite())
 }
 
 /// A column whose value is in the name of a folder.
@@ -159,6 +175,18 @@ impl FolderColumn {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_partition_is_its_value_in_the_spelling_of_any_writer() {
+        let equal = |one, other| meaning(&format!("c={one}")) == meaning(&format!("c={other}"));
+        for other in
+            ["2026-03-01 09:30:00", "2026-03-01T10:30:00.000+01:00", "2026-03-01%2009:30:00%2B00"]
+        {
+            assert!(equal("2026-03-01T09%3A30%3A00Z", other), "{other}");
+        }
+        assert!(equal("0.00001", "1e-05"));
+        assert!(!equal("1.1", "1.10") && !equal("2026-03-01", "2026-03-01 00:00:00"));
+    }
 
     proptest::proptest! {
         #[test]

@@ -2,6 +2,7 @@
 
 import { Hono } from "hono";
 import { setCookie } from "hono/cookie";
+import { etag } from "hono/etag";
 import { streamSSE } from "hono/streaming";
 import { readFile } from "onefold-fetch";
 
@@ -10,6 +11,8 @@ let count = 0;
 const app = new Hono();
 app.get("/count", (c) => c.text(String(++count)));
 app.post("/echo", async (c) => c.body(await c.req.arrayBuffer()));
+app.post("/pipe", (c) => new Response(c.req.raw.body));
+app.get("/tagged", etag(), (c) => c.text("hello"));
 app.get("/who", (c) => c.text(`${c.req.header("x-forwarded-for")} ${c.req.url.split(":")[0]}`));
 app.get("/moved", (c) => {
   setCookie(c, "a", "1");

@@ -134,9 +134,10 @@ impl Process for WasiProcess {
         let room = self.room_bytes();
         let system = self.guest.system_mut();
         system.outside.version2 = Some(Version2::default());
-        let Some(files) = files else { return Ok(()) };
+        let now_ns = time_ms.saturating_mul(1_000_000);
         system.files.set_limit(room);
-        let imported = system.files.import(files, time_ms.saturating_mul(1_000_000));
+        system.files.release_locks(now_ns);
+        let imported = files.map_or(Ok(()), |files| system.files.import(files, now_ns));
         // The program's first call would be charged for it on this replica, but not on one that has restored an image.
         system.files.take_work();
         imported

@@ -7,7 +7,7 @@ use onefold_pair::{Fault, Number};
 
 use super::WasiProcess;
 use super::schedule::{Phase, Schedule};
-use crate::limits::{TRAP_RETRY_MS, TRAPS_MAX};
+use crate::limits::{HANDLER_GRACE_MS, TRAP_RETRY_MS, TRAPS_MAX};
 use crate::wasi::Peer;
 
 impl WasiProcess {
@@ -24,6 +24,8 @@ impl WasiProcess {
             Phase::Handling { request, deadline_ms } if system.has_answer_begun() => {
                 // Many handlers give up when a write fails. This one gets another try in which none does.
                 if time_ms < deadline_ms && system.mute_answer(request) {
+                    let deadline_ms = deadline_ms.min(time_ms.saturating_add(HANDLER_GRACE_MS));
+                    self.schedule.phase = Phase::Handling { request, deadline_ms };
                     self.schedule.has_yielded = true;
                 } else {
                     self.abandon(request, reason)?;

@@ -113,11 +113,9 @@ impl WasiProcess {
         match &mut self.schedule.phase {
             Phase::Main if !self.schedule.has_yielded => system.outside.subject = client,
             Phase::Handling { request, deadline_ms } if client == Some(*request) => {
-                let more_ms = if matches!(input, Input::Closed(_)) {
-                    HANDLER_GRACE_MS
-                } else {
-                    HANDLER_STALL_MS_MAX
-                };
+                // One whose answer has begun cannot be undone. It learns of the end at its next write, and returns.
+                let is_undone = matches!(input, Input::Closed(_)) && !system.has_answer_begun();
+                let more_ms = if is_undone { HANDLER_GRACE_MS } else { HANDLER_STALL_MS_MAX };
                 *deadline_ms = context.time_ms.saturating_add(more_ms);
             }
             _ => {}

@@ -89,7 +89,7 @@ impl Scratch {
         next: Option<Hash>,
     ) -> Result<bool, Fault> {
         if former == next {
-            return Ok(false);
+            return Ok(self.kind_at(path).is_none());
         }
         let present = self.hash_at(path);
         if present.is_some() && present != former && present != next {

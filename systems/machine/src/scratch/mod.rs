@@ -19,6 +19,7 @@ mod data;
 mod export;
 mod image;
 mod import;
+mod locks;
 mod names;
 mod open;
 mod paths;

@@ -28,7 +28,7 @@ fn an_endless_answer_for_nobody_ends_and_its_effects_stay() {
     let stack_address = driver.get("/stack").unwrap();
     let request = driver.request("GET /count/events", "", true);
     driver.give(&Input::Closed(request));
-    driver.pass(HANDLER_GRACE_MS + 1);
+    driver.pass(2 * HANDLER_GRACE_MS);
     assert_eq!(driver.get("/count").unwrap(), "2");
     assert_eq!(driver.get("/stack").unwrap(), stack_address);
 }

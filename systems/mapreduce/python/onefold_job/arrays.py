@@ -10,7 +10,7 @@ import pyarrow as pa
 from . import columns
 from .errors import JobError
 
-UNITS = {3: "ms", 6: "us", 9: "ns"}
+UNITS = {0: "s", 3: "ms", 6: "us", 9: "ns"}
 ALIASES = {name: name for name in ("string", "binary", "float", "double", "null", "boolean")}
 ALIASES["date"] = "date32"
 WIDE_DIGITS = 76
@@ -51,6 +51,8 @@ def _typed(about: dict[str, Any], stored: pa.Array) -> pa.Array:
     kind = about["type"]
     if "parts" in about:
         return _nested(about, stored)
+    if about.get("duration_digits") is not None:
+        return stored.view(pa.duration(UNITS[about["duration_digits"]]))
     if kind == "null":
         return pa.nulls(len(stored))
     if kind == "uint":
@@ -106,14 +108,32 @@ def _nested(about: dict[str, Any], stored: pa.Array) -> pa.Array:
 def widened(array: pa.ChunkedArray, about: dict[str, Any]) -> pa.ChunkedArray:
     """A column of one file with the type that the job has planned for all, if that is only wider."""
     own = array.type
-    planned = type_of(about)
+    planned = _finer(own, about) if pa.types.is_temporal(own) else type_of(about)
     if planned is None or planned == own:
         return array
-    families = (pa.types.is_integer, pa.types.is_floating, pa.types.is_decimal128)
-    is_wider = any(has(own) and has(planned) for has in families)
-    is_wider = is_wider and own != pa.float16() and own.bit_width <= planned.bit_width
+    is_number = pa.types.is_floating(planned) or pa.types.is_decimal(planned)
+    if pa.types.is_integer(own):
+        is_wider = is_number or planned == pa.string() or pa.types.is_integer(planned)
+        is_wider = is_wider and not (
+            pa.types.is_integer(planned) and planned.bit_width < own.bit_width
+        )
+    else:
+        is_wider = is_number and (own == pa.float32() or pa.types.is_decimal128(own))
+    is_wider = is_wider or pa.types.is_temporal(own)
     try:
         return array.cast(planned) if is_wider or own == pa.null() else array
     except pa.ArrowInvalid:
         # The plan has seen only a sample of the files.
         return array
+
+
+def _finer(own: pa.DataType, about: dict[str, Any]) -> pa.DataType | None:
+    """The same timestamp or duration in the planned unit, if that is finer."""
+    is_duration = pa.types.is_duration(own)
+    if not is_duration and not (pa.types.is_timestamp(own) and about["type"] == "timestamp"):
+        return None
+    digits = about.get("duration_digits" if is_duration else "digits")
+    units = list(UNITS.values())
+    if digits is None or units.index(UNITS[digits]) <= units.index(own.unit):
+        return None
+    return pa.duration(UNITS[digits]) if is_duration else pa.timestamp(UNITS[digits], own.tz)

@@ -32,6 +32,8 @@ def encode(key: object) -> bytes:
     if isinstance(key, bytes):
         return b"b" + _terminated(key)
     if isinstance(key, datetime):
+        if type(key).__name__ == "NaTType":
+            return encode(None)
         if key.utcoffset() is None:
             return b"l" + encode(key - datetime(1970, 1, 1))
         return b"z" + encode(key - datetime(1970, 1, 1, tzinfo=timezone.utc))

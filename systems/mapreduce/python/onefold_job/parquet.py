@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import tempfile
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Any
 
@@ -59,7 +60,7 @@ class NodeFile(io.RawIOBase):
 def read(
     node: pipe.Pipe, about: dict[str, Any], wanted: str | None, planned: dict[str, Any]
 ) -> Iterator[pa.Table]:
-    """The row groups that begin in one range of a file, with the `planned` columns if it has them."""
+    """The row groups that begin in one range of a file, with the `planned` columns first."""
     path = about["local_path"]
     source = pa.OSFile(path) if path else pa.PythonFile(NodeFile(node, about["size"]), "r")
     try:
@@ -72,8 +73,13 @@ def read(
     names = [*stored, *folders]
     if wanted:
         names = [_find_column(name.strip(), names) for name in wanted.split(",")]
-    elif set(names) == set(planned) and len(names) == len(planned):
-        names = list(planned)
+    else:
+        places = {_folded(name): at for at, name in enumerate(planned)}
+        exact = {name: at for at, name in enumerate(planned)}
+        names.sort(key=lambda name: exact.get(name, places.get(_folded(name), len(planned))))
+    for name, count in Counter(stored).items():
+        if count > 1 and name in names:
+            raise JobError(f"it has {count} columns named {name}; --union-by-name numbers them")
     decoded = [name for name in names if name not in folders]
     for index in range(file.num_row_groups):
         group = file.metadata.row_group(index)
@@ -93,10 +99,16 @@ def read(
 
 
 def _as_planned(table: pa.Table, planned: dict[str, Any]) -> pa.Table:
+    """With the planned types, and with the planned spelling of names that it has otherwise."""
+    present = set(table.column_names)
+    lacking = {_folded(name): name for name in planned if name not in present}
     for at, (field, column) in enumerate(zip(table.schema, table.columns)):
-        wider = widened(column, planned[field.name]) if field.name in planned else column
-        if wider is not column:
-            table = table.set_column(at, field.with_type(wider.type), wider)
+        name = field.name if field.name in planned else lacking.pop(_folded(field.name), None)
+        if name is None:
+            continue
+        wider = widened(column, planned[name])
+        if wider is not column or name != field.name:
+            table = table.set_column(at, field.with_name(name).with_type(wider.type), wider)
     return table
 
 

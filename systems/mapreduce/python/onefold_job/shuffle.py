@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from itertools import chain, groupby, islice, repeat
 from operator import itemgetter
-from types import GeneratorType
+from types import FrameType, GeneratorType
 from typing import Any, Callable
 
 from . import keys
@@ -51,6 +51,8 @@ def results_of(returned: Iterable[Any] | None) -> Iterable[Any]:
         return ()
     if is_table(returned):
         return (returned,)
+    if type(returned).__name__ == "LazyFrame":
+        raise JobError("it returned a LazyFrame; return its collect()")
     if isinstance(returned, (tuple, str, bytes, dict)) or not hasattr(returned, "__iter__"):
         if returned != ():
             raise JobError(f"it returned {shown(returned)}; write yield in place of return")
@@ -66,12 +68,21 @@ class Values:
 
     def __iter__(self) -> Iterator[Any]:
         # A loop that takes slices until one is empty has to ask once more at the end.
-        if self._end.gi_frame is None and "islice" not in sys._getframe(1).f_code.co_names:
+        if self._end.gi_frame is None and not _takes_a_slice(sys._getframe(1)):
             raise JobError("it reads its values twice; begin with `values = list(values)`")
         return self._values
 
     def __next__(self) -> Any:
         return next(self._values)
+
+
+def _takes_a_slice(caller: FrameType) -> bool:
+    if "islice" not in caller.f_code.co_names:
+        return False
+    import linecache
+
+    line = linecache.getline(caller.f_code.co_filename, caller.f_lineno)
+    return not line or "islice" in line
 
 
 def _nothing() -> Iterator[Any]:

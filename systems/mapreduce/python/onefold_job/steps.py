@@ -92,7 +92,7 @@ def steps_of(module: ModuleType, has_inputs: bool) -> list[Step]:
                 raise JobError(f"`{other}` would never run; call it `{name}`, or remove it")
         steps = [Step(**own, **hooks_of(module))]
     elif hooks := hooks_of(module):
-        unused = ", ".join(f"`{hook.__name__}`" for hook in hooks.values())
+        unused = ", ".join(f"`{name}`" for name in hooks)
         raise JobError(f"{unused} would never run; give that to one of the steps, or remove it")
     is_list = isinstance(steps, (list, tuple)) and all(isinstance(step, Step) for step in steps)
     if not is_list or not 1 <= len(steps) <= STEPS_MAX:
@@ -115,7 +115,7 @@ def hooks_of(module: ModuleType) -> dict[str, Any]:
             raise JobError(f"`{name}` would never run; {advice}, or remove it")
     hooks = {}
     for name, other in HOOKS.items():
-        found = [each for each in (name, other) if is_unused_function(module, each)]
+        found = [each for each in (name, other) if is_hook(module, each)]
         if len(found) > 1:
             raise JobError(f"it has both `{name}` and `{other}`; keep one")
         if found:
@@ -123,16 +123,33 @@ def hooks_of(module: ModuleType) -> dict[str, Any]:
     return hooks
 
 
+def is_hook(module: ModuleType, name: str) -> bool:
+    """Whatever can be called is one, unless the job uses it, as one for an older release may."""
+    found = vars(module).get(name)
+    if not callable(found) or isinstance(found, type):
+        return False
+    if not is_used(module, name):
+        return True
+    if "steps" not in vars(module):
+        advice = "if it is meant as a hook, list a Step that has it"
+        print(
+            f"warning: the job uses `{name}`, so nothing else calls it; {advice}", file=sys.stderr
+        )
+    return False
+
+
 def is_unused_function(module: ModuleType, name: str) -> bool:
-    """Whether the job has a function of this name, which none of its code names."""
-    functions = {
-        key: value for key, value in vars(module).items() if isinstance(value, FunctionType)
-    }
-    if name not in functions or functions[name].__module__ != module.__name__:
-        return False
-    if any(has_name(function.__code__, name) for function in functions.values()):
-        return False
-    return not is_read_in_file(module, name)
+    """Whether the job defines a function of this name, which none of its code names."""
+    found = vars(module).get(name)
+    is_own = isinstance(found, FunctionType) and found.__module__ == module.__name__
+    return is_own and not is_used(module, name)
+
+
+def is_used(module: ModuleType, name: str) -> bool:
+    functions = [value for value in vars(module).values() if isinstance(value, FunctionType)]
+    own = [function for function in functions if function.__module__ == module.__name__]
+    is_named = any(has_name(function.__code__, name) for function in own)
+    return is_named or is_read_in_file(module, name)
 
 
 def is_read_in_file(module: ModuleType, name: str) -> bool:
@@ -144,7 +161,8 @@ def is_read_in_file(module: ModuleType, name: str) -> bool:
         return False
     with open(path, "rb") as file:
         nodes = ast.walk(ast.parse(file.read()))
-    return any(isinstance(node, ast.Name) and node.id == name for node in nodes)
+    names = (node for node in nodes if isinstance(node, ast.Name))
+    return any(node.id == name and isinstance(node.ctx, ast.Load) for node in names)
 
 
 def has_name(code: CodeType, name: str) -> bool:

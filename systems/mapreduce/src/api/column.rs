@@ -174,6 +174,10 @@ pub(crate) struct Column {
     /// Set if such a column is a decimal there, with more digits than [`ColumnType::Decimal`] holds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) wide_decimal_scale: Option<usize>,
+    /// Set if a column of [`ColumnType::BIGINT`] counts time, in the unit that has so many digits behind the second.
+    /// Parquet has no such type, so only Arrow's schema in a file says it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) duration_digits: Option<u8>,
 }
 
 /// The parts of a nested column.
@@ -198,7 +202,13 @@ impl Nested {
 
 impl Column {
     pub(crate) fn new(name: impl Into<String>, kind: ColumnType) -> Self {
-        Self { name: name.into(), kind, nested: None, wide_decimal_scale: None }
+        Self {
+            name: name.into(),
+            kind,
+            nested: None,
+            wide_decimal_scale: None,
+            duration_digits: None,
+        }
     }
 
     /// See [`position_of`].
@@ -234,6 +244,8 @@ impl Column {
             _ => {
                 let scales = self.wide_decimal_scale.zip(other.wide_decimal_scale);
                 self.wide_decimal_scale = scales.map(|(own, other)| own.max(other));
+                let units = self.duration_digits.zip(other.duration_digits);
+                self.duration_digits = units.map(|(own, other)| own.max(other));
                 self.nested = None;
                 self.kind = self.kind.widened(other.kind).unwrap_or(ColumnType::String);
             }

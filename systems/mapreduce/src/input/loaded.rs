@@ -180,8 +180,11 @@ fn surplus<'a>(these: &[&'a Column], those: &[&Column]) -> Option<&'a str> {
 /// Whether two columns have one type; or, if schemas are merged, types that one type holds.
 fn fits(one: &Column, other: &Column, merges: bool) -> bool {
     let stored = |kind| if kind == ColumnType::Member { ColumnType::Json } else { kind };
+    let units = one.duration_digits.zip(other.duration_digits);
     match (&one.nested, &other.nested) {
         _ if one.kind == ColumnType::Null || other.kind == ColumnType::Null => true,
+        // Most readers see only the integers.
+        _ if !merges && units.is_some_and(|(one, other)| one != other) => false,
         (None, None) if merges => {
             let widened = stored(one.kind).widened(stored(other.kind));
             let has_long_integer = [one, other]
@@ -207,6 +210,9 @@ fn fits(one: &Column, other: &Column, merges: bool) -> bool {
 }
 
 fn type_of(column: &Column) -> String {
+    if let Some(digits) = column.duration_digits {
+        return format!("a duration with {digits} digits behind the second");
+    }
     match &column.nested {
         None => column.kind.to_string(),
         Some(Nested::List(item)) => format!("list<{}>", type_of(item)),

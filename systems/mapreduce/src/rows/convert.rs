@@ -1,5 +1,9 @@
 //! A column as one of another type.
 
+use std::sync::Arc;
+
+use arrow_array::cast::AsArray;
+use arrow_array::types::Int64Type;
 use arrow_array::{Array, ArrayRef};
 
 use super::nested::Parts;
@@ -10,6 +14,11 @@ use crate::api::{Column, ColumnType};
 
 /// Converts by way of each value's text, and fails for the first one that would change.
 pub(crate) fn convert(array: &ArrayRef, from: &Column, to: &Column) -> Result<ArrayRef, String> {
+    if let (Some(digits), Some(more)) = (from.duration_digits, to.duration_digits)
+        && digits < more
+    {
+        return in_finer_unit(array, more - digits, to);
+    }
     if from.kind == to.kind && from.nested == to.nested {
         return Ok(array.clone());
     }
@@ -39,6 +48,16 @@ pub(crate) fn convert(array: &ArrayRef, from: &Column, to: &Column) -> Result<Ar
         }
     }
     Ok(target.to_array())
+}
+
+fn in_finer_unit(durations: &ArrayRef, digits: u8, to: &Column) -> Result<ArrayRef, String> {
+    let factor = 10_i64.pow(digits.into());
+    let scale = |count: i64| count.checked_mul(factor).ok_or(());
+    let scaled = durations.as_primitive::<Int64Type>().try_unary::<_, Int64Type, _>(scale);
+    let Ok(scaled) = scaled else {
+        return Err(format!("a duration of {:?} is too long for the unit of other files", to.name));
+    };
+    Ok(Arc::new(scaled))
 }
 
 fn may_round(from: &Column, to: &Column) -> bool {

@@ -50,10 +50,23 @@ impl ServicesNode {
             )));
         }
         let resources = Resources::of(&known.deployment).changed(&change.options)?;
-        self.reconfigure(service, resources).await?;
-        self.update_options(&known, None, user, &|options| options.changed(&change.options))
-            .await?;
-        self.info(service).await
+        let node = self.clone();
+        let user = user.cloned();
+        self.uninterrupted(Box::pin(async move {
+            node.reconfigure(&change.service, resources).await?;
+            let changed = |options: ServiceOptions| options.changed(&change.options);
+            node.update_options(&known, None, user.as_ref(), &changed).await?;
+            node.info(&change.service).await
+        }))
+        .await
+    }
+
+    /// Makes a change of several steps, also if its client leaves meanwhile.
+    async fn uninterrupted(
+        &self,
+        change: BoxFuture<'static, Outcome<ServiceInfo>>,
+    ) -> Outcome<ServiceInfo> {
+        self.supervisor.context.runtime.spawn(change).await.map_err(unanswered)?
     }
 
     /// Starts a WASI program anew, with its scratch files and without its memory.
@@ -83,10 +96,16 @@ impl ServicesNode {
             let resources = Resources::of(&running).changed(&change.options)?;
             self.check_change(&known, kind, &change).await?;
             self.publish_files(&running, files).await?;
-            self.replace_with_room(&known, &running, kind, &change, user).await?;
-            self.until_started(service).await?;
-            self.reconfigure(service, resources).await.map_err(in_spite_of_new_program)?;
-            self.info(service).await
+            let node = self.clone();
+            let user = user.cloned();
+            self.uninterrupted(Box::pin(async move {
+                let service = &change.service;
+                node.replace_with_room(&known, &running, kind, &change, user.as_ref()).await?;
+                node.until_started(service).await?;
+                node.reconfigure(service, resources).await.map_err(in_spite_of_new_program)?;
+                node.info(service).await
+            }))
+            .await
         })
     }
 
@@ -118,28 +137,49 @@ impl ServicesNode {
             if self.known(service)?.deployment.token != upgraded.token {
                 return Err(replaced(service));
             }
-            // Before the module can run; but the one that runs already changes hands only if the upgrade succeeds.
-            let is_new = upgraded.module != known.deployment.module;
-            record_owner(context, &upgraded, upgraded.module, owner.filter(|_| is_new)).await?;
             self.publish_files(&upgraded, files).await?;
-            self.replace_with_room(&known, &upgraded, kind, &change, owner).await?;
-            record_owner(context, &upgraded, upgraded.module, owner.filter(|_| !is_new)).await?;
-            let note = |stored: &mut Deployment| {
-                stored.module = upgraded.module;
-                stored.problem = None;
-            };
-            context.store.update(&upgraded, note).await.map_err(unanswered)?;
-            if kind.is_process() {
-                self.until_started(service).await.map_err(|error| {
-                    let reason = error.message;
-                    refuse(
-                        error.code,
-                        format_args!("{service:?} has its new module and its files, but {reason}"),
-                    )
-                })?;
-            }
-            self.reconfigure(service, resources).await.map_err(in_spite_of_new_program)?;
-            self.info(service).await
+            let node = self.clone();
+            let owner = owner.cloned();
+            self.uninterrupted(Box::pin(async move {
+                node.switch_module(&known, &upgraded, kind, &change, owner.as_ref()).await?;
+                let service = &change.service;
+                node.reconfigure(service, resources).await.map_err(in_spite_of_new_program)?;
+                node.info(service).await
+            }))
+            .await
+        })
+    }
+
+    /// Has a module that is prepared take over, and records that.
+    async fn switch_module(
+        &self,
+        known: &Known,
+        upgraded: &Deployment,
+        kind: ServiceKind,
+        change: &ServiceChange,
+        owner: Option<&Principal>,
+    ) -> Outcome<()> {
+        let service = &change.service;
+        let context = &self.supervisor.context;
+        // Before the module can run; but the one that runs already changes hands only if the upgrade succeeds.
+        let is_new = upgraded.module != known.deployment.module;
+        record_owner(context, upgraded, upgraded.module, owner.filter(|_| is_new)).await?;
+        self.replace_with_room(known, upgraded, kind, change, owner).await?;
+        record_owner(context, upgraded, upgraded.module, owner.filter(|_| !is_new)).await?;
+        let note = |stored: &mut Deployment| {
+            stored.module = upgraded.module;
+            stored.problem = None;
+        };
+        context.store.update(upgraded, note).await.map_err(unanswered)?;
+        if !kind.is_process() {
+            return Ok(());
+        }
+        self.until_started(service).await.map_err(|error| {
+            let reason = error.message;
+            refuse(
+                error.code,
+                format_args!("{service:?} has its new module and its files, but {reason}"),
+            )
         })
     }
 

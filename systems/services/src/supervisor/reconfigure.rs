@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use onefold_pair::{Base, Cause, Log, Mode, View};
+use onefold_types::service_options::COMPUTE_SECONDS_MAX;
 
 use super::{Supervisor, Work};
 use crate::catalog::Known;
@@ -16,8 +17,8 @@ use crate::state::journal::Journal;
 use crate::state::{snapshots, transfer};
 use crate::store::Deployment;
 
-/// How long the snapshot before the change may take, and the pause between two looks at it.
-const SAVE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long the snapshot before the change may take behind the longest computation, and the pause between two looks at it.
+const SAVE_TIMEOUT: Duration = Duration::from_secs(60 + COMPUTE_SECONDS_MAX as u64);
 const SAVE_PAUSE: Duration = Duration::from_millis(20);
 
 const MOVED: &str = "the service has moved meanwhile; try again";

@@ -70,10 +70,12 @@ def large():
 
 @app.get("/events")
 def events():
+    pause = float(request.args.get("pause", 0.05))
+
     def ticks():
         while True:
             yield "data: tick\n\n"
-            time.sleep(0.05)
+            time.sleep(pause)
 
     return Response(ticks(), mimetype="text/event-stream")
 

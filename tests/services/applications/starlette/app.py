@@ -14,7 +14,8 @@ async def lifespan(_):
     yield {"counter": itertools.count(1)}
 
 
-def count(request):
+async def count(request):
+    assert not await request.is_disconnected()
     return Response(str(next(request.state.counter)))
 
 

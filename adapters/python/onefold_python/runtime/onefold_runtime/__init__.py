@@ -36,6 +36,8 @@ def start() -> Callable[[Exchange], None]:
     if len(sys.argv) > 2:
         raise ValueError(f"name one application, such as {DEFAULT_APPLICATION}, after --")
     random.seed()
+    # Bytecode would count as the program's own files, and outlast the sources that it is of.
+    sys.dont_write_bytecode = True
     sys.path[:] = SEARCH_PATH
     sys.path_importer_cache.clear()
     application = load(sys.argv[1] if len(sys.argv) > 1 else DEFAULT_APPLICATION)

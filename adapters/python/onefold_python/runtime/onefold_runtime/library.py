@@ -74,9 +74,25 @@ def pbkdf2_hmac(
     return derived[:length]
 
 
+class MissingSsl(ModuleType):
+    """Stands for `ssl`, which needs OpenSSL. Packages such as anyio import it without using it."""
+
+    def __getattr__(self, name: str) -> type:
+        if not name[0].isupper():
+            raise AttributeError(f"ssl.{name} needs OpenSSL, which this Python lacks")
+
+        def refuse(*_arguments: object, **_options: object) -> None:
+            raise NotImplementedError(f"ssl.{name} needs OpenSSL, which this Python lacks")
+
+        made = type(name, (OSError,), {"__init__": refuse})
+        setattr(self, name, made)
+        return made
+
+
 def embed() -> None:
     for name in PRELOADED:
         importlib.import_module(name)
     # Behind the finder of files, so that a module of the application wins, as on any machine.
     sys.meta_path.append(EmbeddedLibrary(Path(hmac.__file__).parent))
+    sys.modules["ssl"] = MissingSsl("ssl")
     vars(hashlib).setdefault("pbkdf2_hmac", pbkdf2_hmac)

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import textwrap
 import unittest
-from datetime import date, datetime, time, timezone
+from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from pathlib import Path
 from time import sleep
@@ -161,6 +161,25 @@ class Quick(Case):
         chunk_of = pq.read_metadata(part).row_group(0).column
         self.assertEqual([chunk_of(at).is_stats_set for at in (0, 1)], [True, False])
 
+    def test_durations_of_two_units_become_one_column(self):
+        long = timedelta(seconds=90)
+        folder = put(*[pa.table({"d": pa.array([long], pa.duration(unit))}) for unit in ("us", "ns")])
+        for flags in "--maps 2", "--union-by-name":
+            found = pq.read_table(here(self.job(SAME_TABLE, folder, flags)))
+            self.assertEqual(found["d"].to_pylist(), [long, long])
+        local = ["--local"] * IS_LOCAL
+        formats = ["--input-format=parquet", "--output-format=parquet"]
+        done = onefold("mr", "run", *local, "convert", *formats, folder, f"{folder}-copy")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertEqual(pq.read_table(here(f"{folder}-copy"))["d"].to_pylist(), [long, long])
+
+    def test_columns_are_found_in_any_case_and_beside_others(self):
+        later = pa.table({"more": ["x"], "V": [20], "K": ["1"]})
+        folder = put(pa.table({"k": [1], "v": [10]}), later)
+        source = "def map_batches(table): return table.select([0, 1])"
+        source += "\ndef reduce(key, values): yield key, sum(values)"
+        self.assertEqual(lines(self.job(source, folder, "--maps 2")), [b"1\t30"])
+
     def test_tables_have_the_columns_of_the_first_file_and_keep_them_without_rows(self):
         folder = put(pa.table({"shop": [1], "sold": [10]}), pa.table({"sold": [20], "shop": [1]}))
         summed = SAME_TABLE + "\ndef reduce(shop, sold): yield shop, sum(sold)"
@@ -289,7 +308,7 @@ class Thorough(Case):
         self.assertEqual(lines(counts), [b"\\N\t3000", b"a/b\t3000", b"c\t3000"])
 
     def test_schemas_differ_neither_in_a_task_nor_between_tasks(self):
-        folder = put(pa.table({"n": [1]}), pa.table({"n": ["a"]}))
+        folder = put(pa.table({"n": [True]}), pa.table({"n": ["a"]}))
         self.refused("schemas differ", SAME_TABLE, folder, "--maps 1")
         self.refused("schemas differ.*another task", SAME_TABLE, folder, "--maps 2")
         self.refused("--input-format", SAME_TABLE, put(b"no table at all\n"))

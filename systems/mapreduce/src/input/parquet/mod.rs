@@ -5,6 +5,7 @@
 mod bounds;
 mod brotli;
 mod delta;
+mod durations;
 mod group;
 mod levels;
 mod pages;
@@ -45,7 +46,7 @@ pub(super) fn columns(source: RecordSource<'_>) -> Result<Vec<Column>, TaskError
 pub(super) fn columns_of(name: &str, stored: Box<dyn InputFile>) -> Result<Vec<Column>, TaskError> {
     naming(name, || {
         let (_, metadata) = ParquetFile::open(stored.into())?;
-        let fields = FileSchema::of(metadata.file_metadata().schema())?.fields;
+        let fields = FileSchema::of(metadata.file_metadata())?.fields;
         let mut columns = Vec::from_iter(fields.iter().map(|field| field.column(&field.name)));
         make_distinct(columns.iter_mut().map(|column| &mut column.name));
         Ok(columns)
@@ -234,7 +235,7 @@ impl<'a> Rows<'a> {
         let (name, stored) = (range.shown_name(), files.open(range)?);
         naming(name, || {
             let (file, metadata) = ParquetFile::open(stored.into())?;
-            let schema = FileSchema::of(metadata.file_metadata().schema())?;
+            let schema = FileSchema::of(metadata.file_metadata())?;
             let layout = Layout::new(schema.fields.clone(), source, plan)
                 .map_err(|reason| fault(format!("it {reason}")))?;
             let mut groups = Vec::new();

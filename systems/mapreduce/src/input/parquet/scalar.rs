@@ -9,7 +9,7 @@ use parquet::errors::Result;
 use parquet::schema::types::Type;
 
 use super::fault;
-use crate::api::ColumnType;
+use crate::api::{Column, ColumnType};
 use crate::rows::{Value, Values, append_instant, byte_strings, is_storage_of};
 
 /// The timestamp of Spark and Hive: 64 bits of nanoseconds, and 32 of a Julian day.
@@ -30,6 +30,10 @@ pub(super) enum Meaning {
     /// A decimal of over 38 digits.
     Huge {
         scale: usize,
+    },
+    /// 64 bits of the unit that has so many digits behind the second.
+    Duration {
+        digits: u8,
     },
     /// A `VARIANT`, of which only nulls can be read.
     Variant,
@@ -89,14 +93,26 @@ impl Meaning {
     pub(super) fn kind(self) -> ColumnType {
         match self {
             Self::Plain(kind) => kind,
+            Self::Duration { .. } => ColumnType::BIGINT,
             // As in Spark.
             Self::Int96 => ColumnType::Timestamp { digits: 6, is_utc: true },
             Self::Huge { .. } | Self::Variant => ColumnType::Json,
         }
     }
 
-    pub(super) fn wide_decimal_scale(self) -> Option<usize> {
-        if let Self::Huge { scale } = self { Some(scale) } else { None }
+    /// A column with what its type does not say.
+    pub(super) fn annotated(self, column: Column) -> Column {
+        match self {
+            Self::Huge { scale } => Column { wide_decimal_scale: Some(scale), ..column },
+            Self::Duration { digits } => Column { duration_digits: Some(digits), ..column },
+            _ => column,
+        }
+    }
+
+    pub(super) fn take_as_duration(&mut self, digits: u8) {
+        if matches!(self, Self::Plain(ColumnType::BIGINT)) {
+            *self = Self::Duration { digits };
+        }
     }
 
     /// The type of what [`Self::decode`] answers. Values that no other type holds become their text.
@@ -113,7 +129,9 @@ impl Meaning {
         let kind = self.decoded_kind();
         let strings = byte_strings(&stored);
         match self {
-            Self::Plain(_) if is_storage_of(&stored, kind) => return Ok(stored),
+            Self::Plain(_) | Self::Duration { .. } if is_storage_of(&stored, kind) => {
+                return Ok(stored);
+            }
             Self::Plain(_) if strings.is_none() && kind.is_word() => {
                 return Ok(Values::of_array(kind, &stored).to_array());
             }

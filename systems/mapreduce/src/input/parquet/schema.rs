@@ -13,10 +13,11 @@ use parquet::arrow::{
 };
 use parquet::basic::{ConvertedType, LogicalType, Repetition, Type as Physical};
 use parquet::errors::Result;
+use parquet::file::metadata::FileMetaData;
 use parquet::schema::types::{SchemaDescriptor, Type, TypePtr};
 
-use super::fault;
 use super::scalar::{INT96_BYTES, Meaning};
+use super::{durations, fault};
 use crate::api::{Column, ColumnType, Nested, position_of};
 use crate::rows::Parts;
 
@@ -71,8 +72,14 @@ pub(super) struct Projection {
 }
 
 impl FileSchema {
-    pub(super) fn of(root: &Type) -> Result<Self> {
-        let fields = Field::members(root, 0, 0)?;
+    pub(super) fn of(file: &FileMetaData) -> Result<Self> {
+        let root = file.schema();
+        let mut fields = Field::members(root, 0, 0)?;
+        for (place, digits) in durations::of(file) {
+            if let Some(Field { shape: Shape::Leaf(meaning), .. }) = fields.get_mut(place) {
+                meaning.take_as_duration(digits);
+            }
+        }
         let members = stripped_members(root)?;
         let root = Type::group_type_builder(root.name()).with_fields(members).build()?;
         let physical = SchemaDescriptor::new(Arc::new(root));
@@ -137,10 +144,7 @@ impl Field {
 
     fn column_of(&self, name: &str, kind: fn(Meaning) -> ColumnType) -> Column {
         let nested = match &self.shape {
-            Shape::Leaf(meaning) => {
-                let wide_decimal_scale = meaning.wide_decimal_scale();
-                return Column { wide_decimal_scale, ..Column::new(name, kind(*meaning)) };
-            }
+            Shape::Leaf(meaning) => return meaning.annotated(Column::new(name, kind(*meaning))),
             Shape::Struct(fields) => Nested::Struct(
                 fields.iter().map(|field| field.column_of(&field.name, kind)).collect(),
             ),

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use arrow_array::Array;
 use arrow_schema::{Field, Schema};
 use bytes::Bytes;
+use parquet::arrow::add_encoded_arrow_schema_to_metadata;
 use parquet::arrow::arrow_writer::{ArrowColumnWriter, ArrowRowGroupWriterFactory, compute_leaves};
 use parquet::basic::Compression;
 use parquet::column::writer::ColumnCloseResult;
@@ -49,9 +50,12 @@ impl<'a> ParquetFile<'a> {
         columns: &[Column],
         file: Box<dyn OutputFile + 'a>,
     ) -> Result<Self, TaskError> {
-        let properties = properties(spec, columns.len());
-        let schema = schema::of(columns).map_err(not_encoded)?;
-        let encoder = SerializedFileWriter::new(Vec::new(), schema.into(), properties.into());
+        let mut properties = properties(spec, columns.len());
+        let schema = Arc::new(schema::of(columns).map_err(not_encoded)?);
+        if let Some(arrow) = schema::with_durations(columns, &schema).map_err(not_encoded)? {
+            add_encoded_arrow_schema_to_metadata(&arrow, &mut properties);
+        }
+        let encoder = SerializedFileWriter::new(Vec::new(), schema, properties.into());
         let encoder = encoder.map_err(not_encoded)?;
         let field = |column: &Column| Field::new(&column.name, structured_type(column), true);
         let fields = Schema::new(Vec::from_iter(columns.iter().map(field)));

@@ -2,14 +2,36 @@
 
 use std::sync::Arc;
 
+use arrow_schema::{DataType, Schema};
+use parquet::arrow::parquet_to_arrow_schema;
 use parquet::basic::{ConvertedType, LogicalType, Repetition, TimeUnit, Type as Physical};
 use parquet::errors::Result;
-use parquet::schema::types::{Type, TypePtr};
+use parquet::schema::types::{SchemaDescriptor, Type, TypePtr};
 
 use crate::api::{Column, ColumnType, Nested};
 
 pub(super) fn of(columns: &[Column]) -> Result<Type> {
     Type::group_type_builder("schema").with_fields(members(columns)?).build()
+}
+
+/// Arrow's schema for a file, if it needs one to tell that some columns are durations.
+pub(super) fn with_durations(columns: &[Column], stored: &TypePtr) -> Result<Option<Schema>> {
+    if columns.iter().all(|column| column.duration_digits.is_none()) {
+        return Ok(None);
+    }
+    let plain = parquet_to_arrow_schema(&SchemaDescriptor::new(Arc::clone(stored)), None)?;
+    let mut fields = Vec::new();
+    for (column, field) in columns.iter().zip(plain.fields()) {
+        let kind = match column.duration_digits {
+            None => field.data_type().clone(),
+            Some(0) => DataType::Duration(arrow_schema::TimeUnit::Second),
+            Some(3) => DataType::Duration(arrow_schema::TimeUnit::Millisecond),
+            Some(6) => DataType::Duration(arrow_schema::TimeUnit::Microsecond),
+            Some(_) => DataType::Duration(arrow_schema::TimeUnit::Nanosecond),
+        };
+        fields.push(field.as_ref().clone().with_data_type(kind));
+    }
+    Ok(Some(Schema::new(fields)))
 }
 
 fn members(columns: &[Column]) -> Result<Vec<TypePtr>> {

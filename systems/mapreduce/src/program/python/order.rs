@@ -134,6 +134,7 @@ fn describe_column(column: &Column) -> Value {
         about = json!({"type": kind, "parts": parts});
     }
     about["name"] = column.name.as_str().into();
+    about["duration_digits"] = column.duration_digits.into();
     about["is_word"] = column.kind.is_word().into();
     about
 }

@@ -21,6 +21,11 @@ pub(super) fn is_about_client(name: &HeaderName) -> bool {
     )
 }
 
+/// Whether a header tells the URL at which a proxy was asked. That of a trusted proxy is passed on.
+pub(super) fn is_about_url(name: &HeaderName) -> bool {
+    matches!(name.as_str(), "x-forwarded-host" | "x-forwarded-port" | "x-forwarded-prefix")
+}
+
 /// The client of a request. Each proxy appends its own peer to `X-Forwarded-For`, so the list is believed from its end
 /// for as long as it names trusted proxies. Other headers count for nothing, since proxies pass on those of clients.
 pub(super) fn client_of(

@@ -13,7 +13,9 @@ use onefold_pair::ChannelKind;
 use onefold_types::share::{Share, Taken};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::forwarded::{FORWARDED_BYTES_MAX, client_of, headers_for, is_about_client};
+use super::forwarded::{
+    FORWARDED_BYTES_MAX, client_of, headers_for, is_about_client, is_about_url,
+};
 use super::idempotency::{IDEMPOTENCY_KEY, IdempotencyKey};
 use super::refusal::Refusal;
 use crate::front::{Limits, Peer, Route};
@@ -67,7 +69,7 @@ impl PendingRequest {
         check_room(&route.bytes)?;
         let mut text = BytesMut::with_capacity(head_bytes_max(&head) + length);
         let client = is_for_handler.then(|| client_of(&head.headers, peer, |ip| route.trusts(ip)));
-        write_head(&head, client, &mut text)?;
+        write_head(&head, client, route.trusts(peer.address.ip()), &mut text)?;
         Ok(Self {
             key,
             head_bytes: text.len(),
@@ -241,7 +243,12 @@ fn head_bytes_max(head: &Parts) -> usize {
 
 /// Writes the request line, the headers that are for the program, and an empty line. With a `peer`,
 /// the front says who the client is, and the client has no say in that.
-fn write_head(head: &Parts, peer: Option<Peer>, text: &mut BytesMut) -> Result<(), Refusal> {
+fn write_head(
+    head: &Parts,
+    peer: Option<Peer>,
+    is_from_proxy: bool,
+    text: &mut BytesMut,
+) -> Result<(), Refusal> {
     let Some(target) = head.uri.path_and_query() else {
         let reason = "this is not a proxy: name a path, not a host";
         return Err(Refusal::new(StatusCode::BAD_REQUEST, reason));
@@ -256,7 +263,8 @@ fn write_head(head: &Parts, peer: Option<Peer>, text: &mut BytesMut) -> Result<(
         names.any(|it| it.trim_ascii().eq_ignore_ascii_case(name.as_str().as_bytes()))
     };
     for (name, value) in &head.headers {
-        let is_forged = peer.is_some() && is_about_client(name);
+        let is_believed = is_from_proxy && is_about_url(name);
+        let is_forged = peer.is_some() && is_about_client(name) && !is_believed;
         if !NOT_PASSED_ON.contains(name) && !is_named(name) && !is_forged {
             for part in [name.as_str().as_bytes(), b": ", value.as_bytes(), b"\r\n"] {
                 text.extend_from_slice(part);
@@ -278,7 +286,7 @@ mod tests {
     fn head(request: hyper::http::request::Builder) -> String {
         let head = request.body(()).unwrap().into_parts().0;
         let mut text = BytesMut::new();
-        write_head(&head, None, &mut text).unwrap();
+        write_head(&head, None, false, &mut text).unwrap();
         assert!(text.len() <= head_bytes_max(&head), "no second allocation");
         String::from_utf8(text.to_vec()).unwrap()
     }
@@ -305,7 +313,8 @@ mod tests {
         assert_eq!(line("http://bank:7100"), "GET / HTTP/1.1");
         assert_eq!(line("*"), "GET * HTTP/1.1");
         let connect = Request::builder().method("CONNECT").uri("bank:7100").body(()).unwrap();
-        let refusal = write_head(&connect.into_parts().0, None, &mut BytesMut::new()).unwrap_err();
+        let refusal =
+            write_head(&connect.into_parts().0, None, false, &mut BytesMut::new()).unwrap_err();
         assert_eq!(refusal.status, StatusCode::BAD_REQUEST);
     }
 }
